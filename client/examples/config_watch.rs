@@ -1,4 +1,4 @@
-//! The configuration of an application in one key. The application watches it by polling the version.
+//! Stores an application's configuration in one key, and watches it by polling the key's version.
 //!
 //! ```text
 //! make cluster                                                       # in another terminal
@@ -6,8 +6,8 @@
 //! cargo run -p apexkv-client --example config_watch -- 'workers=8'   # in a third terminal: stores a new one
 //! ```
 //!
-//! One key changes as a whole, so the application never sees half of a change. Polling returns the newest configuration: if it changes
-//! twice between two polls, the application sees only the second change.
+//! A key is replaced atomically, so the application never sees a partial change. Polling returns only the latest configuration: if it
+//! changes twice between two polls, the application sees just the second change.
 #![allow(clippy::print_stdout)] // An example prints.
 
 use apexkv_client::{Client, Error};
@@ -19,12 +19,12 @@ const KEY: &[u8] = b"example/config";
 /// Watches one key.
 #[derive(Default)]
 pub struct Watch {
-    /// The version that was returned last; 0 while the key is absent.
+    /// The last version seen; 0 while the key is absent.
     version: u64,
 }
 
 impl Watch {
-    /// Returns the configuration if it has changed since the last call. It is empty after the key was removed.
+    /// Returns the configuration if it has changed since the last call. A deleted key yields an empty configuration.
     pub fn poll(&mut self, client: &mut Client, key: &[u8]) -> Result<Option<Vec<u8>>, Error> {
         let (version, text) = client.get_versioned(key)?.unwrap_or_default();
         let changed = version != self.version;
@@ -33,15 +33,15 @@ impl Watch {
     }
 }
 
-/// Replaces the configuration if it still has version `seen`, and returns the new version. [`Error::Conflict`] means that another
-/// administrator was faster: read the configuration and decide again.
+/// Replaces the configuration if it still has version `seen`, and returns the new version. [`Error::Conflict`] means that someone else
+/// changed it first: read it again and reconsider.
 pub fn replace(client: &mut Client, key: &[u8], seen: u64, text: &[u8]) -> Result<u64, Error> {
     loop {
         match client.compare_and_set(key, seen, text) {
-            // The answer was lost, so the write may have taken effect. Sending it again is safe: both writes expect version `seen`, so only
-            // one of them can take effect. (Version 0 would need a key that is never removed, as this one.)
+            // The response was lost, so the write may have taken effect. Retrying is safe: both attempts expect version `seen`, so at most
+            // one succeeds. (For version 0 this holds only if the key is never deleted, as is the case here.)
             Err(Error::Unknown { .. }) => {}
-            // The newer version may come from the earlier write whose answer was lost. Then the stored text is the new one.
+            // The conflict may be with our own earlier attempt, whose response was lost. In that case the stored text is ours.
             Err(Error::Conflict { current }) => match client.get_versioned(key)? {
                 Some((version, stored)) if stored == text => return Ok(version),
                 _ => return Err(Error::Conflict { current }),
@@ -51,7 +51,7 @@ pub fn replace(client: &mut Client, key: &[u8], seen: u64, text: &[u8]) -> Resul
     }
 }
 
-/// Stores the configuration in the first argument; without one, watches it.
+/// Stores the first argument as the new configuration. Without an argument, watches for changes.
 pub fn main() -> Result<(), Error> {
     let endpoints = std::env::var("APEXKV_ENDPOINTS").unwrap_or("localhost:9001,localhost:9002,localhost:9003".to_owned());
     let mut client = Client::builder().endpoints(endpoints.split(',')).build()?;
@@ -65,7 +65,7 @@ pub fn main() -> Result<(), Error> {
         match watch.poll(&mut client, KEY) {
             Ok(Some(text)) => println!("Version {}: {}", watch.version, String::from_utf8_lossy(&text)),
             Ok(None) => {}
-            // Without a leader the application keeps the configuration that it has.
+            // While the cluster is unavailable, the application keeps its current configuration.
             Err(error) => println!("No new configuration: {error}"),
         }
         thread::sleep(Duration::from_secs(1));

@@ -1,12 +1,12 @@
-//! An exact counter that several clients raise at the same time, with compare-and-set.
+//! An exactly-once counter that several clients increment concurrently with compare-and-set.
 //!
 //! ```text
 //! make cluster                                    # in another terminal
 //! cargo run -p apexkv-client --example counter
 //! ```
 //!
-//! The value holds one line for each client: its name and how often it has raised the counter. The counter is the sum of these numbers. A
-//! client that has lost an answer reads the value, and its own line tells whether the write took effect.
+//! The value has one line per client: its name and its number of increments. The counter is the sum of these numbers. If a response is
+//! lost, the client reads the value again, and its own line shows whether the write took effect.
 
 #![allow(clippy::print_stdout)] // An example prints.
 
@@ -14,7 +14,7 @@ use apexkv_client::{Client, Error};
 use std::collections::BTreeMap;
 use std::thread;
 
-/// How often each client has raised the counter.
+/// The number of increments, by client name.
 type Raises = BTreeMap<String, u64>;
 
 /// Reads the counter with its version, which is 0 if the key is absent.
@@ -25,8 +25,8 @@ pub fn read(client: &mut Client, key: &[u8]) -> Result<(u64, Raises), Error> {
     Ok((version, text.lines().filter_map(line).collect()))
 }
 
-/// Makes the `number`th raise of the client `name`, and returns the counter. Every client needs its own name. After an error, call it again
-/// with the same number: a raise that has already taken effect is not repeated.
+/// Performs increment number `number` of the client `name`, and returns the counter. Every client needs a unique name. After an error, call
+/// it again with the same number: an increment that already took effect is not repeated.
 pub fn raise(client: &mut Client, key: &[u8], name: &str, number: u64) -> Result<u64, Error> {
     loop {
         let (version, mut raises) = read(client, key)?;
@@ -35,9 +35,8 @@ pub fn raise(client: &mut Client, key: &[u8], name: &str, number: u64) -> Result
             let text: String = raises.iter().map(|(name, raises)| format!("{name} {raises}\n")).collect();
             match client.compare_and_set(key, version, text.as_bytes()) {
                 Ok(_) => {}
-                // Conflict: another client was faster, so read the new value and try again.
-                // Unknown: the answer was lost. If the write took effect, the new value shows it. If it did not, writing again is safe:
-                // both writes expect the same version, so only one of them can take effect.
+                // Conflict: another client wrote first, so read the new value and retry. Unknown: the response was lost. If the write took
+                // effect, the new value shows it. If not, retrying is safe: both attempts expect the same version, so at most one succeeds.
                 Err(Error::Conflict { .. } | Error::Unknown { .. }) => continue,
                 Err(error) => return Err(error),
             }
@@ -46,11 +45,11 @@ pub fn raise(client: &mut Client, key: &[u8], name: &str, number: u64) -> Result
     }
 }
 
-/// Four threads raise one counter, 100 times each.
+/// Four threads increment one counter, 100 times each.
 pub fn main() -> Result<(), Error> {
     let endpoints = std::env::var("APEXKV_ENDPOINTS").unwrap_or("localhost:9001,localhost:9002,localhost:9003".to_owned());
     let work = |thread: u32| {
-        // A client belongs to one thread.
+        // Each thread needs its own client.
         let mut client = Client::builder().endpoints(endpoints.split(',')).build()?;
         let name = format!("{}-{thread}", std::process::id());
         (1..=100).try_for_each(|number| raise(&mut client, b"example/counter", &name, number).map(drop))
@@ -60,6 +59,6 @@ pub fn main() -> Result<(), Error> {
         threads.into_iter().try_for_each(|thread| thread.join().expect("no thread panics"))
     })?;
     let (_, raises) = read(&mut Client::builder().endpoints(endpoints.split(',')).build()?, b"example/counter")?;
-    println!("The counter is {}: {} clients have raised it", raises.values().sum::<u64>(), raises.len());
+    println!("The counter is {}: {} clients have incremented it", raises.values().sum::<u64>(), raises.len());
     Ok(())
 }

@@ -1,20 +1,20 @@
-//! A lock between processes, with compare-and-set, and a fencing token that protects the data behind it.
+//! A distributed lock built on compare-and-set, with a fencing token that protects the guarded data.
 //!
 //! ```text
 //! make cluster                                  # in another terminal
 //! cargo run -p apexkv-client --example lock     # run it in several terminals at the same time
 //! ```
 //!
-//! **A lock does not expire.** If its holder dies, the lock stays taken until an administrator releases it:
+//! **The lock does not expire.** If its holder dies, it stays locked until an administrator releases it:
 //!
 //! ```text
 //! apexkv-client getv example/lock               # prints the token and the holder; make sure that this holder is dead
 //! apexkv-client cas example/lock TOKEN ''       # releases the lock, unless it has changed in the meantime
 //! ```
 //!
-//! A holder that seemed dead may only have been paused, and continue to write. Therefore every write to the protected data carries the
-//! **fencing token**: the version of the lock key when the lock was taken. Each new holder has a higher token, and [`write_fenced`] refuses
-//! a token below the highest one that it has seen. A store outside ApexKV must check the token in the same way.
+//! A holder that seems dead may only be paused, and may write again later. So every write to the protected data carries a **fencing
+//! token**: the version of the lock key at the time the lock was acquired. Each new holder gets a higher token, and [`write_fenced`]
+//! rejects a token below the highest it has seen. A store outside ApexKV must check the token in the same way.
 
 #![allow(clippy::print_stdout)] // An example prints.
 
@@ -22,7 +22,7 @@ use apexkv_client::{Client, Error};
 use std::thread;
 use std::time::Duration;
 
-/// Takes the lock if it is free, and returns the fencing token. `holder` must be unique among all processes.
+/// Acquires the lock if it is free, and returns the fencing token. `holder` must be unique among all processes.
 pub fn try_lock(client: &mut Client, key: &[u8], holder: &str) -> Result<Option<u64>, Error> {
     match client.get_versioned(key)?.unwrap_or_default() {
         (version, free) if free.is_empty() => replace(client, key, version, holder.as_bytes()),
@@ -30,8 +30,8 @@ pub fn try_lock(client: &mut Client, key: &[u8], holder: &str) -> Result<Option<
     }
 }
 
-/// Releases the lock that was taken with `token`. The key stays, with an empty value: if it were deleted, its version would be 0 again, and
-/// a delayed write of an earlier holder could take the lock.
+/// Releases the lock that was acquired with `token`. The key is set to an empty value, not deleted: deleting it would reset its version to
+/// 0, and a delayed write from an earlier holder could then acquire the lock.
 pub fn unlock(client: &mut Client, key: &[u8], token: u64) -> Result<(), Error> {
     replace(client, key, token, b"").map(drop)
 }
@@ -41,10 +41,10 @@ fn replace(client: &mut Client, key: &[u8], expected: u64, value: &[u8]) -> Resu
     loop {
         match client.compare_and_set(key, expected, value) {
             Ok(version) => return Ok(Some(version)),
-            // The answer was lost, so the write may have taken effect. Sending it again is safe: both writes expect the same version, so
-            // only one of them can take effect.
+            // The response was lost, so the write may have taken effect. Retrying is safe: both attempts expect the same version, so at
+            // most one succeeds.
             Err(Error::Unknown { .. }) => {}
-            // Either another process was faster, or the earlier write took effect and its answer was lost. Then the value is ours.
+            // Either another process wrote first, or our own earlier attempt succeeded. In the second case the stored value is ours.
             Err(Error::Conflict { .. }) => {
                 let stored = client.get_versioned(key)?;
                 return Ok(stored.filter(|(_, stored)| stored == value).map(|(version, _)| version));
@@ -54,7 +54,7 @@ fn replace(client: &mut Client, key: &[u8], expected: u64, value: &[u8]) -> Resu
     }
 }
 
-/// Writes protected data, which is stored after the token. Returns false if a later holder of the lock has already written.
+/// Writes the protected data, prefixed with the token. Returns false if a later holder of the lock has already written.
 pub fn write_fenced(client: &mut Client, key: &[u8], token: u64, data: &[u8]) -> Result<bool, Error> {
     loop {
         let (version, stored) = client.get_versioned(key)?.unwrap_or_default();
@@ -74,7 +74,7 @@ pub fn write_fenced(client: &mut Client, key: &[u8], token: u64, data: &[u8]) ->
 pub fn main() -> Result<(), Error> {
     let endpoints = std::env::var("APEXKV_ENDPOINTS").unwrap_or("localhost:9001,localhost:9002,localhost:9003".to_owned());
     let mut client = Client::builder().endpoints(endpoints.split(',')).build()?;
-    // On several machines, the name of the machine belongs to it, too.
+    // With several machines, include the host name too.
     let holder = format!("process {}", std::process::id());
     let token = loop {
         match try_lock(&mut client, b"example/lock", &holder)? {

@@ -1,42 +1,42 @@
-//! One attempt of one operation at one node, and the meaning of its result. The rule: a write whose bytes may have left is never sent
-//! again, unless the answer says that it had no effect.
+//! Sends one request to one node and classifies the result. The rule: once any byte of a write may have been sent, the write is never
+//! retried, unless the response says that it had no effect.
 
 use crate::connection::{Connection, Response};
 use crate::error::{Error, Failure};
 use crate::protocol::{Command, Status};
 use std::time::{Duration, Instant};
 
-/// How long to wait for the refusal of a request that the node did not read to its end.
+/// How long to wait for an error response after a send fails partway.
 const EARLY_ANSWER: Duration = Duration::from_millis(200);
 
-/// An encoded request with its time limits.
+/// An encoded request with its timeouts.
 pub(crate) struct Request<'a> {
     pub(crate) command: Command,
-    /// It changes something, so that a lost answer leaves its outcome unknown.
+    /// Whether the request changes state. If so, a lost response leaves its outcome unknown.
     pub(crate) writes: bool,
     pub(crate) frame: &'a [u8],
-    /// When the whole operation ends.
+    /// The deadline of the whole operation, across all attempts.
     pub(crate) deadline: Instant,
-    /// How long a read waits for the next byte of the answer.
+    /// How long a read waits for the next byte of the response.
     pub(crate) silence: Duration,
 }
 
-/// How an attempt ended.
+/// The result of one attempt.
 pub(crate) enum Ending<T> {
     /// The operation succeeded.
     Done(T),
-    /// The operation failed. Another node must not be asked, or would answer the same.
+    /// The operation failed. Retrying on another node is unsafe, or would give the same result.
     Over(Error),
-    /// The attempt had no effect; another one may follow.
+    /// The attempt had no effect and may be retried.
     Again(Failure),
 }
 
-/// Converts the payload of an answer into the operation's result. Called for `OK`, `NOT_FOUND`, and `CONFLICT` to a TXN. The error says
-/// what is wrong.
+/// Converts a response payload into the operation's result. Called for `OK`, `NOT_FOUND`, and the `CONFLICT` of a TXN. The error describes
+/// the malformed payload.
 pub(crate) trait Decode<T>: Fn(Status, &[u8]) -> Result<T, String> {}
 impl<T, F: Fn(Status, &[u8]) -> Result<T, String>> Decode<T> for F {}
 
-/// Sends the request on `connection` and waits for the answer. Also returns whether the connection can be used again.
+/// Sends the request on `connection` and waits for the response. Also returns whether the connection can be reused.
 pub(crate) fn attempt<T>(connection: &mut Connection, request: &Request<'_>, decode: impl Decode<T>) -> (Ending<T>, bool) {
     let endpoint = connection.endpoint().to_owned();
     let lost = |reason: String| match request.writes {
@@ -48,18 +48,18 @@ pub(crate) fn attempt<T>(connection: &mut Connection, request: &Request<'_>, dec
         if broken.accepted == 0 {
             return (Ending::Again(Failure::NoAnswer(reason)), false);
         }
-        // A node that refuses a frame for its lengths answers and closes while the rest is still being sent.
+        // A node rejects an oversized frame from its header: it responds and closes while the rest is still being sent.
         let early = connection.receive(Instant::now() + EARLY_ANSWER).ok().filter(|response| refuses(response.status));
         return (early.map_or_else(|| lost(reason), |response| judge(&endpoint, request, &response, decode)), false);
     }
     let silence = if request.writes { Duration::MAX } else { request.silence };
     match connection.receive_while_alive(request.deadline, silence) {
         Err(error) if !request.writes => (lost(error.to_string()), false),
-        Err(error) => (lost(format!("but the answer did not arrive: {error}")), false),
-        Ok(response) if response.request_id.is_some() => (lost("but the answer belongs to an extended request".to_owned()), false),
+        Err(error) => (lost(format!("but no response arrived: {error}")), false),
+        Ok(response) if response.request_id.is_some() => (lost("but the response belongs to an extended request".to_owned()), false),
         Ok(response) => {
             let ending = judge(&endpoint, request, &response, decode);
-            // A node that refuses a frame for its lengths closes the connection and reads nothing more.
+            // After an oversized frame the node reads nothing more and closes the connection, so never reuse one after `BAD_REQUEST`.
             let closes = response.status == Status::BadRequest;
             let in_step = !matches!(ending, Ending::Again(Failure::Malformed(_)) | Ending::Over(Error::Unknown { .. }));
             (ending, in_step && !closes)
@@ -84,7 +84,7 @@ fn judge<T>(endpoint: &str, request: &Request<'_>, response: &Response<'_>, deco
     match response.status {
         _ if is_result => match decode(response.status, response.payload) {
             Ok(result) => Ending::Done(result),
-            Err(reason) if response.status == Status::Ok && request.writes => unknown(format!("which answered {reason}")),
+            Err(reason) if response.status == Status::Ok && request.writes => unknown(format!("which returned {reason}")),
             Err(reason) => Ending::Again(Failure::Malformed(reason)),
         },
         Status::Ok | Status::NotFound | Status::Conflict => match decode_u64(response.payload) {
@@ -99,8 +99,8 @@ fn judge<T>(endpoint: &str, request: &Request<'_>, response: &Response<'_>, deco
         Status::Error | Status::BadRequest | Status::Denied => {
             Ending::Over(Error::Refused { status: response.status, endpoint: endpoint.to_owned(), message: text() })
         }
-        Status::Unknown if response.status_byte == Status::Unknown as u8 => unknown(format!("which answered UNKNOWN: {}", text())),
-        Status::Unknown => unknown(format!("which answered with status {}, which this client does not know", response.status_byte)),
+        Status::Unknown if response.status_byte == Status::Unknown as u8 => unknown(format!("which returned UNKNOWN: {}", text())),
+        Status::Unknown => unknown(format!("which returned the unrecognized status {}", response.status_byte)),
     }
 }
 
@@ -109,11 +109,11 @@ pub(crate) fn decode_u64(payload: &[u8]) -> Option<u64> {
     payload.try_into().ok().map(u64::from_le_bytes)
 }
 
-/// Decodes the version in the `OK` to a write.
+/// Decodes the version in the `OK` response to a write.
 pub(crate) fn decode_version(status: Status, payload: &[u8]) -> Result<u64, String> {
     match (status, decode_u64(payload)) {
         (Status::Ok, Some(version)) => Ok(version),
-        _ => Err(format!("{} with a payload of {} bytes instead of a version of 8", status.name(), payload.len())),
+        _ => Err(format!("{} with a payload of {} bytes instead of an 8-byte version", status.name(), payload.len())),
     }
 }
 

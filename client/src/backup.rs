@@ -1,10 +1,10 @@
-//! Backups: the consistent state of a cluster at one index, read from the leader as a stream of records and stored as a file. Defines the
-//! format of the stream and of the file. Opens no file, and passes records on without decoding them.
+//! Backups: a consistent snapshot of a cluster at one log index, streamed from the leader as records and stored in a file. This module
+//! defines the stream and file formats. It opens no files and does not decode the records.
 //!
-//! # The file
+//! # File format
 //!
-//! Every release reads the backups of all releases before it, from commit 5e1ee27 on. Other bytes get the next version.
-//! Version 1, which that commit wrote, has the same layout, but no operation 6, and all its keys belong to clients.
+//! Every release reads the backups of all earlier releases, back to commit 5e1ee27. Any format change needs a new version. Version 1,
+//! written by that commit, has the same layout, but no operation 6 and no system keys.
 //!
 //! Integers are little-endian; a CRC is CRC-32 (IEEE).
 //!
@@ -23,12 +23,15 @@
 //!       -4  4 CRC            of all bytes before it
 //! ```
 //!
-//! A record has the format of the server's log: a header of 32 bytes (length of the rest u32, kind u8 = 2, flags u8 = 0, extension u16 = 0,
-//! version u64, term u64, CRC of the rest u32, CRC of the 28 bytes before it u32), then one operation: 1 (set), 2 (delete) or 6
-//! (set with a life) as u8, key length u32, value length u32, only for 6 the life u64, key, value. A life is the time at which the value
-//! ends, on the clock of the cluster. The key ff "apexkv" 00 03 and eight zeros belongs to the system; its life is that clock when the
-//! record was written. A key may appear several times. Its record with the highest version counts, and of equal
-//! versions the last one. If that record deletes the key, the key is absent.
+//! Records use the format of the server's log. Each starts with a 32-byte header: payload length u32, kind u8 = 2, flags u8 = 0, extension
+//! u16 = 0, version u64, term u64, payload CRC u32, and a CRC u32 of the preceding 28 bytes.
+//!
+//! The payload is one operation: code u8 (1 set, 2 delete, 6 set with expiry), key length u32, value length u32, expiry time u64 (code 6
+//! only), key, value. Expiry times are on the cluster's clock. The system key `ff "apexkv" 00 03` followed by eight zero bytes records that
+//! clock: its expiry field holds the clock's value when the record was written.
+//!
+//! A key may appear several times. The record with the highest version wins; among equal versions, the last one wins. If the winning record
+//! is a delete, the key is absent.
 
 use crate::attempt::decode_u64;
 use crate::connection::Connection;
@@ -46,12 +49,12 @@ const VERSION: u32 = 2;
 const MAGIC: &[u8; 8] = b"ApexKVbk";
 const END_MAGIC: &[u8; 8] = b"ApexKVbe";
 
-/// Identifies the state in a backup.
+/// The header of a backup file. Identifies the snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Header {
     /// The source cluster.
     pub cluster: u128,
-    /// Term of the last entry in the state.
+    /// Term of the last log entry in the snapshot.
     pub term: u64,
     /// Index of that entry.
     pub index: u64,
@@ -71,7 +74,7 @@ impl Header {
         bytes
     }
 
-    /// Decodes the header. The error says what is wrong.
+    /// Decodes the header. Fails if the magic bytes or the CRC are wrong, or if the format version is unsupported.
     pub fn decode(bytes: &[u8; HEADER_BYTES]) -> Result<Header, String> {
         if &bytes[..8] != MAGIC {
             return Err("it does not begin with the magic bytes of a backup".to_owned());
@@ -83,12 +86,12 @@ impl Header {
             1..=VERSION => {
                 Ok(Header { cluster: LE::read_u128(&bytes[12..]), term: LE::read_u64(&bytes[28..]), index: LE::read_u64(&bytes[36..]) })
             }
-            version => Err(format!("it has format version {version}, this program reads up to {VERSION}: use the program that wrote it")),
+            version => Err(format!("it has format version {version}, but this release reads up to {VERSION}: use the release that wrote it")),
         }
     }
 }
 
-/// The end of a backup file: counts, and the CRC of the whole file.
+/// The trailer of a backup file: record counts and the CRC of the whole file.
 #[derive(Clone, Debug)]
 pub struct Trailer {
     /// The number of records.
@@ -99,14 +102,14 @@ pub struct Trailer {
 }
 
 impl Trailer {
-    /// Starts after the header; the records follow with [`Trailer::add`].
+    /// Starts a trailer for a file that begins with `header`. Pass the records to [`Trailer::add`].
     pub fn behind(header: &[u8; HEADER_BYTES]) -> Trailer {
         let mut crc = crc32fast::Hasher::new();
         crc.update(header);
         Trailer { records: 0, record_bytes: 0, crc }
     }
 
-    /// Adds the next records of the file.
+    /// Accounts for the next records of the file.
     pub fn add(&mut self, records: u64, bytes: &[u8]) {
         self.records += records;
         self.record_bytes += bytes.len() as u64;
@@ -126,7 +129,7 @@ impl Trailer {
     }
 }
 
-/// The leader's answer to the opening of a backup.
+/// The leader's response to a request to open a backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Opened {
     id: u64,
@@ -142,7 +145,7 @@ pub(crate) fn decode_opened(status: Status, payload: &[u8]) -> Result<Opened, St
     Ok(Opened { id: LE::read_u64(payload), header, bytes: LE::read_u64(&payload[40..]) })
 }
 
-/// A backup being read; see [`crate::Client::backup`]. The node keeps the state until the connection ends.
+/// A backup stream; see [`crate::Client::backup`]. The node keeps the snapshot until the connection closes.
 #[derive(Debug)]
 pub struct Backup {
     connection: Connection,
@@ -157,18 +160,19 @@ impl Backup {
         Backup { connection, opened, timeout, position: 0, ended: false }
     }
 
-    /// Identifies the state.
+    /// Returns the header that identifies the snapshot.
     pub fn header(&self) -> Header {
         self.opened.header
     }
 
-    /// The estimated size of all records, which is never too small.
+    /// Returns an upper bound on the total size of the records.
     pub fn bytes(&self) -> u64 {
         self.opened.bytes
     }
 
-    /// The next records and their number; `None` at the end. Each call has the whole time limit of the client. After an error the backup
-    /// cannot be continued. [`Error::Unavailable`] means that the node is unreachable or has closed the backup: begin a new one.
+    /// Returns the record count and the bytes of the next chunk, or `None` at the end. The client's timeout applies to each call
+    /// separately. A backup cannot be resumed after an error. [`Error::Unavailable`] means that the node is unreachable or has closed the
+    /// backup: start a new one.
     pub fn next_records(&mut self) -> Result<Option<(u64, &[u8])>, Error> {
         if self.ended {
             return Ok(None);
@@ -191,7 +195,7 @@ impl Backup {
             Status::BadRequest | Status::Busy => return Err(gone(Failure::Busy(text()))),
             status => return Err(Error::Refused { status, endpoint, message: text() }),
         }
-        let malformed = || gone(Failure::Malformed(format!("a part of a backup of {} bytes", response.payload.len())));
+        let malformed = || gone(Failure::Malformed(format!("an invalid backup chunk of {} bytes", response.payload.len())));
         let (front, records) = response.payload.split_at_checked(13).ok_or_else(malformed)?;
         let next = decode_u64(&front[1..9]).ok_or_else(malformed)?;
         let count = u64::from(LE::read_u32(&front[9..]));

@@ -1,4 +1,5 @@
-//! Writes a backup file: under a temporary name first, renamed when it is complete and durable. The format is that of [`crate::backup`].
+//! Writes a backup file atomically: to a temporary name first, renamed once it is complete and synced. [`crate::backup`] defines the
+//! format.
 
 use crate::backup::{Header, Trailer};
 use crate::text::hex;
@@ -13,7 +14,7 @@ use std::path::{Path, PathBuf};
 #[derive(Debug)]
 pub struct BackupFile {
     target: PathBuf,
-    /// `FILE.tmp`, in the same folder, so that it can be renamed. Empty once it is renamed.
+    /// `FILE.tmp`, in the target's directory so that it can be renamed. Empty after the rename.
     temporary: PathBuf,
     replace: bool,
     file: BufWriter<File>,
@@ -21,33 +22,33 @@ pub struct BackupFile {
     trailer: Trailer,
 }
 
-/// A complete and durable backup file.
+/// Describes a complete, durable backup file.
 #[derive(Clone, Debug)]
 pub struct Written {
     /// The number of records.
     pub records: u64,
     /// The size of the file.
     pub bytes: u64,
-    /// The SHA-256 of the file, in hexadecimal digits.
+    /// The SHA-256 of the file, in hex.
     pub sha256: String,
 }
 
 impl BackupFile {
-    /// Refuses a target that cannot be written: standard output, a folder, a device, and an existing file unless it may be replaced.
+    /// Rejects an unusable target: standard output, a directory, a device, or an existing file unless `replace` is set.
     pub fn check(target: &Path, replace: bool) -> Result<(), String> {
         if target.as_os_str() == "-" {
             return Err("a backup cannot go to standard output; name a file: a backup must be complete and durable".to_owned());
         }
         match std::fs::metadata(target) {
             Ok(found) if !found.is_file() => {
-                Err(format!("{} is no regular file; name another one, or use `backup -` for a pipe", target.display()))
+                Err(format!("{} is not a regular file; name another one, or use `backup -` for a pipe", target.display()))
             }
             Ok(_) if !replace => Err(format!("{} exists; name another file, or replace it with --force", target.display())),
             _ => Ok(()),
         }
     }
 
-    /// Begins the file. Only its owner may read it, because values may be secret. The errors of all methods name the file.
+    /// Creates the temporary file with mode 0600, because values may be secret. Errors from this and all other methods name the file.
     pub fn create(target: &Path, replace: bool, header: &Header) -> io::Result<BackupFile> {
         let mut temporary = OsString::from(target);
         temporary.push(".tmp");
@@ -65,7 +66,7 @@ impl BackupFile {
         self.file.write_all(bytes).map_err(|error| named(&self.temporary, error))
     }
 
-    /// Adds the next records.
+    /// Appends `count` encoded records.
     pub fn add(&mut self, count: u64, records: &[u8]) -> io::Result<()> {
         self.trailer.add(count, records);
         self.write(records)
@@ -76,7 +77,7 @@ impl BackupFile {
         self.trailer.record_bytes
     }
 
-    /// Completes the file and makes it durable under its name.
+    /// Writes the trailer, syncs the file, and durably renames it to its target.
     pub fn finish(mut self) -> io::Result<Written> {
         self.write(&self.trailer.encode())?;
         let synced = self.file.flush().and_then(|()| self.file.get_ref().sync_all()).and_then(|()| self.file.get_ref().metadata());
@@ -93,7 +94,7 @@ impl BackupFile {
 impl Drop for BackupFile {
     fn drop(&mut self) {
         if !self.temporary.as_os_str().is_empty() {
-            // Ignore errors: the caller reports the error that ended the backup.
+            // Ignore errors: the caller reports the error that aborted the backup.
             let _ = fs::remove_file(&self.temporary);
         }
     }
@@ -103,7 +104,7 @@ fn named(path: &Path, error: io::Error) -> io::Error {
     io::Error::new(error.kind(), format!("{}: {error}", path.display()))
 }
 
-/// Replaces a small file as a whole, so that the old or the new one survives a power cut. Only its owner may read it.
+/// Replaces a small file atomically, so that either the old or the new version survives a power failure. The file gets mode 0600.
 #[doc(hidden)]
 pub fn replace_file(path: &Path, text: &str) -> io::Result<()> {
     let beside = path.with_extension("new");
@@ -114,11 +115,11 @@ pub fn replace_file(path: &Path, text: &str) -> io::Result<()> {
     sync_directory(path)
 }
 
-/// Makes a new file. An older file of that name may be open to others, or a link to another file, so it is removed first, unless another
-/// process is writing it.
+/// Creates and locks a new file. An existing file at `path` may be readable by others or be a link, so it is removed first. Fails if
+/// another process is writing it.
 fn create(path: &Path) -> io::Result<File> {
     let found = fs::symlink_metadata(path).ok();
-    // Stays locked until the new file is.
+    // Keep the old file locked until the new one is locked.
     let _old = found.as_ref().filter(|found| found.is_file()).map(|_| claim(path, File::open(path)?)).transpose()?;
     if found.is_some() {
         fs::remove_file(path)?;
@@ -126,13 +127,13 @@ fn create(path: &Path) -> io::Result<File> {
     claim(path, OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?)
 }
 
-/// Locks a file. Only the process that has locked the file of this name may give the name to another one.
+/// Locks `file` and checks that `path` still refers to it. Only the process that holds this lock may replace `path`.
 fn claim(path: &Path, file: File) -> io::Result<File> {
     let is_free = !matches!(file.try_lock(), Err(TryLockError::WouldBlock));
     if is_free && fs::symlink_metadata(path)?.ino() == file.metadata()?.ino() {
         return Ok(file);
     }
-    Err(io::Error::new(io::ErrorKind::ResourceBusy, "another process is writing this file; wait for its end, or name another file"))
+    Err(io::Error::new(io::ErrorKind::ResourceBusy, "another process is writing this file; wait for it to finish, or name another file"))
 }
 
 fn sync_directory(path: &Path) -> io::Result<()> {

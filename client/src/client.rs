@@ -1,5 +1,5 @@
-//! The client: sends each operation to the leader, within a total time limit. Decides which node gets the next attempt; `attempt.rs`
-//! decides what the result of an attempt means. Starts no threads.
+//! The client: sends each operation to the leader and retries until its timeout. `route.rs` picks the node for each attempt, and
+//! `attempt.rs` classifies the result. Starts no threads.
 
 use crate::attempt::{Decode, Ending, Request, attempt, decode_version, optional};
 use crate::backup::{self, Backup};
@@ -13,18 +13,18 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use std::{fmt, thread};
 
-/// Longer time limits are reduced to this, because adding them to the current time could overflow.
+/// Longer timeouts are clamped to this, because adding them to the current time could overflow.
 const TIMEOUT_MAX: Duration = Duration::from_secs(365 * 24 * 3600);
 /// A larger frame buffer is freed after the operation.
 const FRAME_BYTES_KEPT: usize = 1 << 20;
 
-/// No attempt begins in the last tenth of the total time, or in this time if that is less. If its answer came too late, a write that was
-/// certainly not done would become unknown, and the reasons of the earlier failures would be lost.
+/// No attempt starts in the last tenth of the timeout, capped at this duration. Such an attempt could time out, turning a write that
+/// definitely had no effect into an unknown outcome and hiding the reasons for the earlier failures.
 const RESERVE_MAX: Duration = Duration::from_millis(100);
 
 type Observer = Arc<dyn Fn(&FailedAttempt) + Send + Sync>;
 
-/// The settings of a [`Client`]. Connects to no node.
+/// Configures a [`Client`]. Building one opens no connection.
 #[derive(Clone)]
 pub struct Builder {
     endpoints: Vec<String>,
@@ -33,7 +33,7 @@ pub struct Builder {
     read_attempt: Duration,
     observer: Option<Observer>,
     tls: Option<Tls>,
-    /// The request with which each connection begins.
+    /// The encoded login request, sent first on each connection.
     login: Option<Arc<[u8]>>,
     insecure: bool,
 }
@@ -45,38 +45,40 @@ impl fmt::Debug for Builder {
 }
 
 impl Builder {
-    /// The nodes to ask first, each as `host:port` (client port). One is enough; with more of them the client survives more failures.
+    /// Sets the nodes to try first, each as `host:port` of its client port. One is enough; with more, the client survives more failures.
     pub fn endpoints<E: Into<String>>(mut self, endpoints: impl IntoIterator<Item = E>) -> Builder {
         self.endpoints = endpoints.into_iter().map(Into::into).collect();
         self
     }
 
-    /// Total time of one operation, including all attempts; 5 s by default. No new attempt begins in its last tenth (at most 100 ms).
+    /// Sets the timeout of one operation, including all retries; 5 s by default. No new attempt starts in its last tenth (at most 100 ms).
     pub fn timeout(mut self, timeout: Duration) -> Builder {
         self.timeout = timeout;
         self
     }
 
-    /// Time limit of the connection to one address of a node; 250 ms by default.
+    /// Sets the timeout for connecting to one address of a node; 250 ms by default.
     pub fn connect_timeout(mut self, timeout: Duration) -> Builder {
         self.connect_timeout = timeout;
         self
     }
 
-    /// How long a read waits without receiving a byte before it goes to another node; 500 ms by default. Writes wait for the total time,
-    /// because they are never sent twice.
+    /// Sets how long a read waits without receiving a byte before it tries another node; 500 ms by default. Writes wait for the full
+    /// [`Builder::timeout`], because they are never sent twice.
     pub fn read_attempt_timeout(mut self, timeout: Duration) -> Builder {
         self.read_attempt = timeout;
         self
     }
 
-    /// Speaks TLS with all nodes. Each must prove that it is the host of its endpoint, also a leader that another node names.
+    /// Uses TLS for all connections. Each node's certificate must be valid for the host that the client dials, including a leader that the
+    /// client is redirected to.
     pub fn tls(mut self, tls: impl Into<Option<Tls>>) -> Builder {
         self.tls = tls.into();
         self
     }
 
-    /// Logs in on each connection. The secret is sent to the nodes as it is: without TLS, only to nodes on this machine.
+    /// Logs in on each connection. The secret itself is sent, so without TLS the client logs in only over loopback; see
+    /// [`Builder::insecure`].
     pub fn login(mut self, name: &str, secret: &[u8]) -> Builder {
         let mut request = Vec::new();
         encode_request(&mut request, Command::Auth, name.as_bytes(), &[&[AUTH_LOGIN], secret]);
@@ -84,13 +86,13 @@ impl Builder {
         self
     }
 
-    /// Logs in on other machines also without TLS, for networks that only trusted programs can read.
+    /// Allows logging in to remote nodes without TLS. Use it only on a trusted network.
     pub fn insecure(mut self, insecure: bool) -> Builder {
         self.insecure = insecure;
         self
     }
 
-    /// Opens a connection to one node and logs in there, for load generators and bulk loading. The node need not lead.
+    /// Opens a connection to one node and logs in, for load generators and bulk loading. The node need not be the leader.
     pub fn connect(&self, endpoint: &str, deadline: Instant) -> Result<Connection, Error> {
         match self.open(endpoint, false, deadline) {
             Ending::Done(connection) => Ok(connection),
@@ -102,19 +104,20 @@ impl Builder {
         }
     }
 
-    /// Connects, and waits for the answer to the login: before it, the node judges a request as that of a stranger. Without a login, a
-    /// write waits for the answer to a PING: the operating system accepts connections for a process that hangs, and a node refuses a
-    /// certificate only after the client has begun to send. The write would then have an unknown outcome.
+    /// Connects and waits for the response to the login, because until then the node treats requests as unauthenticated.
+    ///
+    /// Without a login, a write is preceded by a PING. The kernel accepts connections for a hung process, and a node rejects a client
+    /// certificate only after the client has started sending. Either would otherwise leave the write with an unknown outcome.
     fn open(&self, endpoint: &str, writes: bool, deadline: Instant) -> Ending<Connection> {
-        // A node that hangs must leave time for the others.
+        // Limit the handshake, so that a hung node leaves time to try the others.
         let shaken = deadline.min(Instant::now() + self.timeout / (self.endpoints.len() as u32 + 1));
         let mut connection = match Connection::open_with(self.tls.as_ref(), endpoint, self.connect_timeout, shaken) {
             Ok(connection) => connection,
             Err(error) => return Ending::Again(Failure::NotConnected(error.to_string())),
         };
         if self.login.is_some() && self.tls.is_none() && !self.insecure && !connection.is_near() {
-            let reason = "without TLS, the secret would cross the network as it is: use TLS, or `insecure` on a network that you trust";
-            return Ending::Over(Error::Usage(format!("{endpoint} is another machine; {reason}")));
+            let reason = "without TLS, the secret would be sent in plain text: use TLS, or `insecure` on a network that you trust";
+            return Ending::Over(Error::Usage(format!("{endpoint} is not on this machine; {reason}")));
         }
         let mut ping = Vec::new();
         encode_request(&mut ping, Command::Ping, &[], &[]);
@@ -131,7 +134,7 @@ impl Builder {
         }
     }
 
-    /// A function that is called after each failed attempt, for progress messages. It must not block.
+    /// Sets a callback that runs after each failed attempt, for progress messages. It must not block.
     ///
     /// ```
     /// # let node = apexkv_client::testing::MemoryNode::start()?;
@@ -148,14 +151,14 @@ impl Builder {
         self
     }
 
-    /// Checks the settings. [`Error::Usage`] if there is no endpoint, an endpoint is not `host:port`, or a time limit is zero.
+    /// Builds the client. Fails with [`Error::Usage`] if there is no endpoint, an endpoint is not `host:port`, or a timeout is zero.
     pub fn build(mut self) -> Result<Client, Error> {
         if self.endpoints.is_empty() {
             return Err(Error::Usage("no endpoint is given; name at least one node as host:port".to_owned()));
         }
         self.endpoints.iter().try_for_each(|endpoint| crate::check_endpoint(endpoint)).map_err(Error::Usage)?;
         if self.timeout.is_zero() || self.connect_timeout.is_zero() || self.read_attempt.is_zero() {
-            return Err(Error::Usage("a time limit is zero; give at least 1ms".to_owned()));
+            return Err(Error::Usage("a timeout is zero; give at least 1ms".to_owned()));
         }
         self.timeout = self.timeout.min(TIMEOUT_MAX);
         let route = Route::new(self.endpoints.clone());
@@ -163,21 +166,21 @@ impl Builder {
     }
 }
 
-/// A blocking client of one cluster. The [crate's documentation](crate) explains its results.
+/// A blocking client for one cluster. The [crate documentation](crate) explains the possible outcomes of a write.
 #[derive(Debug)]
 pub struct Client {
     settings: Builder,
     route: Route,
-    /// The open connection to the node that answered last, without outstanding requests.
+    /// The idle connection to the node that responded last.
     connection: Option<Connection>,
     frame: Vec<u8>,
     last_endpoint: Option<String>,
-    /// The highest version in an answer, so that reads of old data are not older than that.
+    /// The highest version seen in a response. Stale reads require at least this version, so they never go back in time.
     pub(crate) seen: u64,
 }
 
 impl Client {
-    /// The default settings, without endpoints.
+    /// Returns a builder with the default settings and no endpoints.
     pub fn builder() -> Builder {
         Builder {
             endpoints: Vec::new(),
@@ -191,7 +194,7 @@ impl Client {
         }
     }
 
-    /// Its settings, for a similar client.
+    /// Returns this client's settings, to build a similar client.
     pub fn settings(&self) -> Builder {
         self.settings.clone()
     }
@@ -201,7 +204,7 @@ impl Client {
         self.perform(Command::Set, key, &[value], decode_version).inspect(|version| self.saw(*version))
     }
 
-    /// Reads a value; `None` if the key is absent. Linearizable: the result includes every write that was done before the call.
+    /// Reads a value; `None` if the key is absent. Linearizable: the result reflects every write that completed before the call.
     pub fn get(&mut self, key: &[u8]) -> Result<Option<Vec<u8>>, Error> {
         self.perform(Command::Get, key, &[], optional(|_, payload: &[u8]| Ok(payload.to_vec())))
     }
@@ -210,12 +213,12 @@ impl Client {
     pub fn get_versioned(&mut self, key: &[u8]) -> Result<Option<(u64, Vec<u8>)>, Error> {
         let decode = |_, payload: &[u8]| match payload.split_first_chunk() {
             Some((version, value)) => Ok((u64::from_le_bytes(*version), value.to_vec())),
-            None => Err(format!("a GETV with {} bytes, fewer than its version has", payload.len())),
+            None => Err(format!("a GETV response of {} bytes, too short for a version", payload.len())),
         };
         self.perform(Command::Getv, key, &[], optional(decode)).inspect(|found| self.saw(found.as_ref().map_or(0, |(version, _)| *version)))
     }
 
-    /// Removes a key and returns the version of the deletion; `None` if the key was absent.
+    /// Deletes a key and returns the version of the deletion; `None` if the key was absent.
     pub fn delete(&mut self, key: &[u8]) -> Result<Option<u64>, Error> {
         self.perform(Command::Del, key, &[], optional(decode_version)).inspect(|version| self.saw(version.unwrap_or(0)))
     }
@@ -226,7 +229,7 @@ impl Client {
         self.perform(Command::Cas, key, &[&expected.to_le_bytes(), value], decode_version).inspect(|version| self.saw(*version))
     }
 
-    /// Checks, changes and reads several keys together, or not at all. A failed condition is a result, not an error.
+    /// Checks, writes and reads several keys atomically. A failed condition is not an error: it returns [`Transacted::Refused`].
     pub fn transact(&mut self, transaction: &Transaction) -> Result<Transacted, Error> {
         self.perform(Command::Txn, &[], &[&transaction.encode()], decode_transacted).inspect(|done| {
             let (Transacted::Done { version, keys } | Transacted::Refused { current: version, keys, .. }) = done;
@@ -234,27 +237,27 @@ impl Client {
         })
     }
 
-    /// Begins a backup: the whole state at one index, which includes every write that was done before the call. It uses its own connection
-    /// to the leader, and continues if that node loses the leadership.
+    /// Starts a backup: a snapshot at one log index that includes every write completed before the call. The backup has its own connection
+    /// to the leader, and continues if that node loses leadership.
     pub fn backup(&mut self) -> Result<Backup, Error> {
         let opened = self.perform(Command::Backup, &[], &[&[BACKUP_OPEN]], backup::decode_opened)?;
-        let connection = self.connection.take().expect("the connection over which an operation was done is kept");
+        let connection = self.connection.take().expect("a successful operation keeps its connection");
         Ok(Backup::new(connection, opened, self.settings.timeout))
     }
 
-    /// The STATUS of one node as JSON text. The node need not lead. Makes one attempt.
+    /// Returns the STATUS of one node as JSON. The node need not be the leader. Does not retry.
     pub fn status(&self, endpoint: &str) -> Result<String, Error> {
         let decode = |_, payload: &[u8]| String::from_utf8(payload.to_vec()).map_err(|_| "a STATUS that is not UTF-8".to_owned());
         self.ask(endpoint, Command::Status, &[], decode).map(|(_, status)| status)
     }
 
-    /// The STATUS of each endpoint of the settings, in their order; see [`Client::status`].
+    /// Returns the STATUS of each configured endpoint, in order; see [`Client::status`].
     pub fn status_all(&self) -> Vec<(String, Result<String, Error>)> {
         self.endpoints().iter().map(|endpoint| (endpoint.clone(), self.status(endpoint))).collect()
     }
 
-    /// The round-trip time of `payload` (up to 1,024 bytes) to one node. The node need not lead. The connection is new, and opening it is
-    /// not included.
+    /// Measures the round-trip time of `payload` (up to 1,024 bytes) to one node, which need not be the leader. Uses a new connection; the
+    /// time to open it is not included.
     pub fn ping(&self, endpoint: &str, payload: &[u8]) -> Result<Duration, Error> {
         if payload.len() > MAX_PING as usize {
             return Err(Error::Usage(format!("a ping has {} bytes; send at most {MAX_PING}", payload.len())));
@@ -263,17 +266,17 @@ impl Client {
         self.ask(endpoint, Command::Ping, &[payload], decode).map(|(round_trip, ())| round_trip)
     }
 
-    /// The endpoints of the settings.
+    /// Returns the configured endpoints.
     pub fn endpoints(&self) -> &[String] {
         self.route.endpoints()
     }
 
-    /// The endpoint that answered the last operation; `None` before the first answer.
+    /// Returns the endpoint that handled the last operation; `None` before the first response.
     pub fn endpoint(&self) -> Option<&str> {
         self.last_endpoint.as_deref()
     }
 
-    /// Performs one operation: asks one node after another until an attempt ends the operation or its time is over.
+    /// Runs one operation: tries one node after another until an attempt succeeds, fails permanently, or the timeout expires.
     pub(crate) fn perform<T>(&mut self, command: Command, key: &[u8], value: &[&[u8]], decode: impl Decode<T>) -> Result<T, Error> {
         check_sizes(command, key, value)?;
         let mut frame = std::mem::take(&mut self.frame);
@@ -281,7 +284,7 @@ impl Client {
         encode_request(&mut frame, command, key, value);
         let started = Instant::now();
         let deadline = started + self.settings.timeout;
-        // A TXN whose second count is 0 has no writes, and most kinds of AUTH neither.
+        // A TXN is a write if its second count (the writes) is not 0. Among AUTH requests, only `AUTH_PUT` is.
         let writes = match command {
             Command::Txn => value[0][2..4] != [0, 0],
             Command::Auth => value[0] == [AUTH_PUT],
@@ -324,7 +327,7 @@ impl Client {
         attempts.push(attempt);
     }
 
-    /// One attempt, on the open connection if it leads to `endpoint`, otherwise on a new one.
+    /// Makes one attempt, reusing the open connection if it goes to `endpoint`.
     fn attempt_at<T>(&mut self, endpoint: &str, request: &Request<'_>, decode: &impl Decode<T>) -> Ending<T> {
         let kept = self.connection.take().filter(|connection| connection.endpoint() == endpoint && connection.is_fresh());
         let mut connection = match kept.map_or_else(|| self.settings.open(endpoint, request.writes, request.deadline), Ending::Done) {
@@ -340,13 +343,13 @@ impl Client {
             self.last_endpoint = Some(endpoint.to_owned());
         }
         match &ending {
-            // The next operation starts at this node. After a PEEK it may be a follower, which then names the leader.
+            // The next operation starts at this node. After a PEEK that may be a follower, which will redirect to the leader.
             Ending::Done(_) => self.route.answered(),
             Ending::Over(Error::Conflict { current }) => {
                 self.route.answered();
                 self.saw(*current);
             }
-            // The node may have lost the leadership: the next operation starts at another one.
+            // The node may have lost leadership, so the next operation starts at another one.
             Ending::Over(Error::Unknown { .. }) => {
                 self.route.failed();
             }
@@ -355,12 +358,12 @@ impl Client {
         ending
     }
 
-    /// Notes a version in an answer.
+    /// Records a version seen in a response.
     pub(crate) fn saw(&mut self, version: u64) {
         self.seen = self.seen.max(version);
     }
 
-    /// One attempt at one node, which need not lead, on a new connection. Also returns the time from sending to the answer.
+    /// Makes one attempt on a new connection to one node, which need not be the leader. Also returns the round-trip time.
     fn ask<T>(&self, endpoint: &str, command: Command, value: &[&[u8]], decode: impl Decode<T>) -> Result<(Duration, T), Error> {
         crate::check_endpoint(endpoint).map_err(Error::Usage)?;
         let mut frame = Vec::new();
@@ -369,7 +372,7 @@ impl Client {
         let (deadline, silence) = (started + self.settings.timeout, self.settings.read_attempt);
         let request = Request { command, writes: false, frame: &frame, deadline, silence };
         let mut sent = started;
-        // A node without a leader may refuse the login, but answers PING and STATUS without it.
+        // A node without a leader may reject the login, but it serves PING and STATUS without one.
         let opened = match self.settings.open(endpoint, false, request.deadline) {
             Ending::Again(Failure::NotLeader { .. } | Failure::Busy(_)) => {
                 Builder { login: None, ..self.settings() }.open(endpoint, false, deadline)
@@ -395,7 +398,7 @@ impl Client {
     }
 }
 
-/// Refuses sizes that no node accepts. The flags of a node may set lower limits.
+/// Rejects sizes that no node accepts. A node's flags may set lower limits.
 fn check_sizes(command: Command, key: &[u8], value: &[&[u8]]) -> Result<(), Error> {
     if key.is_empty()
         && !matches!(command, Command::Scan | Command::Backup | Command::Txn | Command::Peek | Command::Auth | Command::Member)
@@ -403,12 +406,12 @@ fn check_sizes(command: Command, key: &[u8], value: &[&[u8]]) -> Result<(), Erro
         return Err(Error::Usage("the key is empty; a key has at least 1 byte".to_owned()));
     }
     if key.len() > LARGEST_KEY {
-        return Err(Error::Usage(format!("the key has {} bytes, at most {LARGEST_KEY} are possible; use a shorter key", key.len())));
+        return Err(Error::Usage(format!("the key has {} bytes, the maximum is {LARGEST_KEY}; use a shorter key", key.len())));
     }
     let value_length: usize = value.iter().map(|part| part.len()).sum();
     if value_length > LARGEST_VALUE + 8 {
         let remedy = "split the value over several keys";
-        return Err(Error::Usage(format!("the value has {value_length} bytes, at most {LARGEST_VALUE} are possible; {remedy}")));
+        return Err(Error::Usage(format!("the value has {value_length} bytes, the maximum is {LARGEST_VALUE}; {remedy}")));
     }
     Ok(())
 }

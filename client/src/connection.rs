@@ -1,5 +1,5 @@
-//! One TCP connection that sends requests and receives their responses in order. Knows frames and time limits, but no leaders, and sends
-//! nothing twice. Its memory grows with the bytes that have arrived, not with an announced length.
+//! One TCP connection that sends requests and receives their responses in order. Handles framing and deadlines, but not redirects or
+//! retries. The input buffer grows with the bytes actually received, never with an announced length.
 
 use crate::endpoint;
 use crate::protocol::{Command, EXTENDED, EXTENDED_RESPONSE_HEADER, ResponseHeader, Status, encode_request, response_crc};
@@ -10,17 +10,17 @@ use std::os::fd::{AsFd, BorrowedFd};
 use std::time::{Duration, Instant};
 use std::{error, fmt};
 
-/// The longest accepted payload: a page of a scan has up to 4 MiB, plus one pair of the largest key (1 MiB) and value (64 MiB).
+/// The maximum accepted payload. A scan page has up to 4 MiB, plus one pair with the largest key (1 MiB) and value (64 MiB).
 pub const MAX_RESPONSE_PAYLOAD: usize = 72 << 20;
 
 /// Initial size of the input buffer.
 const INPUT_BYTES: usize = 64 << 10;
 /// A larger input buffer is freed when it is empty.
 const INPUT_BYTES_KEPT: usize = 1 << 20;
-/// After this time without progress, a send reads responses that have arrived.
+/// After this long without progress, a blocked send reads the responses that have arrived.
 const SEND_SLICE: Duration = Duration::from_millis(20);
 
-/// A connection to one node. Its methods block until their deadline at most.
+/// A connection to one node. No method blocks past its deadline.
 #[derive(Debug)]
 pub struct Connection {
     stream: TcpStream,
@@ -28,31 +28,31 @@ pub struct Connection {
     session: Option<Session>,
     endpoint: String,
     input: Vec<u8>,
-    /// The bytes `input[start..end]` have arrived and are not consumed yet.
+    /// `input[start..end]` holds the bytes that are received but not yet consumed.
     start: usize,
     end: usize,
     read_timeout: Duration,
-    /// No response has arrived yet, so the other side may be no client port of a node.
+    /// No response has arrived yet, so the endpoint may not be an ApexKV client port at all.
     is_unproven: bool,
 }
 
 /// The response to one request. The payload borrows the connection's buffer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Response<'a> {
-    /// How the request ended; a status that this version does not know is [`Status::Unknown`].
+    /// The status. One that this release does not know becomes [`Status::Unknown`].
     pub status: Status,
     /// The status byte as received, without the extended bit.
     pub status_byte: u8,
-    /// Its content depends on the command and the status; see [`crate::protocol`].
+    /// The payload, which depends on the command and the status; see [`crate::protocol`].
     pub payload: &'a [u8],
-    /// The request id of an extended response, whose CRC is correct.
+    /// The request id, if this is an extended response. Its CRC has been verified.
     pub request_id: Option<u64>,
 }
 
 /// A send that failed.
 #[derive(Debug)]
 pub struct SendError {
-    /// Bytes that the operating system accepted and that may have left. 0 means that the node has seen none of them.
+    /// The number of bytes that the kernel accepted and may have sent. 0 means that the node has received nothing.
     pub accepted: usize,
     /// The cause.
     pub source: io::Error,
@@ -78,31 +78,31 @@ fn is_timeout(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut)
 }
 
-/// Adds to a TLS handshake that got no answer what kind of port the endpoint may be.
+/// Adds a hint to a failed TLS handshake: the endpoint may be the wrong kind of port.
 fn explain_handshake(endpoint: &str, error: io::Error) -> io::Error {
     let hint = endpoint::client_port_hint(endpoint, -1000);
     let text = match error.kind() {
-        _ if is_timeout(&error) => "the TLS handshake got no answer in time; the node hangs, or this is a server without TLS".to_owned(),
+        _ if is_timeout(&error) => "the TLS handshake timed out; the node is hung, or this server does not use TLS".to_owned(),
         io::ErrorKind::ConnectionReset => format!("{error} in the TLS handshake; if this is a node's peer port, {hint}"),
         _ => return error,
     };
     io::Error::new(error.kind(), text)
 }
 
-/// The socket's time limit for a wait of `left`, rounded down to a power of two of milliseconds. So consecutive operations rarely need the
-/// system call that changes it. The caller waits again until `left` is over.
+/// Returns the socket timeout for a wait of `remaining`, rounded down to a power of two in milliseconds, so that consecutive operations
+/// rarely need a system call to change it. The caller loops until `remaining` has passed.
 fn wait_slice(left: Duration) -> Duration {
     let milliseconds = left.as_millis().clamp(1, 1 << 16);
     Duration::from_millis(1 << milliseconds.ilog2())
 }
 
 impl Connection {
-    /// Connects to `endpoint` (`host:port`). Each of its addresses gets the time `per_address`, and all end at `deadline`.
+    /// Connects to `endpoint` (`host:port`). Tries each of its addresses for up to `per_address`, and gives up at `deadline`.
     pub fn open(endpoint: &str, per_address: Duration, deadline: Instant) -> io::Result<Connection> {
         Connection::open_with(None, endpoint, per_address, deadline)
     }
 
-    /// As [`Connection::open`], through TLS if `tls` is given. The node must then prove that it is the host of `endpoint`.
+    /// Like [`Connection::open`], but over TLS if `tls` is given. The node's certificate must be valid for the host of `endpoint`.
     pub(crate) fn open_with(tls: Option<&Tls>, endpoint: &str, per_address: Duration, deadline: Instant) -> io::Result<Connection> {
         let stream = endpoint::connect(endpoint, per_address, deadline)?;
         let session = tls.map(|tls| Session::begin(tls, endpoint, &stream, deadline)).transpose();
@@ -114,7 +114,7 @@ impl Connection {
         Ok(Connection { stream, session, endpoint, input, start: 0, end: 0, read_timeout, is_unproven: true })
     }
 
-    /// Whether the node runs on this machine.
+    /// Whether the node's address is a loopback address.
     pub(crate) fn is_near(&self) -> bool {
         self.stream.peer_addr().is_ok_and(|address| address.ip().to_canonical().is_loopback())
     }
@@ -131,8 +131,8 @@ impl Connection {
         self.send(&frame, deadline)
     }
 
-    /// Sends `bytes`, which must be whole frames. While the socket accepts no data, responses are received, so that a long pipeline and its
-    /// responses cannot block each other. After an error the connection must not be used for further requests.
+    /// Sends `bytes`, which must be whole frames. While the socket is full, buffers incoming responses, so that a long pipeline cannot
+    /// deadlock with its own responses. After an error, do not send further requests on the connection.
     pub fn send(&mut self, bytes: &[u8], deadline: Instant) -> Result<(), SendError> {
         let mut accepted = 0;
         while accepted < bytes.len() {
@@ -151,7 +151,7 @@ impl Connection {
                     Ok(()) => continue,
                     Err(error) => error,
                 },
-                Err(error) if is_timeout(&error) => io::Error::new(io::ErrorKind::TimedOut, "the time limit passed while sending"),
+                Err(error) if is_timeout(&error) => io::Error::new(io::ErrorKind::TimedOut, "timed out while sending"),
                 Err(error) => error,
             };
             return Err(SendError { accepted, source });
@@ -159,7 +159,7 @@ impl Connection {
         Ok(())
     }
 
-    /// Reads the bytes that have arrived, without waiting. [`Connection::receive`] reports the end of the stream.
+    /// Buffers the bytes that have arrived, without blocking. End of stream is left for [`Connection::receive`] to report.
     fn collect(&mut self) -> io::Result<()> {
         self.make_room()?;
         self.stream.set_nonblocking(true)?;
@@ -173,7 +173,7 @@ impl Connection {
         Ok(())
     }
 
-    /// Receives once, behind the bytes that have arrived.
+    /// Reads once from the socket into the free end of the input buffer.
     fn read(&mut self) -> io::Result<usize> {
         let free = &mut self.input[self.end..];
         match &mut self.session {
@@ -187,7 +187,7 @@ impl Connection {
         self.receive_while_alive(deadline, Duration::MAX)
     }
 
-    /// Like [`Connection::receive`], but fails when no byte has arrived for `silence`.
+    /// Like [`Connection::receive`], but also fails if no byte arrives for `idle_timeout`.
     pub fn receive_while_alive(&mut self, deadline: Instant, silence: Duration) -> io::Result<Response<'_>> {
         let header = loop {
             match self.complete_response().map_err(|error| self.explain(error))? {
@@ -208,7 +208,7 @@ impl Connection {
         Ok(Response { status: header.status, status_byte, payload, request_id: header.extended.map(|(id, _)| id) })
     }
 
-    /// Adds to the failure of the first response what kind of port the endpoint is, or may be.
+    /// If the very first response fails, adds a hint about what kind of port the endpoint seems to be.
     #[cold]
     fn explain(&self, error: io::Error) -> io::Error {
         if !self.is_unproven {
@@ -219,13 +219,13 @@ impl Connection {
         let line = arrived.split(|byte| !(b' '..=b'~').contains(byte)).next().unwrap_or_default();
         let line = String::from_utf8_lossy(&line[..line.len().min(60)]);
         let text = match arrived {
-            // A peer port asks for the certificate of a node.
+            // A peer port requires a node certificate.
             [] if error.kind() == io::ErrorKind::InvalidData => format!("{error}; if this is a node's peer port, {}", hint(-1000)),
-            [] => format!("{error}; if this is a node's peer port, {}; Redis and HTTP servers may not answer either", hint(-1000)),
+            [] => format!("{error}; if this is a node's peer port, {}; Redis and HTTP servers may not respond either", hint(-1000)),
             [0x15, 3, ..] => "this port speaks TLS only: see --tls-dir".to_owned(),
             _ if line.starts_with("HTTP/") => format!("this port speaks HTTP; if it is a node's admin port, {}", hint(1000)),
-            [b'-' | b'+', ..] if line.len() > 3 => format!("this port speaks only the Redis protocol, and is no ApexKV node: {line:?}"),
-            _ if line.len() > 4 => format!("this port speaks another protocol, and is no ApexKV node: {line:?}"),
+            [b'-' | b'+', ..] if line.len() > 3 => format!("this port speaks only the Redis protocol, and is not an ApexKV node: {line:?}"),
+            _ if line.len() > 4 => format!("this port speaks another protocol, and is not an ApexKV node: {line:?}"),
             _ => return error,
         };
         io::Error::new(error.kind(), text)
@@ -236,14 +236,14 @@ impl Connection {
         matches!(self.complete_response(), Ok(Some(_)) | Err(_))
     }
 
-    /// The header of the next response, if the whole response has arrived. Refuses too long a payload as soon as the header is known.
+    /// Returns the header of the next response once all of it has arrived. Rejects an oversized payload as soon as the header is known.
     fn complete_response(&self) -> io::Result<Option<ResponseHeader>> {
         let Some(header) = ResponseHeader::parse(&self.input[self.start..self.end]) else {
             return Ok(None);
         };
         let payload = header.payload_length as usize;
         if payload > MAX_RESPONSE_PAYLOAD {
-            return Err(invalid(format!("a response announces {payload} bytes, but at most {MAX_RESPONSE_PAYLOAD} are possible")));
+            return Err(invalid(format!("a response announces {payload} bytes, but the maximum is {MAX_RESPONSE_PAYLOAD}")));
         }
         Ok((self.end - self.start >= header.header_bytes() + payload).then_some(header))
     }
@@ -274,7 +274,7 @@ impl Connection {
         }
     }
 
-    /// Makes enough bytes free after `end` for one receive: moves the received bytes to the front, or doubles a full buffer.
+    /// Ensures free space after `end` for one read, by moving the buffered bytes to the front or doubling the buffer.
     fn make_room(&mut self) -> io::Result<()> {
         if self.start == self.end {
             (self.start, self.end) = (0, 0);
@@ -293,15 +293,15 @@ impl Connection {
         let size_max = 2 * (MAX_RESPONSE_PAYLOAD + EXTENDED_RESPONSE_HEADER);
         if self.end > self.input.len() / 2 || self.input.len() - self.end < least {
             if self.end + least > size_max {
-                return Err(invalid(format!("{} bytes of responses wait to be read; read them before sending more", self.end)));
+                return Err(invalid(format!("{} bytes of responses are unread; read them before sending more", self.end)));
             }
             self.input.resize((2 * self.input.len()).min(size_max), 0);
         }
         Ok(())
     }
 
-    /// Whether the connection can take a new request: no bytes are left over, and the node has not closed it. The node may still die
-    /// directly after this check.
+    /// Whether the connection can take a new request: it has no leftover bytes, and the node has not closed it. The node may still die
+    /// right after this check.
     pub(crate) fn is_fresh(&self) -> bool {
         if self.start != self.end || self.stream.set_nonblocking(true).is_err() {
             return false;

@@ -1,5 +1,5 @@
-//! Endpoints (`host:port`): their syntax, and connecting to them. A name is resolved at each connect and never cached, because a node may
-//! come back under another address.
+//! Validates endpoints (`host:port`) and connects to them. Names are resolved on every connect and never cached, because a node may come
+//! back with a different address.
 
 use std::io;
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
@@ -8,26 +8,26 @@ use std::time::{Duration, Instant};
 /// The longest accepted endpoint: a DNS name has at most 253 bytes, a port 5.
 const MAX_ENDPOINT: usize = 260;
 
-/// Checks the syntax of `endpoint`: `host:port`, with an IPv6 address in brackets (`[::1]:9001`). Resolves nothing. The error message names
-/// the remedy.
+/// Checks that `endpoint` is `host:port`, with an IPv6 address in brackets (`[::1]:9001`). Does not resolve the name. The error says how to
+/// fix it.
 pub fn check_endpoint(endpoint: &str) -> Result<(), String> {
     split(endpoint).map(|_| ())
 }
 
-/// Host without brackets, and port.
+/// Splits an endpoint into its host, without brackets, and its port.
 fn split(endpoint: &str) -> Result<(&str, u16), String> {
     let refuse = |reason: &str| Err(format!("endpoint {endpoint:?} {reason}; write it as host:port, for example localhost:9001"));
     if endpoint.len() > MAX_ENDPOINT {
-        return Err(format!("an endpoint has {} bytes, at most {MAX_ENDPOINT} are possible; write it as host:port", endpoint.len()));
+        return Err(format!("an endpoint has {} bytes, the maximum is {MAX_ENDPOINT}; write it as host:port", endpoint.len()));
     }
     if endpoint.contains("://") {
         return refuse("is a URL with a scheme");
     }
     if endpoint.contains(',') {
-        return refuse("has a comma, but is one address");
+        return refuse("contains a comma, but must be a single address");
     }
     if endpoint.contains(|letter: char| letter.is_whitespace() || letter == '\u{feff}') {
-        return refuse("has a blank, a line end or a byte order mark");
+        return refuse("contains whitespace or a byte order mark");
     }
     let Some((host, port)) = endpoint.rsplit_once(':') else {
         return refuse("has no port");
@@ -38,7 +38,7 @@ fn split(endpoint: &str) -> Result<(&str, u16), String> {
         return refuse("has no host");
     }
     if host.contains(|letter: char| letter.is_control() || "/@[]".contains(letter)) {
-        return refuse("has a host with a character that no host name has");
+        return refuse("has an invalid character in its host");
     }
     if bracketed.is_none() && host.contains(':') {
         return refuse("has an IPv6 address without brackets ([::1]:9001)");
@@ -50,7 +50,7 @@ fn split(endpoint: &str) -> Result<(&str, u16), String> {
     }
 }
 
-/// Says where clients connect if `endpoint` is the port of a node that is `offset` above its client port.
+/// Returns a hint that names the client port, assuming that `endpoint` is a node's port `offset` above its client port.
 pub(crate) fn client_port_hint(endpoint: &str, offset: i32) -> String {
     let shifted = endpoint.rsplit_once(':').and_then(|(host, port)| Some((host, u16::try_from(port.parse::<i32>().ok()? - offset).ok()?)));
     shifted.map_or("clients connect to its peer port + 1000".to_owned(), |(host, port)| format!("clients connect to {host}:{port}"))
@@ -62,15 +62,15 @@ pub(crate) fn host(endpoint: &str) -> Result<&str, String> {
     split(endpoint).map(|(host, _)| host)
 }
 
-/// Connects to the first address of `endpoint` that accepts. Each address gets the time `per_address`, and all end at `deadline`. Resolving
-/// the name is not limited by these times.
+/// Connects to the first address of `endpoint` that accepts. Tries each address for up to `per_address`, and gives up at `deadline`.
+/// Neither limit applies to name resolution.
 pub(crate) fn connect(endpoint: &str, per_address: Duration, deadline: Instant) -> io::Result<TcpStream> {
     let (host, port) = split(endpoint).map_err(|reason| io::Error::new(io::ErrorKind::InvalidInput, reason))?;
     let mut last = io::Error::new(io::ErrorKind::NotFound, "the name resolves to no address");
     for address in (host, port).to_socket_addrs()? {
         let left = deadline.saturating_duration_since(Instant::now()).min(per_address);
         if left.is_zero() {
-            return Err(io::Error::new(io::ErrorKind::TimedOut, "the time limit passed while connecting"));
+            return Err(io::Error::new(io::ErrorKind::TimedOut, "timed out while connecting"));
         }
         match connect_address(address, left) {
             Ok(stream) => return Ok(stream),
@@ -82,9 +82,9 @@ pub(crate) fn connect(endpoint: &str, per_address: Duration, deadline: Instant) 
 
 fn connect_address(address: SocketAddr, limit: Duration) -> io::Result<TcpStream> {
     let stream = TcpStream::connect_timeout(&address, limit)?;
-    // A connection to a free local port in the range of outgoing ports can connect to itself.
+    // TCP self-connect: dialing an unused local port in the ephemeral range can connect the socket to itself.
     if stream.local_addr()? == address {
-        return Err(io::Error::new(io::ErrorKind::ConnectionRefused, "no program listens there"));
+        return Err(io::Error::new(io::ErrorKind::ConnectionRefused, "nothing is listening on that port"));
     }
     stream.set_nodelay(true)?;
     Ok(stream)

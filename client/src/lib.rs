@@ -1,4 +1,4 @@
-//! The client side of ApexKV. The program `apexkv-client` is in `main.rs` and `cli/`; the library needs neither.
+//! The ApexKV client library. The `apexkv-client` binary is in `main.rs` and `cli/`; the library depends on neither.
 //!
 //! | file | what it does |
 //! |---|---|
@@ -6,12 +6,12 @@
 //! | `endpoint` | checks `host:port` and connects |
 //! | `connection` | [`Connection`]: sends frames and receives responses on one socket |
 //! | `pipeline` | [`Pipeline`]: many requests before the first response |
-//! | `attempt`, `route` | what the result of one attempt means, and which node is asked next |
+//! | `attempt`, `route` | classify the result of one attempt, and pick the node for the next |
 //! | `client`, `scan`, `transaction`, `update`, `member` | [`Client`]: operations that find the leader |
-//! | [`backup`], `backup_file` | the state of a cluster as a stream and as a file |
-//! | `user` | what users may do; needs the cargo feature `users`, which a program that only logs in can leave out |
-//! | [`tls`] | certificates and sessions; needs the cargo feature `tls` |
-//! | `input` | input as people type and save it, for the programs of ApexKV |
+//! | [`backup`], `backup_file` | backups as a stream and as a file |
+//! | `user` | users and permissions; needs the cargo feature `users`, which logging in does not |
+//! | [`tls`] | certificates and TLS sessions; needs the cargo feature `tls` |
+//! | `input` | lenient parsing of user input, for the ApexKV binaries |
 //! | [`text`], [`testing`] | bytes as printable text; an in-memory node for tests |
 #![doc = include_str!("../README.md")]
 

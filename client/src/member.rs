@@ -1,53 +1,54 @@
-//! Orders about the members of the cluster; [`crate::protocol`] has their bytes.
+//! Membership changes and leadership transfer. [`crate::protocol`] specifies the wire format.
 
 use crate::attempt::Decode;
 use crate::client::Client;
 use crate::error::Error;
 use crate::protocol::{Command, Status};
 
-/// An order. It names members by the numbers in STATUS, because the name of a member may belong to another machine soon.
+/// A membership change or leadership transfer. Members are identified by their number in STATUS, because an id can be reused by another
+/// machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MemberOrder {
-    /// Make a node a member.
+    /// Adds a node to the cluster.
     Add {
-        /// Its `--id`.
+        /// The node's `--id`.
         id: String,
-        /// It receives all data, and never votes.
+        /// Whether it stays a learner, which replicates all data but never votes.
         learner: bool,
     },
-    /// Take a member out.
+    /// Removes a member.
     Remove {
-        /// Its number.
+        /// The member's number.
         number: u32,
-        /// Also if fewer nodes may fail afterwards.
+        /// Proceed even if the cluster will tolerate fewer failures.
         consent: bool,
     },
-    /// Let a learner vote as soon as it can.
+    /// Makes a learner a voter as soon as it has caught up.
     Promote(u32),
-    /// Put another node in the place of a member.
+    /// Replaces a member with another node.
     Replace {
-        /// The number of the member that leaves.
+        /// The number of the member to replace.
         number: u32,
-        /// The `--id` of the new one; empty for the same as before.
+        /// The `--id` of the new node; empty to keep the same id.
         id: String,
     },
-    /// Hand leadership to a member.
+    /// Transfers leadership to a member.
     Transfer(u32),
 }
 
-/// How far an order has come, with a text for people.
+/// The progress of a [`MemberRequest`], with a human-readable description.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MemberProgress {
-    /// It is carried out.
+    /// The change is complete.
     Done(String),
-    /// That is under way, or waits for something. Send the order again.
+    /// The change is in progress or waiting for something. Send the request again.
     UnderWay(String),
-    /// Fewer nodes may fail afterwards. Send the order again with consent.
+    /// The cluster would tolerate fewer failures afterwards. Send the request again with `consent`.
     NeedsConsent(String),
 }
 
 impl MemberOrder {
-    /// The value of the request.
+    /// Encodes the value field of the MEMBER request.
     fn encode(&self) -> Vec<u8> {
         let (action, flags, number, id) = match self {
             MemberOrder::Add { id, learner } => (1, 2 * u8::from(*learner), 0, &**id),
@@ -61,10 +62,11 @@ impl MemberOrder {
 }
 
 impl Client {
-    /// Gives an order to the leader, which answers at once and forgets the order. So repeat it until it is [`MemberProgress::Done`].
+    /// Sends a membership request to the leader, which responds immediately and does not remember it. Repeat the call until it returns
+    /// [`MemberProgress::Done`].
     ///
     /// # Errors
-    /// [`Error::Refused`] with the reason and the remedy if the order is impossible.
+    /// [`Error::Refused`], with the reason and the remedy, if the change is not possible.
     pub fn member(&mut self, order: &MemberOrder) -> Result<MemberProgress, Error> {
         self.perform(Command::Member, &[], &[&order.encode()], decode())
     }
@@ -86,7 +88,7 @@ fn decode() -> impl Decode<MemberProgress> {
 mod tests {
     use super::*;
 
-    /// The bytes never change.
+    /// These bytes are part of the protocol and must never change.
     #[test]
     fn an_order_names_a_member_by_its_number() {
         assert_eq!(MemberOrder::Add { id: "n4:1".to_owned(), learner: true }.encode(), b"\x01\x02\0\0\0\0n4:1");

@@ -1,5 +1,5 @@
-//! A pipeline: many requests on one connection before the first response is read, for load generators, bulk loading and tests. It talks to
-//! one node, follows no redirection and sends nothing twice, so the caller must handle every status.
+//! Pipelining: sends many requests on one connection before reading the first response. For load generators, bulk loading and tests. A
+//! pipeline talks to one node and neither follows redirects nor retries, so the caller must handle every status.
 
 use crate::connection::{Connection, Response, SendError};
 use crate::protocol::{Command, encode_request};
@@ -7,7 +7,7 @@ use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::time::Instant;
 
-/// Requests that are buffered, sent together, and answered in their order.
+/// Buffers requests, sends them together, and returns their responses in order.
 ///
 /// ```
 /// # let node = apexkv_client::testing::MemoryNode::start()?;
@@ -34,7 +34,7 @@ pub struct Pipeline {
 }
 
 impl Pipeline {
-    /// A pipeline on a connection without outstanding requests.
+    /// Creates a pipeline. The connection must have no outstanding requests.
     pub fn new(connection: Connection) -> Pipeline {
         Pipeline { connection, output: Vec::new(), outstanding: 0 }
     }
@@ -44,7 +44,7 @@ impl Pipeline {
         self.connection.endpoint()
     }
 
-    /// Adds a plain request to the next flush. The parts of the value are joined.
+    /// Queues a plain request for the next flush. The parts of `value` are concatenated.
     pub fn push(&mut self, command: Command, key: &[u8], value: &[&[u8]]) {
         encode_request(&mut self.output, command, key, value);
         self.outstanding += 1;
@@ -66,7 +66,7 @@ impl Pipeline {
         sent
     }
 
-    /// Waits for the response to the oldest unanswered request. Call it at most [`Pipeline::outstanding`] times after a flush. After an
+    /// Waits for the response to the oldest outstanding request. Call it at most [`Pipeline::outstanding`] times after a flush. After an
     /// error the pipeline must be dropped.
     pub fn receive(&mut self, deadline: Instant) -> io::Result<Response<'_>> {
         let response = self.connection.receive(deadline)?;
@@ -79,7 +79,7 @@ impl Pipeline {
         self.connection.has_response()
     }
 
-    /// The number of unanswered requests.
+    /// Returns the number of requests whose response has not been received yet.
     pub fn outstanding(&self) -> usize {
         self.outstanding
     }

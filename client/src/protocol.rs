@@ -1,5 +1,5 @@
-//! The client wire protocol, version 1. The server parses requests with this file, and the client library parses responses. Pure: no
-//! sockets, and no allocation of a length that a sender announces.
+//! The native client protocol, version 1. This page is its specification. The server uses this module to parse requests, and the client
+//! library to parse responses. It does no I/O and never allocates based on a length that a sender announces.
 //!
 //! ```text
 //! request            [Command 1B][KeyLen 4B][ValLen 4B][Key][Value]
@@ -8,10 +8,10 @@
 //! extended response  [0x80|Status 1B][PayloadLen 4B][RequestId 8B][CRC 4B][Payload]
 //! ```
 //!
-//! All integers are little-endian and unsigned. The CRC of an extended frame is CRC-32 (IEEE) over all bytes of the frame except the CRC.
+//! All integers are little-endian and unsigned unless noted. The CRC of an extended frame is CRC-32 (IEEE) over all other bytes of the
+//! frame.
 //!
-//! A client may send many requests before it reads the first response. The responses have the order of the requests. [`Command`] and
-//! [`Status`] define the bytes:
+//! Requests may be pipelined; responses come in request order. [`Command`] and [`Status`] list the byte values.
 //!
 //! | command | key | value | payload of `OK` |
 //! |---|---|---|---|
@@ -24,153 +24,153 @@
 //! | PING | | up to 1,024 bytes | the same bytes |
 //! | STATUS | | | JSON |
 //! | BACKUP | | see [`Command::Backup`] | |
-//! | TXN | | parts (see below) | version u64, answers (see below) |
-//! | UPDATE | key | command (see below) | version u64, result |
-//! | MEMBER | | order (see below) | progress u8, text |
-//! | AUTH | name of a user | action (see below) | |
-//! | PEEK | key or prefix | max age u32 (ms), at least u64, for a prefix the options of a SCAN | see below |
+//! | TXN | | parts (see below) | version u64, key states (see below) |
+//! | UPDATE | key | operation (see below) | version u64, result |
+//! | MEMBER | | action (see below) | progress u8, text |
+//! | AUTH | user name | action (see below) | |
+//! | PEEK | key or prefix | max age u32 (ms), min index u64; for a prefix, also SCAN options | see below |
 //!
-//! The options of a SCAN: limit u32 (0: 1,000), flags u8 (1: keys only), cursor (the last key of the page before, or empty). The page:
-//! more u8 (1: there are further keys), then for each pair key length u32, value length u32, version u64, key, value.
+//! The SCAN options are: limit u32 (0 means 1,000), flags u8 (1: keys only), cursor (the last key of the previous page, or empty). A page
+//! is: more u8 (1: there are further keys), then for each pair: key length u32, value length u32, version u64, key, value.
 //!
 //! # Transactions
 //!
-//! A TXN checks, changes and reads several keys at one place of the order of all writes. If a condition fails, nothing takes effect. Its
-//! value is four counts (u16 each) of conditions, writes, reads and *otherwise* reads, then the parts in this order:
+//! A TXN checks, writes and reads several keys atomically. If a condition fails, nothing takes effect. The value starts with four u16
+//! counts: conditions, writes, reads and *otherwise* reads. The parts follow in that order:
 //!
 //! | part | fields |
 //! |---|---|
-//! | condition | test u8 (1: the key has the version, 0 for absent; 2: the key is there), key length u32, version u64 (0 for test 2), key |
-//! | write | kind u8 (1 set, 2 remove; + 16: the answer has the state before it), key length u32, value length u32, life u64, key, value |
+//! | condition | test u8 (1: the key has this version, 0 if absent; 2: the key exists), key length u32, version u64 (0 for test 2), key |
+//! | write | kind u8 (1 set, 2 delete; + 16: return the key's previous state), key length u32, value length u32, TTL u64, key, value |
 //! | read, otherwise | kind u8 (1 with the value, 2 without), key length u32, key |
 //!
-//! A *life* is 0 for ever, or a number of milliseconds from now, at most 2^62. The value ends by itself after that time. It never ends
-//! earlier. It ends later by the time during which the cluster has no leader, and by up to 10 s after a restart of all nodes. Until a value
-//! has ended, all reads show it. Any later write without a life makes the value live for ever. A removal has life 0 and no value.
+//! A *TTL* is in milliseconds from now, at most 2^62; 0 means no expiry. A key never expires early. It expires late by any time during
+//! which the cluster has no leader, and by up to 10 s after a restart of all nodes. All reads return the key until it has expired. A later
+//! write without a TTL removes the expiry. A delete has TTL 0 and no value.
 //!
 //! | status | payload | |
 //! |---|---|---|
-//! | OK | version u64, an answer for each write of kind + 16, an answer for each read | reads see the state behind the writes |
-//! | CONFLICT | version u64, condition u16, an answer for each *otherwise* | the first failed condition and its key's version; no effect |
+//! | OK | version u64, a key state for each write of kind + 16, then one for each read | reads see the state after the writes |
+//! | CONFLICT | version u64, condition u16, a key state for each *otherwise* | first failed condition and its key's version; no effect |
 //!
-//! An *answer* is: version u64 (0: the key is absent), life u64 (milliseconds left; 0 for ever), value length u32 (2^32 - 1: not sent),
-//! value. A value is not sent if the key is absent, if kind 2 asked for none, if the node cannot read it, or if the values before it take
-//! 64 MiB. To read a value that was left out, send a GETV.
+//! A *key state* is: version u64 (0: the key is absent), remaining TTL u64 (milliseconds; 0: no expiry), value length u32 (2^32 - 1:
+//! omitted), value. The value is omitted if the key is absent, if the read has kind 2, if the node cannot read it, or if the preceding
+//! values already total 64 MiB. Use GETV to read an omitted value.
 //!
-//! All conditions together with all writes and reads are at most 1,024 parts. No key is written twice, but a key may be checked and
-//! written. If a TXN has more than one write, its conditions and writes have at most 1 MiB together: keys, values, and up to 17 bytes for
-//! each. The limit of a frame holds for the whole TXN. A TXN without writes is a read: all its keys are seen in one state, and *version* is
-//! the index of that state.
+//! A TXN has at most 1,024 parts in total. It may not write a key twice, but it may check and write the same key. If it has more than one
+//! write, its conditions and writes may total at most 1 MiB, counting keys, values and up to 17 bytes per part. The frame size limit
+//! applies to the whole TXN. A TXN without writes is a read: it sees all its keys in one snapshot, and *version* is that snapshot's log
+//! index.
 //!
-//! No request may name a key that begins with the bytes `ff "apexkv" 00`: those belong to the system, and SCAN leaves them out.
+//! Keys that start with the bytes `ff "apexkv" 00` are reserved for the system. No request may name one, and SCAN skips them.
 //!
 //! # Updates
 //!
-//! An UPDATE computes the value of a key from its value, in one step. Many clients may change one key at the same time, and none has to try
-//! again.
+//! An UPDATE is an atomic read-modify-write of one key. Many clients may update the same key concurrently without having to retry.
 //!
 //! | value | effect | payload of `OK` |
 //! |---|---|---|
 //! | `1`, number i64 | adds; an absent key counts as 0 | version u64, sum i64 |
 //! | `2`, bytes | appends; an absent key counts as empty | version u64, length u64 |
-//! | `3`, life u64, when u8 | changes the life, if *when* holds | version u64 |
-//! | `4`, bytes | stores the value | version u64 |
+//! | `3`, TTL u64, condition u8 | sets the TTL if the condition holds | version u64 |
+//! | `4`, bytes | stores the value, keeping the expiry time | version u64 |
 //!
-//! *When* is 0 for always; 1 if the present life is for ever, 2 if it is not; 3 if the new end is later, 4 if it is earlier.
+//! The condition is 0: always; 1: the key has no TTL; 2: it has one; 3: the new expiry time is later; 4: it is earlier.
 //!
-//! A number is decimal text without spaces, plus sign or leading zeros. 1, 2 and 4 keep the life of the value. 3 is answered `NOT_FOUND` if
-//! the key is absent, and `CONFLICT` with its version if *when* does not hold. A value that is no number, a sum of more than 64 bits and a
-//! result above the node's limits are answered `ERROR`, without effect. If other commands write the key without a pause, an UPDATE may be
-//! answered `BUSY`. On one connection, an UPDATE and a request of another kind are not served at the same time, so pipelines should not
-//! alternate.
+//! * A number is stored as decimal text without spaces, plus sign or leading zeros.
+//! * Operations 1, 2 and 4 keep the key's expiry time.
+//! * Operation 3 returns `NOT_FOUND` if the key is absent, and `CONFLICT` with its version if the condition fails.
+//! * `ERROR`, with no effect, means that the value is not a number, the sum overflows 64 bits, or the result exceeds the node's limits.
+//! * An UPDATE may return `BUSY` if other commands write the key continuously.
+//! * On one connection, an UPDATE and a request of another kind do not run concurrently, so pipelines should not alternate between them.
 //!
-//! If plain writes of its key make an UPDATE start over again and again, the next ones wait for it, up to a second.
+//! If plain writes to its key force an UPDATE to retry repeatedly, further writes to that key wait for it, for up to a second.
 //!
-//! Updates that the leader computes together have the same *version*, also those of one key. So do not use it as the expected version of a
-//! CAS, which could then overwrite another client's update. GETV returns the version that belongs to a value.
+//! Updates that the leader executes in one group share a *version*, even updates of the same key. Do not use it as the expected version of
+//! a CAS, which could then overwrite another client's update. Use GETV to get the version that belongs to a value.
 //!
-//! # Reads of slightly old data
+//! # Stale reads
 //!
-//! Any node answers a PEEK from its own data, also while the cluster has no leader. The payload of `OK` is index u64, age u32, and then
-//! that of a GETV, or of a SCAN if the request has its options. `NOT_FOUND` has index and age, too. The answer contains everything that was
-//! written more than *age* milliseconds ago, and everything up to entry *index*. A leader that has lost the connection to the others
-//! notices that after the election timeout; until then its answers, and those of nodes that still hear it, may be older than they say.
+//! Any node serves a PEEK from its local data, even while the cluster has no leader. The payload of `OK` is index u64, age u32, and then
+//! the payload of a GETV, or of a SCAN if the request has SCAN options. `NOT_FOUND` also carries index and age. The response reflects every
+//! write made more than *age* milliseconds ago, and every log entry up to *index*. There is one exception: a partitioned leader notices the
+//! partition only after the election timeout. Until then, it and the nodes that still hear from it may return data older than the *age*
+//! they report.
 //!
-//! `BUSY`: the data is older than *max age* (2^32 - 1 accepts any age), or *index* is below *at least*. A client that sends the highest
-//! version it has seen reads its own writes.
+//! `BUSY` means that the data is older than *max age* (2^32 - 1 accepts any age), or that *index* is below *min index*. To read its own
+//! writes, a client sends the highest version it has seen as *min index*.
 //!
-//! # Orders about members
+//! # Membership changes
 //!
-//! A MEMBER changes who belongs to the cluster, or which node leads. Its value is action u8, flags u8, number u32 and a text:
+//! A MEMBER request changes the cluster's membership or its leader. Its value is action u8, flags u8, member number u32 and a text:
 //!
 //! | action | flags | number | text |
 //! |---|---|---|---|
 //! | 1 add | 2: it stays a learner | 0 | the `--id` of the new node |
-//! | 2 remove | 1: also if fewer nodes may fail afterwards | of the member | |
-//! | 3 promote: a learner gets a vote | | of the member | |
-//! | 4 replace | | of the member that leaves | the `--id` of the new node; empty for the same as before |
-//! | 5 transfer leadership | | of the member | |
+//! | 2 remove | 1: even if the cluster will tolerate fewer failures | the member | |
+//! | 3 promote a learner to voter | | the member | |
+//! | 4 replace | | the member to replace | the `--id` of the new node; empty to keep the same id |
+//! | 5 transfer leadership | | the new leader | |
 //!
-//! *Progress* is 0 if the order is carried out, 1 while that is under way or waits for something, and 2 if the order needs the consent of
-//! flag 1. The leader forgets the order once it has answered, so the client repeats it until it is carried out. That is harmless: a number
-//! is never given to another member. `ERROR` tells why an order is impossible, and the remedy.
+//! *Progress* is 0 if the change is complete, 1 while it is in progress or waiting, and 2 if it must be confirmed with flag 1. The leader
+//! does not remember the request after responding, so the client repeats it until it is complete. Repeating is safe because member numbers
+//! are never reused. `ERROR` gives the reason why a change is not possible, and the remedy.
 //!
 //! # Users
 //!
-//! A cluster with users answers `DENIED` to clients that have not logged in, and to requests for which the user has no right. PING and
-//! STATUS are open; STATUS tells strangers little.
+//! A cluster with users returns `DENIED` to clients that are not logged in, and for requests that the user has no permission for. PING and
+//! STATUS need no login, but STATUS reveals little to an unauthenticated client.
 //!
 //! | value of AUTH | effect | payload of `OK` |
 //! |---|---|---|
-//! | `1`, secret | logs in; later requests of the connection are judged for this user | |
-//! | `3`, expected version u64 (0: none), record | stores the record of a user if it has this version; empty: removes it | version u64 |
-//! | `4`, limit u32, cursor (a name, or empty) | lists users; the key is empty | as for a SCAN, with names and records |
+//! | `1`, secret | logs in; later requests on the connection run as this user | |
+//! | `3`, expected version u64 (0: none), record | stores the user's record if it has this version; an empty one removes it | version u64 |
+//! | `4`, limit u32, cursor (a name, or empty) | lists users; the key is empty | a SCAN page of names and records |
 //!
-//! The last two need an admin. [`crate::user`] has the form of records. A refused login changes nothing, and the third one ends the
-//! connection. A node that does not lead may answer `NOT_LEADER` to a login, because it may not know the user yet. Clients should wait for
-//! the answer to a login before they send requests.
+//! The last two require an admin. [`crate::user`] specifies the record format. A failed login changes nothing, but the third failure closes
+//! the connection. A follower may return `NOT_LEADER` to a login, because it may not know the user yet. Clients should wait for the
+//! response to a login before they send requests.
 //!
-//! # What may change
+//! # Compatibility
 //!
-//! No byte that is described here changes its meaning in version 1. There may be new commands, new actions and parts of those that exist,
-//! and new statuses. A node answers a command that it does not know with `BAD_REQUEST`. A client should treat a status that it does not
-//! know as `UNKNOWN`.
+//! Within version 1, no byte described here changes its meaning. Releases may add commands, actions and parts of existing commands, and
+//! statuses. A node returns `BAD_REQUEST` for an unknown command. A client should treat an unknown status as `UNKNOWN`.
 //!
-//! # Refused requests
+//! # Invalid and slow requests
 //!
-//! A request with a wrong shape is answered `BAD_REQUEST`, and the connection stays usable. After a length above the node's limits or a
-//! wrong CRC, the node answers `BAD_REQUEST` and closes the connection.
+//! A malformed request gets `BAD_REQUEST`, and the connection stays usable. After a length above the node's limits or a CRC mismatch, the
+//! node returns `BAD_REQUEST` and closes the connection.
 //!
-//! A request may take 10 s from its first byte to its last, and 1 s more for each 256 KiB that have arrived. Then the node closes the
-//! connection; `BUSY` comes first if the node lacked memory to receive the request. An incomplete request has no effect.
+//! A request must arrive in full within 10 s of its first byte, plus 1 s for each 256 KiB received. Otherwise the node closes the
+//! connection, after sending `BUSY` if it lacked the memory to receive the request. An incomplete request has no effect.
 
 use byteorder::{ByteOrder, LE};
 
 /// Version of the protocol, as STATUS reports it.
 pub const PROTOCOL_VERSION: u64 = 1;
-/// Header of a plain request.
+/// Header size of a plain request.
 pub const REQUEST_HEADER: usize = 9;
-/// Header of an extended request.
+/// Header size of an extended request.
 pub const EXTENDED_REQUEST_HEADER: usize = 41;
-/// Header of a plain response.
+/// Header size of a plain response.
 pub const RESPONSE_HEADER: usize = 5;
-/// Header of an extended response.
+/// Header size of an extended response.
 pub const EXTENDED_RESPONSE_HEADER: usize = 17;
 /// The bit of the first byte that marks an extended frame.
 pub const EXTENDED: u8 = 0x80;
-/// Default limit of a key's length.
+/// Default maximum key length.
 pub const DEFAULT_MAX_KEY: u32 = 64 << 10;
-/// Default limit of a value's length.
+/// Default maximum value length.
 pub const DEFAULT_MAX_VALUE: u32 = 16 << 20;
 /// The longest key that a node can accept, whatever its flags.
 pub const LARGEST_KEY: usize = 1 << 20;
 /// The longest value that a node can accept, whatever its flags.
 pub const LARGEST_VALUE: usize = 64 << 20;
-/// Longest payload of a PING.
+/// Maximum payload of a PING.
 pub const MAX_PING: u32 = 1024;
-/// Pairs of a SCAN page if the request's limit is 0.
+/// The number of pairs in a SCAN page if the request's limit is 0.
 pub const SCAN_DEFAULT_LIMIT: u32 = 1_000;
-/// The maximum number of pairs of a SCAN page.
+/// The maximum number of pairs in a SCAN page.
 pub const SCAN_MAX_LIMIT: u32 = 10_000;
 /// A SCAN page ends with the pair that reaches this size.
 pub const SCAN_PAGE_BYTES: usize = 4 << 20;
@@ -178,31 +178,32 @@ pub const SCAN_PAGE_BYTES: usize = 4 << 20;
 pub const SCAN_KEYS_ONLY: u8 = 1;
 /// First byte of a BACKUP's value: open a backup of the current state.
 pub const BACKUP_OPEN: u8 = 0;
-/// First byte of a BACKUP's value: send the next part.
+/// First byte of a BACKUP's value: send the next chunk.
 pub const BACKUP_NEXT: u8 = 1;
-/// The approximate size of a part of a backup. A single record may be larger.
+/// The approximate size of a backup chunk. A single record may be larger.
 pub const BACKUP_PART_BYTES: usize = 1 << 20;
 
-/// Most parts of a TXN.
+/// The maximum number of parts in a TXN.
 pub const TXN_PARTS_MAX: usize = 1024;
-/// Most bytes of the conditions and writes of a TXN with several writes.
+/// The maximum total size of the conditions and writes of a TXN with several writes.
 pub const TXN_BYTES_MAX: usize = 1 << 20;
-/// After this many bytes of values, the answer to a TXN leaves the rest out.
+/// Once the values in a TXN response reach this size, the remaining values are omitted.
 pub const TXN_ANSWER_BYTES: usize = 64 << 20;
-/// The longest life of a value, in milliseconds.
+/// The maximum TTL, in milliseconds.
 pub const TXN_LIFE_MAX: u64 = 1 << 62;
 /// First byte of an AUTH's value: log in.
 pub const AUTH_LOGIN: u8 = 1;
-/// First byte of an AUTH's value: store the record of a user.
+/// First byte of an AUTH's value: store a user's record.
 pub const AUTH_PUT: u8 = 3;
 /// First byte of an AUTH's value: list users.
 pub const AUTH_LIST: u8 = 4;
-/// Added to the kind of a write in a TXN: the answer has the state of the key before it.
+/// Added to the kind of a TXN write: return the key's previous state.
 pub const TXN_RETURNS: u8 = 16;
-/// The length of a value that is not sent.
+/// The value length that marks an omitted value.
 pub const NOT_SENT: u32 = u32::MAX;
 
-/// The command byte of a request. None is 0x0a, 0x0d or 0x20 to 0x7f: a connection that begins with such a byte speaks the Redis protocol.
+/// The command byte of a request. No command uses 0x0a, 0x0d or 0x20 to 0x7f: a connection that starts with one of these speaks the Redis
+/// protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[repr(u8)]
 pub enum Command {
@@ -210,7 +211,7 @@ pub enum Command {
     Set = 0x01,
     /// Read a value.
     Get = 0x02,
-    /// Remove a key.
+    /// Delete a key.
     Del = 0x03,
     /// Store a value if the key's version is as expected.
     Cas = 0x04,
@@ -222,24 +223,25 @@ pub enum Command {
     Ping = 0x07,
     /// The node's state as JSON.
     Status = 0x08,
-    /// The whole state at one index, part by part. Without a key. Only the leader answers it, and the state includes every write that was
+    /// Stream a snapshot of all data, in chunks. Takes no key. Only the leader serves it, and the snapshot includes every write that was
     /// acknowledged before the backup was opened.
     ///
-    /// Value 0 (1 byte) opens a backup. The payload is: id u64, cluster id u128, term u64 and index u64 of the last entry in the state,
-    /// estimated size u64 of all records (never too small). A connection has at most one backup, and a new one replaces it. It is closed
-    /// when the connection ends, when it was read to its end, or after 60 s without a read. BUSY if too many are open.
+    /// The value `0` (1 byte) opens a backup. The payload is: id u64, cluster id u128, term u64 and index u64 of the last entry in the
+    /// snapshot, and an upper bound u64 on the size of all records. A connection has at most one backup; a new one replaces it. A backup is
+    /// closed when the connection closes, when it has been read to the end, or after 60 s without a read. Returns `BUSY` if too many are
+    /// open.
     ///
-    /// Value 1, id u64, position u64 (17 bytes) reads the next part. The payload is: more u8 (1 if further parts follow), next position
-    /// u64, number of records u32, the records. Positions count the parts from 0, and each part is sent once. BAD_REQUEST for another id or
-    /// position, ERROR if a stored record is damaged. [`crate::backup`] describes the records.
+    /// The value `1`, id u64, position u64 (17 bytes) reads the next chunk. The payload is: more u8 (1 if further chunks follow), next
+    /// position u64, record count u32, the records. Positions number the chunks from 0, and each chunk is sent only once. Returns
+    /// `BAD_REQUEST` for any other id or position, and `ERROR` if a stored record is corrupt. [`crate::backup`] describes the records.
     Backup = 0x09,
-    /// Check, change and read several keys together.
+    /// Check, write and read several keys atomically.
     Txn = 0x0b,
-    /// Compute the value of a key from its value.
+    /// Atomically read, modify and write one key.
     Update = 0x10,
-    /// Read data that may be slightly old, from any node.
+    /// Read possibly stale data from any node.
     Peek = 0x11,
-    /// Change who belongs to the cluster.
+    /// Change the membership, or transfer leadership.
     Member = 0x12,
     /// Log in, and manage users.
     Auth = 0x13,
@@ -254,7 +256,7 @@ impl Command {
             .find(|command| *command as u8 == byte)
     }
 
-    /// Whether a lost answer leaves the outcome unknown. A MEMBER can be sent again without harm.
+    /// Whether a lost response leaves the outcome unknown. MEMBER is not included, because it is safe to repeat.
     pub fn is_write(self) -> bool {
         matches!(self, Command::Set | Command::Del | Command::Cas | Command::Txn | Command::Update | Command::Auth)
     }
@@ -266,21 +268,21 @@ impl Command {
 pub enum Status {
     /// Done. A write is committed and durable on a majority.
     Ok = 0x00,
-    /// Refused; the payload is a message for the user. No effect.
+    /// Rejected; the payload is a message for the user. No effect.
     Error = 0x01,
     /// The key is absent. No effect.
     NotFound = 0x02,
-    /// The node does not lead. The payload is the leader's address, or empty. No effect.
+    /// The node is not the leader. The payload is the leader's address, or empty. No effect.
     NotLeader = 0x03,
     /// The write may have taken effect, or may still do so. The payload is a message.
     Unknown = 0x04,
-    /// A key has another version, with which the payload begins (u64; 0: the key is absent). No effect.
+    /// A condition failed. The payload starts with the key's current version (u64; 0: the key is absent). No effect.
     Conflict = 0x05,
     /// The node is overloaded; try again later. The payload is a message. No effect.
     Busy = 0x06,
     /// The request is malformed, too large or unknown. The payload is a message. No effect.
     BadRequest = 0x07,
-    /// The client has not logged in, or has no right to do this. The payload is a message. No effect.
+    /// The client is not logged in or lacks the permission. The payload is a message. No effect.
     Denied = 0x0a,
 }
 
@@ -317,7 +319,7 @@ pub struct Extension {
     pub session: u64,
     /// The number of the request in its session.
     pub sequence: u64,
-    /// Time limit in milliseconds; 0 is the server's default.
+    /// Timeout in milliseconds; 0 selects the server's default.
     pub deadline_ms: u32,
     /// CRC over all other bytes of the frame.
     pub crc: u32,
@@ -337,8 +339,8 @@ pub struct RequestHeader {
 }
 
 impl RequestHeader {
-    /// Parses the header at the start of `bytes`; `None` if it is incomplete. [`RequestHeader::lengths`] returns the lengths of an extended
-    /// frame earlier.
+    /// Parses the header at the start of `bytes`; `None` if it is incomplete. [`RequestHeader::lengths`] can return the lengths before the
+    /// rest of an extended header has arrived.
     pub fn parse(bytes: &[u8]) -> Option<RequestHeader> {
         let (key_length, value_length) = Self::lengths(bytes)?;
         let extended = bytes[0] & EXTENDED != 0;
@@ -389,7 +391,7 @@ pub fn encode_request(out: &mut Vec<u8>, command: Command, key: &[u8], value: &[
     value.iter().for_each(|part| out.extend_from_slice(part));
 }
 
-/// Appends an extended request to `out`, with the correct CRC; the one in `extension` is ignored.
+/// Appends an extended request to `out`. Computes the CRC, ignoring the one in `extension`.
 pub fn encode_extended_request(out: &mut Vec<u8>, command: Command, key: &[u8], value: &[&[u8]], extension: Extension) {
     let start = out.len();
     let value_length: usize = value.iter().map(|part| part.len()).sum();
@@ -435,7 +437,7 @@ pub fn response_crc(frame: &[u8]) -> u32 {
 /// A response's header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ResponseHeader {
-    /// How the request ended.
+    /// The status of the response.
     pub status: Status,
     /// Length of the payload.
     pub payload_length: u32,

@@ -1,23 +1,24 @@
-//! Decides which node gets the next attempt of an operation, and after what pause. Pure: no sockets and no clock; the caller sleeps.
+//! Picks the node for an operation's next attempt, and the backoff before it. Uses no sockets and no clock; the caller sleeps.
 //!
-//! An operation asks the nodes in rounds. Within a round there is no pause, and no node is asked twice: first the known leader, then the
-//! leader that a node names, then the other endpoints in turn. After a round without success there is a pause, which doubles from round to
-//! round: an election takes some time, and nodes that name each other must not make a client spin.
+//! An operation tries the nodes in rounds. Within a round there is no pause and no node is tried twice: first the known leader, then any
+//! leader that a node redirects to, then the other endpoints in turn. After a failed round the client backs off, doubling the pause each
+//! time, because an election takes time and nodes that redirect to each other must not make the client spin.
 
 use std::time::Duration;
 
 const PAUSE_MIN: Duration = Duration::from_millis(5);
 const PAUSE_MAX: Duration = Duration::from_millis(50);
-/// A node that answers BUSY is asked again after a pause. After this many in a row another node is asked, which may know a newer leader.
+/// A node that returns `BUSY` is retried after a pause. After this many in a row, the client tries another node, which may know a newer
+/// leader.
 const BUSY_IN_A_ROW_MAX: u32 = 3;
 
 #[derive(Debug)]
 pub(crate) struct Route {
     endpoints: Vec<String>,
-    /// The next endpoint if no leader is known.
+    /// The index of the endpoint to try if no leader is known.
     turn: usize,
     leader: Option<String>,
-    /// The nodes asked in this round.
+    /// The nodes already tried in this round.
     asked: Vec<String>,
     pause: Duration,
     busy_in_a_row: u32,
@@ -34,24 +35,24 @@ impl Route {
         &self.endpoints
     }
 
-    /// Starts a new operation with a new round. The known leader stays.
+    /// Starts the first round of a new operation. Keeps the known leader.
     pub(crate) fn begin(&mut self) {
         self.asked.clear();
         self.pause = PAUSE_MIN;
         self.busy_in_a_row = 0;
     }
 
-    /// The node to ask now.
+    /// The node to try now.
     pub(crate) fn target(&self) -> &str {
         self.leader.as_deref().unwrap_or(&self.endpoints[self.turn])
     }
 
-    /// Notes that the target answered: the next operation starts there.
+    /// Records that the target handled the request, so the next operation starts there.
     pub(crate) fn answered(&mut self) {
         self.leader = Some(self.target().to_owned());
     }
 
-    /// Notes that the target is not the leader, and the leader that it names. Returns the pause before the next attempt.
+    /// Records that the target is not the leader, and which node it redirects to. Returns the pause before the next attempt.
     pub(crate) fn redirected(&mut self, leader: Option<&str>) -> Duration {
         let fresh = leader.filter(|leader| *leader != self.target() && !self.asked.iter().any(|asked| asked == leader)).map(str::to_owned);
         match fresh {
@@ -65,7 +66,7 @@ impl Route {
         }
     }
 
-    /// Notes that the target failed. Returns the pause before the next attempt.
+    /// Records that the target failed. Returns the pause before the next attempt.
     pub(crate) fn failed(&mut self) -> Duration {
         self.busy_in_a_row = 0;
         self.asked.push(self.target().to_owned());
@@ -84,7 +85,7 @@ impl Route {
         }
     }
 
-    /// Notes that the target is overloaded or cannot confirm its leadership. Returns the pause before the next attempt.
+    /// Records that the target is overloaded or cannot confirm its leadership. Returns the pause before the next attempt.
     pub(crate) fn busy(&mut self) -> Duration {
         self.busy_in_a_row += 1;
         if self.busy_in_a_row < BUSY_IN_A_ROW_MAX {
@@ -126,7 +127,7 @@ mod tests {
         assert_eq!(route.redirected(Some("b:1")), Duration::ZERO);
         assert_eq!(route.redirected(Some("a:1")), PAUSE_MIN);
         let itself = route.target().to_owned();
-        assert_eq!(route.redirected(Some(&itself)), Duration::ZERO, "a node that names itself is no leader, so the other node is asked");
+        assert_eq!(route.redirected(Some(&itself)), Duration::ZERO, "a redirect to itself is ignored, so the other node is tried");
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Scans: one page, and the iterator over all pages. Every page is checked, so that a wrong answer cannot make a caller loop.
+//! Prefix scans: one page, and an iterator over all pages. Every page is validated, so a bad response cannot make the caller loop forever.
 
 use crate::client::Client;
 use crate::error::Error;
@@ -13,7 +13,7 @@ pub struct ScanOptions {
     pub page_limit: u32,
     /// Whether to leave out the values.
     pub keys_only: bool,
-    /// If set, any node may answer, also while the cluster has no leader, with data that is at most this old: see [`Client::get_recent`].
+    /// If set, this is a stale read: any node may serve it, even without a leader, with data at most this old. See [`Client::get_recent`].
     pub max_age: Option<Duration>,
 }
 
@@ -28,7 +28,7 @@ pub struct Pair {
     pub value: Vec<u8>,
 }
 
-/// One page of a scan. All its pairs come from the same state.
+/// One page of a scan. All its pairs come from the same snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ScanPage {
     /// The pairs in byte order of their keys.
@@ -49,8 +49,8 @@ pub struct Scan<'a> {
 }
 
 impl Client {
-    /// One page of the keys that start with `prefix`, in byte order, after the key `after` (empty: from the beginning). Each page shows one
-    /// state; the pages of one scan may show different states.
+    /// Returns one page of the keys that start with `prefix`, in byte order, after the key `after` (empty: from the start). Each page is a
+    /// consistent snapshot, but different pages may come from different snapshots.
     pub fn scan_page(&mut self, prefix: &[u8], options: ScanOptions, after: &[u8]) -> Result<ScanPage, Error> {
         let flags = if options.keys_only { SCAN_KEYS_ONLY } else { 0 };
         let value = [&options.page_limit.to_le_bytes(), &[flags][..], after].concat();
@@ -62,7 +62,7 @@ impl Client {
         .inspect(|page| self.saw(page.pairs.iter().map(|pair| pair.version).max().unwrap_or(0)))
     }
 
-    /// Iterates over all keys that start with `prefix`. Pages are fetched when needed; each has the whole time limit.
+    /// Iterates over all keys that start with `prefix`. Pages are fetched on demand, and the timeout applies to each page separately.
     ///
     /// ```
     /// # let node = apexkv_client::testing::MemoryNode::start()?;
@@ -104,7 +104,7 @@ impl Iterator for Scan<'_> {
     }
 }
 
-/// Decodes a page. Refuses keys without `prefix`, keys that do not strictly grow from `after` on, and an empty page that announces more.
+/// Decodes a page. Rejects keys without `prefix`, keys that are not strictly ascending from `after`, and an empty page with `more` set.
 #[doc(hidden)]
 pub fn decode_page(payload: &[u8], prefix: &[u8], after: &[u8]) -> Result<ScanPage, String> {
     let (more, mut rest) = match payload.split_first() {
@@ -114,7 +114,7 @@ pub fn decode_page(payload: &[u8], prefix: &[u8], after: &[u8]) -> Result<ScanPa
     };
     let mut pairs: Vec<Pair> = Vec::new();
     while !rest.is_empty() {
-        let (pair, tail) = split_pair(rest).ok_or_else(|| format!("a SCAN page cut off in pair {}", pairs.len()))?;
+        let (pair, tail) = split_pair(rest).ok_or_else(|| format!("a SCAN page truncated in pair {}", pairs.len()))?;
         let before = pairs.last().map_or(after, |pair| pair.key.as_slice());
         if !pair.key.starts_with(prefix) || pair.key.as_slice() <= before {
             return Err(format!("a SCAN page with pair {} out of order or without the prefix", pairs.len()));
@@ -166,11 +166,11 @@ mod tests {
     fn a_wrong_page_is_refused() {
         let cut_anywhere = page(0, &[(b"key", b"value")]);
         for length in 2..cut_anywhere.len() {
-            assert!(decode_page(&cut_anywhere[..length], b"", b"").is_err(), "cut to {length} bytes");
+            assert!(decode_page(&cut_anywhere[..length], b"", b"").is_err(), "truncated to {length} bytes");
         }
         assert!(decode_page(&[], b"", b"").is_err(), "empty");
-        assert!(decode_page(&[2], b"", b"").is_err(), "neither more nor not");
-        assert!(decode_page(&[1], b"", b"").is_err(), "more of nothing");
+        assert!(decode_page(&[2], b"", b"").is_err(), "an invalid `more` byte");
+        assert!(decode_page(&[1], b"", b"").is_err(), "an empty page with `more`");
         assert!(decode_page(&page(0, &[(b"b", b"")]), b"a", b"").is_err(), "another prefix");
         assert!(decode_page(&page(0, &[(b"a", b"")]), b"a", b"a").is_err(), "the cursor again");
         assert!(decode_page(&page(0, &[(b"b", b""), (b"a", b"")]), b"", b"").is_err(), "out of order");

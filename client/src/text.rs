@@ -1,7 +1,6 @@
-//! Bytes as text, in the same form in all programs of the project: escaped on one line, safe for a terminal and reversible; or as base64
-//! where the text must be UTF-8.
+//! Formats bytes as text, the same way in all ApexKV binaries: escaped (one line, reversible, safe for a terminal), as hex, or as base64.
 
-/// Appends `bytes` with `\\`, `\t`, `\n`, `\r`, and `\xNN` for every other control character and every byte that is not UTF-8.
+/// Appends `bytes` to `line`, escaped: `\\`, `\t`, `\n`, `\r`, and `\xNN` for other control characters and for bytes that are not UTF-8.
 pub fn escape_into(line: &mut String, bytes: &[u8]) {
     for chunk in bytes.utf8_chunks() {
         for letter in chunk.valid().chars() {
@@ -29,12 +28,12 @@ fn push_hexadecimal(line: &mut String, bytes: &[u8]) {
     bytes.iter().for_each(|byte| line.push_str(&format!("\\x{byte:02x}")));
 }
 
-/// Two lower-case digits for each byte.
+/// Encodes bytes as lower-case hex.
 pub fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// Base64 of RFC 4648 with padding.
+/// Encodes bytes as padded base64 (RFC 4648).
 pub fn base64(bytes: &[u8]) -> String {
     const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
     let mut text = String::with_capacity(bytes.len().div_ceil(3) * 4);
@@ -48,7 +47,7 @@ pub fn base64(bytes: &[u8]) -> String {
     text
 }
 
-/// The bytes of such a text; `None` if it has another form.
+/// Decodes the output of [`base64`]; `None` for any other text.
 pub fn from_base64(text: &str) -> Option<Vec<u8>> {
     let digit = |letter: u8| match letter {
         b'A'..=b'Z' => Some(letter - b'A'),
@@ -71,7 +70,7 @@ pub fn from_base64(text: &str) -> Option<Vec<u8>> {
         bits <<= 6 * (4 - letters);
         bytes.extend((1..letters).map(|at| (bits >> (24 - 8 * at)) as u8));
     }
-    // Refuses padding before the end, and any other spelling of the same bytes.
+    // Reject misplaced padding and any other non-canonical encoding.
     (base64(&bytes) == text).then_some(bytes)
 }
 

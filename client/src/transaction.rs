@@ -1,10 +1,10 @@
-//! Transactions as the library's users make them, and their answers. Encodes and decodes; sends nothing.
+//! Builds transactions and decodes their results. Does no I/O.
 
 use crate::protocol::{NOT_SENT, Status, TXN_LIFE_MAX, TXN_RETURNS};
 use byteorder::{ByteOrder, LE};
 use std::time::Duration;
 
-/// Several keys that are checked, changed and read together, or not at all; see [`crate::Client::transact`].
+/// A set of conditions, writes and reads that run atomically; see [`crate::Client::transact`].
 ///
 /// ```
 /// use apexkv_client::Transaction;
@@ -26,41 +26,42 @@ struct Parts {
 }
 
 impl Parts {
-    /// Adds one part. The count stops at 65,535: the server refuses far shorter lists.
+    /// Adds one part. The count saturates at 65,535, far above what the server accepts.
     fn push(&mut self, parts: &[&[u8]]) {
         self.count = self.count.saturating_add(1);
         parts.iter().for_each(|part| self.bytes.extend_from_slice(part));
     }
 }
 
-/// The state of a key in the answer to a transaction.
+/// The state of a key, as returned by a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyState {
-    /// Its version; 0 if it is absent.
+    /// The version; 0 if the key is absent.
     pub version: u64,
-    /// How long its value will live; `None` for ever.
+    /// The remaining TTL; `None` if the key does not expire.
     pub life: Option<Duration>,
-    /// Its value. `None` if the key is absent, if only the version was asked for, or if the node left the value out; then read the key.
+    /// The value. `None` if the key is absent, if only the version was requested, or if the node omitted the value. In the last case, read
+    /// the key separately.
     pub value: Option<Vec<u8>>,
 }
 
-/// The outcome of a transaction that a node has decided.
+/// The result of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Transacted {
     /// All writes took effect.
     Done {
-        /// Their version.
+        /// The version of the writes.
         version: u64,
-        /// An answer for each write that returns the value before it, then one for each read.
+        /// The previous state for each [`Transaction::replace`] and [`Transaction::take`], then one state for each read.
         keys: Vec<KeyState>,
     },
     /// A condition failed, and nothing took effect.
     Refused {
-        /// The first condition that failed, from 0.
+        /// The zero-based position of the first condition that failed.
         condition: u16,
-        /// The present version of its key; 0 if it is absent.
+        /// The current version of that condition's key; 0 if it is absent.
         current: u64,
-        /// An answer for each [`Transaction::otherwise`].
+        /// One state for each [`Transaction::otherwise`].
         keys: Vec<KeyState>,
     },
 }
@@ -71,13 +72,13 @@ impl Transaction {
         Transaction::default()
     }
 
-    /// The key must have this version; 0: it must be absent.
+    /// Requires the key to have this version; 0 requires it to be absent.
     pub fn check(mut self, key: &[u8], version: u64) -> Transaction {
         self.conditions.push(&[&[1], &length(key), &version.to_le_bytes(), key]);
         self
     }
 
-    /// The key must be there.
+    /// Requires the key to exist.
     pub fn present(mut self, key: &[u8]) -> Transaction {
         self.conditions.push(&[&[2], &length(key), &[0; 8], key]);
         self
@@ -88,22 +89,22 @@ impl Transaction {
         self.write(1, key, value, 0)
     }
 
-    /// Stores a value that ends by itself after `life`, which counts in milliseconds. It never ends earlier.
+    /// Stores a value that expires after `ttl`, never earlier. The resolution is one millisecond.
     pub fn set_for(self, key: &[u8], value: &[u8], life: Duration) -> Transaction {
         self.write(1, key, value, millis(life))
     }
 
-    /// Removes the key if it is there.
+    /// Deletes the key if it exists.
     pub fn remove(self, key: &[u8]) -> Transaction {
         self.write(2, key, b"", 0)
     }
 
-    /// As [`Transaction::set`], and the answer has the state of the key before it.
+    /// Like [`Transaction::set`], but also returns the key's previous state.
     pub fn replace(self, key: &[u8], value: &[u8]) -> Transaction {
         self.write(1 | TXN_RETURNS, key, value, 0)
     }
 
-    /// As [`Transaction::remove`], and the answer has the state of the key before it.
+    /// Like [`Transaction::remove`], but also returns the key's previous state.
     pub fn take(self, key: &[u8]) -> Transaction {
         self.write(2 | TXN_RETURNS, key, b"", 0)
     }
@@ -113,25 +114,25 @@ impl Transaction {
         self
     }
 
-    /// The answer has the state of the key behind the writes.
+    /// Returns the state of the key after the transaction's writes.
     pub fn read(mut self, key: &[u8]) -> Transaction {
         self.reads.push(&[&[1], &length(key), key]);
         self
     }
 
-    /// As [`Transaction::read`], without the value.
+    /// Like [`Transaction::read`], but without the value.
     pub fn look(mut self, key: &[u8]) -> Transaction {
         self.reads.push(&[&[2], &length(key), key]);
         self
     }
 
-    /// If a condition fails, the answer has the state of the key.
+    /// Returns the state of the key if a condition fails.
     pub fn otherwise(mut self, key: &[u8]) -> Transaction {
         self.otherwise.push(&[&[1], &length(key), key]);
         self
     }
 
-    /// The value of the TXN request.
+    /// Encodes the value field of the TXN request.
     pub fn encode(&self) -> Vec<u8> {
         let parts = [&self.conditions, &self.writes, &self.reads, &self.otherwise];
         let counts: Vec<u8> = parts.iter().flat_map(|parts| parts.count.to_le_bytes()).collect();
@@ -146,12 +147,12 @@ fn length(bytes: &[u8]) -> [u8; 4] {
     (bytes.len() as u32).to_le_bytes()
 }
 
-/// At least one: 0 is for ever.
+/// Converts a TTL to milliseconds. The result is at least 1, because 0 means no expiry.
 pub(crate) fn millis(life: Duration) -> u64 {
     u64::try_from(life.as_millis()).unwrap_or(u64::MAX).clamp(1, TXN_LIFE_MAX)
 }
 
-/// Decodes the payload of `OK` or `CONFLICT` to a TXN. The error says what is wrong.
+/// Decodes the payload of an `OK` or `CONFLICT` response to a TXN. Fails if it is malformed.
 pub fn decode_transacted(status: Status, payload: &[u8]) -> Result<Transacted, String> {
     let short = || format!("{} with {} bytes to a TXN", status.name(), payload.len());
     match status {

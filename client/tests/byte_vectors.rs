@@ -1,4 +1,4 @@
-//! The exact bytes of the protocol. The bytes listed here never change. The CRCs were computed with another implementation.
+//! Golden bytes of the protocol, which must never change. The CRCs were computed with an independent implementation.
 
 use apexkv_client::Transaction;
 use apexkv_client::protocol::*;

@@ -1,4 +1,4 @@
-//! The functions of the examples, on a node that loses every third answer.
+//! Runs the functions of the examples against a node that drops every third response.
 
 #[path = "../examples/config_watch.rs"]
 #[allow(dead_code, unreachable_pub, reason = "an example is a program of its own")]
@@ -16,7 +16,7 @@ use apexkv_client::{Client, Connection, Error};
 use fake::{Act, Node, response};
 use std::time::{Duration, Instant};
 
-/// A node that carries out every request, and closes the connection instead of every third answer.
+/// A node that executes every request, but closes the connection instead of sending every third response.
 fn lossy_node() -> (MemoryNode, Node) {
     let store = MemoryNode::start().expect("a free port");
     let deadline = Instant::now() + Duration::from_secs(60);

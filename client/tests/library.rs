@@ -1,4 +1,4 @@
-//! The behaviour of the library that applications rely on: which node is asked, what is sent again, and what each error means.
+//! The library behaviour that applications rely on: which node is tried, what is retried, and what each error means.
 
 mod fake;
 
@@ -88,7 +88,7 @@ fn ping_and_status_go_to_the_node_that_is_named() {
 
 #[test]
 fn a_node_that_hangs_delays_the_first_write_and_does_not_lose_it() {
-    // The operating system accepts the connection, and no process answers.
+    // The kernel accepts the connection, but no process responds.
     let hung = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
     let node = Node::always(version(7));
     let mut client = client([&hung.local_addr().expect("bound").to_string(), &node.endpoint]);
@@ -187,7 +187,7 @@ fn a_write_whose_answer_is_lost_is_unknown_and_never_sent_again() {
     }
 }
 
-/// Users are different: the same request again cannot do harm, and tells what became of the first one.
+/// Unlike other writes, `put_user` is retried after a lost response: the retry is harmless and reveals the outcome of the first attempt.
 #[test]
 fn a_user_whose_answer_is_lost_is_stored_once_and_for_certain() {
     let user = User { secrets: vec![Hash::of(b"a secret")], ..User::default() };
@@ -311,7 +311,7 @@ fn refusals_are_final_and_unknown_answers_are_unknown() {
     }
 }
 
-/// After a refused frame, the node discards all further bytes of the connection: the outcome of a write sent there would be unknown.
+/// After an oversized frame, the node discards all further bytes on the connection, so a write sent there would have an unknown outcome.
 #[test]
 fn nothing_is_sent_on_a_connection_that_is_about_to_close() {
     let refusal = response(Status::BadRequest, b"value too large");
@@ -328,9 +328,9 @@ fn an_early_refusal_of_a_large_value_is_reported() {
     let server = thread::spawn(move || {
         let (mut socket, _) = listener.accept().expect("the client connects");
         socket.read_exact(&mut [0; 9]).expect("a PING");
-        socket.write_all(&response(Status::Ok, b"")).expect("room for an answer");
+        socket.write_all(&response(Status::Ok, b"")).expect("the response is sent");
         socket.read_exact(&mut [0; 9]).expect("a header");
-        socket.write_all(&response(Status::BadRequest, b"value too large")).expect("room for a refusal");
+        socket.write_all(&response(Status::BadRequest, b"value too large")).expect("the rejection is sent");
         socket.shutdown(Shutdown::Write).expect("an open socket");
         let mut drained = 0;
         let mut buffer = [0; 1 << 16];

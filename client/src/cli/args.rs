@@ -1,4 +1,4 @@
-//! Commands and flags with their help texts. Values that can be checked without a connection are refused with exit code 2.
+//! Subcommands and flags with their help texts. Invalid values that can be detected without a connection exit with code 2.
 
 use super::bench::options::BenchOptions;
 use super::cluster::Cluster;
@@ -14,19 +14,19 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// Reads and writes keys of an ApexKV cluster.
+/// Command-line client for an ApexKV cluster.
 ///
-/// Any endpoint of the cluster is enough: the client finds the leader, also after a failover.
+/// Any one endpoint of the cluster is enough: the client finds the leader, and finds it again after a failover.
 ///
-/// Exit codes: 0 ok; 1 the operation failed; 2 usage; 3 key not found; 4 no connection, no leader or only BUSY until the time limit; 5 not
-/// logged in or no right; 6 outcome unknown (the write may have taken effect); 7 local I/O; 130 Ctrl-C.
+/// Exit codes: 0 ok; 1 the operation failed; 2 usage; 3 key not found; 4 no connection, no leader or only BUSY until the timeout; 5 not
+/// logged in or permission denied; 6 outcome unknown (the write may have taken effect); 7 local I/O; 130 Ctrl-C.
 #[derive(Debug, Parser)]
 #[command(name = "apexkv-client", version, max_term_width = 110, subcommand_required = true, arg_required_else_help = true)]
 pub(crate) struct Arguments {
     #[command(flatten)]
     pub(crate) cluster: Cluster,
 
-    /// How results and errors are printed
+    /// Output format for results and errors
     #[arg(short, long, env = "APEXKV_OUTPUT", global = true, value_name = "FORMAT", value_enum, default_value = "text")]
     pub(crate) output: Format,
 
@@ -36,84 +36,84 @@ pub(crate) struct Arguments {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Test the cluster: SET, GET, compare and DEL of a new key
+    /// Smoke-test the cluster: SET, GET, compare and DEL a new key
     Check,
     /// Store a value; prints its version, except with --keep-ttl
     #[command(alias = "put")]
     Set(SetArguments),
-    /// Print the value of a key, byte for byte (a newline follows on a terminal only)
+    /// Print the value of a key, byte for byte (a newline is added only on a terminal)
     Get {
-        /// The key, as it is
+        /// The key
         key: OsString,
-        /// Ask any node, and accept data that is at most this old; works without a leader, too
+        /// Read from any node and accept data at most this old; works without a leader
         #[arg(long, value_name = "DURATION", value_parser = duration)]
         max_age: Option<Duration>,
     },
-    /// Print version, TAB and value of a key
+    /// Print the version and the value of a key, separated by a TAB
     Getv {
-        /// The key, as it is
+        /// The key
         key: OsString,
-        /// After the version, print how long the value will live: for example 9.8s, or never
+        /// Also print the remaining TTL after the version, for example 9.8s, or never
         #[arg(long)]
         ttl: bool,
     },
-    /// Print how long the value of a key will live, for example 9.8s, or never if it does not end
+    /// Print the remaining TTL of a key, for example 9.8s, or never if it does not expire
     Ttl {
-        /// The key, as it is
+        /// The key
         key: OsString,
     },
-    /// Set or remove the time to live of a key
+    /// Set or remove the TTL of a key
     Expire {
-        /// The key, as it is
+        /// The key
         key: OsString,
-        /// For example 10s; or never
+        /// The new TTL, for example 10s; never removes it
         #[arg(value_name = "DURATION", value_parser = life)]
         life: Life,
-        /// Only if the value does not end yet, if it ends, or if it will then end later or earlier than before; otherwise exit with 1
+        /// Only if the key has no TTL (endless), has one (ending), or would expire later or earlier than before; otherwise exit with 1
         #[arg(long = "if", value_name = "CONDITION", value_parser = ["endless", "ending", "later", "earlier"])]
         #[arg(ignore_case = true)]
         condition: Option<String>,
     },
-    /// Add to the number in a value; prints the sum. An absent key counts as 0
+    /// Increment an integer value; prints the result. An absent key counts as 0
     Incr {
-        /// The key, as it is
+        /// The key
         key: OsString,
-        /// What to add
+        /// The amount to add; may be negative
         #[arg(default_value_t = 1, allow_hyphen_values = true)]
         by: i64,
     },
-    /// Append to a value; prints its length. An absent key counts as empty
+    /// Append to a value; prints the new length. An absent key counts as empty
     Append {
-        /// The key, as it is
+        /// The key
         key: OsString,
-        /// The bytes, as they are; - reads standard input
+        /// The bytes to append; - reads standard input
         #[arg(allow_hyphen_values = true)]
         value: OsString,
     },
-    /// Check, change and read several keys together, or not at all
+    /// Check, write and read several keys atomically
     ///
-    /// Each part is a line of standard input, or an argument: "check KEY VERSION" (0: the key is absent), "present KEY", "set KEY VALUE
+    /// Each operation is an argument or a line of standard input: "check KEY VERSION" (0: the key is absent), "present KEY", "set KEY VALUE
     /// [TTL]", "remove KEY", "get KEY", "else KEY". Quotes and backslashes work as in a shell, so put JSON in single quotes. Prints the
-    /// version, then KEY, TAB, VERSION, TAB, VALUE for each get. If a condition fails, nothing takes effect: prints the same for each else,
-    /// and exits with 1. What is too large for one answer is read afterwards, and may be newer.
+    /// transaction's version, then KEY, TAB, VERSION, TAB, VALUE for each get. If a condition fails, nothing takes effect: the command
+    /// prints such a line for each else and exits with 1. Values that do not fit in one response are read afterwards and may be newer.
     Txn {
-        /// The parts, each in quotes [default: standard input, one for each line]
+        /// The operations, each in quotes [default: standard input, one per line]
         #[arg(value_name = "PART")]
         parts: Vec<OsString>,
     },
-    /// Remove a key; prints the version of the deletion
+    /// Delete a key; prints the version of the deletion
     #[command(aliases = ["delete", "remove"])]
     Del {
-        /// The key, as it is
+        /// The key
         key: OsString,
     },
-    /// Store a value if the key has VERSION (0: if it is absent); prints the new version
+    /// Compare-and-set: store a value if the key has VERSION (0: if it is absent); prints the new version
     Cas {
-        /// The key, as it is
+        /// The key
         key: OsString,
-        /// The version that getv, set or cas printed
+        /// The expected version, as printed by getv, set or cas
         version: u64,
-        /// The value, as it is; - reads standard input
+        /// The value; - reads standard input
         #[arg(allow_hyphen_values = true)]
         value: OsString,
     },
@@ -121,24 +121,24 @@ pub(crate) enum Command {
     Scan(ScanArguments),
     /// Show the status of every node; one endpoint is enough
     Status(StatusArguments),
-    /// Show, add, remove and replace members of the cluster
+    /// List, add, remove and replace cluster members
     ///
-    /// All but `list` repeat an order until it is carried out, and give up after 30 s, or after --timeout if that is longer. What is begun
-    /// goes on without the client.
+    /// All subcommands except `list` wait for the change to complete, for up to 30 s, or --timeout if that is longer. A change that has
+    /// started continues without the client.
     #[command(subcommand)]
     Member(MemberCommand),
-    /// Let another node lead
+    /// Transfer leadership to another node
     Transfer {
-        /// Its --id, client address or number [default: the one with the longest log]
+        /// The new leader's --id, client address or member number [default: the voter with the longest log]
         id: Option<String>,
     },
-    /// Measure the round trip to the first endpoint that answers
+    /// Measure the round-trip time to the first endpoint that responds
     Ping,
-    /// Enter commands interactively, with history and completion; or read them from standard input if it is no terminal
+    /// Run commands interactively, with history and completion, or read a script from standard input
     Shell,
     /// Write the man pages, for example: apexkv-client man /usr/local/share/man/man1
     Man {
-        /// The folder; created if missing
+        /// The output directory; created if missing
         dir: PathBuf,
     },
     /// Print a completion script, for example: apexkv-client completions bash > /etc/bash_completion.d/apexkv-client
@@ -146,70 +146,70 @@ pub(crate) enum Command {
         /// The shell
         shell: clap_complete::Shell,
     },
-    /// Write a consistent state of the whole cluster to a file, while the cluster keeps running
+    /// Write a consistent snapshot of the cluster's data to a file, while the cluster keeps running
     ///
-    /// The file contains every write that was acknowledged before the command began. It is written as FILE.tmp and renamed when it is
-    /// complete and durable. If the node fails meanwhile, the backup starts again at the next leader, up to five times. Each step has the
-    /// time limit --timeout. `apexkv restore` makes a new cluster from the file.
+    /// The file contains every write that was acknowledged before the command started. It is written as FILE.tmp and renamed when it is
+    /// complete and durable. If the node fails, the backup restarts on the next leader, up to five times. --timeout applies to each step,
+    /// not to the whole backup. `apexkv restore` creates a new cluster from the file.
     ///
-    /// With - as FILE, the backup goes to standard output, and the summary to standard error. It cannot start again once bytes have left:
-    /// test the exit code (set -o pipefail), or the result with `apexkv check FILE`.
+    /// With - as FILE, the backup goes to standard output and the summary to standard error. It cannot restart once bytes have been
+    /// written, so check the exit code (set -o pipefail), or verify the result with `apexkv check FILE`.
     Backup(BackupArguments),
-    /// Make users, and say what they may do
+    /// Manage users and their permissions
     ///
-    /// Without users, all clients may do everything. The first user must be an admin, unless the nodes have a secret of root (see apexkv
+    /// Without users, all clients may do everything. The first user must be an admin, unless the nodes have a root secret (see apexkv
     /// certs).
     User(UserArguments),
-    /// Load the leader and report operations per second and latencies
+    /// Benchmark the leader; reports throughput and latency
     Bench(BenchOptions),
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum MemberCommand {
-    /// Show all members, the nodes that ask to join, and how many may fail
+    /// List the members and pending join requests, and show how many nodes may fail
     List,
-    /// Add nodes, before or after their start with an empty directory
+    /// Add nodes, before or after they are started with an empty data directory
     Add {
-        /// Their --id
+        /// The --id of each node
         #[arg(required = true, value_name = "ID")]
         ids: Vec<String>,
-        /// They receive all data and never vote
+        /// Add them as learners, which replicate all data but never vote
         #[arg(long)]
         learner: bool,
     },
-    /// Take a member out; its data stays on its disk
+    /// Remove a member; its data stays on its disk
     Remove {
-        /// Its --id, client address or number
+        /// The member's --id, client address or number
         id: String,
-        /// Also if fewer nodes may fail afterwards
+        /// Proceed even if the cluster will tolerate fewer failures
         #[arg(long, short)]
         yes: bool,
     },
-    /// Give a learner its vote as soon as it has caught up
+    /// Make a learner a voter as soon as it has caught up
     Promote {
-        /// Its --id, client address or number
+        /// The learner's --id, client address or number
         id: String,
     },
-    /// Put an empty node in the place of a member
+    /// Replace a member with an empty node
     Replace {
-        /// The --id, client address or number of the member that leaves
+        /// The --id, client address or number of the member to replace
         id: String,
-        /// The --id of the new node [default: the same as before, for a dead machine]
+        /// The --id of the new node [default: the same id, to replace a dead machine]
         new: Option<String>,
     },
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct SetArguments {
-    /// The key, as it is
+    /// The key
     pub(crate) key: OsString,
-    /// The value, as it is; - reads standard input
+    /// The value; - reads standard input
     #[arg(allow_hyphen_values = true)]
     pub(crate) value: OsString,
-    /// Let the value end by itself after this time; it never ends earlier
+    /// Expire the key after this time; it never expires early
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     pub(crate) ttl: Option<Duration>,
-    /// Let the value end when the present one would have ended
+    /// Keep the key's current expiry time
     #[arg(long, conflicts_with_all = ["ttl", "if_absent", "if_version"])]
     pub(crate) keep_ttl: bool,
     /// Only if the key is absent; otherwise exit with 1
@@ -222,7 +222,7 @@ pub(crate) struct SetArguments {
 
 #[derive(Debug, Args)]
 pub(crate) struct StatusArguments {
-    /// First wait until a leader answers reads, at most this long
+    /// First wait up to this long for a leader that serves reads
     #[arg(long, env = "APEXKV_WAIT_LEADER", value_name = "DURATION", value_parser = duration)]
     pub(crate) wait_leader: Option<Duration>,
 }
@@ -238,41 +238,41 @@ pub(crate) struct BackupArguments {
 
 #[derive(Debug, Args)]
 pub(crate) struct ScanArguments {
-    /// Only keys that start with this
+    /// Only list keys with this prefix
     #[arg(default_value = "")]
     pub(crate) prefix: OsString,
     /// Stop after this many keys [default: all keys]
     #[arg(long, env = "APEXKV_LIMIT", value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) limit: Option<u64>,
-    /// Print no values: KEY, TAB, VERSION
+    /// Omit the values: print KEY, TAB, VERSION
     #[arg(long, env = "APEXKV_KEYS_ONLY", value_parser = clap::builder::FalseyValueParser::new())]
     pub(crate) keys_only: bool,
-    /// After each version, print how long the value will live: for example 9.8s, or never
+    /// Also print the remaining TTL after each version, for example 9.8s, or never
     #[arg(long)]
     pub(crate) ttl: bool,
-    /// Ask any node, and accept data that is at most this old; works without a leader, too
+    /// Read from any node and accept data at most this old; works without a leader
     #[arg(long, value_name = "DURATION", value_parser = duration, conflicts_with = "ttl")]
     pub(crate) max_age: Option<Duration>,
 }
 
-/// Commands that users of etcd look for, and what serves the same purpose.
+/// Subcommands that etcd users may try, each with a hint at the ApexKV equivalent.
 const INSTEAD: [(&str, &str); 9] = [
-    ("watch", "there are no watches yet; client/examples/config_watch.rs shows how to ask again and again"),
+    ("watch", "there are no watches yet; client/examples/config_watch.rs shows how to poll"),
     ("lock", "client/examples/lock.rs shows a lock"),
-    ("lease", "`set KEY VALUE --ttl 10s` lets a value end by itself"),
-    ("snapshot", "`backup FILE` writes a consistent state of the whole cluster"),
-    ("restore", "the server does that: apexkv restore FILE"),
+    ("lease", "`set KEY VALUE --ttl 10s` stores a key that expires"),
+    ("snapshot", "`backup FILE` writes a consistent snapshot of the cluster"),
+    ("restore", "use the server binary: apexkv restore FILE"),
     ("endpoint", "`status` shows every node"),
     ("health", "`status` shows every node"),
-    ("move-leader", "`transfer` lets another node lead"),
+    ("move-leader", "`transfer` transfers leadership"),
     ("metrics", "each node serves them at http://HOST:10001/metrics"),
 ];
 
 impl Arguments {
-    /// Parses the command line. A mistake ends the process, as usual.
+    /// Parses the command line. Exits the process on a usage error.
     pub(crate) fn read() -> Arguments {
         let mut command = Arguments::command();
-        // These need no cluster, so what the environment says of one must not stop them.
+        // These subcommands need no cluster, so invalid cluster settings in the environment must not stop them.
         if std::env::args_os().nth(1).is_some_and(|first| first == "man" || first == "completions") {
             command = command.mut_args(|arg| arg.env(Resettable::Reset));
         }
@@ -295,13 +295,13 @@ impl Arguments {
 }
 
 impl Command {
-    /// Whether standard output carries a backup.
+    /// Whether the command streams a backup to standard output.
     pub(crate) fn streams(&self) -> bool {
         let names = ["-", "/dev/stdout", "/dev/fd/1", "/proc/self/fd/1"].map(Path::new);
         matches!(self, Command::Backup(BackupArguments { file, .. }) if names.contains(&file.as_path()))
     }
 
-    /// The key of a command on one key.
+    /// Returns the key of a single-key command.
     pub(crate) fn key(&self) -> Option<&[u8]> {
         match self {
             Command::Set(SetArguments { key, .. })

@@ -1,4 +1,4 @@
-//! The command `backup`: reads the stream of the leader into a file, or to standard output.
+//! The `backup` command: streams a backup from the leader to a file or to standard output.
 
 use super::args::BackupArguments;
 use super::exit::{Exit, Trouble};
@@ -14,7 +14,7 @@ use sha2::{Digest, Sha256};
 use std::fs::File;
 use std::io::{self, IsTerminal, Write};
 
-/// How often a backup starts again after its node has failed.
+/// How many times a backup is restarted after its node fails.
 const RESTARTS_MAX: u32 = 5;
 
 pub(crate) fn run(client: &mut Client, output: &mut Output, arguments: &BackupArguments) -> Result<Exit, Trouble> {
@@ -23,7 +23,7 @@ pub(crate) fn run(client: &mut Client, output: &mut Output, arguments: &BackupAr
     print(output, arguments, &header, &written)
 }
 
-/// Runs `backup -`. The results of `output` go to standard error.
+/// Runs `backup -`. The caller has redirected `output` to standard error.
 pub(crate) fn run_to_output(client: &mut Client, output: &mut Output, arguments: &BackupArguments) -> Result<Exit, Trouble> {
     let file = output.file().map_err(failed)?;
     if file.is_terminal() {
@@ -37,16 +37,16 @@ pub(crate) fn run_to_output(client: &mut Client, output: &mut Output, arguments:
     print(output, arguments, &header, &written)
 }
 
-/// Repeats `attempt` while it fails because its node has failed. It sets its argument when a node has begun a backup.
+/// Retries `attempt` whenever its node fails. `attempt` sets its argument to true once a node has opened a backup.
 fn with_restarts<T>(output: &mut Output, mut attempt: impl FnMut(&mut bool) -> Result<T, Trouble>) -> Result<T, Trouble> {
     let mut restarts = 0;
     loop {
         let mut begun = false;
         match attempt(&mut begun) {
-            // If no backup began, the time limit of the search for a leader is over: give up.
+            // If no backup was opened, the search for a leader has already timed out, so do not retry.
             Err(Trouble::Client(error @ Error::Unavailable { .. })) if begun && restarts < RESTARTS_MAX => {
                 restarts += 1;
-                output.note(&format!("apexkv-client: the backup starts again: {error}"))?;
+                output.note(&format!("apexkv-client: restarting the backup: {error}"))?;
             }
             ended => return ended,
         }
@@ -57,7 +57,7 @@ fn failed(error: io::Error) -> Trouble {
     Trouble::Local("write the backup", error)
 }
 
-/// Writes one complete backup.
+/// Writes one complete backup to the file.
 fn stream(client: &mut Client, arguments: &BackupArguments, begun: &mut bool) -> Result<(Header, Written), Trouble> {
     let mut backup = client.backup()?;
     *begun = true;
@@ -72,7 +72,7 @@ fn stream(client: &mut Client, arguments: &BackupArguments, begun: &mut bool) ->
     Ok((header, written))
 }
 
-/// Standard output, with the hash and the number of the bytes that may have left.
+/// Standard output, with the hash and the count of the bytes that may have been written.
 struct Sink {
     file: File,
     sum: Sha256,
@@ -87,7 +87,7 @@ impl Sink {
     }
 }
 
-/// Writes one complete backup to standard output. Nothing leaves before the first records have arrived, so that it can start again.
+/// Writes one complete backup to standard output. Writes nothing until the first records arrive, so that it can be restarted until then.
 fn pipe(client: &mut Client, sink: &mut Sink, begun: &mut bool) -> Result<(Header, Written), Trouble> {
     let mut backup = client.backup()?;
     *begun = true;
@@ -109,17 +109,17 @@ fn pipe(client: &mut Client, sink: &mut Sink, begun: &mut bool) -> Result<(Heade
     Ok((header, Written { records: trailer.records, bytes: sink.bytes, sha256: hex(&sink.sum.finalize_reset()) }))
 }
 
-/// The error of a backup that has broken off after bytes have left, with the exit code of its cause.
+/// Builds the error for a backup that failed after partial output. Keeps the exit code of the cause.
 fn incomplete(trouble: Trouble, bytes: u64) -> Trouble {
     let text = |cause: String| format!("{cause}; the output is incomplete, with at most {bytes} bytes: discard it, and repeat the command");
     match trouble {
         Trouble::Local(doing, error) => Trouble::Local(doing, io::Error::new(error.kind(), text(error.to_string()))),
-        Trouble::Client(error @ Error::Unavailable { .. }) => Trouble::Late(text(format!("the backup broke off: {error}"))),
+        Trouble::Client(error @ Error::Unavailable { .. }) => Trouble::Late(text(format!("the backup was interrupted: {error}"))),
         other => Trouble::Wrong(text(other.message())),
     }
 }
 
-/// A progress bar, on a terminal only. `bytes` is an estimate that is never too small.
+/// Returns a progress bar, which is hidden unless standard error is a terminal. `bytes` is an upper bound.
 fn bar(bytes: u64) -> ProgressBar {
     let bar = if io::stderr().is_terminal() { ProgressBar::new(bytes) } else { ProgressBar::hidden() };
     let style = ProgressStyle::with_template("{bar:40} {bytes} of at most {total_bytes}, {bytes_per_sec}");

@@ -1,4 +1,4 @@
-//! The command `check`: writes, reads, compares and deletes a new key, and prints each step when it has succeeded.
+//! The `check` command: writes, reads, compares and deletes a new key, and prints each step as it succeeds.
 
 use super::exit::{Exit, Trouble};
 use super::json;
@@ -72,6 +72,6 @@ fn print(client: &Client, output: &mut Output, step: &str, key: &str, result: &s
     } else {
         output.line(&format!("{step:7}  {key}: {result} (via {via})"))?;
     }
-    // Print each step when it is done: the next one may take the whole time limit.
+    // Flush after each step: the next one may block until the timeout.
     output.flush()
 }

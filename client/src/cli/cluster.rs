@@ -1,4 +1,4 @@
-//! The cluster that the command line names, and clients of it.
+//! The global flags that say how to reach the cluster, and the clients built from them.
 
 use super::output::warn;
 use super::values::{duration, endpoint};
@@ -9,7 +9,7 @@ use clap::{Args, ValueHint};
 use std::fmt;
 use std::time::{Duration, Instant};
 
-// An ordinary comment, because a doc comment would become the help text of the program: the flags about the cluster.
+// The connection flags. Not a doc comment, because clap would use that as the binary's help text.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Cluster {
     /// Client addresses of the nodes, separated by commas
@@ -17,15 +17,15 @@ pub(crate) struct Cluster {
     #[arg(default_value = "localhost:9001,localhost:9002,localhost:9003")]
     pub(crate) endpoints: Vec<String>,
 
-    /// Total time of one operation, over all attempts, with a unit (250ms, 5s)
+    /// Timeout of one operation, including all retries, with a unit (250ms, 5s)
     #[arg(long, env = "APEXKV_TIMEOUT", global = true, value_name = "DURATION", value_parser = duration, default_value = "5s")]
     pub(crate) timeout: Duration,
 
-    /// Speak TLS with the nodes; this folder holds the cluster's ca.pem
+    /// Connect with TLS; the directory must contain the cluster's ca.pem
     #[arg(long = "tls-dir", env = "APEXKV_TLS_DIR", global = true, value_name = "DIR", value_parser = tls, value_hint = ValueHint::DirPath)]
     pub(crate) tls: Option<Tls>,
 
-    /// Log in as this user, with the secret of --secret-file or of APEXKV_SECRET
+    /// Log in as this user, with the secret from --secret-file or APEXKV_SECRET
     #[arg(long, env = "APEXKV_USER", global = true, value_name = "NAME")]
     pub(crate) user: Option<String>,
 
@@ -33,12 +33,12 @@ pub(crate) struct Cluster {
     #[arg(long, env = "APEXKV_SECRET_FILE", global = true, value_name = "FILE", value_parser = secret, value_hint = ValueHint::FilePath)]
     pub(crate) secret_file: Option<Secret>,
 
-    /// Log in on other machines also without --tls-dir; the secret crosses the network as it is
+    /// Allow logging in to remote nodes without TLS; the secret is sent in plain text
     #[arg(long, env = "APEXKV_INSECURE", global = true, value_parser = clap::builder::FalseyValueParser::new())]
     pub(crate) insecure: bool,
 }
 
-/// A secret, which no message shows.
+/// A secret that `Debug` does not print.
 #[derive(Clone)]
 pub(crate) struct Secret(Vec<u8>);
 
@@ -57,7 +57,7 @@ fn tls(dir: &str) -> Result<Tls, String> {
 }
 
 impl Cluster {
-    /// Decides, once, with which secret all clients of these settings log in.
+    /// Determines the login secret once, for all clients built from these options.
     pub(crate) fn choose_secret(&mut self) -> Result<(), Error> {
         let Some(user) = &self.user else { return Ok(()) };
         let of_file = self.secret_file.take().map(|secret| secret.0);
@@ -67,14 +67,14 @@ impl Cluster {
         Ok(())
     }
 
-    /// A client with these settings. Connects on first use.
+    /// Builds a client, which connects on first use.
     pub(crate) fn client(&self) -> Result<Client, Error> {
         self.settings().build()
     }
 
-    /// The settings of a client.
+    /// Returns a client builder with these options.
     pub(crate) fn settings(&self) -> Builder {
-        // Over long links, connecting takes longer than the library allows by itself.
+        // On high-latency links, connecting takes longer than the library's default connect timeout.
         let connect = Duration::from_millis(250).max(self.timeout / 10);
         let settings = Client::builder().endpoints(self.endpoints.clone()).timeout(self.timeout).connect_timeout(connect);
         let settings = settings.tls(self.tls.clone()).insecure(self.insecure);
@@ -89,7 +89,7 @@ impl Cluster {
         self.settings().connect_timeout(self.timeout).connect(endpoint, deadline)
     }
 
-    /// Finds the leader within `timeout`, by reading a key: only a leader answers.
+    /// Finds the leader within `timeout` by reading a key: only the leader serves reads.
     pub(crate) fn find_leader(&self, timeout: Duration) -> Result<String, Error> {
         let mut client = Cluster { timeout, ..self.clone() }.client()?;
         client.get(b"bench:")?;

@@ -4,7 +4,7 @@ use apexkv_client::protocol::Status;
 use apexkv_client::{Error, FailedAttempt, Failure};
 use std::io;
 
-/// The exit codes: a public contract.
+/// The exit codes. They are part of the public interface.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(i32)]
 pub(crate) enum Exit {
@@ -26,11 +26,11 @@ pub(crate) enum Trouble {
     NotFound,
     /// An error of the client library.
     Client(Error),
-    /// The cluster returned a wrong result, which the text describes.
+    /// The cluster returned an incorrect result, described by the text.
     Wrong(String),
-    /// An error of standard input, standard output or a file, with the operation that failed.
+    /// An I/O error on standard input, standard output or a file, with the action that failed.
     Local(&'static str, io::Error),
-    /// It is not done yet, or cannot be done now, for this reason.
+    /// The operation has not completed yet or is not possible now, for the given reason.
     Late(String),
     /// The reader of standard output has closed it.
     ReaderGone,
@@ -87,15 +87,15 @@ impl Trouble {
         let is_foreign =
             |attempt: &FailedAttempt| matches!(&attempt.failure, Failure::NotConnected(reason) if reason.contains("not in ca.pem"));
         let remedy = match self {
-            Trouble::Client(Error::Conflict { .. }) => "; read the key with getv and decide again",
+            Trouble::Client(Error::Conflict { .. }) => "; read the current version with getv",
             Trouble::Client(Error::Unavailable { attempts, .. }) if attempts.iter().any(lacks_leader) => {
                 "; `apexkv-client member list` shows which nodes are missing"
             }
             Trouble::Client(Error::Unavailable { attempts, .. }) if attempts.iter().any(is_foreign) => {
-                "; --tls-dir must name a folder with the ca.pem of this cluster"
+                "; --tls-dir must name a directory with the ca.pem of this cluster"
             }
             Trouble::Client(Error::Unavailable { .. }) => {
-                "; check that the nodes run and that --endpoints names their client ports, or raise --timeout"
+                "; check that the nodes are running and that --endpoints names their client ports, or raise --timeout"
             }
             Trouble::Client(Error::Unknown { .. }) => "; read the key before writing it again",
             _ => "",
@@ -113,7 +113,7 @@ impl Trouble {
     }
 }
 
-/// The node that was busy, and what it says: the reason, and what helps.
+/// Returns the endpoint and the message of the first node that returned `BUSY`, if any.
 pub(crate) fn busy(error: &Error) -> Option<(&str, &str)> {
     let Error::Unavailable { attempts, .. } = error else { return None };
     attempts.iter().find_map(|attempt| match &attempt.failure {
@@ -134,8 +134,8 @@ mod tests {
             let attempts = vec![other, FailedAttempt { endpoint: "a:1".to_owned(), failure }];
             Trouble::Client(Error::Unavailable { waited: Duration::from_secs(5), attempts }).message()
         };
-        assert_eq!(message(Failure::Busy("no room: remove keys".to_owned())), "a:1 refused for 5000 ms: no room: remove keys");
-        let foreign = "the other side's certificate is refused: it comes from an authority that is not in ca.pem".to_owned();
+        assert_eq!(message(Failure::Busy("disk full: remove keys".to_owned())), "a:1 refused for 5000 ms: disk full: remove keys");
+        let foreign = "the other side's certificate is refused: it comes from a CA that is not in ca.pem".to_owned();
         assert!(message(Failure::NotConnected(foreign)).ends_with("; --tls-dir must name a folder with the ca.pem of this cluster"));
         assert!(message(Failure::NotConnected("refused".to_owned())).ends_with("or raise --timeout"));
     }

@@ -1,4 +1,4 @@
-//! Objects of the JSON output. Bytes that are not UTF-8 are printed as base64 under another name, so that nothing is lost.
+//! Builds the objects of the JSON output. Bytes that are not UTF-8 are printed as base64 under a different field name, so nothing is lost.
 
 use apexkv_client::text::base64;
 use serde_json::{Map, Value, json};
@@ -23,7 +23,7 @@ pub(crate) fn put_bytes(object: &mut Object, name: &str, bytes: &[u8]) {
     };
 }
 
-/// Adds how long a value will live: milliseconds, or null if it does not end.
+/// Adds `ttl_ms`: the remaining TTL in milliseconds, or null if the key does not expire.
 pub(crate) fn put_life(object: &mut Object, life: Option<Duration>) {
     object.insert("ttl_ms".to_owned(), json!(life.map(|life| life.as_millis() as u64)));
 }

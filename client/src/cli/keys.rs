@@ -1,4 +1,4 @@
-//! The commands on one key.
+//! The single-key commands.
 
 use super::args::{SetArguments, bytes};
 use super::exit::{Exit, Trouble};
@@ -44,7 +44,7 @@ pub(crate) fn expire(client: &mut Client, output: &mut Output, key: &OsStr, life
     if client.expire_if(bytes(key), life.0, when)? { finish(client, output, key) } else { Err(Trouble::NotFound) }
 }
 
-/// Ends a command whose text output is empty.
+/// Finishes a command that prints nothing in text mode.
 fn finish(client: &Client, output: &mut Output, key: &OsStr) -> Result<Exit, Trouble> {
     if output.is_json() {
         output.object(about(client, key))?;
@@ -76,7 +76,7 @@ pub(crate) fn append(client: &mut Client, output: &mut Output, key: &OsStr, valu
     print(output, object, &length.to_string())
 }
 
-/// Prints an object, or its text.
+/// Prints `object` in JSON mode and `text` otherwise.
 fn print(output: &mut Output, object: Object, text: &str) -> Result<Exit, Trouble> {
     if output.is_json() {
         output.object(object)?
@@ -125,7 +125,7 @@ pub(crate) fn get_versioned(client: &mut Client, output: &mut Output, key: &OsSt
     let (version, value) = match &state {
         Some(KeyState { version: 0, .. }) => return Err(Trouble::NotFound),
         Some(KeyState { version, value: Some(value), .. }) => (*version, value.clone()),
-        // A node leaves out a value that it cannot read.
+        // A node omits a value that it cannot read.
         _ => client.get_versioned(bytes(key))?.ok_or(Trouble::NotFound)?,
     };
     let life = state.map(|state| state.life);
@@ -167,7 +167,7 @@ fn about(client: &Client, key: &OsStr) -> Object {
     object
 }
 
-/// The value of an argument, or standard input for `-`.
+/// Returns the bytes of an argument, or reads standard input for `-`.
 fn read_value(argument: &OsStr) -> Result<Cow<'_, [u8]>, Trouble> {
     if argument != "-" {
         return Ok(Cow::Borrowed(bytes(argument)));

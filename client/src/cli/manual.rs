@@ -1,4 +1,4 @@
-//! Man pages and completion scripts, made of the definition of the command line.
+//! Generates man pages and completion scripts from the clap definition.
 
 use super::args::Arguments;
 use super::exit::{Exit, Trouble};
@@ -7,14 +7,14 @@ use clap::CommandFactory;
 use clap_complete::Shell;
 use std::path::Path;
 
-/// Writes a man page for the program and one for each command.
+/// Writes one man page for the binary and one for each subcommand.
 pub(crate) fn pages(folder: &Path) -> Result<Exit, Trouble> {
     let written = std::fs::create_dir_all(folder).and_then(|()| clap_mangen::generate_to(Arguments::command(), folder));
     written.map_err(|error| Trouble::Local("write the man pages", error))?;
     Ok(Exit::Success)
 }
 
-/// Prints the completion script of the whole program.
+/// Prints the completion script for `shell`.
 pub(crate) fn completions(output: &mut Output, shell: Shell) -> Result<Exit, Trouble> {
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut Arguments::command(), "apexkv-client", &mut script);

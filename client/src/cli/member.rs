@@ -1,4 +1,4 @@
-//! The commands `member` and `transfer`: they repeat an order until it is carried out, and print what changes meanwhile.
+//! The `member` and `transfer` commands. They repeat a request until it is complete, and print its progress.
 
 use super::args::MemberCommand;
 use super::exit::{Exit, Trouble, busy};
@@ -11,10 +11,10 @@ use std::io::{self, IsTerminal, Write};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-/// Pause between two repetitions of an order.
+/// The interval between repetitions of a request.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// By default, the client port of a node is the port of its id plus this.
+/// By default, a node's client port is the port in its id plus this offset.
 const CLIENT_PORT_OFFSET: u16 = 1000;
 
 /// Runs `member …`.
@@ -36,7 +36,7 @@ pub(crate) fn run(client: &mut Client, output: &mut Output, command: &MemberComm
     carry_out(client, output, orders, limit)
 }
 
-/// Runs `transfer`. Without a name, the live voter with the longest log leads next.
+/// Runs `transfer`. Without an id, picks the live voter with the longest log.
 pub(crate) fn transfer(client: &mut Client, output: &mut Output, id: Option<&str>, limit: Duration) -> Result<Exit, Trouble> {
     let number = match id {
         Some(id) => number_of(client, output, id)?,
@@ -44,21 +44,21 @@ pub(crate) fn transfer(client: &mut Client, output: &mut Output, id: Option<&str
             let status = leader_status(client)?;
             let fit = |member: &&Value| member["state"] == "voter" && member["live"] == true && member["id"] != status["id"];
             let furthest = entries(&status, "members").iter().filter(fit).max_by_key(|member| member["match_index"].as_u64());
-            let none = || Trouble::Late("no other node could lead now; see apexkv-client member list".to_owned());
+            let none = || Trouble::Late("no other node can become leader now; see apexkv-client member list".to_owned());
             number(furthest.ok_or_else(none)?)
         }
     };
     carry_out(client, output, vec![MemberOrder::Transfer(number)], limit)
 }
 
-/// Repeats the orders until all of them are carried out at the same time: two new members may wait for each other.
+/// Repeats all requests until all are complete in the same round, because two new members may be waiting for each other.
 fn carry_out(client: &mut Client, output: &mut Output, mut orders: Vec<MemberOrder>, limit: Duration) -> Result<Exit, Trouble> {
     let mut deadline = Instant::now() + limit;
     let mut told = vec![String::new(); orders.len()];
     loop {
         let mut done = true;
         for (order, told) in orders.iter_mut().zip(&mut told) {
-            // A busy leader cannot judge orders yet. The client has asked it for as long as one operation may take.
+            // A busy leader cannot evaluate the request yet. The client has already retried for a full operation timeout.
             let under_way = |error: Error| match busy(&error) {
                 Some((_, reason)) => Ok(MemberProgress::UnderWay(reason.to_owned())),
                 None => Err(error),
@@ -69,7 +69,7 @@ fn carry_out(client: &mut Client, output: &mut Output, mut orders: Vec<MemberOrd
                 MemberProgress::UnderWay(text) => (false, text),
                 MemberProgress::NeedsConsent(text) => {
                     consent(order, &text)?;
-                    // The time for the answer does not count.
+                    // Do not count the time spent waiting for the user.
                     deadline = Instant::now() + limit;
                     (false, told.clone())
                 }
@@ -91,20 +91,20 @@ fn carry_out(client: &mut Client, output: &mut Output, mut orders: Vec<MemberOrd
         }
         if Instant::now() + PAUSE > deadline {
             let state = told.join("; ");
-            return Err(Trouble::Late(format!("not done after {} s, and it may go on: {state}", limit.as_secs())));
+            return Err(Trouble::Late(format!("not done after {} s, and may still complete: {state}", limit.as_secs())));
         }
         sleep(PAUSE);
     }
 }
 
-/// Asks the person at the terminal whether fewer nodes may fail from now on.
+/// Asks the user on the terminal to confirm that the cluster will tolerate fewer failures.
 fn consent(order: &mut MemberOrder, text: &str) -> Result<(), Trouble> {
     let refused = |why: &str| Trouble::Client(Error::Usage(format!("{text}. {why}")));
     if !io::stdin().is_terminal() || !io::stderr().is_terminal() {
-        return Err(refused("To accept that: --yes"));
+        return Err(refused("Use --yes to confirm"));
     }
     let mut line = String::new();
-    let asked = write!(io::stderr(), "{text}. Go on? [y/N] ").and_then(|()| io::stdin().read_line(&mut line));
+    let asked = write!(io::stderr(), "{text}. Continue? [y/N] ").and_then(|()| io::stdin().read_line(&mut line));
     asked.map_err(|error| Trouble::Local("ask on the terminal", error))?;
     match order {
         MemberOrder::Remove { consent, .. } if matches!(line.trim(), "y" | "Y" | "yes" | "Yes" | "YES") => *consent = true,
@@ -121,14 +121,15 @@ fn entries<'a>(status: &'a Value, field: &str) -> &'a [Value] {
     status[field].as_array().map_or(&[], Vec::as_slice)
 }
 
-/// What an address on the command line stands for.
+/// What kind of node an address on the command line refers to.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Named {
     Member,
     NewNode,
 }
 
-/// The id of the node whose client address this is: as `status` shows it, or as it follows from the id. `None` if it is an id itself.
+/// Returns the id of the node with this client address, as reported by STATUS or derived from the id. Returns `None` if `address` is itself
+/// an id or is unknown.
 fn owner<'a>(nodes: &'a [Asked], address: &str, named: Named) -> Option<&'a str> {
     let answers = || nodes.iter().filter_map(|(endpoint, status)| Some((endpoint, status.as_ref().ok()?)));
     let all = |field: &'static str| answers().flat_map(move |(_, status)| entries(status, field));
@@ -139,18 +140,18 @@ fn owner<'a>(nodes: &'a [Asked], address: &str, named: Named) -> Option<&'a str>
         let (host, port) = member["id"].as_str()?.rsplit_once(':')?;
         Some(format!("{host}:{}", port.parse::<u16>().ok()?.checked_add(CLIENT_PORT_OFFSET)?))
     };
-    // A node that is known under another client address has not got the usual one.
+    // Do not guess the default client address for a node whose real one is known.
     let is_elsewhere = |member: &Value| all("peers").any(|peer| peer["id"] == member["id"] && peer["client_addr"].is_string());
     let asked = answers().find(|(endpoint, _)| *endpoint == address).map(|(_, status)| status);
     let told = || all("peers").find(|peer| peer["client_addr"] == address);
-    // The id of a new node may well be the usual client address of a member that has another one.
+    // The id of a new node may equal the default client address of a member that actually uses a different one.
     let may_be_meant = |member: &Value| named == Named::Member || number(member) == 0;
     let derived =
         || all("members").find(|member| may_be_meant(member) && !is_elsewhere(member) && usual(member).as_deref() == Some(address));
     asked.or_else(told).or_else(derived)?["id"].as_str()
 }
 
-/// The id of a node that is named by its id or by its client address.
+/// Resolves a node id or client address to the node id.
 fn id_of(nodes: &[Asked], output: &mut Output, name: &str, named: Named) -> Result<String, Trouble> {
     let name = input::address(name).map_err(|reason| Error::Usage(format!("{name}: {reason}")))?;
     let Some(id) = owner(nodes, &name, named) else { return Ok(name) };
@@ -158,7 +159,7 @@ fn id_of(nodes: &[Asked], output: &mut Output, name: &str, named: Named) -> Resu
     Ok(id.to_owned())
 }
 
-/// The number of the member with this id or client address, or the number itself.
+/// Resolves a node id, client address or member number to the member number.
 fn number_of(client: &mut Client, output: &mut Output, name: &str) -> Result<u32, Trouble> {
     if let Ok(number) = name.parse() {
         return Ok(number);
@@ -171,28 +172,28 @@ fn number_of(client: &mut Client, output: &mut Output, name: &str) -> Result<u32
     match named[..] {
         [number] => Ok(number),
         [] if applicants.iter().any(|applicant| applicant["id"] == id) => {
-            Err(Error::Usage(format!("{id} asks to join, and is no member yet: stop it, or admit it with apexkv-client member add {id}"))
+            Err(Error::Usage(format!("{id} is not a member yet, but asks to join: stop it, or admit it with apexkv-client member add {id}"))
                 .into())
         }
         [] => {
             let ids: Vec<&str> = members.iter().filter_map(|member| member["id"].as_str()).collect();
             Err(Error::Usage(format!("there is no member {id}; the members are {}", ids.join(", "))).into())
         }
-        // While one machine replaces another, both have the name.
-        _ => Err(Error::Usage(format!("several members are called {id}: name one by its number, see apexkv-client member list")).into()),
+        // While one machine replaces another, both have the same id.
+        _ => Err(Error::Usage(format!("several members have the id {id}: use the member number, see apexkv-client member list")).into()),
     }
 }
 
 /// The STATUS of the leader.
 fn leader_status(client: &mut Client) -> Result<Value, Trouble> {
-    // Only a leader answers a read.
+    // Only the leader serves reads.
     client.get(b"any key will do")?;
     let leader = client.endpoint().unwrap_or_default().to_owned();
     let status = client.status(&leader)?;
-    serde_json::from_str(&status).map_err(|error| Trouble::Wrong(format!("{leader} answered a STATUS that is no JSON: {error}")))
+    serde_json::from_str(&status).map_err(|error| Trouble::Wrong(format!("{leader} returned a STATUS that is not JSON: {error}")))
 }
 
-/// Prints all members, and the nodes that ask to become one.
+/// Prints all members and pending join requests.
 fn list(client: &mut Client, output: &mut Output) -> Result<Exit, Trouble> {
     let status = match leader_status(client) {
         Ok(status) => status,
@@ -254,7 +255,7 @@ mod tests {
         for name in ["a:8001", "b:9001", "d:9001"] {
             assert_eq!(owner(&nodes, name, Named::Member), None, "{name} is an id, or unknown");
         }
-        assert_eq!(owner(&nodes, "a:9001", Named::NewNode), None, "only a guess makes it the address of a member");
+        assert_eq!(owner(&nodes, "a:9001", Named::NewNode), None, "a guessed member address must not hide a new node's id");
         assert_eq!(owner(&nodes, "c:9001", Named::NewNode), Some("c:8001"), "it asks to join");
     }
 

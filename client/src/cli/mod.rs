@@ -1,14 +1,14 @@
-//! The commands of `apexkv-client`. This file calls the function of the command and reports its error.
+//! The `apexkv-client` binary. This file dispatches to the subcommand and reports its error.
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `args` | defines commands and flags, with `values` (parsers) and `cluster` (endpoints, time limit) |
+//! | `args` | defines subcommands and flags, with `values` (parsers) and `cluster` (connection flags) |
 //! | `keys`, `transaction`, `scan`, `status`, `member`, `check`, `backup`, `users` | run these commands |
 //! | `bench` | generates load |
 //! | `shell` | reads lines and runs each as a command |
 //! | `words` | splits the lines of `shell` and `txn` |
 //! | `secret_file` | writes a new secret to a file |
-//! | `manual` | makes man pages and completion scripts |
+//! | `manual` | generates man pages and completion scripts |
 //! | `output` | prints results and errors as text, or as JSON with `json`; no other file writes to standard output |
 //! | `exit` | defines errors and exit codes |
 
@@ -39,12 +39,12 @@ use output::Output;
 use serde_json::Value;
 use std::time::Duration;
 
-/// An order about members may wait for a machine that starts, and for its copy of the data.
+/// The minimum timeout of a membership change, which may have to wait for a machine to start and to copy the data.
 const ORDER_TIME: Duration = Duration::from_secs(30);
 
-/// Runs the program and returns its exit code.
+/// Runs the command line and returns the exit code.
 pub(crate) fn run() -> Exit {
-    // Ctrl-C ends the process with its own exit code. Ignore errors: without the handler, the signal itself ends the process.
+    // Exit with code 130 on Ctrl-C. Ignore errors: without the handler, the signal still terminates the process.
     let _ = ctrlc::set_handler(|| std::process::exit(Exit::Interrupted as i32));
     let mut arguments = Arguments::read();
     let mut client = match arguments.cluster.choose_secret().and_then(|()| arguments.cluster.client()) {
@@ -70,7 +70,7 @@ fn perform(arguments: &Arguments, command: &Command, client: &mut Client) -> Exi
     report(&mut output, command.key(), result)
 }
 
-/// In place of "no node leads", if a node that answers knows that too few of them live.
+/// Returns a more specific error than "no leader" if a reachable node reports that fewer than a quorum of voters are alive.
 fn lost_majority(command: &Command, client: &Client, trouble: &Trouble) -> Option<Trouble> {
     let Trouble::Client(Error::Unavailable { attempts, .. }) = trouble else { return None };
     let node = attempts.iter().find(|attempt| attempt.failure == Failure::NotLeader { leader: None })?;
@@ -79,8 +79,8 @@ fn lost_majority(command: &Command, client: &Client, trouble: &Trouble) -> Optio
     let text = quorum["text"].as_str().filter(|_| quorum["live"].as_u64() < quorum["needed"].as_u64())?;
     let reads = matches!(command, Command::Get { .. } | Command::Scan(_));
     let remedy =
-        if reads { "; --max-age 1h reads data that may be old" } else { "; `apexkv-client member list` shows which nodes are missing" };
-    Some(Trouble::Late(format!("no node leads: {text}{remedy}")))
+        if reads { "; --max-age 1h allows a stale read" } else { "; `apexkv-client member list` shows which nodes are missing" };
+    Some(Trouble::Late(format!("no leader: {text}{remedy}")))
 }
 
 fn report(output: &mut Output, key: Option<&[u8]>, result: Result<Exit, Trouble>) -> Exit {

@@ -1,4 +1,4 @@
-//! Standard output and standard error: the only file that writes to them. Results are printed as text or as JSON, never both.
+//! All writes to standard output and standard error. Results are printed as text or as JSON, never both.
 
 use super::exit::Trouble;
 use super::json::{self, Object};
@@ -36,17 +36,17 @@ impl Output {
         Output { format, stdout: BufWriter::new(io::stdout().lock()), always_end_lines: false, on_standard_error: false }
     }
 
-    /// Whether every value ends with a newline, because further results follow.
+    /// Sets whether every value is followed by a newline, even in a pipe. The shell needs this to separate results.
     pub(crate) fn ending_lines(self, always: bool) -> Output {
         Output { always_end_lines: always, ..self }
     }
 
-    /// Whether lines and objects go to standard error, because standard output carries a stream.
+    /// Sets whether lines and objects go to standard error, because standard output carries a backup.
     pub(crate) fn on_standard_error(self, on_standard_error: bool) -> Output {
         Output { on_standard_error, ..self }
     }
 
-    /// Standard output as a file, without a buffer.
+    /// Returns standard output as an unbuffered file.
     pub(crate) fn file(&self) -> io::Result<File> {
         self.stdout.get_ref().as_fd().try_clone_to_owned().map(File::from)
     }
@@ -81,7 +81,7 @@ impl Output {
         terminal_size::terminal_size_of(self.stdout.get_ref()).map_or(usize::MAX, |(width, _)| usize::from(width.0))
     }
 
-    /// Ends a value with a newline on a terminal. A pipe gets only the value.
+    /// Writes the newline after a value on a terminal and in the shell. Otherwise a pipe gets only the value.
     pub(crate) fn newline_on_terminal(&mut self) -> Result<(), Trouble> {
         if self.always_end_lines || self.stdout.get_ref().is_terminal() { self.line("") } else { Ok(()) }
     }
@@ -108,7 +108,7 @@ impl Output {
         if self.is_json() && self.object(describe(trouble, key)).and_then(|()| self.flush()).is_ok() {
             return;
         }
-        // Print the earlier results first. Ignore errors: the error at hand matters more.
+        // Flush earlier results first. Ignore errors: the error being reported matters more.
         let _ = self.flush();
         // A node's message may contain control characters, which must not reach the terminal.
         let message = escape(trouble.message().as_bytes());

@@ -1,4 +1,4 @@
-//! The command `scan`: prints one line or object per key until the limit or the end.
+//! The `scan` command: prints one line or JSON object per key, up to `--limit`.
 
 use super::args::{ScanArguments, bytes};
 use super::exit::{Exit, Trouble};
@@ -29,7 +29,7 @@ pub(crate) fn run(client: &mut Client, output: &mut Output, arguments: &ScanArgu
     Ok(Exit::Success)
 }
 
-/// Pages have no lives: reads the states of their keys after each page. Keys that have gone meanwhile are left out.
+/// Runs `scan --ttl`. Scan pages carry no TTLs, so they are read with a transaction after each page. Keys deleted in between are skipped.
 fn with_lives(client: &mut Client, output: &mut Output, arguments: &ScanArguments, options: ScanOptions) -> Result<Exit, Trouble> {
     let (mut left, mut after, prefix) = (arguments.limit.unwrap_or(u64::MAX), Vec::new(), bytes(&arguments.prefix));
     loop {
@@ -40,9 +40,9 @@ fn with_lives(client: &mut Client, output: &mut Output, arguments: &ScanArgument
         };
         for (pair, mut state) in page.pairs.iter_mut().zip(states) {
             if state.version != pair.version {
-                // It has changed since the page: value and life must belong together.
+                // The key changed after the page was read. Read it again, so that value and TTL belong to the same version.
                 state = client.state(&pair.key)?;
-                // A node leaves out a value that it cannot read: reading the value tells why.
+                // A node omits a value that it cannot read. A GET reports the reason.
                 let value = if state.version > 0 && state.value.is_none() { client.get(&pair.key)? } else { state.value };
                 (pair.version, pair.value) = (state.version, value.unwrap_or_default());
             }

@@ -1,4 +1,5 @@
-//! The file of `--secret-to`. It is written before the cluster learns the secret, so that no user gets a secret that is stored nowhere.
+//! Writes the `--secret-to` file. The file is written before the secret is sent to the cluster, so a user never ends up with a secret that
+//! is stored nowhere.
 
 use super::exit::Trouble;
 use apexkv_client::Error;
@@ -7,7 +8,7 @@ use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
-/// Writes the secret durably to a new file that only its owner can read. Never replaces a file: it may hold a secret that is in use.
+/// Durably writes the secret to a new file with mode 0600. Never overwrites a file, which may hold a secret that is in use.
 pub(crate) fn write(path: &Path, secret: &str) -> Result<(), Trouble> {
     if path.as_os_str() == "-" {
         return Err(Error::Usage("--secret-to needs a file; without the flag, the secret goes to standard output".to_owned()).into());
@@ -27,7 +28,7 @@ pub(crate) fn write(path: &Path, secret: &str) -> Result<(), Trouble> {
     written.inspect_err(|_| discard(path)).map_err(failed)
 }
 
-/// Removes the file of a secret that the cluster has certainly not stored.
+/// Removes the file. Call it only if the cluster has definitely not stored the secret.
 pub(crate) fn discard(path: &Path) {
     // Ignore errors: the caller reports why the secret is not stored.
     let _ = fs::remove_file(path);

@@ -1,4 +1,4 @@
-//! The interactive shell: reads lines and runs each as a command line of the program, over one connection, with history and completion.
+//! The `shell` command: runs each input line as a subcommand over one connection, with history and completion.
 
 use super::args::{Arguments, Command, SetArguments};
 use super::exit::{Exit, Trouble};
@@ -44,8 +44,8 @@ fn grammar() -> clap::Command {
     ["shell", "man", "completions"].iter().fold(Line::command(), |line, name| line.mut_subcommand(name, |command| command.hide(true)))
 }
 
-/// Reads lines until the input ends. The shell continues after a failed command. On a terminal it ends with success, in a script with the
-/// exit code of the last failed command.
+/// Runs lines until the input ends, and continues after a failed command. Returns success on a terminal; for a script, returns the exit
+/// code of the last failed command.
 pub(crate) fn run(arguments: &Arguments, client: &mut Client) -> Exit {
     let interactive = io::stdin().is_terminal();
     let mut editor = match editor(interactive) {
@@ -86,7 +86,7 @@ pub(crate) fn run(arguments: &Arguments, client: &mut Client) -> Exit {
     if interactive { Exit::Success } else { last_failure }
 }
 
-/// Runs one line. `None`: the user leaves the shell.
+/// Runs one line. Returns `None` if the user exits the shell.
 fn interpret(arguments: &Arguments, client: &mut Client, line: &str) -> Option<Exit> {
     let (words, warnings) = match words::split(line.trim()) {
         Ok(split) => split,
@@ -103,7 +103,7 @@ fn interpret(arguments: &Arguments, client: &mut Client, line: &str) -> Option<E
         Ok(Line { word: Word::Exit }) => None,
         Ok(Line { word: Word::Command(command) }) if reads_input(&command) => {
             let reason =
-                "the shell reads its lines from standard input; type the value or the parts themselves, in quotes if they have spaces";
+                "the shell reads its lines from standard input; give the value or the operations as arguments, in quotes if they have spaces";
             Some(complain(arguments, Error::Usage(reason.to_owned()).into()))
         }
         Ok(Line { word: Word::Command(command) }) if command.streams() => {
@@ -140,8 +140,8 @@ fn editor(interactive: bool) -> rustyline::Result<Editor<Words, FileHistory>> {
     Ok(editor)
 }
 
-/// The history file, in `$XDG_STATE_HOME/apexkv`, by default `~/.local/state/apexkv`. Only its owner can read it, because values may be
-/// secret. Lines that begin with a space are not kept.
+/// Returns the path of the history file, in `$XDG_STATE_HOME/apexkv` (by default `~/.local/state/apexkv`). Only its owner can read the
+/// file, because values may be secret. Lines that start with a space are not saved.
 fn history_file() -> Option<PathBuf> {
     let folder = |variable: &str| std::env::var_os(variable).map(PathBuf::from).filter(|path| path.is_absolute());
     let state = folder("XDG_STATE_HOME").or_else(|| folder("HOME").map(|home| home.join(".local/state")))?.join("apexkv");
@@ -207,6 +207,6 @@ mod tests {
         assert!(words.candidates(&["no such command"], "").is_empty());
         let history = rustyline::history::DefaultHistory::new();
         let context = Context::new(&history);
-        assert_eq!(words.complete("del\u{3000}", 6, &context).ok(), Some((6, Vec::new())), "a blank of three bytes");
+        assert_eq!(words.complete("del\u{3000}", 6, &context).ok(), Some((6, Vec::new())), "a three-byte space character");
     }
 }

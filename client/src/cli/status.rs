@@ -1,4 +1,4 @@
-//! The commands on nodes: `status` and `ping`.
+//! The `status` and `ping` commands.
 
 use super::args::StatusArguments;
 use super::exit::{Exit, Trouble};
@@ -12,8 +12,7 @@ use serde_json::{Value, json};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-/// The columns: heading, field of the STATUS object, and the order in which columns are left out when the terminal is too narrow (1 first;
-/// 0 never).
+/// The table's columns: heading, STATUS field, and the order in which columns are dropped on a narrow terminal (1 first, 0 never).
 const COLUMNS: [(&str, &str, u8); 10] = [
     ("ROLE", "role", 0),
     ("TERM", "term", 0),
@@ -29,8 +28,8 @@ const COLUMNS: [(&str, &str, u8); 10] = [
 
 pub(super) type Asked = (String, Result<Value, Error>);
 
-/// Prints the status of all nodes: the endpoints, and the members that they name. Succeeds if at least one answers, and if there is a
-/// leader with `--wait-leader`.
+/// Prints the status of the endpoints and of the other members that they report. Succeeds if at least one node responds and, with
+/// `--wait-leader`, there is a leader.
 pub(crate) fn run(client: &Client, output: &mut Output, arguments: &StatusArguments) -> Result<Exit, Trouble> {
     if let Some(limit) = arguments.wait_leader {
         wait_leader(client, limit)?;
@@ -44,7 +43,7 @@ pub(crate) fn run(client: &Client, output: &mut Output, arguments: &StatusArgume
     if nodes.iter().any(|(_, status)| status.is_ok()) { Ok(Exit::Success) } else { Ok(Exit::Unavailable) }
 }
 
-/// The status of every endpoint. If that is not the whole cluster, then also of the other members that an endpoint names.
+/// Fetches the STATUS of every endpoint, then of any other members that the first responding endpoint reports.
 pub(super) fn ask_all(client: &Client) -> Vec<Asked> {
     let ask = |endpoint: &str| {
         let status = client.status(endpoint).map(|text| serde_json::from_str(&text).unwrap_or(Value::String(text)));
@@ -64,7 +63,7 @@ pub(super) fn ask_all(client: &Client) -> Vec<Asked> {
             (Some(address), _) => ask(address),
             (None, id) => {
                 let endpoint = id.unwrap_or("?").to_owned();
-                let failure = Failure::NotConnected("the other nodes have not heard of its client address".to_owned());
+                let failure = Failure::NotConnected("the other nodes do not know its client address".to_owned());
                 let attempts = vec![FailedAttempt { endpoint: endpoint.clone(), failure }];
                 (endpoint, Err(Error::Unavailable { waited: Duration::ZERO, attempts }))
             }
@@ -73,14 +72,14 @@ pub(super) fn ask_all(client: &Client) -> Vec<Asked> {
     nodes
 }
 
-/// Waits until a read is answered: then a majority has confirmed the leader. A STATUS only tells what one node believes.
+/// Waits until a read succeeds, which proves that a quorum has confirmed the leader. STATUS only reports what one node believes.
 fn wait_leader(client: &Client, limit: Duration) -> Result<(), Error> {
     let (mut patient, until) = (client.settings().timeout(limit).build()?, Instant::now() + limit);
     let denied = match patient.get(b"any key will do") {
         Err(error @ Error::Refused { status: Status::Denied, .. }) => error,
         result => return result.map(drop),
     };
-    // This client may not read the key, but a STATUS needs no right.
+    // This client may not read the key. Fall back to STATUS, which needs no permission.
     let knows_leader = |(_, status): &Asked| status.as_ref().is_ok_and(|status| !status["leader"].is_null());
     while !ask_all(client).iter().any(knows_leader) {
         if Instant::now() > until {
@@ -130,13 +129,13 @@ fn print_table(output: &mut Output, nodes: &[(String, Result<Value, Error>)]) ->
     Ok(())
 }
 
-/// A line of the table. Without a role if the node did not answer.
+/// A line of the table. `role` is `None` if the node did not respond.
 struct Row<'a> {
     role: Option<&'a str>,
     text: String,
 }
 
-/// The lines of the table. Leaves out columns until it fits into `width`.
+/// Formats the table, dropping columns until it fits in `width`.
 fn table(nodes: &[(String, Result<Value, Error>)], width: usize) -> Vec<Row<'_>> {
     let mut columns = COLUMNS.to_vec();
     loop {
@@ -203,7 +202,7 @@ fn megabytes(bytes: u64) -> String {
     format!("{}.{}MiB", bytes >> 20, ((bytes & ((1 << 20) - 1)) * 10) >> 20)
 }
 
-/// The round trip to the first endpoint that answers.
+/// Prints the round-trip time to the first endpoint that responds.
 pub(crate) fn ping(client: &Client, output: &mut Output) -> Result<Exit, Trouble> {
     let mut attempts = Vec::new();
     let mut waited_total = Duration::ZERO;
@@ -245,7 +244,7 @@ mod tests {
         assert!(heads(usize::MAX).ends_with("UPTIME  VERSION"), "{}", heads(usize::MAX));
         assert!(heads(80).contains("COMMIT") && !heads(80).contains("VERSION") && heads(80).len() <= 80, "{}", heads(80));
         assert_eq!(heads(1), "ENDPOINT        ROLE    TERM  LEADER          COMMIT  KEYS  DISK");
-        assert!(table(&nodes, 1)[2].text.ends_with("would ever be"), "a reason is never cut");
+        assert!(table(&nodes, 1)[2].text.ends_with("would ever be"), "a reason is never truncated");
     }
 
     #[test]

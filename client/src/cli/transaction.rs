@@ -1,4 +1,4 @@
-//! The command `txn`: reads the parts of a transaction as lines, and prints what it saw.
+//! The `txn` command: parses one operation per line, runs the transaction, and prints the keys that it read.
 
 use super::exit::{Exit, Trouble};
 use super::json;
@@ -45,7 +45,7 @@ pub(crate) fn run(client: &mut Client, output: &mut Output, parts: &[OsString]) 
     }
 }
 
-/// A transaction, with the keys that its answers belong to.
+/// A transaction, with the keys of its reads. The response does not repeat the keys.
 #[derive(Debug, Default)]
 struct Asked {
     transaction: Transaction,
@@ -69,7 +69,7 @@ impl Asked {
             ["present", key] => transaction.present(key.as_bytes()),
             ["set" | "put", key, value] => transaction.set(key.as_bytes(), value.as_bytes()),
             ["set" | "put", key, value, ttl] => {
-                let parsed = duration(ttl).map_err(|reason| format!("{ttl} is no TTL: {reason}; a value with blanks needs quotes"))?;
+                let parsed = duration(ttl).map_err(|reason| format!("{ttl} is not a TTL: {reason}; a value with spaces needs quotes"))?;
                 input::duration_warning(ttl).iter().for_each(|text| warn(text));
                 transaction.set_for(key.as_bytes(), value.as_bytes(), parsed)
             }
@@ -82,7 +82,7 @@ impl Asked {
                 self.otherwise.push(key.to_owned());
                 transaction.otherwise(key.as_bytes())
             }
-            _ => return Err(format!("a part is {PARTS}")),
+            _ => return Err(format!("expected {PARTS}")),
         };
         Ok(self)
     }
@@ -92,7 +92,7 @@ impl Asked {
 fn print(client: &mut Client, output: &mut Output, names: &[String], keys: &[KeyState]) -> Result<(), Trouble> {
     for (name, state) in names.iter().zip(keys) {
         let (version, value) = match &state.value {
-            // A node leaves out a value that is too large for the answer, or that it cannot read.
+            // A node omits a value that does not fit in the response, or that it cannot read.
             None if state.version > 0 => client.get_versioned(name.as_bytes())?.unwrap_or_default(),
             value => (state.version, value.clone().unwrap_or_default()),
         };

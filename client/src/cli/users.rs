@@ -1,4 +1,4 @@
-//! The command `user`: makes users and changes what they may do.
+//! The `user` command: manages users and their permissions.
 
 use super::exit::{Exit, Trouble};
 use super::output::{Output, warn};
@@ -19,76 +19,77 @@ pub(crate) struct UserArguments {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Make a user; prints its secret, which is stored nowhere else, or writes it to the file of --secret-to
+    /// Create a user; prints its secret, which is stored nowhere else, or writes it to the --secret-to file
     Add {
         /// 1 to 64 letters, digits and characters of ._-@
         name: String,
-        /// A right on all keys that begin with PREFIX: read:PREFIX, write:PREFIX or read-write:PREFIX; may be repeated
+        /// Permission on all keys that start with PREFIX: read:PREFIX, write:PREFIX or read-write:PREFIX; may be repeated
         #[arg(long = "grant", value_name = "MAY:PREFIX", value_parser = grant)]
         grants: Vec<Grant>,
-        /// The user may do everything
+        /// Make the user an admin, who may do everything
         #[arg(long)]
         admin: bool,
-        /// The user logs in with a certificate (see apexkv certs user)
+        /// Create no secret; the user logs in with a certificate (see apexkv certs user)
         #[arg(long, conflicts_with = "secret_from")]
         no_secret: bool,
-        /// Take the secret of this file instead of a new one; at least 32 bytes
+        /// Use the secret in this file instead of generating one; at least 32 bytes
         #[arg(long, value_name = "FILE", value_parser = existing_secret, value_hint = ValueHint::FilePath)]
         secret_from: Option<Hash>,
-        /// Write the new secret to this file, which must not exist, and which only you can read
+        /// Write the new secret to this file, which must not exist; only you can read it
         #[arg(long, value_name = "FILE", conflicts_with_all = ["no_secret", "secret_from"])]
         secret_to: Option<PathBuf>,
     },
-    /// Give a user further rights
+    /// Grant permissions to a user
     Grant {
         /// The user
         name: String,
-        /// Rights as for add
+        /// read:PREFIX, write:PREFIX or read-write:PREFIX
         #[arg(value_name = "MAY:PREFIX", value_parser = grant, required = true)]
         grants: Vec<Grant>,
     },
-    /// Take rights away from a user
+    /// Revoke permissions from a user
     Revoke {
         /// The user
         name: String,
-        /// Rights as user list prints them, or a part of them: read:PREFIX leaves write:PREFIX
+        /// Permissions as printed by user list; revoking read:PREFIX from read-write:PREFIX leaves write:PREFIX
         #[arg(value_name = "MAY:PREFIX", value_parser = right, required = true)]
         grants: Vec<Grant>,
     },
-    /// Make a second secret and print it; when all programs use it, end the first one with --only. A third one ends the first, too
+    /// Rotate a secret: add a second one and print it. Once all applications use it, drop the first with --only. Adding a third also drops
+    /// the first
     Secret {
         /// The user
         name: String,
-        /// Make none: the newest secret alone counts from now on
+        /// Add no secret; keep only the newest one
         #[arg(long)]
         only: bool,
-        /// Write the new secret to this file, which must not exist, and which only you can read
+        /// Write the new secret to this file, which must not exist; only you can read it
         #[arg(long, value_name = "FILE", conflicts_with = "only")]
         secret_to: Option<PathBuf>,
     },
-    /// Take all rights away until enable; open connections lose them at once
+    /// Suspend all permissions of a user; takes effect immediately on open connections
     Disable {
         /// The user
         name: String,
     },
-    /// Give the rights back that disable has taken away
+    /// Restore the permissions of a disabled user
     Enable {
         /// The user
         name: String,
     },
-    /// Remove a user; its open connections lose all rights at once
+    /// Remove a user; its open connections lose all permissions immediately
     Remove {
         /// The user
         name: String,
     },
-    /// Print name, state and rights of each user
+    /// List the name, state and permissions of each user
     List,
 }
 
-/// A new right.
+/// Parses a permission to be granted. Rejects a trailing `*`.
 fn grant(text: &str) -> Result<Grant, String> {
     match text.strip_suffix('*') {
-        Some(prefix) => Err(format!("a right is on all keys that begin with PREFIX, without wildcards: write {prefix}")),
+        Some(prefix) => Err(format!("a permission covers all keys that start with PREFIX, without wildcards: write {prefix}")),
         None => right(text),
     }
 }
@@ -98,7 +99,7 @@ fn right(text: &str) -> Result<Grant, String> {
     found.ok_or_else(|| "expected read:PREFIX, write:PREFIX or read-write:PREFIX".to_owned())
 }
 
-/// Adds a right to those of a user.
+/// Adds a permission to a user, merging it with an existing grant on the same prefix.
 fn give(user: &mut User, new: &Grant) {
     match user.grants.iter_mut().find(|own| own.prefix == new.prefix) {
         Some(own) => (own.read, own.write) = (own.read || new.read, own.write || new.write),
@@ -106,13 +107,13 @@ fn give(user: &mut User, new: &Grant) {
     }
 }
 
-/// Takes a right away. An error if the user does not have exactly this one: another one may cover it.
+/// Removes a permission. Fails unless the user has it on exactly this prefix, because a broader grant could still cover the keys.
 fn take(user: &mut User, old: &Grant) -> Result<(), Trouble> {
-    // A prefix may be given as it is, or as `user list` prints it.
+    // The prefix may be given raw, or escaped as `user list` prints it.
     let is_meant = |own: &&mut Grant| own.prefix == old.prefix || escape(&own.prefix).as_bytes() == old.prefix;
     let mut meant: Vec<&mut Grant> = user.grants.iter_mut().filter(is_meant).collect();
     if old.read && !meant.iter().any(|own| own.read) || old.write && !meant.iter().any(|own| own.write) {
-        let text = format!("the user has no right {}:{}; user list prints what it has", old.may(), escape(&old.prefix));
+        let text = format!("the user has no permission {}:{}; see user list", old.may(), escape(&old.prefix));
         return Err(Error::Usage(text).into());
     }
     meant.iter_mut().for_each(|own| (own.read, own.write) = (own.read && !old.read, own.write && !old.write));
@@ -123,12 +124,12 @@ fn take(user: &mut User, old: &Grant) -> Result<(), Trouble> {
 fn existing_secret(path: &str) -> Result<Hash, String> {
     let secret = read_secret(&input::path(path.as_ref())?)?;
     if let Some(added) = input::secret_warning(&secret) {
-        warn(&format!("--secret-from {path}: {added}, which counts as part of it: programs must send it, too"));
+        warn(&format!("--secret-from {path}: {added}, which is part of the secret: applications must send it, too"));
     }
     Ok(Hash::of(&secret))
 }
 
-/// A new secret, and the file for it. Without a file, it is printed.
+/// A new secret and the file to write it to. Without a file, the secret is printed.
 #[derive(Clone, Copy)]
 struct NewSecret<'a> {
     text: &'a str,
@@ -140,7 +141,7 @@ pub(crate) fn run(client: &mut Client, output: &mut Output, arguments: &UserArgu
         Action::Add { name, grants, admin, no_secret, secret_from, secret_to } => {
             let former = client.users()?.into_iter().find(|known| known.name == *name);
             if former.as_ref().is_some_and(|known| !known.removed) {
-                return Err(Error::Usage(format!("there is a user {name} already; see user grant and user secret")).into());
+                return Err(Error::Usage(format!("the user {name} already exists; see user grant and user secret")).into());
             }
             let secret = if *no_secret || secret_from.is_some() { None } else { Some(made()?) };
             let secrets = secret.iter().map(|secret| Hash::of(secret.as_bytes())).chain(*secret_from).collect();
@@ -185,24 +186,24 @@ pub(crate) fn run(client: &mut Client, output: &mut Output, arguments: &UserArgu
 }
 
 fn made() -> Result<String, Trouble> {
-    new_secret().map_err(|error| Trouble::Local("make a secret", error))
+    new_secret().map_err(|error| Trouble::Local("generate a secret", error))
 }
 
 fn newer(name: &str) -> String {
-    format!("the record of the user {name} is of a newer release: use its apexkv-client")
+    format!("the record of the user {name} was written by a newer release: use that release's apexkv-client")
 }
 
-/// The user with the version of its record.
+/// Returns the version of a user's record, and the user.
 fn find(client: &mut Client, name: &str) -> Result<(u64, User), Trouble> {
     if name == ROOT {
         return Err(Error::Usage("root has no record: its secret is the file root.secret of each node".to_owned()).into());
     }
     let known = client.users()?.into_iter().find(|known| known.name == name && !known.removed);
-    let known = known.ok_or_else(|| Error::Usage(format!("there is no user {name}; user list prints all")))?;
+    let known = known.ok_or_else(|| Error::Usage(format!("there is no user {name}; see user list")))?;
     Ok((known.version, known.user.ok_or_else(|| Error::Usage(newer(name)))?))
 }
 
-/// Stores a user, and hands out its new secret if there is one.
+/// Stores a user and outputs its new secret, if there is one.
 fn store(
     client: &mut Client,
     output: &mut Output,
@@ -216,9 +217,9 @@ fn store(
     let stored = client.put_user(name, version, user);
     match (&stored, secret) {
         (Err(Error::Unknown { .. }), Some(NewSecret { text, file })) => {
-            let secret = file.map_or(text.to_owned(), |file| format!("what {} holds", file.display()));
-            // Another attempt may end the secret that programs use now.
-            output.note(&format!("{secret} may be a secret of {name} now: try to log in with it before you repeat the command"))?;
+            let secret = file.map_or(text.to_owned(), |file| format!("the content of {}", file.display()));
+            // Repeating the command could drop the secret that applications currently use.
+            output.note(&format!("{secret} may now be a valid secret of {name}: try to log in with it before you repeat the command"))?;
         }
         (Err(_), Some(NewSecret { file: Some(file), .. })) => secret_file::discard(file),
         _ => {}
@@ -233,7 +234,7 @@ fn change(client: &mut Client, output: &mut Output, name: &str, change: impl FnO
     store(client, output, name, (version, &user), None)
 }
 
-/// Prints the secret of a user, if there is a new one that is not in a file.
+/// Prints the result, including the new secret unless it was written to a file.
 fn tell(output: &mut Output, name: &str, secret: Option<NewSecret<'_>>) -> Result<Exit, Trouble> {
     let file = secret.and_then(|secret| secret.file);
     let printed = secret.filter(|_| file.is_none()).map(|secret| secret.text);
@@ -247,7 +248,7 @@ fn tell(output: &mut Output, name: &str, secret: Option<NewSecret<'_>>) -> Resul
         output.line(secret)?;
     }
     if printed.is_some() && output.file().and_then(|file| file.metadata()).is_ok_and(|file| file.is_file() && file.mode() & 0o004 != 0) {
-        warn("all users can read the file with the secret: chmod 600 it; --secret-to FILE writes such a file safely");
+        warn("the file with the secret is world-readable: chmod 600 it; --secret-to FILE writes such a file safely");
     }
     Ok(Exit::Success)
 }
@@ -277,18 +278,18 @@ mod tests {
 
     #[test]
     fn a_revoked_right_is_gone_however_it_was_given() {
-        let rights = |all: &[&str]| -> Vec<Grant> { all.iter().map(|text| right(text).expect("a right")).collect() };
-        // The second grant of a prefix may come from another program.
+        let rights = |all: &[&str]| -> Vec<Grant> { all.iter().map(|text| right(text).expect("valid")).collect() };
+        // Another client may have stored two grants for the same prefix.
         let stored = rights(&["read-write:a/", "write:a/", r"read:b\", "write:c*"]);
         let mut user = User { secrets: Vec::new(), grants: stored, admin: false, disabled: false };
         for (revoked, left) in
             [("write:a/", &["read:a/", r"read:b\", "write:c*"][..]), (r"read:b\\", &["read:a/", "write:c*"]), ("write:c*", &["read:a/"])]
         {
-            assert!(take(&mut user, &right(revoked).expect("a right")).is_ok(), "{revoked}");
+            assert!(take(&mut user, &right(revoked).expect("valid")).is_ok(), "{revoked}");
             assert_eq!(user.grants, rights(left), "without {revoked}");
         }
-        assert!(take(&mut user, &right("write:a/").expect("a right")).is_err(), "it is gone already");
-        give(&mut user, &right("write:a/").expect("a right"));
+        assert!(take(&mut user, &right("write:a/").expect("valid")).is_err(), "it is gone already");
+        give(&mut user, &right("write:a/").expect("valid"));
         assert_eq!(user.grants, rights(&["read-write:a/"]));
     }
 }

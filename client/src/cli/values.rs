@@ -1,8 +1,8 @@
-//! Parsers of flag values with a unit. Each error names an example of a correct value.
+//! Parsers for flag values that have a unit. Each error gives an example of a valid value.
 
 use std::time::Duration;
 
-/// A node as `host:port`; empty for what follows a trailing comma.
+/// Parses `host:port`. Accepts the empty entry that follows a trailing comma.
 pub(crate) fn endpoint(text: &str) -> Result<String, String> {
     let endpoint = apexkv_client::input::address(text)?;
     if endpoint.is_empty() { Ok(endpoint) } else { apexkv_client::check_endpoint(&endpoint).map(|()| endpoint) }
@@ -20,7 +20,7 @@ pub(crate) fn duration_or_zero(text: &str) -> Result<Duration, String> {
     if text.trim() == "0" || text.trim() == "0s" { Ok(Duration::ZERO) } else { duration(text) }
 }
 
-/// How long a value lives; `None` is for ever.
+/// A TTL as the command line reads and prints it; `None` means no expiry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Life(pub(crate) Option<Duration>);
 

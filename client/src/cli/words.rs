@@ -1,12 +1,12 @@
-//! Splits a line of `shell` or `txn` into words, by the quoting rules of sh, and warns where these rules remove what was probably meant
-//! as part of a value.
+//! Splits a line of `shell` or `txn` into words by the quoting rules of sh. Warns when these rules strip characters that were probably
+//! meant as part of a value.
 
 use std::iter::Peekable;
 use std::str::CharIndices;
 
-/// The words of a line, and the warnings about them. The error says what is wrong.
+/// Returns the words of a line and any warnings. Fails on an unclosed quote or a trailing backslash.
 pub(crate) fn split(line: &str) -> Result<(Vec<String>, Vec<String>), &'static str> {
-    // Files that are joined have a byte order mark in more than their first line.
+    // Concatenated files can have a byte order mark on any line, not just the first.
     let line = line.trim_start_matches('\u{feff}');
     let unclosed = "a quote is not closed, or the line ends with a backslash; put a literal quote between quotes of the other kind";
     let words = shlex::split(line).ok_or(unclosed)?;
@@ -34,13 +34,13 @@ fn is_blank(letter: char) -> bool {
     matches!(letter, ' ' | '\t' | '\n')
 }
 
-/// Whether sh or this program would treat the letter in a special way without quotes.
+/// Whether sh or this client treats the character specially when it is not quoted.
 fn is_special(letter: char) -> bool {
     is_blank(letter) || "\"'\\#$`".contains(letter)
 }
 
-/// Consumes one word, and names what it loses by surprise: backslashes that escape nothing, or quotes in the middle of it. Quotes around
-/// the end of a word are ordinary if it needs them (`name='a b'`), or if it is a flag.
+/// Consumes one word and returns what it unexpectedly loses: backslashes that escape nothing, or quotes in the middle of the word. Quotes
+/// around the end of a word are expected if it needs them (`name='a b'`) or is a flag.
 fn scan_word(letters: &mut Peekable<CharIndices<'_>>, is_flag: bool) -> Option<&'static str> {
     let (mut lost, mut has_bare, mut has_quotes) = (None, false, false);
     while let Some((_, letter)) = letters.next_if(|(_, letter)| !is_blank(*letter)) {

@@ -1,13 +1,13 @@
-//! Addresses of nodes: `host:port`, with the blanks of a list around it, or as a URL.
+//! Normalizes node addresses: `host:port`, possibly surrounded by whitespace or written as a URL.
 
 use super::text::trim;
 
-/// Schemes of URLs that ask for nothing but a TCP connection.
+/// URL schemes that imply a plain TCP connection.
 const PLAIN: [&str; 5] = ["apexkv", "http", "redis", "tcp", "valkey"];
-/// Schemes that ask for TLS. Ignoring one would send in the clear what the user believes to be encrypted.
+/// URL schemes that imply TLS. They are rejected: ignoring one would send in plain text what the user believes is encrypted.
 const ENCRYPTED: [&str; 5] = ["https", "rediss", "ssl", "tls", "valkeys"];
 
-/// One entry of a list of addresses, without blanks and scheme. An empty entry stays empty. The caller checks host and port.
+/// Strips whitespace and the URL scheme from one entry of an address list. An empty entry stays empty. The caller validates host and port.
 pub fn address(text: &str) -> Result<String, String> {
     let text = trim(text);
     if text.split(|letter: char| letter.is_whitespace() || letter == ';').filter(|part| part.contains(':')).count() > 1 {
@@ -21,7 +21,7 @@ pub fn address(text: &str) -> Result<String, String> {
     } else if ENCRYPTED.contains(&scheme.as_str()) {
         format!("the scheme {scheme}:// does not turn TLS on, --tls-dir does: write {address}")
     } else if !PLAIN.contains(&scheme.as_str()) || address.is_empty() {
-        format!("a URL with the scheme {scheme}:// names no node here: write host:port")
+        format!("a URL with the scheme {scheme}:// is not supported: write host:port")
     } else if !["", "0"].contains(&database) {
         format!("the URL has the path /{database}, but a cluster has one key space: write {address}")
     } else {

@@ -1,5 +1,5 @@
-//! Applies the rules of this module to every flag and variable of a program, so that a new flag gets them by its type and the name of its
-//! value.
+//! Applies the rules of the parent module to every flag and environment variable of a clap command. The rules go by a flag's type and value
+//! name, so a new flag gets them automatically.
 
 use super::path::{path, path_warning};
 use super::text::{duration_warning, variable};
@@ -11,10 +11,11 @@ use std::any::TypeId;
 use std::ffi::{OsStr, OsString};
 use std::path::PathBuf;
 
-/// Parses `arguments` and the environment. Also returns the warnings about values that are probably mistakes.
+/// Parses `arguments` and the environment. Also returns warnings about values that are probably unintended.
 ///
-/// Commands and the names of choices may be in capitals. Paths are expanded. Variables lose what a file of variables adds, and an
-/// empty one counts as unset, unless that would select other data or another cluster, or turn TLS or logins off.
+/// Subcommands and enumerated values may be in upper case. `~` in paths is expanded. Variables are stripped of the quotes and whitespace
+/// that an env file may add. An empty variable counts as unset, except where that would select other data or another cluster, or turn off
+/// TLS or authentication: there it is an error.
 pub fn parse(command: &Command, arguments: &[OsString]) -> Result<(ArgMatches, Vec<String>), clap::Error> {
     const NEVER_EMPTY: [&str; 6] =
         ["APEXKV_CONFIG", "APEXKV_DATA_DIR", "APEXKV_ENDPOINTS", "APEXKV_PEERS", "APEXKV_ROOT_SECRET_FILE", "APEXKV_TLS_DIR"];
@@ -37,7 +38,7 @@ pub fn parse(command: &Command, arguments: &[OsString]) -> Result<(ArgMatches, V
     Ok((parsed, warnings))
 }
 
-/// Adds to an error about a value from the environment the variable that holds it.
+/// If the invalid value in `error` came from the environment, adds a tip that names the variable.
 pub fn name_variable(mut error: clap::Error, command: &Command, arguments: &[OsString]) -> clap::Error {
     let Some(ContextValue::String(wrong)) = error.get(ContextKind::InvalidArg) else { return error };
     let flag = wrong.split([' ', '[', '=']).next().unwrap_or_default().to_owned();
@@ -50,7 +51,7 @@ pub fn name_variable(mut error: clap::Error, command: &Command, arguments: &[OsS
         argument.split('=').next() == Some(&flag) || arg.get_short().is_some_and(|short| argument.starts_with(&format!("-{short}")))
     });
     if let Some(name) = arg.get_env().filter(|name| !is_given && std::env::var_os(name).is_some()) {
-        let tip = format!("the value is that of {} in the environment", name.display());
+        let tip = format!("the value comes from {} in the environment", name.display());
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
     }
     error
@@ -69,16 +70,16 @@ fn lenient_arg(mut arg: Arg) -> Arg {
     if kind == TypeId::of::<PathBuf>() {
         arg = arg.value_parser(PathBufValueParser::new().try_map(|written| path(&written)));
     } else if kind != TypeId::of::<String>() && arg.get_action().takes_values() {
-        // A choice that stays a text would keep its capitals.
+        // Not for `String` values: they would keep their case, and then match no choice.
         arg = arg.ignore_case(true);
     }
     let Some(name) = arg.get_env() else { return arg };
     match (std::env::var_os(name), variable(name)) {
-        // An empty switch is false, and so overrides the file of settings.
+        // An empty boolean variable means false, and so overrides the configuration file.
         (Some(written), None) if written.is_empty() && !arg.get_action().takes_values() => arg,
         (Some(_), None) if !arg.get_action().takes_values() => arg.env(Resettable::Reset).default_value("false"),
         (Some(_), None) => arg.env(Resettable::Reset),
-        // The parser of a path must see it as it is written.
+        // The path parser must see the value exactly as written.
         (Some(written), Some(clean)) if written != clean && !is_path(&arg) => arg.env(Resettable::Reset).default_value(clean),
         _ => arg,
     }

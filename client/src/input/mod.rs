@@ -1,11 +1,12 @@
-//! Input as people type and save it, for the three programs of ApexKV. Each ordinary form gives the result of the clean one, or a message
-//! that names the cause. A form that is valid as it is keeps its meaning, and gets a warning if it is probably a mistake.
+//! Lenient parsing of user input, shared by the three ApexKV binaries. Each common variant of an input (quotes, CRLF, a byte order mark, a
+//! URL) either works like the canonical form or fails with a message that names the cause. Input that is valid as written keeps its
+//! meaning, with a warning if it is probably unintended.
 //!
 //! | file | reads |
 //! |---|---|
 //! | `address` | `host:port`, also as a URL |
-//! | `path` | paths with `~`, and with what a file of variables adds |
-//! | `secret` | secrets with what an editor adds |
+//! | `path` | paths with `~`, or with quotes and whitespace from an env file |
+//! | `secret` | secrets with a byte order mark, quotes or whitespace |
 //! | `text` | text files, environment variables and durations |
 //! | `command_line` | applies all this to a command line of `clap`; needs the cargo feature `clap` |
 

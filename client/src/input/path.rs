@@ -1,16 +1,16 @@
-//! Paths that no shell has expanded: from a file of settings or variables, or after `--flag=`. A path that exists as it is written always
-//! means itself, because a node may have its data there.
+//! Paths that no shell has expanded: from a configuration file, an env file, or `--flag=`. A path that exists exactly as written is always
+//! used as written, because a node may have its data there.
 
 use super::text::unquote;
 use std::path::{Path, PathBuf};
 
-/// The path that is meant: with the home directory for `~`, and, if it comes from a variable, without blanks, a line end and quotes around
-/// it. An argument keeps those, so that a command never replaces another file than the one it names.
+/// Returns the intended path. Expands `~`, and strips surrounding whitespace and quotes if the path comes from an environment variable.
+/// Arguments are not stripped, so a command never overwrites a file other than the one it names.
 pub fn path(written: &Path) -> Result<PathBuf, String> {
     resolve(written, cleaned(written), std::env::home_dir().as_deref(), &exists)
 }
 
-/// The warning for a path that is used as it is written, although another one is probably meant.
+/// Returns a warning if the path is used as written although another one was probably intended.
 pub fn path_warning(written: &Path) -> Option<String> {
     warning(written, cleaned(written), std::env::home_dir().as_deref(), &exists)
 }
@@ -46,7 +46,7 @@ fn warning(written: &Path, clean: &Path, home: Option<&Path>, exists: &dyn Fn(&P
     let used = resolve(written, clean, home, exists).ok()?;
     let first = used.iter().next()?.to_string_lossy();
     if used.as_os_str() != trimmed(&used).as_os_str() {
-        Some(format!("{used:?} has blanks, a line end or quotes in its name, and is used as it is: did you mean {:?}?", trimmed(&used)))
+        Some(format!("{used:?} has whitespace or quotes in its name, and is used as written: did you mean {:?}?", trimmed(&used)))
     } else if first == "~" {
         Some(format!("{0} is below ./~, which exists, and not in the home directory: move it there, or write ./{0}", used.display()))
     } else if first.starts_with(['~', '$']) {
@@ -60,7 +60,7 @@ fn warning(written: &Path, clean: &Path, home: Option<&Path>, exists: &dyn Fn(&P
 mod tests {
     use super::*;
 
-    /// The path that is used, and whether there is a warning, for a variable if these files exist.
+    /// Resolves `written` as the value of a variable, given that `files` exist. Returns the path and whether there is a warning.
     fn read(written: &str, files: &[&str]) -> (String, bool) {
         let (written, home) = (Path::new(written), Some(Path::new("/home/u")));
         let exists = |path: &Path| files.iter().any(|file| path == Path::new(file));

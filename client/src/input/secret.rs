@@ -1,5 +1,5 @@
-//! Secrets with a byte order mark, blanks, a line end or quotes around them. A cluster compares secrets byte for byte, and may have been
-//! given such a form, so the form as it is written is never discarded.
+//! Secrets surrounded by a byte order mark, whitespace or quotes. The cluster compares secrets byte for byte and may have been given the
+//! secret in that very form, so the form as written is always kept as a fallback.
 
 use super::text::{decode, unquote};
 use crate::client::Builder;
@@ -7,8 +7,8 @@ use crate::error::Error;
 use crate::protocol::{AUTH_LOGIN, Command, Status};
 use crate::user::SECRET_BYTES_MIN;
 
-/// The secret without what an editor or a file of variables has added; `None` if nothing was added, or if the rest is no text that is long
-/// enough for a secret.
+/// Strips what an editor or an env file has added to a secret. Returns `None` if nothing was added, or if the remainder is not ASCII text
+/// long enough to be a secret.
 pub fn clean_secret(written: &[u8]) -> Option<Vec<u8>> {
     let text = decode(written).ok()?;
     let clean = unquote(&text);
@@ -16,7 +16,7 @@ pub fn clean_secret(written: &[u8]) -> Option<Vec<u8>> {
     (is_secret && clean.as_bytes() != written).then(|| clean.as_bytes().to_vec())
 }
 
-/// Says what was added to the secret, as the beginning of a warning.
+/// Describes what was added to the secret, as the start of a warning.
 pub fn secret_warning(written: &[u8]) -> Option<String> {
     clean_secret(written)?;
     let added = match written {
@@ -28,8 +28,9 @@ pub fn secret_warning(written: &[u8]) -> Option<String> {
     Some(format!("the secret {added}"))
 }
 
-/// The secret with which `user` logs in: that of `--secret-file`, else that of `APEXKV_SECRET`. If something was added to it, the cluster
-/// of `settings` is asked whether it takes the clean form. The second result is a warning. The error is text for the user.
+/// Returns the secret with which `user` logs in, from `--secret-file` or else `APEXKV_SECRET`, and an optional warning. If something was
+/// added to the secret, tries a login with the stripped form to find out which form the cluster accepts. The error is a message for the
+/// user.
 pub fn login_secret(settings: &Builder, user: &str, of_file: Option<Vec<u8>>) -> Result<(Vec<u8>, Option<String>), String> {
     let written = of_file.or_else(|| std::env::var_os("APEXKV_SECRET").map(std::ffi::OsString::into_encoded_bytes));
     let written = written.ok_or("--user needs the user's secret, in --secret-file or in APEXKV_SECRET")?;
@@ -40,10 +41,10 @@ pub fn login_secret(settings: &Builder, user: &str, of_file: Option<Vec<u8>>) ->
     let tried = settings.clone().login(user, &clean).build();
     Ok(match tried.and_then(|mut client| client.perform(Command::Auth, user.as_bytes(), &[&[AUTH_LOGIN], &clean], |_, _: &[u8]| Ok(()))) {
         Ok(()) => (clean, None),
-        // The clean form is wrong, so either the written one is right, or the refusal has another cause.
+        // The stripped form was denied: either the form as written is correct, or the denial has another cause.
         Err(Error::Refused { status: Status::Denied, .. }) => (written, None),
         Err(_) => {
-            let warning = secret_warning(&written).map(|added| format!("{added}, and is sent as it is, because no leader answers yet"));
+            let warning = secret_warning(&written).map(|added| format!("{added}, and is sent as written, because no leader responds yet"));
             (written, warning)
         }
     })

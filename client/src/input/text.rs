@@ -1,20 +1,20 @@
-//! Text from files and environment variables, with what editors add to it.
+//! Text from files and environment variables: encodings, stray quotes and whitespace, and likely typos.
 
 use std::ffi::OsString;
 
-/// Without blanks, line ends and a byte order mark around it.
+/// Strips surrounding whitespace and byte order marks.
 pub(super) fn trim(text: &str) -> &str {
     text.trim_matches(|letter: char| letter.is_whitespace() || letter == '\u{feff}')
 }
 
-/// As [`trim`], and without quotes around it: `docker run --env-file` keeps those.
+/// Like [`trim`], but also strips surrounding quotes, which `docker run --env-file` keeps.
 pub(super) fn unquote(text: &str) -> &str {
     let text = trim(text);
     let inside = |quote: char| text.strip_prefix(quote)?.strip_suffix(quote).filter(|inside| !inside.contains(quote));
     inside('"').or_else(|| inside('\'')).unwrap_or(text)
 }
 
-/// The text of a file in UTF-8, or in UTF-16 with a byte order mark, which PowerShell writes. The mark is removed.
+/// Decodes a file in UTF-8, or in UTF-16 with a byte order mark as PowerShell writes it. Removes the byte order mark.
 pub fn decode(bytes: &[u8]) -> Result<String, String> {
     let utf16 = |bytes: &[u8], low: usize| {
         let units: Vec<u16> = bytes.chunks_exact(2).map(|pair| u16::from(pair[low]) | u16::from(pair[1 - low]) << 8).collect();
@@ -30,13 +30,13 @@ pub fn decode(bytes: &[u8]) -> Result<String, String> {
     }
 }
 
-/// The value of an environment variable without blanks, a line end and quotes around it; `None` if nothing is left.
+/// Returns an environment variable without surrounding whitespace and quotes; `None` if it is unset or nothing is left.
 pub fn variable(name: &std::ffi::OsStr) -> Option<OsString> {
     let value = std::env::var_os(name)?;
     Some(value.to_str().map_or_else(|| value.clone(), |text| unquote(text).into())).filter(|value| !value.is_empty())
 }
 
-/// A warning for each environment variable that is not `known`, and looks like one that is.
+/// Returns a warning for each environment variable that is not in `known` but resembles a name that is.
 pub fn misspelt_variables(known: &[&str]) -> Vec<String> {
     let given = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
     let meant = |name: String| {
@@ -46,7 +46,7 @@ pub fn misspelt_variables(known: &[&str]) -> Vec<String> {
     given.filter_map(meant).collect()
 }
 
-/// The known name from which `name` differs in one place only, by a letter or two, apart from case and a byte order mark.
+/// Returns the known name that differs from `name` by at most two adjacent characters, ignoring case and a byte order mark.
 fn meant<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
     let plain = trim(name).to_ascii_uppercase();
     if known.contains(&name) || !plain.starts_with("APEXKV_") {
@@ -61,7 +61,7 @@ fn meant<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
     known.iter().find(|meant| **meant == plain).or_else(|| known.iter().find(is_near)).copied()
 }
 
-/// The warning for a duration with the unit `M`, which is months.
+/// Returns a warning if a duration uses the unit `M`, which means months, not minutes.
 pub fn duration_warning(text: &str) -> Option<String> {
     let has_months = text.split(|letter: char| !letter.is_alphabetic()).any(|unit| unit == "M");
     let (minutes, months) = (text.replace('M', "m"), text.replace('M', "months"));

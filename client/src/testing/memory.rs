@@ -1,5 +1,5 @@
-//! The keys of an in-memory node, and its answers; see [`crate::testing`]. Shapes are checked as far as a client of this crate can get them
-//! wrong.
+//! The store and the command handlers of the in-memory node; see [`crate::testing`]. Requests are validated only for the errors that a user
+//! of this crate can make.
 
 use crate::protocol::{AUTH_LOGIN, Command, DEFAULT_MAX_VALUE, MAX_PING, NOT_SENT, PROTOCOL_VERSION, SCAN_DEFAULT_LIMIT};
 use crate::protocol::{SCAN_KEYS_ONLY, SCAN_MAX_LIMIT, SCAN_PAGE_BYTES, Status, TXN_BYTES_MAX, TXN_PARTS_MAX, TXN_RETURNS};
@@ -8,13 +8,13 @@ use std::net::SocketAddr;
 use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::time::{Duration, Instant};
 
-/// Keys that begin with this belong to the system.
+/// The prefix of system keys.
 const RESERVED: &[u8] = b"\xffapexkv\0";
 
 /// Status and payload.
 type Answer = (Status, Vec<u8>);
 
-/// A value. It is removed when its life is over.
+/// A stored value. It is removed once it has expired.
 #[derive(Clone, Debug)]
 struct Stored {
     version: u64,
@@ -27,7 +27,7 @@ struct Stored {
 pub(crate) struct Map {
     last_version: u64,
     values: BTreeMap<Vec<u8>, Stored>,
-    /// Some value may have an end.
+    /// Whether any value may have an expiry time.
     mortal: bool,
 }
 
@@ -36,7 +36,7 @@ fn refused(reason: &str) -> Answer {
 }
 
 fn end(life: u64) -> Option<Instant> {
-    // A life that the clock cannot hold is as good as for ever.
+    // A TTL that overflows the clock is treated as no expiry.
     if life == 0 { None } else { Instant::now().checked_add(Duration::from_millis(life)) }
 }
 
@@ -59,11 +59,11 @@ impl Map {
         }
         match command {
             Command::Auth if value.first() == Some(&AUTH_LOGIN) => (Status::Ok, vec![]),
-            Command::Auth => (Status::Error, b"an in-memory node keeps no users".to_vec()),
-            Command::Backup => (Status::Error, b"an in-memory node makes no backups".to_vec()),
-            Command::Member => (Status::Error, b"an in-memory node is always alone".to_vec()),
-            Command::Txn => self.transact(value).unwrap_or_else(|| refused("a TXN of another shape")),
-            Command::Update => self.update(key, value).unwrap_or_else(|| refused("an UPDATE of another shape")),
+            Command::Auth => (Status::Error, b"an in-memory node has no users".to_vec()),
+            Command::Backup => (Status::Error, b"an in-memory node does not support backups".to_vec()),
+            Command::Member => (Status::Error, b"an in-memory node does not support membership changes".to_vec()),
+            Command::Txn => self.transact(value).unwrap_or_else(|| refused("a malformed TXN")),
+            Command::Update => self.update(key, value).unwrap_or_else(|| refused("a malformed UPDATE")),
             Command::Peek => self.peek(key, value),
             Command::Set => self.store(key, value, None),
             Command::Get => self.values.get(key).map_or((Status::NotFound, vec![]), |stored| (Status::Ok, stored.value.clone())),
@@ -111,7 +111,7 @@ impl Map {
         self.values.get(key).map_or((Status::NotFound, front.to_vec()), found)
     }
 
-    /// Its data is always new.
+    /// Serves a PEEK. A single node's data is never stale, so the age is 0.
     fn peek(&self, key: &[u8], value: &[u8]) -> Answer {
         let Some((_, options)) = value.split_at_checked(12) else { return refused("a PEEK has at least 12 bytes of value") };
         let front = [&self.last_version.to_le_bytes()[..], &[0; 4]].concat();
@@ -144,7 +144,7 @@ impl Map {
         (Status::Ok, page)
     }
 
-    /// `None` if the value has another shape.
+    /// Returns `None` if the request is malformed.
     fn update(&mut self, key: &[u8], value: &[u8]) -> Option<Answer> {
         let (kind, rest) = value.split_first()?;
         let (present, end_before) = self.values.get(key).map_or((None, None), |stored| (Some(stored.value.clone()), stored.end));
@@ -179,7 +179,7 @@ impl Map {
         let (life, [when]) = rest.split_first_chunk()? else { return None };
         let Some(Stored { version, value, end: before }) = self.values.get(key).cloned() else { return Some((Status::NotFound, vec![])) };
         let new = end(u64::from_le_bytes(*life));
-        // No end is later than all others.
+        // Order "no expiry" after every expiry time.
         let rank = |end: Option<Instant>| (end.is_none(), end);
         let holds = match when {
             0 => true,
@@ -202,7 +202,7 @@ impl Map {
         out.extend(value.unwrap_or_default());
     }
 
-    /// `None` if the value has another shape.
+    /// Returns `None` if the request is malformed.
     fn transact(&mut self, mut value: &[u8]) -> Option<Answer> {
         let rest = &mut value;
         let counts = [take_u16(rest)?, take_u16(rest)?, take_u16(rest)?, take_u16(rest)?];
@@ -260,7 +260,7 @@ impl Map {
 /// A part of a TXN.
 struct Part<'a> {
     kind: u8,
-    /// The version of a condition, or the life of a value.
+    /// The version of a condition, or the TTL of a write.
     number: u64,
     key: &'a [u8],
     value: &'a [u8],

@@ -1,6 +1,5 @@
-//! An in-memory node for the tests of applications. It speaks the plain frames of the protocol and stores everything in the process of the
-//! test. To a client it looks like a healthy cluster of one node. Nothing is replicated and nothing is durable, so never use it
-//! for data.
+//! An in-memory node for testing applications. It runs inside the test process, speaks the plain frames of the native protocol, and looks
+//! like a healthy single-node cluster. Nothing is replicated or durable, so never use it for real data.
 
 mod memory;
 
@@ -12,7 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 
-/// An in-memory node on a free port of this machine. Dropping it stops the listener.
+/// An in-memory node on a free loopback port. Dropping it stops the listener.
 ///
 /// ```
 /// use apexkv_client::{Client, testing::MemoryNode};
@@ -49,7 +48,7 @@ impl MemoryNode {
         Ok(MemoryNode { address, stopped })
     }
 
-    /// Its address as `host:port`.
+    /// Returns the node's address as `host:port`.
     pub fn endpoint(&self) -> String {
         self.address.to_string()
     }

@@ -1,10 +1,10 @@
-//! Just enough DER to say what an unusable file or key is. Nothing is trusted on its word: it only words error messages.
+//! A minimal DER reader, used only to word error messages about unusable files and keys. No security decision depends on it.
 
 pub(super) const INTEGER: u8 = 0x02;
 pub(super) const OCTET_STRING: u8 = 0x04;
 const SEQUENCE: u8 = 0x30;
 
-/// The tag and the content of each element of the sequence with which `bytes` begins.
+/// Returns the tag and the content of each element of the sequence at the start of `bytes`.
 pub(super) fn sequence(bytes: &[u8]) -> Option<Vec<(u8, &[u8])>> {
     let (SEQUENCE, mut rest, _) = element(bytes)? else { return None };
     let mut elements = Vec::new();

@@ -1,10 +1,10 @@
-//! Turns the errors of the TLS library into a cause and a remedy.
+//! Turns rustls errors into messages with a cause and a remedy.
 
 use super::der;
 use rustls::pki_types::PrivateKeyDer;
 use rustls::{AlertDescription, CertificateError, PeerIncompatible};
 
-/// Object identifiers of key types that are common and not supported, as DER.
+/// The DER object identifiers of common key types that are not supported.
 const UNSUPPORTED_KEYS: [(&[u8], &str); 4] = [
     (b"\x06\x05\x2b\x81\x04\x00\x23", "the curve P-521"),
     (b"\x06\x05\x2b\x81\x04\x00\x0a", "the curve secp256k1"),
@@ -12,7 +12,7 @@ const UNSUPPORTED_KEYS: [(&[u8], &str); 4] = [
     (b"\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x01\x0a", "the key type RSA-PSS"),
 ];
 
-/// Why the library cannot use a private key.
+/// Explains why rustls cannot use a private key.
 pub(super) fn of_key(key: &PrivateKeyDer<'_>) -> String {
     let bytes = key.secret_der();
     let known = UNSUPPORTED_KEYS.iter().find(|(identifier, _)| bytes.windows(identifier.len()).any(|window| window == *identifier));
@@ -21,7 +21,7 @@ pub(super) fn of_key(key: &PrivateKeyDer<'_>) -> String {
         (None, Some(bits)) => format!("this RSA key of {bits} bits is not supported"),
         (None, None) => "the key is corrupt, or its type is not supported".to_owned(),
     };
-    format!("{cause}; get a certificate for a key of ECDSA P-256 or P-384, Ed25519, or RSA with 2048, 3072 or 4096 bits")
+    format!("{cause}; get a certificate for a key of type ECDSA P-256 or P-384, Ed25519, or RSA with 2048, 3072 or 4096 bits")
 }
 
 /// The size of an RSA key in PKCS#1 or PKCS#8.
@@ -34,15 +34,15 @@ fn rsa_bits(key: &[u8]) -> Option<usize> {
     Some(modulus.len() * 8 - modulus.first()?.leading_zeros() as usize)
 }
 
-/// Why a certificate is refused.
+/// Explains why a certificate was rejected.
 pub(super) fn of_certificate(error: &CertificateError) -> String {
     let cause = match error {
         CertificateError::UnknownIssuer => {
-            "it comes from an authority that is not in ca.pem, or an intermediate certificate is missing; add the CA to ca.pem, or append \
-             the intermediates to the file of the certificate"
+            "it comes from a CA that is not in ca.pem, or an intermediate certificate is missing; add the CA to ca.pem, or append \
+             the intermediates to the certificate file"
         }
         CertificateError::BadSignature => {
-            "it comes from an authority that is not in ca.pem: the CA of that name has another key, or an RSA key of less than 2048 bits"
+            "it comes from a CA that is not in ca.pem: the CA of that name has another key, or an RSA key of less than 2048 bits"
         }
         CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
             "it has expired, or an intermediate certificate has; renew it"
@@ -52,14 +52,14 @@ pub(super) fn of_certificate(error: &CertificateError) -> String {
             return format!("its extended key usage does not allow {required}; a node needs serverAuth and clientAuth, a user clientAuth");
         }
         CertificateError::NotValidForNameContext { presented, .. } if presented.is_empty() => {
-            "it has no subject alternative name (SAN), and the common name does not count; have it issued with the host as a SAN"
+            "it has no subject alternative name (SAN), and the common name is ignored; have it issued with the host as a SAN"
         }
         CertificateError::UnsupportedSignatureAlgorithmContext { .. }
         | CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {
             "its CA signs with an unsupported algorithm, such as SHA-1 or P-521; use SHA-256 or SHA-384 with RSA, P-256 or P-384"
         }
-        CertificateError::BadEncoding => "it is corrupt, or no X.509 certificate; copy the file again",
-        // The library passes these on under their names in webpki, without a type of its own.
+        CertificateError::BadEncoding => "it is corrupt, or not an X.509 certificate; copy the file again",
+        // rustls has no variants for these and passes on their webpki names.
         CertificateError::Other(other) => match other.to_string().as_str() {
             "CaUsedAsEndEntity" => "it is a CA certificate (CA:TRUE); have one issued with basicConstraints=CA:FALSE",
             "EndEntityUsedAsCa" => "its issuer is not a CA certificate; the issuer needs basicConstraints=CA:TRUE",
@@ -73,10 +73,10 @@ pub(super) fn of_certificate(error: &CertificateError) -> String {
     cause.to_owned()
 }
 
-/// Why the two sides of a handshake have no settings in common.
+/// Explains why the two sides of a handshake have no settings in common.
 pub(super) fn of_mismatch(mismatch: &PeerIncompatible) -> String {
     let cause = match mismatch {
-        // Only hellos of TLS 1.1 and older lack the signature algorithms.
+        // Only a ClientHello of TLS 1.1 or older lacks the signature algorithms.
         PeerIncompatible::Tls12NotOffered
         | PeerIncompatible::Tls12NotOfferedOrEnabled
         | PeerIncompatible::SupportedVersionsExtensionRequired
@@ -95,10 +95,10 @@ pub(super) fn of_mismatch(mismatch: &PeerIncompatible) -> String {
     cause.to_owned()
 }
 
-/// Why the other side has ended a session.
+/// Explains a fatal alert from the other side.
 pub(super) fn of_alert(alert: AlertDescription) -> String {
     let hint = match alert {
-        AlertDescription::UnknownCA => "; it does not trust the CA of this side's certificate, or misses an intermediate certificate",
+        AlertDescription::UnknownCA => "; it does not trust the CA of this side's certificate, or lacks an intermediate certificate",
         AlertDescription::CertificateExpired => "; this side's certificate has expired or is not valid yet",
         AlertDescription::BadCertificate | AlertDescription::CertificateUnknown => {
             "; does it trust the CA, and use a host name of this side's certificate?"
@@ -106,5 +106,5 @@ pub(super) fn of_alert(alert: AlertDescription) -> String {
         AlertDescription::ProtocolVersion => "; the two sides have no TLS version in common",
         _ => "",
     };
-    format!("the other side refuses this one's certificate or settings: {alert:?}{hint}")
+    format!("the other side rejects this side's certificate or settings: {alert:?}{hint}")
 }

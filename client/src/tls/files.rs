@@ -1,4 +1,4 @@
-//! The files of TLS in a folder, as `apexkv certs` makes it, or as Kubernetes mounts a secret. Each error names the file and the remedy.
+//! Loads TLS files from a directory, as `apexkv certs` creates it or Kubernetes mounts a secret. Each error names the file and the remedy.
 
 use super::{diagnosis, pem};
 use rustls::RootCertStore;
@@ -7,21 +7,21 @@ use rustls::sign::CertifiedKey;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// The authorities that a client or node trusts.
+/// The CA certificates that a client or node trusts.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Authorities {
     certificates: Vec<CertificateDer<'static>>,
     path: PathBuf,
 }
 
-/// The certificate and the key of a node or of a user.
+/// The certificate and private key of a node or a user.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Own {
-    /// The certificate, then those between it and the authority.
+    /// The leaf certificate, followed by any intermediates.
     pub chain: Vec<CertificateDer<'static>>,
-    /// The key.
+    /// The private key.
     pub key: PrivateKeyDer<'static>,
-    /// The file of the certificate.
+    /// The path of the certificate file.
     pub path: PathBuf,
 }
 
@@ -32,7 +32,7 @@ impl Authorities {
         Ok(Authorities { certificates: pem::certificates(&path)?, path })
     }
 
-    /// The authorities in the form that rustls takes.
+    /// Returns the CAs as a rustls root store.
     pub fn roots(&self) -> Result<Arc<RootCertStore>, String> {
         let mut roots = RootCertStore::empty();
         for authority in &self.certificates {
@@ -46,13 +46,13 @@ impl Own {
     /// Reads `node.pem` and `node.key`, or `tls.crt` and `tls.key`.
     pub fn read(directory: &Path) -> Result<Own, String> {
         let path = find(directory, ["node.pem", "tls.crt"]).map_err(|missing| match directory.join("ca.key").exists() {
-            true => format!("{}: here are the files for clients; below, each node has a folder of its own", directory.display()),
+            true => format!("{}: this directory has the files for clients; each node has its own subdirectory", directory.display()),
             false => missing,
         })?;
         Own::of(path, &find(directory, ["node.key", "tls.key"])?)
     }
 
-    /// Reads `user.pem` and `user.key`, if the folder has the first.
+    /// Reads `user.pem` and `user.key`. Returns `None` if there is no `user.pem`.
     pub fn read_user(directory: &Path) -> Result<Option<Own>, String> {
         let path = directory.join("user.pem");
         if !path.exists() {
@@ -76,20 +76,20 @@ impl Own {
         }
     }
 
-    /// The text for a certificate that its key does not fit, or that is refused for another reason.
+    /// Returns the error message for a certificate that does not match its key or is otherwise rejected.
     pub fn does_not_fit(&self, error: &rustls::Error) -> String {
         let path = self.path.display();
         match error {
             rustls::Error::InvalidCertificate(_) => format!("{path}: {}", cause(error)),
-            _ => format!("{path} and its key do not fit together; copy both files again, from the same source"),
+            _ => format!("{path} and its key do not match; copy both files again, from the same source"),
         }
     }
 }
 
-/// What helps if a file is missing.
-const REMEDY: &str = "`apexkv certs` makes such a folder";
+/// The remedy for a missing file.
+const REMEDY: &str = "`apexkv certs` creates such a directory";
 
-/// The first file that exists; the usual name comes first.
+/// Returns the first of `names` that exists. The error mentions only the first, usual name.
 fn find(directory: &Path, names: [&str; 2]) -> Result<PathBuf, String> {
     let paths = names.map(|name| directory.join(name));
     if let Some(found) = paths.iter().find(|path| path.exists()) {

@@ -1,13 +1,13 @@
-//! TLS 1.3. Here: what a client needs to open a session, and the session of one of its connections. Nodes share the files beside this one.
-//! Nodes prove who they are; clients do so if they have a certificate.
+//! TLS 1.3: a client's settings, and the session of one client connection. The server shares the submodules. Nodes always authenticate with
+//! a certificate; clients do so if they have one.
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `files` | certificates and keys in a folder |
-//! | `pem` | reads one such file |
-//! | `diagnosis`, `der` | the cause of an error, and its remedy |
-//! | `seal` | an established session, apart from its socket |
-//! | `without` | takes the place of this module without the cargo feature `tls` |
+//! | `files` | loads certificates and keys from a directory |
+//! | `pem` | reads one PEM file |
+//! | `diagnosis`, `der` | explain an error and its remedy |
+//! | `session` | an established session, independent of its socket |
+//! | `without` | replaces this module if the cargo feature `tls` is off |
 
 mod der;
 mod diagnosis;
@@ -32,7 +32,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Instant;
 
-/// The TLS settings of a client: it trusts the nodes that this authority has certified.
+/// The TLS settings of a client: the CAs that it trusts, and optionally a client certificate.
 ///
 /// ```no_run
 /// use apexkv_client::{Client, tls::Tls};
@@ -48,8 +48,8 @@ pub struct Tls {
 }
 
 impl Tls {
-    /// Reads `ca.pem` in a folder, and `user.pem` and `user.key` if they are there; `apexkv certs` has made them. With a certificate, the
-    /// client needs no secret. [`Error::Usage`] says what is wrong with a file.
+    /// Reads `ca.pem` from a directory, and `user.pem` and `user.key` if present; `apexkv certs` creates them. A client with a certificate
+    /// needs no secret. Fails with [`Error::Usage`] if a file is missing or invalid.
     pub fn from_dir(directory: &Path) -> Result<Tls, Error> {
         let files = Authorities::read(directory).and_then(|authorities| Ok((authorities, Own::read_user(directory)?)));
         let (authorities, own) = files.map_err(Error::Usage)?;
@@ -62,7 +62,7 @@ impl Tls {
     }
 }
 
-/// The settings of the side that connects; a node shows its own certificate. The error says what is wrong with the files.
+/// Builds the rustls configuration of the connecting side, which presents `identity` if there is one. The error describes an invalid file.
 #[doc(hidden)]
 pub fn client_config(authorities: &Authorities, own: Option<&Own>) -> Result<ClientConfig, String> {
     let builder = ClientConfig::builder_with_provider(provider()).with_protocol_versions(&[&rustls::version::TLS13]);
@@ -78,32 +78,32 @@ pub fn client_config(authorities: &Authorities, own: Option<&Own>) -> Result<Cli
     Ok(config)
 }
 
-/// The cryptography of all sessions.
+/// Returns the crypto provider that all sessions use.
 #[doc(hidden)]
 #[expect(
     deprecated,
-    reason = "it has no key exchange that withstands quantum computers; the provider that has one is three times as large"
+    reason = "it has no post-quantum key exchange; the provider that has one is three times as large"
 )]
 pub fn provider() -> Arc<CryptoProvider> {
-    // Without P-384: the library would prefer it to what clients offer first, at the price of a round trip and six times the work.
+    // P-384 is left out: rustls would prefer it to what clients offer first, which costs a round trip and six times the work.
     let kx_groups = vec![kx_group::X25519, kx_group::SECP256R1];
     Arc::new(CryptoProvider { kx_groups, ..rustls::crypto::ring::default_provider() })
 }
 
-/// The session of one connection of a client.
+/// The TLS session of one client connection.
 #[derive(Debug)]
 pub(crate) struct Session {
     seal: Seal,
     received: Vec<u8>,
-    /// Bytes that are sealed, and may have left in part.
+    /// The number of plaintext bytes that are already encrypted but not completely sent.
     owed: usize,
 }
 
 impl Session {
-    /// Free bytes that [`Session::read`] needs: a record that had arrived in part, and what one receive adds.
+    /// The free space that [`ClientSession::read`] needs: a partially received record, plus what one socket read adds.
     pub(crate) const READ_MIN: usize = 2 * RECORD_BYTES;
 
-    /// Performs the handshake, and gives up at `deadline`. The node must prove that it is the host of `endpoint`.
+    /// Performs the handshake, and gives up at `deadline`. The node's certificate must be valid for the host of `endpoint`.
     pub(crate) fn begin(tls: &Tls, endpoint: &str, socket: &TcpStream, deadline: Instant) -> io::Result<Session> {
         let host = endpoint::host(endpoint).map_err(invalid)?.to_owned();
         let name = ServerName::try_from(host).map_err(|error| invalid(format!("{endpoint}: {error}")))?;
@@ -112,7 +112,7 @@ impl Session {
         Ok(Session { seal, received: vec![0; RECORD_BYTES], owed: 0 })
     }
 
-    /// Receives once. An error like that of a time limit means that no byte became readable.
+    /// Reads once from the socket and decrypts into `buffer`. Returns `WouldBlock`, like a timeout, if that yields no plaintext.
     pub(crate) fn read(&mut self, mut socket: &TcpStream, buffer: &mut [u8]) -> io::Result<usize> {
         let received = socket.read(&mut self.received)?;
         let mut opened = 0;
@@ -124,8 +124,8 @@ impl Session {
         if opened == 0 && goes_on { Err(ErrorKind::WouldBlock.into()) } else { Ok(opened) }
     }
 
-    /// Sends a part of `bytes`, one record. A record can be opened only as a whole. So after an error the node has seen nothing of this
-    /// part. After a time limit the next call must begin with the same bytes.
+    /// Sends a prefix of `bytes` as one record. A record can only be decrypted whole, so after an error the node has seen none of this
+    /// prefix. After a timeout, the next call must start with the same bytes.
     pub(crate) fn write(&mut self, mut socket: &TcpStream, bytes: &[u8]) -> io::Result<usize> {
         if self.owed == 0 {
             self.owed = self.seal.seal(bytes)?;

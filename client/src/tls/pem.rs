@@ -1,5 +1,5 @@
-//! Reads certificates and keys from PEM files as editors and shells save them. If a file holds something else, the error says what it is
-//! and how to convert it.
+//! Reads certificates and keys from PEM files, tolerating what editors and shells do to them. If a file holds something else, the error
+//! says what it is and how to convert it.
 
 use super::der;
 use rustls::pki_types::pem::{self, PemObject};
@@ -23,8 +23,8 @@ pub(super) fn key(path: &Path) -> Result<PrivateKeyDer<'static>, String> {
 /// The message for a file that cannot be opened.
 pub(super) fn unreadable(path: &Path, error: &io::Error) -> String {
     let remedy = match error.kind() {
-        ErrorKind::PermissionDenied => "; let the user that runs this program read the file and its folder (chown, chmod)",
-        ErrorKind::NotADirectory => "; name the folder of the TLS files, not one of the files",
+        ErrorKind::PermissionDenied => "; let the user that runs this program read the file and its directory (chown, chmod)",
+        ErrorKind::NotADirectory => "; name the directory of the TLS files, not one of the files",
         _ => "",
     };
     format!("{}: {error}{remedy}", path.display())
@@ -54,8 +54,8 @@ fn read<T>(path: &Path, wanted: Wanted, parse: impl Fn(&[u8]) -> Result<T, pem::
     })
 }
 
-/// The text of a file in UTF-8 or UTF-16, without byte order marks. `cat` of two files leaves such a mark in the middle, or joins two
-/// lines if the first file has no final newline; the parser would silently skip the second certificate.
+/// Decodes a UTF-8 or UTF-16 file and undoes two side effects of `cat`: a byte order mark in the middle, and two lines joined because the
+/// first file has no final newline. With either, the parser would silently skip the second certificate.
 fn normalize(bytes: &[u8]) -> String {
     let utf16 = |unit: fn(u16) -> u16| {
         let units: Vec<u16> = bytes.as_chunks().0.iter().map(|pair| unit(u16::from_le_bytes(*pair))).collect();
@@ -84,7 +84,7 @@ fn binary_format(bytes: &[u8], wanted: Wanted) -> Option<String> {
     Some(format!("is {format}, not PEM; convert it: {command} -in FILE -out NEW"))
 }
 
-/// Why a text has no usable section of the wanted kind.
+/// Explains why a text has no usable PEM section of the wanted kind.
 fn text_fault(text: &str, wanted: Wanted, error: &pem::Error) -> String {
     let has = |label: &str| text.lines().any(|line| line.starts_with("-----BEGIN ") && line.trim_end().ends_with(&format!("{label}-----")));
     let (name, is_key) = (wanted.name(), wanted == Wanted::Key);
@@ -97,7 +97,7 @@ fn text_fault(text: &str, wanted: Wanted, error: &pem::Error) -> String {
             "has lost its line breaks; the BEGIN and END markers each need a line of their own"
         }
         _ if !is_key && !has("CERTIFICATE") && has("PRIVATE KEY") => "holds a private key, not a certificate; are the two files swapped?",
-        pem::Error::MissingSectionEnd { .. } => "is cut off before its END line; copy the whole file",
+        pem::Error::MissingSectionEnd { .. } => "is truncated before its END line; copy the whole file",
         pem::Error::NoItemsFound if has("CERTIFICATE REQUEST") => "holds a certificate request (CSR); use what the CA has issued for it",
         pem::Error::NoItemsFound if is_key && has("CERTIFICATE") => "holds a certificate, not a private key; are the two files swapped?",
         pem::Error::NoItemsFound if has("OPENSSH PRIVATE KEY") => "holds an SSH key; use the key for which the certificate was issued",
@@ -106,7 +106,7 @@ fn text_fault(text: &str, wanted: Wanted, error: &pem::Error) -> String {
         pem::Error::NoItemsFound if has("TRUSTED CERTIFICATE") => "has OpenSSL's trust format; convert it: openssl x509 -in FILE -out NEW",
         pem::Error::NoItemsFound if text.contains(" -----BEGIN ") => "is indented; remove the spaces at the start of its lines",
         pem::Error::NoItemsFound if text.trim_start().starts_with("LS0tLS1") => "is PEM encoded as base64 once more; decode it: base64 -d",
-        pem::Error::NoItemsFound => return format!("holds no {name} in PEM format; `apexkv certs` makes such files"),
+        pem::Error::NoItemsFound => return format!("holds no {name} in PEM format; `apexkv certs` creates such files"),
         other => return format!("is not valid PEM ({other}); copy the file again"),
     };
     cause.to_owned()

@@ -1,5 +1,5 @@
-//! An established session, apart from its socket: sealed bytes go in, readable ones come out, and the other way round. Clients and nodes
-//! use it, each with its own way to wait for a socket.
+//! An established TLS session, independent of its socket: it turns ciphertext into plaintext and back. Clients and nodes both use it, each
+//! with its own way of waiting for the socket.
 
 use super::diagnosis;
 use rustls::pki_types::CertificateDer;
@@ -7,18 +7,18 @@ use rustls::{Connection, InvalidMessage, IoState};
 use std::error::Error;
 use std::io::{self, BufRead, ErrorKind, Read, Write};
 
-/// No record is larger, sealed or not. That also holds for TLS 1.2, because only its AEAD ciphers are used.
+/// The maximum size of a TLS record, encrypted or not. This also holds for TLS 1.2, because only its AEAD ciphers are used.
 pub const RECORD_BYTES: usize = (16 << 10) + 256 + 5;
-/// Readable bytes in the largest record.
+/// The maximum plaintext in one record.
 const CONTENT_BYTES: usize = 16 << 10;
 
-/// See the top of this file.
+/// An established TLS session. The caller owns the socket.
 #[derive(Debug)]
 pub struct Seal(Box<Connection>);
 
 impl Seal {
-    /// Shakes hands. `process` is [`Connection::process_new_packets`], in which the session computes. The limits on time are those of
-    /// `socket`. If the other side is at fault, it is told why. [`ErrorKind::Unsupported`]: it does not speak TLS.
+    /// Performs the handshake. `process` must call [`Connection::process_new_packets`], which does the CPU-heavy work. Timeouts are those
+    /// of `socket`. If the other side is at fault, it is sent an alert. Fails with [`ErrorKind::Unsupported`] if it does not speak TLS.
     pub fn shake_hands(
         mut session: Connection,
         process: impl Fn(&mut Connection) -> Result<IoState, rustls::Error>,
@@ -32,23 +32,23 @@ impl Seal {
                 return Ok(Seal(Box::new(session)));
             }
             if uninterrupted(|| session.read_tls(socket))? == 0 {
-                return Err(io::Error::new(ErrorKind::UnexpectedEof, "the other side ended the connection instead of shaking hands"));
+                return Err(io::Error::new(ErrorKind::UnexpectedEof, "the other side closed the connection during the TLS handshake"));
             }
             if let Err(error) = process(&mut session) {
-                // Ignore errors: this one is worth more.
+                // Try to send the alert. Ignore errors: the handshake error matters more.
                 let _ = session.write_tls(socket);
                 return Err(explain(&error));
             }
         }
     }
 
-    /// The certificate of the other side, if it has shown one.
+    /// Returns the other side's certificate, if it presented one.
     pub fn certificate(&self) -> Option<&CertificateDer<'static>> {
         self.0.peer_certificates().and_then(<[_]>::first)
     }
 
-    /// Opens all of `sealed`, and calls `take` with what becomes readable: at most as many bytes, and one record more that had arrived in
-    /// part. False once the other side has ended its stream with a close_notify.
+    /// Decrypts all of `ciphertext` and passes the plaintext to `take`. The plaintext is at most as long as `ciphertext`, plus one record
+    /// that was partially received earlier. Returns false once the other side has sent close_notify.
     pub fn open(&mut self, mut sealed: &[u8], mut take: impl FnMut(&[u8])) -> io::Result<bool> {
         loop {
             let mut reader = self.0.reader();
@@ -72,18 +72,18 @@ impl Seal {
         }
     }
 
-    /// Seals the start of `bytes` as one record, and returns its length. Everything sealed before must have left.
+    /// Encrypts a prefix of `bytes` as one record, and returns the length of that prefix. All earlier records must have been sent.
     pub fn seal(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let part = &bytes[..bytes.len().min(CONTENT_BYTES)];
-        // From time to time a session of TLS 1.3 renews its keys instead, and takes nothing. TLS 1.2 cannot: with AES-GCM it
-        // fails after 2^24 records.
+        // Occasionally a TLS 1.3 session updates its keys instead and accepts no bytes. TLS 1.2 cannot: with AES-GCM it fails after 2^24
+        // records.
         match self.0.writer().write(part)? {
             0 => self.0.writer().write(part),
             sealed => Ok(sealed),
         }
     }
 
-    /// Writes what is sealed.
+    /// Writes all pending ciphertext to `socket`.
     pub fn flush(&mut self, socket: &mut impl Write) -> io::Result<()> {
         while self.0.wants_write() {
             uninterrupted(|| self.0.write_tls(socket))?;
@@ -91,12 +91,12 @@ impl Seal {
         Ok(())
     }
 
-    /// Seals `bytes` and offers them to a socket that never waits, until it takes no more. Returns how many were sealed, and how many
-    /// sealed ones left.
+    /// Encrypts `bytes` and writes to a non-blocking socket until it is full. Returns the number of plaintext bytes encrypted and the
+    /// number of ciphertext bytes sent.
     pub fn offer(&mut self, bytes: &[u8], socket: &mut impl Write) -> io::Result<(usize, usize)> {
         let (mut sealed, mut left) = (0, 0);
         loop {
-            // Takes what fits into the session's buffer.
+            // rustls accepts only what fits in its buffer.
             sealed += self.0.writer().write(&bytes[sealed..])?;
             if !self.has_unsent() {
                 return Ok((sealed, left));
@@ -108,18 +108,18 @@ impl Seal {
         }
     }
 
-    /// Whether sealed bytes wait for the socket.
+    /// Whether ciphertext is waiting to be sent.
     pub fn has_unsent(&self) -> bool {
         self.0.wants_write()
     }
 
-    /// Seals the note that no more will follow. Without it the other side cannot tell the end from an attack.
+    /// Queues close_notify. Without it, the other side cannot tell the end of the stream from a truncation attack.
     pub fn end(&mut self) {
         self.0.send_close_notify();
     }
 }
 
-/// Repeats a step that a signal interrupts. The caller must not do that: it would seal the same bytes again.
+/// Retries `step` on EINTR. This must not be left to the caller, which would encrypt the same bytes again.
 fn uninterrupted(mut step: impl FnMut() -> io::Result<usize>) -> io::Result<usize> {
     loop {
         match step() {
@@ -129,12 +129,12 @@ fn uninterrupted(mut step: impl FnMut() -> io::Result<usize>) -> io::Result<usiz
     }
 }
 
-/// An error of the other side's bytes.
+/// Returns an `InvalidData` error, for invalid bytes from the other side.
 pub fn invalid(error: impl Into<Box<dyn Error + Send + Sync>>) -> io::Error {
     io::Error::new(ErrorKind::InvalidData, error)
 }
 
-/// What went wrong, in words that lead to the remedy.
+/// Converts a rustls error into one that names the cause and the remedy.
 fn explain(error: &rustls::Error) -> io::Error {
     invalid(match error {
         rustls::Error::InvalidMessage(InvalidMessage::InvalidContentType) => {

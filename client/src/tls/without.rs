@@ -1,10 +1,10 @@
-//! Takes the place of [`crate::tls`] without the cargo feature `tls`: a client of plain connections, which compiles little.
+//! Replaces [`crate::tls`] if the cargo feature `tls` is off, so that a plain-text client does not compile rustls.
 
 use std::io;
 use std::net::TcpStream;
 use std::time::Instant;
 
-/// Cannot be made without the cargo feature `tls`.
+/// Cannot be constructed without the cargo feature `tls`.
 #[derive(Clone, Debug)]
 pub enum Tls {}
 

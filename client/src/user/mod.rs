@@ -1,9 +1,9 @@
-//! Users: their records as the cluster keeps them, their secrets, and what they may do. Pure, but for the random bytes of a new secret.
+//! Users: their stored records, secrets and permissions. The only I/O is generating a secret and reading one from a file.
 //!
-//! A record is a JSON object, for instance
+//! A record is a JSON object, for example
 //! `{"secrets":["sha256:…"],"grants":[{"prefix":"shop/","may":"read-write"}],"admin":false,"disabled":false}`. A prefix that is not UTF-8
-//! stands in `prefix_base64`. A record with a field that the program does not know grants nothing: a newer program may have limited the
-//! user by it. An empty record is a user that was removed.
+//! is stored in `prefix_base64`. A record with an unknown field grants nothing, because a newer release may use that field to restrict the
+//! user. An empty record marks a removed user.
 
 mod requests;
 
@@ -15,46 +15,46 @@ use std::fmt;
 use std::io::{self, Read};
 use std::path::Path;
 
-/// The user whose secret lies in a file of each node. No record has this name.
+/// The built-in user whose secret is in a file on each node. It has no record.
 pub const ROOT: &str = "root";
-/// Longest name.
+/// The maximum length of a user name.
 pub const NAME_BYTES_MAX: usize = 64;
-/// Most secrets of a user: the present one, and the next one while programs change over.
+/// The maximum number of secrets per user: the current one, and the next one during a rotation.
 pub const SECRETS_MAX: usize = 2;
-/// Shortest secret that is not made by [`new_secret`], in bytes.
+/// The minimum length of a secret that does not come from [`new_secret`], in bytes.
 pub const SECRET_BYTES_MIN: usize = 32;
-/// Longest secret.
+/// The maximum length of a secret, in bytes.
 pub const SECRET_BYTES_MAX: usize = 1024;
-/// Most grants of a user: each request is compared with all of them.
+/// The maximum number of grants per user. Every request is checked against all of them.
 const GRANTS_MAX: usize = 1000;
 
-/// What a request needs. A client must have everything that its request needs.
+/// A permission that a request requires. A request may require several, and the user must have all of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Need<'a> {
-    /// To have logged in.
+    /// Being logged in.
     User,
-    /// To learn something of a key.
+    /// Reading anything about a key.
     Read(&'a [u8]),
-    /// To learn which keys begin with this, and their values. One grant must cover all of them.
+    /// Listing and reading all keys with this prefix. A single grant must cover all of them.
     ReadAll(&'a [u8]),
-    /// To change a key.
+    /// Writing a key.
     Write(&'a [u8]),
-    /// To be an admin.
+    /// Being an admin.
     Admin,
 }
 
-/// A right on all keys that begin with the same bytes.
+/// A permission on all keys with a given prefix.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Grant {
-    /// These bytes; empty for all keys.
+    /// The prefix; empty for all keys.
     pub prefix: Vec<u8>,
-    /// Its values may be read.
+    /// Whether the keys may be read.
     pub read: bool,
-    /// They may be changed.
+    /// Whether the keys may be written.
     pub write: bool,
 }
 
-/// The SHA-256 of a secret. A secret has so many random bits that no slower hash is needed.
+/// The SHA-256 of a secret. Secrets have enough entropy that no slow password hash is needed.
 #[derive(Clone, Copy, Eq)]
 pub struct Hash([u8; 32]);
 
@@ -82,7 +82,7 @@ impl Hash {
     }
 }
 
-/// Takes the same time wherever the hashes differ.
+/// Compares in constant time.
 impl PartialEq for Hash {
     fn eq(&self, other: &Hash) -> bool {
         self.0.iter().zip(other.0).fold(0, |differences, (one, other)| differences | (one ^ other)) == 0
@@ -104,18 +104,18 @@ impl fmt::Debug for Hash {
 /// A user's record.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct User {
-    /// Each of these secrets lets the user in.
+    /// The hashes of the secrets that the user can log in with.
     pub secrets: Vec<Hash>,
-    /// What the user may do.
+    /// The user's permissions.
     pub grants: Vec<Grant>,
     /// The user may do everything.
     pub admin: bool,
-    /// The user may do nothing, until an admin enables it again.
+    /// The user may do nothing until an admin enables it again.
     pub disabled: bool,
 }
 
 impl User {
-    /// Whether the user has what a request needs.
+    /// Whether the user has the permission `need`.
     pub fn may(&self, need: Need<'_>) -> bool {
         let any = |fits: &dyn Fn(&Grant) -> bool| self.grants.iter().any(fits);
         !self.disabled
@@ -128,7 +128,7 @@ impl User {
                 })
     }
 
-    /// The record.
+    /// Encodes the record as JSON.
     pub fn encode(&self) -> Vec<u8> {
         let grants = self.grants.iter().map(|grant| {
             let (name, prefix) = match std::str::from_utf8(&grant.prefix) {
@@ -147,7 +147,7 @@ impl User {
         .into_bytes()
     }
 
-    /// The user of a record; `None` if this program does not understand all of it, or if the user was removed.
+    /// Decodes a record. Returns `None` if the user was removed, or if this release does not understand the whole record.
     pub fn decode(record: &[u8]) -> Option<User> {
         let Value::Object(mut fields) = serde_json::from_slice(record).ok()? else { return None };
         let list = |value: Option<Value>| if let Some(Value::Array(list)) = value { Some(list) } else { None };
@@ -160,7 +160,7 @@ impl User {
 }
 
 impl Grant {
-    /// The name of the right.
+    /// Returns the name of the permission: `read`, `write` or `read-write`.
     pub fn may(&self) -> &'static str {
         match (self.read, self.write) {
             (true, true) => "read-write",
@@ -169,7 +169,7 @@ impl Grant {
         }
     }
 
-    /// The right of this name on keys that begin with `prefix`.
+    /// Returns the grant with the permission name `may` on `prefix`; `None` for an unknown name.
     pub fn named(may: &str, prefix: &[u8]) -> Option<Grant> {
         let (read, write) = match may {
             "read" => (true, false),
@@ -192,21 +192,21 @@ fn grant(value: Value) -> Option<Grant> {
     Grant::named(&may, &prefix).filter(|_| fields.is_empty())
 }
 
-/// Checks a name. The error is text for the user.
+/// Validates a user name. The error is a message for the user.
 pub fn check_name(name: &[u8]) -> Result<&str, String> {
     let letters = |name: &&str| name.bytes().all(|letter| letter.is_ascii_alphanumeric() || b"._-@".contains(&letter));
     let name = std::str::from_utf8(name).ok().filter(letters).filter(|name| (1..=NAME_BYTES_MAX).contains(&name.len()));
-    name.ok_or_else(|| format!("the name of a user has 1 to {NAME_BYTES_MAX} letters, digits and characters of ._-@"))
+    name.ok_or_else(|| format!("a user name must be 1 to {NAME_BYTES_MAX} letters, digits or the characters ._-@"))
 }
 
-/// A new secret: `apx_` and 43 random letters and digits, which are 256 random bits.
+/// Generates a secret: `apx_` followed by 43 random letters and digits, which hold 256 bits of entropy.
 pub fn new_secret() -> io::Result<String> {
     const LETTERS: &[u8; 62] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
     let (mut secret, mut random) = ("apx_".to_owned(), std::fs::File::open("/dev/urandom")?);
     while secret.len() < 4 + 43 {
         let mut byte = [0];
         random.read_exact(&mut byte)?;
-        // All letters are equally likely.
+        // Rejection sampling avoids modulo bias.
         if byte[0] < 4 * 62 {
             secret.push(char::from(LETTERS[usize::from(byte[0]) % 62]));
         }
@@ -214,7 +214,7 @@ pub fn new_secret() -> io::Result<String> {
     Ok(secret)
 }
 
-/// The secret in a file, without the end of its line. The error is text for the user.
+/// Reads a secret from a file, without trailing whitespace. The error is a message for the user.
 pub fn read_secret(path: &Path) -> Result<Vec<u8>, String> {
     let mut secret = std::fs::read(path).map_err(|error| format!("{}: {error}", path.display()))?;
     secret.truncate(secret.trim_ascii_end().len());
@@ -228,7 +228,7 @@ mod tests {
     use super::*;
 
     fn user(grants: &[(&str, &str)]) -> User {
-        let grants = grants.iter().map(|(may, prefix)| Grant::named(may, prefix.as_bytes()).expect("a right")).collect();
+        let grants = grants.iter().map(|(may, prefix)| Grant::named(may, prefix.as_bytes()).expect("valid")).collect();
         User { grants, ..User::default() }
     }
 

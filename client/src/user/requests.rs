@@ -1,4 +1,4 @@
-//! The requests that read and change users. Each needs an admin.
+//! The requests that list and change users. All of them require an admin.
 
 use crate::attempt::decode_version;
 use crate::client::Client;
@@ -7,32 +7,32 @@ use crate::protocol::{AUTH_LIST, AUTH_PUT, Command, SCAN_DEFAULT_LIMIT, Status};
 use crate::scan::{Pair, decode_page};
 use crate::user::User;
 
-/// A user as the cluster knows it.
+/// One entry of the cluster's user list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Known {
     /// The name.
     pub name: String,
     /// The version of the record.
     pub version: u64,
-    /// `None` if the user was removed, or if its record is of a newer program.
+    /// `None` if the user was removed, or if a newer release wrote its record.
     pub user: Option<User>,
     /// The user was removed.
     pub removed: bool,
 }
 
 impl Client {
-    /// Stores a user if its record has the version `expected` (0: if there never was such a user). Returns the new version, or
-    /// [`Error::Conflict`] with the current one. No request that begins after this call is judged by the former record.
+    /// Stores a user if its record has the version `expected` (0 if the user has never existed). Returns the new version, or
+    /// [`Error::Conflict`] with the current one. Every request that starts after this call returns is checked against the new record.
     pub fn put_user(&mut self, name: &str, expected: u64, user: &User) -> Result<u64, Error> {
         self.put_record(name, expected, &user.encode())
     }
 
-    /// Removes a user in the same way. The name keeps an empty record.
+    /// Removes a user if its record has the version `expected`. An empty record stays under the name.
     pub fn remove_user(&mut self, name: &str, expected: u64) -> Result<u64, Error> {
         self.put_record(name, expected, &[])
     }
 
-    /// If the answer is lost, the same request again tells what became of the first one: only one of both can find the expected version.
+    /// If the response is lost, retries once to learn the outcome. This is safe because at most one attempt can match the expected version.
     fn put_record(&mut self, name: &str, expected: u64, record: &[u8]) -> Result<u64, Error> {
         let value: [&[u8]; 3] = [&[AUTH_PUT], &expected.to_le_bytes(), record];
         let put = |client: &mut Client| client.perform(Command::Auth, name.as_bytes(), &value, decode_version);
@@ -52,7 +52,7 @@ impl Client {
         }
     }
 
-    /// All users, also those that were removed.
+    /// Returns all users, including removed ones.
     pub fn users(&mut self) -> Result<Vec<Known>, Error> {
         let mut all: Vec<Known> = Vec::new();
         loop {

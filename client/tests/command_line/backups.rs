@@ -1,4 +1,4 @@
-//! Backups are complete, or not there.
+//! The `backup` command: a backup file is either complete or absent.
 
 use crate::fake::{Act, Node, dead_endpoint, response};
 use crate::program::{code, command, objects, run, run_to_timeout};
@@ -9,7 +9,7 @@ use serde_json::json;
 use std::fs::File;
 use std::os::unix::fs::PermissionsExt;
 
-/// The answer to the opening of a backup of cluster 1, term 2, index 3.
+/// The response that opens a backup of cluster 1, term 2, index 3.
 fn backup_opened(id: u64) -> Act {
     let numbers = [id, 1, 0, 2, 3, 100];
     Act::Send(response(Status::Ok, &numbers.map(u64::to_le_bytes).concat()))
@@ -22,7 +22,7 @@ fn backup_part(position: u64, records: &[u8]) -> Act {
 
 #[test]
 fn an_interrupted_backup_starts_again_and_is_renamed_when_it_is_complete() {
-    let dir = tempfile::tempdir().expect("a place for files");
+    let dir = tempfile::tempdir().expect("a temporary directory");
     let file = dir.path().join("backup");
     let path = file.to_str().expect("a plain name");
     let temporary = dir.path().join("backup.tmp");
@@ -36,7 +36,7 @@ fn an_interrupted_backup_starts_again_and_is_renamed_when_it_is_complete() {
     });
     let output = run(&node.endpoint, &["-o", "json", "backup", path]);
     assert_eq!(code(&output), 0, "{}", String::from_utf8_lossy(&output.stderr));
-    assert!(String::from_utf8_lossy(&output.stderr).contains("starts again"));
+    assert!(String::from_utf8_lossy(&output.stderr).contains("restarting"));
     let cluster = format!("{:032x}", 1);
     let sha256 = "a5e416bf7606ef07ff3052f4c850e11bf8129d9396dc408772d8614ec9663a1d";
     let expected = json!({"ok": true, "status": "OK", "file": path, "bytes": 80, "records": 1, "cluster_id": cluster, "term": 2, "index": 3,
@@ -55,7 +55,7 @@ fn an_interrupted_backup_starts_again_and_is_renamed_when_it_is_complete() {
     assert_eq!(std::fs::read(&file).expect("it stays"), written);
     let damaged = Node::start(|_, before| match before {
         0 => backup_opened(7),
-        _ => Act::Send(response(Status::Error, b"00000001.log is damaged at offset 4096")),
+        _ => Act::Send(response(Status::Error, b"00000001.log is corrupt at offset 4096")),
     });
     let failed = run(&damaged.endpoint, &["backup", path, "--force"]);
     assert_eq!((code(&failed), temporary.exists()), (1, false));
@@ -67,7 +67,7 @@ fn an_interrupted_backup_starts_again_and_is_renamed_when_it_is_complete() {
 
 #[test]
 fn a_backup_replaces_a_temporary_file_of_others_and_only_its_owner_reads_it() {
-    let dir = tempfile::tempdir().expect("a place for files");
+    let dir = tempfile::tempdir().expect("a temporary directory");
     let (file, temporary, victim) = (dir.path().join("backup"), dir.path().join("backup.tmp"), dir.path().join("victim"));
     let back_up = || {
         let node = Node::start(|_, before| if before == 0 { backup_opened(7) } else { backup_part(1, b"") });
@@ -86,7 +86,7 @@ fn a_backup_replaces_a_temporary_file_of_others_and_only_its_owner_reads_it() {
 
 #[test]
 fn a_failed_backup_leaves_no_file() {
-    let dir = tempfile::tempdir().expect("a place for files");
+    let dir = tempfile::tempdir().expect("a temporary directory");
     let file = dir.path().join("backup");
     let path = file.to_str().expect("a plain name");
     let always_broken = Node::start(|_, before| if before % 2 == 0 { backup_opened(7) } else { Act::Close });
@@ -102,7 +102,7 @@ fn a_failed_backup_leaves_no_file() {
 
 #[test]
 fn a_second_backup_to_one_name_is_refused_while_the_first_is_written() {
-    let dir = tempfile::tempdir().expect("a place for files");
+    let dir = tempfile::tempdir().expect("a temporary directory");
     let path = dir.path().join("backup");
     let begin = || BackupFile::create(&path, true, &Header { cluster: 1, term: 1, index: 1 });
     let first = begin().expect("created");
@@ -124,13 +124,13 @@ fn a_backup_to_standard_output_has_the_bytes_of_the_file_and_its_summary_on_stan
             _ => backup_part(2, b""),
         })
     };
-    let dir = tempfile::tempdir().expect("a place for files");
+    let dir = tempfile::tempdir().expect("a temporary directory");
     let file = dir.path().join("backup");
     let summary = run(&node().endpoint, &["backup", file.to_str().expect("a plain name")]).stdout;
     let written = std::fs::read(&file).expect("it was written");
     for name in ["-", "/dev/stdout"] {
         let output = run(&node().endpoint, &["backup", name]);
-        assert_eq!((code(&output), &output.stdout), (0, &written), "it starts again while no byte has left: {output:?}");
+        assert_eq!((code(&output), &output.stdout), (0, &written), "it restarts if nothing was written yet: {output:?}");
         assert!(summary.starts_with(b"the state") && output.stderr.ends_with(&summary), "{output:?}");
     }
     let output = run(&node().endpoint, &["-o", "json", "backup", "-"]);

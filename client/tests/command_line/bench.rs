@@ -1,4 +1,4 @@
-//! The load generator.
+//! The `bench` command.
 
 use crate::fake::{Act, Node, eventually, response, version};
 use crate::program::{code, objects, run};
@@ -9,10 +9,10 @@ use std::process::Output;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-/// Runs the program again while it ends with code 4: on a slow machine a short measurement may end before its first answer.
+/// Reruns the command while it exits with code 4: on a slow machine, a short measurement may end before the first response.
 fn measure(endpoint: &str, arguments: &[&str]) -> Output {
     let mut output = None;
-    eventually("a measurement with an answer", || code(output.insert(run(endpoint, arguments))) != 4);
+    eventually("a measurement with a response", || code(output.insert(run(endpoint, arguments))) != 4);
     output.expect("it has run")
 }
 
@@ -34,7 +34,7 @@ fn bench_reports_what_it_measured() {
 
 #[test]
 fn a_fixed_rate_is_kept_and_latencies_count_from_when_requests_were_due() {
-    // Every answer takes 10 ms, so one connection gets at most 100 per second.
+    // Every response takes 10 ms, so one connection gets at most 100 per second.
     let node = Node::start(|_, before| {
         std::thread::sleep(Duration::from_millis(if before == 0 { 0 } else { 10 }));
         Act::Send(version(1))
@@ -78,7 +78,7 @@ fn bench_counts_failures_by_kind_and_keeps_them_out_of_the_latencies() {
     });
 }
 
-/// With BUSY, UNKNOWN, NOT_LEADER and a broken connection in between.
+/// The prefill meets `BUSY`, `UNKNOWN`, `NOT_LEADER` and a broken connection.
 #[test]
 fn all_keys_are_written_before_the_measurement_despite_failures() {
     const KEYS: usize = 300;

@@ -1,4 +1,4 @@
-//! Exit codes, signals, and what stands on standard error.
+//! Exit codes, signals and error output; also man pages and completion scripts.
 
 use crate::fake::{Act, Node, dead_endpoint, eventually, response, version};
 use crate::program::{code, command, objects, run};
@@ -102,7 +102,7 @@ fn an_interrupt_is_exit_130() {
     assert_eq!(child.wait().expect("the child ends").code(), Some(130));
 }
 
-/// Runs a command with environment variables that an operator has set for a cluster. In this folder their values are wrong.
+/// Runs a command with the cluster variables that an operator might have set. Their values are invalid here.
 fn run_in_shell_of_operator(arguments: &[&str]) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_apexkv-client"));
     command.args(arguments).envs([("APEXKV_TLS_DIR", "absent"), ("APEXKV_USER", "root"), ("APEXKV_TIMEOUT", "5")]);
@@ -120,7 +120,7 @@ fn completion_scripts_know_the_commands() {
 
 #[test]
 fn each_command_has_a_man_page() {
-    let scratch = tempfile::tempdir().expect("a place for files");
+    let scratch = tempfile::tempdir().expect("a temporary directory");
     let folder = scratch.path().join("man1");
     let output = run_in_shell_of_operator(&["man", folder.to_str().expect("a plain name")]);
     assert_eq!(code(&output), 0, "{output:?}");

@@ -1,4 +1,4 @@
-//! Commands on keys: the bytes that go in and come out, and the JSON objects.
+//! The key commands: the bytes they send and print, and their JSON output.
 
 use crate::fake::{Act, Node, response, version};
 use crate::program::{code, command, objects, run};
@@ -116,7 +116,7 @@ fn values_that_count_grow_and_end() {
     says(&["getv", "once", "--ttl"], "8\tnever\tw");
     says(&["expire", "once", "1ms"], "");
     std::thread::sleep(Duration::from_millis(2));
-    assert_eq!(code(&run(&endpoint, &["get", "once"])), 3, "its life is over");
+    assert_eq!(code(&run(&endpoint, &["get", "once"])), 3, "it has expired");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The behaviour of the program that scripts rely on: exit codes, the bytes on standard output, and JSON objects.
+//! The behaviour of `apexkv-client` that scripts rely on: exit codes, the bytes on standard output, and JSON objects.
 
 #[path = "../fake/mod.rs"]
 mod fake;

@@ -1,4 +1,4 @@
-//! Commands on nodes: `status`, `ping` and `check`.
+//! The `status`, `ping` and `check` commands.
 
 use crate::fake::{Act, Node, dead_endpoint, response, version};
 use crate::program::{code, command, objects, run, run_to_timeout};
@@ -61,7 +61,7 @@ fn without_a_majority_it_says_how_many_nodes_live() {
     });
     let output = run_to_timeout(&alone.endpoint, &["get", "k"]);
     let text = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert!(code(&output) == 4 && text.contains("no node leads: 3 voters, 1 live, 2 needed") && text.contains("--max-age"), "{text}");
+    assert!(code(&output) == 4 && text.contains("no leader: 3 voters, 1 live, 2 needed") && text.contains("--max-age"), "{text}");
 }
 
 #[test]
@@ -83,7 +83,7 @@ fn ping_prints_the_round_trip_to_the_first_that_answers() {
     assert_eq!(code(&run(&dead_endpoint(), &["ping"])), 4);
 }
 
-/// A node with one key.
+/// A node that stores one key, or drops every write if `forgets` is set.
 fn one_key_node(forgets: bool) -> Node {
     let mut stored: Option<Vec<u8>> = None;
     let mut index = 0u64;

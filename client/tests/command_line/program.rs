@@ -1,10 +1,10 @@
-//! Runs the program under test.
+//! Runs the `apexkv-client` binary.
 
 use serde_json::Value;
 use std::os::unix::ffi::OsStrExt;
 use std::process::{Command, Output};
 
-/// The program without settings of the environment.
+/// The command without any `APEXKV_` environment variables.
 pub(crate) fn bare_command() -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_apexkv-client"));
     std::env::vars_os().filter(|(name, _)| name.as_bytes().starts_with(b"APEXKV_")).for_each(|(name, _)| {
@@ -13,26 +13,26 @@ pub(crate) fn bare_command() -> Command {
     command
 }
 
-/// The program with its endpoints.
+/// The command with endpoints and a generous timeout.
 pub(crate) fn command(endpoints: &str) -> Command {
     let mut command = bare_command();
     command.args(["--endpoints", endpoints, "--timeout", "20s"]);
     command
 }
 
-/// Runs it to its end.
+/// Runs the command to completion.
 pub(crate) fn run(endpoints: &str, arguments: &[&str]) -> Output {
     command(endpoints).args(arguments).output().expect("the binary starts")
 }
 
-/// Runs a command that can only end with its timeout.
+/// Runs a command that is expected to time out.
 pub(crate) fn run_to_timeout(endpoints: &str, arguments: &[&str]) -> Output {
     bare_command().args(["--endpoints", endpoints, "--timeout", "2s"]).args(arguments).output().expect("the binary starts")
 }
 
-/// Its exit code.
+/// The exit code.
 pub(crate) fn code(output: &Output) -> i32 {
-    output.status.code().expect("it ended by itself")
+    output.status.code().expect("not killed by a signal")
 }
 
 /// The JSON objects on standard output, one per line.

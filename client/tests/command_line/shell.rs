@@ -1,4 +1,4 @@
-//! The shell, which reads its commands line by line.
+//! The `shell` command.
 
 use crate::fake::dead_endpoint;
 use crate::program::{code, command};

@@ -1,4 +1,4 @@
-//! Input as people type and save it gives the result of the clean form, or a message that names the cause.
+//! Common variants of user input either work like the canonical form, or fail with a message that names the cause.
 
 use crate::fake::{Act, Node, response, version};
 use crate::program::{bare_command, code, command, run};
@@ -98,7 +98,7 @@ fn a_port_of_another_kind_is_named() {
         (b"HTTP/1.1 400 Bad Request\r\n\r\n", "speaks HTTP; if it is a node's admin port", -1000),
         (b"", "if this is a node's peer port", 1000),
         (b"-ERR unknown command\r\n", "speaks only the Redis protocol", 0),
-        (b"SSH-2.0-OpenSSH\r\n", "another protocol, and is no ApexKV node: \"SSH-2.0-OpenSSH\"", 0),
+        (b"SSH-2.0-OpenSSH\r\n", "another protocol, and is not an ApexKV node: \"SSH-2.0-OpenSSH\"", 0),
         (b"\x15\x03\x03\x00\x02\x02\x32", "speaks TLS only", 0),
     ];
     for (answer, cause, offset) in cases {
@@ -122,21 +122,21 @@ fn variables_may_come_from_a_file_with_line_ends_and_quotes_or_be_empty() {
     assert!(code(&output) == 0 && text(&output.stdout).contains(r#""value":"v""#) && output.stderr.is_empty(), "{output:?}");
     for (variable, value, expected, cause) in [
         ("APEXKV_TLS_DIR", "\r", 2, "APEXKV_TLS_DIR is set, but empty"),
-        ("APEXKV_TIMEOUT", "5\r", 2, "the value is that of APEXKV_TIMEOUT"),
+        ("APEXKV_TIMEOUT", "5\r", 2, "the value comes from APEXKV_TIMEOUT"),
         ("APEXKV_TIMEOUTS", "5s", 0, "did you mean APEXKV_TIMEOUT?"),
         ("APEXKV_INSECURE", "disabled", 0, "\"disabled\" counts as true"),
     ] {
         let output = run(&[(variable, value)]);
         assert!(code(&output) == expected && text(&output.stderr).contains(cause), "{output:?}");
     }
-    // This command needs no node, so a failure of the test reaches none.
+    // This command needs no node, so even if the test fails, it contacts none.
     let output = bare_command().env("APEXKV_ENDPOINTS", "").arg("shell").stdin(Stdio::null()).output().expect("the binary starts");
     assert!(code(&output) == 2 && text(&output.stderr).contains("APEXKV_ENDPOINTS is set, but empty"), "{output:?}");
 }
 
 const SECRET: &str = "0123456789abcdef0123456789abcdef";
 
-/// A node that knows the user shop by exactly this secret.
+/// A node that accepts the user `shop` with exactly this secret.
 fn with_secret(secret: String) -> Node {
     Node::start(move |frame, _| {
         let is_wrong = frame[0] == Request::Auth as u8 && frame[9..] != [b"shop", &[AUTH_LOGIN][..], secret.as_bytes()].concat();
@@ -146,11 +146,11 @@ fn with_secret(secret: String) -> Node {
 
 #[test]
 fn a_secret_logs_in_whether_or_not_the_cluster_knows_it_with_what_an_editor_added() {
-    let home = tempfile::tempdir().expect("a place for files");
+    let home = tempfile::tempdir().expect("a temporary directory");
     for (before, after) in [("\u{feff}", ""), ("\n ", ""), ("", "\n"), ("\"", "\"\r")] {
         let written = format!("{before}{SECRET}{after}");
         std::fs::write(home.path().join("secret"), format!("{written}\r\n")).expect("written");
-        // A file has always been read without its line end.
+        // A secret file is always read without its trailing newline.
         for (variable, value, exact) in [("APEXKV_SECRET", &*written, &*written), ("APEXKV_SECRET_FILE", "~/secret\r", written.trim_end())]
         {
             for (known, expected) in [(SECRET, 0), (exact, 0), ("another one", 5)] {
@@ -182,9 +182,9 @@ fn members_are_named_by_the_address_that_status_shows() {
     ];
     for (arguments, order) in orders {
         let output = run(&leader.endpoint, arguments);
-        assert_eq!((code(&output), &leader.frames().last().expect("an order")[9..]), (0, order), "{output:?}");
+        assert_eq!((code(&output), &leader.frames().last().expect("a request")[9..]), (0, order), "{output:?}");
     }
-    for (name, cause) in [("c:8001", "c:8001 asks to join, and is no member yet"), ("d:8001", "the members are a:8001, b:8001\n")] {
+    for (name, cause) in [("c:8001", "c:8001 is not a member yet, but asks to join"), ("d:8001", "the members are a:8001, b:8001\n")] {
         let output = run(&leader.endpoint, &["member", "remove", name]);
         assert!(code(&output) == 2 && text(&output.stderr).contains(cause), "{output:?}");
     }

@@ -1,4 +1,4 @@
-//! The commands for users, with records that another program has written.
+//! The `user` command, including records written by other clients.
 
 use crate::fake::{Act, Node, response, version};
 use crate::program::{code, command, run};
@@ -6,7 +6,7 @@ use apexkv_client::protocol::Status;
 use apexkv_client::user::{Hash, User, read_secret};
 use std::os::unix::fs::PermissionsExt;
 
-/// A node that knows the user shop by this record, and stores every other one.
+/// A node that lists the user `shop` with this record, and accepts any update of it.
 fn with_shop(record: &[u8]) -> Node {
     let lengths = [4_u32.to_le_bytes(), (record.len() as u32).to_le_bytes()].concat();
     let list = [&[0][..], &lengths, &7_u64.to_le_bytes(), b"shop", record].concat();
@@ -18,7 +18,7 @@ fn the_secret_to_which_programs_have_changed_over_outlives_the_first_one() {
     let node = with_shop(&User { secrets: vec![Hash::of(b"first"), Hash::of(b"second")], ..User::default() }.encode());
     let output = run(&node.endpoint, &["user", "secret", "shop", "--only"]);
     assert_eq!((code(&output), output.stdout.len()), (0, 0), "there is no new secret");
-    let stored = User::decode(&node.frames()[1][22..]).expect("the record stands behind header, name, kind and version");
+    let stored = User::decode(&node.frames()[1][22..]).expect("the record follows header, name, kind and version");
     assert_eq!(stored.secrets, [Hash::of(b"second")]);
 }
 
@@ -36,7 +36,7 @@ fn a_user_of_a_newer_release_is_not_replaced() {
 
 #[test]
 fn a_secret_goes_to_a_new_private_file_before_the_cluster_learns_it() {
-    let dir = tempfile::tempdir().expect("a place for files");
+    let dir = tempfile::tempdir().expect("a temporary directory");
     // An empty record is a user that was removed.
     for (action, record) in [("add", Vec::new()), ("secret", User::default().encode())] {
         let (node, file) = (with_shop(&record), dir.path().join(action));
@@ -56,7 +56,7 @@ fn a_secret_goes_to_a_new_private_file_before_the_cluster_learns_it() {
 
 #[test]
 fn the_file_of_a_secret_stays_unless_the_cluster_has_certainly_not_stored_it() {
-    let dir = tempfile::tempdir().expect("a place for files");
+    let dir = tempfile::tempdir().expect("a temporary directory");
     for (status, expected, stays) in [(Status::Denied, 5, false), (Status::Unknown, 6, true)] {
         let node = Node::start(move |_, before| Act::Send(if before == 0 { response(Status::Ok, &[0]) } else { response(status, b"no") }));
         let file = dir.path().join(status.name());

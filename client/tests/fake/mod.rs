@@ -1,5 +1,5 @@
-//! A node that follows a script: it reads whole requests, and the script chooses the response, silence or the end of the connection. Used
-//! by all test programs of this folder.
+//! A scripted fake node, shared by the test binaries in this directory. It reads whole requests, and for each one the script decides
+//! whether to respond, stay silent or close the connection.
 
 #![allow(dead_code)] // Each test binary uses its part.
 
@@ -76,7 +76,7 @@ impl Drop for Node {
 
 fn converse(mut socket: TcpStream, script: &Script, seen: &Mutex<Vec<Vec<u8>>>) {
     while let Some(frame) = read_frame(&mut socket) {
-        // The empty PING with which a client begins a connection for a write.
+        // The empty PING that a client sends on a new connection before a write.
         if frame == b"\x07\0\0\0\0\0\0\0\0" {
             let _ = socket.write_all(&response(Status::Ok, b""));
             continue;

@@ -1,10 +1,10 @@
-//! Picks the key of each request, uniformly or by Zipf's law. The random numbers are seeded with the connection's number, so two runs with
-//! the same flags use the same keys in the same order.
+//! Picks the key of each request from a uniform or Zipfian distribution. The generator is seeded with the connection number, so two runs
+//! with the same flags use the same keys in the same order.
 
 use super::options::{BenchOptions, Distribution};
 use super::zipf::Zipf;
 
-/// Picks the numbers of keys.
+/// Picks key numbers.
 #[derive(Clone, Debug)]
 pub(crate) enum KeyPicker {
     /// All keys have the same probability.
@@ -29,7 +29,7 @@ impl KeyPicker {
     }
 }
 
-/// The random number generator SplitMix64: fast, and good enough to pick keys.
+/// The SplitMix64 random number generator: fast, and good enough to pick keys.
 #[derive(Clone, Debug)]
 pub(crate) struct Chance(u64);
 
@@ -46,7 +46,7 @@ impl Chance {
         mixed ^ mixed >> 31
     }
 
-    /// From 0 to below 1.
+    /// Returns a number in `[0, 1)`.
     pub(crate) fn unit(&mut self) -> f64 {
         // A float holds 53 bits without rounding.
         (self.next() >> 11) as f64 / (1u64 << 53) as f64

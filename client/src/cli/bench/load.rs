@@ -1,4 +1,4 @@
-//! Builds the requests. Frames are encoded once; only the numbers of the keys are replaced before each use.
+//! Builds the benchmark's requests. Each frame is encoded once; only the key numbers are patched before each use.
 
 use super::keys::Chance;
 use super::options::{BenchOptions, Workload};
@@ -6,10 +6,10 @@ use apexkv_client::protocol::{Command, LARGEST_KEY, LARGEST_VALUE, TXN_BYTES_MAX
 use apexkv_client::{Error, Transaction};
 
 const PREFIX: &[u8] = b"bench:";
-/// The key to which all connections add.
+/// The key that all connections increment.
 const COUNTER: &[u8] = b"bench:counter";
 
-/// The command of a request.
+/// Whether a request writes or reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Operation {
     /// Any write of the workload.
@@ -21,11 +21,11 @@ pub(crate) enum Operation {
 #[derive(Clone, Debug)]
 struct Frame {
     bytes: Vec<u8>,
-    /// Where the number of each key stands. Keys of one request have successive numbers.
+    /// The byte range of each key number. The keys of one request have consecutive numbers.
     digits: Vec<std::ops::Range<usize>>,
 }
 
-/// The frames of a workload. Each thread has a copy.
+/// The request templates of a workload. Each thread has its own copy.
 #[derive(Clone, Debug)]
 pub(crate) struct Load {
     workload: Workload,
@@ -64,7 +64,7 @@ impl Load {
         Ok(Load { workload: options.workload, reads: options.reads(), keys: options.keys, set, get })
     }
 
-    /// The command of the next request.
+    /// Picks the kind of the next request.
     pub(crate) fn next(&self, chance: &mut Chance) -> Operation {
         match self.workload {
             Workload::Set | Workload::Incr | Workload::Txn => Operation::Set,
@@ -74,7 +74,7 @@ impl Load {
         }
     }
 
-    /// The request for key `number` and, in a transaction, the next ones.
+    /// Returns the request for key `number`. A transaction also uses the following keys.
     pub(crate) fn frame(&mut self, operation: Operation, number: u64) -> &[u8] {
         let frame = match operation {
             Operation::Set => &mut self.set,
@@ -92,7 +92,7 @@ impl Load {
 }
 
 impl Frame {
-    /// Wherever `numbered` stands in the frame, the key gets its number.
+    /// Encodes a request, and records every occurrence of `numbered` in it as a key whose number is patched.
     fn new(command: Command, key: &[u8], value: &[u8], numbered: &[u8]) -> Frame {
         let mut bytes = Vec::new();
         encode_request(&mut bytes, command, key, &[value]);
@@ -102,7 +102,7 @@ impl Frame {
     }
 }
 
-/// The value of a TXN that sets as many keys as `--keys-per-txn` says.
+/// Encodes a TXN that sets `--keys-per-txn` keys.
 fn transaction(options: &BenchOptions, key: &[u8], value: &[u8]) -> Result<Vec<u8>, Error> {
     let (count, bytes) = (options.keys_per_txn(), 17 + key.len() + value.len());
     if count as u64 > options.keys || count > 1 && count * bytes > TXN_BYTES_MAX {

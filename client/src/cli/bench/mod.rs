@@ -1,12 +1,14 @@
-//! The command `bench`: a load generator with one thread for each connection, all of them to the leader. A closed loop sends a request when
-//! an earlier one of its connection was answered, so it measures what the cluster can do. An open loop (`--rate`) sends each request when
-//! it is due and measures its latency from that time, even if it was sent late. So it measures what users see at that rate.
+//! The `bench` command: a load generator with one thread per connection, all connected to the leader.
+//!
+//! In a closed loop (the default), a connection sends a request whenever it receives a response. This measures maximum throughput. In an
+//! open loop (`--rate`), requests follow a fixed schedule and latency is measured from the scheduled time, even if the request was sent
+//! late. This avoids coordinated omission.
 //!
 //! | file | what it does |
 //! |---|---|
 //! | `options` | defines the flags |
-//! | `prefill` | writes all keys before a load with reads |
-//! | `worker` | sends requests on one connection; `schedule` and `open_loop` are its open loop |
+//! | `prefill` | writes all keys before a workload with reads |
+//! | `worker` | drives one connection; `schedule` and `open_loop` implement the open loop |
 //! | `load` | builds the requests; `keys` and `zipf` pick their keys |
 //! | `tally` | counts latencies and errors; `progress` shows the current rate |
 //! | `report` | prints the result |
@@ -49,13 +51,13 @@ pub(crate) fn run(cluster: &Cluster, output: &mut Output, options: &BenchOptions
     Ok(if total.operations() > 0 { Exit::Success } else { Exit::Unavailable })
 }
 
-/// Starts a thread for each connection. The measurement begins when all have connected or failed to.
+/// Starts one thread per connection. The measurement starts once all have connected or failed to connect.
 fn measure(cluster: &Cluster, options: &BenchOptions, load: &Load, leader: &str, progress: &Progress) -> Result<Tally, Trouble> {
     thread::scope(|scope| {
         let (ready, all_ready) = channel::<()>();
         let mut workers = Vec::new();
         for number in 0..options.connections {
-            // If a later thread cannot be started, this worker gets no window and ends.
+            // If a later thread cannot be started, this worker never receives a window and exits.
             let (start, window): (Sender<Window>, Receiver<Window>) = channel();
             let worker = Worker::new(cluster, options, load.clone(), number, progress.answers(number));
             let (ready, leader) = (ready.clone(), leader.to_owned());
@@ -65,18 +67,18 @@ fn measure(cluster: &Cluster, options: &BenchOptions, load: &Load, leader: &str,
             workers.push((start, thread));
         }
         drop(ready);
-        // Nothing is sent on this channel: it closes when the last worker has dropped its end.
+        // Nothing is sent on this channel: it closes when the last worker drops its sender.
         let _ = all_ready.recv();
         let begin = Instant::now() + options.warmup;
         let window = Window { begin, end: begin + options.duration };
         for (start, _) in &workers {
-            // Ignore errors: a worker that has ended has panicked, which `join` reports below.
+            // Ignore errors: a worker can only have exited by panicking, which `join` reports below.
             let _ = start.send(window);
         }
         progress.watch(&window);
         let mut total = Tally::new();
         for (_, thread) in workers {
-            total.add(&thread.join().map_err(|_| Trouble::Wrong("a thread of the benchmark panicked".to_owned()))?);
+            total.add(&thread.join().map_err(|_| Trouble::Wrong("a benchmark thread panicked".to_owned()))?);
         }
         Ok(total)
     })

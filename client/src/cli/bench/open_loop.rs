@@ -1,5 +1,5 @@
-//! The open loop on one connection: requests are sent when they are due, and answers are read when they arrive. While `--depth` requests
-//! are unanswered, due requests wait.
+//! The open loop of one connection: sends each request when it is due and reads responses as they arrive. While `--depth` requests are in
+//! flight, due requests wait.
 
 use super::worker::{Broken, Worker};
 use apexkv_client::Pipeline;
@@ -8,8 +8,8 @@ use std::os::fd::AsFd;
 use std::time::{Duration, Instant};
 
 impl Worker<'_> {
-    /// Ends when all requests that were due within the window are answered, or early when the connection is unusable. Requests that still
-    /// wait at the end of the window are not sent.
+    /// Runs until every request sent has its response, or until the connection fails. Requests that are still waiting at the end of the
+    /// window are not sent.
     pub(super) fn drive_open(&mut self, pipeline: &mut Pipeline) -> Result<(), Broken> {
         let _ = disable_timer_slack();
         let depth = self.options.depth as usize;
@@ -33,7 +33,7 @@ impl Worker<'_> {
                     }
                 }
                 None if pipeline.outstanding() == 0 => return self.ended(),
-                // The limit of --depth is reached, or there is nothing more to send: wait for an answer.
+                // `--depth` is reached, or there is nothing more to send: wait for a response.
                 _ => self.collect(pipeline, now)?,
             };
         }
@@ -53,13 +53,13 @@ impl Worker<'_> {
         }
     }
 
-    /// Reads answers. If no request is unanswered, a readable socket means that the node has closed it.
+    /// Reads responses. If no request is in flight, a readable socket means that the node has closed it.
     fn collect_if_any(&mut self, pipeline: &mut Pipeline, now: Instant) -> Result<Instant, Broken> {
         if pipeline.outstanding() == 0 { Err(Broken("connection")) } else { self.collect(pipeline, now) }
     }
 }
 
-/// Waits until the socket is readable, at most for `time`. Returns whether it is.
+/// Waits up to `timeout` for the socket to become readable, and returns whether it did.
 fn wait(pipeline: &Pipeline, time: Duration) -> Result<bool, Broken> {
     let time = Timespec::try_from(time).map_err(|_| Broken("connection"))?;
     let mut sockets = [PollFd::from_borrowed_fd(pipeline.as_fd(), PollFlags::IN)];
@@ -70,8 +70,8 @@ fn wait(pipeline: &Pipeline, time: Duration) -> Result<bool, Broken> {
     }
 }
 
-/// Turns off the timer slack of this thread. Linux otherwise wakes it up to 50 microseconds late, which would count as latency. Errors may
-/// be ignored: the times are then less precise.
+/// Turns off timer slack for this thread. Otherwise Linux wakes it up to 50 microseconds late, which would count as latency. A failure only
+/// makes the timing less precise.
 fn disable_timer_slack() -> Result<(), rustix::io::Errno> {
     #[cfg(target_os = "linux")]
     rustix::thread::set_current_timer_slack(std::num::NonZeroU64::new(1))?;

@@ -1,4 +1,4 @@
-//! The flags of `bench`, and what follows from them alone.
+//! The flags of `bench`, with their defaults and validation.
 
 use crate::cli::output::Output;
 use crate::cli::values::{duration, duration_or_zero, rate, size};
@@ -13,27 +13,27 @@ const KEYS_PER_TXN: u16 = 2;
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct BenchOptions {
-    /// The commands of the load
+    /// The kind of requests to send
     #[arg(long, env = "APEXKV_WORKLOAD", value_enum, default_value = "set")]
     pub(crate) workload: Workload,
-    /// Percentage of GETs in a mixed load [default: 50]
+    /// Percentage of GETs in the mixed workload [default: 50]
     #[arg(long, env = "APEXKV_READS", value_name = "PERCENT", value_parser = clap::value_parser!(u8).range(0..=100))]
     pub(crate) reads: Option<u8>,
-    /// Keys that a transaction writes [default: 2]
+    /// Keys written per transaction [default: 2]
     #[arg(long, env = "APEXKV_KEYS_PER_TXN", value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub(crate) keys_per_txn: Option<u16>,
-    /// Let the values of set or txn end by themselves after this time
+    /// TTL of the keys written by the set and txn workloads
     #[arg(long, env = "APEXKV_TTL", value_name = "DURATION", value_parser = duration)]
     pub(crate) ttl: Option<Duration>,
-    /// Connections, with one thread each
+    /// Number of connections, each with its own thread
     #[arg(long, env = "APEXKV_CONNECTIONS", value_name = "N", default_value_t = 64)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub(crate) connections: u32,
-    /// Limit of unanswered requests on each connection
+    /// Pipeline depth: the maximum number of requests in flight per connection
     #[arg(long, env = "APEXKV_DEPTH", value_name = "D", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=65_536))]
     pub(crate) depth: u32,
-    /// Requests per second, of all connections together, as in 500 or 10k. Each is sent when it is due, as far as --depth permits, and its
-    /// latency is measured from that time [default: as fast as answers arrive]
+    /// Open loop: total requests per second, for example 500 or 10k. Each request is sent when it is due, if --depth permits, and its
+    /// latency is measured from the time it was due [default: as fast as responses arrive]
     #[arg(long, env = "APEXKV_RATE", value_name = "N", value_parser = rate)]
     pub(crate) rate: Option<f64>,
     /// Number of distinct keys. They remain in the cluster, with the prefix bench:
@@ -42,7 +42,7 @@ pub(crate) struct BenchOptions {
     /// How keys are chosen
     #[arg(long, env = "APEXKV_DISTRIBUTION", value_enum, default_value = "uniform")]
     pub(crate) distribution: Distribution,
-    /// Exponent of the zipfian distribution; with a larger one, fewer keys get most requests
+    /// Exponent of the zipfian distribution; a larger value concentrates requests on fewer keys
     #[arg(long, env = "APEXKV_THETA", value_name = "THETA", default_value = "0.99", value_parser = theta)]
     pub(crate) theta: f64,
     /// Whether to write every key once before the measurement
@@ -57,7 +57,7 @@ pub(crate) struct BenchOptions {
     /// Duration of the measurement
     #[arg(long, env = "APEXKV_DURATION", value_name = "DURATION", default_value = "5s", value_parser = duration)]
     pub(crate) duration: Duration,
-    /// Duration of the load before the measurement
+    /// Duration of the warm-up before the measurement
     #[arg(long, env = "APEXKV_WARMUP", value_name = "DURATION", default_value = "1s", value_parser = duration_or_zero)]
     pub(crate) warmup: Duration,
     /// Print the result as CSV: a header line and a line of values
@@ -65,16 +65,16 @@ pub(crate) struct BenchOptions {
     pub(crate) csv: bool,
 }
 
-/// The commands of the load.
+/// The kind of requests to send.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Workload {
     /// Only SET
     Set,
     /// Only GET
     Get,
-    /// SET and GET at random, with the share of --reads
+    /// A random mix of SET and GET; see --reads
     Mixed,
-    /// All connections add 1 to the same key
+    /// All connections increment the same key
     Incr,
     /// Transactions that write --keys-per-txn keys
     Txn,
@@ -85,7 +85,7 @@ pub(crate) enum Workload {
 pub(crate) enum Distribution {
     /// All keys equally often
     Uniform,
-    /// A few keys most of the time, by Zipf's law with --theta
+    /// A few hot keys, by Zipf's law with exponent --theta
     Zipfian,
 }
 
@@ -127,7 +127,7 @@ impl BenchOptions {
         u64::from(self.reads.unwrap_or(READS))
     }
 
-    /// Keys that one write of this workload sets.
+    /// The number of keys that one write request sets.
     pub(crate) fn keys_per_txn(&self) -> usize {
         if self.workload == Workload::Txn { self.keys_per_txn.unwrap_or(KEYS_PER_TXN).into() } else { 1 }
     }

@@ -1,6 +1,6 @@
-//! Writes every key once before the measurement, so that each GET finds its key, over one pipelined connection to the leader. Keys whose
-//! write failed or is unknown are written again, which does no harm. After a broken connection or a new leader, the remaining keys go to
-//! the next leader. A refusal that a retry does not change ends it.
+//! Writes every key once before the measurement, so that each GET finds its key. Uses one pipelined connection to the leader. Writes that
+//! fail or have an unknown outcome are retried, which is harmless. After a broken connection or a leader change, the remaining keys go to
+//! the new leader. A permanent error aborts the prefill.
 
 use super::load::{Load, Operation};
 use super::progress::Progress;
@@ -12,15 +12,15 @@ use std::collections::VecDeque;
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// Limit of unanswered requests.
+/// Maximum number of requests in flight.
 const DEPTH: usize = 128;
-/// Limit of unanswered bytes, so that large values do not overload the cluster.
+/// Maximum number of bytes in flight, so that large values do not overload the cluster.
 const BYTES_IN_FLIGHT: u64 = 4 << 20;
 /// Pause after a BUSY.
 const BUSY_PAUSE: Duration = Duration::from_millis(5);
 
-/// Writes the keys from 0 to below `keys`, and returns the current leader. Gives up when the cluster has accepted no key within the time
-/// limit of a request, and at once when a key is refused permanently.
+/// Writes the keys `0..keys` and returns the current leader. Fails if the cluster accepts no key for `--timeout`, or immediately on a
+/// permanent error.
 pub(crate) fn fill(
     cluster: &Cluster,
     load: &Load,
@@ -45,19 +45,19 @@ pub(crate) fn fill(
     Ok(leader)
 }
 
-/// The keys that are not written yet.
+/// Tracks the keys that are not written yet.
 struct Fill {
     load: Load,
     keys: u64,
     depth: usize,
-    /// The next key that was not sent before.
+    /// The first key that has never been sent.
     fresh: u64,
-    /// Unanswered keys, in the order of sending.
+    /// Keys in flight, in the order they were sent.
     sent: VecDeque<u64>,
     /// Keys to send again.
     again: Vec<u64>,
     timeout: Duration,
-    /// The time limit for the next accepted key.
+    /// The deadline by which the cluster must accept another key.
     deadline: Instant,
 }
 

@@ -1,4 +1,4 @@
-//! The progress line on a terminal, and its counters. Each connection updates only its own counter, once per read of its socket.
+//! The progress line on a terminal, and its counters. Each connection updates only its own counter, once per socket read.
 
 use super::options::BenchOptions;
 use super::schedule::Window;
@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 /// How often the line is updated.
 const REDRAW: Duration = Duration::from_millis(250);
 
-/// The number of answers on one connection. It fills its own cache lines, because other threads write to its neighbours.
+/// The number of responses on one connection. Aligned to avoid false sharing with the counters of other threads.
 #[derive(Debug, Default)]
 #[repr(align(128))]
 pub(crate) struct Answers(AtomicU64);
@@ -23,7 +23,7 @@ impl Answers {
     }
 }
 
-/// The line, and the counters by the connection's number.
+/// The progress line and one counter per connection.
 #[derive(Debug)]
 pub(crate) struct Progress {
     bar: Option<ProgressBar>,
@@ -44,7 +44,7 @@ impl Progress {
         &self.answers[connection as usize]
     }
 
-    /// Shows how many keys are written before the measurement.
+    /// Shows the progress of the prefill.
     pub(crate) fn filling(&self, written: u64, keys: u64) {
         if let Some(bar) = &self.bar
             && written.is_multiple_of(1_024)
@@ -54,7 +54,7 @@ impl Progress {
         }
     }
 
-    /// Shows the current rate until the window ends. Returns at once without a terminal.
+    /// Shows the current rate until the window ends. Returns immediately if there is no terminal.
     pub(crate) fn watch(&self, window: &Window) {
         let Some(bar) = &self.bar else { return };
         let (mut seen, mut at) = (self.total(), Instant::now());
@@ -76,8 +76,8 @@ impl Progress {
 fn message(window: &Window, now: Instant, rate: f64) -> String {
     let seconds = |from: Instant, to: Instant| to.saturating_duration_since(from).as_secs_f64();
     match now < window.begin {
-        true => format!("warming up, {:.1} s left: {rate:.0} answers/s", seconds(now, window.begin)),
-        false => format!("{:.1} of {:.1} s: {rate:.0} answers/s", seconds(window.begin, now), seconds(window.begin, window.end)),
+        true => format!("warming up, {:.1} s left: {rate:.0} responses/s", seconds(now, window.begin)),
+        false => format!("{:.1} of {:.1} s: {rate:.0} responses/s", seconds(window.begin, now), seconds(window.begin, window.end)),
     }
 }
 
@@ -89,7 +89,7 @@ mod tests {
     fn the_line_tells_warm_up_from_measurement() {
         let start = Instant::now();
         let window = Window { begin: start + Duration::from_secs(1), end: start + Duration::from_secs(6) };
-        assert_eq!(message(&window, start, 1_234.4), "warming up, 1.0 s left: 1234 answers/s");
-        assert_eq!(message(&window, start + Duration::from_secs(3), 0.0), "2.0 of 5.0 s: 0 answers/s");
+        assert_eq!(message(&window, start, 1_234.4), "warming up, 1.0 s left: 1234 responses/s");
+        assert_eq!(message(&window, start + Duration::from_secs(3), 0.0), "2.0 of 5.0 s: 0 responses/s");
     }
 }

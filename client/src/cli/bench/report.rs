@@ -26,7 +26,7 @@ fn per_second(options: &BenchOptions, operations: u64) -> f64 {
     operations as f64 / options.duration.as_secs_f64()
 }
 
-/// The operations of a mixed load with their names; empty for other loads.
+/// The request kinds of the mixed workload, with their names; empty for other workloads.
 fn kinds(options: &BenchOptions) -> &'static [(&'static str, Operation)] {
     if options.workload == Workload::Mixed { &[("set", Operation::Set), ("get", Operation::Get)] } else { &[] }
 }
@@ -39,8 +39,8 @@ fn text(options: &BenchOptions, leader: &str, tally: &Tally) -> Vec<String> {
         Distribution::Zipfian => format!(", zipfian {}", options.theta),
     };
     let writes = if *workload == Workload::Txn { format!(" of {} keys", options.keys_per_txn()) } else { String::new() };
-    let ttl = options.ttl.map_or_else(String::new, |ttl| format!(", ending after {} s", ttl.as_secs_f64()));
-    let rate = options.rate.map_or_else(String::new, |rate| format!(", at {rate} requests/s, latencies from the time when each was due"));
+    let ttl = options.ttl.map_or_else(String::new, |ttl| format!(", TTL {} s", ttl.as_secs_f64()));
+    let rate = options.rate.map_or_else(String::new, |rate| format!(", at {rate} requests/s, latencies from the scheduled send time"));
     let operations = tally.operations();
     let mut lines = vec![
         format!("{}{writes}: {load}{ttl}{picks}{rate}, {} s, to {leader}", workload.name(), options.duration.as_secs_f64()),
@@ -54,7 +54,7 @@ fn text(options: &BenchOptions, leader: &str, tally: &Tally) -> Vec<String> {
     let errors: Vec<String> = tally.errors.iter().map(|(kind, count)| format!("{kind} {count}")).collect();
     lines.push(format!("  errors: {}", if errors.is_empty() { "none".to_owned() } else { errors.join(", ") }));
     if let (Some(rate), Some(unsent)) = (options.rate, tally.errors.get("unsent")) {
-        lines.push(format!("  {rate} requests/s are too many: {unsent} due requests were not sent, and are missing in the latencies"));
+        lines.push(format!("  {rate} requests/s not reached: {unsent} due requests were not sent and are not in the latencies"));
     }
     lines
 }

@@ -1,9 +1,9 @@
-//! The schedule of the open loop: when each request is due, independent of earlier answers. Latencies are measured from these times, so
-//! they include the time that a request waits behind a slow one. Pure.
+//! The schedule of the open loop: when each request is due, regardless of earlier responses. Latency is measured from these times, so it
+//! includes the time a request spends queued behind a slow one. Reads no clock.
 
 use std::time::{Duration, Instant};
 
-/// The period of the measurement.
+/// The measurement period.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Window {
     pub(crate) begin: Instant,
@@ -17,12 +17,12 @@ pub(crate) struct Schedule {
     /// Requests per second of all connections together.
     rate: f64,
     connections: u64,
-    /// The next request's number among those of all connections.
+    /// The next request's position in the combined schedule of all connections.
     next: u64,
 }
 
 impl Schedule {
-    /// The schedule of connection `number`. The first request of all connections is due at `start`.
+    /// Returns the schedule of connection `number`. The first request of connection 0 is due at `start`.
     pub(crate) fn new(start: Instant, rate: f64, connections: u32, number: u32) -> Schedule {
         assert!(rate > 0.0 && number < connections, "connection {number} of {connections} at {rate} requests a second");
         Schedule { start, rate, connections: u64::from(connections), next: u64::from(number) }
@@ -33,7 +33,7 @@ impl Schedule {
         self.moment(self.next)
     }
 
-    /// Notes that the next request was sent.
+    /// Records that the next request was sent.
     pub(crate) fn advance(&mut self) {
         self.next += self.connections;
     }

@@ -1,5 +1,5 @@
-//! The counts of one connection, or of all: latencies of successful requests, and the number of each kind of error. Recording takes no lock
-//! and allocates nothing.
+//! Benchmark statistics: the latencies of successful requests and a count of each kind of error. Recording takes no lock and allocates
+//! nothing.
 
 use super::load::Operation;
 use apexkv_client::protocol::Status;
@@ -10,12 +10,12 @@ use std::time::Duration;
 /// The longest recorded latency: ten minutes, in nanoseconds.
 const LATENCY_MAX: u64 = 600_000_000_000;
 
-/// The counts of one connection, or of all.
+/// The statistics of one connection, or the sum over all connections.
 #[derive(Debug)]
 pub(crate) struct Tally {
     set: Histogram<u64>,
     get: Histogram<u64>,
-    /// By the name of the status, or `timeout`, `connection`, `connect`, `unsent`.
+    /// Error counts, keyed by status name, or by `timeout`, `connection`, `connect` or `unsent`.
     pub(crate) errors: BTreeMap<&'static str, u64>,
 }
 
@@ -28,7 +28,7 @@ impl Tally {
         Tally { set: histogram(), get: histogram(), errors: BTreeMap::new() }
     }
 
-    /// Records an answer. Only the latency of a success is kept.
+    /// Records a response. Latency is recorded only for successes.
     pub(crate) fn record(&mut self, operation: Operation, status: Status, latency: Duration) {
         if status != Status::Ok {
             return self.fail(status.name(), 1);
@@ -70,7 +70,7 @@ impl Tally {
         Latencies::of(&both)
     }
 
-    /// The latencies of one operation.
+    /// The latencies of one request kind.
     pub(crate) fn latencies_of(&self, operation: Operation) -> Latencies {
         Latencies::of(match operation {
             Operation::Set => &self.set,

@@ -1,5 +1,5 @@
-//! One connection of the load: keeps `--depth` requests unanswered, records when each is answered, and finds the leader again after it has
-//! changed. The clock, the write and the read are each done once for all answers that arrive together, not per request.
+//! Drives one benchmark connection: keeps `--depth` requests in flight, records their latencies, and reconnects after a leader change.
+//! Responses that arrive together share one clock read, one socket read and one write.
 
 use super::keys::{Chance, KeyPicker};
 use super::load::{Load, Operation};
@@ -16,10 +16,10 @@ use std::sync::mpsc::{Receiver, Sender};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// Pause of a connection before it looks for the next leader.
+/// How long a worker waits before it looks for the new leader.
 pub(crate) const RECONNECT_PAUSE: Duration = Duration::from_millis(10);
 
-/// Why a connection is unusable. Every unanswered request on it counts as an error of this name.
+/// Why a connection failed. Every request in flight on it counts as an error with this name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Broken(pub(crate) &'static str);
 
@@ -29,7 +29,7 @@ impl From<&io::Error> for Broken {
     }
 }
 
-/// An unanswered request, and the time from which its latency is measured.
+/// A request in flight, and the time from which its latency is measured.
 #[derive(Clone, Copy, Debug)]
 struct Sent {
     operation: Operation,
@@ -50,7 +50,7 @@ pub(crate) struct Worker<'a> {
     pub(super) window: Window,
     /// Only in an open loop.
     pub(super) schedule: Option<Schedule>,
-    /// The node has answered that it does not lead, so no more requests are sent there.
+    /// The node has returned `NOT_LEADER`, so it gets no more requests.
     pub(super) moved: bool,
 }
 
@@ -73,7 +73,7 @@ impl<'a> Worker<'a> {
         }
     }
 
-    /// Connects, drops `ready`, waits for the window, and sends requests until its end, over new connections if necessary.
+    /// Connects, drops `ready`, waits to receive the window, and sends requests until the window ends. Reconnects as needed.
     pub(crate) fn run(mut self, mut leader: String, ready: Sender<()>, window: &Receiver<Window>) -> Tally {
         let mut pipeline = self.connect(&leader);
         drop(ready);
@@ -111,7 +111,7 @@ impl<'a> Worker<'a> {
         if self.schedule.is_some() { self.drive_open(pipeline) } else { self.drive_closed(pipeline) }
     }
 
-    /// Sends a new request for every answer. Ends with the window, or early when the connection is unusable.
+    /// Sends a new request for every response, until the window ends or the connection fails.
     fn drive_closed(&mut self, pipeline: &mut Pipeline) -> Result<(), Broken> {
         let depth = self.options.depth as usize;
         let mut now = Instant::now();
@@ -126,12 +126,12 @@ impl<'a> Worker<'a> {
         }
     }
 
-    /// The result of a connection without unanswered requests.
+    /// Returns the result of a connection that has no more requests in flight.
     pub(super) fn ended(&self) -> Result<(), Broken> {
         if self.moved { Err(Broken("moved")) } else { Ok(()) }
     }
 
-    /// Adds a request, whose latency is measured from `from`.
+    /// Queues a request whose latency is measured from `from`.
     pub(super) fn push(&mut self, pipeline: &mut Pipeline, from: Instant) {
         let operation = self.load.next(&mut self.chance);
         let number = self.keys.pick(&mut self.chance);
@@ -144,7 +144,7 @@ impl<'a> Worker<'a> {
         pipeline.flush(now + self.cluster.timeout).map_err(|error| Broken::from(&error.source))
     }
 
-    /// Sends the buffered requests, waits for the next answer and reads all others that have arrived with it. Returns the time of arrival.
+    /// Sends the buffered requests, waits for the next response, and reads all that arrived with it. Returns their arrival time.
     pub(super) fn collect(&mut self, pipeline: &mut Pipeline, now: Instant) -> Result<Instant, Broken> {
         self.flush(pipeline, now)?;
         let deadline = now + self.cluster.timeout;
@@ -158,7 +158,7 @@ impl<'a> Worker<'a> {
         loop {
             count += 1;
             self.moved |= status == Status::NotLeader;
-            let sent = self.sent.pop_front().expect("every answer belongs to a request that was pushed");
+            let sent = self.sent.pop_front().expect("every response belongs to a request that was pushed");
             if self.counts(sent.from, arrived) {
                 self.tally.record(sent.operation, status, arrived.saturating_duration_since(sent.from));
             }
@@ -170,14 +170,14 @@ impl<'a> Worker<'a> {
         }
     }
 
-    /// Whether a request belongs to the measurement. In a closed loop, the answer must arrive within the window. In an open loop, the
-    /// request must be due within it: otherwise the slowest requests would be missing because they are still unanswered at the end.
+    /// Whether a request is part of the measurement. In a closed loop, its response must arrive within the window. In an open loop, the
+    /// request must be due within it; otherwise the slowest requests, still in flight at the end, would be missed.
     fn counts(&self, from: Instant, arrived: Instant) -> bool {
         let moment = if self.schedule.is_some() { from } else { arrived };
         moment >= self.window.begin && moment < self.window.end
     }
 
-    /// Counts all unanswered requests as errors.
+    /// Counts all requests in flight as errors.
     fn give_up(&mut self, broken: Broken) {
         let now = Instant::now();
         while let Some(sent) = self.sent.pop_front() {

@@ -1,7 +1,8 @@
-//! Random ranks by Zipf's law: the probability of rank k is proportional to k to the power of -theta. Exact for every theta above 0, in
-//! constant time and without a table, by rejection-inversion (W. Hörmann and G. Derflinger, *Rejection-inversion to generate variates from
-//! monotone discrete distributions*, 1996): it inverts the area below a smooth hull of the probabilities, and rejects the samples between
-//! the hull and the probabilities. Pure: the caller provides the random numbers.
+//! Samples ranks from a Zipf distribution: the probability of rank k is proportional to k to the power of -theta.
+//!
+//! Uses rejection-inversion (W. Hörmann and G. Derflinger, *Rejection-inversion to generate variates from monotone discrete distributions*,
+//! 1996), which is exact for every theta above 0, takes constant time and needs no table. It inverts the area under a smooth hull of the
+//! probabilities and rejects samples that fall between the hull and the probabilities. The caller provides the random numbers.
 
 /// The distribution over a number of ranks.
 #[derive(Clone, Debug)]
@@ -17,7 +18,7 @@ pub(crate) struct Zipf {
 impl Zipf {
     /// The distribution over the ranks from 1 to `ranks`. `theta` must be above 0.
     pub(crate) fn new(ranks: u64, theta: f64) -> Zipf {
-        assert!(ranks > 0 && theta > 0.0, "a law for {ranks} ranks with theta {theta}");
+        assert!(ranks > 0 && theta > 0.0, "a Zipf distribution over {ranks} ranks with theta {theta}");
         let mut law = Zipf { ranks: ranks as f64, theta, area_first: 0.0, area_last: 0.0, surely: 0.0 };
         law.area_first = law.area(1.5) - 1.0;
         law.area_last = law.area(law.ranks + 0.5);
@@ -25,7 +26,7 @@ impl Zipf {
         law
     }
 
-    /// Draws a rank. `chance` returns random numbers from 0 to below 1; one call is usually enough.
+    /// Draws a rank. `random` must return numbers in `[0, 1)`; one call is usually enough.
     pub(crate) fn rank(&self, mut chance: impl FnMut() -> f64) -> u64 {
         loop {
             let area = self.area_last + chance() * (self.area_first - self.area_last);
