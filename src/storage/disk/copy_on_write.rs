@@ -1,5 +1,7 @@
-//! Copy-on-write file systems. They put an overwritten block in a new place, so on a full disk a node cannot even write its vote. On btrfs
-//! the attribute NOCOW turns that off: files inherit it from their directory, and cannot get it once they hold data.
+//! Detects copy-on-write file systems and turns copy-on-write off where possible.
+//!
+//! Such a file system writes an overwritten block to a new location, so on a full disk a node cannot even persist its vote. On btrfs the
+//! NOCOW attribute disables this. Files inherit the attribute from their directory and cannot get it once they hold data.
 
 use crate::storage::disk::mapping::shares_blocks;
 use rustix::fs::{FsWord, IFlags, fstatfs, ioctl_getflags, ioctl_setflags};
@@ -8,7 +10,7 @@ use std::os::fd::AsFd;
 use std::path::Path;
 
 const BTRFS: FsWord = 0x9123_683e;
-/// File systems on which this program cannot turn copy-on-write off: number, name, and remedy.
+/// File systems on which ApexKV cannot turn copy-on-write off: magic number, name and remedy.
 const ALWAYS: [(FsWord, &str, &str); 3] = [
     (0x2fc1_2fc1, "ZFS", "give the dataset a `reservation` and no `quota`, and keep free space in it"),
     (0xca45_1a4e, "bcachefs", "set its option `nocow` on the empty directory"),
@@ -24,8 +26,8 @@ fn has_nocow(file: impl AsFd) -> bool {
     ioctl_getflags(file).is_ok_and(|flags| flags.contains(IFlags::NOCOW))
 }
 
-/// Turns copy-on-write off for an empty file, or for the future files of a directory. The error is a warning about the data directory
-/// `path`, with its remedy.
+/// Turns copy-on-write off for an empty file, or for the future files of a directory. On failure, returns a warning about the data
+/// directory `path` that includes a remedy.
 pub(crate) fn turn_off(file: impl AsFd, path: &Path) -> Result<(), String> {
     let Ok(system) = fstatfs(&file) else { return Ok(()) };
     let set = || Ok(ioctl_setflags(&file, ioctl_getflags(&file)? | IFlags::NOCOW)?);
@@ -36,7 +38,7 @@ fn judge(file_system: FsWord, path: &Path, set_nocow: impl FnOnce() -> io::Resul
     let path = path.display();
     let warning = |name: &str, remedy: &str| {
         format!(
-            "data directory {path} is on {name}, which copies on write: if the disk fills up, this node ends and cannot start until there \
+            "data directory {path} is on {name}, which copies on write: if the disk fills up, this node exits and cannot start until there \
              is free space; {remedy}, or use ext4 or XFS"
         )
     };
@@ -47,8 +49,8 @@ fn judge(file_system: FsWord, path: &Path, set_nocow: impl FnOnce() -> io::Resul
     ALWAYS.iter().find(|(number, ..)| *number == file_system).map_or(Ok(()), |(_, name, remedy)| Err(warning(name, remedy)))
 }
 
-/// Whether overwriting `file` needs new space, while overwriting a new copy in `directory` would not: the file is older than the NOCOW of
-/// the directory, or it shares blocks with a snapshot or a reflink copy, which XFS has, too.
+/// Whether overwriting `file` needs new space, while overwriting a fresh copy in `directory` would not. That is the case if the file
+/// predates the directory's NOCOW attribute, or shares blocks with a snapshot or a reflink copy (also possible on XFS).
 pub(super) fn needs_copy(file: impl AsFd, directory: impl AsFd) -> bool {
     match fstatfs(&directory).map(|system| system.f_type) {
         Ok(BTRFS) => has_nocow(directory) && (!has_nocow(&file) || shares_blocks(file.as_fd())),
@@ -74,7 +76,7 @@ mod tests {
         for (file_system, name, remedy) in
             [(BTRFS, "btrfs", "chattr -c +C /data"), (0x2fc1_2fc1, "ZFS", "reservation"), (0xca45_1a4e, "bcachefs", "nocow")]
         {
-            let warning = judge(file_system, path, || Err(io::ErrorKind::InvalidInput.into())).expect_err("it stays");
+            let warning = judge(file_system, path, || Err(io::ErrorKind::InvalidInput.into())).expect_err("copy-on-write stays on");
             assert!(warning.contains(&format!("/data is on {name}")) && warning.contains(remedy), "{warning}");
         }
     }

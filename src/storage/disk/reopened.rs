@@ -1,11 +1,11 @@
-//! Files that take no descriptor between two reads. A node has thousands of files that no longer change, and the system may allow it
-//! only a thousand open ones.
+//! Files that hold no descriptor between reads. A node can have thousands of immutable files, while its limit on open files may be only
+//! about a thousand.
 
 use crate::storage::disk::{Disk, DiskFile, Mapping};
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
 
-/// A file that is opened anew for each call, and takes no descriptor in between. It must keep its name as long as it is used.
+/// A read-only file that is reopened for each call. It must not be renamed or removed while in use.
 #[derive(Debug)]
 pub(in crate::storage) struct Reopened {
     disk: Arc<dyn Disk>,
@@ -13,7 +13,7 @@ pub(in crate::storage) struct Reopened {
 }
 
 impl Reopened {
-    /// Opens nothing yet.
+    /// Creates the handle without opening the file.
     pub(in crate::storage) fn new(disk: &Arc<dyn Disk>, name: &str) -> Reopened {
         Reopened { disk: Arc::clone(disk), name: name.to_owned() }
     }
@@ -49,7 +49,7 @@ impl DiskFile for Reopened {
     }
 }
 
-/// The answer to every change.
+/// The error for every attempt to modify a read-only file or directory.
 pub(super) fn refused<T>() -> io::Result<T> {
     Err(io::Error::new(ErrorKind::ReadOnlyFilesystem, "it is open for reading only"))
 }

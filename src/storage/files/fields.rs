@@ -1,15 +1,16 @@
-//! Little-endian fields: the one reader and the one writer for files of a data directory and for frames between nodes. The bytes may come
-//! from a damaged disk or from a stranger: reading never panics, never runs past the end, and reserves no memory for a length that the
-//! bytes do not hold. Records and headers of fixed size read their fields by offset instead, with `byteorder` alone.
+//! Reads and writes little-endian fields, for the files of a data directory and for frames between nodes.
+//!
+//! The input may come from a corrupt disk or an unknown peer, so reading never panics, never runs past the end, and never allocates for a
+//! length that the input does not contain. Records and fixed-size headers instead read their fields by offset, with `byteorder`.
 
 use crate::error::Error;
 use crate::raft::EntryId;
 use byteorder::{ByteOrder, LE, WriteBytesExt};
 
-/// The largest term, index, boot or generation that is accepted. No node reaches it, so adding to an accepted number cannot overflow.
+/// The largest accepted term, index, boot counter or generation. No node reaches it, and adding to it cannot overflow.
 pub const NUMBER_MAX: u64 = 1 << 62;
 
-/// How bytes break their format. In a file this is damage, and the caller says where; between nodes it is a protocol violation.
+/// Describes a format violation. In a file it is corruption, and the caller adds the location; from a peer it is a protocol error.
 #[derive(Debug)]
 pub struct Malformed(pub String);
 
@@ -21,17 +22,17 @@ impl From<Malformed> for Error {
 
 type Result<T> = std::result::Result<T, Malformed>;
 
-/// The fields that have not been read yet.
+/// A cursor over the fields that have not been read yet.
 #[derive(Clone, Copy, Debug)]
 pub struct Fields<'a>(&'a [u8]);
 
 impl<'a> Fields<'a> {
-    /// All of `bytes`.
+    /// Starts reading at the beginning of `bytes`.
     pub fn new(bytes: &'a [u8]) -> Fields<'a> {
         Fields(bytes)
     }
 
-    /// The next `count` bytes, unchanged.
+    /// Reads `count` raw bytes.
     pub fn bytes(&mut self, count: usize) -> Result<&'a [u8]> {
         let Some((bytes, rest)) = self.0.split_at_checked(count) else {
             return Err(Malformed(format!("a field of {count} bytes, where only {} are left", self.0.len())));
@@ -40,32 +41,32 @@ impl<'a> Fields<'a> {
         Ok(bytes)
     }
 
-    /// One byte.
+    /// Reads a `u8`.
     pub fn u8(&mut self) -> Result<u8> {
         self.bytes(1).map(|bytes| bytes[0])
     }
 
-    /// Two bytes.
+    /// Reads a `u16`.
     pub fn u16(&mut self) -> Result<u16> {
         self.bytes(2).map(LE::read_u16)
     }
 
-    /// Four bytes.
+    /// Reads a `u32`.
     pub fn u32(&mut self) -> Result<u32> {
         self.bytes(4).map(LE::read_u32)
     }
 
-    /// Eight bytes.
+    /// Reads a `u64`.
     pub fn u64(&mut self) -> Result<u64> {
         self.bytes(8).map(LE::read_u64)
     }
 
-    /// Sixteen bytes.
+    /// Reads a `u128`.
     pub fn u128(&mut self) -> Result<u128> {
         self.bytes(16).map(LE::read_u128)
     }
 
-    /// A term, an index or another counter: eight bytes, at most [`NUMBER_MAX`].
+    /// Reads a term, an index or another counter: a `u64` of at most [`NUMBER_MAX`].
     pub fn number(&mut self) -> Result<u64> {
         let number = self.u64()?;
         if number > NUMBER_MAX {
@@ -74,7 +75,7 @@ impl<'a> Fields<'a> {
         Ok(number)
     }
 
-    /// A byte that is 0 or 1.
+    /// Reads a byte that must be 0 or 1.
     pub fn flag(&mut self) -> Result<bool> {
         match self.u8()? {
             0 => Ok(false),
@@ -83,16 +84,16 @@ impl<'a> Fields<'a> {
         }
     }
 
-    /// The term and the index of an entry. Both are 0, or neither is.
+    /// Reads the term and the index of an entry. Fails if only one of them is 0.
     pub fn entry_id(&mut self) -> Result<EntryId> {
         let id = EntryId { term: self.number()?, index: self.number()? };
         if (id.term == 0) != (id.index == 0) {
-            return Err(Malformed(format!("a position {id}, of which one half is zero")));
+            return Err(Malformed(format!("an entry id {id} in which only one of term and index is zero")));
         }
         Ok(id)
     }
 
-    /// Two bytes of length, then as many bytes, at most `max`.
+    /// Reads a byte string of at most `max` bytes, prefixed with its length as a `u16`.
     pub fn blob(&mut self, max: usize) -> Result<&'a [u8]> {
         let length = usize::from(self.u16()?);
         if length > max {
@@ -101,18 +102,18 @@ impl<'a> Fields<'a> {
         self.bytes(length)
     }
 
-    /// UTF-8 text after its length, at most `max` bytes.
+    /// Reads a UTF-8 string of at most `max` bytes, prefixed with its length as a `u16`.
     pub fn text(&mut self, max: usize) -> Result<String> {
         let text = std::str::from_utf8(self.blob(max)?);
         text.map(str::to_owned).map_err(|_| Malformed("a text that is not UTF-8".to_owned()))
     }
 
-    /// All unread bytes, without reading them.
+    /// Returns the unread bytes without consuming them.
     pub fn rest(&self) -> &'a [u8] {
         self.0
     }
 
-    /// Refuses bytes after the last field.
+    /// Fails if any bytes are left.
     pub fn end(self) -> Result<()> {
         match self.0.len() {
             0 => Ok(()),
@@ -123,22 +124,21 @@ impl<'a> Fields<'a> {
 
 /// Appends fields that [`Fields`] reads back.
 pub trait Put {
-    /// Two bytes.
+    /// Appends a `u16`.
     fn put_u16(&mut self, number: u16);
-    /// Four bytes.
+    /// Appends a `u32`.
     fn put_u32(&mut self, number: u32);
-    /// Eight bytes.
+    /// Appends a `u64`.
     fn put_u64(&mut self, number: u64);
-    /// Sixteen bytes.
+    /// Appends a `u128`.
     fn put_u128(&mut self, number: u128);
-    /// Term, then index.
+    /// Appends the term, then the index.
     fn put_entry_id(&mut self, id: EntryId);
-    /// Bytes after their length. Panics above 65,535 bytes: callers have checked their own, shorter limits.
+    /// Appends `bytes`, prefixed with their length as a `u16`. Panics above 65,535 bytes; callers enforce their own, lower limits.
     fn put_blob(&mut self, bytes: &[u8]);
 }
 
-/// Writing to memory never fails.
-const INFALLIBLE: &str = "a vector takes every write";
+const INFALLIBLE: &str = "writing to a `Vec` cannot fail";
 
 impl Put for Vec<u8> {
     fn put_u16(&mut self, number: u16) {

@@ -1,6 +1,6 @@
-//! Where a record stands, and which entries a file holds.
+//! The location of a record, and the range of entries in a file.
 
-/// Where a record stands. Fixed when the record is appended, and never used for another record.
+/// The location of a record on disk. It is fixed when the record is appended, and never reused for another record.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Location {
     /// Number of the segment.
@@ -11,13 +11,13 @@ pub struct Location {
     pub bytes: u32,
 }
 
-/// The entries in a file, and where the file ends.
+/// The range of entries in a file, and the end of its valid data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(in crate::storage) struct Extent {
     /// Index of the first entry; of a data file, the lowest one.
     pub(in crate::storage) first: u64,
     /// Index of the last entry; of a data file, the highest one.
     pub(in crate::storage) last: u64,
-    /// Offset from which on the file holds nothing that counts.
+    /// Offset at which the valid data ends. Later bytes are ignored.
     pub(in crate::storage) end: u64,
 }

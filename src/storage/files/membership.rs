@@ -1,39 +1,39 @@
-//! The membership record: who belongs to the cluster, and what is planned for each member. It is the payload of a
-//! [`Kind::Config`](crate::storage::files::record::Kind::Config) record. Pure encoding.
+//! The membership record: who belongs to the cluster, and whether each learner is to be promoted. It is the payload of a
+//! [`Kind::Config`](crate::storage::files::record::Kind::Config) record. Encoding only, no I/O.
 //!
 //! ```text
 //!  size field
-//!     4 level          feature level of the cluster; never falls
-//!     4 last number    the highest number that was ever given to a member; never falls
-//!     2 members        1 to 16, their numbers rising, 1 to 9 of them voters
+//!     4 level          feature level of the cluster; never decreases
+//!     4 last number    the highest number ever assigned to a member; never decreases
+//!     2 members        1 to 16, in ascending order of number, 1 to 9 of them voters
 //!                      ---- for each member ----
 //!     4 number
 //!     1 role           0 learner, 1 voter
-//!     1 plan           of a learner: 0 stays one, 1 votes when that helps, 2 votes as soon as possible; 0 for a voter
-//!     4 replaces       the number of the member whose place it takes, 0 for none
+//!     1 plan           of a learner: 0 never promote, 1 promote if useful, 2 promote once caught up; 0 for a voter
+//!     4 replaces       the number of the member that it replaces, 0 for none
 //!    16 uuid           of the member's data directory; distinct
-//!     … id, address    texts after two bytes of length
+//!     … id, address    strings, each prefixed with its length as u16
 //! ```
 //!
-//! A number stands for one admission of one data directory, and is never given again. So nothing that a lost disk had promised is ever
-//! expected of its successor.
+//! A member number identifies one admission of one data directory and is never reused. A replacement is therefore never held to the votes
+//! or acknowledgements of a lost disk.
 
 use crate::raft::{Config, EntryId, NodeId};
 use crate::storage::files::fields::{Fields, Malformed, Put};
 use crate::storage::files::identity::Founding;
 use std::sync::Arc;
 
-/// Most members, learners included.
+/// Maximum number of members, learners included.
 pub const MEMBERS_MAX: usize = 16;
-/// Most voters.
+/// Maximum number of voters.
 pub const VOTERS_MAX: usize = 9;
-/// The highest feature level that this program knows.
+/// The highest feature level that this release supports.
 pub const LEVEL: u32 = 1;
 /// Longest id or address in bytes.
 const TEXT_MAX: usize = 300;
 /// Longest record.
 const RECORD_MAX: usize = 10 + MEMBERS_MAX * (26 + 2 * (2 + TEXT_MAX));
-/// Most bytes of a [`MembershipEntry`].
+/// Maximum size of an encoded [`MembershipEntry`].
 pub(in crate::storage) const ENTRY_MAX: usize = 16 + 2 + RECORD_MAX;
 
 /// Whether a member votes.
@@ -45,29 +45,29 @@ pub enum Role {
     Voter,
 }
 
-/// What a learner is meant to become.
+/// Whether and when a learner is promoted to voter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Plan {
     /// It stays a learner. All voters have this plan, too.
     Stay,
-    /// It votes when that helps: the number of voters becomes odd, or it replaces a member that is gone.
+    /// It is promoted if that is useful: the number of voters becomes odd, or it replaces a member that is gone.
     VoteIfUseful,
-    /// It votes as soon as it has caught up.
+    /// It is promoted as soon as it has caught up.
     Vote,
 }
 
 /// One member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
-    /// Of this admission of this data directory.
+    /// Its Raft node id, unique to this admission of this data directory.
     pub number: NodeId,
     /// Whether it votes.
     pub role: Role,
-    /// What it is meant to become.
+    /// Whether and when it is promoted.
     pub plan: Plan,
-    /// The member whose place it takes. That member may have left already.
+    /// The member that it replaces, which may have left already.
     pub replaces: Option<NodeId>,
-    /// Of its data directory. A secret of the members.
+    /// The uuid of its data directory. Only members may know it.
     pub uuid: u128,
     /// Its `--id`.
     pub id: String,
@@ -80,14 +80,14 @@ pub struct Member {
 pub struct Membership {
     /// The feature level of the cluster: which kinds of records may be written.
     pub level: u32,
-    /// The highest number that was ever given to a member.
+    /// The highest number ever assigned to a member.
     pub last_number: u32,
-    /// Sorted by number.
+    /// The members, sorted by number.
     pub members: Vec<Member>,
 }
 
 impl Membership {
-    /// The first membership of a cluster: its founders, numbered by rank, all of them voters.
+    /// The initial membership of a cluster: the members of the bootstrap record, numbered in order, all of them voters.
     pub fn founded(founding: &Founding) -> Membership {
         let member = |(number, member): (u32, &crate::storage::files::identity::FoundingMember)| Member {
             number: NodeId(number),
@@ -113,7 +113,7 @@ impl Membership {
         self.members.iter().find(|member| member.number == number)
     }
 
-    /// Whether this member alone decides: it is the only voter.
+    /// Whether this member is the only voter.
     pub fn is_sole_voter(&self, number: NodeId) -> bool {
         self.config().voters == [number]
     }
@@ -123,7 +123,7 @@ impl Membership {
         self.members.iter().find(|member| member.uuid == uuid)
     }
 
-    /// The record as bytes. Panics if the membership breaks a rule of the format: the caller has checked it with [`Membership::fault`].
+    /// Encodes the record. Panics if the membership is invalid; the caller must check it with [`Membership::fault`] first.
     pub fn encode(&self) -> Vec<u8> {
         assert_eq!(self.fault(), None, "{self:?}");
         let mut out = Vec::new();
@@ -142,7 +142,7 @@ impl Membership {
         out
     }
 
-    /// Reads a record. An error if it breaks the format or one of its rules.
+    /// Decodes a record. Fails if it is malformed or the membership is invalid.
     pub fn decode(bytes: &[u8]) -> Result<Membership, Malformed> {
         let mut fields = Fields::new(bytes);
         let mut membership = Membership { level: fields.u32()?, last_number: fields.u32()?, members: Vec::new() };
@@ -154,7 +154,7 @@ impl Membership {
                     0 => Plan::Stay,
                     1 => Plan::VoteIfUseful,
                     2 => Plan::Vote,
-                    other => return Err(Malformed(format!("a plan {other} for a member"))),
+                    other => return Err(Malformed(format!("an unknown plan {other} for a member"))),
                 },
                 replaces: Some(NodeId(fields.u32()?)).filter(|number| number.0 != 0),
                 uuid: fields.u128()?,
@@ -166,7 +166,7 @@ impl Membership {
         membership.fault().map_or(Ok(membership), |fault| Err(Malformed(fault.to_owned())))
     }
 
-    /// Which rule of the format the membership breaks.
+    /// Returns the first rule of the format that the membership violates, if any.
     pub fn fault(&self) -> Option<&'static str> {
         let voters = self.members.iter().filter(|member| member.role == Role::Voter).count();
         let repeated = |member: &Member| self.members.iter().filter(|other| other.uuid == member.uuid).count() > 1;
@@ -175,44 +175,44 @@ impl Membership {
             (self.level == 0, "a membership without a level"),
             (self.members.len() > MEMBERS_MAX, "a membership with too many members"),
             (voters == 0 || voters > VOTERS_MAX, "a membership with no voters or too many"),
-            (!self.members.is_sorted_by(|a, b| a.number < b.number), "a membership whose numbers do not rise"),
+            (!self.members.is_sorted_by(|a, b| a.number < b.number), "a membership whose numbers are not ascending"),
             (self.members.first().is_some_and(|member| member.number.0 == 0), "a member with the number 0"),
-            (self.members.last().is_some_and(|member| member.number.0 > self.last_number), "a member with a number that was not given yet"),
+            (self.members.last().is_some_and(|member| member.number.0 > self.last_number), "a member with a number that was not assigned yet"),
             (self.members.iter().any(is_long), "a member with an id or an address of more than 300 bytes"),
-            (self.members.iter().any(repeated), "a membership in which a uuid stands twice"),
+            (self.members.iter().any(repeated), "a membership in which a uuid occurs twice"),
             (self.members.iter().any(|member| member.role == Role::Voter && member.plan != Plan::Stay), "a voter with a plan"),
         ];
         faults.into_iter().find_map(|(broken, text)| broken.then_some(text))
     }
 }
 
-/// A membership, and the entry that put it in force.
+/// A membership, and the log entry that introduced it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MembershipEntry {
-    /// Zero for the founders, who need no entry. Of two memberships of a cluster, the one with the greater id is newer.
+    /// Zero for the initial membership, which has no entry. Of two memberships of a cluster, the one with the greater id is newer.
     pub id: EntryId,
     /// The members.
     pub membership: Arc<Membership>,
 }
 
 impl MembershipEntry {
-    /// The founders of a cluster.
+    /// The initial membership of a cluster.
     pub fn founded(founding: &Founding) -> MembershipEntry {
         MembershipEntry { id: EntryId::default(), membership: Arc::new(Membership::founded(founding)) }
     }
 
-    /// Whether these are the founders, and not a later change.
+    /// Whether this is the initial membership.
     pub fn is_first(&self) -> bool {
         self.id == EntryId::default()
     }
 
-    /// Appends it to `out`: term, index, and the record after its length.
+    /// Appends the term, the index and the length-prefixed record to `out`.
     pub fn encode(&self, out: &mut Vec<u8>) {
         out.put_entry_id(self.id);
         out.put_blob(&self.membership.encode());
     }
 
-    /// Reads it back.
+    /// Decodes what [`MembershipEntry::encode`] wrote.
     pub fn decode(fields: &mut Fields<'_>) -> Result<MembershipEntry, Malformed> {
         let (id, record) = (fields.entry_id()?, fields.blob(RECORD_MAX)?);
         Ok(MembershipEntry { id, membership: Arc::new(Membership::decode(record)?) })
@@ -240,7 +240,7 @@ mod tests {
         let bytes = membership().encode();
         assert_eq!(Membership::decode(&bytes).expect("just encoded"), membership());
         for length in 0..bytes.len() {
-            assert!(Membership::decode(&bytes[..length]).is_err(), "cut to {length}");
+            assert!(Membership::decode(&bytes[..length]).is_err(), "truncated to {length}");
         }
         assert_eq!(membership().config(), Config { voters: vec![NodeId(1), NodeId(3)], learners: vec![NodeId(7)] });
     }
@@ -252,8 +252,8 @@ mod tests {
             change(&mut membership);
             membership.fault().expect("a rule is broken")
         };
-        assert!(broken(|it| it.members.swap(0, 1)).contains("do not rise"));
-        assert!(broken(|it| it.last_number = 6).contains("not given yet"));
+        assert!(broken(|it| it.members.swap(0, 1)).contains("not ascending"));
+        assert!(broken(|it| it.last_number = 6).contains("not assigned yet"));
         assert!(broken(|it| it.members[2].uuid = it.members[0].uuid).contains("twice"));
         assert!(broken(|it| it.members.retain(|member| member.role == Role::Learner)).contains("no voters"));
         assert!(broken(|it| it.members[0].plan = Plan::Vote).contains("with a plan"));

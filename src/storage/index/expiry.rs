@@ -1,27 +1,27 @@
-//! The lives of values that have one, by the slots of their keys, and the order in which the values end. It decides nothing: a value ends
-//! when an entry of the log removes it. Plain data.
+//! The expiry times of values, by keydir slot and in order of expiry. Plain data that decides nothing: a value expires only when a log
+//! entry removes it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Lives from here on are reserved: such a value has no deadline of its own.
+/// Expiry times from here on are reserved: such a value has no deadline of its own.
 const DEADLINES: u64 = 1 << 63;
-/// About how much memory a life takes in each of the two collections.
+/// Approximate memory use of one entry in each of the two collections.
 const LIFE_BYTES: usize = 22;
 const END_BYTES: usize = 26;
 
-/// The lives of values.
+/// The expiry times of all values that have one.
 #[derive(Debug, Default)]
 pub(in crate::storage) struct Expiry {
-    /// No hash table: that would move all entries at once when it grows.
+    /// Not a hash table, which would move all entries at once when it grows.
     lives: BTreeMap<u32, u64>,
-    /// Deadline and slot.
+    /// Deadline and slot of each value that expires.
     ends: BTreeSet<(u64, u32)>,
-    /// Of all deadlines in `ends`.
+    /// The sum of all deadlines in `by_deadline`.
     deadline_sum: u128,
 }
 
 impl Expiry {
-    /// The value in this slot has this life from now on; 0 is for ever. Only if `ends` is set does the value ever end.
+    /// Sets the expiry time of the value in `slot`; 0 clears it. Unless `expires` is set, the time is stored but the value never expires.
     pub(in crate::storage) fn set(&mut self, slot: u32, life: u64, ends: bool) {
         let before = if life > 0 { self.lives.insert(slot, life) } else { self.lives.remove(&slot) };
         if let Some(before) = before
@@ -35,27 +35,27 @@ impl Expiry {
         }
     }
 
-    /// The life of the value in a slot.
+    /// The expiry time of the value in `slot`; 0 if it has none.
     pub(in crate::storage) fn life(&self, slot: u32) -> u64 {
         self.lives.get(&slot).copied().unwrap_or(0)
     }
 
-    /// The deadlines and slots of all values that end, the first one first.
+    /// The deadlines and slots of all expiring values, earliest first.
     pub(in crate::storage) fn ends(&self) -> impl Iterator<Item = (u64, u32)> {
         self.ends.iter().copied()
     }
 
-    /// The mean deadline of the values that expire; `None` without any.
+    /// The mean deadline of the expiring values; `None` if there are none.
     pub(in crate::storage) fn mean_deadline(&self) -> Option<u64> {
         self.deadline_sum.checked_div(self.ends.len() as u128).map(|mean| mean as u64)
     }
 
-    /// How many values end.
+    /// Number of expiring values.
     pub(in crate::storage) fn ending(&self) -> usize {
         self.ends.len()
     }
 
-    /// About how many bytes of memory are in use.
+    /// Approximate memory use in bytes.
     pub(in crate::storage) fn bytes(&self) -> usize {
         self.lives.len() * LIFE_BYTES + self.ends.len() * END_BYTES
     }

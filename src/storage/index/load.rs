@@ -1,4 +1,4 @@
-//! Loads the index from hints, at a start. It runs before any entry is applied, and reads no records.
+//! Loads the index from hints at startup. Runs before any entry is applied, and reads no records.
 
 use crate::runtime::system;
 use crate::storage::files::hint::{self, Hint, HintKey};
@@ -8,18 +8,18 @@ use crate::storage::index::keydir::Value;
 use crate::storage::index::store::Store;
 use std::sync::Arc;
 
-/// Hints are collected until they take more than this, or more than a part of the memory, then their keys are loaded. Tests have small
-/// files.
+/// Hints are buffered until they exceed this size or one `HINT_MEMORY_DIVISOR`th of the memory; then their keys are loaded. The limit is
+/// small in tests, which have small files.
 const HINT_BYTES_AT_ONCE: u64 = if cfg!(test) { 1 << 10 } else { 512 << 20 };
 const HINT_PART: u64 = 16;
 
-/// Collects hints, and loads their keys in portions.
+/// Buffers hints and loads their keys in rounds.
 pub(in crate::storage) struct Loader<'a> {
     store: &'a Store,
     hints: Vec<(u32, Hint)>,
     bytes: u64,
     most: u64,
-    /// How many portions were loaded.
+    /// Number of rounds loaded so far.
     portions: usize,
 }
 
@@ -38,8 +38,8 @@ impl<'a> Loader<'a> {
         }
     }
 
-    /// Loads the last portion. About `more` keys follow that are in no hint. Returns whether the deletions must be loaded once more: a
-    /// later portion may have brought back older values of their keys.
+    /// Loads the remaining hints. About `more` further keys, which are in no hint, are expected. Returns whether the tombstones must be
+    /// applied again, because a later round may have resurrected older values of their keys.
     pub(in crate::storage) fn finish(mut self, more: usize) -> bool {
         self.load(more);
         self.portions > 1
@@ -52,12 +52,12 @@ impl<'a> Loader<'a> {
     }
 }
 
-/// Removes the keys that a hint deletes, unless the index has newer values.
+/// Applies the tombstones of a hint, except where the index has a newer value.
 pub(in crate::storage) fn delete(store: &Store, hint: &Hint) {
     store.load(hint.keys().filter(|key| key.value_bytes.is_none()).map(|key| placed((0, key))), 0);
 }
 
-/// A key of a hint as the index keeps it: no value if the key was deleted.
+/// Converts a key of a hint to its form in the index: key, version, and the value with its expiry time (`None` for a tombstone).
 fn placed((segment, key): (u32, HintKey<'_>)) -> (&[u8], u64, Option<(Value, u64)>) {
     let location = Location { segment, offset: key.offset, bytes: key.record_bytes };
     (key.key, key.version, key.value_bytes.map(|value_bytes| (Value::new(key.version, location, value_bytes, key.life > 0), key.life)))

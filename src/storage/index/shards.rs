@@ -1,13 +1,13 @@
-//! One large hash table as many small ones. A table that grows moves all its entries, and the Raft thread waits for that: with one large
-//! table, or with small ones that grow at the same time, a leader of millions of keys would be silent for too long.
+//! A large hash table split into many small ones. A growing table rehashes all its entries while the Raft thread waits. With one large
+//! table, or with small ones that all grow at the same time, a leader with millions of keys would stall for too long.
 
 use hashbrown::HashTable;
 
 const TABLES: usize = 4096;
-/// The share of the first table, as a divisor of an even share: 65,536 is even.
+/// Skews the distribution: the first table gets 65,536 / `FIRST` times an even share.
 const FIRST: u64 = 43_024;
 
-/// Entries by the hash of their key.
+/// A sharded hash table.
 #[derive(Debug)]
 pub(super) struct Shards<T>(Vec<HashTable<T>>);
 
@@ -17,14 +17,14 @@ impl<T> Default for Shards<T> {
     }
 }
 
-/// The number of a hash's table. Uses bits that the tables themselves do not use first. The first table gets twice as many entries as the
-/// last one, with all steps in between: so while the number of entries doubles, the tables grow one after the other.
+/// The number of the table for a hash. Uses hash bits that the tables themselves use last. The first table gets twice as many entries as
+/// the last, with a smooth gradient between them, so as the number of entries doubles the tables grow one after the other.
 fn table_of(hash: u64) -> usize {
     let part = hash >> 40 & 0xffff;
     (part * (FIRST + (65_536 - FIRST) * part / 65_536) / (1 << 20)) as usize
 }
 
-/// The part of all entries that a table gets.
+/// The fraction of all entries that a table gets.
 fn share_of(table: usize) -> f64 {
     // The inverse of the slope of `table_of`.
     let first = FIRST as f64 / 65_536.0;
@@ -47,7 +47,7 @@ impl<T> Shards<T> {
         self.0.iter_mut()
     }
 
-    /// Makes room for about this many entries.
+    /// Reserves capacity for about this many entries.
     pub(super) fn reserve(&mut self, entries: usize, hash_of: impl Fn(&T) -> u64) {
         for (number, table) in self.0.iter_mut().enumerate() {
             table.reserve((entries as f64 * share_of(number)) as usize, &hash_of);

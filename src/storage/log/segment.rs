@@ -1,4 +1,4 @@
-//! The part of the log in one segment: its live entries and where they stand. Plain data.
+//! The part of the log that is in one segment: its live entries and their offsets. Plain data.
 
 use crate::storage::files::batch;
 use crate::storage::files::data_file::ValueFile;
@@ -19,7 +19,7 @@ pub(in crate::storage) struct LogSegment {
     pub(in crate::storage) bases: Vec<u32>,
     /// Where the last record ends, or the closing batch after it.
     pub(in crate::storage) end: u64,
-    /// Once the seal is durable: the highest batch sequence that the segment can hold.
+    /// Set once the seal is durable: an upper bound for the sequence numbers of the segment's batches.
     pub(in crate::storage) sealed: Option<u64>,
     /// Whether the segment has a hint. Hinted segments are a prefix of the log.
     pub(in crate::storage) hinted: bool,
@@ -28,7 +28,7 @@ pub(in crate::storage) struct LogSegment {
 }
 
 impl LogSegment {
-    /// A segment without entries. Its first entry will be `first`.
+    /// Creates an empty segment whose first entry will be `first`.
     pub(in crate::storage) fn new(segment: Arc<Segment>, first: u64) -> LogSegment {
         let (offsets, bases, hash) = (Vec::new(), Vec::new(), StateHash::UNKNOWN);
         LogSegment { segment, first, offsets, bases, end: HEADER_BLOCK, sealed: None, hinted: false, hash }
@@ -39,17 +39,18 @@ impl LogSegment {
         self.first + self.offsets.len() as u64
     }
 
-    /// The file as one that holds values.
+    /// The segment as a [`ValueFile`].
     pub(in crate::storage) fn file(&self) -> ValueFile {
         ValueFile::new(Arc::clone(&self.segment), self.extent())
     }
 
-    /// Its entries, of which there must be one, and where they end.
+    /// The range of its entries and their end offset. The segment must not be empty.
     pub(in crate::storage) fn extent(&self) -> Extent {
         Extent { first: self.first, last: self.next() - 1, end: self.end }
     }
 
-    /// Where the records before the entry at `index` end. If that entry begins a batch, where the batch before ends.
+    /// The offset at which to seal in order to drop the entry at `index`: the start of its record, or of its batch if it is the first entry
+    /// there.
     pub(in crate::storage) fn end_before(&self, index: u64) -> u64 {
         let offset = self.offsets[(index - self.first) as usize];
         let base = offset - batch::HEADER_BYTES as u32;

@@ -1,9 +1,9 @@
-//! Spare segments: small segments with which a node on a full disk goes on. A new leader needs them for its first entry, and clients for
-//! removing keys until there is room again. They may take the space of the reserve, so they are few.
+//! Spare segments: small segments that keep a node working on a full disk. A new leader needs them for its no-op, and clients need them to
+//! delete keys until there is free space again. They may use the space of the reserve, so their number is limited.
 //!
-//! The space of a removed value comes back when a merge leaves the value out. It may do so only when a hint covers the removal, and only
-//! sealed segments have hints. So on a full disk the last segment ends early, and the log goes on in a spare one. That one ends early in
-//! its turn, gets a hint, leaves the log, and is merged away.
+//! The space of a deleted value is reclaimed when a merge drops the value. A merge may do so only once a hint covers the deletion, and only
+//! sealed segments have hints. So on a full disk the last segment is sealed early, and the log continues in a spare one. That one is in
+//! turn sealed early, hinted, retired and merged away.
 
 use crate::storage::files::batch;
 use crate::storage::files::record::{are_leaders_own, may_add_values};
@@ -11,29 +11,29 @@ use crate::storage::files::segment::Segment;
 use crate::storage::log::Log;
 use crate::storage::log::jobs::Edit;
 
-/// The number of spare segments kept ready on a full disk. Removals fill one only if another one is left for a new leader.
+/// Number of spare segments kept ready on a full disk. Deletes may fill one only if another is left for a new leader.
 pub const SPARES_READY: usize = 2;
-/// Removals take no further spare segment once there are this many, ready ones included: the rest of the reserve is for merges.
+/// Deletes get no further spare segment once there are this many, including ready ones. The rest of the reserve is for merges.
 const SPARES_MAX: usize = 8;
-/// When room is made on a full disk, the log keeps at least the length of this many spare segments.
+/// When space is reclaimed on a full disk, the log retains at least the length of this many spare segments.
 const SPARES_RETAINED: u64 = 4;
 
-/// The longest record with which clients may remove keys while too few nodes have room. An empty spare segment takes it on any disk.
+/// Maximum size of a record that deletes keys while too few nodes have free space. It fits an empty spare segment on any disk.
 pub const REMOVAL_MAX: usize = 24 << 10;
 
-/// What records are for. It decides how much of a full disk they get.
+/// What records are for, which decides how much of the remaining space on a full disk they may use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
-    /// Leaders' own work: no-ops and memberships.
+    /// A leader's own entries: no-ops and memberships.
     Lead,
-    /// They only remove keys.
+    /// Records that only delete keys.
     Remove,
     /// Anything else.
     Add,
 }
 
 impl Purpose {
-    /// The purpose of records that were checked before.
+    /// Classifies already validated records.
     pub fn of(records: &[u8]) -> Purpose {
         if are_leaders_own(records) {
             Purpose::Lead
@@ -46,9 +46,11 @@ impl Purpose {
 }
 
 impl Log {
-    /// Whether records of `bytes` in total can be appended where only spare segments are left. `leaves`: a [`Log::truncate`] comes first,
-    /// which leaves the active segment. Half of the last spare segment is kept for new leaders. Records that add something do not go on
-    /// from a spare segment in use to the next one: otherwise a leader with room would use up all of them.
+    /// Whether records of `bytes` in total can be appended when only spare segments are left. `after_truncation` means that a
+    /// [`Log::truncate`] comes first, so the active segment cannot be used.
+    ///
+    /// Half of the last spare segment is kept for new leaders. Records that add values never continue from one spare segment into the next,
+    /// or a leader with free space would use them all up.
     pub fn spare_takes(&self, bytes: usize, purpose: Purpose, leaves: bool) -> bool {
         let whole = bytes as u64 + batch::overhead(bytes as u64);
         let need = whole + if purpose == Purpose::Lead { 0 } else { self.half_spare() };
@@ -58,7 +60,7 @@ impl Log {
         let next_takes = |need| self.spares.front().is_some_and(|spare| need <= spare.capacity());
         match purpose {
             Purpose::Lead => fits_active || next_takes(need),
-            // Removals may fill the next spare segment if another one is left for a new leader.
+            // Deletes may fill the next spare segment if another one is left for a new leader.
             Purpose::Remove => fits_active || self.may_go_on() && next_takes(whole) || active.is_none() && next_takes(need),
             Purpose::Add => {
                 if is_spare {
@@ -70,8 +72,8 @@ impl Log {
         }
     }
 
-    /// Whether this segment serves as a spare one. One from before a restart with longer segments is too short for that: the log uses it up
-    /// like a usual one.
+    /// Whether this segment is treated as a spare one. A spare from before a restart with larger segments is too short for that, so the log
+    /// uses it up like a regular one.
     pub(super) fn keeps_for_spare(&self, segment: &Segment) -> bool {
         segment.length() == self.spare_length
     }
@@ -81,24 +83,24 @@ impl Log {
         self.spare_length / 2
     }
 
-    /// Whether removals may begin the next spare segment.
+    /// Whether deletes may start the next spare segment.
     fn may_go_on(&self) -> bool {
         self.spares.len() >= SPARES_READY && !self.has_many_spares()
     }
 
-    /// Whether there are as many spare segments as removals may use.
+    /// Whether the number of spare segments has reached the limit for deletes.
     pub fn has_many_spares(&self) -> bool {
         let used = self.segments.iter().map(|holder| &holder.segment).chain(self.files.values().map(|file| &file.segment));
         used.chain(&self.spares).filter(|segment| segment.is_spare()).count() >= SPARES_MAX
     }
 
-    /// So many bytes of log are kept at least when room is made on a full disk, for followers that are a little behind.
+    /// Minimum bytes of log to retain when space is reclaimed on a full disk, for followers that lag slightly.
     pub fn least_retained(&self) -> u64 {
         SPARES_RETAINED * self.spare_length
     }
 
-    /// Seals the last segment although it may have room, so that a hint covers what its entries have removed. The log goes on in the next
-    /// one. Returns whether that was possible: there must be a segment to go on in, and all earlier segments must have hints.
+    /// Seals the last segment before it is full, so that a hint can cover its deletions. Returns whether that was possible: there must be a
+    /// segment to continue in, and all earlier segments must have hints.
     pub fn end_early(&mut self) -> bool {
         let earlier_hinted = self.segments.iter().rev().nth(1).is_none_or(|before| before.hinted);
         let holds_entries = self.segments.back().is_some_and(|last| !last.offsets.is_empty());
@@ -112,7 +114,7 @@ impl Log {
         true
     }
 
-    /// The change of the manifest that seals the active segment at its present end.
+    /// The manifest edit that seals the active segment at its current end.
     pub(super) fn seal_of_last(&self) -> Option<Edit> {
         let full = self.segments.back().filter(|_| self.active)?;
         Some(Edit::Seal { id: full.segment.id(), extent: full.extent() })

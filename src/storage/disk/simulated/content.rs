@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
-/// Bytes of a page; a multiple of the sector.
+/// Page size in bytes; a multiple of the sector size.
 const PAGE: usize = 4096;
 
-/// Bytes from 0 up to a length. Bytes that were never written are zero.
+/// A sparse byte array. Bytes that were never written are zero.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Content {
     pages: Vec<Option<Arc<[u8; PAGE]>>>,
@@ -25,7 +25,7 @@ impl Content {
         self.length
     }
 
-    /// Grows with zeros, or drops the bytes after `length`.
+    /// Extends with zeros, or truncates to `length`.
     pub(super) fn resize(&mut self, length: usize) {
         self.pages.resize(length.div_ceil(PAGE), None);
         if let Some(Some(page)) = self.pages.last_mut()
@@ -37,7 +37,7 @@ impl Content {
         self.length = length;
     }
 
-    /// Writes within the length.
+    /// Writes `bytes` at `offset`. Panics if the range exceeds the length.
     pub(super) fn write(&mut self, bytes: &[u8], offset: usize) {
         assert!(offset + bytes.len() <= self.length, "{} bytes at {offset} exceed {} bytes", bytes.len(), self.length);
         let mut rest = bytes;
@@ -52,7 +52,7 @@ impl Content {
         }
     }
 
-    /// Fills the buffer from within the length.
+    /// Fills `buffer` from `offset`. Panics if the range exceeds the length.
     pub(super) fn read(&self, buffer: &mut [u8], offset: usize) {
         assert!(offset + buffer.len() <= self.length, "{} bytes at {offset} exceed {} bytes", buffer.len(), self.length);
         let mut rest = buffer;
@@ -69,7 +69,7 @@ impl Content {
         }
     }
 
-    /// Copies `bytes` bytes at `offset` from another content, and grows if need be. Whole pages are shared, not copied.
+    /// Copies `bytes` bytes at `offset` from `other`, growing if necessary. Whole pages are shared, not copied.
     pub(super) fn take(&mut self, other: &Content, offset: usize, bytes: usize) {
         self.resize(self.length.max(offset + bytes));
         let mut at = offset;

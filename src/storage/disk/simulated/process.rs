@@ -104,11 +104,11 @@ impl Disk for Process {
 
 impl fmt::Debug for Process {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "SimulatedDisk(life {})", self.life)
+        write!(f, "SimulatedDisk(process {})", self.life)
     }
 }
 
-/// Held until it is dropped or its process ends.
+/// The directory lock, held until it is dropped or its process is terminated.
 struct Lock {
     process: Process,
     name: String,
@@ -132,7 +132,7 @@ struct SimulatedFile {
 }
 
 impl SimulatedFile {
-    /// Runs an operation on the file. `act` gets the error if a fault hits.
+    /// Runs an operation on the file. `act` receives the error if a fault triggers.
     fn operate(
         &self,
         kind: OperationKind,
@@ -148,7 +148,8 @@ impl SimulatedFile {
     }
 }
 
-/// How many bytes a write that fails after `bytes` leaves. Systems copy whole pages into the cache, so they end with a sector.
+/// How many bytes remain of a write that fails after `bytes`. The kernel copies whole pages into the cache, so a partial write ends at a
+/// sector boundary.
 fn first_part(offset: u64, bytes: u64) -> usize {
     ((offset + bytes) / SECTOR * SECTOR).saturating_sub(offset) as usize
 }
@@ -187,7 +188,7 @@ impl DiskFile for SimulatedFile {
         })
     }
 
-    /// Makes durable the writes before the call. A write that is made while the sync is held stays unsynced.
+    /// Makes the writes before the call durable. A write made while the sync is stalled stays unsynced.
     fn sync(&self) -> io::Result<()> {
         let shared = &self.process.shared;
         let mut state = shared.state.lock();
@@ -230,11 +231,11 @@ impl DiskFile for SimulatedFile {
 
 impl fmt::Debug for SimulatedFile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "SimulatedFile({} of life {})", self.number, self.process.life)
+        write!(f, "SimulatedFile({} of process {})", self.number, self.process.life)
     }
 }
 
-/// A map: shows the cached content at the time of the look.
+/// A simulated memory map. It shows the content that is cached at the time of each read.
 #[derive(Debug)]
 struct SimulatedMapping {
     file: SimulatedFile,

@@ -6,14 +6,14 @@ use parking_lot::{Condvar, Mutex};
 use rustix::io::Errno;
 use std::{collections::BTreeSet, io};
 
-/// The kinds of operations.
+/// The kind of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum OperationKind {
-    /// A new file, also the one of a lock.
+    /// A file created, including a lock file.
     Create,
     /// Bytes written to a file.
     Write,
-    /// Space reserved.
+    /// Space preallocated.
     Allocate,
     /// A file synced.
     Sync,
@@ -38,7 +38,7 @@ pub struct Operation {
     pub bytes: Vec<u8>,
 }
 
-/// An [`Operation`] that borrows, and is copied only while a recording runs.
+/// A borrowed [`Operation`], copied only while recording.
 pub(super) struct Asked<'a> {
     pub(super) kind: OperationKind,
     pub(super) name: &'a str,
@@ -46,11 +46,11 @@ pub(super) struct Asked<'a> {
     pub(super) bytes: &'a [u8],
 }
 
-/// The effect of a fault on the operation that it hits.
+/// What a fault does to the operation that triggers it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// The operation fails. A failed write still writes a random first part, up to the end of a sector. After a failed sync the pages
-    /// count as clean although they are not durable.
+    /// The operation fails. A failed write still writes a random prefix that ends at a sector boundary. After a failed sync the pages are
+    /// marked clean although they are not durable.
     Fail(Errno),
     /// The operation has no effect, and every further call fails until [`crash`](super::SimulatedDisk::crash) or [`kill`](super::SimulatedDisk::kill).
     PowerOff,
@@ -59,36 +59,36 @@ pub enum Effect {
 /// Makes chosen operations fail.
 #[derive(Clone, Debug)]
 pub struct Fault {
-    /// Only operations of this kind; all if absent.
+    /// Matches only operations of this kind; `None` matches all.
     pub kind: Option<OperationKind>,
-    /// Only files whose name contains this; all if empty.
+    /// Matches only files whose name contains this; empty matches all.
     pub name: String,
-    /// Hits the n-th operation that fits, counted from now, from 1.
+    /// Triggers on the n-th matching operation from now, counted from 1.
     pub nth: u64,
-    /// Also hits all later operations that fit.
+    /// Whether it also triggers on all later matching operations.
     pub lasting: bool,
-    /// The effect.
+    /// What happens to the operation.
     pub effect: Effect,
 }
 
-/// How a held sync behaves.
+/// How a stalled sync behaves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Hold {
-    /// The calling thread waits until the release.
+    /// The calling thread blocks until the stall is released.
     Block,
-    /// It returns this error at once, without any effect, and can be retried: for simulators with a single thread.
+    /// The sync returns this error immediately, has no effect, and can be retried. For single-threaded simulators.
     Refuse(Errno),
 }
 
 pub(super) struct Shared {
     pub(super) state: Mutex<State>,
-    /// Signalled when a hold begins to block, is released, or its process ends.
+    /// Signalled when a sync starts to block, a stall is released, or the process is terminated.
     pub(super) changed: Condvar,
 }
 
 pub(super) struct State {
     pub(super) image: DiskImage,
-    /// Number of the running process.
+    /// Number of the running process. Handles with an earlier number fail.
     pub(super) life: u64,
     pub(super) off: bool,
     pub(super) random: u64,
@@ -103,7 +103,7 @@ pub(super) struct State {
     pub(super) locks: BTreeSet<String>,
 }
 
-/// Splitmix64: small, and its stream never changes, so that kept seeds stay meaningful.
+/// Splitmix64. Its output never changes between versions, so saved seeds stay reproducible.
 pub(super) fn next_random(state: &mut u64) -> u64 {
     *state = state.wrapping_add(0x9E37_79B9_7F4A_7C15);
     mix(*state)
@@ -118,7 +118,8 @@ impl State {
         if self.off || self.life != life { Err(powered_off()) } else { Ok(()) }
     }
 
-    /// Counts and records an operation. The outer error: the process has ended or the power is off. The inner error: a fault hits.
+    /// Counts and records an operation. The outer error means that the process is terminated or the power is off; the inner error is an
+    /// injected fault.
     pub(super) fn begin(&mut self, life: u64, operation: &Asked<'_>) -> io::Result<Result<(), Errno>> {
         self.alive(life)?;
         self.operations += 1;

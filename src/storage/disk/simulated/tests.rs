@@ -214,7 +214,7 @@ fn faults_choose_by_kind_name_and_number_and_may_last() {
     assert!(a.sync().is_ok() && b.sync().is_ok() && a.sync().is_ok());
     assert!(b.sync().is_err() && a.sync().is_ok() && b.sync().is_err());
     device.clear_faults();
-    b.sync().expect("taken back");
+    b.sync().expect("the fault is cleared");
     for kind in [OperationKind::Create, OperationKind::Rename, OperationKind::Remove] {
         device.fail_at(kind, 1, Errno::MFILE);
     }
@@ -233,10 +233,10 @@ fn a_full_disk_takes_what_fits_and_nothing_more_until_something_is_removed() {
     assert_eq!(file.write_at(&[&[1; 60]], 0).expect_err("full").kind(), io::ErrorKind::StorageFull);
     assert_eq!(content(&disk, "new"), [1; 50]);
     assert_eq!(disk.free_bytes().expect("known"), 0);
-    file.write_at(&[&[2; 50]], 0).expect("overwriting needs no room");
+    file.write_at(&[&[2; 50]], 0).expect("overwriting needs no free space");
     assert!(file.allocate(51).is_err());
     disk.remove("old").expect("removed");
-    file.allocate(150).expect("there is room again");
+    file.allocate(150).expect("there is free space again");
 }
 
 #[test]
@@ -316,7 +316,7 @@ fn an_unreadable_sector_can_be_written_again() {
     let file = durable_file(&disk, "a", &[1; 1024]);
     device.make_unreadable("a", 600).expect("there");
     assert_eq!(errno(file.read_at(&mut [0; 1024], 0)), Some(Errno::IO.raw_os_error()));
-    file.read_at(&mut [0; 512], 0).expect("the other sector is whole");
+    file.read_at(&mut [0; 512], 0).expect("the other sector is intact");
     file.write_at(&[&[2; 512]], 512).expect("written");
     file.read_at(&mut [0; 1024], 0).expect("readable again");
 }
