@@ -86,7 +86,7 @@ impl Header {
             1..=VERSION => {
                 Ok(Header { cluster: LE::read_u128(&bytes[12..]), term: LE::read_u64(&bytes[28..]), index: LE::read_u64(&bytes[36..]) })
             }
-            version => Err(format!("it has format version {version}, but this release reads up to {VERSION}: use the release that wrote it")),
+            version => Err(format!("it has format version {version}, this release reads up to {VERSION}: use the release that wrote it")),
         }
     }
 }

@@ -103,7 +103,7 @@ fn interpret(arguments: &Arguments, client: &mut Client, line: &str) -> Option<E
         Ok(Line { word: Word::Exit }) => None,
         Ok(Line { word: Word::Command(command) }) if reads_input(&command) => {
             let reason =
-                "the shell reads its lines from standard input; give the value or the operations as arguments, in quotes if they have spaces";
+                "the shell reads its lines from standard input; give the value or the operations as quoted arguments";
             Some(complain(arguments, Error::Usage(reason.to_owned()).into()))
         }
         Ok(Line { word: Word::Command(command) }) if command.streams() => {
