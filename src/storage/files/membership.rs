@@ -177,7 +177,7 @@ impl Membership {
             (voters == 0 || voters > VOTERS_MAX, "a membership with no voters or too many"),
             (!self.members.is_sorted_by(|a, b| a.number < b.number), "a membership whose numbers are not ascending"),
             (self.members.first().is_some_and(|member| member.number.0 == 0), "a member with the number 0"),
-            (self.members.last().is_some_and(|member| member.number.0 > self.last_number), "a member with a number that was not assigned yet"),
+            (self.members.last().is_some_and(|member| member.number.0 > self.last_number), "a member whose number was not assigned yet"),
             (self.members.iter().any(is_long), "a member with an id or an address of more than 300 bytes"),
             (self.members.iter().any(repeated), "a membership in which a uuid occurs twice"),
             (self.members.iter().any(|member| member.role == Role::Voter && member.plan != Plan::Stay), "a voter with a plan"),

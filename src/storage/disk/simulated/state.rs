@@ -52,7 +52,8 @@ pub enum Effect {
     /// The operation fails. A failed write still writes a random prefix that ends at a sector boundary. After a failed sync the pages are
     /// marked clean although they are not durable.
     Fail(Errno),
-    /// The operation has no effect, and every further call fails until [`crash`](super::SimulatedDisk::crash) or [`kill`](super::SimulatedDisk::kill).
+    /// The operation has no effect, and every further call fails until [`crash`](super::SimulatedDisk::crash) or
+    /// [`kill`](super::SimulatedDisk::kill).
     PowerOff,
 }
 
