@@ -1,22 +1,22 @@
-//! Who gets a place when the places of a port run short. One decision without side effects: the caller counts, and closes connections.
+//! Admission control: accept, reject or evict near the connection limit. Pure: the caller counts and closes connections.
 
 use std::net::{IpAddr, Ipv6Addr};
 use std::time::Duration;
 
-/// Places that only programs on this machine can take, so that an operator always gets one. A port with few places keeps half of them.
+/// Slots reserved for loopback clients, so that an operator can always connect. At most half of a port's slots are reserved.
 const LOCAL_PLACES: usize = 8;
 
-/// The rules of a port.
+/// The connection limit of a port.
 #[derive(Debug)]
 pub(crate) struct Rules<'a> {
     pub(crate) places: usize,
-    /// A connection that has been idle for less time keeps its place.
+    /// Minimum idle time before a connection can be evicted.
     pub(crate) idle_min: Duration,
-    /// Addresses of the cluster's members, which may take more than half of the places.
+    /// Addresses of the cluster's members, which may use more than half of the slots.
     pub(crate) members: &'a [IpAddr],
 }
 
-/// A connection that has a place.
+/// A connection that occupies a slot.
 #[derive(Debug)]
 pub(crate) struct Taken {
     pub(crate) number: u64,
@@ -25,7 +25,7 @@ pub(crate) struct Taken {
     pub(crate) idle: Option<Duration>,
 }
 
-/// The address without the part that a machine can choose freely: the lower half of an IPv6 address.
+/// Returns the address without the part that a machine can choose freely: the lower 64 bits of an IPv6 address.
 pub(crate) fn machine_of(address: IpAddr) -> IpAddr {
     match address {
         IpAddr::V4(_) => address,
@@ -33,8 +33,8 @@ pub(crate) fn machine_of(address: IpAddr) -> IpAddr {
     }
 }
 
-/// The index of the connection to close, on a port that admits each new one. It is the oldest one of the machine that has most of them. So
-/// a flood from one machine closes its own connections.
+/// Returns the index of the connection to evict on a port that admits every new one: the oldest connection of the machine that has the
+/// most. A flood from one machine thus evicts only its own connections.
 pub(crate) fn gives_way(addresses: &[Option<IpAddr>]) -> usize {
     let machine = |place: &usize| addresses[*place].map(machine_of);
     let count = |place: &usize| (0..addresses.len()).filter(|other| machine(other) == machine(place)).count();
@@ -44,19 +44,19 @@ pub(crate) fn gives_way(addresses: &[Option<IpAddr>]) -> usize {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Decision {
     Admit,
-    /// Admit, and close the connection with this number.
+    /// Admit, and evict the connection with this number.
     Replace(u64),
     Refuse,
 }
 
 impl Rules<'_> {
-    /// Whether no decision is needed, because few enough places are taken.
+    /// Whether so few slots are in use that every connection is admitted.
     pub(crate) fn has_plenty(&self, taken: usize) -> bool {
         taken < self.places - self.places / 4
     }
 
-    /// Decides about a new connection from `address`. When all places are taken, the connection that has been idle longest gives way. An
-    /// address that has its share replaces only its own connections.
+    /// Decides about a new connection from `address`. When all slots are in use, the longest-idle connection is evicted. A machine that
+    /// already has half of the slots can evict only its own connections.
     pub(crate) fn decide(&self, address: IpAddr, taken: &[Taken]) -> Decision {
         if self.has_plenty(taken.len()) {
             return Decision::Admit;
@@ -88,7 +88,7 @@ mod tests {
     const A: &str = "10.0.0.7";
     const B: &str = "10.0.0.8";
 
-    /// Connections as (how many, address, seconds of idleness or -1), numbered from 0.
+    /// Builds connections from (count, address, idle seconds or -1), numbered from 0.
     fn taken(groups: &[(usize, &str, i64)]) -> Vec<Taken> {
         let all = groups.iter().flat_map(|(count, address, idle)| std::iter::repeat_n((*address, *idle), *count));
         let connection = |(number, (address, idle)): (usize, (&str, i64))| Taken {
@@ -111,16 +111,16 @@ mod tests {
             ("up to half", &[(30, A, -1), (49, B, -1)], B, Admit),
             ("and no further", &[(30, A, -1), (50, B, -1)], B, Refuse),
             ("a member may have more", &[(80, MEMBER, -1)], MEMBER, Admit),
-            ("a program on this machine, too", &[(99, LOCAL, -1)], LOCAL, Admit),
-            ("the last places are for this machine", &[(46, A, -1), (46, B, -1)], MEMBER, Refuse),
+            ("a client on this machine, too", &[(99, LOCAL, -1)], LOCAL, Admit),
+            ("the last slots are for this machine", &[(46, A, -1), (46, B, -1)], MEMBER, Refuse),
             ("which gets them", &[(46, A, -1), (46, B, -1)], LOCAL, Admit),
             ("and keeps them", &[(46, A, -1), (46, B, 20), (8, LOCAL, 90)], MEMBER, Replace(91)),
-            ("all places busy", &[(45, A, -1), (45, B, -1), (10, LOCAL, -1)], LOCAL, Refuse),
+            ("all slots busy", &[(45, A, -1), (45, B, -1), (10, LOCAL, -1)], LOCAL, Refuse),
             ("a short pause is no idleness", &[(45, A, 9), (45, B, -1), (10, LOCAL, -1)], LOCAL, Refuse),
-            ("the longest idle one gives way", &[(45, A, 10), (1, B, 12), (44, B, 11), (10, LOCAL, -1)], LOCAL, Replace(45)),
-            ("also to another machine", &[(45, A, -1), (45, B, -1), (10, LOCAL, 10)], MEMBER, Replace(99)),
+            ("the longest idle one is evicted", &[(45, A, 10), (1, B, 12), (44, B, 11), (10, LOCAL, -1)], LOCAL, Replace(45)),
+            ("also for another machine", &[(45, A, -1), (45, B, -1), (10, LOCAL, 10)], MEMBER, Replace(99)),
             ("also on this machine", &[(100, LOCAL, 12)], LOCAL, Replace(99)),
-            ("also to one that is new", &[(100, LOCAL, 12)], A, Replace(99)),
+            ("also for one that is new", &[(100, LOCAL, 12)], A, Replace(99)),
         ];
         let members = [MEMBER.parse().expect("an address")];
         let rules = Rules { places: 100, idle_min: Duration::from_secs(10), members: &members };

@@ -1,5 +1,4 @@
-//! A connection whose reads and writes wait: between nodes, and on the admin port. It is plain or has a TLS session, and its users need not
-//! know. One thread reads and one writes at a time; reads and writes work on a reference, as those of [`TcpStream`] do.
+//! Blocking connections, used between nodes and on the admin port.
 
 use crate::net::sockets::{Limited, NeverWaits, Timing, connect, describe};
 use crate::net::tls::{Callers, HANDSHAKE_BYTE, Mode, Tls, names};
@@ -15,28 +14,29 @@ use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-/// Bytes that one receive takes from a sealed connection.
+/// Size of the receive buffer of a TLS connection.
 const RECEIVE_BYTES: usize = 64 << 10;
-/// How soon the rest of the first three bytes is looked for. Honest programs send them together.
+/// Poll interval while waiting for the rest of the first three bytes. Well-behaved clients send them together.
 const LOOK_AGAIN: Duration = Duration::from_millis(10);
 
-/// The connection that a thread uses, for another one that may cut it.
+/// The connection that a thread is using, shared so that another thread can close it.
 pub type SocketInUse = Arc<Mutex<Option<Arc<Stream>>>>;
 
-/// See the top of this file.
+/// A blocking TCP connection with optional, transparent TLS. At most one thread may read and one may write at a time. As with
+/// [`TcpStream`], reads and writes work on a shared reference.
 #[derive(Debug)]
 pub struct Stream {
     socket: TcpStream,
     tls: Option<Arc<Tls>>,
-    /// Empty as long as the connection is plain.
+    /// Unset while the connection is plain.
     session: OnceLock<Session>,
 }
 
 #[derive(Debug)]
 struct Session {
-    /// Never locked while a receive waits.
+    /// Never held during a blocking receive.
     seal: Mutex<Seal>,
-    /// Of the reading thread.
+    /// Used only by the reading thread.
     arrived: Mutex<Arrived>,
 }
 
@@ -44,21 +44,23 @@ struct Session {
 struct Arrived {
     received: Vec<u8>,
     opened: Vec<u8>,
-    /// How many of the opened bytes have been read.
+    /// How many bytes of `plaintext` have been read.
     used: usize,
-    /// The other side sends nothing more.
+    /// The other side has closed its sending direction.
     ended: bool,
 }
 
 impl Stream {
-    /// A connection on which nothing has been sent.
+    /// Wraps a connection on which nothing has been sent yet.
     pub fn new(socket: TcpStream, tls: Option<Arc<Tls>>) -> Stream {
         Stream { socket, tls, session: OnceLock::new() }
     }
 
-    /// Connects to the node `id` at `address`. With TLS, the node must prove that it is the host of its id, whatever the address is.
-    /// `begin` gets each connection before this waits for the other side, so that another thread can cut it. An error of `begin` ends the
-    /// attempt. The error is a short text for the log, the same at each attempt.
+    /// Connects to the node `id` at `address`. With TLS, the node's certificate must be valid for the host in its id, whatever the address
+    /// is.
+    ///
+    /// `begin` gets each connection before the handshake blocks, so that another thread can close it; an error from `begin` aborts the
+    /// attempt. The error is a short text for the log that does not vary between attempts.
     pub fn dial(
         address: &str,
         id: &str,
@@ -78,11 +80,12 @@ impl Stream {
         };
         let (is_plain, reason) = match error.kind() {
             ErrorKind::ConnectionReset | ErrorKind::BrokenPipe | ErrorKind::UnexpectedEof => {
-                (true, "it ends the handshake: does it speak TLS, too?".to_owned())
+                (true, "it aborts the handshake: does it speak TLS, too?".to_owned())
             }
             kind => (kind == ErrorKind::Unsupported, describe(&error)),
         };
-        // A node that is only slow gets another attempt, or its link would stay plain for as long as it lives.
+        // Do not fall back to plaintext after a timeout: the link to a node that is merely slow would stay unencrypted for as long as it
+        // lasts.
         if tls.mode() == Mode::Require || matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) {
             return Err(reason);
         }
@@ -92,7 +95,8 @@ impl Stream {
         open()
     }
 
-    /// The accepting side: shakes hands if the other side begins so. Returns false if the connection must be refused, because it is plain.
+    /// On the accepting side, does the TLS handshake if the other side starts one. Returns false if the connection is plain and must be
+    /// refused.
     pub fn accept(&self, callers: Callers, limit: Duration) -> io::Result<bool> {
         match &self.tls {
             None => Ok(true),
@@ -106,28 +110,29 @@ impl Stream {
         }
     }
 
-    /// Whether the other side may call itself `id`. A plain connection proves nothing; [`Stream::accept`] has judged it.
+    /// Checks that the other side's certificate allows it to call itself `id`. A plain connection passes, because [`Stream::accept`] has
+    /// already allowed it.
     pub fn check_name(&self, id: &str) -> Result<(), String> {
         self.session.get().map_or(Ok(()), |session| names::check(session.seal.lock().certificate(), id))
     }
 
-    /// The certificate that the other side has shown.
+    /// Returns the certificate that the other side presented.
     pub(crate) fn certificate(&self) -> Option<CertificateDer<'static>> {
         self.session.get().and_then(|session| session.seal.lock().certificate().cloned())
     }
 
-    /// Whether the other side has shown a certificate with the URI of the node `id`.
+    /// Whether the other side presented a certificate with the URI of the node `id`.
     pub(crate) fn names_node(&self, id: &str) -> bool {
         self.certificate().is_some_and(|certificate| names::names_node(&certificate, id))
     }
 
-    /// The user whose certificate the other side has shown; and whether no other machine can read what it sends.
+    /// Returns the user that the other side's certificate names, if any, and whether the connection is encrypted.
     pub fn user(&self) -> (Option<String>, bool) {
         self.session.get().map_or((None, false), |session| (session.seal.lock().certificate().and_then(names::user_of), true))
     }
 
-    /// Whether the other side begins a TLS session: 0x16, 3, and a third byte above 0. No HTTP request begins so, and no frame between
-    /// nodes: its head would be longer than 64 KiB.
+    /// Whether the other side starts a TLS handshake: 0x16, 3, and a nonzero third byte. No HTTP request starts that way, and neither does
+    /// a peer frame, whose head would be longer than 64 KiB.
     fn begins_session(&self, limit: Duration) -> io::Result<bool> {
         let until = Instant::now() + limit;
         let mut first = [0; 3];
@@ -152,15 +157,15 @@ impl Stream {
 
     fn keep(&self, mut seal: Seal) -> io::Result<()> {
         let mut opened = Vec::new();
-        // The first bytes may have come together with the end of the handshake.
+        // The first application bytes may have arrived with the end of the handshake.
         let ended = !seal.open(&[], |bytes| opened.extend_from_slice(bytes))?;
         let arrived = Arrived { received: vec![0; RECEIVE_BYTES], opened, used: 0, ended };
         let session = Session { seal: Mutex::new(seal), arrived: Mutex::new(arrived) };
         self.session.set(session).map_err(|_| invalid("a connection has one session"))
     }
 
-    /// Offers bytes to the operating system without waiting. Returns how many need not be written again, and whether all have left: a
-    /// session keeps what it has sealed, until the next write or flush.
+    /// Writes without blocking. Returns how many bytes were consumed, and whether everything has reached the kernel. A TLS session buffers
+    /// what it has encrypted but not sent until the next write or flush.
     pub fn offer(&self, bytes: &[u8]) -> io::Result<(usize, bool)> {
         if let Some(session) = self.session.get() {
             let mut seal = session.seal.lock();
@@ -176,7 +181,7 @@ impl Stream {
         }
     }
 
-    /// Whether a session has opened more than was read.
+    /// Whether decrypted bytes are waiting to be read.
     pub(crate) fn has_opened(&self) -> bool {
         self.session.get().is_some_and(|session| {
             let arrived = session.arrived.lock();
@@ -184,17 +189,17 @@ impl Stream {
         })
     }
 
-    /// Whether the connection is open, and nothing has arrived that was not read.
+    /// Whether the connection is open and has no unread input.
     pub(crate) fn is_silent(&self) -> bool {
         !self.has_opened() && recv(&self.socket, &mut [0; 1], RecvFlags::PEEK | RecvFlags::DONTWAIT).map(drop) == Err(Errno::AGAIN)
     }
 
-    /// Waits for the end of a connection on which the other side sends nothing more: also sealed bytes mean the end.
+    /// Blocks until the connection closes. The other side must send nothing more: any byte, even a TLS record, counts as the end.
     pub fn await_end(&self) {
         let _ = (&self.socket).read(&mut [0]);
     }
 
-    /// As [`TcpStream::shutdown`]. The end of what this side sends is sealed, too.
+    /// Like [`TcpStream::shutdown`]. With TLS, shutting down the write side sends `close_notify` first.
     pub fn shutdown(&self, how: Shutdown) -> io::Result<()> {
         if let (Shutdown::Write, Some(session)) = (how, self.session.get()) {
             let mut seal = session.seal.lock();
@@ -204,18 +209,18 @@ impl Stream {
         self.socket.shutdown(how)
     }
 
-    /// As [`TcpStream::peer_addr`].
+    /// See [`TcpStream::peer_addr`].
     pub fn peer_addr(&self) -> io::Result<SocketAddr> {
         self.socket.peer_addr()
     }
 
-    /// The socket, for its options.
+    /// Returns the socket, for setting options.
     pub fn socket(&self) -> &TcpStream {
         &self.socket
     }
 }
 
-/// [`ErrorKind::Interrupted`] means that a part of a record has arrived: the caller reads again, and may look at the time before.
+/// [`ErrorKind::Interrupted`] means that only part of a TLS record has arrived. The caller retries, and can check its deadline first.
 impl Read for &Stream {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let Some(session) = self.session.get() else { return (&self.socket).read(buffer) };
@@ -243,7 +248,7 @@ impl Write for &Stream {
         }
     }
 
-    /// Writes what a session has kept.
+    /// Writes what the TLS session has buffered.
     fn flush(&mut self) -> io::Result<()> {
         self.session.get().map_or(Ok(()), |session| session.seal.lock().flush(&mut &self.socket))
     }
@@ -274,7 +279,7 @@ mod tests {
     use rustls::{SupportedCipherSuite, Tls13CipherSuite};
     use std::net::TcpListener;
 
-    /// Renews its keys after so few records that a test sees many renewals. Otherwise it takes millions.
+    /// A provider that updates its keys after a few records instead of millions, so that a test sees many key updates.
     fn hasty() -> Arc<CryptoProvider> {
         let usual = provider();
         let suite = usual.cipher_suites[0].tls13().expect("TLS 1.3 is preferred");
@@ -285,19 +290,19 @@ mod tests {
 
     /// Both sides of a new session.
     fn sessions() -> (Connection, Connection) {
-        let (authority, Signed { certificate, .. }) = Authority::create().expect("an authority");
+        let (authority, Signed { certificate, .. }) = Authority::create().expect("a CA");
         let signed = authority.sign_node("127.0.0.1:1", &[], std::time::SystemTime::now() + CERTIFICATE_TIME).expect("a certificate");
         let read = |pem: &str| CertificateDer::from_pem_slice(pem.as_bytes()).expect("a certificate");
         let mut roots = RootCertStore::empty();
-        roots.add(read(&certificate)).expect("an authority");
+        roots.add(read(&certificate)).expect("a CA");
         let near = ClientConfig::builder_with_provider(hasty()).with_protocol_versions(&[&TLS13]).expect("TLS 1.3");
         let near = near.with_root_certificates(roots).with_no_client_auth();
         let far = ServerConfig::builder_with_provider(hasty()).with_protocol_versions(&[&TLS13]).expect("TLS 1.3");
         let key = PrivateKeyDer::from_pem_slice(signed.key.as_bytes()).expect("a key");
         let mut far = far.with_no_client_auth().with_single_cert(vec![read(&signed.certificate)], key).expect("they fit together");
         far.send_tls13_tickets = 0;
-        let near = ClientConnection::new(Arc::new(near), "127.0.0.1".try_into().expect("an address")).expect("sound settings");
-        (near.into(), ServerConnection::new(Arc::new(far)).expect("sound settings").into())
+        let near = ClientConnection::new(Arc::new(near), "127.0.0.1".try_into().expect("an address")).expect("valid settings");
+        (near.into(), ServerConnection::new(Arc::new(far)).expect("valid settings").into())
     }
 
     fn pair() -> (Stream, Stream) {
@@ -312,7 +317,7 @@ mod tests {
         (near, far)
     }
 
-    /// On a link between nodes, the receiver writes nothing. The sender's session asks for an answer each time that it renews its keys.
+    /// On a link between nodes the receiver writes nothing, although the sender's session asks for a reply at every key update.
     #[test]
     fn a_link_outlives_its_keys_although_the_receiver_never_answers() {
         let (near, far) = pair();
@@ -320,7 +325,7 @@ mod tests {
         std::thread::scope(|scope| {
             scope.spawn(|| {
                 for number in numbers.clone() {
-                    // By turns as the Raft thread and as the worker of a link.
+                    // Alternate between writing like the Raft thread and like a link's worker.
                     if number % 2 == 0 {
                         assert_eq!(near.offer(&number.to_le_bytes()).expect("an open link").0, 4);
                     } else {
@@ -344,7 +349,7 @@ mod tests {
         let (near, far) = pair();
         std::thread::scope(|scope| {
             scope.spawn(|| (&far).read_to_end(&mut Vec::new()).expect("an orderly end"));
-            let session = near.session.get().expect("it is sealed");
+            let session = near.session.get().expect("it is encrypted");
             for _ in 0..200 {
                 let mut seal = session.seal.lock();
                 assert_eq!(seal.seal(b"part").expect("an open session"), 4);
@@ -354,9 +359,9 @@ mod tests {
         });
     }
 
-    /// Sealed bytes that have not been sent.
+    /// Encrypts `bytes` and returns the TLS record without sending it.
     fn sealed(stream: &Stream, bytes: &[u8], is_last: bool) -> Vec<u8> {
-        let mut seal = stream.session.get().expect("it is sealed").seal.lock();
+        let mut seal = stream.session.get().expect("it is encrypted").seal.lock();
         assert_eq!(seal.seal(bytes).expect("an open session"), bytes.len());
         if is_last {
             seal.end();
@@ -380,7 +385,7 @@ mod tests {
                 }
             });
             let read = Limited::new(&far, Duration::from_millis(100)).read_exact(&mut [0]);
-            assert!(read.is_err(), "the limit is over before the record is complete");
+            assert!(read.is_err(), "the deadline passes before the record is complete");
             far.shutdown(Shutdown::Both).expect("an open connection");
         });
     }

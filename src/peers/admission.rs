@@ -1,6 +1,9 @@
-//! Admitting nodes without a cluster. Each member notes those that ask it, and tells them who leads. The leader dials each of them: only a
-//! node that answers at its address counts, so no program takes a member's place from elsewhere. The Raft thread gets the list, and the
-//! steward decides, see `replica/steward`. With TLS, an applicant whose certificate does not name it waits for an admin's order.
+//! Handles join requests from nodes that belong to no cluster.
+//!
+//! Every member records the requests that it receives and replies with the leader's address. The leader dials each joining node and counts
+//! only those that respond at the address they gave, so no process can replace a member from somewhere else. The resulting list goes to the
+//! Raft thread, where the membership controller (`replica/controller`) decides. With TLS, a node whose certificate lacks its node URI must
+//! be added by an admin.
 
 use crate::net::stream::Stream;
 use crate::net::tls::names::node_uri;
@@ -14,10 +17,11 @@ use crate::storage::files::identity::{Identity, abbreviate};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// An applicant that does not answer within this time does not hold up the others.
+/// Timeout for probing one joining node, so that an unresponsive one does not delay the others.
 const ANSWER_LIMIT: Duration = Duration::from_secs(1);
 
-/// Answers a node without a cluster. A member that has not stored its admission gets it; all others are applicants.
+/// Replies to the hello of a node without a cluster. A member that has not stored its admission yet gets its invitation; any other hello is
+/// recorded as a join request.
 pub(crate) fn answer(shared: &Shared, stream: &Stream, hello: &Hello) -> exchange::Answer {
     let (roll, cluster) = (shared.roll(), shared.founding.cluster);
     if hello.cluster != 0 {
@@ -28,33 +32,33 @@ pub(crate) fn answer(shared: &Shared, stream: &Stream, hello: &Hello) -> exchang
     }
     let (id, wish) = (&hello.id, hello.wish.unwrap_or(Wish::Wait));
     let needs_order = shared.replace_after.is_some() && !shared.endpoint.may_join_by_itself(stream, id);
-    let without_uri = || format!("it shows no certificate with the URI {}, so an admin must order it", node_uri(id));
+    let without_uri = || format!("it shows no certificate with the URI {}, so an admin must approve it", node_uri(id));
     let text = match roll.named(id) {
         Some(member) if member.uuid == hello.uuid => format!("{id} is being admitted to cluster {cluster:032x}"),
         Some(member) if shared.registry.alive(member.number) => {
-            format!("{id} is a member and lives, with another disk: two machines have this name, stop one")
+            format!("{id} is a live member with another disk: two machines have this name, stop one")
         }
         Some(_) => {
             let order = format!("apexkv-client member replace {id}");
             let how = match shared.replace_after {
-                None => format!("to let it take the place of the old disk: {order}"),
+                None => format!("to replace the old disk: {order}"),
                 Some(_) if needs_order => format!("{}: {order}", without_uri()),
-                Some(after) => format!("it takes the place of the old disk when that is silent for {after:?}, or now: {order}"),
+                Some(after) => format!("it replaces the old disk once that has been silent for {after:?}, or now: {order}"),
             };
             format!("{id} is a member of cluster {cluster:032x} with another disk; {how}")
         }
         None if wish != Wish::Wait && needs_order => {
             let flag = if wish == Wish::Learn { " --learner" } else { "" };
-            format!("{id} is no member of cluster {cluster:032x}; {}: apexkv-client member add {id}{flag}", without_uri())
+            format!("{id} is not a member of cluster {cluster:032x}; {}: apexkv-client member add {id}{flag}", without_uri())
         }
-        None if wish != Wish::Wait && shared.replace_after.is_some() => format!("{id} joins cluster {cluster:032x}"),
+        None if wish != Wish::Wait && shared.replace_after.is_some() => format!("{id} is joining cluster {cluster:032x}"),
         None => {
-            // A node that began alone by mistake turns away the very nodes with which it should have founded a cluster.
+            // A node that accidentally bootstrapped alone rejects the very nodes that it should have formed a cluster with.
             let is_alone = shared.position.latest().members().len() == 1;
             let own = &shared.endpoint.id;
-            let mistake = format!("; if {own} began alone by mistake, stop it and empty its data directory");
+            let mistake = format!("; if {own} bootstrapped alone by accident, stop it and empty its data directory");
             let mistake = if is_alone { &mistake } else { "" };
-            format!("{id} is no member of cluster {cluster:032x}; to add it: apexkv-client member add {id}{mistake}")
+            format!("{id} is not a member of cluster {cluster:032x}; to add it: apexkv-client member add {id}{mistake}")
         }
     };
     let applicant = Applicant { uuid: hello.uuid, id: id.clone(), address: hello.reached_at().to_owned(), wish };
@@ -73,8 +77,8 @@ pub(crate) fn answer(shared: &Shared, stream: &Stream, hello: &Hello) -> exchang
     Err(Rejection { text, grounds: Some(roll.refuse(cluster, leader)) })
 }
 
-/// On the leader: finds out which applicants answer at their addresses, and which members have moved, and tells the Raft thread. Called
-/// about once a second. `told` is what it was told last.
+/// On the leader, tells the Raft thread which joining nodes respond at their addresses and which members have changed address. Called about
+/// once a second. `reported` is the list from the previous call.
 pub(crate) fn look(shared: &Shared, told: &mut Vec<Applicant>) {
     let position = shared.position.latest();
     let leads = position.role == Some(RoleName::Leader);
@@ -95,7 +99,7 @@ pub(crate) fn look(shared: &Shared, told: &mut Vec<Applicant>) {
         present.push(applicant);
     }
     shared.applicants.prove(&present);
-    // STATUS then names the order that these wait for.
+    // These nodes need an admin's approval. With `Wish::Wait`, STATUS shows the command to run.
     present.iter_mut().filter(|applicant| !eligible.contains(applicant)).for_each(|applicant| applicant.wish = Wish::Wait);
     shared.eligible.set(eligible);
     if !present.is_empty() || !told.is_empty() {
@@ -104,7 +108,7 @@ pub(crate) fn look(shared: &Shared, told: &mut Vec<Applicant>) {
     *told = present;
 }
 
-/// The connection on which the applicant has answered at its address. The question tells nothing secret.
+/// Dials a joining node and returns the connection if the node proves that it is at its address. The probe reveals no secrets.
 fn reach(shared: &Shared, Applicant { uuid, id, address, .. }: &Applicant) -> Option<Arc<Stream>> {
     let unnamed = Identity { uuid: 0, boot: 0, nonce: rand::random() };
     let endpoint = &shared.endpoint;

@@ -1,5 +1,5 @@
-//! Shows a renewed certificate to the other members. They recognise a certificate without a node URI only after they have seen it on a peer
-//! link (`net/tls/pins`), and open links keep the certificate with which they began.
+//! Presents a renewed certificate to the other members. They recognise a certificate without a node URI only after seeing it on a peer link
+//! (`net/tls/pins`), and open links keep the certificate that they were opened with.
 
 use crate::peers::dialer::Dialer;
 use crate::peers::shared::Shared;
@@ -8,20 +8,21 @@ use crate::raft::NodeId;
 use rustls::pki_types::CertificateDer;
 use std::sync::Arc;
 
-/// Which members have not seen this node's present certificate.
+/// Tracks which members have not seen this node's current certificate.
 pub(crate) struct Announcer {
-    /// The present certificate, if it has no node URI.
+    /// The current certificate, if it has no node URI.
     certificate: Option<CertificateDer<'static>>,
     pending: Vec<NodeId>,
 }
 
 impl Announcer {
-    /// To be made before the first link is opened.
+    /// Must be called before the first link is opened.
     pub(crate) fn new(shared: &Shared) -> Announcer {
         Announcer { certificate: shared.endpoint.certificate_without_uri(), pending: Vec::new() }
     }
 
-    /// Greets each live member that has not seen the certificate. A repair connection without a question has no other effect.
+    /// Does a handshake with each live member that has not seen the certificate. It uses a repair connection, which has no other effect if
+    /// no request follows.
     pub(crate) fn announce(&mut self, shared: &Arc<Shared>) {
         let (certificate, roll) = (shared.endpoint.certificate_without_uri(), shared.roll());
         if certificate.is_some() && certificate != self.certificate {

@@ -1,4 +1,5 @@
-//! Members that come and go: links follow, removed nodes learn of it from members alone, and applicants count at their own address only.
+//! Membership changes: links follow the membership, only a member can tell a node that it was removed, and a join request counts only from
+//! the node's own address.
 
 use std::io::Write;
 use std::net::TcpStream;
@@ -22,7 +23,7 @@ fn entry(index: u64) -> EntryId {
     EntryId { term: 1, index }
 }
 
-/// The founders and one member more.
+/// Returns the initial membership plus `site` as a learner.
 fn grown(founding: &Founding, site: &Site) -> MembershipEntry {
     let mut next = Membership::founded(founding);
     next.last_number += 1;
@@ -32,7 +33,7 @@ fn grown(founding: &Founding, site: &Site) -> MembershipEntry {
     MembershipEntry { id: entry(9), membership: Arc::new(next) }
 }
 
-/// Two founders, and a third site that does not belong to them.
+/// Returns three hosts and a bootstrap record that names only the first two.
 fn two_and_one() -> (Vec<Site>, Founding) {
     let (sites, founding) = sites(3);
     let members: Vec<FoundingMember> = founding.members[..2].to_vec();
@@ -69,7 +70,7 @@ fn a_new_member_is_linked_also_to_nodes_that_have_not_heard_of_it_and_learns_tha
     assert!(a.peers.others().len() == 1 && a.peers.alive(NodeId(2)));
 }
 
-/// Answers the next hello at the address of a site.
+/// Rejects the next hello that arrives at `site`.
 fn refuse_next(site: &Site, grounds: impl Fn(&Hello) -> Grounds) {
     loop {
         let (mut stream, _) = site.listener.accept().expect("the node dials");
@@ -93,7 +94,7 @@ fn only_a_member_sends_a_node_away_and_only_by_an_entry_behind_its_admission() {
     refuse_next(&sites[1], removed(entry(20), 1));
     refuse_next(&sites[1], |_| removed(entry(20), sites[1].uuid)(&sites[1].hello(&founding, LinkClass::Control, 1, 1)));
     refuse_next(&sites[1], removed(entry(8), sites[1].uuid));
-    // The node goes on, and dials again.
+    // The node keeps running and dials again.
     refuse_next(&sites[1], |_| Grounds::Empty([0; 16]));
     assert_eq!(a.peers.removed(), None);
     refuse_next(&sites[1], removed(entry(20), sites[1].uuid));
@@ -132,13 +133,13 @@ fn an_applicant_counts_only_while_it_answers_at_its_address() {
     };
     thread::scope(|scope| {
         let joining = scope.spawn(|| join(&sites[2], &peers, &stop));
-        let found = applicants("applicant", &|all| !all.is_empty());
+        let found = applicants("join request", &|all| !all.is_empty());
         let id = sites[2].id.clone();
         assert_eq!(found, [Applicant { uuid: sites[2].uuid, address: id.clone(), id: id.clone(), wish: Wish::Wait }]);
 
-        // A program that applies in the name of another node does not answer at its address.
+        // A process that asks to join under another node's id does not respond at that node's address.
         let posing = Hello { uuid: 5, cluster: 0, number: NodeId(0), id, ..sites[1].hello(&founding, LinkClass::Founding, 1, 1) };
-        assert!(refused(&sites[0], posing.clone()).contains("is no member of cluster"));
+        assert!(refused(&sites[0], posing.clone()).contains("is not a member of cluster"));
         let until = Instant::now() + Duration::from_millis(300);
         while Instant::now() < until {
             refused(&sites[0], posing.clone());
@@ -175,7 +176,7 @@ fn a_node_that_decides_alone_and_meets_a_later_member_runs_on_an_old_copy() {
     let (sites, founding) = sites(2);
     let alone = Founding { cluster: founding.cluster, members: founding.members[..1].to_vec() };
     let (sender, ended) = crossbeam_channel::bounded(1);
-    // As the process would end, the thread does.
+    // A real node would exit here.
     let fatal = move |error: crate::error::Error| {
         let _ = sender.send(error.to_string());
     };

@@ -1,8 +1,8 @@
-//! Direct sends: the Raft thread writes a small message to a peer itself, because waking the link's worker would take longer. It never
-//! waits for the socket.
+//! Direct sends: the Raft thread writes small messages to the socket itself, without blocking, because waking the link's worker would take
+//! longer.
 //!
-//! The writing thread holds the connection's lock. Messages keep their order: while the worker has or will get a message, later messages
-//! wait behind it. If the socket takes a message in part, the worker sends the rest.
+//! Whichever thread writes holds the connection's lock. Order is preserved: while any message is queued for the worker, later ones are
+//! queued too. After a partial write, the worker sends the rest.
 
 use crate::net::stream::Stream;
 use std::io::{self, Write};
@@ -16,16 +16,16 @@ use parking_lot::Mutex;
 pub(crate) enum Sent {
     /// The socket took the whole message.
     Whole,
-    /// The socket took a part. The caller must wake the worker, for which one message counts as waiting.
+    /// The socket took only a part. The rest counts as one queued message, and the caller must wake the worker.
     InPart,
     /// Nothing was written.
     Nothing,
 }
 
-/// See the module's doc.
+/// The write side of a link's connection, shared by the worker and direct senders.
 #[derive(Debug, Default)]
 pub(crate) struct DirectSend {
-    /// Messages that the worker will get or is sending.
+    /// Number of messages that are queued for the worker or being sent by it.
     waiting: AtomicUsize,
     connection: Mutex<Connection>,
 }
@@ -33,7 +33,7 @@ pub(crate) struct DirectSend {
 #[derive(Debug, Default)]
 struct Connection {
     stream: Option<Arc<Stream>>,
-    /// The rest of a message that the socket took in part. A TLS session keeps most of it itself.
+    /// The unsent tail of a partially written message. With TLS, the session buffers most of it instead.
     rest: Vec<u8>,
     scratch: Vec<u8>,
 }
@@ -44,22 +44,22 @@ impl DirectSend {
         self.connection.lock().stream = Some(stream.clone());
     }
 
-    /// The connection has ended. Drops the rest of a message that was sent in part.
+    /// Forgets the closed connection, and the tail of any partially written message.
     pub(crate) fn close(&self) {
         *self.connection.lock() = Connection::default();
     }
 
-    /// A message is about to be queued for the worker.
+    /// Must be called before a message is queued for the worker.
     pub(crate) fn will_wait(&self) {
         self.waiting.fetch_add(1, Ordering::SeqCst);
     }
 
-    /// The worker has written or dropped `count` messages.
+    /// Records that the worker has written or dropped `count` messages.
     pub(crate) fn no_longer_waiting(&self, count: usize) {
         self.waiting.fetch_sub(count, Ordering::SeqCst);
     }
 
-    /// Writes the bytes that `encode` appends, if no other message waits and the lock is free. `encode` returns false if it fails.
+    /// Writes the bytes that `encode` appends, unless another message is queued or the lock is held. `encode` returns false on failure.
     pub(crate) fn try_send(&self, encode: impl FnOnce(&mut Vec<u8>) -> bool) -> Sent {
         let Some(mut connection) = self.connection.try_lock() else { return Sent::Nothing };
         let Connection { stream: Some(stream), rest, scratch } = &mut *connection else { return Sent::Nothing };
@@ -73,7 +73,7 @@ impl DirectSend {
         let taken = match stream.offer(scratch) {
             Ok((_, true)) => return Sent::Whole,
             Ok((taken, false)) => taken,
-            // The worker will meet the same error and handle it.
+            // The worker will hit the same error and handle it.
             Err(_) => return Sent::Nothing,
         };
         rest.extend_from_slice(&scratch[taken..]);
@@ -81,7 +81,7 @@ impl DirectSend {
         Sent::InPart
     }
 
-    /// Writes the rest of a message that was sent in part, then these bytes. Waits for the socket.
+    /// Writes the tail of any partially written message, then `bytes`. Blocks on the socket.
     pub(crate) fn write(&self, mut stream: &Stream, bytes: &[u8]) -> io::Result<()> {
         let mut connection = self.connection.lock();
         stream.write_all(&connection.rest)?;
@@ -119,7 +119,7 @@ mod tests {
         assert_eq!(offer(&direct, b"1"), Sent::Whole);
         direct.will_wait();
         assert_eq!(offer(&direct, b"3"), Sent::Nothing, "the worker has an older message");
-        direct.write(&stream, b"2").expect("there is room");
+        direct.write(&stream, b"2").expect("the socket buffer has space");
         direct.no_longer_waiting(1);
         assert_eq!(offer(&direct, b"3"), Sent::Whole);
         let mut got = [0; 3];
@@ -143,7 +143,7 @@ mod tests {
             let mut all = Vec::new();
             far.read_to_end(&mut all).map(|_| all)
         });
-        direct.write(&stream, b"end").expect("the reader makes room");
+        direct.write(&stream, b"end").expect("the reader drains the socket");
         direct.no_longer_waiting(1);
         direct.close();
         drop(stream);

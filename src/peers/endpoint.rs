@@ -1,5 +1,4 @@
-//! How this node presents itself to the others, and how it reaches them: the same while it joins a cluster, while it repairs its log, and
-//! while it runs.
+//! This node's identity and dialing settings, used alike while it joins a cluster, repairs its log, and runs.
 
 use crate::net::sockets::Timing;
 use crate::net::stream::Stream;
@@ -10,43 +9,44 @@ use rustls::pki_types::CertificateDer;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// See the top of this file.
+/// How this node presents itself to other nodes, and how it reaches them.
 #[derive(Clone)]
 pub(crate) struct Endpoint {
-    /// The text of `--id`.
+    /// The value of `--id`.
     pub(crate) id: String,
     pub(crate) identity: Identity,
     /// The address at which other nodes reach this one.
     pub(crate) address: String,
     /// The address at which clients reach this one.
     pub(crate) client_address: String,
-    /// Addresses to dial in place of an id.
+    /// Address overrides from `--dial`, by node id.
     pub(crate) dial: BTreeMap<String, String>,
     pub(crate) timing: Timing,
-    /// `None` if this node knows only plain connections.
+    /// `None` if TLS is not configured.
     pub(crate) tls: Option<Arc<Tls>>,
 }
 
 impl Endpoint {
-    /// The hello of this node, without what it knows of its cluster and its log.
+    /// Returns this node's hello without the fields about its cluster and log.
     pub(crate) fn hello(&self, link: LinkClass) -> Hello {
         let address = if self.address == self.id { String::new() } else { self.address.clone() };
         Hello { address, ..bare_hello(&self.id, &self.client_address, self.identity, Vec::new(), link) }
     }
 
-    /// This node's certificate, if it lacks the node's URI.
+    /// Returns this node's certificate if it lacks the node URI.
     pub(crate) fn certificate_without_uri(&self) -> Option<CertificateDer<'static>> {
         self.tls.as_ref().map(|tls| tls.certificate()).filter(|certificate| !names::names_node(certificate, &self.id))
     }
 
-    /// Whether the node `id` at the other end of `stream` may become a member without an admin's order. With TLS, its certificate must name
-    /// it: the CA may also certify other services.
+    /// Whether the node `id` at the other end of `stream` may join without an admin's approval. With TLS its certificate must have the node
+    /// URI, because the CA may also issue certificates to other services.
     pub(crate) fn may_join_by_itself(&self, stream: &Stream, id: &str) -> bool {
         self.tls.is_none() || stream.names_node(id)
     }
 
-    /// Judges a dialer that claims to have become a member while this node was away. Its only proof is this node's uuid, which a program at
-    /// the address of a dead member can learn. So where nodes have their URI, it must have one, too. The error is the text of the refusal.
+    /// Checks a dialer that claims to have become a member while this node was away. Its only proof is knowing this node's uuid, which any
+    /// process at a dead member's address can learn. So if this node's certificate has a node URI, the dialer's must have one too. The
+    /// error is the text of the refusal.
     pub(crate) fn check_unknown_member(&self, stream: &Stream, id: &str) -> Result<(), String> {
         if stream.certificate().is_none() || stream.names_node(id) || self.certificate_without_uri().is_some() {
             return Ok(());
@@ -71,7 +71,7 @@ impl Endpoint {
     }
 }
 
-/// Tries the addresses of a node in turn. If none leads to it, the first failure counts.
+/// Tries each address of a node in turn. If all fail, returns the first error.
 pub(crate) fn first_of<T>(addresses: &[String], mut dial: impl FnMut(&str) -> Result<T, String>) -> Result<T, String> {
     let mut failure = None;
     for address in addresses {
@@ -80,5 +80,5 @@ pub(crate) fn first_of<T>(addresses: &[String], mut dial: impl FnMut(&str) -> Re
             opened => return opened,
         }
     }
-    Err(failure.unwrap_or_else(|| "it is no member any more".to_owned()))
+    Err(failure.unwrap_or_else(|| "it is no longer a member".to_owned()))
 }

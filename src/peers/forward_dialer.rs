@@ -10,14 +10,14 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-/// A link that fails again and again is logged at most this often.
+/// Minimum interval between log lines about a link that keeps failing.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 pub(super) struct ForwardDialer {
     to: Dialer,
     links: Arc<ForwardLinks>,
     service: Arc<dyn LinkService>,
-    /// The cause in the last log line, until the link is open again.
+    /// The cause that was last logged. Cleared when the link reopens.
     logged: Option<String>,
     throttle: Throttle,
 }
@@ -27,14 +27,14 @@ impl ForwardDialer {
         ForwardDialer { to, links, service, logged: None, throttle: Throttle::new(LOG_INTERVAL) }
     }
 
-    /// Dials until the peer is no member any more, or this node stops.
+    /// Keeps dialing until the peer leaves the cluster or this node stops.
     pub(super) fn run(mut self) {
         let timing = self.to.shared.endpoint.timing;
         let mut pause = timing.pause_min;
         while !self.links.has_ended() {
             if self.links.is_wanted() {
                 let failure = self.serve().map(|(lasted, cause)| {
-                    // A link that ends as soon as it opens does not shorten the pause.
+                    // Reset the backoff only if the link stayed open for a while.
                     if lasted > timing.pause_max {
                         pause = timing.pause_min;
                     }
@@ -42,7 +42,8 @@ impl ForwardDialer {
                 });
                 self.links.close_dialed(Some(failure.unwrap_or_else(|cause| cause)));
             } else if self.control_address().is_some() && !self.links.has_announced() {
-                // The control link opened before this node had a service. A repair connection without a question has no other effect.
+                // The control link opened before the service was installed, so the peer has not seen this node's offer to forward. Repeat
+                // the handshake on a repair connection, which has no other effect if no request follows.
                 let failure = self.to.dial_any(&self.addresses(), LinkClass::Repair, 0, &self.links.socket).err();
                 self.links.close_dialed(failure);
             }
@@ -78,21 +79,22 @@ impl ForwardDialer {
         Ok((opened.elapsed(), cause))
     }
 
-    /// The IP address and port that the control link is connected to.
+    /// Returns the IP address and port that the control link is connected to.
     fn control_address(&self) -> Option<String> {
         let links = self.to.shared.links.of(self.to.peer).filter(|links| links.control.connected.load(Ordering::SeqCst))?;
         let stream = links.control.socket.lock().clone()?;
         Some(stream.peer_addr().ok()?.to_string())
     }
 
-    /// The address of the control link comes first: it is known to work, and needs no name server.
+    /// Returns the addresses to try. The control link's comes first, because it is known to work and needs no DNS lookup.
     fn addresses(&self) -> Vec<String> {
         let in_use = self.control_address();
         let others = self.to.shared.addresses_of(self.to.peer).into_iter().filter(|address| Some(address) != in_use.as_ref());
         in_use.clone().into_iter().chain(others).collect()
     }
 
-    /// Logs each new cause. Only the link to a running leader matters to clients, and the Raft links report a peer that is gone.
+    /// Logs each new cause of failure, but only for a live leader: no other link matters to clients, and the Raft links already report a
+    /// peer that is down.
     fn log_failure(&mut self) {
         let (shared, peer) = (&self.to.shared, self.to.peer);
         let leads = shared.position.latest().leader == Some(peer) && shared.registry.alive(peer);

@@ -1,12 +1,12 @@
 //! Forwarding links: two-way connections that carry clients' requests to the leader. This module only opens and closes them; a
 //! [`LinkService`] owns every byte after the handshake.
 //!
-//! Each node dials every other voter (`forward_dialer`) and accepts the links of all members (`inbound`). The hello is of class `Repair`
-//! with the bit [`FORWARD_LINK`], and the link counts only if the welcome repeats that bit. Like a Raft link, it is open once the dialer
-//! has sent its membership and the acceptor has admitted it.
+//! Each node dials every other voter (`forward_dialer`) and accepts links from all members (`inbound`). The hello has class `Repair` and
+//! the bit [`FORWARD_LINK`]; the acceptor grants the link by repeating that bit in its welcome. Like a Raft link, it is open once the
+//! dialer has sent its membership and the acceptor has admitted it.
 //!
-//! A node is dialed only if a handshake of its current process had the bit [`OFFERS_FORWARDING`]. Raft links may connect before the service
-//! is installed, and then the dialer repeats the handshake: no peer takes this node for 0.1.0 for longer than that.
+//! A peer is dialed only if its current process has set [`OFFERS_FORWARDING`] in a handshake. Raft links may connect before the service is
+//! installed. The dialer then repeats the handshake, so that peers do not go on treating this node as release 0.1.0.
 
 use crate::net::stream::{SocketInUse, Stream};
 use crate::peers::registry::{Age, Severable};
@@ -17,24 +17,25 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Speaks on forwarding links. The stream has `TCP_NODELAY` and no timeouts. It is shut down when the link is replaced, the membership ends
-/// or this node stops; the call must then return soon. The calls of one method for one peer never overlap.
+/// The protocol that runs on forwarding links.
+///
+/// The stream has `TCP_NODELAY` and no timeouts. It is shut down when the link is replaced, the peer leaves the cluster or this node stops;
+/// the method must then return soon. Calls of the same method for the same peer never overlap.
 pub(crate) trait LinkService: Send + Sync {
-    /// This node has dialed `peer` and both sides have agreed on a forwarding link. Runs on the dialer's thread until the link ends;
-    /// returns the cause.
+    /// Serves a link that this node dialed to `peer`. Runs on the dialer's thread until the link closes, and returns the cause.
     fn dialed(&self, peer: NodeId, stream: Arc<Stream>) -> io::Error;
-    /// The same for a link that `peer` has dialed, on that connection's thread.
+    /// Serves a link that `peer` dialed. Runs on that connection's thread until the link closes, and returns the cause.
     fn accepted(&self, peer: NodeId, stream: Arc<Stream>) -> io::Error;
 }
 
 /// The state of the link that this node dials to a peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum LinkState {
-    /// Set just before [`LinkService::dialed`] is called, and until it has returned.
+    /// Holds from just before [`LinkService::dialed`] is called until it has returned.
     Up,
-    /// The peer offers no forwarding: it runs 0.1.0.
+    /// The peer does not offer forwarding, because it runs 0.1.0.
     Unsupported,
-    /// Not open yet, or broken; the cause.
+    /// Not open yet, or broken. Holds the cause.
     Down(String),
 }
 
@@ -43,7 +44,7 @@ pub(super) fn is_forward_link(hello: &Hello) -> bool {
     hello.link == LinkClass::Repair && hello.features & FORWARD_LINK != 0
 }
 
-/// Makes a connection ready for the service.
+/// Removes the handshake's timeouts before the service takes over.
 pub(super) fn clear_timeouts(stream: &Stream) -> io::Result<()> {
     stream.socket().set_read_timeout(None).and_then(|()| stream.socket().set_write_timeout(None))
 }
@@ -54,28 +55,28 @@ pub(crate) struct ForwardLinks {
     state: Mutex<PeerState>,
     /// Wakes the dialer.
     changed: Condvar,
-    /// The dialer's connection, from before its handshake.
+    /// The dialer's connection, stored before the handshake starts.
     pub(super) socket: SocketInUse,
-    /// Held while the service has an accepted link, so that it sees the links of a peer in their order.
+    /// Held while the service runs an accepted link, so that it sees a peer's links in order.
     serving: Mutex<()>,
 }
 
 #[derive(Default)]
 struct PeerState {
-    /// The peer's newest process that a handshake has shown.
+    /// The peer's newest process seen in a handshake.
     process: Option<Process>,
-    /// The peer may lead.
+    /// The peer can become leader.
     is_voter: bool,
     has_dialer: bool,
     /// The peer has welcomed a hello in which this node offers forwarding.
     has_announced: bool,
-    /// The dialer is to try again at once.
+    /// The dialer should retry immediately.
     is_kicked: bool,
-    /// The peer is no member any more, or this node stops.
+    /// The peer has left the cluster, or this node is stopping.
     has_ended: bool,
     dialed: Option<OpenLink>,
     accepted: Option<OpenLink>,
-    /// Why the last attempt failed, or the last dialed link ended.
+    /// Why the last attempt failed or the last dialed link closed.
     failure: Option<String>,
 }
 
@@ -124,30 +125,30 @@ impl ForwardLinks {
         }
     }
 
-    /// Why there is no link to a peer that offers one. `None` also before the first attempt.
+    /// Returns why there is no link to a peer that offers forwarding. `None` before the first attempt.
     pub(super) fn failure(&self) -> Option<String> {
         let state = self.state.lock();
         state.failure.clone().filter(|_| state.dialed.is_none() && state.is_offered())
     }
 
-    /// Takes note of a greeting by which the peer has proved its identity. Closes the links with its earlier processes.
+    /// Records an authenticated hello or welcome from the peer, and closes links to its earlier processes.
     pub(super) fn learn(&self, peer: &Hello) {
         let mut state = self.state.lock();
         if !state.allows(peer) {
             return;
         }
         state.open_links().filter(|link| link.process.0 < peer.boot).for_each(|link| link.stream.sever());
-        // Handshakes overtake each other, and a process never takes its offer back.
+        // Handshakes can complete out of order, and a process never withdraws its offer.
         let has_offered = state.process.is_some_and(|known| known.boot == peer.boot && known.offers_forwarding);
         let offers_forwarding = has_offered || peer.features & OFFERS_FORWARDING != 0;
         state.process = Some(Process { boot: peer.boot, offers_forwarding });
-        // Where a new control link gets through, a forwarding link does.
+        // If a new control link got through, a forwarding link should too.
         if offers_forwarding && (!has_offered || peer.link == LinkClass::Control) {
             self.kick(&mut state);
         }
     }
 
-    /// Takes note of a hello of this node that the peer has welcomed.
+    /// Records a hello from this node that the peer has welcomed.
     pub(super) fn note_sent(&self, hello: &Hello) {
         self.state.lock().has_announced |= hello.features & OFFERS_FORWARDING != 0;
     }
@@ -163,7 +164,7 @@ impl ForwardLinks {
         }
     }
 
-    /// Closes both links for good. The dialer ends soon.
+    /// Closes both links permanently. The dialer's thread exits soon.
     pub(super) fn end(&self) {
         let mut state = self.state.lock();
         state.has_ended = true;
@@ -177,7 +178,7 @@ impl ForwardLinks {
         self.changed.notify_one();
     }
 
-    /// Calls `start`, unless that has succeeded before.
+    /// Calls `start` unless an earlier call has succeeded.
     pub(super) fn start_dialer_once<E>(&self, start: impl FnOnce() -> Result<(), E>) -> Result<(), E> {
         let mut state = self.state.lock();
         if !state.has_dialer {
@@ -197,21 +198,21 @@ impl ForwardLinks {
         state.is_voter && state.is_offered()
     }
 
-    /// Waits until there is a new reason to dial, at most for `timeout`. Returns whether there is one.
+    /// Waits up to `timeout` for a new reason to dial. Returns whether there is one.
     pub(super) fn pause(&self, timeout: Duration) -> bool {
         let mut state = self.state.lock();
         self.changed.wait_while_for(&mut state, |state| !state.is_kicked && !state.has_ended, timeout);
         std::mem::take(&mut state.is_kicked)
     }
 
-    /// Registers the link that this node has dialed. False if it must not be used.
+    /// Registers the link that this node has dialed. Returns false if it must not be used.
     pub(super) fn open_dialed(&self, welcome: &Hello, stream: &Arc<Stream>) -> bool {
         let mut state = self.state.lock();
         state.dialed = state.allows(welcome).then(|| OpenLink::new(welcome, stream));
         state.dialed.is_some()
     }
 
-    /// The dialer's connection has ended, or could not be opened.
+    /// Records that the dialer's connection has closed or failed to open.
     pub(super) fn close_dialed(&self, failure: Option<String>) {
         let mut state = self.state.lock();
         (state.dialed, state.failure) = (None, failure);
@@ -219,7 +220,8 @@ impl ForwardLinks {
         self.socket.lock().take().inspect(|stream| stream.sever());
     }
 
-    /// Closes the peer's older link, and calls `serve` when the service is done with that. `None` if this link is outdated itself.
+    /// Closes the peer's previous link, waits until the service is done with it, then calls `serve`. Returns `None` if this link is itself
+    /// outdated.
     pub(super) fn serve_accepted<T>(&self, hello: &Hello, stream: &Arc<Stream>, serve: impl FnOnce() -> T) -> Option<T> {
         let age = Age::of(hello);
         {
@@ -237,7 +239,7 @@ impl ForwardLinks {
         outcome
     }
 
-    /// Closes the link from the process that has sent this hello. A second process on a copy of its disk has another nonce.
+    /// Closes the link from the process that sent this hello, and no other: a second process on a copy of the disk has a different nonce.
     pub(super) fn close_accepted(&self, refused: &Hello) {
         let state = self.state.lock();
         state.accepted.iter().filter(|link| link.process == (refused.boot, refused.nonce)).for_each(|link| link.stream.sever());

@@ -1,4 +1,4 @@
-//! Forwarding links with a service that echoes: who is dialed, who is accepted, and when a link ends.
+//! Forwarding links with an echo service: who is dialed, who is accepted, and when a link closes.
 
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
@@ -92,7 +92,7 @@ fn forward_hello(site: &Site, founding: &Founding, boot: u64, attempt: u64) -> H
     Hello { features: OFFERS_FORWARDING | FORWARD_LINK, ..site.hello(founding, LinkClass::Repair, boot, attempt) }
 }
 
-/// Opens a forwarding link by hand. Its first byte leaves together with the end of the handshake.
+/// Opens a forwarding link by hand. The first payload byte is sent in the same write as the end of the handshake.
 fn open(site: &Site, founding: &Founding, hello: Hello) -> TcpStream {
     let (mut stream, Greeting::Welcome(welcome)) = dial(site, hello) else { panic!("the hello is refused") };
     assert_eq!((welcome.features, welcome.invitation), (OFFERS_FORWARDING | FORWARD_LINK, None));
@@ -154,7 +154,7 @@ fn upgrades_and_downgrades_of_a_peer_are_noticed() {
         drop(new);
         link.assert_ends();
     }
-    // The listener of the site stays open, and nobody accepts.
+    // The host's listener stays open, but nobody accepts.
     wait_state(&a, B, &LinkState::Down("no answer in time".to_owned()));
 }
 
@@ -211,7 +211,7 @@ fn only_the_current_process_of_a_member_gets_a_link_and_only_one() {
 
     let mut newer = open_and_check(&sites[0], &founding, hello(2, 7));
     assert_closed(&mut link);
-    // The link has left the slots of unknown connections: the oldest of those is evicted instead.
+    // An established link no longer counts as pending, so the oldest pending connection is evicted instead.
     let mut silent: Vec<TcpStream> = (0..=PENDING_MAX).map(|_| TcpStream::connect(&sites[0].id).expect("the site listens")).collect();
     assert_closed(&mut silent[0]);
     assert_echoes(&mut newer);
@@ -264,7 +264,7 @@ fn a_learner_dials_and_is_dialed_once_it_votes_and_links_end_with_the_membership
 #[test]
 fn a_link_reopens_at_the_address_of_the_control_link_when_no_other_address_works() {
     let (mut sites, mut founding) = sites(2);
-    // Without a port, this id resolves to nothing, as a name does in an outage of the name servers.
+    // Without a port this id does not resolve, like a name during a DNS outage.
     let address = std::mem::replace(&mut sites[1].id, "unresolvable".to_owned());
     founding.members[1].id.clone_from(&sites[1].id);
     let at = |index, address: &str| {

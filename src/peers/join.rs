@@ -1,5 +1,5 @@
-//! The way of an empty node into a cluster, the part with sockets: it asks all peers again and again, answers their questions, and returns
-//! how it was admitted. It stores nothing, and never shows a record that is not stored.
+//! The network side of bootstrapping or joining a cluster. An empty node polls all its peers, replies to their polls, and returns how it
+//! was admitted. This module stores nothing, and never sends a bootstrap record that has not been stored.
 
 use std::collections::BTreeMap;
 use std::net::TcpListener;
@@ -27,34 +27,36 @@ use crate::runtime::notify;
 use crate::storage::files::membership::{LEVEL, MembershipEntry};
 use crate::storage::recovery::directory::FoundingMember;
 
-/// Pause between two rounds of questions.
+/// Pause between polling rounds.
 const ROUND: Duration = Duration::from_millis(50);
 /// Pause once nothing has changed for a while.
 const ROUND_IDLE: Duration = Duration::from_millis(250);
-/// Pause of an applicant, which may wait for an operator for days.
+/// Idle pause for a joining node, which may wait days for an operator.
 const ROUND_APPLICANT: Duration = Duration::from_secs(1);
-/// Rounds without a change after which the pause grows.
+/// Number of rounds without a change after which the pause grows.
 const ROUNDS_BUSY: u32 = 100;
-/// A peer that does not answer a question within this time counts as silent, so that one hung peer does not hold up the others.
+/// Timeout for a peer's reply, so that one hung peer does not delay the others.
 const ANSWER_LIMIT: Duration = Duration::from_secs(1);
-/// A node that a running cluster has dialed founds none for this long.
+/// After a running cluster has dialed this node, it does not bootstrap a new cluster for this long.
 const KNOWN_TIME: Duration = Duration::from_secs(10);
 
 /// What an empty node knows when it starts.
 #[derive(Clone, Copy)]
 pub(crate) struct JoinConfig<'a> {
     pub(crate) endpoint: &'a Endpoint,
-    /// Ids of all members, this node's among them, sorted.
+    /// The sorted ids of all members, including this node.
     pub(crate) members: &'a [String],
-    /// What it wants of a running cluster.
+    /// Whether and how the node wants to join a running cluster.
     pub(crate) wish: Wish,
     /// The listeners of the peer port. `Peers::start` gets them afterwards.
     pub(crate) listeners: &'a [TcpListener],
 }
 
-/// Waits until this node may found a cluster, or until a peer shows that this node is a member of one. Returns its invitation; the caller
-/// stores it, then starts `Peers`. A node that no cluster knows, or whose command line contradicts its peers', logs that and waits until
-/// the cause is gone, or until `stop` is set ([`Error::Closed`]).
+/// Waits until this node may bootstrap a cluster, or until a peer shows that it is a member of one. Returns the invitation, which the
+/// caller must store before it starts `Peers`.
+///
+/// If no cluster admits this node, or its command line contradicts a peer's, this logs the reason and keeps waiting. Fails with
+/// [`Error::Closed`] once `stop` is set.
 pub(crate) fn found_or_join(config: &JoinConfig<'_>, stop: &AtomicBool) -> Result<Invitation> {
     let endpoint = config.endpoint;
     let own = FoundingMember { id: endpoint.id.clone(), uuid: endpoint.identity.uuid };
@@ -83,19 +85,19 @@ fn empty_hello(config: &JoinConfig<'_>) -> Hello {
     Hello { members: config.members.to_vec(), wish: Some(config.wish), ..config.endpoint.hello(LinkClass::Founding) }
 }
 
-/// Asks the peers.
+/// Polls the peers.
 struct Asker<'a> {
     config: &'a JoinConfig<'a>,
     empty: EmptyNode,
     answerer: &'a Answerer,
-    /// The id and the address of the node that leads the cluster which this one wants to join. Only the leader can admit it.
+    /// Id and address of the leader of the cluster to join. Only the leader can admit this node.
     leader: Option<(String, String)>,
-    /// Since when all peers have said that they are empty.
+    /// Since when all peers have reported that they are empty.
     found_since: Option<Instant>,
     notices: Notices,
 }
 
-/// The result of one round of questions.
+/// The result of one polling round.
 enum Round {
     Settled(Invitation),
     Changed,
@@ -126,13 +128,13 @@ impl Asker<'_> {
                 Round::Unchanged => unchanged += 1,
             }
             let idle = if applies { ROUND_APPLICANT } else { ROUND_IDLE };
-            // The hello of a founded node only makes this node ask again at once. It believes only answers from addresses that it dials, so
-            // a second process under a member's id cannot lead it into another cluster.
+            // A hello from a bootstrapped node only triggers the next poll early. This node trusts only replies from addresses that it
+            // dialed itself, so a second process using a member's id cannot lure it into another cluster.
             let _ = shown.recv_timeout(if unchanged < ROUNDS_BUSY { ROUND } else { idle });
         }
     }
 
-    /// Logs a step if it is new.
+    /// Acts on a step, and logs it if it is new.
     fn settle(&mut self, step: Step) -> Round {
         let found_since = self.found_since.take();
         let (level, text) = match step {
@@ -141,25 +143,25 @@ impl Asker<'_> {
                 if let Some(cluster) = self.answerer.known_to() {
                     (
                         log::Level::Warn,
-                        format!("founds no cluster, because {cluster} knows this node: name one of its members with --peers"),
+                        format!("not bootstrapping, because {cluster} knows this node: name one of its members with --peers"),
                     )
                 } else if since.elapsed() < self.config.endpoint.timing.listen {
                     return Round::Changed;
                 } else {
-                    log::info!(target: "founded", "founds cluster {:032x} with {} members", record.cluster, record.members.len());
+                    log::info!(target: "founded", "bootstrap: this node founds cluster {:032x} with {} members", record.cluster, record.members.len());
                     return Round::Settled(Invitation::founded(record));
                 }
             }
             Step::Adopt(invitation) => {
                 let cluster = invitation.founding.cluster;
                 if invitation.members.is_first() {
-                    log::info!(target: "founded", "joins cluster {cluster:032x}");
+                    log::info!(target: "founded", "bootstrap: joining cluster {cluster:032x}");
                 } else {
                     log::info!(target: "admitted", "{}", describe(&invitation, self.config.endpoint.identity.uuid));
                 }
                 return Round::Settled(*invitation);
             }
-            Step::Wait(peers) => (log::Level::Info, format!("not founded yet, waiting for {peers}; this once, all nodes are needed")),
+            Step::Wait(peers) => (log::Level::Info, format!("not bootstrapped yet, waiting for {peers}; bootstrap needs all nodes")),
             Step::Apply(text) => (log::Level::Info, text),
             Step::Refused(text) | Step::Mismatch(text) => (log::Level::Error, text),
         };
@@ -171,12 +173,12 @@ impl Asker<'_> {
         Round::Changed
     }
 
-    /// Asks one node for its cluster.
+    /// Asks one node which cluster it belongs to.
     fn ask(&mut self, peer: &str, address: &str) -> Answer {
         let stream = dial(self.config, peer, address).inspect(|stream| self.answerer.pin_certificate(peer, stream));
         match stream.and_then(|stream| introduce_as_empty(self.config, &stream, peer)) {
             Ok(Hello { invitation: Some(invitation), .. }) => Answer::Member(invitation),
-            Ok(welcome) if welcome.cluster != 0 => Answer::Silent("it belongs to a cluster and does not show it".to_owned()),
+            Ok(welcome) if welcome.cluster != 0 => Answer::Silent("it belongs to a cluster but sent no invitation".to_owned()),
             Ok(welcome) => Answer::Empty { uuid: welcome.uuid, members: welcome.members },
             Err(Unwelcome::Refused(Rejection { text, grounds })) => match grounds {
                 Some(Grounds::NoMember { leader, .. }) => {
@@ -191,7 +193,7 @@ impl Asker<'_> {
     }
 }
 
-/// Asks one node as if this one were empty: whether its cluster has this node as a member.
+/// Asks a peer whether this node is a member of its cluster, using the hello of an empty node.
 fn greet_as_empty(config: &JoinConfig<'_>, peer: &str, address: &str) -> std::result::Result<Hello, Unwelcome> {
     dial(config, peer, address).and_then(|stream| introduce_as_empty(config, &stream, peer))
 }
@@ -205,8 +207,8 @@ fn introduce_as_empty(config: &JoinConfig<'_>, stream: &Stream, peer: &str) -> s
     greet(stream, empty_hello(config), peer, ANSWER_LIMIT.min(config.endpoint.timing.handshake))
 }
 
-/// Called by a node that would lead alone, before it does so. Its directory may be an old copy, from before the cluster had other members.
-/// Asks the nodes of `--peers` and those in `seen`, the newest membership that it knows. An error if one of them knows a newer one.
+/// Checks, before a node leads as the only voter, that its data directory is not an old copy from before the cluster had other members.
+/// Asks the nodes in `--peers` and in `seen`, the newest membership that it knows. Fails if any of them knows a newer membership.
 pub(crate) fn check_alone(config: &JoinConfig<'_>, cluster: u128, seen: &MembershipEntry) -> Result<()> {
     let known = seen.membership.members.iter().map(|member| (member.id.as_str(), member.address.as_str()));
     let named = config.members.iter().map(|id| (id.as_str(), id.as_str()));
@@ -225,7 +227,7 @@ pub(crate) fn check_alone(config: &JoinConfig<'_>, cluster: u128, seen: &Members
     newer.map_or(Ok(()), |newer| Err(old_copy(&config.endpoint.id, &newer, cluster)))
 }
 
-/// A node would lead alone, and `other` shows that its cluster has more members by now.
+/// The error for a node that would lead alone although `other` shows that the cluster has gained members.
 pub(crate) fn old_copy(id: &str, other: &str, cluster: u128) -> Error {
     Error::Directory(format!(
         "the data directory of {id} is an old copy: {other} knows later members of cluster {cluster:032x}. Start it with its newest \
@@ -233,18 +235,18 @@ pub(crate) fn old_copy(id: &str, other: &str, cluster: u128) -> Error {
     ))
 }
 
-/// How this node became a member, for people.
+/// Describes how this node became a member, for the log.
 fn describe(invitation: &Invitation, uuid: u128) -> String {
     let Some(member) = invitation.members.membership.with_uuid(uuid) else { return "admitted".to_owned() };
-    let place = member.replaces.map_or(String::new(), |old| format!(" in the place of {}", old.0));
-    format!("admitted to cluster {:032x} as member {}{place}; catches up", invitation.founding.cluster, member.number.0)
+    let place = member.replaces.map_or(String::new(), |old| format!(", replacing member {}", old.0));
+    format!("admitted to cluster {:032x} as member {}{place}; catching up", invitation.founding.cluster, member.number.0)
 }
 
-/// Refuses a cluster whose records this program may not understand.
+/// Refuses to join a cluster whose feature level is newer than this binary supports.
 fn check_level(invitation: Invitation) -> Result<Invitation> {
     let level = invitation.members.membership.level;
     if level > LEVEL {
-        return Err(Error::Config(format!("this cluster uses level {level}, and this program knows level {LEVEL}: update it")));
+        return Err(Error::Config(format!("this cluster uses feature level {level}, but this binary supports {LEVEL}: upgrade it")));
     }
     Ok(invitation)
 }
@@ -254,21 +256,21 @@ struct Known {
     /// The id of one of its nodes.
     by: String,
     cluster: u128,
-    /// When one of its nodes dialed this one last.
+    /// When one of its nodes last dialed this one.
     at: Instant,
 }
 
-/// Answers the peers while this node is empty.
+/// Replies to peers while this node is empty.
 struct Answerer {
     hello: Hello,
     timing: Timing,
     shown: Sender<()>,
     /// The running cluster whose nodes dial this one.
     known: Mutex<Option<Known>>,
-    /// The certificate that each node of `--peers` has shown at its address.
+    /// The certificate that each node in `--peers` presented when it was dialed.
     certificates: Mutex<BTreeMap<String, CertificateDer<'static>>>,
     strangers: Throttle,
-    /// Set when the search for a cluster has ended. From then on this node cuts connections itself, so their errors are not logged.
+    /// Set when the search for a cluster is over. This node then closes the connections itself, so their errors are not logged.
     settled: AtomicBool,
 }
 
@@ -286,7 +288,8 @@ impl Answerer {
         }
     }
 
-    /// Several nodes of one cluster dial this one in turn; the first stands for all, so that the log names it once.
+    /// Records that a running cluster dialed this node. Several of its nodes dial in turn; only the first id is kept, so that the log line
+    /// does not repeat.
     fn note(&self, hello: &Hello) {
         let mut known = self.known.lock();
         let before = known.take().filter(|known| known.cluster == hello.cluster && known.at.elapsed() < KNOWN_TIME);
@@ -294,7 +297,7 @@ impl Answerer {
         *known = Some(Known { by, cluster: hello.cluster, at: Instant::now() });
     }
 
-    /// A node of a running cluster that has dialed this one lately.
+    /// Describes the running cluster that has recently dialed this node, if any.
     fn known_to(&self) -> Option<String> {
         let known = self.known.lock();
         known
@@ -303,35 +306,35 @@ impl Answerer {
             .map(|known| format!("{} of cluster {:032x}", known.by, known.cluster))
     }
 
-    /// This node has dialed `peer` on this connection.
+    /// Remembers the certificate that `peer` presented on a connection that this node dialed.
     fn pin_certificate(&self, peer: &str, stream: &Stream) {
         if let Some(certificate) = stream.certificate().filter(|_| self.hello.members.iter().any(|member| member == peer)) {
             self.certificates.lock().insert(peer.to_owned(), certificate);
         }
     }
 
-    /// Whether the dialer is the node `id`, as far as TLS can tell. A certificate without the node's URI may belong to another service on
-    /// that host, so it counts only if the node has shown the same one at its address.
+    /// Whether the dialer is the node `id`, as far as TLS can tell. A certificate without the node URI may belong to another service on
+    /// that host, so it is accepted only if the node presented the same one when it was dialed.
     fn is_peer(&self, stream: &Stream, id: &str) -> bool {
         stream.certificate().is_none_or(|shown| stream.names_node(id) || self.certificates.lock().get(id) == Some(&shown))
     }
 
-    /// Tells this node's uuid only to the nodes with which it founds a cluster. The leader of a cluster gets a proof that this node is
-    /// here.
+    /// Replies to a hello. Only the other initial members learn this node's uuid. The leader of a running cluster gets just a proof that
+    /// this node is at this address.
     fn answer(&self, stream: &Stream, hello: &Hello) -> exchange::Answer {
         let own = &self.hello;
         let here = Some(Grounds::Empty(prove(Purpose::Presence, own.uuid, hello)));
         if hello.cluster != 0 || hello.link != LinkClass::Founding {
             self.note(hello);
-            // Ignore errors: a full channel holds a wake-up already.
+            // A full channel already holds a wake-up.
             let _ = self.shown.try_send(());
-            return Err(Rejection { text: format!("{} belongs to no cluster yet", own.id), grounds: here });
+            return Err(Rejection { text: format!("{} does not belong to a cluster yet", own.id), grounds: here });
         }
         if let Some(cluster) = self.known_to() {
             return Err(Rejection { text: format!("{cluster} knows {}", own.id), grounds: here });
         }
         if !own.members.contains(&hello.id) {
-            return Err(format!("{} is started with the members {}: give all nodes the same set", own.id, own.members.join(",")).into());
+            return Err(format!("{} was started with the members {}: give all nodes the same set", own.id, own.members.join(",")).into());
         }
         if !self.is_peer(stream, &hello.id) {
             return Err(Rejection { text: format!("{} has not seen this certificate at {} yet", own.id, hello.id), grounds: here });

@@ -1,4 +1,4 @@
-//! Opens links to new members, and ends those with nodes that have left.
+//! Opens links to new members and closes the links to nodes that have left.
 
 use crate::error::Result;
 use crate::peers::dialer::Dialer;
@@ -16,17 +16,17 @@ use parking_lot::Mutex;
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
-/// Messages that may wait for the control link. They are small, and only the newest matter.
+/// Capacity of a control link's queue. The messages are small, and only the newest matter.
 const CONTROL_QUEUE: usize = 1024;
-/// Messages that may wait for the bulk link. Each holds its records, whose bytes the core bounds. If the queue of a slow link ran full,
-/// the core would send the same entries again.
+/// Capacity of a bulk link's queue. Each message pins its records, whose total size the Raft core limits. If the queue of a slow link
+/// filled up, the core would resend the same entries.
 pub(super) const BULK_QUEUE: usize = 256;
-const _: () = assert!(BULK_QUEUE >= 2 * raft::APPENDS_UNDER_WAY_MAX, "the core fills the queue of a slow link by itself");
+const _: () = assert!(BULK_QUEUE >= 2 * raft::APPENDS_UNDER_WAY_MAX, "the Raft core alone could fill the queue of a slow link");
 
-/// Opens links to new members, and ends those with nodes that have left. An error comes from the system, which has no further thread.
+/// Brings the links in line with the known members. Fails if a thread cannot be started.
 pub(crate) fn follow_members(shared: &Arc<Shared>) -> Result<()> {
     let mut links = shared.links.0.write();
-    // Read under the lock: another thread may know more by now.
+    // Read under the lock, because another thread may have learned a newer membership.
     let roll = shared.roll();
     shared.marks.follow(&roll);
     if let Some(tls) = &shared.endpoint.tls {
@@ -39,12 +39,12 @@ pub(crate) fn follow_members(shared: &Arc<Shared>) -> Result<()> {
         let stays = roll.member(*peer).is_some();
         if !stays {
             links.end();
-            // It dials again, and is told that it was removed.
+            // The peer redials and is then told that it was removed.
             shared.registry.sever(*peer);
         }
         stays
     });
-    // A member with the id of this node has the same address: it is the disk whose place this one takes, or the other way round.
+    // Skip a member with this node's id. It has the same address: one of the two disks is replacing the other.
     for member in roll.members().filter(|member| member.id != shared.endpoint.id) {
         if let Entry::Vacant(free) = links.entry(member.number) {
             free.insert(Arc::new(start(shared, member.number, &member.id)?));
@@ -54,10 +54,10 @@ pub(crate) fn follow_members(shared: &Arc<Shared>) -> Result<()> {
     Ok(())
 }
 
-/// Lets this node dial a forwarding link to `member` while that may lead.
+/// Keeps a forwarding link to `member` while it can become leader.
 fn follow_forwarding(shared: &Arc<Shared>, member: &Member, links: &PeerLinks) -> Result<()> {
     let peer = member.number;
-    // A node that is behind may not have heard of its leader's promotion.
+    // A lagging node may not have heard that its leader was promoted to voter.
     links.forward.set_voter(member.role == Role::Voter || shared.position.latest().leader == Some(peer));
     let Some(service) = shared.link_service() else { return Ok(()) };
     links.forward.start_dialer_once(|| {
@@ -68,7 +68,7 @@ fn follow_forwarding(shared: &Arc<Shared>, member: &Member, links: &PeerLinks) -
     })
 }
 
-/// Opens and ends links. Without a further thread, the next attempt follows soon.
+/// Like [`sync_links`], but only logs a failure. A periodic task retries.
 pub(crate) fn try_to_follow(shared: &Arc<Shared>) {
     if let Err(error) = follow_members(shared)
         && shared.notices.changed("links to new members", &error.to_string())

@@ -1,4 +1,4 @@
-//! The outbound links as all threads but their workers see them: two for each other member, and the forwarding links.
+//! Handles to the outbound links: a control and a bulk link for each peer, and its forwarding links.
 
 use crate::error::Result;
 use crate::net::stream::SocketInUse;
@@ -19,40 +19,40 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 
-/// The worker sends all messages with more bytes of records than this.
+/// Maximum bytes of records in a direct send. Larger messages go through the worker.
 const DIRECT_BYTES: u64 = 32 << 10;
 
-/// An item of a worker's queue.
+/// An item in a worker's queue.
 #[derive(Debug)]
 pub(crate) enum Work {
     Send(Outgoing),
     Note(Note),
     Vitals(Box<Vitals>),
     Members(MembershipEntry),
-    /// The rest of a message that was sent in part.
+    /// Send the tail of a partially written message.
     Finish,
-    /// The connection of this attempt has ended.
+    /// The connection with this attempt number has closed.
     Ended(u64),
 }
 
 impl Work {
-    /// Whether later messages must wait behind it.
+    /// Whether later messages must be queued after this item instead of being sent directly.
     pub(crate) fn counts(&self) -> bool {
         !matches!(self, Work::Ended(_))
     }
 }
 
-/// A link to a peer, as all threads but its worker see it.
+/// The handle through which other threads send on an outbound link.
 #[derive(Clone)]
 pub(crate) struct LinkHandle {
     pub(crate) queue: Sender<Work>,
-    /// The right to write to the connection.
+    /// Serializes writes to the connection.
     pub(crate) direct: Arc<DirectSend>,
-    /// Whether there is a connection. A hint only: the worker drops messages that were queued after the connection ended.
+    /// Whether there is a connection. Only a hint: the worker drops messages that were queued after the connection closed.
     pub(crate) connected: Arc<AtomicBool>,
     /// The socket in use.
     pub(crate) socket: SocketInUse,
-    /// The link has ended for good: the peer is no member any more, or this node stops.
+    /// The link is closed permanently, because the peer has left the cluster or this node is stopping.
     pub(crate) ended: Arc<AtomicBool>,
 }
 
@@ -61,7 +61,7 @@ impl LinkHandle {
         LinkHandle { queue, direct: Arc::default(), connected: Arc::default(), socket: Arc::default(), ended: Arc::default() }
     }
 
-    /// Ends the link for good, and its worker with it.
+    /// Closes the link permanently and makes its worker exit.
     pub(crate) fn end(&self) {
         self.ended.store(true, Ordering::SeqCst);
         if let Some(socket) = &*self.socket.lock() {
@@ -70,7 +70,7 @@ impl LinkHandle {
         let _ = self.queue.try_send(Work::Ended(0));
     }
 
-    /// Sends a message now or queues it for the worker. False if there is no connection or no room.
+    /// Sends a message directly or queues it for the worker. Returns false if there is no connection or the queue is full.
     pub(crate) fn send(&self, outgoing: Outgoing) -> bool {
         if !self.connected.load(Ordering::SeqCst) {
             return false;
@@ -83,7 +83,7 @@ impl LinkHandle {
         }
     }
 
-    /// Queues an item for the worker. False if there is no room.
+    /// Queues an item for the worker. Returns false if the queue is full.
     pub(crate) fn enqueue(&self, work: Work) -> bool {
         self.direct.will_wait();
         let queued = self.queue.try_send(work).is_ok();
@@ -94,32 +94,32 @@ impl LinkHandle {
     }
 }
 
-/// Appends a message with its records.
+/// Appends a message and its records to `buffer`.
 pub(crate) fn encode(outgoing: &Outgoing, buffer: &mut Vec<u8>) -> Result<()> {
     let records = |out: &mut Vec<u8>| outgoing.records.iter().try_for_each(|piece| piece.write_to(out));
     messages::encode(buffer, &outgoing.envelope, records)
 }
 
 pub(crate) struct PeerLinks {
-    /// For votes, heartbeats, read rounds and all answers.
+    /// For votes, heartbeats, ReadIndex rounds and all replies.
     pub(crate) control: LinkHandle,
     pub(crate) bulk: LinkHandle,
     pub(crate) forward: Arc<ForwardLinks>,
-    /// Wake the workers that pause before they dial again.
+    /// Wake the two workers from their backoff.
     pub(crate) kicks: [Sender<()>; 2],
     pub(crate) threads: Mutex<Vec<JoinHandle<()>>>,
 }
 
 impl PeerLinks {
-    /// Lets the workers dial again at once.
+    /// Makes the workers redial immediately.
     fn kick(&self) {
         for kick in &self.kicks {
-            // A full channel holds a wake-up already.
+            // A full channel already holds a wake-up.
             let _ = kick.try_send(());
         }
     }
 
-    /// Ends all links for good. The threads end soon.
+    /// Closes all links to this peer permanently. Their threads exit soon.
     pub(crate) fn end(&self) {
         [&self.control, &self.bulk].into_iter().for_each(LinkHandle::end);
         self.forward.end();
@@ -140,14 +140,14 @@ impl Links {
         self.0.read().iter().map(|(peer, links)| (*peer, Arc::clone(links))).collect()
     }
 
-    /// Makes the workers dial this peer again at once.
+    /// Makes the workers redial this peer immediately.
     pub(crate) fn kick(&self, peer: NodeId) {
         if let Some(links) = self.of(peer) {
             links.kick();
         }
     }
 
-    /// Ends all links and waits for their threads.
+    /// Closes all links and joins their threads.
     pub(crate) fn stop(&self) {
         let all = std::mem::take(&mut *self.0.write());
         all.values().for_each(|links| links.end());

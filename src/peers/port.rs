@@ -1,5 +1,5 @@
-//! The peer port: gives each connection its thread. Only a few connections may be open that have not introduced themselves, so a flood of
-//! strangers costs neither threads nor memory. Reads nothing from a connection.
+//! The peer port: starts a thread for each connection. The number of unauthenticated connections is limited, so a flood of them cannot
+//! exhaust threads or memory. This module reads nothing from a connection.
 
 use std::net::{Shutdown, TcpListener};
 use std::sync::Arc;
@@ -13,21 +13,21 @@ use crate::net::tls::Tls;
 use crate::runtime::notices::Throttle;
 use crate::runtime::threads::{CONNECTION_STACK, spawn_with_stack};
 
-/// Most connections that have not introduced themselves yet. A further one takes the place of another: silent strangers keep no peer out.
+/// Maximum number of unauthenticated connections. A new one evicts another, so that silent connections cannot lock peers out.
 pub(crate) const PENDING_MAX: usize = 64;
-/// How long a new connection waits for the end of the one that gives way.
+/// How long a new connection waits for the evicted one to close.
 const GIVE_WAY_TIME: Duration = Duration::from_millis(200);
-/// How long a stop waits for the connections' threads.
+/// How long `stop` waits for the connections' threads.
 const STOP_LIMIT: Duration = Duration::from_secs(5);
 
-/// Serves one connection until it ends.
+/// Serves one connection until it closes.
 pub(crate) type Serve = dyn Fn(&Arc<Stream>, &mut Pending) + Send + Sync;
 
-/// Counts a connection among those that have not introduced themselves, until it is settled or dropped.
+/// Counts a connection against [`PENDING_MAX`] until it is released or dropped.
 pub(crate) struct Pending(Option<OpenConnection<Arc<Stream>>>);
 
 impl Pending {
-    /// The connection has introduced itself.
+    /// Called once the connection is authenticated.
     pub(crate) fn settle(&mut self) {
         self.0 = None;
     }
@@ -40,8 +40,8 @@ pub(crate) struct PeerPort {
 }
 
 impl PeerPort {
-    /// Starts to accept. The listeners stay the caller's and may be given to another port once this one has stopped; connections that
-    /// arrive between wait in the backlog.
+    /// Starts accepting. The caller keeps the listeners and may pass them to another port after this one has stopped; connections that
+    /// arrive in between wait in the backlog.
     pub(crate) fn start(listeners: &[TcpListener], tls: Option<&Arc<Tls>>, serve: Arc<Serve>) -> Result<PeerPort> {
         let connections = Connections::new();
         let open = Arc::clone(&connections);
@@ -51,10 +51,10 @@ impl PeerPort {
         let take = move |socket| {
             if strangers.count() >= PENDING_MAX {
                 if let Some(left_out) = complaints.allow() {
-                    let reason = format!("{PENDING_MAX} connections have not introduced themselves");
+                    let reason = format!("{PENDING_MAX} connections have not completed the handshake");
                     log::warn!(
                         target: "stranger_closed",
-                        "peer port: a connection is closed, because {reason}{left_out}"
+                        "peer port: a connection is evicted, because {reason}{left_out}"
                     );
                 }
                 let open = strangers.all();
@@ -72,7 +72,7 @@ impl PeerPort {
         Ok(PeerPort { acceptor: Some(Acceptor::start("peer", listeners, take)?), connections })
     }
 
-    /// Accepts no more, cuts all connections, and waits for their threads.
+    /// Stops accepting, closes all connections and waits for their threads.
     pub(crate) fn stop(&mut self) {
         let Some(acceptor) = self.acceptor.take() else { return };
         acceptor.stop();
@@ -95,7 +95,7 @@ mod tests {
     use std::io::{Read, Write};
     use std::net::TcpStream;
 
-    /// The silent connections of this test have no time limit, so they end only when they give way.
+    /// The silent connections in this test have no timeout, so they close only when they are evicted.
     #[test]
     fn a_connection_is_served_although_silent_ones_have_taken_all_places() {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");

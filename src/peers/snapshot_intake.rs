@@ -1,5 +1,5 @@
-//! The snapshot being received: one at a time, on one connection. The files of a broken transfer are kept for a while, so that the transfer
-//! can continue. No lock in here is held over I/O.
+//! Ensures that only one connection at a time receives a snapshot. The files of an interrupted transfer are kept for a while, so that it
+//! can resume. No lock here is held during I/O.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -12,7 +12,7 @@ use crate::peers::wire::snapshot::Begin;
 use crate::raft::NodeId;
 use crate::storage::compaction::snapshot::SnapshotWriter;
 
-/// A snapshot that has arrived in part. Dropping it removes its files.
+/// A partially received snapshot. Dropping it removes its files.
 #[derive(Debug)]
 pub(crate) struct PartialSnapshot {
     pub(crate) from: NodeId,
@@ -27,9 +27,9 @@ pub(crate) struct PartialSnapshot {
 /// Why a connection may not receive a snapshot now.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Denied {
-    /// An older connection of the same transfer still waits for the disk. The sender should try again soon.
+    /// An older connection of the same transfer is still waiting for the disk. The sender should retry soon.
     Busy,
-    /// The snapshot cannot be received; the reason as text.
+    /// The snapshot cannot be received, for this reason.
     Refused(String),
 }
 
@@ -44,14 +44,16 @@ pub(crate) struct Intake {
 struct State {
     /// The transfer being received, and its connection.
     current: Option<(Begin, Arc<Stream>)>,
-    /// The rest of a broken transfer, and when it broke.
+    /// An interrupted transfer, and when it was interrupted.
     kept: Option<(PartialSnapshot, Instant)>,
 }
 
 impl Intake {
-    /// Claims the right to receive a snapshot, and returns what has already arrived of it. `make` begins a new one, or returns why it
-    /// cannot. Any other connection that receives is cut, unless its snapshot has a newer term; the claim waits up to `patience` for its
-    /// end. The caller must [`Intake::release`] the right.
+    /// Claims the intake for this connection, and returns what has already arrived of the snapshot. `make` starts a new snapshot, or says
+    /// why it cannot.
+    ///
+    /// Any other receiving connection is closed, unless its snapshot has a newer term; this waits up to `timeout` for it to let go. On
+    /// success the caller must call [`SnapshotIntake::release`].
     pub(crate) fn claim(
         &self,
         from: NodeId,
@@ -83,7 +85,7 @@ impl Intake {
         {
             return Ok(partial);
         }
-        // The files of the other snapshot are gone now, which may have made room.
+        // The other snapshot's files have been removed by now, which may have freed enough disk space.
         match make() {
             Ok(writer) => Ok(PartialSnapshot { from, begin, writer, bytes: 0, begun: Instant::now() }),
             Err(reason) => {
@@ -98,16 +100,16 @@ impl Intake {
         self.state.lock().current.is_some()
     }
 
-    /// Gives the right back, and keeps a partial snapshot that may continue.
+    /// Releases the claim, and keeps `partial` so that its transfer can resume.
     pub(crate) fn release(&self, partial: Option<PartialSnapshot>) {
         let mut state = self.state.lock();
-        assert!(state.current.is_some(), "the right to receive a snapshot was given back twice");
+        assert!(state.current.is_some(), "the snapshot intake was released twice");
         state.current = None;
         state.kept = partial.map(|partial| (partial, Instant::now()));
         self.freed.notify_all();
     }
 
-    /// Removes a partial snapshot that has not continued for `age`.
+    /// Removes a partial snapshot whose transfer has not resumed for `age`.
     pub(crate) fn drop_older_than(&self, age: Duration) {
         let mut state = self.state.lock();
         let old = state.kept.take_if(|(_, since)| since.elapsed() >= age);
@@ -115,7 +117,7 @@ impl Intake {
         if let Some((partial, _)) = old {
             log::info!(
                 target: "snapshot_failed",
-                "the partial snapshot up to {} is removed: it has not continued for {age:?}",
+                "the partial snapshot up to {} is removed: its transfer has not resumed for {age:?}",
                 partial.begin.last
             );
         }

@@ -1,10 +1,10 @@
-//! Log output: a bounded queue, and a thread that writes its lines to standard error. If standard error blocks (a stopped pipe, a hung
-//! terminal), the queue fills and lines are lost, but a thread that logs never waits.
+//! Log output: a bounded queue, and a thread that writes its lines to standard error. If standard error blocks (a stalled pipe, a hung
+//! terminal), the queue fills up and lines are dropped, but a thread that logs never blocks.
 //!
-//! Messages quote strangers, for instance the id in a hello. So control characters are escaped here: no message can forge a line or control
-//! a terminal. Long messages are cut, so that strangers cannot fill a disk with log lines.
+//! Messages can quote untrusted input, such as the id in a hello. Control characters are therefore escaped, so that no message can forge a
+//! line or control a terminal, and long messages are truncated, so that nobody can fill a disk with them.
 //!
-//! The target of a line is the name of its event, see [`crate::runtime::events`].
+//! The target of a line is the name of its event; see [`crate::runtime::events`].
 
 use std::io::{self, Write};
 use std::sync::OnceLock;
@@ -19,23 +19,23 @@ use crate::error::Result;
 use crate::runtime::events::is_event;
 use crate::runtime::threads::spawn;
 
-/// Lines that may wait for standard error.
+/// Capacity of the queue, in lines.
 const QUEUE_LINES: usize = 4096;
-/// Longest message in bytes. Its last letter may exceed this.
+/// Maximum length of a message in bytes. The last character may exceed it.
 const MESSAGE_MAX: usize = 4096;
 
-/// Lines that were lost since the start of the process.
+/// Lines dropped since the process started.
 static LINES_LOST: AtomicU64 = AtomicU64::new(0);
 static QUEUE: OnceLock<Sender<Vec<u8>>> = OnceLock::new();
 /// Whether lines are JSON objects.
 static JSON: AtomicBool = AtomicBool::new(false);
 
-/// The form of log lines.
+/// The format of log lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Format {
-    /// For people
+    /// Human-readable text
     Text,
-    /// One object a line: time, level, event, message
+    /// One JSON object per line: time, level, event, message
     Json,
 }
 
@@ -65,7 +65,7 @@ pub fn install(level: log::LevelFilter, format: Format) -> Result<()> {
         env_logger::WriteStyle::Never
     };
     let _ = QUEUE.set(sender.clone());
-    // The macros compare with this level, which can change while the program runs.
+    // The `log` macros filter by the global maximum level, which can change at run time.
     builder(log::LevelFilter::Trace, style, Sink(sender)).init();
     log::set_max_level(level);
     Ok(())
@@ -84,19 +84,19 @@ fn builder(level: log::LevelFilter, style: env_logger::WriteStyle, sink: Sink) -
     builder
 }
 
-/// A line as a JSON object. Lines for developers have a module as their target, and no event.
+/// Formats a line as a JSON object. Debug lines have a module path as their target, and no event.
 fn object(level: log::Level, target: &str, message: &str) -> String {
     let time = humantime::format_rfc3339_millis(SystemTime::now()).to_string();
     let event = is_event(target).then_some(target);
     json!({"time": time, "level": level.as_str().to_lowercase(), "event": event, "message": escaped(message)}).to_string()
 }
 
-/// The line as [`say`] prints it: a JSON object, or text without time and level.
+/// Formats a line for [`say`]: a JSON object, or text without time and level.
 fn plain(level: log::Level, event: &str, line: &str) -> String {
     if JSON.load(Ordering::Relaxed) { object(level, event, line) } else { escaped(line) }
 }
 
-/// The text with all control characters escaped, cut to [`MESSAGE_MAX`].
+/// Escapes all control characters, and truncates the text to [`MESSAGE_MAX`].
 pub(crate) fn escaped(text: &str) -> String {
     let mut clean = String::with_capacity(text.len().min(MESSAGE_MAX));
     for letter in text.chars() {
@@ -121,18 +121,18 @@ fn write_lines(lines: &Receiver<Vec<u8>>) {
         let missing = lines_lost() - told;
         if missing > 0 {
             told += missing;
-            let text = format!("{missing} log lines were lost: standard error did not take them in time");
+            let text = format!("{missing} log lines were lost, because standard error was blocked");
             let _ = writeln!(io::stderr(), "{}", plain(log::Level::Warn, "lines_lost", &text));
         }
     }
 }
 
-/// How many lines were lost since the start of the process, because standard error did not take them in time.
+/// Returns how many lines have been dropped since the process started, because standard error was blocked.
 pub fn lines_lost() -> u64 {
     LINES_LOST.load(Ordering::Relaxed)
 }
 
-/// Prints a line at every log level, through the same queue.
+/// Prints a line regardless of the log level, through the same queue.
 pub fn say(event: &str, line: &str) {
     let line = plain(log::Level::Info, event, line);
     if let Some(queue) = QUEUE.get() {
@@ -142,8 +142,8 @@ pub fn say(event: &str, line: &str) {
     }
 }
 
-/// Prints a line right before the process ends, after all earlier lines. Gives up after a short time: a blocked standard error must not
-/// keep the process alive.
+/// Prints a final line before the process exits, after all earlier lines. Gives up after a short time, because a blocked standard error
+/// must not keep the process alive.
 pub fn say_now(line: &str) {
     print_last(plain(log::Level::Error, "ends", line));
 }
@@ -161,22 +161,22 @@ fn print_last(line: String) {
     }
 }
 
-/// Prints each panic in one line; a panic in any thread ends the process. `RUST_BACKTRACE=1` adds the backtrace.
+/// Makes a panic in any thread print one line and abort the process. `RUST_BACKTRACE=1` adds the backtrace.
 pub fn install_panic_hook() {
     std::panic::set_hook(Box::new(|panic| {
         let trace = std::backtrace::Backtrace::capture();
         let trace = if trace.status() == std::backtrace::BacktraceStatus::Captured { format!("\n{trace}") } else { String::new() };
         let thread = std::thread::current();
-        // The place and the message stand in lines of their own.
+        // The standard format puts the location and the message on separate lines.
         let panic = panic.to_string().replacen('\n', " ", 1);
         let text = format!("fatal: a bug in ApexKV, thread {}: {panic}", thread.name().unwrap_or("?"));
         print_last(plain(log::Level::Error, "ends", &text) + &trace);
-        // Release builds abort here anyway. Test builds unwind, and a node must not go on without one of its threads.
+        // Release builds abort anyway. Test builds would unwind, and a node must not keep running without one of its threads.
         std::process::abort();
     }));
 }
 
-/// Waits until all log lines have been written, for a short time at most. For the end of the process.
+/// Waits briefly for the queued log lines to be written. Call this before the process exits.
 pub fn drain() {
     let deadline = Instant::now() + Duration::from_millis(300);
     while QUEUE.get().is_some_and(|queue| !queue.is_empty()) && Instant::now() < deadline {

@@ -1,7 +1,9 @@
-//! Queues whose receiver sleeps as soon as they are empty. A channel of `crossbeam-channel` carries the messages, but its receivers spin
-//! and yield the processor several times before they sleep. That costs more than it saves if there are more threads than processors: the
-//! scheduler runs a thread that yielded last, and a thread that was woken first. Each queue has one receiver. A receiver may have two
-//! queues, called lanes; the first has priority.
+//! Single-consumer queues whose receiver parks as soon as they are empty.
+//!
+//! A `crossbeam-channel` carries the messages, but its own receivers spin and yield several times before they park. With more threads than
+//! cores that costs more than it saves, because the scheduler runs a thread that yielded last and a thread that was woken first.
+//!
+//! A receiver may have two queues, called lanes. The first has priority.
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -13,15 +15,15 @@ use crossbeam_channel::{RecvError, SendError, TryRecvError};
 pub use crossbeam_channel::{RecvTimeoutError, TrySendError};
 use parking_lot::Mutex;
 
-/// This many messages of the first lane may overtake a message of the second.
+/// Maximum number of consecutive first-lane messages that may overtake a message in the second lane.
 const OVERTAKING_MAX: u32 = 16;
 
-/// Wakes the receiver if it sleeps.
+/// Wakes the receiver if it is parked.
 #[derive(Debug, Default)]
 struct Bell {
-    /// Whether the receiver is about to sleep or asleep.
+    /// Whether the receiver is parked or about to park.
     sleeping: AtomicBool,
-    /// The thread that slept last; set before `sleeping`.
+    /// The thread that parked last. Set before `sleeping`.
     receiver: Mutex<Option<Thread>>,
 }
 
@@ -31,7 +33,7 @@ impl Bell {
         // Pairs with the fence in `Receiver::sleep`: either this thread sees that the receiver sleeps, or the receiver sees the message.
         fence(Ordering::SeqCst);
         if self.sleeping.load(Ordering::Relaxed) && self.sleeping.swap(false, Ordering::Acquire) {
-            // Not under the lock: the woken thread may run at once and take the lock.
+            // Unpark outside the lock, because the woken thread may run immediately and take it.
             let receiver = self.receiver.lock().clone();
             if let Some(receiver) = receiver {
                 receiver.unpark();
@@ -40,7 +42,7 @@ impl Bell {
     }
 }
 
-/// Rings when a sender is dropped: after the last one the receiver must wake up.
+/// Wakes the receiver when a sender is dropped, so that it notices when the last one is gone.
 #[derive(Debug)]
 struct Farewell(Arc<Bell>);
 
@@ -53,7 +55,7 @@ impl Drop for Farewell {
 /// The sending end of a queue.
 #[derive(Debug)]
 pub struct Sender<T> {
-    // Dropped in this order.
+    // Field order matters: the channel must disconnect before the receiver is woken.
     channel: crossbeam_channel::Sender<T>,
     farewell: Farewell,
 }
@@ -80,8 +82,8 @@ impl<T> Sender<T> {
     }
 }
 
-/// The receiving end of a queue: messages arrive in the order in which they were sent. It may move to another thread, but threads cannot
-/// share it, because the bell wakes only one.
+/// The receiving end of a queue. Messages arrive in the order in which they were sent. It is `Send` but not `Sync`, because only one thread
+/// can be woken.
 #[derive(Debug)]
 pub struct Receiver<T> {
     channel: crossbeam_channel::Receiver<T>,
@@ -90,7 +92,7 @@ pub struct Receiver<T> {
     /// How many messages in a row were taken from the first lane.
     overtaking: Cell<u32>,
     bell: Arc<Bell>,
-    /// The thread that the bell knows.
+    /// The thread that is registered in `wakeup`.
     sleeper: Cell<Option<ThreadId>>,
 }
 
@@ -100,7 +102,7 @@ impl<T> Receiver<T> {
         self.receive(None).map_err(|_| RecvError)
     }
 
-    /// Waits for a message, for `timeout` at most.
+    /// Waits up to `timeout` for a message.
     pub fn recv_timeout(&self, timeout: Duration) -> Result<T, RecvTimeoutError> {
         self.receive(Instant::now().checked_add(timeout))
     }
@@ -134,12 +136,12 @@ impl<T> Receiver<T> {
         std::iter::from_fn(|| self.recv().ok())
     }
 
-    /// How many messages wait.
+    /// Returns the number of queued messages.
     pub fn len(&self) -> usize {
         self.channel.len() + self.second.as_ref().map_or(0, crossbeam_channel::Receiver::len)
     }
 
-    /// Whether none waits.
+    /// Whether no message is queued.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
@@ -160,8 +162,8 @@ impl<T> Receiver<T> {
         }
     }
 
-    /// Sleeps until the bell rings or the deadline passes. Returns at once if a message arrived before the senders could see that this
-    /// thread sleeps.
+    /// Parks until a sender wakes this thread or the deadline passes. Returns immediately if a message arrived before the senders could see
+    /// the `sleeping` flag.
     fn sleep(&self, deadline: Option<Instant>) -> Option<Result<T, RecvError>> {
         let own = thread::current();
         if self.sleeper.get() != Some(own.id()) {
@@ -186,13 +188,13 @@ impl<T> Receiver<T> {
     }
 }
 
-/// An unbounded queue, for messages whose number is bounded elsewhere.
+/// Creates an unbounded queue, for messages whose number is limited elsewhere.
 pub fn unbounded<T>() -> (Sender<T>, Receiver<T>) {
     with(crossbeam_channel::unbounded())
 }
 
-/// Two unbounded queues with one receiver. Messages of the first sender overtake messages of the second, but one in `OVERTAKING_MAX`
-/// comes from the second lane even if the first is never empty.
+/// Creates two unbounded queues with one receiver. Messages from the first sender have priority, but after `OVERTAKING_MAX` of them one is
+/// taken from the second lane, so that it cannot starve.
 pub fn two_lanes<T>() -> (Sender<T>, Sender<T>, Receiver<T>) {
     let (first, mut receiver) = unbounded();
     let (channel, second) = crossbeam_channel::unbounded();
@@ -201,9 +203,10 @@ pub fn two_lanes<T>() -> (Sender<T>, Sender<T>, Receiver<T>) {
     (first, second, receiver)
 }
 
-/// A queue for `capacity` messages, at least one: with none, a sender could only hand its message to a receiver that is awake.
+/// Creates a queue for `capacity` messages. Panics if that is zero: a sender could then only hand its message to a receiver that is already
+/// awake.
 pub fn bounded<T>(capacity: usize) -> (Sender<T>, Receiver<T>) {
-    assert!(capacity > 0, "a queue without room never wakes its receiver");
+    assert!(capacity > 0, "a queue with zero capacity never wakes its receiver");
     with(crossbeam_channel::bounded(capacity))
 }
 
@@ -233,7 +236,8 @@ mod tests {
         send_one_by_one([first, second], receiver);
     }
 
-    /// Sends one message at a time, so that the receiver sleeps and wakes thousands of times. It has no time limit that would wake it.
+    /// Sends one message at a time, so that the receiver parks and wakes thousands of times. It has no timeout that could hide a lost
+    /// wake-up.
     fn send_one_by_one(senders: [Sender<usize>; 2], receiver: Receiver<usize>) {
         let (answers, answered) = unbounded();
         let echo = thread::spawn(move || receiver.iter().for_each(|number| answers.send(number).expect("there is a receiver")));
@@ -301,7 +305,7 @@ mod tests {
         assert_eq!(receiver.recv_timeout(Duration::from_millis(20)), Err(RecvTimeoutError::Timeout));
         assert!(begun.elapsed() >= Duration::from_millis(20), "it waited {:?}", begun.elapsed());
         assert_eq!(receiver.recv_timeout(Duration::ZERO), Err(RecvTimeoutError::Timeout));
-        sender.try_send(1).expect("there is room");
+        sender.try_send(1).expect("the queue is empty");
         assert!(matches!(sender.try_send(2), Err(TrySendError::Full(2))));
         assert_eq!((receiver.len(), receiver.recv()), (1, Ok(1)));
         drop(receiver);

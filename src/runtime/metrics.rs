@@ -1,13 +1,12 @@
-//! The counters of a node, shared by all threads: a [`Counter`] only rises, a [`Gauge`] is a current level, a [`Histogram`] sorts times,
-//! and [`Since`] tells how long something has been under way. All are relaxed atomics: counting and reading take no lock. No decision
-//! depends on them but the pace of background work.
+//! A node's metrics, shared by all threads: [`Counter`], [`Gauge`], [`Histogram`], and [`Since`] for the age of an operation in progress.
+//! All are relaxed atomics, so neither updating nor reading takes a lock. Nothing depends on them except the rate limit of background work.
 
 use apexkv_client::protocol::{Command, Status};
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
-/// A number that only rises, from 0 at the start of the process.
+/// A monotonic counter that starts at 0 with the process.
 #[derive(Debug, Default)]
 pub struct Counter(AtomicU64);
 
@@ -22,7 +21,7 @@ impl Counter {
         self.0.fetch_add(amount, Relaxed);
     }
 
-    /// The current number.
+    /// Returns the current value.
     pub fn get(&self) -> u64 {
         self.0.load(Relaxed)
     }
@@ -32,27 +31,27 @@ impl Counter {
     }
 }
 
-/// A level that rises and falls.
+/// A value that can go up and down.
 #[derive(Debug, Default)]
 pub struct Gauge(AtomicU64);
 
 impl Gauge {
-    /// Replaces the level.
+    /// Sets the value.
     pub fn set(&self, level: u64) {
         self.0.store(level, Relaxed);
     }
 
-    /// Raises the level by one.
+    /// Adds one.
     pub fn raise(&self) {
         self.0.fetch_add(1, Relaxed);
     }
 
-    /// Lowers the level by one; the caller has raised it before.
+    /// Subtracts one. Must be paired with an earlier [`Gauge::raise`].
     pub fn lower(&self) {
         self.0.fetch_sub(1, Relaxed);
     }
 
-    /// The current level.
+    /// Returns the current value.
     pub fn get(&self) -> u64 {
         self.0.load(Relaxed)
     }
@@ -62,23 +61,23 @@ impl Gauge {
     }
 }
 
-/// How long something took. An observation is two additions.
+/// A histogram of durations. An observation costs two atomic additions.
 #[derive(Debug, Default)]
 pub struct Histogram {
     buckets: [AtomicU64; BUCKETS],
     nanoseconds: AtomicU64,
 }
 
-/// Upper bounds double from a microsecond to 8.4 s; the last bucket is for all that is longer.
+/// The upper bounds double from 1 µs to 8.4 s. The last bucket is unbounded.
 const BUCKETS: usize = 25;
 
 impl Histogram {
-    /// Counts something that took this long.
+    /// Records one duration.
     pub fn observe(&self, took: Duration) {
         self.observe_many(took, 1);
     }
 
-    /// Counts `count` things that took this long each.
+    /// Records the same duration `count` times.
     pub fn observe_many(&self, took: Duration, count: u64) {
         let nanoseconds = took.as_nanos() as u64;
         let below = nanoseconds.div_ceil(1000).saturating_sub(1);
@@ -87,7 +86,7 @@ impl Histogram {
         self.nanoseconds.fetch_add(nanoseconds.saturating_mul(count), Relaxed);
     }
 
-    /// The present counts.
+    /// Returns the current counts.
     pub fn get(&self) -> Counts {
         Counts { buckets: std::array::from_fn(|at| self.buckets[at].load(Relaxed)), nanoseconds: self.nanoseconds.load(Relaxed) }
     }
@@ -105,23 +104,23 @@ pub struct Counts {
 }
 
 impl Counts {
-    /// How many observations there were.
+    /// Returns the number of observations.
     pub fn count(&self) -> u64 {
         self.buckets.iter().sum()
     }
 
-    /// The sum of all times, in seconds.
+    /// Returns the sum of all durations, in seconds.
     pub fn seconds(&self) -> f64 {
         self.nanoseconds as f64 / 1e9
     }
 
-    /// What was counted after `earlier`.
+    /// Returns the observations made after `earlier`.
     pub fn since(&self, earlier: Counts) -> Counts {
         let buckets = std::array::from_fn(|at| self.buckets[at] - earlier.buckets[at]);
         Counts { buckets, nanoseconds: self.nanoseconds.saturating_sub(earlier.nanoseconds) }
     }
 
-    /// The time that this part of all observations took at most, estimated within its bucket; `None` without any.
+    /// Estimates the quantile `fraction` by interpolating within its bucket. Returns `None` if there are no observations.
     pub fn quantile(&self, part: f64) -> Option<Duration> {
         let wanted = part * self.count() as f64;
         let (mut least, mut before) = (0.0, 0);
@@ -136,7 +135,7 @@ impl Counts {
         None
     }
 
-    /// For each bucket its upper bound in seconds, and how many observations are not above it.
+    /// Returns each bucket's upper bound in seconds, with the number of observations up to that bound.
     pub fn cumulative(&self) -> impl Iterator<Item = (f64, u64)> {
         let bound = |at| if at == BUCKETS - 1 { f64::INFINITY } else { (1_u64 << at) as f64 / 1e6 };
         self.buckets.iter().enumerate().scan(0, move |sum, (at, count)| {
@@ -146,24 +145,24 @@ impl Counts {
     }
 }
 
-/// When an operation began, as long as it is under way.
+/// The start time of an operation that is in progress.
 #[derive(Debug, Default)]
 pub struct Since(AtomicU64);
 
 static CLOCK: LazyLock<Instant> = LazyLock::new(Instant::now);
 
 impl Since {
-    /// The operation begins now.
+    /// Marks the start of the operation.
     pub fn begin(&self) {
         self.0.store(CLOCK.elapsed().as_nanos() as u64 + 1, Relaxed);
     }
 
-    /// The operation has ended.
+    /// Marks the end of the operation.
     pub fn end(&self) {
         self.0.store(0, Relaxed);
     }
 
-    /// How long the operation has been under way; `None` if it is not.
+    /// Returns how long the operation has been in progress, or `None` if it is not.
     pub fn elapsed(&self) -> Option<Duration> {
         let began = Some(self.0.load(Relaxed)).filter(|began| *began > 0)?;
         Some(CLOCK.elapsed().saturating_sub(Duration::from_nanos(began - 1)))
@@ -174,44 +173,44 @@ impl Since {
     }
 }
 
-/// One figure of [`Metrics`].
+/// The name, help text and current value of one field of [`Metrics`].
 #[derive(Debug)]
 pub struct Figure {
     /// Its name in STATUS.
     pub name: &'static str,
-    /// Its name and label in the text for Prometheus, without `apexkv_`, if it stands there.
+    /// Its Prometheus name and label, without `apexkv_`. `None` if it is not exported.
     pub metric: Option<&'static str>,
-    /// What it means.
+    /// Its help text.
     pub help: &'static str,
     /// Its value.
     pub value: Value,
 }
 
-/// The value of a [`Figure`].
+/// The value of a [`MetricSample`].
 #[derive(Debug, PartialEq)]
 pub enum Value {
-    /// Of a [`Counter`].
+    /// From a [`Counter`].
     Total(u64),
-    /// Of a [`Gauge`].
+    /// From a [`Gauge`].
     Level(u64),
-    /// Of a [`Since`], in seconds; 0 while nothing is under way.
+    /// From a [`Since`], in seconds; 0 while nothing is in progress.
     Seconds(f64),
-    /// Of a [`Histogram`].
+    /// From a [`Histogram`].
     Times(Counts),
 }
 
-/// Declares the struct together with the walk over it, so that the walk misses nothing. One line of help stands for all figures up to the
-/// next semicolon. STATUS shows counters and levels; `/metrics` shows the figures that have a metric.
+/// Declares the struct together with its visitor, so that the visitor cannot miss a field. One line of help applies to all fields up to the
+/// next semicolon. STATUS shows counters and gauges; `/metrics` shows the fields that have a Prometheus name.
 macro_rules! metrics {
     ($(#[doc = $doc:literal] $($name:ident: $kind:ident $(as $metric:literal)?),+;)*) => {
-        /// All figures of one node that its threads count.
+        /// All metrics of one node.
         #[derive(Debug, Default)]
         pub struct Metrics {
             $($(#[doc = $doc] pub $name: $kind,)+)*
         }
 
         impl Metrics {
-            /// Hands every figure to `visit`, in the order of declaration.
+            /// Passes every metric to `visit`, in order of declaration.
             pub fn each(&self, visit: &mut dyn FnMut(Figure)) {
                 $($(visit(Figure {
                     name: stringify!($name),
@@ -225,7 +224,7 @@ macro_rules! metrics {
 }
 
 metrics! {
-    /// Requests that passed the checks of their shape, by command.
+    /// Well-formed requests, by command.
     requests_set: Counter as "requests_total{command=\"set\"}",
     requests_get: Counter as "requests_total{command=\"get\"}",
     requests_del: Counter as "requests_total{command=\"del\"}",
@@ -240,7 +239,7 @@ metrics! {
     requests_peek: Counter as "requests_total{command=\"peek\"}",
     requests_auth: Counter as "requests_total{command=\"auth\"}",
     requests_member: Counter as "requests_total{command=\"member\"}";
-    /// Requests answered BAD_REQUEST, or BUSY because there was no memory to receive them.
+    /// Requests rejected with BAD_REQUEST, or with BUSY because there was no memory to receive them.
     requests_refused: Counter;
     /// Responses sent to clients, by status.
     responses_ok: Counter as "responses_total{status=\"OK\"}",
@@ -252,53 +251,53 @@ metrics! {
     responses_busy: Counter as "responses_total{status=\"BUSY\"}",
     responses_bad_request: Counter as "responses_total{status=\"BAD_REQUEST\"}",
     responses_denied: Counter as "responses_total{status=\"DENIED\"}";
-    /// Time from a request's arrival to its answer, without requests that were turned away.
+    /// Time from a request's arrival to its reply, excluding rejected requests.
     read_duration: Histogram as "request_duration_seconds{kind=\"read\"}",
     write_duration: Histogram as "request_duration_seconds{kind=\"write\"}";
     /// Time from appending a write to the leader's log until the leader has applied it.
     commit_duration: Histogram as "commit_duration_seconds";
-    /// Batches answered BUSY, by reason. `index` means that the index of keys is full.
+    /// Batches rejected with BUSY, by reason. `index` means that the key index has reached its memory limit.
     busy_index: Counter as "busy_total{reason=\"index\"}";
     /// The leader's disk is too slow.
     busy_disk: Counter as "busy_total{reason=\"disk\"}";
-    /// Too much data waits for a majority.
+    /// Too much data is waiting for a quorum.
     busy_quorum: Counter as "busy_total{reason=\"quorum\"}";
-    /// Too few nodes have room and a working disk.
+    /// Too few nodes have free space and a working disk.
     busy_nodes: Counter as "busy_total{reason=\"nodes\"}";
-    /// The leader's log has no room.
+    /// The leader's disk is full.
     busy_room: Counter as "busy_total{reason=\"room\"}";
-    /// Leadership is being handed over.
+    /// A leadership transfer is in progress.
     busy_no_leader: Counter as "busy_total{reason=\"no_leader\"}";
-    /// Batches answered BUSY because too many bytes were waiting for the Raft thread.
+    /// Batches rejected with BUSY because too many bytes were queued for the Raft thread.
     client_batches_busy: Counter as "busy_total{reason=\"inbox\"}";
-    /// Client connections that are open and served.
+    /// Open client connections.
     connections_open: Gauge as "client_connections";
-    /// Client connections that this node serves at a time.
+    /// Maximum number of client connections.
     connections_limit: Gauge as "client_connections_limit";
-    /// Client connections accepted and served since the start.
+    /// Client connections accepted since startup.
     connections_accepted: Counter as "client_connections_accepted_total";
-    /// Idle client connections closed because a new client needed the place.
+    /// Idle client connections evicted to free a slot for a new client.
     connections_replaced: Counter;
-    /// Client connections refused because the limit on connections was reached.
+    /// Client connections refused because the connection limit was reached.
     connections_turned_away: Counter as "client_connections_refused_total";
-    /// Client connections cut because the client took no byte of its responses for too long, or did not complete a frame.
+    /// Client connections closed because the client stopped reading its responses or did not complete a frame in time.
     connections_cut: Counter as "client_connections_cut_total";
-    /// Connections without TLS since the start, where `--tls-mode` allows them.
+    /// Connections without TLS since startup, where `--tls-mode` allows them.
     plain_clients: Counter as "plain_connections_total{port=\"client\"}",
     plain_peers: Counter as "plain_connections_total{port=\"peer\"}",
     plain_admins: Counter as "plain_connections_total{port=\"admin\"}";
     /// Client connections whose TLS handshake failed.
     handshakes_failed: Counter as "client_handshakes_failed_total";
-    /// When this node's TLS certificate ends, in seconds since 1970; 1 if other nodes refuse it, 0 without TLS.
+    /// Expiry of this node's TLS certificate, as Unix time in seconds; 1 if other nodes refuse it, 0 without TLS.
     certificate_end: Gauge as "tls_certificate_expiry_timestamp_seconds";
     /// Batches that connections handed to the Raft thread.
     client_batches: Counter;
-    /// Bytes received from clients, and bytes of responses that the operating system has taken.
+    /// Bytes received from clients, and bytes of responses written to their sockets.
     client_bytes_in: Counter as "client_bytes_total{direction=\"in\"}",
     client_bytes_out: Counter as "client_bytes_total{direction=\"out\"}";
-    /// Times that a client did not take its responses at once, and the flusher sent the rest.
+    /// Times that a client's socket was full and the flusher had to send the rest of its responses.
     client_sends_blocked: Counter;
-    /// Most memory for the index of keys.
+    /// Memory limit of the key index.
     index_limit_bytes: Gauge as "index_limit_bytes";
     /// Merges whose outputs are durable.
     merges: Counter as "merges_total";
@@ -310,9 +309,9 @@ metrics! {
     /// Bytes of records within snapshots, by direction.
     snapshot_bytes_out: Counter as "snapshot_bytes_total{direction=\"out\"}",
     snapshot_bytes_in: Counter as "snapshot_bytes_total{direction=\"in\"}";
-    /// Bytes of old files that were read again to look for damage.
+    /// Bytes of old files that the scrub has read to check for corruption.
     scrubbed_bytes: Counter as "scrubbed_bytes_total";
-    /// Damaged places found while this node ran.
+    /// Corrupt locations found while this node was running.
     damage_found: Counter as "damage_found_total";
     /// Batches of records written to the log's files.
     log_batches: Counter as "log_batches_total";
@@ -320,31 +319,31 @@ metrics! {
     log_syncs: Counter as "log_syncs_total";
     /// Time to write and sync a batch of records.
     log_sync_duration: Histogram as "log_sync_duration_seconds";
-    /// How long the present write or sync of the log writer has been under way; 0 without one.
+    /// How long the log writer's current write or sync has been in progress; 0 if there is none.
     log_sync_pending: Since as "log_sync_pending_seconds";
     /// Syncs of term and vote.
     hard_state_syncs: Counter;
-    /// Times that the next log segment could not be made for lack of disk space, quota or file handles.
+    /// Times that the next log segment could not be created for lack of disk space, quota or file descriptors.
     segments_short: Counter;
-    /// Size of the reserve of disk space; 0 while it is in use, or if there was no room for it.
+    /// Size of the disk space reserve; 0 while it is in use, or if the disk was too full to create it.
     reserve_bytes: Gauge as "disk_reserve_bytes";
     /// Free space on the file system of the data directory.
     disk_free_bytes: Gauge as "disk_free_bytes";
-    /// Size of this file system.
+    /// Size of the file system of the data directory.
     disk_size_bytes: Gauge as "disk_size_bytes";
     /// Bytes written to the log's files.
     log_bytes: Counter as "log_written_bytes_total";
-    /// Entries applied to the index of keys.
+    /// Entries applied to the key index.
     entries_applied: Counter as "entries_applied_total";
-    /// Elections that this node began.
+    /// Elections that this node started.
     elections_started: Counter as "raft_elections_started_total";
     /// Elections that this node won.
     elections_won: Counter as "raft_elections_won_total";
-    /// Times that this node gave up leadership.
+    /// Times that this node stepped down as leader.
     step_downs: Counter as "raft_step_downs_total";
-    /// Times that this node, as leader, found different states on the nodes, none of them on a majority.
+    /// Times that this node, as leader, found that the state hashes differ and that none has a majority.
     state_hash_alarms: Counter;
-    /// Read rounds begun.
+    /// ReadIndex rounds started.
     read_rounds: Counter as "read_rounds_total";
     /// Messages sent to peers and received from them.
     peer_messages_out: Counter as "peer_messages_total{direction=\"out\"}",
@@ -353,12 +352,12 @@ metrics! {
     peer_messages_dropped: Counter as "peer_messages_dropped_total";
     /// Events in the Raft thread's inbox.
     inbox_depth: Gauge as "raft_inbox_depth";
-    /// Time since the loop of the Raft thread last ran.
+    /// Time since the Raft thread's loop last ran.
     raft_turn: Since;
 }
 
 impl Metrics {
-    /// Counts a request of correct shape.
+    /// Counts a well-formed request.
     pub fn count_request(&self, command: Command) {
         match command {
             Command::Set => &self.requests_set,

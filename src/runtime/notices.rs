@@ -1,5 +1,5 @@
-//! Avoids repeated log lines. A node dials an absent peer many times a second, and strangers may connect as often: [`Notices`] allows one
-//! line for each change, [`Throttle`] one line for each interval.
+//! Suppresses repeated log lines. A node dials an absent peer many times a second, and unknown peers may connect just as often. [`Notices`]
+//! allows one line per change, and [`Throttle`] one line per interval.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-/// The last log line about each subject, and since when a subject has been in doubt.
+/// The last log line about each subject, and since when each subject has been suspect.
 #[derive(Debug, Default)]
 pub struct Notices {
     said: Mutex<BTreeMap<String, String>>,
@@ -15,8 +15,8 @@ pub struct Notices {
 }
 
 impl Notices {
-    /// Whether `text` differs from the last line about `subject`; the caller then logs it. Subjects must be few: never text from a
-    /// stranger.
+    /// Returns whether `text` differs from the last line about `subject`, in which case the caller logs it. Every subject is kept in
+    /// memory, so subjects must never come from untrusted input.
     pub fn changed(&self, subject: &str, text: &str) -> bool {
         let mut said = self.said.lock();
         if said.get(subject).is_some_and(|last| last == text) {
@@ -26,12 +26,12 @@ impl Notices {
         true
     }
 
-    /// Doubts `subject`, and returns for how long it has been doubted without a break.
+    /// Marks `subject` as suspect, and returns how long it has been so without interruption.
     pub fn doubt(&self, subject: &str) -> Duration {
         self.doubted.lock().entry(subject.to_owned()).or_insert_with(Instant::now).elapsed()
     }
 
-    /// Ends the doubt about `subject`.
+    /// Clears the suspicion that [`Notices::doubt`] recorded.
     pub fn trust(&self, subject: &str) {
         self.doubted.lock().remove(subject);
     }
@@ -42,17 +42,17 @@ impl Notices {
     }
 }
 
-/// How many lines were left out since the last one. The next line ends with this.
+/// The number of lines suppressed since the last one. Displays as a suffix for the next line.
 #[derive(Debug)]
 pub struct LeftOut(u64);
 
 impl fmt::Display for LeftOut {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.0 == 0 { Ok(()) } else { write!(f, " ({} like this left out)", self.0) }
+        if self.0 == 0 { Ok(()) } else { write!(f, " ({} similar lines suppressed)", self.0) }
     }
 }
 
-/// At most one line per interval.
+/// A rate limit of one log line per interval.
 #[derive(Debug)]
 pub struct Throttle {
     interval: Duration,
@@ -60,12 +60,12 @@ pub struct Throttle {
 }
 
 impl Throttle {
-    /// One line per `interval`.
+    /// Allows one line per `interval`.
     pub const fn new(interval: Duration) -> Throttle {
         Throttle { interval, state: Mutex::new((None, 0)) }
     }
 
-    /// `Some` if a line may be written now, with what was left out since the last one.
+    /// If a line may be logged now, returns the number of lines suppressed since the last one.
     pub fn allow(&self) -> Option<LeftOut> {
         let mut state = self.state.lock();
         let now = Instant::now();
@@ -77,7 +77,7 @@ impl Throttle {
         Some(LeftOut(std::mem::take(&mut state.1)))
     }
 
-    /// The matter is over, and the next line about it may follow at once. Returns whether there was one.
+    /// Resets the throttle, so that the next line is allowed immediately. Returns whether a line was logged since the last reset.
     pub fn settled(&self) -> bool {
         std::mem::take(&mut *self.state.lock()).0.is_some()
     }

@@ -1,8 +1,8 @@
-//! Tells the service manager how far the node is: one datagram to the socket that systemd names in the environment. Without such a socket
-//! nothing happens, and no call waits.
+//! Reports the node's status to the service manager (`sd_notify`): one datagram to the socket in `NOTIFY_SOCKET`. Without that variable
+//! nothing happens. No call blocks.
 //!
-//! The start is complete as soon as the node serves or waits for something outside itself: for names, other nodes or a leader. Such a wait
-//! has no limit, and systemd would hold up the boot of the machine and `systemctl start` for as long.
+//! Startup is reported as complete as soon as the node serves or waits for something external: DNS, other nodes or a leader. Such a wait is
+//! unbounded, and systemd would block `systemctl start` and the machine's boot for just as long.
 
 use crate::runtime::log_output::escaped;
 use parking_lot::Mutex;
@@ -13,36 +13,36 @@ use std::os::unix::net::{SocketAddr, UnixDatagram};
 
 static LATEST: Mutex<String> = Mutex::new(String::new());
 
-/// The node serves.
+/// Reports that the node is serving.
 pub fn ready() {
     send("READY=1\nSTATUS=serves");
 }
 
-/// What the node waits for until it serves, as one line for `systemctl status`. [`latest`] tells it to others.
+/// Reports what the node is waiting for before it can serve, as one line for `systemctl status`. [`latest`] returns it.
 pub fn status(text: &str) {
     text.clone_into(&mut LATEST.lock());
     update(text);
 }
 
-/// Replaces the line in `systemctl status`, and completes the start.
+/// Replaces the line in `systemctl status`, and reports startup as complete.
 pub(crate) fn update(text: &str) {
     send(&format!("READY=1\nSTATUS={}", escaped(text)));
 }
 
-/// The text of the last call of [`status`].
+/// Returns the text of the last call to [`status`].
 pub fn latest() -> String {
     LATEST.lock().clone()
 }
 
 fn send(state: &str) {
     if let Some(name) = std::env::var_os("NOTIFY_SOCKET") {
-        // Ignore errors: nothing depends on the service manager's knowledge.
+        // Ignore errors: nothing depends on the notification.
         let _ = send_to(&name, state);
     }
 }
 
 fn send_to(name: &OsStr, state: &str) -> std::io::Result<()> {
-    // A leading @ stands for an abstract name.
+    // A leading `@` denotes the abstract namespace.
     let address = match name.as_bytes().strip_prefix(b"@") {
         Some(name) => SocketAddr::from_abstract_name(name)?,
         None => SocketAddr::from_pathname(name)?,

@@ -7,19 +7,19 @@ pub(crate) fn is_thorough() -> bool {
     std::env::var_os("APEXKV_THOROUGH").is_some_and(|value| value == "1")
 }
 
-/// How often a test repeats itself.
+/// Returns how many rounds a test should run.
 pub(crate) fn rounds(quick: u64, thorough: u64) -> u64 {
     if is_thorough() { thorough } else { quick }
 }
 
-/// `APEXKV_SEED`, or a random number. Printed, so that a failure can be repeated.
+/// Returns `APEXKV_SEED` or a random seed, and prints it so that a failure can be reproduced.
 pub(crate) fn seed() -> u64 {
     let seed = std::env::var("APEXKV_SEED").map_or_else(|_| rand::random(), |text| text.parse().expect("APEXKV_SEED is a number"));
     eprintln!("APEXKV_SEED={seed}");
     seed
 }
 
-/// One of every `step` consecutive cases, drawn at random.
+/// Picks one case at random from every `step` consecutive ones.
 pub(crate) fn one_in<T>(step: usize, seed: u64, cases: impl IntoIterator<Item = T>) -> Vec<T> {
     let step = if is_thorough() { 1 } else { step };
     let (mut random, mut cases) = (ChaCha8Rng::seed_from_u64(seed), cases.into_iter());

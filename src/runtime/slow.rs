@@ -1,8 +1,8 @@
-//! Slow requests: those that took longer than `--slow`. At most one a second goes to the log output; `/slow` on the admin port has the last
+//! The slow log: requests that took longer than `--slow`. At most one per second is logged; `/slow` on the admin port lists the most recent
 //! ones.
 //!
-//! A request that is not slow costs a comparison when it is answered. The Raft thread notes when a write passed its stations, for all
-//! writes of one round of its loop at once ([`Round`]).
+//! A fast request costs one comparison when its reply is sent. The Raft thread records when writes pass each stage, once for all writes of
+//! one iteration of its loop ([`WriteTimings`]).
 
 use crate::runtime::log_output::escaped;
 use crate::runtime::notices::Throttle;
@@ -13,29 +13,29 @@ use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant, SystemTime};
 
-/// Most requests and rounds that are kept.
+/// Maximum number of requests kept, and likewise of write timings.
 const KEPT_MAX: usize = 128;
-/// A round is kept if it took at least a tenth of the limit: a request can also lose time before and after it.
+/// Timings are kept if they span at least a tenth of the threshold, because a request can also lose time before and after them.
 const PART_OF_ROUND: u64 = 10;
 const OFF: u64 = u64::MAX;
 
 /// The slow requests of this process.
 static SLOW: SlowLog = SlowLog::new();
 
-/// Requests are slow from this time on; zero means none. Returns whether that is new.
+/// Sets the threshold for slow requests; zero disables the slow log. Returns whether the threshold changed.
 pub fn set_limit(limit: Duration) -> bool {
     let nanoseconds = if limit.is_zero() { OFF } else { limit.as_nanos() as u64 };
     SLOW.limit.swap(nanoseconds, Relaxed) != nanoseconds
 }
 
-/// Notes an answered request if it is slow.
+/// Records a completed request if it was slow.
 pub fn answered(took: Duration, request: impl FnOnce() -> Request) {
     if took.as_nanos() as u64 >= SLOW.limit.load(Relaxed) {
         SLOW.note(request(), took);
     }
 }
 
-/// Notes a round whose entries are applied, in the order of the log.
+/// Records the timings of entries that have been applied. Must be called in log order.
 pub fn applied(round: Round) {
     let took = round.applied.saturating_duration_since(round.logged);
     if took.as_nanos() as u64 >= SLOW.limit.load(Relaxed) / PART_OF_ROUND {
@@ -43,17 +43,17 @@ pub fn applied(round: Round) {
     }
 }
 
-/// The last slow requests as JSON, the newest first.
+/// Returns the most recent slow requests as JSON, newest first.
 pub fn json() -> String {
     SLOW.json()
 }
 
-/// The first bytes of a key, with zeros after a shorter one. Its size is fixed, so keeping it needs no allocation.
+/// The first bytes of a key, padded with zeros. Its size is fixed, so keeping it needs no allocation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyStart([u8; 12]);
 
 impl KeyStart {
-    /// The start of this key.
+    /// Returns the prefix of `key`.
     pub fn of(key: &[u8]) -> KeyStart {
         let mut start = [0; 12];
         let length = key.len().min(start.len());
@@ -62,7 +62,7 @@ impl KeyStart {
     }
 }
 
-/// The key up to its first slash or colon, which usually names an application. What follows may be private.
+/// Shows the key up to its first slash or colon, which usually names an application. The rest may be private.
 impl fmt::Display for KeyStart {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let KeyStart(bytes) = self;
@@ -87,7 +87,7 @@ pub struct Request {
     pub key: KeyStart,
     /// When it arrived.
     pub arrived: Instant,
-    /// Why the client got no success.
+    /// Why the request failed, if it did.
     pub failure: Option<&'static str>,
     /// The log index of a write that took effect.
     pub version: Option<u64>,
@@ -103,30 +103,30 @@ pub enum Kind {
     },
     /// Reads that were confirmed together.
     Reads {
-        /// How many.
+        /// The number of reads.
         count: usize,
     },
 }
 
-/// When the writes of one round of the Raft thread's loop passed their stations.
+/// When the writes from one iteration of the Raft thread's loop passed each stage.
 #[derive(Clone, Copy, Debug)]
 pub struct Round {
-    /// Log index of the last one.
+    /// Log index of the last entry.
     pub last: u64,
-    /// How many entries there were.
+    /// Number of entries.
     pub count: u64,
-    /// The entries had a place in the log.
+    /// When the entries were appended to the log.
     pub logged: Instant,
-    /// They were on this node's disk; not later than `committed`.
+    /// When they were durable on this node; never later than `committed`.
     pub durable: Instant,
-    /// They were on the disks of a majority.
+    /// When they were durable on a majority.
     pub committed: Instant,
-    /// They had taken effect.
+    /// When they were applied.
     pub applied: Instant,
 }
 
 struct SlowLog {
-    /// In nanoseconds.
+    /// The threshold, in nanoseconds.
     limit: AtomicU64,
     lines: Throttle,
     kept: Mutex<Kept>,
@@ -142,7 +142,7 @@ struct Slow {
     at: SystemTime,
     took: Duration,
     request: Request,
-    /// Of a write that took effect.
+    /// Set for a write that took effect.
     round: Option<Round>,
 }
 
@@ -187,7 +187,7 @@ impl SlowLog {
 }
 
 impl Slow {
-    /// Each station with the time that the write spent there.
+    /// Returns each stage with the milliseconds that the write spent in it.
     fn stations(&self) -> Option<[(&'static str, u64); 5]> {
         let Round { logged, durable, committed, applied, .. } = self.round?;
         let arrived = self.request.arrived;
@@ -230,7 +230,7 @@ impl fmt::Display for Slow {
         }
         write!(f, ": {} ms", took.as_millis())?;
         match (self.stations(), request.failure, request.kind) {
-            (_, Some(failure), _) => write!(f, "; the answer was: {failure}"),
+            (_, Some(failure), _) => write!(f, "; the reply was: {failure}"),
             (Some(stations), ..) => {
                 let mut separator = ": ";
                 for (name, time) in stations {
@@ -241,7 +241,7 @@ impl fmt::Display for Slow {
             }
             (None, None, Kind::Write { .. }) => Ok(()),
             (None, None, Kind::Reads { .. }) => {
-                f.write_str(", for the values, for earlier writes of the same connection, or for a majority")
+                f.write_str(", waiting for the values, for earlier writes of the same connection, or for a majority")
             }
         }
     }
@@ -269,7 +269,7 @@ mod tests {
         let log = SlowLog::new();
         let arrived = Instant::now();
         let after = |milliseconds| arrived + Duration::from_millis(milliseconds);
-        // The write waited in the inbox while the round before its own was logged.
+        // The write waited in the inbox while the previous iteration was appended.
         log.add(Round { last: 5, count: 5, logged: after(1), ..round(&after) });
         log.add(round(&after));
         let write = Request { kind: Kind::Write { bytes: 300 }, key: KeyStart::of(b"app/x"), arrived, failure: None, version: Some(7) };
@@ -281,9 +281,9 @@ mod tests {
             lines,
             [
                 "slow write of 300 bytes to app/…: 1250 ms: inbox 2, own disk 1208, majority 20, apply 5, answer 15",
-                "slow read of 3 keys, the first one app/…: 1100 ms, for the values, for earlier writes of the same connection, \
+                "slow read of 3 keys, the first one app/…: 1100 ms, waiting for the values, for earlier writes of the same connection, \
                  or for a majority",
-                "slow write of 300 bytes to app/…: 5000 ms; the answer was: no majority",
+                "slow write of 300 bytes to app/…: 5000 ms; the reply was: no majority",
             ]
         );
         let listed: Value = serde_json::from_str(&log.json()).expect("JSON");

@@ -1,5 +1,5 @@
-//! What the operating system allows this process: open files, threads and memory. Clients get only what the node does not need for itself:
-//! they must never be able to stop an election, a new segment or a link to a peer. A limit that cannot be read does not count.
+//! The operating system's limits on this process: open files, threads and memory. Clients get only what the node does not need itself, so
+//! that they can never prevent an election, a new segment or a link to a peer. A limit that cannot be read is ignored.
 
 use rustix::process::{Resource, Rlimit, getrlimit, getuid, setrlimit};
 use std::fs;
@@ -7,25 +7,25 @@ use std::os::fd::AsRawFd;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-/// File descriptors for connections to peers (six each, with the forwarding links) and for files that change.
+/// File descriptors reserved for peer connections (six per peer, including forwarding links) and for files being written.
 const OWN_FILES: usize = 512;
-/// Threads of a node without peers and clients, see the table in `server`, and some to spare.
+/// Threads of a node without peers or clients (see the table in `server`), plus a margin.
 const OWN_THREADS: usize = 32;
 /// Six for the Raft links, and a reader and a writer for each of the two forwarding links.
 const THREADS_PER_PEER: usize = 10;
-/// Memory maps of a node without clients, those of its files apart.
+/// Memory maps of a node without clients, excluding its mapped files.
 const OWN_MAPS: usize = 4096;
-/// The stack of a thread and that of its signal handlers, each with a guard.
+/// A thread's stack and its signal stack, each with a guard page.
 const MAPS_PER_THREAD: usize = 4;
-/// For strangers on the peer port, and for requests on the admin port.
+/// Threads for unauthenticated connections on the peer port, and for requests on the admin port.
 const THREADS_OF_PORTS: usize = 64 + 16;
-/// What a client can make its connection hold without a large request: its stack, its receive buffer, and responses that it does not take.
+/// Memory that a client can tie up without a large request: its thread's stack, its receive buffer and its unread responses.
 const CONNECTION_BYTES: u64 = 192 << 10;
-/// Most memory for the requests and replies of all clients.
+/// Maximum memory for the requests and replies of all clients.
 const CLIENT_BYTES_MAX: u64 = 1 << 30;
 
-/// How many client connections may be open: `wanted`, or as many as the system allows, and for each limit that allows fewer a text that
-/// names it. `files` are in the data directory.
+/// Returns the connection limit, which is `wanted` or less if the system allows fewer, and a message for each system limit that lowers it.
+/// `files` is the number of files in the data directory.
 pub fn connections_max(wanted: usize, files: usize, peers: usize) -> (usize, Vec<String>) {
     let root = Path::new("/");
     let of_system = [files_for_clients(OWN_FILES), threads_for_clients(peers), maps_for_clients(root, files)];
@@ -36,24 +36,24 @@ pub fn connections_max(wanted: usize, files: usize, peers: usize) -> (usize, Vec
     (least.unwrap_or(wanted), lowering.map(text).collect())
 }
 
-/// Whether a connection that a client's command needs leaves enough open files for the node. The system gives each file the lowest free
-/// number, so a high number shows that few are left.
+/// Whether a connection opened for a client's command leaves the node enough file descriptors. The kernel assigns the lowest free number,
+/// so a high one means that few are left.
 pub(crate) fn has_spare_files(connection: &impl AsRawFd) -> bool {
     let allowed = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
     connection.as_raw_fd() as u64 <= allowed / 4 * 3
 }
 
-/// The memory that this process may use.
+/// Returns the memory that this process may use, in bytes.
 pub fn memory() -> u64 {
     memory_bytes(Path::new("/"))
 }
 
-/// Memory for the requests, replies and sessions of all clients.
+/// Returns the memory budget for the requests, replies and sessions of all clients.
 pub(crate) fn client_bytes() -> usize {
     (memory() / 4).min(CLIENT_BYTES_MAX) as usize
 }
 
-/// Most memory for the index of keys, unless the operator sets another limit.
+/// Returns the default memory limit of the keydir.
 pub fn index_bytes() -> u64 {
     index_bytes_in(Path::new("/"))
 }
@@ -62,20 +62,20 @@ fn index_bytes_in(root: &Path) -> u64 {
     memory_bytes(root) / 10 * 6
 }
 
-/// Raises the limit on open files as far as the system allows. If it refuses, the present limit counts.
+/// Raises the soft limit on open files to the hard limit. If that fails, the current limit stays.
 pub fn raise_open_files() {
     let maximum = getrlimit(Resource::Nofile).maximum;
     let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
 }
 
-/// Raises the limit on open files. Returns how many are left for clients, and the limit with its remedy.
+/// Raises the limit on open files. Returns how many are left for clients, and a description of the limit with its remedy.
 fn files_for_clients(reserved: usize) -> (usize, String) {
     raise_open_files();
     let files = getrlimit(Resource::Nofile).current.map_or(usize::MAX, |files| usize::try_from(files).unwrap_or(usize::MAX));
     (files - reserved.min(files / 2), format!("the system allows {files} open files; raise ulimit -n for more"))
 }
 
-/// Each client needs a thread. Returns how many are left for clients, and the limit with its remedy.
+/// Returns how many threads are left for clients, which need one each, and a description of the limit with its remedy.
 fn threads_for_clients(peers: usize) -> (usize, String) {
     let user = Some(getuid()).filter(|user| !user.is_root()).map(|user| user.as_raw());
     let of_user = user.and_then(|user| Some((getrlimit(Resource::Nproc).current?, user)));
@@ -84,29 +84,29 @@ fn threads_for_clients(peers: usize) -> (usize, String) {
     (share_of_clients(free, peers), reason)
 }
 
-/// Each thread takes some memory maps, and each file of the log another one. Returns how many threads are left for clients, and the limit
-/// with its remedy.
+/// Returns how many client threads the limit on memory maps allows, and a description of the limit with its remedy. Each thread needs
+/// several maps, and each file of the log one.
 fn maps_for_clients(root: &Path, files: usize) -> (usize, String) {
     let maps = number(&root.join("proc/sys/vm/max_map_count")).map_or(usize::MAX, |maps| usize::try_from(maps).unwrap_or(usize::MAX));
     let allowed = (maps - (OWN_MAPS + files).min(maps / 2)) / MAPS_PER_THREAD;
     (allowed, format!("the system allows {maps} memory maps, and each connection takes {MAPS_PER_THREAD}; raise vm.max_map_count for more"))
 }
 
-/// Clients may fill a third of the memory with what their connections hold. Returns for how many that is enough, and the limit with its
-/// remedy.
+/// Returns how many connections fit into a third of the memory, and a description of the limit with its remedy.
 fn memory_for_clients(root: &Path) -> (usize, String) {
     let memory = memory_bytes(root);
     let allowed = usize::try_from(memory / 3 / CONNECTION_BYTES).unwrap_or(usize::MAX).max(1);
     (allowed, format!("the node may use {} MiB of memory, and connections a third of it; give it more memory for more", memory >> 20))
 }
 
-/// How many of the `free` threads clients may take, at least one. The node keeps what it needs for itself, but no more than half.
+/// Returns how many of the `free` threads clients may use, at least one. The node reserves what it needs, but no more than half.
 fn share_of_clients(free: usize, peers: usize) -> usize {
     let own = OWN_THREADS + THREADS_PER_PEER * peers + THREADS_OF_PORTS;
     (free - own.min(free / 2)).max(1)
 }
 
-/// How many more threads this process can start, and the name of the limit. `of_user` is the limit on all threads of a user, and the user.
+/// Returns how many more threads this process can start, and the name of the tightest limit. `of_user` is the per-user limit and the user's
+/// id.
 fn free_threads(root: &Path, of_user: Option<(u64, u32)>) -> (usize, &'static str) {
     let running = || text(&root.join("proc/loadavg"))?.split(['/', ' ']).nth(4)?.parse().ok();
     let system = number(&root.join("proc/sys/kernel/threads-max")).map(|limit| (limit, running().unwrap_or(0), "kernel.threads-max"));
@@ -122,22 +122,22 @@ fn free_threads(root: &Path, of_user: Option<(u64, u32)>) -> (usize, &'static st
     free.min_by_key(|(free, _)| *free).map_or((usize::MAX, ""), |(free, name)| (usize::try_from(free).unwrap_or(usize::MAX), name))
 }
 
-/// The running threads of a user.
+/// Counts the threads of a user.
 fn threads_of(root: &Path, user: u32) -> u64 {
     let processes = fs::read_dir(root.join("proc")).into_iter().flatten().flatten();
     let own = processes.filter(|process| process.metadata().is_ok_and(|data| data.uid() == user));
     own.map(|process| fs::read_dir(process.path().join("task")).map_or(0, |threads| threads.count() as u64)).sum()
 }
 
-/// The memory that this process may use: all of the machine, or what its control groups allow.
+/// Returns the machine's memory or the cgroup limit, whichever is lower.
 fn memory_bytes(root: &Path) -> u64 {
     let machine = || text(&root.join("proc/meminfo"))?.split_whitespace().nth(1)?.parse::<u64>().ok();
     let limits = groups(root, "memory").into_iter().flat_map(|group| [group.join("memory.max"), group.join("memory.limit_in_bytes")]);
     limits.filter_map(|path| number(&path)).chain(machine().map(|kilobytes| kilobytes << 10)).min().unwrap_or(u64::MAX)
 }
 
-/// The folders of the control groups that limit this process, for both versions of control groups. Every group limits the groups within it.
-/// In a container the outermost folder is often the container's own.
+/// Returns the directories of the cgroups (v1 or v2) that limit this process, including all ancestors, whose limits apply too. In a
+/// container, the outermost directory is often the container's own.
 fn groups(root: &Path, controller: &str) -> Vec<PathBuf> {
     let mut folders = Vec::new();
     for line in text(&root.join("proc/self/cgroup")).unwrap_or_default().lines() {
@@ -156,7 +156,7 @@ fn text(path: &Path) -> Option<String> {
     fs::read_to_string(path).ok()
 }
 
-/// The number in a file; `None` for "max".
+/// Reads the number in a file. Returns `None` for "max".
 fn number(path: &Path) -> Option<u64> {
     text(path)?.trim().parse().ok()
 }

@@ -1,4 +1,4 @@
-//! Makes the certificates of a cluster: an authority, and what it signs for nodes and users.
+//! Creates a cluster's certificate authority (CA), and issues certificates for nodes and users.
 
 use crate::error::{Error, Result};
 use crate::net::tls::names::host_of;
@@ -9,12 +9,12 @@ use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
-/// How long an authority is valid.
+/// How long a CA certificate is valid.
 pub const AUTHORITY_TIME: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
 /// How long the certificate of a node or user is valid.
 pub const CERTIFICATE_TIME: Duration = Duration::from_secs(365 * 24 * 3600);
 
-/// An authority with its key.
+/// A CA with its private key.
 pub struct Authority(Issuer<'static, KeyPair>);
 
 /// A certificate and its key, both as PEM.
@@ -22,12 +22,12 @@ pub struct Authority(Issuer<'static, KeyPair>);
 pub struct Signed {
     /// The certificate.
     pub certificate: String,
-    /// The key.
+    /// The private key.
     pub key: String,
 }
 
 impl Authority {
-    /// A new authority with its own certificate.
+    /// Creates a CA and its self-signed certificate.
     pub fn create() -> Result<(Authority, Signed)> {
         let key = new_key()?;
         let params = own_params(&key)?;
@@ -35,14 +35,14 @@ impl Authority {
         Ok((Authority(Issuer::new(params, key)), signed))
     }
 
-    /// The authority whose key this is.
+    /// Loads a CA from its private key.
     pub fn of_key(pem: &str) -> Result<Authority> {
-        let key = KeyPair::from_pem(pem).map_err(|error| Error::Config(format!("not the key of an authority: {error}")))?;
+        let key = KeyPair::from_pem(pem).map_err(|error| Error::Config(format!("not the private key of a CA: {error}")))?;
         Ok(Authority(Issuer::new(own_params(&key)?, key)))
     }
 
-    /// The certificate of the node `id`, valid until `end`. Clients may also reach the node as `others`: host names and addresses. Programs
-    /// on the node's own machine, such as health checks, reach it as `localhost`.
+    /// Issues a certificate for the node `id`, valid until `expires_at`. `others` are further host names and addresses under which clients
+    /// reach the node. `localhost` is always included, for local clients such as health checks.
     pub fn sign_node(&self, id: &str, others: &[String], end: SystemTime) -> Result<Signed> {
         let hosts: BTreeSet<&str> = [host_of(id), "localhost"].into_iter().chain(others.iter().map(String::as_str)).collect();
         let mut params = CertificateParams::new(hosts.into_iter().map(str::to_owned).collect::<Vec<_>>()).map_err(failed)?;
@@ -50,7 +50,7 @@ impl Authority {
         self.sign(params, (id, node_uri(id)), end)
     }
 
-    /// The certificate of a user, valid until `end`.
+    /// Issues a certificate for a user, valid until `expires_at`.
     pub fn sign_user(&self, name: &str, end: SystemTime) -> Result<Signed> {
         let mut params = CertificateParams::new(Vec::new()).map_err(failed)?;
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
@@ -69,13 +69,13 @@ impl Authority {
     }
 }
 
-/// Of all kinds that every TLS program knows, this one costs a handshake least.
+/// Generates an ECDSA P-256 key: of the key types that every TLS implementation supports, it has the cheapest handshake.
 fn new_key() -> Result<KeyPair> {
     KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(failed)
 }
 
-/// The same at each call, so that the key alone suffices to sign. The name tells authorities apart, so that programs
-/// which meet a foreign one say so.
+/// Returns the CA's own certificate parameters. The name is derived from the key, so the key alone is enough for signing. It also differs
+/// between CAs, so that clients can report an unknown CA as such.
 fn own_params(key: &KeyPair) -> Result<CertificateParams> {
     let mut params = CertificateParams::new(Vec::new()).map_err(failed)?;
     let mark: String = params.key_identifier(key).iter().take(4).map(|byte| format!("{byte:02x}")).collect();
@@ -86,12 +86,12 @@ fn own_params(key: &KeyPair) -> Result<CertificateParams> {
     Ok(params)
 }
 
-/// Valid until `end`, and since yesterday, because clocks differ.
+/// Sets the validity period. It starts a day early, to tolerate clock skew.
 fn limit(params: &mut CertificateParams, end: SystemTime) {
     let date = |time: SystemTime| rcgen::date_time_ymd(1970, 1, 1) + time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     (params.not_before, params.not_after) = (date(end.min(SystemTime::now()) - DAY), date(end));
 }
 
 fn failed(error: rcgen::Error) -> Error {
-    Error::Config(format!("no certificate can be made: {error}"))
+    Error::Config(format!("cannot create a certificate: {error}"))
 }

@@ -1,4 +1,5 @@
-//! The files of `--tls-dir` as people save and mix them up: each form works, or the message names the file and the cause.
+//! The files in `--tls-dir`, as people save them and mix them up: each form either works or gives an error that names the file and the
+//! cause.
 
 use super::{Mode, Tls};
 use apexkv_client::text::base64;

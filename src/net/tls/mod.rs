@@ -1,11 +1,12 @@
-//! TLS of a node: the sessions of all ports, made from the files of `--tls-dir`. New files count for new sessions; open ones stay.
+//! A node's TLS sessions on all ports, configured from the files in `--tls-dir`. Changed files apply to new sessions; open ones are
+//! unaffected.
 //!
-//! | file | task |
+//! | module | purpose |
 //! |---|---|
-//! | `names` | the names in certificates |
-//! | `pins` | the certificates that members have shown |
-//! | `upkeep` | takes new files, and warns before a certificate ends |
-//! | `authority` | makes certificates, for `apexkv certs` |
+//! | `names` | the node and user names in certificates |
+//! | `pins` | the certificates that members have presented |
+//! | `reload` | reloads changed files, and warns before the certificate expires |
+//! | [`ca`] | issues certificates, for `apexkv certs` |
 
 pub mod authority;
 pub(crate) mod names;
@@ -37,10 +38,10 @@ use std::time::{Duration, SystemTime};
 /// The first byte of every TLS connection. No request, hello or HTTP request begins with it.
 pub const HANDSHAKE_BYTE: u8 = 0x16;
 
-/// The refusal of a plain connection.
+/// The error for a plain connection when TLS is required.
 pub(crate) const TLS_ONLY: &str = "this port speaks TLS only: see --tls-dir";
 
-/// Seconds from now within which the end of a certificate is looked for: some thirty years.
+/// Upper bound of the search for a certificate's expiry time, in seconds from now: about thirty years.
 const LATEST_END: u64 = 1 << 30;
 
 /// What happens to connections without TLS.
@@ -63,7 +64,7 @@ pub enum Callers {
     Admins,
 }
 
-/// See the top of this file.
+/// A node's TLS configuration.
 pub struct Tls {
     directory: PathBuf,
     /// The id of this node.
@@ -71,32 +72,32 @@ pub struct Tls {
     mode: Mode,
     metrics: Arc<Metrics>,
     sides: Mutex<Arc<Sides>>,
-    /// A handshake computes while it holds the lock of its callers. If thousands of clients connect at once, as after the end of a leader,
-    /// they use one processor and leave the others to the Raft thread.
+    /// One lock per port, held while a handshake uses the CPU. When thousands of clients reconnect together, as after a failover, they
+    /// occupy one core and leave the others to the Raft thread.
     turns: [Mutex<()>; 3],
-    /// Why there is no TLS with a node, by its id.
+    /// The last logged reason why TLS with a node failed, by node id.
     pub(super) notices: Notices,
-    /// Limits the log lines about failed handshakes, for each kind of caller.
+    /// Rate-limits log lines about failed handshakes, per port.
     failures: [Throttle; 3],
     /// The certificates of the other members.
     pub(crate) pins: Pins,
 }
 
-/// The settings of each kind of session.
+/// The rustls configuration for each kind of session.
 struct Sides {
     authorities: Authorities,
     own: Own,
-    /// Judges certificates as other nodes do.
+    /// Verifies certificates the way other nodes do.
     verifier: Arc<dyn ClientCertVerifier>,
-    /// For connections from clients and admins, which may show a certificate.
+    /// For connections from clients and admins, where a client certificate is optional.
     of_clients: Arc<ServerConfig>,
-    /// For connections from other nodes, which must show a certificate.
+    /// For connections from other nodes, which must present a certificate.
     of_peers: Arc<ServerConfig>,
     to_peers: Arc<ClientConfig>,
 }
 
 impl Tls {
-    /// Reads the files of the node `id`. The error names the file that is wrong.
+    /// Loads the files of the node `id`. The error names the file at fault.
     pub fn open(directory: &Path, id: &str, mode: Mode, metrics: &Arc<Metrics>) -> Result<Arc<Tls>> {
         let sides = Sides::read(directory, id).map_err(wrong)?;
         let (directory, id, metrics, sides) = (directory.to_owned(), id.to_owned(), Arc::clone(metrics), Mutex::new(Arc::new(sides)));
@@ -104,8 +105,8 @@ impl Tls {
         Ok(Arc::new(Tls { directory, id, mode, metrics, sides, turns: Default::default(), notices, failures, pins: Pins::default() }))
     }
 
-    /// Reads the files again, and returns whether they have changed. New sessions then use them; open ones stay. After an error, also if
-    /// other nodes would refuse the new certificate, the old files stay in use.
+    /// Reloads the files and returns whether they have changed. New sessions then use them; open ones are unaffected. On error, including a
+    /// new certificate that other nodes would refuse, the old files stay in use.
     pub fn reload(&self) -> Result<bool> {
         let newer = Sides::read(&self.directory, &self.id).map_err(wrong)?;
         let older = self.sides();
@@ -117,7 +118,7 @@ impl Tls {
         Ok(true)
     }
 
-    /// Until when the node's own certificate is valid in the eyes of other nodes, or the reason why it is not valid now.
+    /// Returns until when other nodes will accept this node's certificate, or why they refuse it now.
     pub fn valid_until(&self) -> std::result::Result<SystemTime, String> {
         self.sides().valid_until()
     }
@@ -127,12 +128,12 @@ impl Tls {
         self.sides().own.chain[0].clone()
     }
 
-    /// Whether a certificate that a client has shown is that of a node, which may speak for its own clients.
+    /// Whether a client's certificate belongs to a node, which may act on behalf of its own clients.
     pub(crate) fn is_node(&self, certificate: &CertificateDer<'_>) -> bool {
         !names::nodes_of(certificate).is_empty() || self.pins.contains(certificate)
     }
 
-    /// What is wrong with the names in the node's certificate although the node can run with it, each with its cost and remedy.
+    /// Returns the non-fatal problems with the names in this node's certificate, each with its consequence and remedy.
     pub(crate) fn warnings(&self) -> Vec<String> {
         let (sides, id) = (self.sides(), &self.id);
         let (certificate, path, required) = (&sides.own.chain[0], sides.own.path.display(), names::required_names(id));
@@ -140,7 +141,7 @@ impl Tls {
         if !names::names_node(certificate, id) {
             warnings.push(format!(
                 "{path} lacks the URI {}, so it looks like the certificate of any other service on this host. With it, a node joins or \
-                 replaces a member only after `apexkv-client member add` or `member replace`, and any program that has its key can \
+                 replaces a member only after `apexkv-client member add` or `member replace`, and any process that has its key can \
                  act as any user: have it issued with {required}",
                 names::node_uri(id)
             ));
@@ -156,7 +157,7 @@ impl Tls {
         warnings
     }
 
-    /// Logs why a handshake with a program that has connected has failed, at most once a second.
+    /// Logs a failed inbound handshake, at most once a second per port.
     pub(crate) fn log_failure(&self, callers: Callers, from: io::Result<SocketAddr>, error: &io::Error) {
         let port = match callers {
             Callers::Clients => "client",
@@ -177,7 +178,7 @@ impl Tls {
         self.mode
     }
 
-    /// Shakes hands with a program that has connected. Only other nodes must show a certificate.
+    /// Does the server side of a TLS handshake. Only peers must present a certificate.
     pub fn shake_hands(&self, callers: Callers, socket: &mut (impl Read + Write)) -> io::Result<Seal> {
         let sides = self.sides();
         let config = if callers == Callers::Peers { &sides.of_peers } else { &sides.of_clients };
@@ -189,7 +190,7 @@ impl Tls {
         Seal::shake_hands(session.into(), process, socket)
     }
 
-    /// Whether a program may go on without TLS. Counts it, so that an operator sees when no program needs this any more.
+    /// Whether a plain connection is allowed. Counts it if so, so that an operator can see when nobody needs plain connections any more.
     pub fn allows_plain(&self, callers: Callers) -> bool {
         let allowed = self.mode == Mode::Allow;
         if allowed {
@@ -202,7 +203,7 @@ impl Tls {
         allowed
     }
 
-    /// For the handshake with a node that this one has dialed, which must be `host`.
+    /// Creates the client session for dialing a node, whose certificate must be valid for `host`.
     pub fn session_to(&self, host: &str) -> io::Result<Connection> {
         let name = ServerName::try_from(host.to_owned()).map_err(invalid)?;
         Ok(ClientConnection::new(Arc::clone(&self.sides().to_peers), name).map_err(invalid)?.into())
@@ -246,7 +247,7 @@ impl Sides {
         };
         let verified = at(0).and_then(|()| ParsedCertificate::try_from(&self.own.chain[0])).and_then(as_server);
         verified.map_err(|error| self.own.does_not_fit(&error))?;
-        // No certificate tells its end to this program, but each is either valid at a time or not.
+        // The TLS library does not expose the expiry time, so find it by binary search over verification times.
         let (mut valid, mut over) = (0, LATEST_END);
         while over - valid > 1 {
             let middle = valid + (over - valid) / 2;
@@ -260,7 +261,7 @@ fn wrong(reason: String) -> Error {
     Error::Config(format!("--tls-dir {reason}"))
 }
 
-/// The settings of the side that accepts. `verifier` judges the certificate of the other side.
+/// Builds the configuration for the accepting side. `verifier` checks the client's certificate.
 fn server_config(
     own: &Own,
     verifier: Arc<dyn ClientCertVerifier>,
@@ -270,9 +271,9 @@ fn server_config(
     let builder = builder.expect("the provider knows these versions").with_client_cert_verifier(verifier);
     let built = builder.with_single_cert(own.chain.clone(), own.key.clone_key());
     let mut config = built.map_err(|error| own.does_not_fit(&error))?;
-    // A link takes any byte behind the welcome for its end, and a ticket would be such bytes. No client resumes a session.
+    // A link treats any byte after the welcome as its end, and that would include a ticket. No client resumes sessions.
     config.send_tls13_tickets = 0;
-    // A resumed session of TLS 1.2 would keep its user without another check of the certificate.
+    // A resumed TLS 1.2 session would keep its user without another certificate check.
     config.session_storage = Arc::new(NoServerSessionStorage {});
     Ok(config)
 }
@@ -295,7 +296,7 @@ mod tests {
     #[test]
     fn handshakes_of_clients_compute_one_at_a_time_and_hold_up_no_node() {
         let folder = tempfile::tempdir().expect("a scratch directory");
-        let (authority, own) = Authority::create().expect("an authority");
+        let (authority, own) = Authority::create().expect("a CA");
         let node = authority.sign_node("127.0.0.1:1", &[], SystemTime::now() + CERTIFICATE_TIME).expect("a certificate");
         for (name, text) in [("ca.pem", own.certificate), ("node.pem", node.certificate), ("node.key", node.key)] {
             std::fs::write(folder.path().join(name), text).expect("the scratch directory is writable");
@@ -313,7 +314,7 @@ mod tests {
         std::thread::scope(|scope| {
             let turn = tls.turns[Callers::Clients as usize].lock();
             let client = scope.spawn(|| shake(Callers::Clients));
-            // Long enough for the client, if it did not wait for its turn.
+            // Takes long enough for the client to finish if it were not blocked.
             (0..20).for_each(|_| shake(Callers::Peers));
             assert!(!client.is_finished());
             drop(turn);

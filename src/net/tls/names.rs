@@ -1,11 +1,13 @@
-//! The names in certificates. That of a user holds the URI `apexkv://user/NAME`, that of a node `apexkv://node/HOST:PORT`.
-//! A certificate of another authority may lack such a name; it then stands for any node on its host, but admits no node to a cluster.
+//! The names in certificates. A user's certificate has the URI `apexkv://user/NAME`, and a node's has `apexkv://node/HOST:PORT`.
+//!
+//! A certificate from another CA may lack such a URI. It is then valid for any node on its host, but does not let a node join a cluster by
+//! itself.
 
 use apexkv_client::user::{ROOT, check_name};
 use rustls::pki_types::{CertificateDer, ServerName};
 use webpki::EndEntityCert;
 
-/// The start of the URI of a node or a user.
+/// The prefix of node and user URIs.
 const SCHEME: &str = "apexkv://";
 
 /// The host of an id, without brackets.
@@ -16,8 +18,8 @@ pub(crate) fn host_of(id: &str) -> &str {
 
 /// The URI of a node. RFC 3986 allows no brackets in a path, so those of an IPv6 id are percent-encoded.
 ///
-/// Release 0.1.0 does not decode URIs, and would refuse such a certificate. An encoded URI therefore has its scheme in capitals: that is
-/// the same URI, but 0.1.0 passes over it and checks the host instead.
+/// Release 0.1.0 does not decode URIs and would refuse such a certificate. An encoded URI therefore has an upper-case scheme: the URI is
+/// equivalent, but 0.1.0 ignores it and checks the host instead.
 pub(crate) fn node_uri(id: &str) -> String {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~:".contains(&byte);
     let path: String = id.bytes().map(|byte| if is_allowed(byte) { char::from(byte).into() } else { format!("%{byte:02X}") }).collect();
@@ -37,7 +39,7 @@ fn paths(certificate: &CertificateDer<'_>) -> Vec<String> {
     parts.filter(|(scheme, _)| scheme.eq_ignore_ascii_case(SCHEME)).map(|(_, path)| path.to_owned()).collect()
 }
 
-/// Undoes percent-encoding. Text that is not encoded correctly stays as it is.
+/// Decodes percent-encoding. Malformed text is returned unchanged.
 fn decode(text: &str) -> String {
     let mut pieces = text.split('%');
     let mut bytes = pieces.next().unwrap_or_default().as_bytes().to_vec();
@@ -50,7 +52,7 @@ fn decode(text: &str) -> String {
     String::from_utf8(bytes).unwrap_or_else(|_| text.to_owned())
 }
 
-/// The user whose certificate this is. Root has none: its secret is a file of each node.
+/// Returns the user that a certificate names. Root cannot have a certificate: it authenticates with the root secret, a file on each node.
 pub(crate) fn user_of(certificate: &CertificateDer<'_>) -> Option<String> {
     let [path] = &paths(certificate)[..] else { return None };
     check_name(path.strip_prefix("user/")?.as_bytes()).ok().filter(|name| *name != ROOT).map(str::to_owned)
@@ -87,14 +89,14 @@ pub(crate) fn hosts_of(certificate: &CertificateDer<'_>) -> Vec<String> {
     hosts.map(|host| host.trim_matches(['"', ')']).to_owned()).collect()
 }
 
-/// The subject alternative names that the certificate of the node `id` needs, in the notation of openssl.
+/// Returns the subject alternative names that the certificate of the node `id` needs, in OpenSSL's notation.
 pub(crate) fn required_names(id: &str) -> String {
     let host = host_of(id);
     let kind = if host.parse::<std::net::IpAddr>().is_ok() { "IP" } else { "DNS" };
     format!("subjectAltName={kind}:{host},URI:{}", node_uri(id))
 }
 
-/// Whether the owner of a certificate may call itself the node `id`. The error is text for log lines and refusals.
+/// Checks that the holder of a certificate may call itself the node `id`. The error is text for the log and for refusals.
 pub(crate) fn check(certificate: Option<&CertificateDer<'_>>, id: &str) -> Result<(), String> {
     let Some(certificate) = certificate else { return Err(format!("{} shows no certificate", id.escape_debug())) };
     EndEntityCert::try_from(certificate).map_err(|error| format!("the certificate cannot be read: {error}"))?;
@@ -102,7 +104,7 @@ pub(crate) fn check(certificate: Option<&CertificateDer<'_>>, id: &str) -> Resul
     if fits { Ok(()) } else { Err(format!("{} shows a certificate {}", id.escape_debug(), describe(certificate))) }
 }
 
-/// Whom a certificate names, for messages.
+/// Describes whom a certificate names, for error messages.
 fn describe(certificate: &CertificateDer<'_>) -> String {
     let uris: Vec<String> = paths(certificate).iter().map(|path| format!("{SCHEME}{path}")).collect();
     match (&uris[..], &hosts_of(certificate)[..]) {

@@ -1,11 +1,12 @@
-//! The certificates that members have shown on authenticated peer links. A certificate without a node URI does not say that it belongs to
-//! a node, and another service on the same host may have one with the same names. So the client port recognises it by its exact bytes.
+//! The certificates that members have presented on authenticated peer links. Nothing in a certificate without a node URI says that it
+//! belongs to a node, and another service on the same host may have one with the same names. So the client port recognises it by its exact
+//! bytes.
 
 use parking_lot::Mutex;
 use rustls::pki_types::CertificateDer;
 use std::collections::BTreeMap;
 
-/// Certificates kept for each member. Around a renewal, handshakes with the old and the new one overlap.
+/// Certificates kept per member. During a renewal, handshakes with the old and the new one overlap.
 const KEPT: usize = 2;
 
 /// The newest certificates of each member, by its number.
@@ -13,7 +14,7 @@ const KEPT: usize = 2;
 pub(crate) struct Pins(Mutex<BTreeMap<u32, Vec<CertificateDer<'static>>>>);
 
 impl Pins {
-    /// A member has proved its identity on a connection with this certificate.
+    /// Pins the certificate of a connection on which a member has proved its identity.
     pub(crate) fn add(&self, member: u32, certificate: CertificateDer<'static>) {
         let mut pins = self.0.lock();
         let kept = pins.entry(member).or_default();

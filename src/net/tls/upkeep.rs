@@ -1,4 +1,4 @@
-//! Looks after the files of `--tls-dir`: takes new ones into use, and warns before the node's certificate ends.
+//! Reloads the files in `--tls-dir` when they change, and warns before the node's certificate expires.
 
 use crate::error::Result;
 use crate::net::tls::{Mode, Tls};
@@ -8,18 +8,19 @@ use crate::runtime::threads::spawn;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-/// How often the files are looked at.
+/// How often the files are checked.
 const INTERVAL: Duration = Duration::from_secs(30);
 const DAY: Duration = Duration::from_secs(24 * 3600);
-/// From then on the log warns once a day, and the status names it.
+/// This long before the certificate expires, the log starts to warn once a day and the status reports it.
 pub(crate) const WARNED_BEFORE: Duration = Duration::from_secs(14 * 24 * 3600);
-/// From then on the warning is an error.
+/// This long before the certificate expires, the warning becomes an error.
 const URGENT_BEFORE: Duration = Duration::from_secs(2 * 24 * 3600);
 
-/// Starts the thread, which runs until the process ends. Each message of `asked` makes it look at once, and it calls `look` each time.
+/// Starts the reload thread, which runs until the process exits. A message on `requests` triggers an immediate check. Every check also
+/// calls `on_check`.
 pub(crate) fn start(tls: Arc<Tls>, asked: Receiver<()>, look: impl Fn() + Send + 'static) -> Result<()> {
     match tls.mode() {
-        Mode::Require => log::info!(target: "tls", "all ports speak TLS alone"),
+        Mode::Require => log::info!(target: "tls", "all ports require TLS"),
         Mode::Allow => log::info!(target: "tls", "all ports speak TLS, and plain connections are allowed"),
     }
     let run = move || {
@@ -50,7 +51,7 @@ pub(crate) fn start(tls: Arc<Tls>, asked: Receiver<()>, look: impl Fn() + Send +
     spawn("certificates", run).map(drop)
 }
 
-/// Publishes the end of the node's certificate, and logs if it is near or if the certificate lacks a name.
+/// Publishes the certificate's expiry time as a metric, and logs if it is near or if the certificate lacks a name.
 fn warn(tls: &Tls) {
     tls.warnings().iter().for_each(|warning| log::warn!(target: "certificates", "{warning}"));
     let remedy = "renew it with `apexkv certs nodes` or at your CA, and copy the new files to this node; no restart is needed";
@@ -61,12 +62,12 @@ fn warn(tls: &Tls) {
             if left < WARNED_BEFORE {
                 let level = if left < URGENT_BEFORE { log::Level::Error } else { log::Level::Warn };
                 let (days, hours) = (left.as_secs() / DAY.as_secs(), left.as_secs() % DAY.as_secs() / 3600);
-                log::log!(target: "certificates", level, "the certificate of this node ends in {days} days and {hours} hours: {remedy}");
+                log::log!(target: "certificates", level, "this node's certificate expires in {days} days and {hours} hours: {remedy}");
             }
         }
         Err(reason) => {
             tls.metrics.certificate_end.set(1);
-            log::error!(target: "certificates", "other nodes will refuse the certificate of this node: {reason}. New files need no restart");
+            log::error!(target: "certificates", "other nodes will refuse this node's certificate: {reason}. New files need no restart");
         }
     }
 }

@@ -6,23 +6,23 @@ use crate::storage::files::membership::Member;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 
-/// What the members say of themselves.
+/// The peer address that each member advertised in its last handshake.
 #[derive(Debug, Default)]
 pub(crate) struct Addresses(Mutex<BTreeMap<NodeId, String>>);
 
 impl Addresses {
-    /// Stores where a member says that it can be reached.
+    /// Stores the address that a member advertises.
     pub(crate) fn learn(&self, peer: NodeId, hello: &Hello) {
         self.0.lock().insert(peer, hello.reached_at().to_owned());
     }
 
-    /// Where each member says that it can be reached.
+    /// Returns all advertised addresses.
     pub(crate) fn told(&self) -> BTreeMap<NodeId, String> {
         self.0.lock().clone()
     }
 
-    /// The addresses of a member, the likeliest first: the one of `--dial` alone, or what the member has told, what the membership says,
-    /// and its id.
+    /// Returns the addresses to try for a member, in order: the one that it advertised, the one in the membership, and its id. A `--dial`
+    /// override replaces all of them.
     pub(crate) fn of(&self, member: &Member, dial: &BTreeMap<String, String>) -> Vec<String> {
         if let Some(address) = dial.get(&member.id) {
             return vec![address.clone()];

@@ -1,15 +1,15 @@
-//! The nodes without a cluster that ask this node to become members. `peers/admission.rs` fills the list.
+//! The pending join requests that this node has received. `peers/admission.rs` fills the list.
 
 use crate::replica::steward::Applicant;
 use parking_lot::Mutex;
 use std::time::{Duration, Instant};
 
-/// Most applicants that are remembered. Any program can fill the list, so those that have proved their address stay before others.
+/// Maximum number of requests kept. Anybody can fill the list, so requests with a verified address are never evicted.
 const APPLICANTS_MAX: usize = 16;
-/// An applicant asks again each second. One that has not asked for this long has gone.
+/// A request expires after this long. A joining node repeats it every second.
 const GONE_AFTER: Duration = Duration::from_secs(5);
 
-/// See the top of this file.
+/// A bounded list of recent join requests.
 #[derive(Debug, Default)]
 pub(crate) struct Applicants(Mutex<Vec<Known>>);
 
@@ -21,7 +21,7 @@ struct Known {
 }
 
 impl Applicants {
-    /// Notes an applicant. Returns whether it is new.
+    /// Records or refreshes a request. Returns whether it was added as a new one.
     pub(crate) fn note(&self, applicant: Applicant) -> bool {
         let (mut list, heard) = (self.0.lock(), Instant::now());
         list.retain(|known| known.heard.elapsed() < GONE_AFTER);
@@ -30,7 +30,7 @@ impl Applicants {
             return false;
         }
         if list.len() == APPLICANTS_MAX {
-            // The list is in the order of arrival.
+            // The list is in order of arrival.
             let Some(oldest) = list.iter().position(|known| !known.present) else { return false };
             list.remove(oldest);
         }
@@ -43,7 +43,7 @@ impl Applicants {
         list.iter().filter(|known| known.heard.elapsed() < GONE_AFTER).map(|known| known.applicant.clone()).collect()
     }
 
-    /// Notes which applicants answer at their addresses.
+    /// Marks the nodes that respond at their addresses as verified, and all others as not.
     pub(crate) fn prove(&self, present: &[Applicant]) {
         self.0.lock().iter_mut().for_each(|known| known.present = present.contains(&known.applicant));
     }

@@ -1,5 +1,5 @@
-//! Nodes that start, ask, store, crash and lose their disks, in every order. There is never more than one cluster, and always one if no
-//! node lost its disk.
+//! Nodes start, poll, store, crash and lose their disks, in every order. There is never more than one cluster, and there is always one if
+//! no node lost its disk.
 
 use super::*;
 
@@ -9,7 +9,7 @@ fn members() -> Vec<String> {
     IDS.iter().map(|id| (*id).to_owned()).collect()
 }
 
-/// One node: its disk (uuid and perhaps a record), and its state machine while it runs and is empty.
+/// One node: its disk (a uuid and maybe a bootstrap record), and its state machine while it is running and empty.
 struct Node {
     id: &'static str,
     uuid: u128,
@@ -50,7 +50,7 @@ impl World {
         self.nodes[at].uuid += 1000;
     }
 
-    /// A node's answer to the question of another one.
+    /// Returns the reply of node `at` to a poll by `asker`.
     fn said_by(&self, at: usize, asker: usize) -> Answer {
         let (node, asker) = (&self.nodes[at], &self.nodes[asker]);
         let knows = |record: &Founding| record.members.iter().any(|member| (member.id.as_str(), member.uuid) == (asker.id, asker.uuid));
@@ -62,7 +62,7 @@ impl World {
         }
     }
 
-    /// One node asks all peers and carries out the step. A record is stored at once.
+    /// One node polls all peers and carries out the resulting step. A record is stored immediately.
     fn round(&mut self, at: usize) {
         let answers: Vec<(String, Answer)> =
             (0..3).filter(|other| *other != at).map(|other| (IDS[other].to_owned(), self.said_by(other, at))).collect();
@@ -109,7 +109,7 @@ fn every_start_order_founds_one_cluster_of_all() {
         let mut world = World::new();
         for at in order {
             world.rounds(3);
-            assert_eq!(world.clusters(), [None; 3], "{order:?}: nothing is founded while one is away");
+            assert_eq!(world.clusters(), [None; 3], "{order:?}: no bootstrap while a node is down");
             world.start(at);
         }
         world.rounds(2);
@@ -130,12 +130,12 @@ fn a_waiting_node_names_the_peers_and_the_reasons() {
     world.start(0);
     world.start(2);
     world.round(1);
-    assert_eq!(world.nodes[1].last, Some(Step::Wait("a:1 (it founds the cluster)".to_owned())));
+    assert_eq!(world.nodes[1].last, Some(Step::Wait("a:1 (it bootstraps the cluster)".to_owned())));
 }
 
 #[test]
 fn a_crash_between_any_two_steps_only_delays() {
-    // In every order of questions, one node crashes after any round and returns at the end.
+    // For every polling order, one node crashes after any round and comes back at the end.
     for order in ORDERS {
         for crash_after in 0..4 {
             for victim in 0..3 {
@@ -170,7 +170,7 @@ fn wiped_nodes_ask_for_their_place_and_found_nothing() {
         world.crash(survivor);
         wiped.iter().for_each(|at| world.start(*at));
         world.rounds(3);
-        assert!(wiped.iter().all(|at| world.nodes[*at].record.is_none()), "{wiped:?} founded without the survivor");
+        assert!(wiped.iter().all(|at| world.nodes[*at].record.is_none()), "{wiped:?} bootstrapped without the survivor");
         world.start(survivor);
         world.rounds(3);
         assert_eq!(world.clusters()[survivor], before[survivor]);

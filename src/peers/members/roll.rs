@@ -1,5 +1,7 @@
-//! The members that this node knows. Quorums are counted by the membership in the own log alone, see `raft/membership.rs`; but links are
-//! opened to every node that may be a member, because a log may be behind: its next leader may be a node that it does not name yet.
+//! All nodes that this node believes may be members.
+//!
+//! Quorums are counted only by the membership in the local log (`raft/membership.rs`). Links, however, are opened to every possible member,
+//! because the local log may be out of date and its next leader may be a node that it does not list yet.
 
 use crate::peers::wire::handshake::{Grounds, Hello, Invitation};
 use crate::raft::{EntryId, NodeId};
@@ -8,39 +10,40 @@ use crate::storage::files::identity::Founding;
 use crate::storage::files::membership::{Member, MembershipEntry, Plan, Role};
 use std::sync::Arc;
 
-/// See the top of this file.
+/// The union of the memberships that this node knows: in force, committed, and reported by others.
 #[derive(Clone, Debug)]
 pub struct Roll {
-    /// The newest in the own log.
+    /// The newest membership in the local log.
     in_force: MembershipEntry,
-    /// The newest that is known to be committed.
+    /// The newest membership that is known to be committed.
     committed: MembershipEntry,
-    /// The newest of another node's log, or of a lost one of this node.
+    /// The newest membership from another node's log, or from a local log that was lost.
     told: MembershipEntry,
 }
 
 impl Roll {
-    /// The founders alone.
+    /// Knows only the initial members.
     pub fn founded(founding: &Founding) -> Roll {
         Roll::new(founding, MembershipEntry::founded(founding))
     }
 
-    /// The founders, and the newest membership that this node has ever seen: all that is known while the log is not open.
+    /// Knows the initial members and `seen`, the newest membership that this node has ever seen. Nothing else is known until the log is
+    /// open.
     pub fn new(founding: &Founding, seen: MembershipEntry) -> Roll {
         let founded = MembershipEntry::founded(founding);
         Roll { in_force: founded.clone(), committed: founded, told: seen }
     }
 
-    /// What the own log says, and what was `told` beside it.
+    /// Combines the memberships in the local log with one that was `reported` from elsewhere.
     pub fn of(founding: &Founding, position: &Position, told: &MembershipEntry) -> Roll {
         let known = |members: &Option<MembershipEntry>| members.clone().unwrap_or_else(|| MembershipEntry::founded(founding));
         let (in_force, committed) = (known(&position.members), known(&position.committed_members));
-        // As far as the own log is committed, it holds every membership that counts. Another one was truncated.
+        // Up to its commit index, the local log has every valid membership. Any other one in that range was truncated.
         let is_lost = told.id.index <= position.commit;
         Roll { told: if is_lost { in_force.clone() } else { told.clone() }, in_force, committed }
     }
 
-    /// Takes over a committed membership of another node.
+    /// Adopts a committed membership from another node, if it is newer.
     pub fn learn(&mut self, committed: MembershipEntry) {
         if committed.id > self.committed.id {
             self.committed = committed;
@@ -53,7 +56,7 @@ impl Roll {
         if self.committed.id > newer.id { &self.committed } else { newer }
     }
 
-    /// All nodes that may be members, each once.
+    /// Returns each possible member once.
     pub fn members(&self) -> impl Iterator<Item = &Member> {
         let all = [self.newest(), &self.in_force, &self.told, &self.committed].map(|known| &*known.membership);
         let is_first = move |at: usize, member: &Member| all[..at].iter().all(|newer| newer.member(member.number).is_none());
@@ -66,17 +69,17 @@ impl Roll {
         self.members().find(|member| member.number == number)
     }
 
-    /// The newest member with this id. Two have the same while one replaces the other.
+    /// Returns the newest member with this id. Two members share an id while one replaces the other.
     pub fn named(&self, id: &str) -> Option<&Member> {
         self.members().filter(|member| member.id == id).max_by_key(|member| member.number)
     }
 
-    /// The member that says this hello.
+    /// Returns the member that sent this hello.
     pub fn sender(&self, hello: &Hello) -> Option<&Member> {
         self.members().find(|member| member.uuid == hello.uuid && member.id == hello.id)
     }
 
-    /// The entry by which it is certain that the node with this number is no member any more. Numbers are never given twice, so this is
+    /// Returns the committed entry that shows that the member with this number has been removed. Numbers are never reused, so this is
     /// final.
     pub fn removal_of(&self, number: NodeId) -> Option<EntryId> {
         let MembershipEntry { id, membership } = &self.committed;
@@ -84,30 +87,30 @@ impl Roll {
         (was_given && membership.member(number).is_none()).then_some(*id)
     }
 
-    /// The highest number that is known to be given.
+    /// Returns the highest member number that is known to be assigned.
     pub fn last_number(&self) -> u32 {
         self.committed.membership.last_number
     }
 
-    /// What a node must store to become a member. `None` unless a committed membership names it.
+    /// Returns the invitation for the sender of `hello`, or `None` if the committed membership does not include it.
     pub fn invitation_of(&self, hello: &Hello, founding: &Founding) -> Option<Invitation> {
         self.committed.membership.with_uuid(hello.uuid).filter(|member| member.id == hello.id)?;
         Some(Invitation { founding: founding.clone(), members: self.committed.clone() })
     }
 
-    /// The grounds for a node that is no member.
+    /// Returns the rejection cause for a node that is not a member.
     pub fn refuse(&self, cluster: u128, leader: Option<(String, String)>) -> Grounds {
         Grounds::NoMember { cluster, entry: self.committed.id, leader }
     }
 
-    /// Whether this node alone decides: then it has given out every number itself. After a quarantine, its log may know only an older
-    /// membership.
+    /// Whether this node is the only voter, and has therefore assigned every member number itself. All known memberships must agree,
+    /// because after a quarantine the log may hold only an older one.
     pub fn is_sole_voter(&self, own: NodeId) -> bool {
         [&self.committed, &self.in_force, self.newest()].iter().all(|known| known.membership.is_sole_voter(own))
     }
 
-    /// Adds the sender of a hello that proves to be a member, if no known membership names it. It was admitted while this node was away,
-    /// and can tell the present members. It does not count as a voter before.
+    /// Adds the sender of an authenticated hello if no known membership includes it. It was admitted while this node was away, and can
+    /// report the current members. Until it has, it is treated as a learner.
     pub fn meet(&mut self, hello: &Hello) {
         let number = hello.number;
         if number.0 <= self.last_number() || self.member(number).is_some() {
@@ -118,7 +121,7 @@ impl Roll {
         Arc::make_mut(&mut self.told.membership).members.push(member);
     }
 
-    /// The members, for one that repairs its log.
+    /// Returns the committed membership, for a peer that is repairing its log.
     pub fn tell(&self, founding: &Founding) -> Invitation {
         Invitation { founding: founding.clone(), members: self.committed.clone() }
     }
@@ -140,7 +143,7 @@ mod tests {
         MembershipEntry { id: EntryId { term, index }, membership }
     }
 
-    /// The membership without the member `gone`, and with the next number for `c:1` on another disk.
+    /// Returns `before` without the member `gone`, plus `c:1` on another disk under the next number.
     fn changed(before: &Membership, gone: u32, uuid: u128) -> Arc<Membership> {
         let mut next = before.clone();
         next.members.retain(|member| member.number.0 != gone);
@@ -187,7 +190,7 @@ mod tests {
         roll.meet(&Hello { number: NodeId(2), ..hello.clone() });
         assert_eq!(roll.members().map(|member| member.number.0).collect::<Vec<_>>(), [1, 2, 3, 4]);
         assert_eq!((roll.sender(&hello).map(|member| member.uuid), roll.newest().membership.config().voters.len()), (Some(44), 3));
-        // It has taken the place of the second member, and is gone itself.
+        // It replaced the second member, and has since been replaced itself.
         let members = changed(&changed(&MembershipEntry::founded(&founding()).membership, 2, 44), 4, 55);
         roll.learn(entry(2, 9, members));
         assert_eq!(roll.members().map(|member| member.number.0).collect::<Vec<_>>(), [1, 3, 5]);

@@ -1,4 +1,4 @@
-//! The newest vitals of each peer, and the time that a message takes to it and back. The Raft thread never comes here.
+//! The newest stats from each peer, and the round-trip time to it. Not used by the Raft thread.
 
 use crate::peers::wire::vitals::Vitals;
 use crate::raft::NodeId;
@@ -7,27 +7,27 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// What a peer has told of itself.
+/// The stats that a peer last sent.
 #[derive(Clone, Debug)]
 pub(crate) struct Heard {
     pub(crate) vitals: Arc<Vitals>,
     /// When they arrived, by this node's clock.
     pub(crate) at: Instant,
-    /// The time to the peer and back; `None` until the peer has answered.
+    /// The round-trip time to the peer; `None` until it has echoed this node's stats.
     pub(crate) round_trip: Option<Duration>,
 }
 
 impl Heard {
-    /// Whether the peer sent these vitals after `moment`. Their arrival does not tell: they may have waited in a queue.
+    /// Whether the peer sent these stats after `moment`. The arrival time alone is not enough, because they may have been queued.
     pub(crate) fn sent_after(&self, moment: Instant) -> bool {
         self.at >= moment + self.round_trip.unwrap_or_default()
     }
 }
 
-/// See the module's doc.
+/// The newest stats of all peers.
 #[derive(Debug)]
 pub(crate) struct VitalsSlot {
-    /// The clock that [`Vitals::sent`] counts by.
+    /// The epoch of [`NodeStats::sent`].
     started: Instant,
     heard: Mutex<BTreeMap<NodeId, Heard>>,
 }
@@ -41,7 +41,7 @@ impl Default for VitalsSlot {
 impl VitalsSlot {
     pub(crate) fn note(&self, peer: NodeId, vitals: Vitals) {
         let now = self.now();
-        // The peer may have heard an earlier process of this node, whose clock was another.
+        // The echo may refer to an earlier process of this node, which had a different epoch.
         let round_trip = vitals.echo.and_then(|(sent, held)| now.checked_sub(sent)?.checked_sub(held)).map(Duration::from_micros);
         self.heard.lock().insert(peer, Heard { vitals: Arc::new(vitals), at: Instant::now(), round_trip });
     }
@@ -50,7 +50,7 @@ impl VitalsSlot {
         self.heard.lock().get(&peer).cloned()
     }
 
-    /// The vitals as they are sent to `peer` now.
+    /// Returns `stats` with the timestamp and echo for sending to `peer` now.
     pub(crate) fn addressed(&self, peer: NodeId, vitals: &Vitals) -> Vitals {
         let echo = self.of(peer).map(|heard| (heard.vitals.sent, heard.at.elapsed().as_micros() as u64));
         Vitals { sent: self.now(), echo, ..vitals.clone() }

@@ -1,6 +1,6 @@
-//! The corruption matrix of Protocol-Aware Recovery: four entries, three nodes, each copy of each entry whole or damaged. If one copy of
-//! each entry is left, all nodes recover everything; otherwise all refuse. The tests use real logs on simulated disks, and the server's
-//! questions and decisions, without connections.
+//! The corruption matrix of Protocol-Aware Recovery: four entries, three nodes, and each copy of each entry intact or corrupt. If one copy
+//! of each entry is left, all nodes recover everything; otherwise all refuse to start. The tests use real logs on simulated disks and the
+//! server's requests and decisions, but no connections.
 
 use super::*;
 use crate::error::OnDamage;
@@ -46,28 +46,28 @@ fn records(terms: &[u64]) -> Vec<Vec<u8>> {
     terms.iter().zip(1..).map(record).collect()
 }
 
-/// Writes these records on the disk of one node of `sites`, `together` of them in a batch.
+/// Writes these records to the disk of one of `sites` nodes, in batches of `batch_size`.
 fn write(site: usize, sites: usize, records: &[Vec<u8>], together: usize) -> Written {
     write_committed(site, sites, records, together, 0)
 }
 
-/// The same, for a node that knows `commit` when it writes the last entries.
+/// Like [`write`], for a node whose commit index is `commit` when it writes the last entries.
 fn write_committed(site: usize, sites: usize, records: &[Vec<u8>], together: usize, commit: u64) -> Written {
     let device = SimulatedDisk::new(site as u64);
-    let mut directory = Directory::open(device.boot(), &id_of(site)).expect("the disk is sound");
+    let mut directory = Directory::open(device.boot(), &id_of(site)).expect("no disk fault");
     let uuid = |other| if other == site { directory.identity().uuid } else { 1 + other as u128 };
     let members = (0..sites).map(|other| FoundingMember { id: id_of(other), uuid: uuid(other) }).collect();
-    directory.found(&Founding { cluster: CLUSTER, members }).expect("the disk is sound");
-    let opened = directory.open_log(&OPTIONS).and_then(Attempt::or_quarantine).expect("the disk is sound");
+    directory.found(&Founding { cluster: CLUSTER, members }).expect("no disk fault");
+    let opened = directory.open_log(&OPTIONS).and_then(Attempt::or_quarantine).expect("no disk fault");
     let (mut log, mut workers) = (opened.log, opened.workers);
     let state = HardState { term: 9, vote: None };
-    workers.writer.run(Job::HardState { ticket: 1, state }).expect("the disk is sound");
+    workers.writer.run(Job::HardState { ticket: 1, state }).expect("no disk fault");
     let mut places = Vec::new();
     for batch in records.chunks(together) {
         let bytes = batch.concat();
         if log.room(bytes.len()) != crate::storage::log::Room::Yes {
-            let segment = workers.preparer.prepare(0).expect("the disk is sound");
-            let Completion::Listed(segment) = workers.writer.run(Job::List(segment)).expect("the disk is sound") else { panic!("listed") };
+            let segment = workers.preparer.prepare(0).expect("no disk fault");
+            let Completion::Listed(segment) = workers.writer.run(Job::List(segment)).expect("no disk fault") else { panic!("listed") };
             log.add_prepared(segment);
         }
         let locations = log.append(bytes);
@@ -84,13 +84,13 @@ fn write_committed(site: usize, sites: usize, records: &[Vec<u8>], together: usi
 fn flush(log: &mut Log, writer: &mut LogWriter, commit: u64) {
     log.freeze();
     while let Some((job, _)) = log.next_job(commit) {
-        let completion = writer.run(job).expect("the disk is sound");
+        let completion = writer.run(job).expect("no disk fault");
         log.completed(&completion);
     }
 }
 
 fn no_damage() -> OnDamage {
-    Arc::new(|error| panic!("a running node met damage: {error}"))
+    Arc::new(|error| panic!("a running node found corruption: {error}"))
 }
 
 enum State {
@@ -115,10 +115,10 @@ fn run(opened: Opened) -> State {
 
 impl Site {
     fn start(site: usize, sites: usize, device: &SimulatedDisk) -> Site {
-        let directory = Directory::open(device.boot(), &id_of(site)).expect("the directory is whole");
+        let directory = Directory::open(device.boot(), &id_of(site)).expect("the directory is intact");
         let others: Vec<(NodeId, String)> =
             (0..sites).filter(|other| *other != site).map(|other| (NodeId(other as u32 + 1), id_of(other))).collect();
-        let state = match directory.open_log(&OPTIONS).expect("the disk is sound") {
+        let state = match directory.open_log(&OPTIONS).expect("no disk fault") {
             Attempt::Opened(opened) => run(*opened),
             Attempt::Damaged(damaged) => State::Damaged(Mutex::new(Some(damaged)), Inquiry::new(&others)),
         };
@@ -128,14 +128,14 @@ impl Site {
     fn answer(&mut self, question: &RepairFrame) -> RepairFrame {
         let wanted = if let RepairFrame::Want(wanted) = question { Some(wanted.clone()) } else { None };
         match &mut self.state {
-            // A node that refuses to start still answers for a while.
+            // A node that refuses to start keeps replying for a while.
             State::Damaged(log, _) | State::Refused(log, _) => with(log, |damaged| respond(damaged, wanted)).expect("there").expect("read"),
             State::Running(replica) => {
                 let (sender, answers) = bounded(1);
                 replica.handle(Event::Repair(RepairQuestion { wanted: wanted.clone(), answer: sender }));
-                let answer = answers.try_recv().expect("answered at once");
+                let answer = answers.try_recv().expect("an immediate reply");
                 match (wanted, answer.holding) {
-                    (Some(wanted), Some(holding)) => answer_with(wanted.first, holding, &no_damage()).expect("read").expect("whole"),
+                    (Some(wanted), Some(holding)) => answer_with(wanted.first, holding, &no_damage()).expect("read").expect("intact"),
                     _ => RepairFrame::Standing(answer.standing),
                 }
             }
@@ -158,29 +158,29 @@ impl Site {
     }
 }
 
-/// One round of questions of one node, and its decision. True if its state has changed.
+/// Runs one polling round and decision on one node. Returns whether its state changed.
 fn act(sites: &mut [Site], asking: usize) -> bool {
     let State::Damaged(log, mut inquiry) = std::mem::replace(&mut sites[asking].state, State::Refused(Mutex::new(None), 0)) else {
-        panic!("it is damaged")
+        panic!("it is corrupt")
     };
     inquiry.begin();
     for other in (0..sites.len()).filter(|other| *other != asking) {
         let heard = inquire(NodeId(other as u32 + 1), &log, &mut inquiry, &mut |question| Ok(sites[other].answer(question)));
-        heard.expect("the disk is sound").expect("it answers well");
+        heard.expect("no disk fault").expect("it answers well");
     }
     let decision =
         with(&log, |damaged| inquiry.decide(damaged.last(), &wanted_of(damaged), damaged.is_complete(), damaged.has_log())).expect("there");
     let taken = || log.lock().take().expect("there");
     let state = match decision {
-        Decision::Repair => match taken().repair().expect("the disk is sound") {
+        Decision::Repair => match taken().repair().expect("no disk fault") {
             Attempt::Opened(opened) => run(*opened),
-            Attempt::Damaged(again) => panic!("repaired and damaged again: {}", again.cause()),
+            Attempt::Damaged(again) => panic!("repaired and corrupt again: {}", again.cause()),
         },
         Decision::Quarantine => {
             sites[asking].put_aside = true;
-            run(taken().quarantine().expect("the disk is sound"))
+            run(taken().quarantine().expect("no disk fault"))
         }
-        Decision::OpenLog => run(taken().open_log().and_then(Attempt::or_quarantine).expect("the disk is sound")),
+        Decision::OpenLog => run(taken().open_log().and_then(Attempt::or_quarantine).expect("no disk fault")),
         Decision::Refuse { index } => State::Refused(log, index),
         Decision::Wait(_) => {
             sites[asking].state = State::Damaged(log, inquiry);
@@ -191,7 +191,7 @@ fn act(sites: &mut [Site], asking: usize) -> bool {
     true
 }
 
-/// Lets all nodes ask until nothing changes any more.
+/// Lets all nodes poll until nothing changes.
 fn settle_all(sites: &mut [Site]) {
     let mut changed = true;
     while changed {
@@ -204,7 +204,7 @@ fn settle_all(sites: &mut [Site]) {
     }
 }
 
-/// Damages one copy of an entry: a byte of its value or header, all of it, or all of it and its batch's header.
+/// Corrupts one copy of an entry: a byte of its value or header, all of it, or all of it and its batch header.
 fn spoil(device: &SimulatedDisk, (file, offset): &(String, u64), bytes: usize, how: u32) {
     let noise = vec![0xA5; bytes];
     let spoilt = match how {
@@ -238,7 +238,7 @@ fn of_4096_ways_to_lose_copies_of_four_entries_2401_recover_and_1695_refuse() {
         settle_all(&mut sites);
         for (number, site) in sites.iter_mut().enumerate() {
             let what = format!("APEXKV_SEED={seed}, mask {mask:012b}, node {number}");
-            assert!(!site.put_aside, "{what}: put aside");
+            assert!(!site.put_aside, "{what}: quarantined");
             match (&site.state, lost) {
                 (State::Running(_), None) => assert!(site.records() == all, "{what}: other records"),
                 (State::Refused(_, index), Some(entry)) => assert_eq!(*index, entry as u64 + 1, "{what}"),
@@ -255,7 +255,7 @@ fn of_4096_ways_to_lose_copies_of_four_entries_2401_recover_and_1695_refuse() {
     }
 }
 
-/// Logs that ended differently before the damage: the last entries stand on some nodes only, and never on a majority.
+/// The logs ended differently before the corruption: the last entries are only on some nodes, never on a majority.
 #[test]
 fn damage_to_uncommitted_entries_stops_no_node() {
     let seed: u64 = std::env::var("APEXKV_SEED").map_or_else(|_| rand::random(), |text| text.parse().expect("a number"));
@@ -263,7 +263,7 @@ fn damage_to_uncommitted_entries_stops_no_node() {
     let mut random = ChaCha8Rng::seed_from_u64(seed);
     for round in 0..400 {
         let (count, together) = ([2, 3, 5][random.random_range(0..3)], random.random_range(1..3));
-        // If damaged logs end differently and too few others are whole, only a known commit index proves the entries before the ends.
+        // If corrupt logs end differently and too few others are intact, only a known commit index can vouch for the earlier entries.
         // Without it the nodes wait.
         let commit = if count == 2 || random.random_bool(0.5) { 4 } else { 0 };
         let whole_from = if commit > 0 { count } else { count - count / 2 };
@@ -279,7 +279,7 @@ fn damage_to_uncommitted_entries_stops_no_node() {
             device.restore(written.image.clone());
             for (entry, place) in written.places.iter().enumerate() {
                 if random.random_bool(0.3) && site < whole_from && (entry >= 4 || spoilt[entry] + 1 < count) {
-                    // No node can read the records behind a damaged header in the same batch.
+                    // No node can read the records that follow a corrupt header in the same batch.
                     spoil(&device, place, records[entry].len(), if together == 1 { random.random_range(0..4) } else { 0 });
                     if let Some(copies) = spoilt.get_mut(entry) {
                         *copies += 1;
@@ -299,7 +299,7 @@ fn damage_to_uncommitted_entries_stops_no_node() {
         }
         let whole = sites.iter().filter(|site| matches!(site.state, State::Running(_)) && !site.put_aside).count();
         let aside = sites.iter().filter(|site| site.put_aside).count();
-        assert!(aside == 0 || whole >= count / 2, "APEXKV_SEED={seed}, round {round}: {aside} put aside, {whole} whole");
+        assert!(aside == 0 || whole >= count / 2, "APEXKV_SEED={seed}, round {round}: {aside} quarantined, {whole} intact");
     }
 }
 
@@ -309,19 +309,19 @@ fn a_node_in_quarantine_does_not_claim_that_it_never_had_an_entry() {
     let device = SimulatedDisk::new(7);
     device.restore(written.image.clone());
     device.rot(&written.places[0].0, written.places[0].1 + 40, 1).expect("there");
-    let directory = Directory::open(device.boot(), &id_of(0)).expect("whole");
-    let opened = directory.open_log(&OPTIONS).and_then(Attempt::or_quarantine).expect("put aside at once");
+    let directory = Directory::open(device.boot(), &id_of(0)).expect("intact");
+    let opened = directory.open_log(&OPTIONS).and_then(Attempt::or_quarantine).expect("quarantined immediately");
     assert_eq!(opened.floor, EntryId { term: 1, index: 2 });
     let mut site = Site { state: run(opened), put_aside: true };
     let wanted = Wanted { first: 2, last: 2, terms: vec![1], commit: 0 };
     let missing = RepairFrame::Missing { through: 2, why: crate::storage::repair::Missing::Damaged };
     assert_eq!(site.answer(&RepairFrame::Want(wanted)), missing);
-    let RepairFrame::Standing(standing) = site.answer(&RepairFrame::Look) else { panic!("a standing") };
+    let RepairFrame::Standing(standing) = site.answer(&RepairFrame::Look) else { panic!("a data status") };
     assert!(standing.running && !standing.whole && standing.last == EntryId { term: 1, index: 2 });
 }
 
-/// Two nodes have each led for a moment, and lost the entries before their terms. The third node has those entries, and none of the two
-/// terms.
+/// Two nodes have each led briefly, and have lost the entries from before their terms. The third node has those entries, but none from
+/// either term.
 fn divided(commit: u64) -> Vec<(Site, Vec<u8>)> {
     let terms: [&[u64]; 3] = [&[1, 1, 2, 2, 3], &[1, 1, 2, 2, 4], &[1, 1, 2, 2]];
     let site = |(site, terms): (usize, &[u64])| {
@@ -367,7 +367,7 @@ fn a_node_that_knows_of_damage_does_not_claim_to_be_whole() {
         site.answer(&RepairFrame::Look),
         RepairFrame::Standing(crate::replica::event::Standing { running: true, whole: true, filled: true, has_state: true, last })
     );
-    let State::Running(replica) = &mut site.state else { panic!("nothing is damaged") };
+    let State::Running(replica) = &mut site.state else { panic!("nothing is corrupt") };
     replica.handle(Event::Damaged("some file".to_owned()));
     assert_eq!(
         site.answer(&RepairFrame::Look),
@@ -384,7 +384,7 @@ fn useless_records_are_no_reason_to_refuse_or_to_stop_asking() {
     spoil(&device, &written.places[1], terms[1].len(), 0);
     spoil(&device, &written.places[3], terms[3].len(), 0);
     let site = Site::start(0, 3, &device);
-    let State::Damaged(log, mut inquiry) = site.state else { panic!("it is damaged") };
+    let State::Damaged(log, mut inquiry) = site.state else { panic!("it is corrupt") };
     let last = EntryId { term: 4, index: 4 };
     let hear = |wrong: bool, whole: bool, peer: u32, inquiry: &mut Inquiry| {
         let mut answer = |question: &RepairFrame| match question {
@@ -399,7 +399,7 @@ fn useless_records_are_no_reason_to_refuse_or_to_stop_asking() {
                 Ok(RepairFrame::Standing(crate::replica::event::Standing { running: whole, whole, filled: whole, has_state: whole, last }))
             }
         };
-        inquire(NodeId(peer), &log, inquiry, &mut answer).expect("the disk is sound")
+        inquire(NodeId(peer), &log, inquiry, &mut answer).expect("no disk fault")
     };
     assert!(hear(true, false, 2, &mut inquiry).is_err_and(|reason| reason.contains("entry 2 is wanted")));
     hear(false, false, 3, &mut inquiry).expect("it answers well");
@@ -408,5 +408,5 @@ fn useless_records_are_no_reason_to_refuse_or_to_stop_asking() {
     assert!(matches!(inquiry.decide(Some(last), &wanted[..1], false, false), Decision::Wait(_)), "one of the others may have entry 2");
     assert_eq!(inquiry.decide(Some(last), &wanted, false, false), Decision::Refuse { index: 4 });
     assert!(hear(true, true, 2, &mut inquiry).is_err());
-    assert_eq!(inquiry.decide(Some(last), &wanted, false, false), Decision::Quarantine, "it is asked for everything, and whole");
+    assert_eq!(inquiry.decide(Some(last), &wanted, false, false), Decision::Quarantine, "it is asked for everything, and intact");
 }

@@ -1,4 +1,4 @@
-//! Receiving a snapshot in pieces, on connections that break, from senders that misbehave.
+//! Receiving a snapshot in chunks, over connections that break, from senders that misbehave.
 
 use std::io::Write;
 use std::net::TcpStream;
@@ -49,7 +49,7 @@ impl Pair {
         welcomed(&self.sites[0], &self.founding, self.sites[1].hello(&self.founding, LinkClass::Snapshot, 1, self.attempt))
     }
 
-    /// A new connection on which `begin` was sent, and the answer.
+    /// Opens a new connection and sends `begin`. Returns the connection and the reply.
     fn begin(&mut self, begin: Begin) -> (TcpStream, SnapshotFrame) {
         let stream = self.open();
         send(&stream, &SnapshotFrame::Begin(begin));
@@ -60,7 +60,7 @@ impl Pair {
     fn wait_received(&self) -> (Box<Received>, u64, Sender<()>) {
         self.node.wait("snapshot", |event| match event {
             Event::Received { received, term, unwanted } => Some((received, term, unwanted)),
-            Event::Link(_, LinkChange::Down) => panic!("a snapshot's connection is no leader's link"),
+            Event::Link(_, LinkChange::Down) => panic!("a snapshot connection must not be reported as a link"),
             _ => None,
         })
     }
@@ -72,13 +72,13 @@ fn send(mut stream: &TcpStream, message: &SnapshotFrame) {
     stream.write_all(&bytes).expect("the connection is open");
 }
 
-/// The next answer; a busy receiver repeats its last one.
+/// Returns the next reply. A busy receiver repeats its last one.
 fn receive(stream: &TcpStream) -> SnapshotFrame {
     let frame = frame::read(&mut &*stream).expect("an answer in time").expect("not the end");
     snapshot::decode(frame).expect("a good answer")
 }
 
-/// The next answer after repetitions of the acknowledgement of `known`.
+/// Returns the next reply, skipping repeated acknowledgements of `known`.
 fn receive_behind(known: Position, stream: &TcpStream) -> SnapshotFrame {
     std::iter::repeat_with(|| receive(stream)).find(|answer| *answer != SnapshotFrame::Ack(known)).expect("it goes on until then")
 }
@@ -102,7 +102,7 @@ fn a_transfer_continues_where_its_connection_broke() {
     send(&stream, &chunk(START, 1, &["a", "b"]));
     let taken = behind(START, 2).expect("small numbers");
     assert_eq!(receive_behind(START, &stream), SnapshotFrame::Ack(taken));
-    // Half a frame, and the end.
+    // Half a frame, then end of stream.
     (&stream).write_all(&[1, 0, 0]).expect("the connection is open");
     drop(stream);
 
@@ -118,7 +118,7 @@ fn a_transfer_continues_where_its_connection_broke() {
     unwanted.send(()).expect("the receiver waits");
     let until = Instant::now() + DEADLINE;
     while receive(&stream) != SnapshotFrame::Done {
-        assert!(Instant::now() < until, "only signs of life");
+        assert!(Instant::now() < until, "only keepalives");
     }
     assert!(matches!(pair.begin(Begin { transfer: 6, ..BEGIN }), (_, SnapshotFrame::Resume(START))), "nothing is left of it");
 }
@@ -172,7 +172,7 @@ fn a_snapshot_that_there_is_no_room_for_is_refused_before_it_is_sent() {
     let mut pair = Pair::new();
     let answer = pair.begin(Begin { bytes: u64::MAX, ..BEGIN }).1;
     assert!(matches!(&answer, SnapshotFrame::Failed(reason) if reason.contains("18446744073709551615 bytes")), "{answer:?}");
-    assert_eq!(pair.begin(BEGIN).1, SnapshotFrame::Resume(START), "the place is free");
+    assert_eq!(pair.begin(BEGIN).1, SnapshotFrame::Resume(START), "the intake is free");
 }
 
 #[test]
@@ -205,7 +205,7 @@ fn records_that_belong_to_no_snapshot_end_it_with_a_reason() {
         (miscounted(chunk(START, 1, &["a"])), "2 records"),
     ] {
         let (stream, answer) = pair.begin(BEGIN);
-        assert_eq!(answer, SnapshotFrame::Resume(START), "nothing is kept of a useless snapshot");
+        assert_eq!(answer, SnapshotFrame::Resume(START), "nothing is kept of an unusable snapshot");
         send(&stream, &message);
         let answer = receive_behind(START, &stream);
         assert!(matches!(&answer, SnapshotFrame::Failed(reason) if reason.contains(word)), "{message:?}: {answer:?}");
@@ -232,7 +232,7 @@ fn a_connection_that_begins_with_another_frame_is_closed() {
         send(&stream, &message);
         assert_closed(&mut stream);
     }
-    assert!(matches!(pair.begin(BEGIN), (_, SnapshotFrame::Resume(START))), "the place is free");
+    assert!(matches!(pair.begin(BEGIN), (_, SnapshotFrame::Resume(START))), "the intake is free");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Greetings byte by byte, what a node of another release may send, and that nothing behind foreign versions is read.
+//! The exact bytes of greetings, what other releases may send, and that nothing after unsupported versions is read.
 
 use super::*;
 use crate::storage::recovery::directory::FoundingMember;
@@ -45,7 +45,7 @@ fn number(value: u8, size: usize) -> Vec<u8> {
     bytes
 }
 
-/// The opening of a greeting, up to the versions.
+/// The start of a greeting, up to and including the versions.
 fn opening(kind: u8, versions: (u8, u8)) -> Vec<u8> {
     [&[kind], &b"ApexPeer"[..], &[versions.0, 0, versions.1, 0]].concat()
 }

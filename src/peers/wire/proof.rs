@@ -1,6 +1,6 @@
-//! Proofs between nodes: a node shows that it knows the uuid of a member, and tells it to no other node. The uuids of the members are
-//! secrets, and the program that listens at a member's address may be a stranger. Each proof covers the hello of the dialer, whose nonce
-//! and attempt no other hello has, so it is worth nothing anywhere else.
+//! Proofs that a node knows a member's uuid, without revealing it. The uuids are the cluster's secrets, and the process that listens at a
+//! member's address may be an impostor. Each proof covers the dialer's hello, whose nonce and attempt number are unique, so it is useless
+//! in any other handshake.
 
 use crate::peers::wire::handshake::{Hello, Proof};
 use crate::raft::EntryId;
@@ -10,15 +10,15 @@ use sha2::{Digest, Sha256};
 /// What is proved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
-    /// In a hello: the dialer belongs to the cluster, and means the node with this uuid.
+    /// In a hello: the dialer belongs to the cluster and wants to reach the node with this uuid.
     Introduction,
     /// In a refusal: a member says that the dialer was removed by this entry.
     Removal(EntryId),
-    /// In a refusal: the node with this uuid, which belongs to no cluster yet, answers at this address.
+    /// In a refusal: the node with this uuid, which has no cluster yet, is listening at this address.
     Presence,
 }
 
-/// Proves knowledge of `secret`, the uuid of the node that accepts the connection, to the sender or the receiver of `hello`.
+/// Computes the proof of knowing `secret`, the acceptor's uuid, for the handshake that `hello` opens.
 pub fn prove(purpose: Purpose, secret: u128, hello: &Hello) -> Proof {
     let mut covered = b"apexkv".to_vec();
     match purpose {

@@ -1,5 +1,5 @@
-//! The frames that releases have sent. Nodes of later releases must understand them, so their bytes never change. The greetings and the
-//! vitals have such tests beside their code.
+//! The frames that past releases send. Later releases must understand them, so their bytes never change. Greetings and node stats have such
+//! tests next to their code.
 
 use std::fmt::Debug;
 use std::path::Path;
@@ -21,7 +21,7 @@ use crate::storage::repair::{Missing, Wanted};
 const LAST: EntryId = EntryId { term: 2, index: 9 };
 const POSITION: Position = Position { file: 1, record: 2 };
 
-/// Encodes a frame, and decodes it again. Returns its description and its bytes in hexadecimal.
+/// Encodes a frame and decodes it again. Returns its description and its bytes in hexadecimal.
 fn coded<F: Debug + PartialEq>(
     frame: &F,
     encode: impl FnOnce(&mut Vec<u8>, &F) -> Result<()>,

@@ -1,65 +1,65 @@
-//! Vitals: what a node tells the other members of itself once a second, on the control link. They are for people, metrics and health
-//! checks; Raft and the repair never read them.
+//! Node stats: what each node reports to the other members once a second, on the control link. They feed status output, metrics and health
+//! checks. Raft and log repair never read them.
 //!
 //! ```text
 //! size field
 //!    1 kind            34
-//!    1 flags           1 leads · 2 live · 4 ready · 8 short of room · 16 damage · 32 state differs
+//!    1 flags           1 leads · 2 live · 4 ready · 8 disk full · 16 corruption · 32 state differs
 //!  8×8 numbers         applied index, keys, bytes of the index, of log and files, free bytes, size of the file system, uptime in ms, term
 //!  4×4 …               client connections; reads, writes and syncs in the last second
 //!  4×4 …               microseconds over the last 10 s: reads p50 and p99, writes p50 and p99; 0 without any
 //!    … version
-//!    … trouble         one line for people, empty if all is well
-//!    … list            to the end: tag (2 bytes), length (2), as many bytes; tags rise
+//!    … trouble         one human-readable line, empty if all is well
+//!    … list            to the end: tag (2 bytes), length (2), value; tags ascend
 //! ```
 //!
 //! | tag | bytes; unknown tags are skipped |
 //! |---|---|
 //! | 1 | when this was sent, by the sender's clock in microseconds |
-//! | 2 | the same of the newest vitals that the sender has from the receiver, and how long it has had them. This gives the round trip |
+//! | 2 | tag 1 of the newest stats from the receiver, and how long the sender has held them; this gives the round-trip time |
 
 use crate::error::Result;
 use crate::peers::wire::handshake::{get_list, put_item};
 use crate::storage::files::fields::{Fields, Put};
 
-/// The kind of the frame.
+/// The frame kind of node stats.
 pub const VITALS: u8 = 34;
-/// Longest line about trouble.
+/// Maximum length of [`NodeStats::trouble`], in bytes.
 pub const TROUBLE_MAX: usize = 200;
 const VERSION_MAX: usize = 64;
 const SENT: u16 = 1;
 const ECHO: u16 = 2;
 
-/// What a node tells of itself.
+/// What a node reports about itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Vitals {
-    /// It leads.
+    /// The node is the leader.
     pub leads: bool,
-    /// It may vote, has room for a new leader's first entry, and its log is whole.
+    /// It may vote, has disk space for a new leader's first entry, and its log is intact.
     pub live: bool,
-    /// All checks of `/readyz` hold.
+    /// All checks of `/readyz` pass.
     pub ready: bool,
-    /// Writes are refused for lack of room.
+    /// Writes are refused for lack of disk space.
     pub short_of_room: bool,
-    /// Damaged data was found.
+    /// Corrupt data was found.
     pub damaged: bool,
     /// The nodes hold different data.
     pub differs: bool,
-    /// The last applied entry.
+    /// Index of the last applied entry.
     pub applied: u64,
-    /// Keys that exist.
+    /// Number of keys.
     pub keys: u64,
-    /// Memory of the index of keys.
+    /// Memory used by the keydir.
     pub index_bytes: u64,
-    /// Size of log and files.
+    /// Size of the log and data files.
     pub disk_bytes: u64,
-    /// Free space.
+    /// Free disk space.
     pub free_bytes: u64,
     /// Size of the file system.
     pub size_bytes: u64,
-    /// Time since the start.
+    /// Time since the process started.
     pub uptime_ms: u64,
-    /// Its term.
+    /// The node's current term.
     pub term: u64,
     /// Open client connections.
     pub clients: u32,
@@ -69,17 +69,17 @@ pub struct Vitals {
     pub writes: u32,
     /// Syncs of the log in the last second.
     pub syncs: u32,
-    /// Median and 99th percentile of the last reads in microseconds; 0 without any.
+    /// Median and 99th percentile latency of recent reads, in microseconds; 0 if there were none.
     pub read_us: [u32; 2],
-    /// The same of writes.
+    /// Median and 99th percentile latency of recent writes, in microseconds; 0 if there were none.
     pub write_us: [u32; 2],
-    /// Its release.
+    /// The release that the node runs.
     pub version: String,
-    /// One line for people, at most [`TROUBLE_MAX`] bytes; empty if all is well.
+    /// One human-readable line about a problem, at most [`TROUBLE_MAX`] bytes. Empty if all is well.
     pub trouble: String,
-    /// When it was sent, by the sender's clock in microseconds.
+    /// When these stats were sent, in microseconds on the sender's clock.
     pub sent: u64,
-    /// [`Vitals::sent`] of the newest vitals that the sender has from the receiver, and for how many microseconds it has had them.
+    /// [`NodeStats::sent`] of the newest stats that the sender has from the receiver, and for how many microseconds it has held them.
     pub echo: Option<(u64, u64)>,
 }
 
@@ -102,7 +102,7 @@ impl Vitals {
         }
     }
 
-    /// Reads the fields behind the kind, to the end of the frame.
+    /// Reads the fields after the kind, up to the end of the frame.
     pub fn decode(fields: &mut Fields<'_>) -> Result<Vitals> {
         let flags = fields.u8()?;
         let flag = |bit: u8| flags & (1 << bit) != 0;
@@ -175,7 +175,7 @@ mod tests {
         }
     }
 
-    /// Nodes of different releases read each other's vitals: the bytes are for good.
+    /// Nodes of different releases read each other's stats, so these bytes must never change.
     #[test]
     fn the_bytes_are_as_documented_and_unknown_tags_are_skipped() {
         let mut expected = vec![34, 0b10_0101];
