@@ -1,5 +1,5 @@
-//! The `apexkv` program: reads the settings and runs the server. If the first argument names a tool, that tool runs instead; all
-//! arguments of the server start with a dash.
+//! Entry point of the `apexkv` binary: reads the settings and runs the server. If the first argument names a tool, that tool runs instead.
+//! This is unambiguous because all server arguments start with a dash.
 
 use crate::config::preflight;
 use crate::config::sources::{Settings, misspelt_variables};
@@ -8,7 +8,7 @@ use crate::runtime::{log_output, slow};
 use crate::{server, tools};
 use std::io::Write;
 
-/// Runs the `apexkv` program with the arguments and the environment of this process, and returns its exit code.
+/// Runs `apexkv` with this process's arguments and environment, and returns the exit code.
 pub fn main() -> i32 {
     if let Some(code) = tools::run_if_named() {
         return code;
@@ -17,7 +17,7 @@ pub fn main() -> i32 {
     log_output::drain();
     let Err(error) = outcome else { return 0 };
     let text = format!("apexkv: {error}");
-    // What is wrong with settings may take several lines. In all other errors, a line break comes from a file or a client.
+    // Only configuration errors may span several lines. In any other error, a line break comes from a file or a client.
     let lines: Vec<&str> = if let Error::Config(_) = error { text.lines().collect() } else { vec![&text] };
     lines.into_iter().for_each(log_output::say_now);
     error.exit_code()

@@ -1,4 +1,4 @@
-//! The admin port from outside: each bound and each status has a row.
+//! Black-box tests of the admin port. Each limit and each status code has a row in `ROWS`.
 
 use super::*;
 use crate::replica::position::Position;
@@ -8,9 +8,9 @@ use std::io::{ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
 
-/// Only a port that hangs takes this long.
+/// Exceeded only if the port hangs.
 const DEADLINE: Duration = Duration::from_secs(60);
-/// The port's timeout for a head. A silent connection that is closed earlier was evicted.
+/// The port's timeout for a request head. An idle connection that is closed earlier was evicted.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(1);
 
 fn started() -> (SocketAddr, Arc<StatusView>) {
@@ -32,7 +32,7 @@ fn send(address: SocketAddr, request: &str) -> TcpStream {
     stream
 }
 
-/// Everything up to the end of the stream; nothing after a reset.
+/// Reads to the end of the stream. Returns an empty string after a reset.
 fn read(mut stream: &TcpStream) -> String {
     let mut answer = String::new();
     match stream.read_to_string(&mut answer) {
@@ -74,7 +74,7 @@ fn eventually<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
     }
 }
 
-/// Four clients whose requests wait, and the answer to a fifth, which proves that they do.
+/// Returns four clients whose requests are waiting, and the response to a fifth, which proves that they are.
 fn waiting(address: SocketAddr) -> (Vec<TcpStream>, String) {
     let mut clients: Vec<TcpStream> = (0..5).map(|_| send(address, WAIT)).collect();
     let fifth = eventually("one of five requests does not wait", || clients.iter().position(|client| !is_pending(client)));
@@ -88,7 +88,7 @@ fn is_pending(stream: &TcpStream) -> bool {
     recv(stream, &mut [0], RecvFlags::PEEK | RecvFlags::DONTWAIT).is_err_and(|error| error == rustix::io::Errno::AGAIN)
 }
 
-/// What is sent, the beginning of what comes back, and after how many seconds at least.
+/// A test case: name, action, expected start of the response, and minimum duration in seconds.
 type Row = (&'static str, fn(SocketAddr) -> String, &'static str, f32);
 
 const ROWS: [Row; 20] = [
@@ -115,7 +115,7 @@ const ROWS: [Row; 20] = [
     ("an unknown check", |at| ask(at, "GET /readyz?exclude=log,moon HTTP/1.1\r\n\r\n"), "HTTP/1.1 400 ", 0.0),
     ("a wait that is too long", |at| ask(at, "GET /readyz?wait=6m HTTP/1.1\r\n\r\n"), "HTTP/1.1 400 ", 0.0),
     (
-        "a wait that ended the node once",
+        "a wait that overflows",
         |at| ask(at, "GET /readyz?wait=18446744073709551615s1000ms HTTP/1.1\r\n\r\n"),
         "HTTP/1.1 400 ",
         0.0,
@@ -126,7 +126,7 @@ const ROWS: [Row; 20] = [
         |at| {
             let stream = send(at, LIVE);
             let answer = read(&stream);
-            // The server has ended its own direction. It takes bytes until the time is over, and then resets the connection.
+            // The server has shut down its sending side. It discards input until the timeout, then resets the connection.
             eventually("the server resets the connection", || (&stream).write_all(b"x").err());
             answer
         },
@@ -153,7 +153,7 @@ const ROWS: [Row; 20] = [
         2.0,
     ),
     (
-        "the seventeenth client, behind four that wait and twelve silent ones",
+        "the seventeenth client, after four that wait and twelve silent ones",
         |at| {
             let (waiting, opened) = (waiting(at).0, Instant::now());
             let silent: Vec<TcpStream> = (0..12).map(|_| send(at, "")).collect();
@@ -195,12 +195,12 @@ fn refusals_name_the_remedy() {
         ("POST /livez HTTP/1.1\r\n\r\n", "\r\nAllow: GET, HEAD\r\n\r\n"),
         (
             "GET /else HTTP/1.1\r\nHost: localhost\r\n\r\n",
-            "\r\n\r\nthere are /, /livez, /readyz, /health, /cluster, /status, /metrics, /slow",
+            "\r\n\r\nunknown path; the paths are /, /livez, /readyz, /health, /cluster, /status, /metrics, /slow",
         ),
         ("GET /status HTTP/1.1\r\nHost: evil.example:10001\r\n\r\n", "\r\n\r\nthis node is not called evil.example\n"),
         (
             "GET /readyz?exclude=moon HTTP/1.1\r\n\r\n",
-            "there is no check `moon`; there are leader, member, log, applied, forward, running\n",
+            "unknown check `moon`; the checks are leader, member, log, applied, forward, running\n",
         ),
     ];
     for (request, part) in cases {
@@ -225,8 +225,8 @@ fn parameters_are_decoded_and_bad_values_are_refused_with_their_cause() {
         ("failure-tolerance=-1", "400", "`failure-tolerance=-1` is not a number of nodes, such as failure-tolerance=1"),
         ("failure-tolerance=1%0A", "400", "`failure-tolerance=1\\n` is not a number of nodes, such as failure-tolerance=1"),
         ("failure-tolerance=0&failure-tolerance=1", "400", "`failure-tolerance` is given more than once"),
-        ("failure_tolerance=1", "400", "there is no parameter `failure_tolerance`; write failure-tolerance=1"),
-        ("wait=%C3%A9", "400", "`wait=é` is no time up to 300 s, such as wait=60s"),
+        ("failure_tolerance=1", "400", "unknown parameter `failure_tolerance`; write failure-tolerance=1"),
+        ("wait=%C3%A9", "400", "`wait=é` is not a duration of at most 300 s, such as wait=60s"),
     ];
     for (query, code, text) in cases {
         let answer = ask(address, &format!("GET /readyz?{query} HTTP/1.1\r\n\r\n"));
@@ -239,8 +239,8 @@ fn a_node_is_ready_when_all_checks_hold_that_are_asked_for() {
     let (address, status) = started();
     let get = |path: &str| ask(address, &format!("GET {path} HTTP/1.1\r\nHost: evil.example\r\n\r\n"));
     let all = get("/readyz");
-    let list = "\r\n\r\n[-] leader: none is known\n[-] member: this node takes no part yet; its log says why\n[-] log: is not open yet\n\
-                [-] applied: no leader has told how far the log is committed\n[+] forward\n[+] running\n";
+    let list = "\r\n\r\n[-] leader: none is known\n[-] member: this node is not a member yet; see its log\n[-] log: is not open yet\n\
+                [-] applied: no leader has reported its commit index yet\n[+] forward\n[+] running\n";
     assert!(all.starts_with("HTTP/1.1 503 ") && all.ends_with(list), "{all}");
     assert!(get("/health").ends_with(list));
     let waiting = std::thread::spawn(move || ask(address, "GET /readyz?exclude=log,member&wait=60s HTTP/1.1\r\n\r\n"));

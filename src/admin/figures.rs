@@ -1,5 +1,5 @@
-//! The answer to `/metrics`: the counters of the node's threads, the position of its log, and what the system reports about the process.
-//! Reading them holds a lock only while a pointer is copied.
+//! Builds the `/metrics` response from the node's counters, its log position and the operating system's process statistics. A lock is held
+//! only while a pointer is copied.
 
 use crate::admin::prometheus::{Text, label};
 use crate::admin::status::{Member, StatusView};
@@ -15,7 +15,7 @@ pub(super) fn text(status: &StatusView, board: &Board) -> String {
     let (mut text, position) = (Text::default(), status.current());
     status.metrics.each(&mut |figure| text.figure(&figure));
     let lost = log_output::lines_lost() as f64;
-    text.counter("log_lines_lost_total", "Lines of the log output that standard error did not take in time.", lost);
+    text.counter("log_lines_lost_total", "Log lines dropped because standard error was too slow.", lost);
     add_position(&mut text, &position);
     let help = "Whether the forwarding link to the leader is broken, so that this node cannot serve Redis clients.";
     text.gauge("forward_link_broken", help, f64::from(status.forward_failure().is_some()));
@@ -24,7 +24,7 @@ pub(super) fn text(status: &StatusView, board: &Board) -> String {
     }
     let (version, revision) = (env!("CARGO_PKG_VERSION"), option_env!("APEXKV_REVISION").unwrap_or("unknown"));
     let build = format!("build_info{{version=\"{version}\",revision=\"{}\"}}", label(revision));
-    text.gauge(&build, "The release that this node runs.", 1.0);
+    text.gauge(&build, "Version and revision of this node.", 1.0);
     add_process(&mut text, status);
     text.finish()
 }
@@ -32,17 +32,17 @@ pub(super) fn text(status: &StatusView, board: &Board) -> String {
 fn add_position(text: &mut Text, position: &Position) {
     let flag = |flag: bool| u64::from(flag);
     let gauges = [
-        ("raft_term", "The term, which rises with each election.", position.term),
-        ("raft_is_leader", "Whether this node leads.", flag(position.role == Some(RoleName::Leader))),
+        ("raft_term", "Current Raft term.", position.term),
+        ("raft_is_leader", "Whether this node is the leader.", flag(position.role == Some(RoleName::Leader))),
         ("raft_has_leader", "Whether this node knows a leader.", flag(position.leader.is_some())),
-        ("raft_commit_index", "The last entry that is known to be committed.", position.commit),
-        ("raft_applied_index", "The last entry that reads see.", position.applied),
-        ("raft_durable_index", "The last entry that is safe on this node's disk.", position.durable),
+        ("raft_commit_index", "Index of the last entry known to be committed.", position.commit),
+        ("raft_applied_index", "Index of the last entry applied to the state.", position.applied),
+        ("raft_durable_index", "Index of the last entry synced to this node's disk.", position.durable),
         ("disk_used_bytes", "Size of log and data files, including the space that is preallocated for the log.", position.disk_bytes),
-        ("disk_file_bytes", "Size of those among them that have left the log.", position.file_bytes),
-        ("disk_live_bytes", "The part of these files that is still needed.", position.live_bytes),
-        ("storage_short_of_room", "Whether there is no room for the next log segment.", flag(position.no_room.is_some())),
-        ("storage_damaged", "Whether damaged data was found on this node.", flag(position.damage.is_some())),
+        ("disk_file_bytes", "Size of the files that are no longer part of the log.", position.file_bytes),
+        ("disk_live_bytes", "Live data in the files that are no longer part of the log.", position.live_bytes),
+        ("storage_short_of_room", "Whether the disk is too full for the next log segment.", flag(position.no_room.is_some())),
+        ("storage_damaged", "Whether corrupt data was found on this node.", flag(position.damage.is_some())),
         ("state_diverged", "Whether the nodes hold different data, and no majority agrees.", flag(position.state_hash_alarm.is_some())),
     ];
     for (metric, help, number) in gauges {
@@ -53,53 +53,53 @@ fn add_position(text: &mut Text, position: &Position) {
 fn add_cluster(text: &mut Text, position: &Position, member: &Member, board: &Board) {
     let seen = board.seen();
     let voters = seen.iter().filter(|seen| seen.votes).count();
-    text.gauge("cluster_members", "Nodes of the cluster.", seen.len() as f64);
-    text.gauge("cluster_voters", "Nodes of the cluster that vote.", voters as f64);
+    text.gauge("cluster_members", "Number of cluster members.", seen.len() as f64);
+    text.gauge("cluster_voters", "Number of voting members.", voters as f64);
     let live = seen.iter().filter(|seen| seen.votes && seen.is_up && seen.vitals.live).count();
-    let help = "Voters that are up, less those that a majority needs: below 0 nothing works, at 0 no node may fail.";
+    let help = "Live voters minus the quorum size: at 0 no further node may fail, below 0 the cluster is unavailable.";
     text.gauge("cluster_quorum_margin", help, live as f64 - quorum::majority(voters) as f64);
     for Seen { id, round_trip, .. } in &seen {
         if let Some(round_trip) = round_trip {
             let metric = format!("peer_round_trip_seconds{{peer=\"{}\"}}", label(id));
-            text.gauge(&metric, "Time of a message to another node and back.", round_trip.as_secs_f64());
+            text.gauge(&metric, "Round-trip time to a peer.", round_trip.as_secs_f64());
         }
     }
-    text.gauge("keys", "Keys that exist.", member.store.keys() as f64);
-    text.gauge("index_bytes", "Memory that the keys take in the index.", member.store.index_bytes() as f64);
+    text.gauge("keys", "Number of keys.", member.store.keys() as f64);
+    text.gauge("index_bytes", "Memory used by the key index.", member.store.index_bytes() as f64);
     if position.role != Some(RoleName::Leader) {
         return;
     }
     let id = |node| label(&member.peers.id_of(node));
     for (node, matched) in &position.matched {
         let lag = position.last.index.saturating_sub(matched.index);
-        text.gauge(&format!("raft_follower_lag_entries{{peer=\"{}\"}}", id(*node)), "Entries that a follower lacks.", lag as f64);
+        text.gauge(&format!("raft_follower_lag_entries{{peer=\"{}\"}}", id(*node)), "Replication lag of a follower, in entries.", lag as f64);
     }
     for node in member.peers.others().keys() {
         let up = u8::from(member.peers.alive(*node));
-        text.gauge(&format!("raft_peer_up{{peer=\"{}\"}}", id(*node)), "Whether the link from another node is open.", f64::from(up));
+        text.gauge(&format!("raft_peer_up{{peer=\"{}\"}}", id(*node)), "Whether the link from a peer is open.", f64::from(up));
     }
 }
 
-/// Leaves out every figure that the system does not report.
+/// Omits any metric that the operating system does not report.
 fn add_process(text: &mut Text, status: &StatusView) {
     if let Ok(started) = status.started_at.duration_since(SystemTime::UNIX_EPOCH) {
-        text.gauge("process_start_time_seconds", "When the process was started, in seconds since 1970.", started.as_secs_f64());
+        text.gauge("process_start_time_seconds", "Start time of the process, in seconds since the Unix epoch.", started.as_secs_f64());
     }
     let used = clock_gettime(ClockId::ProcessCPUTime);
     let seconds = used.tv_sec as f64 + used.tv_nsec as f64 / 1e9;
-    text.counter("process_cpu_seconds_total", "Processor time that the process has used.", seconds);
+    text.counter("process_cpu_seconds_total", "CPU time used by the process.", seconds);
     let told = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let number = |name: &str| told.lines().find_map(|line| line.strip_prefix(name)?.split_whitespace().next()?.parse::<f64>().ok());
     if let Some(kilobytes) = number("VmRSS:") {
-        text.gauge("process_resident_memory_bytes", "Memory that the process occupies, mapped files included.", kilobytes * 1024.0);
+        text.gauge("process_resident_memory_bytes", "Resident memory of the process, including mapped files.", kilobytes * 1024.0);
     }
     if let Some(threads) = number("Threads:") {
-        text.gauge("process_threads", "Threads of the process.", threads);
+        text.gauge("process_threads", "Number of threads.", threads);
     }
     if let Ok(files) = std::fs::read_dir("/proc/self/fd") {
-        text.gauge("process_open_fds", "Open files and sockets.", files.count() as f64);
+        text.gauge("process_open_fds", "Number of open file descriptors.", files.count() as f64);
     }
     if let Some(limit) = getrlimit(Resource::Nofile).current {
-        text.gauge("process_max_fds", "Most open files and sockets.", limit as f64);
+        text.gauge("process_max_fds", "Maximum number of open file descriptors.", limit as f64);
     }
 }

@@ -13,13 +13,13 @@ pub(super) struct LeaderLink {
 }
 
 impl LeaderLink {
-    /// `None` if this node needs no link: it leads, knows no leader, or does not forward at all.
+    /// Returns `None` if this node needs no link: it is the leader, knows no leader, or does not forward at all.
     pub(super) fn of(peers: &Peers, position: &Position) -> Option<LeaderLink> {
         let leader = position.leader.filter(|leader| *leader != peers.own() && peers.serves_forwarding())?;
         Some(LeaderLink { leader: peers.id_of(leader), state: peers.forward_link(leader) })
     }
 
-    /// What is wrong. A leader of 0.1.0 offers no link, so none is missing.
+    /// Describes the failure if the link is down. A 0.1.0 leader offers no link, which is not a failure.
     pub(super) fn failure(&self) -> Option<String> {
         let LinkState::Down(cause) = &self.state else { return None };
         Some(format!("no forwarding link to the leader {}: {cause}", self.leader))

@@ -1,6 +1,6 @@
-//! The health checks. `/livez` says whether the node needs a restart. `/readyz` says whether clients may use it, and with
-//! `failure-tolerance` whether a node may be stopped. A lost majority, a full disk or a missing leader never fail `/livez`: a restart
-//! would not help.
+//! Health checks. `/livez` reports whether the node needs a restart. `/readyz` reports whether it can serve clients and, with
+//! `failure-tolerance`, whether a node can be stopped safely. Quorum loss, a full disk or a missing leader never fail `/livez`, because a
+//! restart would not help.
 
 use crate::admin::http::{Answer, Connection, Request};
 use crate::admin::query::Query;
@@ -11,17 +11,17 @@ use crate::raft::RoleName;
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::{Duration, Instant};
 
-/// The loop of the Raft thread runs at least ten times a second. After a longer pause than this, the thread is stuck.
+/// The Raft thread's loop runs at least ten times per second. After a pause this long, `/livez` reports it as stuck.
 const TURN_TIME_MAX: Duration = Duration::from_secs(10);
-/// Longest time for which a request waits until the node is ready.
+/// Maximum value of the `wait` parameter.
 const WAIT_MAX: Duration = Duration::from_secs(300);
-/// A node whose Raft thread has not run for this long does not count for a majority.
+/// A node whose Raft thread has not run for this long does not count towards the quorum.
 const STUCK_AFTER: Duration = Duration::from_secs(3);
-/// The name of a parameter, and of the check that it adds.
+/// Name of the query parameter, and of the check that it enables.
 const TOLERANCE: &str = "failure-tolerance";
 
-/// Answers `/livez`. `turn` is the time since the loop of the Raft thread last ran. It is `None` before the thread starts: reading or
-/// repairing a log may take long.
+/// Handles `/livez`. `since_tick` is the time since the Raft thread's loop last ran. It is `None` until that thread starts, because
+/// recovering or repairing the log may take a long time.
 pub(super) fn live(turn: Option<Duration>) -> Answer {
     match turn.filter(|elapsed| *elapsed > TURN_TIME_MAX) {
         None => Answer::text("200 OK", "ok"),
@@ -32,24 +32,25 @@ pub(super) fn live(turn: Option<Duration>) -> Answer {
     }
 }
 
-/// The parameters of `/readyz`.
+/// The query parameters of `/readyz`.
 struct Options<'a> {
     excluded: Vec<&'a str>,
     wait: Duration,
-    /// How many voters must be able to fail.
+    /// Number of voter failures that the cluster must be able to survive.
     tolerance: Option<usize>,
     verbose: bool,
 }
 
 impl Options<'_> {
-    /// Ignores unknown parameters, which load balancers add, except a misspelt `failure-tolerance`: a 200 would allow a restart.
+    /// Ignores unknown parameters, because load balancers add their own. A misspelt `failure-tolerance` is an error: a 200 without that
+    /// check would tell the operator that a restart is safe.
     fn parse(query: &Query) -> Result<Options<'_>, String> {
         let excluded: Vec<&str> = query.values("exclude").flat_map(|names| names.split(',')).collect();
         if let Some(unknown) = excluded.iter().find(|name| !CHECKS.iter().any(|(check, _)| check == *name)) {
-            return Err(format!("there is no check `{}`; there are {}", unknown.escape_debug(), CHECKS.map(|(name, _)| name).join(", ")));
+            return Err(format!("unknown check `{}`; the checks are {}", unknown.escape_debug(), CHECKS.map(|(name, _)| name).join(", ")));
         }
         if let Some(name) = query.names().find(|name| *name != TOLERANCE && name.to_ascii_lowercase().contains("toler")) {
-            return Err(format!("there is no parameter `{}`; write {TOLERANCE}=1", name.escape_debug()));
+            return Err(format!("unknown parameter `{}`; write {TOLERANCE}=1", name.escape_debug()));
         }
         if query.values(TOLERANCE).count() > 1 {
             return Err(format!("`{TOLERANCE}` is given more than once"));
@@ -58,10 +59,10 @@ impl Options<'_> {
             let wrong = |_| format!("`{TOLERANCE}={}` is not a number of nodes, such as {TOLERANCE}=1", text.escape_debug());
             text.parse().map_err(wrong)
         };
-        // `humantime` panics at some times of more than 20 letters.
+        // `humantime` panics on some inputs longer than 20 characters.
         let wait = |text: &str| match Some(text).filter(|text| text.len() <= 12).map(humantime::parse_duration) {
             Some(Ok(wait)) if wait <= WAIT_MAX => Ok(wait),
-            _ => Err(format!("`wait={}` is no time up to {} s, such as wait=60s", text.escape_debug(), WAIT_MAX.as_secs())),
+            _ => Err(format!("`wait={}` is not a duration of at most {} s, such as wait=60s", text.escape_debug(), WAIT_MAX.as_secs())),
         };
         Ok(Options {
             excluded,
@@ -72,12 +73,12 @@ impl Options<'_> {
     }
 }
 
-/// The results of the checks at one moment.
+/// The results of one run of the readiness checks.
 #[derive(Default)]
 struct Report {
     lines: Vec<String>,
     has_failed: bool,
-    /// Only vitals that have not arrived yet are missing.
+    /// The only reason for the failure is that some node stats have not arrived yet.
     is_undecided: bool,
 }
 
@@ -102,7 +103,7 @@ impl Report {
     }
 }
 
-/// Answers `/readyz` and its parameters `verbose`, `exclude`, `wait` and `failure-tolerance`.
+/// Handles `/readyz` with its parameters `verbose`, `exclude`, `wait` and `failure-tolerance`.
 pub(super) fn ready(status: &StatusView, request: &Request, connection: &Connection) -> Answer {
     let options = match Options::parse(&request.query) {
         Ok(options) => options,
@@ -112,10 +113,11 @@ pub(super) fn ready(status: &StatusView, request: &Request, connection: &Connect
     let mut report = Report::take(status, &options, &mut survey);
     let is_final = |report: &Report| !report.has_failed || !report.is_undecided && began.elapsed() >= options.wait;
     if !is_final(&report) {
-        // A survey gets its time even without `wait`.
+        // A survey gets its full time even without `wait`.
         let limit = if options.tolerance.is_some() { options.wait.max(SURVEY_TIME) } else { options.wait };
         let has_waited = connection.wait_until(limit, || {
-            // A voter must have caught up with a recent commit index. The last survey is kept: a new one would blame every voter.
+            // Start a new survey, so that voters are compared with a recent commit index. Near the deadline, keep the current one: an
+            // unfinished survey would blame every voter.
             if survey.is_over() && began.elapsed() + SURVEY_TIME <= limit {
                 survey = Survey::begin();
             }
@@ -123,7 +125,7 @@ pub(super) fn ready(status: &StatusView, request: &Request, connection: &Connect
             is_final(&report)
         });
         if !has_waited && report.is_undecided {
-            return Answer::text("503 Service Unavailable", "too many requests wait already; ask again");
+            return Answer::text("503 Service Unavailable", "too many requests are waiting; try again");
         }
     }
     match report.has_failed {
@@ -133,7 +135,7 @@ pub(super) fn ready(status: &StatusView, request: &Request, connection: &Connect
     }
 }
 
-/// The part of this node's vitals that says whether it counts for a majority.
+/// Returns the node stats that determine whether this node counts towards the quorum.
 pub(super) fn own_health(status: &StatusView) -> Vitals {
     let (position, turn) = (status.position.latest(), status.metrics.raft_turn.elapsed());
     Vitals {
@@ -164,11 +166,11 @@ fn leader(status: &StatusView) -> Option<String> {
 
 fn member(status: &StatusView) -> Option<String> {
     if status.member.get().is_none() {
-        return Some("this node takes no part yet; its log says why".to_owned());
+        return Some("this node is not a member yet; see its log".to_owned());
     }
     let position = status.position.latest();
     let learns = position.role == Some(RoleName::Learner) && !status.is_learner_by_plan(&position);
-    learns.then(|| "this node has no vote yet".to_owned())
+    learns.then(|| "this node is not a voter yet".to_owned())
 }
 
 fn log(status: &StatusView) -> Option<String> {
@@ -178,15 +180,15 @@ fn log(status: &StatusView) -> Option<String> {
         return Some(reason.to_owned());
     };
     if position.without_state {
-        return Some("is open, but not the state: this node begins anew by itself when another node has all data".to_owned());
+        return Some("is open, but the state is not loaded: this node restarts itself once another node has all data".to_owned());
     }
     if position.damage.is_some() && !position.is_sole_voter() {
-        return Some("is damaged: this node repairs it by itself when the other nodes can go on without it".to_owned());
+        return Some("is corrupt: this node repairs it once the other nodes can continue without it".to_owned());
     }
     if position.floor.term > 0 {
         return Some(format!("is being fetched again: {} of {} entries", position.last.index, position.floor.index));
     }
-    member.peers.receives_snapshot().then(|| "a snapshot is arriving".to_owned())
+    member.peers.receives_snapshot().then(|| "a snapshot is being received".to_owned())
 }
 
 fn applied(status: &StatusView) -> Option<String> {
@@ -194,7 +196,7 @@ fn applied(status: &StatusView) -> Option<String> {
     match position.to_apply {
         Some(goal) if position.applied >= goal => None,
         Some(goal) => Some(format!("{} of {goal} entries", position.applied)),
-        None => Some("no leader has told how far the log is committed".to_owned()),
+        None => Some("no leader has reported its commit index yet".to_owned()),
     }
 }
 

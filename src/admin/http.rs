@@ -1,5 +1,5 @@
-//! HTTP of the admin port. Each connection has a thread, carries one request, and gets one answer within a bounded time. This file reads
-//! heads, writes answers, and lets a few requests wait for theirs. It knows no path, and never reads a request's body.
+//! The admin port's minimal HTTP server: one thread and one request per connection, each with a deadline. It parses request heads, writes
+//! responses, and lets a few requests long-poll. It does no routing and never reads a request body.
 
 use crate::admin::query::Query;
 use crate::error::Result;
@@ -20,58 +20,58 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::time::{Duration, Instant, SystemTime};
 
-/// Most connections at a time. A further connection takes the place of another one.
+/// Maximum number of open connections. At the limit, a new connection evicts an existing one.
 const CONNECTIONS_MAX: usize = 16;
-/// How long a new connection waits for the thread of the one that gives way.
+/// How long a new connection waits for the evicted connection's thread to exit.
 const GIVE_WAY_TIME: Duration = Duration::from_millis(100);
-/// A client has this long to send the head.
+/// Timeout for receiving the request head.
 const HEAD_TIME: Duration = Duration::from_secs(1);
-/// A client has this long for everything, apart from the time for which its request waits.
+/// Timeout for the whole exchange, excluding time spent in `wait_until`.
 const CONNECTION_TIME: Duration = Duration::from_secs(5);
-/// Most requests that wait at a time.
+/// Maximum number of requests that wait concurrently.
 const WAITING_MAX: usize = 4;
-/// How often the condition of a waiting request is checked.
+/// How often a waiting request checks its condition.
 const LOOK_AGAIN: Timespec = Timespec { tv_sec: 0, tv_nsec: 20_000_000 };
 const HEAD_BYTES_MAX: usize = 16 << 10;
 const HEADERS_MAX: usize = 64;
-/// Most bytes behind the head that are discarded, so that the answer reaches a client that still sends.
+/// Up to this many bytes after the head are read and discarded, so that a client that is still sending receives the response.
 const DISCARDED_BYTES_MAX: u64 = 1 << 20;
 
-/// A `GET` or `HEAD` with a complete head.
+/// A parsed `GET` or `HEAD` request.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Request {
-    /// Without the query.
+    /// The path, without the query string.
     pub(super) path: String,
     pub(super) query: Query,
-    /// `None` unless there is exactly one `Host`.
+    /// `None` unless there is exactly one `Host` header.
     pub(super) host: Option<String>,
-    /// The name and the secret of a user, if the client has sent them.
+    /// User name and secret from Basic authentication, if present.
     pub(super) login: Option<(String, Vec<u8>)>,
     wants_body: bool,
 }
 
-/// An answer without the headers that all answers have.
+/// A response, without the headers common to all responses.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Answer {
     status: &'static str,
     kind: &'static str,
-    /// Whole header lines.
+    /// Additional header lines, each ending in CRLF.
     headers: &'static str,
     body: String,
 }
 
 impl Answer {
-    /// `status` is the code with its name.
+    /// A plain-text response. `status` is the code with its reason phrase, such as `200 OK`.
     pub(super) fn text(status: &'static str, text: impl Into<String>) -> Answer {
         Answer { status, kind: "text/plain; charset=utf-8", headers: "", body: text.into() + "\n" }
     }
 
-    /// `kind` is the content type.
+    /// A `200 OK` response with the given content type.
     pub(super) fn page(kind: &'static str, body: String) -> Answer {
         Answer { status: "200 OK", kind, headers: "", body }
     }
 
-    /// With these header lines instead of its own; each ends with a line break.
+    /// Replaces the additional header lines. Each must end in CRLF.
     pub(super) fn with_headers(self, headers: &'static str) -> Answer {
         Answer { headers, ..self }
     }
@@ -87,7 +87,7 @@ impl Answer {
     }
 }
 
-/// Starts to answer. The threads run until the process ends.
+/// Starts the server. Its threads run until the process exits.
 pub(super) fn start(
     listeners: &[TcpListener],
     tls: Option<&Arc<Tls>>,
@@ -105,16 +105,16 @@ pub(super) fn start(
     Acceptor::start("admin", listeners, take).map(drop)
 }
 
-/// The connection of one request.
+/// A connection, which carries one request.
 pub(super) struct Connection {
     stream: Stream,
-    /// Whether its head is complete and its answer is under way.
+    /// Set from the end of the request head until the response is sent.
     served: AtomicBool,
-    /// How many requests wait, over all connections.
+    /// Number of waiting requests, shared by all connections.
     waiting: Arc<AtomicUsize>,
 }
 
-/// Closes a connection if all places are taken: one that is not being served, if there is any.
+/// At the connection limit, evicts one connection, preferably one that is not being served.
 fn make_room(connections: &Connections<Connection>) {
     let open = connections.all();
     if open.len() < CONNECTIONS_MAX {
@@ -123,13 +123,13 @@ fn make_room(connections: &Connections<Connection>) {
     let silent: Vec<_> = open.iter().filter(|connection| !connection.served.load(Relaxed)).collect();
     let may_go = if silent.is_empty() { open.iter().collect() } else { silent };
     let addresses: Vec<_> = may_go.iter().map(|connection| connection.stream.peer_addr().map(|address| address.ip()).ok()).collect();
-    // Ends every read and write of its thread. Ignore errors: the client may have disconnected.
+    // Interrupts any read or write in its thread. Ignore errors: the client may have disconnected.
     let _ = may_go[gives_way(&addresses)].stream.shutdown(Shutdown::Both);
     connections.wait_until_at_most(CONNECTIONS_MAX - 1, GIVE_WAY_TIME);
 }
 
 impl Connection {
-    /// Who the client is, as far as its connection tells.
+    /// Identifies the client by its address and its TLS certificate, if any.
     pub(super) fn caller(&self, users: &Arc<Users>) -> Caller {
         let address = self.stream.peer_addr().map_or(Ipv4Addr::UNSPECIFIED.into(), |address| address.ip());
         let (caller, (user, is_sealed)) = (Caller::new(Arc::clone(users), address), self.stream.user());
@@ -139,8 +139,8 @@ impl Connection {
         caller
     }
 
-    /// Waits until `done`, for `limit` at most. Returns false at once if too many requests wait already. Also returns when the client ends its
-    /// side of the connection: it has probably disconnected.
+    /// Blocks until `done` returns true, `timeout` elapses, or the client closes its side of the connection. Returns false immediately if
+    /// too many requests are already waiting.
     pub(super) fn wait_until(&self, limit: Duration, mut done: impl FnMut() -> bool) -> bool {
         let began = Instant::now();
         let others = self.waiting.fetch_add(1, Relaxed);
@@ -172,19 +172,19 @@ impl Connection {
         let sent = stream.write_all(response.as_bytes()).and_then(|()| self.stream.shutdown(Shutdown::Write));
         self.served.store(false, Relaxed);
         if sent.is_ok() {
-            // A close with unread bytes would be a reset, and the client might lose the answer.
+            // Closing with unread bytes would send a reset, and the client might lose the response.
             let _ = io::copy(&mut stream.take(DISCARDED_BYTES_MAX), &mut io::sink());
         }
     }
 }
 
-/// Reads the head of a request. The error is the answer to a head that cannot be served; `None` if the client sends nothing or is too slow.
+/// Reads a request head. Returns the error response if the request is invalid, and `None` if the client sends nothing or is too slow.
 fn read_head(stream: &mut impl Read) -> Option<std::result::Result<Request, Answer>> {
     let (mut head, mut filled) = (vec![0; HEAD_BYTES_MAX], 0);
     loop {
         match stream.read(&mut head[filled..]) {
             Ok(0) if filled == 0 => return None,
-            Ok(0) => return Some(Err(Answer::text("400 Bad Request", "the head ends too early"))),
+            Ok(0) => return Some(Err(Answer::text("400 Bad Request", "the request head is incomplete"))),
             Ok(more) => filled += more,
             Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
             Err(_) => return None,
@@ -195,7 +195,7 @@ fn read_head(stream: &mut impl Read) -> Option<std::result::Result<Request, Answ
     }
 }
 
-/// `None` if more bytes are needed.
+/// Returns `Ok(None)` if more bytes are needed.
 fn parse(bytes: &[u8]) -> std::result::Result<Option<Request>, Answer> {
     let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
     let mut head = httparse::Request::new(&mut headers);
@@ -203,16 +203,16 @@ fn parse(bytes: &[u8]) -> std::result::Result<Option<Request>, Answer> {
         Ok(httparse::Status::Complete(_)) => {}
         Ok(httparse::Status::Partial) if bytes.len() < HEAD_BYTES_MAX => return Ok(None),
         Ok(httparse::Status::Partial) | Err(httparse::Error::TooManyHeaders) => {
-            let limits = format!("a head may have {HEAD_BYTES_MAX} bytes and {HEADERS_MAX} headers");
+            let limits = format!("a request head may have at most {HEAD_BYTES_MAX} bytes and {HEADERS_MAX} headers");
             return Err(Answer::text("431 Request Header Fields Too Large", limits));
         }
-        Err(error) => return Err(Answer::text("400 Bad Request", format!("this is no HTTP request: {error}"))),
+        Err(error) => return Err(Answer::text("400 Bad Request", format!("invalid HTTP request: {error}"))),
     }
     let wants_body = match head.method {
         Some("GET") => true,
         Some("HEAD") => false,
         _ => {
-            let refusal = Answer::text("405 Method Not Allowed", "only GET and HEAD are served: this port changes nothing");
+            let refusal = Answer::text("405 Method Not Allowed", "only GET and HEAD are allowed: this port is read-only");
             return Err(refusal.with_headers("Allow: GET, HEAD\r\n"));
         }
     };
@@ -253,7 +253,7 @@ mod tests {
         assert_eq!(login("Basic bmFtZTpzZTpjcmV0"), Some(("name".to_owned(), b"se:cret".to_vec())));
         assert_eq!([login("Bearer bmFtZTpz"), login("Basic bmFtZQ=="), login("Basic %"), login("Basic")], [None, None, None, None]);
         for length in 1..whole.len() {
-            assert_eq!(parsed(&whole[..length]), Some(Err("400 Bad Request")), "cut at {length}");
+            assert_eq!(parsed(&whole[..length]), Some(Err("400 Bad Request")), "truncated at {length}");
         }
         let headers = |count| format!("GET / HTTP/1.1\r\n{}\r\n", "a: b\r\n".repeat(count));
         assert!(parsed(&headers(HEADERS_MAX)).is_some_and(|request| request.is_ok()));

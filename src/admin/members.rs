@@ -1,5 +1,5 @@
-//! The members and applicants in STATUS, with a sentence about each. The leader tells what it observes; all other nodes tell what they hear
-//! from each member once a second.
+//! The members and join requests in STATUS, each with a short description. The leader reports what it observes itself. Other nodes rely on
+//! the node stats that each member sends once per second.
 
 use crate::peers::Peers;
 use crate::raft::{NodeId, RoleName};
@@ -11,10 +11,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A member that was not heard for so long is called silent.
+/// A member not heard from for this long is reported as silent.
 const SILENT: Duration = Duration::from_secs(3);
 
-/// The members, and what is known of each.
+/// The membership, and this node's contact with each member.
 pub(super) struct Members<'a> {
     eligible: Arc<Eligible>,
     position: &'a Position,
@@ -23,11 +23,11 @@ pub(super) struct Members<'a> {
 }
 
 impl<'a> Members<'a> {
-    /// `None` until this node has opened its log. `uptime` is the age of its process.
+    /// Returns `None` until this node has opened its log. `uptime` is the age of this process.
     pub(super) fn new(peers: &Peers, uptime: Duration, position: &'a Position) -> Option<Members<'a>> {
         let membership = &position.members.as_ref()?.membership;
         let leads = position.role == Some(RoleName::Leader) && !position.outlook.contacts.is_empty();
-        // A link closes as soon as the process dies, and a new leader takes every member for live at first.
+        // Check the link too: it closes as soon as a process dies, whereas a new leader initially assumes that every member is live.
         let is_connected = |number| number == peers.own() || peers.alive(number);
         let contacts = if leads {
             let observed = position.outlook.contacts.iter();
@@ -52,13 +52,13 @@ impl<'a> Members<'a> {
         self.contacts.get(&number).copied().unwrap_or_default()
     }
 
-    /// How many voters there are, and how many live.
+    /// Counts the voters, and those among them that are live.
     pub(super) fn quorum(&self) -> Quorum {
         let voters = || self.membership.members.iter().filter(|member| member.role == Role::Voter);
         Quorum { voters: voters().count(), live: voters().filter(|voter| self.contact(voter.number).live).count() }
     }
 
-    /// The field `quorum` of STATUS.
+    /// Returns the `quorum` field of STATUS.
     pub(super) fn quorum_json(&self) -> Value {
         let quorum = self.quorum();
         let Quorum { voters, live } = quorum;
@@ -72,10 +72,10 @@ impl<'a> Members<'a> {
         json!({ "voters": voters, "live": live, "needed": needed, "text": text })
     }
 
-    /// The field `members` of STATUS.
+    /// Returns the `members` field of STATUS.
     pub(super) fn json(&self) -> Value {
         let members = self.membership.members.iter().map(|member| self.member(member));
-        // A list may be older than the membership.
+        // The list of join requests may be older than the membership, so skip nodes that have been admitted since.
         let applicants = self.position.outlook.applicants.iter().filter(|one| self.membership.with_uuid(one.uuid).is_none());
         members.chain(applicants.map(|applicant| self.applicant(applicant))).collect()
     }
@@ -102,20 +102,20 @@ impl<'a> Members<'a> {
 
     fn describe(&self, member: &Member, contact: Contact) -> String {
         let replaced = member.replaces.filter(|old| self.membership.member(*old).is_some());
-        let place = replaced.map_or(String::new(), |old| format!(" in the place of {}", old.0));
+        let place = replaced.map_or(String::new(), |old| format!(" replacing {}", old.0));
         let mut text = match (member.role, member.plan) {
-            (Role::Voter, _) => "votes".to_owned(),
-            (Role::Learner, Plan::Stay) => "stays a learner".to_owned(),
-            (Role::Learner, _) if contact.caught_up => format!("learns{place}, has caught up"),
-            (Role::Learner, _) if self.position.role == Some(RoleName::Leader) => format!("learns{place} ({} %)", contact.percent),
-            (Role::Learner, _) => format!("learns{place}"),
+            (Role::Voter, _) => "voter".to_owned(),
+            (Role::Learner, Plan::Stay) => "permanent learner".to_owned(),
+            (Role::Learner, _) if contact.caught_up => format!("learner{place}, caught up"),
+            (Role::Learner, _) if self.position.role == Some(RoleName::Leader) => format!("learner{place} ({} %)", contact.percent),
+            (Role::Learner, _) => format!("learner{place}"),
         };
         if self.position.leader == Some(member.number) {
-            text.push_str(", leads");
+            text.push_str(", leader");
         } else if contact.silent_ms >= SILENT.as_millis() as u64 {
             text.push_str(&format!(", silent for {} s", contact.silent_ms / 1000));
         } else if !contact.live && member.role == Role::Voter {
-            text.push_str(", cannot take part now");
+            text.push_str(", unavailable");
         }
         text
     }
@@ -125,15 +125,15 @@ impl<'a> Members<'a> {
         let old = self.membership.members.iter().rev().find(|member| member.id == *id);
         let silent = old.map_or(0, |old| self.contact(old.number).silent_ms);
         let reason = match (old, patience) {
-            (None, Some(_)) if applicant.wish != Wish::Wait => "joins".to_owned(),
+            (None, Some(_)) if applicant.wish != Wish::Wait => "joining".to_owned(),
             (None, _) => format!("asks to join: apexkv-client member add {id}"),
             (Some(old), _) if silent < SILENT.as_millis() as u64 => {
-                format!("has the name of member {}, which lives: stop one of the two machines", old.number.0)
+                format!("has the id of member {}, which is alive: stop one of the two machines", old.number.0)
             }
             (Some(old), Some(patience)) if silent < patience && self.eligible.contains(applicant) => {
-                format!("takes the place of {} after {} s of silence", old.number.0, patience / 1000)
+                format!("replaces member {} after {} s of silence", old.number.0, patience / 1000)
             }
-            (Some(old), _) => format!("asks for the place of {}: apexkv-client member replace {id}", old.number.0),
+            (Some(old), _) => format!("asks to replace member {}: apexkv-client member replace {id}", old.number.0),
         };
         json!({
             "number": null,
@@ -146,7 +146,7 @@ impl<'a> Members<'a> {
     }
 }
 
-/// As much of a data directory's uuid as others may see.
+/// Returns the public prefix of a data directory's uuid. The full uuid is a secret.
 fn disk(uuid: u128) -> String {
     format!("{:08x}", (uuid >> 96) as u32)
 }

@@ -1,5 +1,5 @@
-//! The status page. It loads nothing from elsewhere, and its policy allows nothing else: what a node tells of itself can never run as a
-//! script. So the page must not use `style="…"`.
+//! The status page. It is self-contained, and its Content Security Policy allows only its own script and style sheet, so text reported by a
+//! node can never run as a script. The policy also forbids `style="…"` attributes.
 
 use crate::admin::http::Answer;
 use apexkv_client::text::base64;
@@ -22,7 +22,7 @@ pub(super) fn answer() -> Answer {
     Answer::page("text/html; charset=utf-8", PAGE.to_owned()).with_headers(&POLICY)
 }
 
-/// The text of the page's only element of this kind.
+/// Returns the content of the page's only `tag` element.
 fn inside(tag: &str) -> &'static str {
     let behind = PAGE.split_once(&format!("<{tag}>")).expect("the page has the element").1;
     behind.split_once(&format!("</{tag}>")).expect("the element ends").0

@@ -1,12 +1,12 @@
-//! The text format of Prometheus, version 0.0.4, which all collectors read. A family is a metric with all its labels; its samples stand
-//! together. This file does not know what the figures mean.
+//! The Prometheus text exposition format, version 0.0.4. A family is one metric name with all its label sets. The format requires a
+//! family's samples to be contiguous.
 
 use crate::runtime::metrics::{Counts, Figure, Value};
 use std::fmt::Write;
 
 pub(super) const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
-/// The families of an answer, in the order of their first samples.
+/// Collects metric families, in the order of their first samples.
 #[derive(Default)]
 pub(super) struct Text {
     families: Vec<Family>,
@@ -20,7 +20,7 @@ struct Family {
 }
 
 impl Text {
-    /// Adds a figure that only rises. `metric` is a name with its labels; `apexkv_` is put in front of it.
+    /// Adds a counter. `metric` is a name with its labels. It gets the prefix `apexkv_` unless it starts with `process_`.
     pub(super) fn counter(&mut self, metric: &str, help: &'static str, number: f64) {
         self.number("counter", metric, help, number);
     }
@@ -29,7 +29,7 @@ impl Text {
         self.number("gauge", metric, help, number);
     }
 
-    /// Adds a figure, unless only STATUS shows it.
+    /// Adds a metric, unless it appears only in STATUS.
     pub(super) fn figure(&mut self, figure: &Figure) {
         let Some(metric) = figure.metric else { return };
         match &figure.value {
@@ -56,7 +56,7 @@ impl Text {
         family.sample("_count", labels, counts.count() as f64);
     }
 
-    /// The family of a metric, and the labels without their braces.
+    /// Finds or creates the family of `metric`. Also returns its labels, without the braces.
     fn family<'a>(&mut self, kind: &'static str, metric: &'a str, help: &'static str) -> (&mut Family, &'a str) {
         let (name, labels) = metric.split_once('{').unwrap_or((metric, ""));
         let name = if name.starts_with("process_") { name.to_owned() } else { format!("apexkv_{name}") };
@@ -85,7 +85,7 @@ impl Family {
     }
 }
 
-/// A text as the value of a label.
+/// Escapes `text` for use as a label value.
 pub(super) fn label(text: &str) -> String {
     text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
 }

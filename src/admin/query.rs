@@ -1,11 +1,11 @@
-//! The parameters of a URL, decoded as browsers and HTTP libraries encode them.
+//! Parses URL query strings, as browsers and HTTP libraries encode them.
 
 /// Names and values in the order of the query. A parameter without `=` has an empty value.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Query(Vec<(String, String)>);
 
 impl Query {
-    /// `text` is what follows the question mark. It is split before it is decoded, so `%26` and `%3D` separate nothing.
+    /// Parses the text after the `?`. It is split before it is decoded, so `%26` and `%3D` are not separators.
     pub(super) fn parse(text: &str) -> Query {
         let pairs = text.split('&').filter(|pair| !pair.is_empty()).map(|pair| pair.split_once('=').unwrap_or((pair, "")));
         Query(pairs.map(|(name, value)| (decode(name), decode(value))).collect())
@@ -15,13 +15,13 @@ impl Query {
         self.0.iter().map(|(name, _)| name.as_str())
     }
 
-    /// The values of all parameters with this name.
+    /// Returns the values of all parameters called `name`.
     pub(super) fn values(&self, name: &str) -> impl Iterator<Item = &str> {
         self.0.iter().filter(move |(other, _)| other == name).map(|(_, value)| value.as_str())
     }
 }
 
-/// As in the URL standard, `+` is a space, and a `%` without two hexadecimal digits is itself.
+/// Percent-decodes `text`. As in the URL standard, `+` is a space, and a `%` without two hexadecimal digits is kept.
 fn decode(text: &str) -> String {
     let (mut rest, mut decoded) = (text.as_bytes(), Vec::new());
     while let Some((byte, after)) = rest.split_first() {

@@ -1,9 +1,10 @@
-//! The check `/readyz?failure-tolerance=N`: whether the cluster keeps a healthy majority if N more voters fail.
+//! Implements `/readyz?failure-tolerance=N`: checks that the cluster would keep a healthy majority if N more voters failed.
 //!
-//! An operator stops a node on this answer, so nothing that was heard before the request counts: a frozen or unplugged machine keeps its
-//! links open for seconds. A [`Survey`] therefore waits for the next vitals of the voters, which every release sends once a second.
+//! An operator stops a node based on this result, so information received before the request is ignored: a frozen or unplugged machine
+//! keeps its links open for seconds. A [`Survey`] therefore waits for fresh node stats from the voters, which every release sends once per
+//! second.
 //!
-//! A node sees only its own links. So the operator must ask a voter that stays up, and not the one that is to be stopped.
+//! A node sees only its own links, so the operator must query a voter that stays up, not the one that is to be stopped.
 
 use crate::admin::status::StatusView;
 use crate::peers::wire::vitals::Vitals;
@@ -12,19 +13,19 @@ use crate::replica::position::Position;
 use crate::storage::files::membership::{MembershipEntry, Role};
 use std::time::{Duration, Instant};
 
-/// Longest time of a survey. A follower needs the next vitals of the leader, and under load the next but one of the other voters.
+/// Maximum duration of a survey. A follower needs the leader's next stats and, under load, two further reports from the other voters.
 pub(super) const SURVEY_TIME: Duration = Duration::from_millis(3200);
-/// Vitals come once a second. A node whose last ones are older than this has missed its turn.
+/// Node stats arrive once per second. If a node's latest stats are older than this, it has missed a report.
 const OVERDUE: Duration = Duration::from_millis(1500);
 
-/// What a survey has found so far.
+/// The result of a survey so far.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Finding {
-    /// The text counts the voters.
+    /// Enough voters are healthy. The text gives the counts.
     Tolerated(String),
-    /// The text also names the voters that do not count, and why.
+    /// Too few voters are healthy. The text also names the unhealthy ones, with the reasons.
     NotTolerated(String),
-    /// The next vitals decide. Without them this is a failure.
+    /// The result depends on node stats that have not arrived yet. If they never do, the check fails.
     Undecided(String),
 }
 
@@ -32,14 +33,14 @@ pub(super) enum Finding {
 enum Health {
     Healthy,
     Unhealthy(String),
-    /// It may count after its next vitals.
+    /// Not known to be healthy, but its next stats may show that it is.
     Unconfirmed(String),
 }
 
-/// One look at the voters.
+/// One assessment of the voters' health.
 pub(super) struct Survey {
     began: Instant,
-    /// An index that the leader had committed after `began`. A voter has caught up when it has applied it.
+    /// An index that the leader had committed at some time after `began`. A voter has caught up once it has applied this index.
     goal: Option<u64>,
 }
 
@@ -52,7 +53,7 @@ impl Survey {
         self.began.elapsed() >= SURVEY_TIME
     }
 
-    /// Whether `failures` voters may fail. `own` is the present state of this node.
+    /// Checks whether the cluster would survive `failures` voter failures. `own` holds this node's current stats.
     pub(super) fn look(&mut self, status: &StatusView, own: &Vitals, failures: usize) -> Finding {
         let position = status.current();
         let Some(member) = status.member.get().filter(|_| position.members.is_some()) else {
@@ -72,7 +73,7 @@ impl Survey {
             _ if node == peers.own() => judge(own, position.term, self.goal),
             _ if !peers.alive(node) => Health::Unhealthy("is not connected".to_owned()),
             Some(heard) if !is_silent(&position, node) => judge(&heard.vitals, position.term, self.goal),
-            _ => Health::Unconfirmed("has not answered".to_owned()),
+            _ => Health::Unconfirmed("has not responded".to_owned()),
         };
         let all: Vec<_> = voters(position.members.as_ref()).into_iter().map(|node| (peers.id_of(node), health(node))).collect();
         count(&all, failures)
@@ -84,18 +85,18 @@ fn voters(entry: Option<&MembershipEntry>) -> Vec<NodeId> {
     members.filter(|member| member.role == Role::Voter).map(|member| member.number).collect()
 }
 
-/// Only the leader knows who answers heartbeats.
+/// Returns whether `node` has stopped responding to heartbeats, which only the leader can know.
 fn is_silent(position: &Position, node: NodeId) -> bool {
     position.role == Some(RoleName::Leader) && !position.outlook.contacts.get(&node).is_some_and(|contact| contact.live)
 }
 
-/// Whether a voter with these vitals could carry on without the others.
+/// Determines whether a voter with these stats can be relied on for the quorum.
 fn judge(vitals: &Vitals, term: u64, goal: Option<u64>) -> Health {
     match goal {
         _ if vitals.short_of_room => Health::Unhealthy("has a full disk".to_owned()),
         _ if !vitals.ready => Health::Unhealthy("is not ready; its /readyz says why".to_owned()),
-        // A single slow sync is enough for this.
-        _ if !vitals.live => Health::Unconfirmed("has a disk that does not answer, or is stuck".to_owned()),
+        // Only unconfirmed, because a single slow sync can cause this.
+        _ if !vitals.live => Health::Unconfirmed("has a stalled disk, or is stuck".to_owned()),
         _ if vitals.term != term => Health::Unconfirmed(format!("is in term {}, not {term}", vitals.term)),
         None => Health::Unconfirmed("cannot be compared with the leader".to_owned()),
         Some(goal) if vitals.applied < goal => Health::Unconfirmed(format!("has applied {} of {goal} entries", vitals.applied)),
@@ -116,7 +117,7 @@ fn count(voters: &[(String, Health)], failures: usize) -> Finding {
     if healthy >= needed {
         return Finding::Tolerated(text);
     }
-    // If the answer is certain, voters that had no time to report are not its cause.
+    // If the result is already certain, do not blame voters that have not had time to report.
     let is_certain = all - lost < needed;
     let reasons = voters.iter().filter_map(|(id, health)| match health {
         Health::Unhealthy(reason) => Some(format!("{id} {reason}")),

@@ -1,5 +1,5 @@
-//! The figures of the whole cluster, for the status page and the metrics. Once a second a thread takes this node's vitals, sends them to
-//! the other members, and notes the rates of all. Every node can therefore show every node. The Raft thread takes no part in it.
+//! Cluster-wide statistics for the status page and the metrics. Once per second, a thread samples this node's stats, sends them to the
+//! other members, and records the total request rates. Any node can therefore show the whole cluster. The Raft thread is not involved.
 
 use crate::admin::health::own_health;
 use crate::admin::members::Members;
@@ -18,13 +18,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 const INTERVAL: Duration = Duration::from_secs(1);
-/// A node whose last vitals are older than this is away.
+/// A node whose latest stats are older than this is shown as down.
 const AWAY_AFTER: Duration = Duration::from_secs(3);
-/// Rates that are older than this do not count: another node may serve the same clients by now.
+/// Older rates are ignored, because the same clients may have moved to another node since.
 const RATES_OLD_AFTER: Duration = Duration::from_millis(1500);
-/// Seconds of history.
+/// Length of the history, at one row per second.
 const HISTORY_ROWS: usize = 300;
-/// Latencies are those of this many seconds.
+/// Latency percentiles cover this many one-second samples.
 const LATENCY_SAMPLES: usize = 10;
 
 pub(super) struct Board {
@@ -35,7 +35,7 @@ pub(super) struct Board {
 #[derive(Default)]
 struct Shown {
     own: Arc<Vitals>,
-    /// For each second the reads, writes and syncs of all nodes, and the leader's number or 0.
+    /// One row per second: the reads, writes and syncs of all nodes, and the leader's member number (0 for none).
     history: VecDeque<[u32; 4]>,
 }
 
@@ -44,14 +44,14 @@ pub(super) struct Seen {
     pub(super) node: NodeId,
     pub(super) id: String,
     pub(super) vitals: Arc<Vitals>,
-    /// How old these vitals are; without any, how long this node has been running.
+    /// The age of the stats, or this node's uptime if none have arrived.
     pub(super) age: Duration,
     pub(super) is_up: bool,
     pub(super) votes: bool,
     pub(super) round_trip: Option<Duration>,
 }
 
-/// The counts at one moment.
+/// The values of the counters at one instant.
 struct Sample {
     at: Instant,
     reads: Counts,
@@ -59,7 +59,7 @@ struct Sample {
     syncs: u64,
 }
 
-/// Starts the thread, which runs until the process ends.
+/// Starts the sampling thread, which runs until the process exits.
 pub(super) fn start(status: &Arc<StatusView>) -> Result<Arc<Board>> {
     let board = Arc::new(Board { status: Arc::clone(status), shown: Mutex::default() });
     let beating = Arc::clone(&board);
@@ -97,7 +97,7 @@ impl Board {
         ];
         let mut shown = self.shown.lock();
         if shown.history.is_empty() && row[3] == 0 {
-            // A node that has just started is no gap between two leaders.
+            // Do not record the node's own startup as a period without a leader.
             return;
         }
         shown.history.push_back(row);
@@ -106,7 +106,7 @@ impl Board {
         }
     }
 
-    /// The line for `systemctl status`; `None` while the start reports its own progress.
+    /// Returns the line for `systemctl status`, or `None` while startup still reports its own progress.
     fn service_status(&self) -> Option<String> {
         let position = self.status.current();
         if self.status.member.get().is_none() && position.damage.is_none() {
@@ -116,7 +116,7 @@ impl Board {
         Some(self.status.trouble().map_or_else(|| state.to_owned(), |trouble| format!("needs attention. {trouble}")))
     }
 
-    /// This node's vitals now.
+    /// Samples this node's stats.
     fn take(&self, samples: &mut VecDeque<Sample>) -> Vitals {
         let (status, position) = (&*self.status, self.status.current());
         let metrics = &status.metrics;
@@ -166,7 +166,7 @@ impl Board {
         vitals
     }
 
-    /// All members in the order of their numbers; empty until this node has opened its log.
+    /// Returns the stats of all members, ordered by member number. Empty until this node has opened its log.
     pub(super) fn seen(&self) -> Vec<Seen> {
         let Some(member) = self.status.member.get() else { return Vec::new() };
         let (own, uptime) = (Arc::clone(&self.shown.lock().own), self.status.started.elapsed());
@@ -183,12 +183,12 @@ impl Board {
         self.status.current().members().iter().map(see).collect()
     }
 
-    /// The node that this one follows, or itself. Vitals would tell of a new leader only after up to a second.
+    /// Returns the leader according to Raft. Node stats would report a new leader up to a second late.
     fn leader(&self) -> Option<NodeId> {
         self.status.current().leader
     }
 
-    /// The answer to `/cluster`.
+    /// Returns the body of `/cluster`.
     pub(super) fn json(&self) -> String {
         let (seen, member, position) = (self.seen(), self.status.member.get(), self.status.current());
         let members = self.status.members(&position);
@@ -238,7 +238,7 @@ fn node(seen: &Seen, leader: Option<NodeId>) -> Value {
     })
 }
 
-/// As much of the text as vitals can carry.
+/// Truncates `text` to the length that node stats can carry.
 fn shortened(mut text: String) -> String {
     text.truncate(text.floor_char_boundary(TROUBLE_MAX));
     text

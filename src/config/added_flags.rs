@@ -1,4 +1,5 @@
-//! The flags that were added after 0.1.0. [`Flags`] has only public fields, so it cannot grow; these are read through `Settings`.
+//! Flags added after 0.1.0. Adding a field to [`Flags`] would be a breaking change, because all its fields are public. These flags are read
+//! through `Settings` instead.
 
 use crate::config::Flags;
 use crate::error::{Error, Result};
@@ -9,8 +10,8 @@ use clap::{Args, Command, CommandFactory, ValueEnum};
 pub(crate) struct AddedFlags {
     /// The role that HELLO and INFO report to Redis clients
     ///
-    /// Every node serves writes, but StackExchange.Redis (.NET) never sends one to a node that calls itself a replica: use master for it.
-    /// ROLE, and raft_role in INFO, always report the role in Raft. The value master cannot be combined with --listen-sentinel.
+    /// Every node serves writes, but StackExchange.Redis (.NET) never sends one to a node that reports itself as a replica: use master for
+    /// that client. ROLE, and raft_role in INFO, always report the Raft role. The value master cannot be combined with --listen-sentinel.
     #[arg(long, value_name = "ROLE", value_enum, default_value = "raft", env = "APEXKV_REDIS_ROLE", display_order = 7)]
     pub(super) redis_role: RedisRole,
 }
@@ -38,12 +39,12 @@ impl AddedFlags {
     }
 }
 
-/// The command line of the server, with all flags.
+/// Returns the server's command line definition, with all flags.
 pub(crate) fn server_command() -> Command {
     with_added_flags(Flags::command())
 }
 
-/// Completes a command that was built from [`Flags`] alone.
+/// Adds these flags to a command that was built from [`Flags`] alone.
 pub(super) fn with_added_flags(command: Command) -> Command {
     let has_them = command.get_groups().any(|group| Some(group.get_id()) == AddedFlags::group_id().as_ref());
     if has_them { command } else { AddedFlags::augment_args(command) }

@@ -1,4 +1,4 @@
-//! Command lines, and what they mean or why they are refused.
+//! Tests of how command lines are interpreted, and of why invalid ones are rejected.
 
 use super::*;
 

@@ -5,7 +5,7 @@ use crate::storage::disk::real::RealDisk;
 use crate::storage::recovery::directory;
 use std::path::Path;
 
-/// The id of the node to which a data directory belongs; `None` if no node has been started on it.
+/// Returns the id of the node that owns a data directory, or `None` if no node has been started on it.
 pub(super) fn owner(directory: &Path) -> Result<Option<String>> {
     if !directory.exists() {
         return Ok(None);
@@ -13,7 +13,7 @@ pub(super) fn owner(directory: &Path) -> Result<Option<String>> {
     Ok(directory::owner(&RealDisk::open_read_only(directory)?)?.map(|(id, _)| id))
 }
 
-/// Whether the node `id` has been started on this data directory.
+/// Returns whether the node `id` has been started on this data directory.
 pub(super) fn owns(id: &str, directory: &Path) -> bool {
     owner(directory).is_ok_and(|owner| owner.as_deref() == Some(id))
 }

@@ -1,14 +1,14 @@
-//! The server's settings: what can be set ([`Flags`]), and what is checked ([`Config`]) before the server touches any file or socket.
-//! Addresses stay names here; nothing is resolved.
+//! The server's settings: the raw [`Flags`], and the [`Config`] that is validated before the server touches any file or socket. Host names
+//! are not resolved here.
 //!
-//! | file | task |
+//! | file | purpose |
 //! |---|---|
-//! | `sources` | a setting is what the command line says, else the environment, else the file, else its default |
-//! | `added_flags` | the flags that were added after 0.1.0 |
+//! | `sources` | merges command line, environment, config file and defaults, in this order of precedence |
+//! | `added_flags` | flags added after 0.1.0 |
 //! | `data_dir` | reads which node a data directory belongs to |
-//! | `own_id` | finds the node's id if `--id` is left out |
-//! | `protection` | whether the node may start on addresses that other machines can reach |
-//! | `preflight` | what a start would refuse, for `--check-config` and `doctor` |
+//! | `own_id` | determines the node's id if `--id` is omitted |
+//! | `protection` | requires TLS and users on addresses that other machines can reach |
+//! | `preflight` | runs the startup checks without starting, for `--check-config` and `doctor` |
 
 pub(crate) mod added_flags;
 mod data_dir;
@@ -32,65 +32,66 @@ use crate::runtime::log_output;
 use crate::storage::files::membership::MEMBERS_MAX;
 use crate::storage::files::record;
 
-/// Longest `host:port`: a host name has at most 253 bytes.
+/// Maximum length of `host:port`. A host name has at most 253 bytes.
 const ADDRESS_MAX: usize = 260;
-/// The client port is the peer port plus this.
+/// Offset of the client port from the peer port.
 pub const CLIENT_PORT_OFFSET: u16 = 1000;
-/// The admin port is the peer port plus this.
+/// Offset of the admin port from the peer port.
 pub const ADMIN_PORT_OFFSET: u16 = 2000;
 
-/// The file in the folder of TLS that holds the secret of root.
+/// Name of the file in the TLS directory that holds the root secret.
 pub const ROOT_SECRET: &str = "root.secret";
 
 /// A replicated, linearizable, fsync-durable key-value store.
 #[derive(Parser, Debug, Clone)]
 #[command(name = "apexkv", version, about, long_about = LONG_ABOUT, after_help = EXAMPLES)]
 pub struct Flags {
-    /// This node's name and peer address [default: the one of --peers that is this machine]
+    /// This node's id and peer address [default: the entry of --peers that is this machine]
     ///
-    /// Other nodes connect to this address, clients to the same host at port + 1000. Names are compared as text: spell them alike on all
-    /// nodes. The id in an existing --data-dir counts before --peers.
+    /// Other nodes connect to this address, and clients to the same host at port + 1000. Ids are compared as text, so spell them
+    /// identically on all nodes. If this flag is omitted, the id stored in --data-dir takes precedence over --peers.
     #[arg(long, value_name = "HOST:PORT", value_parser = input::address, env = "APEXKV_ID")]
     pub id: Option<String>,
-    /// Nodes of the cluster, with or without this one; leave out for a cluster of one
+    /// Nodes of the cluster, with or without this one; omit for a single-node cluster
     ///
-    /// Nodes that found a cluster together must name the same members. An empty node asks these nodes for their cluster. A node that
-    /// belongs to one knows its members by itself.
+    /// Nodes that bootstrap a cluster together must list the same members. A node with an empty data directory contacts these nodes to find
+    /// their cluster. A node that is already a member knows the other members from its log.
     #[arg(long, value_name = "HOST:PORT,...", value_delimiter = ',', value_parser = input::address, env = "APEXKV_PEERS")]
     pub peers: Vec<String>,
     /// Directory for all data; created if missing, locked while the node runs [default: data/HOST-PORT]
     #[arg(long, value_name = "DIR", env = "APEXKV_DATA_DIR")]
     pub data_dir: Option<PathBuf>,
-    /// Address of this machine for all ports; 0.0.0.0 or :: for all addresses [default: the host of --id]
+    /// Local address for all ports; 0.0.0.0 or :: for all addresses [default: the host of --id]
     #[arg(long, value_name = "ADDR", env = "APEXKV_LISTEN")]
     pub listen: Option<String>,
-    /// Address for peers to connect to, if not that of --id
+    /// Address to listen on for peers, if different from --id
     #[arg(long, value_name = "ADDR:PORT", value_parser = input::address, env = "APEXKV_LISTEN_PEER")]
     pub listen_peer: Option<String>,
-    /// Address for clients to connect to [default: the host of --id, port + 1000]
+    /// Address to listen on for clients [default: the host of --id, port + 1000]
     #[arg(long, value_name = "ADDR:PORT", value_parser = input::address, env = "APEXKV_LISTEN_CLIENT")]
     pub listen_client: Option<String>,
-    /// Address for admin HTTP [default: the host of --id, port + 2000]
+    /// Address to listen on for admin HTTP [default: the host of --id, port + 2000]
     #[arg(long, value_name = "ADDR:PORT", value_parser = input::address, env = "APEXKV_LISTEN_ADMIN")]
     pub listen_admin: Option<String>,
-    /// One more address for clients, for instance of Redis: 0.0.0.0:6379
+    /// Additional address to listen on for clients, for example the Redis port: 0.0.0.0:6379
     #[arg(long, value_name = "ADDR:PORT", value_parser = input::address, env = "APEXKV_LISTEN_REDIS")]
     pub listen_redis: Option<String>,
-    /// Address at which Redis clients with Sentinel support learn who leads, for instance 0.0.0.0:26379
+    /// Address to listen on for Redis Sentinel clients, which look up the leader there, for example 0.0.0.0:26379
     #[arg(long, value_name = "ADDR:PORT", value_parser = input::address, env = "APEXKV_LISTEN_SENTINEL")]
     pub listen_sentinel: Option<String>,
-    /// The name of this cluster at --listen-sentinel
+    /// Master name that Sentinel clients use for this cluster
     #[arg(long, value_name = "NAME", default_value = "apexkv", env = "APEXKV_SENTINEL_NAME")]
     pub sentinel_name: String,
-    /// Client address that other nodes tell clients for this node [default: the host of --id, port + 1000]
+    /// Client address to which other nodes redirect clients [default: the host of --id, port + 1000]
     #[arg(long, value_name = "HOST:PORT", value_parser = input::address, env = "APEXKV_ADVERTISE_CLIENT")]
     pub advertise_client: Option<String>,
-    /// Address at which other nodes reach this one, if not that of --id
+    /// Address at which other nodes reach this one, if different from --id
     #[arg(long, value_name = "HOST:PORT", value_parser = input::address, env = "APEXKV_ADVERTISE_PEER")]
     pub advertise_peer: Option<String>,
-    /// With an empty data directory, join the running cluster of --peers without an order of an operator
+    /// With an empty data directory, join the running cluster of --peers without waiting for `member add`
     ///
-    /// The node votes as soon as that helps; with --join=learner it only receives all data. Nodes that found a cluster ignore this.
+    /// The node is promoted to voter once that improves fault tolerance; with --join=learner it stays a learner. Ignored while
+    /// bootstrapping a cluster.
     #[arg(
         long,
         value_name = "AS",
@@ -101,113 +102,114 @@ pub struct Flags {
         env = "APEXKV_JOIN"
     )]
     pub join: Option<JoinAs>,
-    /// An empty node takes the place of a member of the same name that is silent for this long; 0 for never [default: 30s with TLS]
+    /// Let an empty node replace the member with the same id after this much silence; 0 for never [default: 30s with TLS]
     ///
-    /// The setting of the leader counts. The default is 30s with --tls-dir (not with --tls-mode allow), or if only this machine can reach
-    /// the node; else 0, because any program on the network could take the place. The command `apexkv-client member replace` always works.
+    /// The leader's setting applies. The default is 30s with --tls-dir (unless --tls-mode is allow), or if only this machine can reach the
+    /// node. Otherwise it is 0, because any process on the network could pose as the replacement. `apexkv-client member replace` always
+    /// works.
     #[arg(long, value_name = "DURATION", value_parser = parse_limit, env = "APEXKV_REPLACE_AFTER")]
     pub replace_after: Option<Duration>,
     /// Connect to the peer ID at another address (proxy, NAT); may be repeated
     #[arg(long, value_name = "ID=HOST:PORT", value_delimiter = ',', env = "APEXKV_DIAL")]
     pub dial: Vec<String>,
-    /// Speak TLS on all ports, with the files of this directory: ca.pem, node.pem and node.key
+    /// Use TLS on all ports, with the files in this directory: ca.pem, node.pem and node.key
     ///
-    /// `apexkv certs` makes them. The names ca.crt, tls.crt and tls.key are found, too.
+    /// `apexkv certs` creates them. The names ca.crt, tls.crt and tls.key are also accepted.
     #[arg(long, value_name = "DIR", env = "APEXKV_TLS_DIR")]
     pub tls_dir: Option<PathBuf>,
-    /// What happens to connections without TLS; allow lets a running cluster move to TLS node by node [default: require]
+    /// Whether plaintext connections are accepted; allow lets a running cluster move to TLS node by node [default: require]
     #[arg(long, value_name = "MODE", value_enum, env = "APEXKV_TLS_MODE")]
     pub tls_mode: Option<Mode>,
-    /// File with the secret of the user root, who may do everything [default: root.secret in --tls-dir, if it exists]
+    /// File with the secret of the root user, who has all permissions [default: root.secret in --tls-dir, if it exists]
     ///
-    /// Give all nodes the same secret. With it, the node serves its users only; apexkv-client user add makes them.
+    /// Give all nodes the same secret. With it, clients must authenticate; create users with apexkv-client user add.
     #[arg(long, value_name = "FILE", env = "APEXKV_ROOT_SECRET_FILE")]
     pub root_secret_file: Option<PathBuf>,
-    /// Start without TLS or without users, although other machines can reach this node
+    /// Start without TLS or without users, even though other machines can reach this node
     ///
-    /// Only for networks that trusted programs alone can reach. Any other program on it could read and change all data, take secrets on
-    /// their way, and speak in the name of a node.
+    /// Use this only on a trusted network. Anyone on it can read and change all data, intercept secrets, and impersonate a node.
     #[arg(long, env = "APEXKV_INSECURE", value_parser = clap::builder::FalseyValueParser::new())]
     pub insecure: bool,
-    /// Longest time between two heartbeats of the leader
+    /// Maximum time between the leader's heartbeats
     #[arg(long, value_name = "DURATION", default_value = "50ms", value_parser = parse_duration, env = "APEXKV_HEARTBEAT_INTERVAL")]
     pub heartbeat_interval: Duration,
-    /// Shortest time without a leader before a node asks for votes; up to twice this, at random
+    /// Time without a leader before a node starts an election; randomized, up to twice this value
     ///
-    /// Must be at least twice --heartbeat-interval. Use a higher value on networks with a round trip above 20 ms.
+    /// Must be at least twice --heartbeat-interval. Use a higher value if the network's round-trip time exceeds 20 ms.
     #[arg(long, value_name = "DURATION", default_value = "150ms", value_parser = parse_duration, env = "APEXKV_ELECTION_TIMEOUT")]
     pub election_timeout: Duration,
-    /// A leader that cannot commit for this long hands leadership over
+    /// A leader that cannot commit for this long transfers leadership
     #[arg(long, value_name = "DURATION", default_value = "3s", value_parser = parse_duration, env = "APEXKV_DISK_STALL_HANDOVER")]
     pub disk_stall_handover: Duration,
-    /// Time limit of a request; then the answer is BUSY (no effect) or UNKNOWN (it may have taken effect)
+    /// Request timeout; the response is then BUSY (no effect) or UNKNOWN (may have taken effect)
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = parse_duration, env = "APEXKV_REQUEST_TIMEOUT")]
     pub request_timeout: Duration,
-    /// Time limit of a command of the Redis protocol, waiting for a leader included
+    /// Timeout for Redis commands, including the wait for a leader
     ///
-    /// Some libraries give up after a second, and send a write again, which then counts twice.
+    /// Keep it below the client's timeout. Some libraries give up after a second and resend a write, which then takes effect twice.
     #[arg(long, value_name = "DURATION", default_value = "900ms", value_parser = parse_duration, env = "APEXKV_REDIS_TIMEOUT")]
     pub redis_timeout: Duration,
     /// Size of a log segment, 1MiB to 1GiB [default: 64MiB, less on a small disk]
     ///
-    /// The default is a 64th of what is free at the first start, and stays.
+    /// The default is 1/64 of the free disk space at the first start, and does not change afterwards.
     #[arg(long, value_name = "SIZE", value_parser = parse_size, env = "APEXKV_SEGMENT_BYTES")]
     pub segment_bytes: Option<u64>,
-    /// Size of the log that is kept for nodes that were away [default: 4 segments, at most 256MiB]
+    /// Amount of log retained for lagging nodes [default: 4 segments, at most 256MiB]
     ///
-    /// Older entries leave the log, and their values are merged into data files. A node that was away for longer gets a snapshot instead.
+    /// Older entries are removed from the log, and their values are merged into data files. A node that lags further gets a snapshot.
     #[arg(long, value_name = "SIZE", value_parser = parse_size, env = "APEXKV_RETAIN_LOG_BYTES")]
     pub retain_log_bytes: Option<u64>,
     /// Disk space reserved for work that frees space; 0 for none [default: 2 segments]
     ///
-    /// The reserve is a file in the data directory. Without room for it, the log takes no further segment, and writes can only remove keys.
+    /// The reserve is a file in the data directory. If there is no space for it, the log gets no new segment, and only deletions are
+    /// accepted.
     #[arg(long, value_name = "SIZE", value_parser = parse_size, env = "APEXKV_RESERVE_BYTES")]
     pub reserve_bytes: Option<u64>,
-    /// Longest key, up to 1MiB
+    /// Maximum key size, up to 1MiB
     ///
-    /// Clients cannot read or remove longer keys that the cluster holds until the limit is raised again, also after a restore.
+    /// Existing keys above the limit, including restored ones, cannot be read or deleted until the limit is raised again.
     #[arg(long, value_name = "SIZE", default_value = "64KiB", value_parser = parse_size, env = "APEXKV_MAX_KEY_BYTES")]
     pub max_key_bytes: u64,
-    /// Longest value, up to 64MiB
+    /// Maximum value size, up to 64MiB
     #[arg(long, value_name = "SIZE", default_value = "16MiB", value_parser = parse_size, env = "APEXKV_MAX_VALUE_BYTES")]
     pub max_value_bytes: u64,
-    /// Most memory for the index of keys; above it, commands that store values are answered BUSY [default: 60 % of the memory]
+    /// Maximum memory for the key index; above it, commands that store values get BUSY [default: 60 % of the memory]
     ///
-    /// The memory is that of the machine, or the limit of the control group if that is smaller.
+    /// The default refers to the machine's memory, or to the cgroup's limit if that is lower.
     #[arg(long, value_name = "SIZE", value_parser = parse_size, env = "APEXKV_MAX_INDEX_BYTES")]
     pub max_index_bytes: Option<u64>,
-    /// Most client connections at the same time
+    /// Maximum number of client connections
     #[arg(long, value_name = "N", default_value_t = 10_000, env = "APEXKV_MAX_CONNECTIONS")]
     pub max_connections: usize,
-    /// Least severe messages in the log output
+    /// Minimum severity of log messages
     #[arg(long, value_name = "LEVEL", default_value = "info", value_parser = levels(), ignore_case = true, env = "APEXKV_LOG_LEVEL")]
     pub log_level: log::LevelFilter,
-    /// Form of the log output
+    /// Format of log messages
     #[arg(long, value_name = "FORMAT", value_enum, default_value = "text", env = "APEXKV_LOG_FORMAT")]
     pub log_format: log_output::Format,
-    /// Log requests that take longer than this, at most one a second; 0 for none
+    /// Log requests that take longer than this, at most one per second; 0 to disable
     #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = parse_limit, env = "APEXKV_SLOW")]
     pub slow: Duration,
-    /// File with settings, in TOML: the names of these flags without the dashes
+    /// Config file in TOML; its keys are the names of these flags without the leading dashes
     ///
-    /// For instance: peers = ["n1:8001", "n2:8001", "n3:8001"]. Flags and the environment win. SIGHUP reads the file again.
+    /// For example: peers = ["n1:8001", "n2:8001", "n3:8001"]. Flags and environment variables take precedence. SIGHUP reloads the file.
     #[arg(long, value_name = "FILE", env = "APEXKV_CONFIG")]
     pub config: Option<PathBuf>,
-    /// Print each setting with its value and source, test the settings and their files as a start does, and start nothing
+    /// Print each setting with its value and source, run the startup checks, and exit
     ///
-    /// Changes nothing, and works beside the running node: it does not need free ports, and does not read the data files (see apexkv check).
+    /// Changes nothing, and works while the node is running: it needs no free ports and does not read the data files (see apexkv check).
     #[arg(long)]
     pub check_config: bool,
 }
 
 impl Flags {
-    /// The file with the secret of root, if the node has one.
+    /// Returns the path of the root secret file, if the node has one.
     fn root_secret(&self) -> Option<PathBuf> {
         self.root_secret_file.clone().or_else(|| Some(self.tls_dir.as_ref()?.join(ROOT_SECRET)).filter(|usual| usual.exists()))
     }
 
-    /// Without the empty entries that a trailing comma leaves. A list of peers without any address stays, so that it is refused: the node
-    /// would bootstrap a cluster of one.
+    /// Removes the empty entries left by a trailing comma. A peer list without any address is kept so that validation rejects it. Otherwise
+    /// the node would bootstrap a single-node cluster.
     fn without_empty_entries(mut self) -> Flags {
         if self.peers.iter().any(|peer| !peer.is_empty()) {
             self.peers.retain(|peer| !peer.is_empty());
@@ -217,16 +219,16 @@ impl Flags {
     }
 }
 
-/// What a node joins as.
+/// The role that a joining node asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum JoinAs {
-    /// It votes as soon as that helps.
+    /// Become a voter once that improves fault tolerance.
     Voter,
-    /// It only receives all data.
+    /// Receive all data, but never vote.
     Learner,
 }
 
-/// The default of [`Flags::replace_after`] where strangers cannot take a member's place.
+/// The default of [`Flags::replace_after`] where an unknown peer cannot pose as a replacement.
 const REPLACE_AFTER: Duration = Duration::from_secs(30);
 
 fn levels() -> impl TypedValueParser<Value = log::LevelFilter> {
@@ -234,28 +236,28 @@ fn levels() -> impl TypedValueParser<Value = log::LevelFilter> {
 }
 
 const LONG_ABOUT: &str = "A replicated, linearizable, fsync-durable key-value store whose Raft log is the database.\n\n\
-    Every flag can also be set in the environment as APEXKV_<FLAG>, or in a file: see --config. The flag wins, then the environment, then \
+    Every flag can also be set as the variable APEXKV_<FLAG>, or in a file: see --config. Flags win over the environment, and both over \
     the file. Durations need a unit (250ms, 5s); sizes may have one (64MiB; 64M and 64MB mean the same).";
 
 const EXAMPLES: &str = "Three nodes on one machine, one per terminal:\n  \
     apexkv --id localhost:8001 --peers localhost:8002,localhost:8003\n  \
     apexkv --id localhost:8002 --peers localhost:8001,localhost:8003\n  \
     apexkv --id localhost:8003 --peers localhost:8001,localhost:8002\n\n\
-    Three machines: make certificates once, copy each its folder, and run the same command on each:\n  \
+    Three machines: create certificates once, copy each node's directory to it, and run the same command on each:\n  \
     apexkv certs nodes a.example:8001 b.example:8001 c.example:8001\n  \
     apexkv --peers a.example:8001,b.example:8001,c.example:8001 --tls-dir /etc/apexkv/tls \\\n    \
     --data-dir /var/lib/apexkv/data\n\n\
     Test disk, names, network and limits before the first start, with the same flags:\n  \
     apexkv doctor --peers a.example:8001,b.example:8001,c.example:8001 --tls-dir /etc/apexkv/tls\n\n\
     Tools for the data directory of a stopped node (see apexkv check --help):\n  \
-    apexkv check DIR                                read every byte and name all damage\n  \
+    apexkv check DIR                                read every byte and report all corruption\n  \
     apexkv dump DIR [--keys|--log] [-o text|json]   print the keys, or the log entry by entry\n  \
-    apexkv forget DIR PEER                          let a peer in again that is refused as an old copy\n  \
-    apexkv backup DIR FILE                          save a survivor after a majority is lost for good\n  \
-    apexkv restore FILE [flags of the node]         make a member of a new cluster from a backup\n\n\
+    apexkv forget DIR PEER                          readmit a peer that is refused as an old copy\n  \
+    apexkv backup DIR FILE                          back up a survivor after permanent quorum loss\n  \
+    apexkv restore FILE [flags of the node]         create a member of a new cluster from a backup\n\n\
     Files for systemd, Docker and Kubernetes: apexkv deploy --help";
 
-/// Checked settings. Where a field has the name of a flag, read the field: it has the default.
+/// Validated settings. Where a field has the same name as a flag, use the field: it has the default applied.
 #[derive(Clone, Debug)]
 pub struct Config {
     /// All flags, as given.
@@ -264,7 +266,7 @@ pub struct Config {
     pub id: String,
     /// The nodes of `--peers` and this one, sorted as text.
     pub members: Vec<String>,
-    /// Where the files are.
+    /// The data directory.
     pub data_dir: PathBuf,
     /// `host:port` to listen on for peers.
     pub listen_peer: String,
@@ -287,7 +289,7 @@ pub struct Config {
 }
 
 impl Config {
-    /// Checks the flags against each other.
+    /// Validates the flags and applies the defaults.
     pub fn new(flags: Flags) -> Result<Config> {
         let flags = flags.without_empty_entries();
         if flags.peers.iter().any(String::is_empty) {
@@ -296,7 +298,7 @@ impl Config {
         let Some(id) = flags.id.clone() else { return Err(Error::Config(NO_ID.to_owned())) };
         let (host, port) = split_address(if flags.peers.contains(&id) { "--peers" } else { "--id" }, &id)?;
         let data_dir = flags.data_dir.clone().unwrap_or_else(|| default_data_dir(&id));
-        // A directory opens only under its id, and some from before 0.1.0 have such a one.
+        // A data directory opens only under its own id, and some directories from before 0.1.0 have a wildcard address as their id.
         if host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok_and(|address| address.is_unspecified()) && !data_dir::owns(&id, &data_dir)
         {
             return Err(Error::Config(format!("--id {id}: other nodes cannot dial {host}; write --id NAME:{port} --listen {host}")));
@@ -340,13 +342,13 @@ impl Config {
         })
     }
 
-    /// The port and the name of [`Flags::listen_sentinel`].
+    /// Returns the port of [`Flags::listen_sentinel`] and the Sentinel master name, if Sentinel is enabled.
     pub fn sentinel(&self) -> Option<(u16, String)> {
         let (_, port) = self.flags.listen_sentinel.as_deref()?.rsplit_once(':')?;
         Some((port.parse().ok()?, self.flags.sentinel_name.clone()))
     }
 
-    /// The sizes on disk. `suitable` is the segment size that the data directory was made for.
+    /// Returns the storage sizes. `default_segment_bytes` is the segment size chosen when the data directory was created.
     pub fn sizes(&self, suitable: u64) -> Sizes {
         let segment_bytes = self.flags.segment_bytes.unwrap_or(suitable);
         Sizes {
@@ -357,7 +359,7 @@ impl Config {
     }
 }
 
-/// The sizes on disk: what the operator has set, else what suits the disk.
+/// Storage sizes: the operator's settings, or defaults that suit the disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Sizes {
     /// See [`Flags::segment_bytes`].
@@ -368,11 +370,11 @@ pub struct Sizes {
     pub reserve_bytes: u64,
 }
 
-pub(crate) const NO_ID: &str = "this node needs a name: --id HOST:PORT, for instance --id localhost:8001; or name all nodes with --peers, \
+pub(crate) const NO_ID: &str = "this node needs an id: --id HOST:PORT, for instance --id localhost:8001; or list all nodes with --peers, \
     this one among them";
 
-/// All nodes that are named, sorted as text: `id` and `peers`, which may name `id`, too. Refuses lists of nodes that could not run side by
-/// side, or of more than `most`.
+/// Returns `id` and `peers` (which may include `id`), sorted as text. Fails on duplicates, on nodes whose ports would overlap, and on more
+/// than `max_members` nodes.
 pub fn members(id: &str, peers: &[String], most: usize) -> Result<Vec<String>> {
     let mut members = BTreeSet::new();
     if let Some(twice) = peers.iter().find(|peer| !members.insert(peer.as_str())) {
@@ -432,7 +434,7 @@ fn check_durations(flags: &Flags) -> Result<()> {
     }
     if flags.election_timeout < flags.heartbeat_interval * 2 {
         return Err(Error::Config(format!(
-            "--election-timeout {:?} must be at least twice --heartbeat-interval {:?}, or nodes replace leaders that are alive",
+            "--election-timeout {:?} must be at least twice --heartbeat-interval {:?}, or followers would depose healthy leaders",
             flags.election_timeout, flags.heartbeat_interval
         )));
     }
@@ -456,13 +458,13 @@ fn check_sizes(flags: &Flags) -> Result<()> {
     Ok(())
 }
 
-/// Whether only this machine can reach the host.
+/// Returns whether only this machine can reach `host`.
 fn is_loopback(host: &str) -> bool {
     let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
     host == "localhost" || address.is_ok_and(|address| address.is_loopback())
 }
 
-/// The host of `--listen`, in brackets if it is an IPv6 address.
+/// Returns the host of `--listen`, in brackets if it is an IPv6 address.
 fn listen_host(address: &str) -> Result<String> {
     if address.parse::<Ipv6Addr>().is_ok() {
         return Ok(format!("[{address}]"));
@@ -470,21 +472,21 @@ fn listen_host(address: &str) -> Result<String> {
     if split_address("--listen", &format!("{address}:1")).is_ok() {
         return Ok(address.to_owned());
     }
-    let remedy = "expected an address of this machine without a port, for instance 0.0.0.0; --listen-client and its like take a port";
+    let remedy = "expected an address of this machine without a port, for instance 0.0.0.0; flags like --listen-client take a port";
     Err(Error::Config(format!("--listen {address}: {remedy}")))
 }
 
-/// `data/HOST-PORT` under the working directory.
+/// Returns `data/HOST-PORT`, relative to the working directory.
 fn default_data_dir(id: &str) -> PathBuf {
     PathBuf::from("data").join(folder_name(id))
 }
 
-/// `HOST-PORT`, for files of the node `id`.
+/// Returns `HOST-PORT`, the directory name for the files of the node `id`.
 pub fn folder_name(id: &str) -> String {
     id.chars().map(|c| if c.is_ascii_alphanumeric() || c == '.' { c } else { '-' }).collect()
 }
 
-/// The address that a flag gives, else `host:port`.
+/// Returns the flag's value if it is given, otherwise `host:port`.
 fn address(flag: &str, given: Option<&str>, host: &str, port: u16) -> Result<String> {
     match given {
         Some(address) => split_address(flag, address).map(|_| address.to_string()),
@@ -520,7 +522,7 @@ fn split_address<'a>(flag: &str, address: &'a str) -> Result<(&'a str, u16)> {
         return Err(wrong("not a host name or address"));
     }
     match port.parse::<u16>() {
-        Ok(0) => Err(wrong("port 0 is no fixed port")),
+        Ok(0) => Err(wrong("port 0 is not a fixed port")),
         Ok(port) => Ok((host, port)),
         Err(_) => Err(wrong("the port is not a number from 1 to 65535")),
     }
@@ -530,20 +532,20 @@ fn parse_duration(text: &str) -> std::result::Result<Duration, String> {
     if text.chars().all(|c| c.is_ascii_digit()) {
         return Err(format!("'{text}' has no unit; write {text}ms or {text}s"));
     }
-    // `humantime` panics if the sum of several large numbers is too large.
+    // `humantime` panics if the sum of several large numbers overflows.
     if text.len() > 60 || text.split(|c: char| !c.is_ascii_digit()).any(|number| number.len() > 9) {
-        return Err(format!("'{text}' is too long for a time"));
+        return Err(format!("'{text}' is too long for a duration"));
     }
     humantime::parse_duration(text).map_err(|error| error.to_string())
 }
 
-/// A duration, or zero for none.
+/// Parses a duration. `0` and `none` mean disabled, and yield zero.
 fn parse_limit(text: &str) -> std::result::Result<Duration, String> {
     if ["0", "none"].contains(&text) { Ok(Duration::ZERO) } else { parse_duration(text) }
 }
 
 fn parse_size(text: &str) -> std::result::Result<u64, String> {
-    // `parse_size` panics at some numbers of 20 digits and more.
+    // `parse_size` panics on some numbers with 20 or more digits.
     let short = Some(text).filter(|text| text.len() < 20).ok_or_else(|| format!("'{text}' is too long for a size"))?;
     parse_size::Config::new().with_binary().parse_size(short).map_err(|error| format!("'{text}' is not a size such as 64MiB: {error}"))
 }

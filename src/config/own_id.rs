@@ -1,12 +1,12 @@
-//! Finds the id of a node that was started without `--id`. This is what lets all nodes of a cluster have the same settings.
+//! Determines the id of a node started without `--id`, so that all nodes of a cluster can share one configuration.
 
 use crate::config::data_dir::owner;
 use crate::config::{Flags, NO_ID};
 use crate::error::{Error, Result};
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs, UdpSocket};
 
-/// The id of this node: that of `--id`, else that in an existing `--data-dir`, else the only entry of `--peers` that is this machine. If
-/// that may become known once more names resolve, the inner error says which.
+/// Returns this node's id: `--id`, otherwise the id stored in `--data-dir`, otherwise the only entry of `--peers` that is this machine. The
+/// inner error means "try again later": it lists the names that do not resolve yet.
 pub fn find(flags: &Flags) -> Result<std::result::Result<String, String>> {
     if let Some(id) = &flags.id {
         return Ok(Ok(id.clone()));
@@ -28,32 +28,32 @@ pub fn find(flags: &Flags) -> Result<std::result::Result<String, String>> {
     match own[..] {
         [id] => Ok(Ok(id.to_owned())),
         [] if !unknown.is_empty() => Ok(Err(format!(
-            "cannot tell yet which node of --peers this is: {} does not resolve; --id HOST:PORT would say it",
+            "cannot tell yet which node of --peers this is: {} does not resolve; specifying --id HOST:PORT avoids the lookup",
             unknown.join(", ")
         ))),
         [] if peers.is_empty() => Err(Error::Config(NO_ID.to_owned())),
         [] => Err(Error::Config(format!(
-            "cannot tell which node this is: no entry of --peers ({peers}) is an address of this machine; say it with --id HOST:PORT"
+            "cannot tell which node this is: no entry of --peers ({peers}) is an address of this machine; specify --id HOST:PORT"
         ))),
         [first, ..] => Err(Error::Config(format!(
-            "cannot tell which node this is: {} are all on this machine; say it with --id, for instance --id {first}",
+            "cannot tell which node this is: {} are all on this machine; specify --id, for instance --id {first}",
             own.join(", ")
         ))),
     }
 }
 
-/// Whether this machine has the address: only then can a socket have it.
+/// Returns whether this machine has the address, by trying to bind a socket to it.
 fn is_local(mut address: SocketAddr) -> bool {
     address.set_port(0);
     UdpSocket::bind(address).is_ok()
 }
 
-/// The warning for a node that listens on this machine only while other members are elsewhere. Debian gives each machine's own name the
-/// address 127.0.1.1. `own` are the addresses of the node `id`, `members` those of all.
+/// Returns a warning if the node `id` listens only on loopback while other members are on other machines. This is common on Debian, which
+/// maps a machine's own name to 127.0.1.1. `own` holds this node's addresses, and `members` those of all members.
 pub fn unreachable(id: &str, own: &[IpAddr], members: &[IpAddr]) -> Option<String> {
     let (first, host) = (own.first()?, id.rsplit_once(':')?.0);
     let cut_off = own.iter().all(IpAddr::is_loopback) && members.iter().any(|member| !member.is_loopback());
-    cut_off.then(|| format!("{host} is {first} here, where no other node can connect: use --listen 0.0.0.0, or correct /etc/hosts"))
+    cut_off.then(|| format!("{host} resolves to {first} here, where no other node can connect: use --listen 0.0.0.0, or correct /etc/hosts"))
 }
 
 #[cfg(test)]
@@ -87,7 +87,7 @@ mod tests {
             unreachable("n1:8001", &parse(own), &parse(members))
         };
         let warning = warned(&["127.0.1.1"], &["127.0.1.1", "10.0.0.2"]).expect("no other node can connect");
-        assert!(warning.starts_with("n1 is 127.0.1.1 here, where no other node can connect"), "{warning}");
+        assert!(warning.starts_with("n1 resolves to 127.0.1.1 here, where no other node can connect"), "{warning}");
         assert_eq!(warned(&["127.0.0.1", "::1"], &["127.0.0.1", "127.0.0.1"]), None);
         assert_eq!(warned(&["10.0.0.1"], &["10.0.0.1", "10.0.0.2"]), None);
         assert_eq!(warned(&["127.0.0.1", "10.0.0.1"], &["10.0.0.1", "10.0.0.2"]), None);

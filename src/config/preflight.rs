@@ -1,5 +1,5 @@
-//! What a start would refuse, found without starting: no file is changed, no directory is locked, and ports may be in use. So it works
-//! beside the running node. The judgements are made by the functions that the start calls, as far as these have no side effects.
+//! Runs the startup checks without starting. They change no file, lock no directory and need no free ports, so they work while the node is
+//! running. They call the same functions as startup, except where those have side effects.
 
 use crate::config::sources::Settings;
 use crate::config::{Config, own_id, protection};
@@ -18,7 +18,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::Arc;
 
-/// The warnings about settings and files that are valid, and probably mistakes.
+/// Returns warnings about settings and files that are valid but probably unintended.
 pub(crate) fn warnings(settings: &Settings) -> Vec<String> {
     let root = settings.flags().root_secret().and_then(|file| {
         let added = input::secret_warning(&read_secret(&file).ok()?)?;
@@ -27,12 +27,12 @@ pub(crate) fn warnings(settings: &Settings) -> Vec<String> {
     settings.warnings().into_iter().chain(root).collect()
 }
 
-/// Fails as a start would. Returns warnings about what a start would wait for, and about what cannot be tested.
+/// Fails if startup would. Returns warnings about anything that startup would wait for, or that cannot be tested.
 pub(crate) fn check(settings: &Settings) -> Result<Vec<String>> {
     settings.check()?;
     let config = match own_id::find(&settings.flags())? {
         Ok(id) => settings.of(&id)?,
-        Err(unknown) => return Ok(vec![format!("{unknown}; a start would wait. Files and addresses are not tested")]),
+        Err(unknown) => return Ok(vec![format!("{unknown}; startup would wait. Files and addresses are not tested")]),
     };
     protection::check(&config)?;
     let mut warnings = Vec::from_iter(data_directory(&config.data_dir)?);
@@ -55,20 +55,20 @@ pub(crate) fn check(settings: &Settings) -> Result<Vec<String>> {
     Ok(warnings)
 }
 
-/// The secret of root, if the node has one.
+/// Reads the root secret, if the node has one.
 pub(crate) fn root_secret(config: &Config) -> Result<Option<Vec<u8>>> {
     let read = config.root_secret_file.as_deref().map(read_secret).transpose();
-    read.map_err(|reason| Error::Config(format!("--root-secret-file {reason}; `apexkv certs nodes` makes such a file")))
+    read.map_err(|reason| Error::Config(format!("--root-secret-file {reason}; `apexkv certs nodes` creates such a file")))
 }
 
-/// The refusal of a data directory that belongs to another node.
+/// Returns the error message if the data directory belongs to another node.
 pub(crate) fn other_owner(config: &Config) -> Option<String> {
     let owner = super::data_dir::owner(&config.data_dir).ok()?.filter(|owner| *owner != config.id)?;
     let (path, id) = (config.data_dir.display(), &config.id);
     Some(format!("data directory {path} belongs to {owner}, not to {id}: start with --id {owner}, or give another --data-dir"))
 }
 
-/// Whether this user can use the directory, or create it.
+/// Checks that the current user can use or create the data directory. May return a warning.
 fn data_directory(path: &Path) -> Result<Option<String>> {
     let found = path.ancestors().find(|path| path.symlink_metadata().is_ok()).unwrap_or(Path::new("."));
     let Some(metadata) = found.metadata().ok().filter(|metadata| metadata.is_dir()) else {
@@ -79,7 +79,7 @@ fn data_directory(path: &Path) -> Result<Option<String>> {
         let remedy = write_remedy(&error.into(), "name another one with --data-dir");
         return Err(Error::io(format!("create data directory {} in {} ({remedy})", path.display(), found.display()))(error.into()));
     }
-    // Root often tests the settings of a service that has a user of its own.
+    // Root often checks the settings of a service that runs as another user.
     if rustix::process::geteuid().is_root() && metadata.uid() != 0 {
         let (path, owner) = (path.display(), metadata.uid());
         return Ok(Some(format!("only user {owner} can run a node on {path}: test its permissions with sudo -u '#{owner}' apexkv …")));
@@ -87,7 +87,7 @@ fn data_directory(path: &Path) -> Result<Option<String>> {
     open_directory(path).map(|(_, warning)| warning)
 }
 
-/// All addresses on which the node listens, with their flags. The first three are those for peers, clients and admin HTTP.
+/// Returns all listen addresses with their flags. The first three are for peers, clients and admin HTTP.
 pub(crate) fn listen_addresses(config: &Config) -> Vec<(&'static str, &str)> {
     let all = [
         ("--listen-peer", Some(&config.listen_peer)),
@@ -99,12 +99,12 @@ pub(crate) fn listen_addresses(config: &Config) -> Vec<(&'static str, &str)> {
     all.into_iter().filter_map(|(flag, name)| Some((flag, name?.as_str()))).collect()
 }
 
-/// Empty if the name does not resolve.
+/// Resolves `name`. Returns an empty set if it does not resolve.
 fn sockets(name: &str) -> BTreeSet<SocketAddr> {
     all_families(name.to_socket_addrs().into_iter().flatten().collect())
 }
 
-/// Refuses two addresses of the node that are spelt differently and need the same port, like `0.0.0.0:1` and `localhost:1`.
+/// Fails if two listen addresses are spelt differently but need the same port, such as `0.0.0.0:1` and `localhost:1`.
 pub(crate) fn distinct_sockets(config: &Config) -> Result<()> {
     let collide = |one: &SocketAddr, other: &SocketAddr| {
         let shares_address = one.ip() == other.ip() || one.ip().is_unspecified() || other.ip().is_unspecified();
@@ -121,7 +121,8 @@ pub(crate) fn distinct_sockets(config: &Config) -> Result<()> {
     Ok(())
 }
 
-/// Whether the node could listen on `name` if no other process did. A node that `has_run` waits for an address that is missing.
+/// Checks that the node could listen on `name` if the port were free. If the node `has_run`, a missing address is only a warning, because
+/// startup would wait for it.
 fn local_address(flag: &str, name: &str, has_run: bool) -> Result<Option<String>> {
     let (sockets, mut is_local) = (sockets(name), false);
     for socket in &sockets {
@@ -135,8 +136,8 @@ fn local_address(flag: &str, name: &str, has_run: bool) -> Result<Option<String>
     }
     match () {
         () if is_local => Ok(None),
-        () if sockets.is_empty() => Ok(Some(format!("{flag} {name} does not resolve; a start would wait for it"))),
-        () if has_run => Ok(Some(format!("{flag} {name} is not an address of this machine; a start would wait for it"))),
+        () if sockets.is_empty() => Ok(Some(format!("{flag} {name} does not resolve; startup would wait for it"))),
+        () if has_run => Ok(Some(format!("{flag} {name} is not an address of this machine; startup would wait for it"))),
         () => Err(Error::Config(format!("{flag} {name} is not an address of this machine; name a local one"))),
     }
 }

@@ -1,12 +1,11 @@
-//! Whether a node may start on its addresses: one that other machines can reach serves TLS and users alone, unless the operator decides
-//! otherwise.
+//! Secure by default: a node that other machines can reach must have TLS and users, unless the operator passes `--insecure`.
 
 use crate::config::{Config, folder_name};
 use crate::error::{Error, Result};
 use std::net::ToSocketAddrs;
 
-/// The first of the node's addresses that other machines can reach, if the node lacks TLS or users. What does not resolve yet may become
-/// any address.
+/// If the node lacks TLS or users, returns the first listen address that other machines can reach. A name that does not resolve yet is
+/// treated as reachable.
 pub fn open_address(config: &Config) -> Option<&str> {
     if config.flags.tls_dir.is_some() && config.root_secret_file.is_some() {
         return None;
@@ -17,24 +16,25 @@ pub fn open_address(config: &Config) -> Option<&str> {
     all.find(|name| !is_near(name)).map(String::as_str)
 }
 
-/// Refuses such an address without `--insecure`, with the commands that help. Touches no file of the node.
+/// Fails if there is an [`open_address`] and `--insecure` is not set. The error lists the commands that fix it. Touches none of the node's
+/// files.
 pub fn check(config: &Config) -> Result<()> {
     let Some(open) = open_address(config) else { return Ok(()) };
     if config.flags.insecure {
-        log::warn!(target: "insecure", "other machines can reach {open}, and --insecure lets them in without TLS or without a user");
+        log::warn!(target: "insecure", "other machines can reach {open}, and --insecure lets them in without TLS or without authentication");
         return Ok(());
     }
     let others: Vec<&str> = config.members.iter().filter(|member| **member != config.id).map(String::as_str).collect();
     let peers = if others.is_empty() { String::new() } else { format!(" --peers {}", others.join(",")) };
     let lacks = match config.flags.tls_dir {
         None => "--tls-dir",
-        Some(_) => "the secret of root (--root-secret-file, or root.secret in --tls-dir)",
+        Some(_) => "the root secret (--root-secret-file, or root.secret in --tls-dir)",
     };
     Err(Error::Config(format!(
-        "other machines can reach {open}, so this node needs TLS and users, and lacks {lacks}. Two commands give it both; if the cluster \
+        "other machines can reach {open}, so this node needs TLS and users, and lacks {lacks}. Two commands set up both; if the cluster \
          has certificates already, run the first one where its ca.key is:\n  \
          apexkv certs nodes {}\n  apexkv --id {}{peers} --tls-dir certs/{}\n\
-         On a network that trusted programs alone can reach, --insecure starts it without them",
+         On a trusted network, --insecure starts it without them",
         config.members.join(" "),
         config.id,
         folder_name(&config.id),

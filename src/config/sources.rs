@@ -1,5 +1,5 @@
-//! Where settings come from: the command line, the environment, a file in TOML, and the defaults, in this order. What the file says becomes
-//! the default value of its flag. So one parser checks all sources, and the order holds by itself.
+//! Merges settings from the command line, the environment, a TOML file and the defaults, in this order of precedence. A value from the file
+//! becomes the default of its flag, so clap validates all sources and applies the precedence.
 
 use crate::config::added_flags::{AddedFlags, RedisRole, server_command, with_added_flags};
 use crate::config::{Config, Flags, own_id};
@@ -16,26 +16,26 @@ use std::fmt::Write;
 use std::path::{Path, PathBuf};
 use toml::de::{DeTable, DeValue};
 
-/// Where the sources stand in the list of all settings.
+/// The column at which [`Settings::list`] prints each setting's source.
 const SOURCE_COLUMN: usize = 60;
 
 const EXAMPLE: &str = "a setting looks like this: data-dir = \"/var/lib/apexkv\", a list like this: peers = [\"n1:8001\", \"n2:8001\"]";
 
-/// The settings of a start, with the source of each.
+/// The server's settings, with the source of each.
 #[derive(Clone, Debug)]
 pub struct Settings {
     arguments: Vec<OsString>,
     matches: ArgMatches,
     file: Option<File>,
-    /// About values that are valid, and probably mistakes.
+    /// Warnings about values that are valid but probably unintended.
     warnings: Vec<String>,
 }
 
-/// A file of settings.
+/// A parsed config file.
 #[derive(Clone, Debug)]
 struct File {
     path: PathBuf,
-    /// By name.
+    /// The file's settings, by name.
     settings: BTreeMap<String, Setting>,
 }
 
@@ -46,12 +46,12 @@ struct Setting {
 }
 
 impl Settings {
-    /// Reads all sources. Wrong arguments, a wrong environment, `--help` and `--version` end the process, as usual.
+    /// Reads all sources. Exits the process on invalid arguments or environment variables, and on `--help` and `--version`.
     pub fn read(arguments: Vec<OsString>) -> Result<Settings> {
         Settings::read_with(&server_command(), arguments)
     }
 
-    /// As [`Settings::read`], for the `command` of a tool, which has the flags of the server beside its own arguments.
+    /// Like [`Settings::read`], for a tool whose `command` has the server's flags in addition to its own arguments.
     pub fn read_with(command: &Command, arguments: Vec<OsString>) -> Result<Settings> {
         let command = &with_added_flags(command.clone());
         let parse = |command: &Command| input::parse(command, &arguments).unwrap_or_else(|error| error.exit());
@@ -59,7 +59,7 @@ impl Settings {
         let Some(path) = matches.get_one::<PathBuf>("config") else { return Ok(Settings { arguments, matches, file: None, warnings }) };
         let text = std::fs::read(path).map_err(|error| error.to_string()).and_then(|bytes| input::decode(&bytes));
         let text = text.map_err(|error| {
-            let remedy = "`apexkv deploy config` prints a file to begin with";
+            let remedy = "`apexkv deploy config` prints a sample file";
             Error::Config(format!("--config {}: {error}; {remedy}", path.display()))
         })?;
         let file = File::parse(path, &text)?;
@@ -70,7 +70,7 @@ impl Settings {
         Ok(Settings { matches, arguments, file: Some(file), warnings })
     }
 
-    /// The warnings about values that are valid, and probably mistakes.
+    /// Returns warnings about values that are valid but probably unintended.
     pub(crate) fn warnings(&self) -> Vec<String> {
         let peers: Vec<&String> = self.matches.get_many("peers").into_iter().flatten().collect();
         let named = peers.iter().filter(|peer| !peer.is_empty()).count();
@@ -79,13 +79,13 @@ impl Settings {
         self.warnings.iter().cloned().chain(comma).collect()
     }
 
-    /// Reads the file again, which may have changed, and checks it. The command line and the environment of a process stay the same.
+    /// Reloads and validates the config file. The command line and the environment of a process cannot change.
     pub fn read_again(&self) -> Result<Settings> {
         let newer = Settings::read(self.arguments.clone())?;
         newer.check().map(|()| newer)
     }
 
-    /// The settings by name, not checked against each other.
+    /// Returns the flags, not yet validated against each other.
     pub fn flags(&self) -> Flags {
         Flags::from_arg_matches(&self.matches).expect("the command line was parsed by the same definition").without_empty_entries()
     }
@@ -94,7 +94,7 @@ impl Settings {
         AddedFlags::from_arg_matches(&self.matches).expect("the command line was parsed by the same definition")
     }
 
-    /// Whether HELLO and INFO call this node a master, whatever its role in Raft.
+    /// Returns whether HELLO and INFO report this node as a master, whatever its Raft role.
     pub(crate) fn redis_role_is_master(&self) -> bool {
         self.added_flags().redis_role == RedisRole::Master
     }
@@ -103,13 +103,13 @@ impl Settings {
         self.added_flags().check(&self.flags()).map_err(|error| self.locate(error))
     }
 
-    /// The checked settings of the node `id`.
+    /// Returns the validated settings for the node `id`.
     pub fn of(&self, id: &str) -> Result<Config> {
         self.check_added_flags()?;
         Config::new(Flags { id: Some(id.to_owned()), ..self.flags() }).map_err(|error| self.locate(error))
     }
 
-    /// Checks all that can be checked before the node's id is known.
+    /// Validates everything that does not depend on the node's id.
     pub fn check(&self) -> Result<()> {
         let flags = self.flags();
         match flags.id.as_ref().or(flags.peers.first()) {
@@ -119,13 +119,13 @@ impl Settings {
         }
     }
 
-    /// The checked settings of this node, if it can be told at once which node it is.
+    /// Returns this node's validated settings. Fails, instead of waiting, if its id cannot be determined yet.
     pub fn own(&self) -> Result<Config> {
         self.check()?;
         self.of(&own_id::find(&self.flags())?.map_err(Error::Config)?)
     }
 
-    /// Each setting with its value and source, as a file that [`Settings::read`] understands.
+    /// Lists each setting with its value and source, in a form that is itself a valid config file.
     pub fn list(&self) -> Result<String> {
         self.check()?;
         let config = own_id::find(&self.flags())?.ok().map(|id| self.of(&id)).transpose()?;
@@ -149,7 +149,7 @@ impl Settings {
         Ok(list)
     }
 
-    /// The names of all settings whose values differ.
+    /// Returns the names of all settings whose values differ in `other`.
     pub fn differences(&self, other: &Settings) -> Vec<String> {
         let command = server_command();
         settings(&command).filter(|arg| self.values(arg) != other.values(arg)).map(|arg| name(arg).to_owned()).collect()
@@ -176,7 +176,8 @@ impl Settings {
         }
     }
 
-    /// Adds where a wrong setting stands, unless it stands on the command line. The text of such an error begins with its flag.
+    /// Prefixes a configuration error with the file and line, or the environment variable, that the setting came from. Relies on the error
+    /// text starting with the flag's name.
     pub fn locate(&self, error: Error) -> Error {
         let Error::Config(text) = error else { return error };
         let command = server_command();
@@ -197,20 +198,20 @@ impl File {
         let table = DeTable::parse(text).map_err(|error| {
             let line = line(error.span().map_or(0, |span| span.start));
             let place = file.place(line);
-            // Web pages and word processors put these in the place of blanks and quotes.
+            // Web pages and word processors substitute these for plain spaces and quotes.
             let is_typographic = |letter: &char| "\u{a0}\u{202f}\u{200b}\u{feff}‘’“”„".contains(*letter);
             if let Some(letter) = text.lines().nth(line - 1).and_then(|line| line.chars().find(is_typographic)) {
                 let code = u32::from(letter);
-                return Error::Config(format!("{place}: it has a typographic blank or quote (U+{code:04X}); type a plain one"));
+                return Error::Config(format!("{place}: it has a typographic space or quote (U+{code:04X}); type a plain one"));
             }
-            // The parser goes on with its own names for what it expected.
+            // Drop the rest of the message, which lists the parser's internal token names.
             Error::Config(match error.message().split(", expected ").next().unwrap_or_default() {
-                "duplicate key" => format!("{place}: this setting stands in the file twice; remove one of the two lines"),
+                "duplicate key" => format!("{place}: this setting appears in the file twice; remove one of the two lines"),
                 reason => format!("{place}: {reason}; {EXAMPLE}"),
             })
         })?;
         let mut command = server_command();
-        // Only then flags have a text for errors.
+        // A flag can be displayed in an error only after the command is built.
         command.build();
         for (name, value) in table.get_ref() {
             let line = line(name.span().start);
@@ -226,17 +227,17 @@ impl File {
     }
 }
 
-/// The texts that the flag `name` takes for this value, or what is wrong.
+/// Converts a TOML value to the arguments of the flag `name`, and validates them.
 fn check(command: &Command, name: &str, value: &DeValue<'_>) -> std::result::Result<Vec<String>, String> {
     if value.is_table() {
-        return Err(format!("the settings of apexkv stand in no section: remove [{name}]"));
+        return Err(format!("the config file has no sections: remove [{name}]"));
     }
     let Some(arg) = settings(command).find(|arg| arg.get_long() == Some(name)) else { return Err(unknown(command, name)) };
     let values: Option<Vec<String>> = match value {
         DeValue::Array(list) if is_list(arg) => list.iter().map(|value| text(value.get_ref())).collect(),
         value => text(value).map(|value| vec![value]),
     };
-    let Some(values) = values else { return Err(format!("{name} takes no {}, but a text in quotes", value.type_str())) };
+    let Some(values) = values else { return Err(format!("{name} takes a quoted string, not a value of type {}", value.type_str())) };
     let alone = arg.clone().env(Resettable::Reset).default_values(values.clone());
     match input::parse(&Command::new("apexkv").arg(alone), &["apexkv".into()]) {
         Ok(_) => Ok(values),
@@ -269,18 +270,18 @@ fn unknown(command: &Command, name: &str) -> String {
     format!("there is no setting `{name}`; {remedy}")
 }
 
-/// Adds to an error about a value from the environment the variable that holds it.
+/// If the invalid value in `error` came from the environment, adds the name of the variable.
 pub fn name_variable(error: clap::Error, arguments: &[OsString]) -> clap::Error {
     input::name_variable(error, &server_command(), arguments)
 }
 
-/// Names the environment variables that the server ignores, and that look like a misspelt setting, each with that setting.
+/// Returns a warning for each ignored environment variable that looks like a misspelt setting, with the likely intended name.
 pub fn misspelt_variables() -> Vec<String> {
     let command = server_command();
     input::misspelt_variables(&command.get_arguments().filter_map(|arg| arg.get_env()?.to_str()).collect::<Vec<_>>())
 }
 
-/// All flags that a file can set.
+/// Returns all flags that a config file can set.
 fn settings(command: &Command) -> impl Iterator<Item = &Arg> {
     command.get_arguments().filter(|arg| arg.get_env().is_some() && name(arg) != "config")
 }
@@ -293,7 +294,7 @@ fn is_list(arg: &Arg) -> bool {
     matches!(arg.get_action(), ArgAction::Append)
 }
 
-/// Values that follow from the node's id unless they are given.
+/// Returns the values that are derived from the node's id unless they are given.
 fn derived(config: &Config) -> Vec<(&'static str, String)> {
     vec![
         ("id", config.id.clone()),
@@ -307,7 +308,7 @@ fn derived(config: &Config) -> Vec<(&'static str, String)> {
     ]
 }
 
-/// What the help says about the default of a setting that is not given.
+/// Extracts the description of a setting's default from its help text.
 fn described_default(arg: &Arg) -> String {
     let help = arg.get_help().map(ToString::to_string).unwrap_or_default();
     let described = help.split_once("[default: ").and_then(|(_, rest)| rest.split(']').next());
@@ -323,15 +324,15 @@ mod tests {
         let wrong = [
             ("id = \"a:1\"\npears = [\"b:1\"]", 2, "there is no setting `pears`; did you mean `peers`?"),
             ("data_dir = \"x\"", 1, "did you mean `data-dir`?"),
-            ("\nid\u{a0}= \"a:1\"", 2, "a typographic blank or quote (U+00A0)"),
-            ("id = “a:1”", 1, "a typographic blank or quote (U+201C)"),
+            ("\nid\u{a0}= \"a:1\"", 2, "a typographic space or quote (U+00A0)"),
+            ("id = “a:1”", 1, "a typographic space or quote (U+201C)"),
             ("config = \"x\"", 1, "there is no setting `config`"),
             ("[server]\nid = \"a:1\"", 1, "remove [server]"),
             ("\npeers = [a:1, b:1]", 2, "a list like this: peers = ["),
             ("id = localhost:8001", 1, "data-dir = \"/var/lib/apexkv\""),
-            ("id = \"a:1\"\nid = \"b:1\"", 2, "this setting stands in the file twice"),
+            ("id = \"a:1\"\nid = \"b:1\"", 2, "this setting appears in the file twice"),
             ("--Data_Dir = \"x\"", 1, "did you mean `data-dir`?"),
-            ("id = [\"a:1\"]", 1, "id takes no array, but a text in quotes"),
+            ("id = [\"a:1\"]", 1, "id takes a quoted string, not a value of type array"),
             ("request-timeout = 5", 1, "invalid value '5' for request-timeout: '5' has no unit; write 5ms or 5s"),
             ("max-connections = \"many\"", 1, "invalid value 'many' for max-connections"),
             ("log-level = \"loud\"", 1, "invalid value 'loud' for log-level [possible values: off, error"),

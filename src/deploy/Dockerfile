@@ -1,10 +1,10 @@
-# The image of a node. Build it in a checkout of the source, on any system that runs Docker:
+# Container image of a node. Build it in a source checkout, on any system that runs Docker:
 #
 #   docker build -t apexkv -f src/deploy/Dockerfile .                or: apexkv deploy docker | docker build -t apexkv -f - .
 #
-# Given a folder with the two Linux programs in place of `.`, such as /usr/local/bin, it takes those and compiles nothing.
+# If the build context is a directory with the two Linux binaries, such as /usr/local/bin, they are copied and nothing is compiled.
 #
-# One node for a trial, without TLS or users, and for this machine only:
+# A single trial node, without TLS or users, reachable only from this machine:
 #
 #   docker run --rm -p 127.0.0.1:9001:9001 -p 127.0.0.1:10001:10001 -e APEXKV_ID=localhost:8001 -e APEXKV_INSECURE=1 apexkv
 #
@@ -16,9 +16,9 @@
 #     -e APEXKV_TLS_DIR=/tls -e APEXKV_PEERS=n1:8001,n2:8001,n3:8001 apexkv
 #   and the same for n2 and n3
 #
-# Set the folder of certificates in the environment and not in a settings file: the health check needs it, too.
+# Set the TLS directory in the environment, not in a config file: the health check needs it too.
 
-# Both stages are Debian 12, so they have the same C library. Programs that were built on a newer system may need a newer image.
+# Both stages are Debian 12, so they have the same C library. Binaries built on a newer system may need a newer image.
 FROM docker.io/library/rust:1.95-bookworm AS build
 WORKDIR /source
 COPY . .
@@ -29,7 +29,7 @@ RUN mkdir -p /out/bin /out/state && \
 # The C library and certificates; no shell.
 FROM gcr.io/distroless/cc-debian12
 COPY --from=build /out/bin/ /usr/local/bin/
-# A new volume takes over the owner of this folder. WORKDIR alone would give it to root with some builders.
+# A new volume inherits the owner of this directory. With some builders, WORKDIR alone would make it root's.
 COPY --from=build --chown=10001:10001 /out/state /var/lib/apexkv
 USER 10001:10001
 WORKDIR /var/lib/apexkv
@@ -38,6 +38,6 @@ VOLUME /var/lib/apexkv
 ENV APEXKV_DATA_DIR=/var/lib/apexkv/data APEXKV_LISTEN=::
 # Peers, clients, and HTTP for health, metrics and status.
 EXPOSE 8001 9001 10001
-# The client is there for this and for `docker exec`.
+# The client binary is included for this check and for `docker exec`.
 HEALTHCHECK --interval=10s --timeout=3s --start-period=30s CMD ["/usr/local/bin/apexkv-client", "ping"]
 ENTRYPOINT ["/usr/local/bin/apexkv"]

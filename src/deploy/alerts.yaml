@@ -1,5 +1,5 @@
-# Rules for Prometheus; `promtool check rules alerts.yaml` checks them. One Prometheus can watch several clusters: give the
-# targets of each a label `cluster`. The name of the scrape job should contain `apexkv`.
+# Prometheus alerting rules; validate them with `promtool check rules alerts.yaml`. To monitor several clusters with one Prometheus, give
+# each cluster's targets a `cluster` label. The name of the scrape job should contain `apexkv`.
 #
 #   - job_name: apexkv
 #     # These three lines are for a cluster with TLS and users; `apexkv-client user add metrics` prints the secret.
@@ -26,9 +26,9 @@ groups:
         expr: apexkv:up == 0
         for: 3m
         labels: { severity: warning }
-        annotations: { summary: "{{ $labels.instance }} does not answer Prometheus" }
+        annotations: { summary: "{{ $labels.instance }} cannot be scraped" }
       - alert: ApexKVMemberDisconnected
-        # As the leader sees it: this also finds a member that answers Prometheus, or is no target any more.
+        # The leader's view. This also catches a member that Prometheus can still scrape, or that is no longer a target.
         expr: max by (cluster, peer) (apexkv_raft_peer_up) == 0
         for: 3m
         labels: { severity: warning }
@@ -39,8 +39,8 @@ groups:
         labels: { severity: critical }
         annotations: { summary: "{{ $labels.instance }} cannot forward its Redis clients' requests to the leader: run apexkv doctor there" }
       - alert: ApexKVNoMajority
-        # The best view counts: a node that is cut off alone sees no majority, and the others go on.
-        # A cluster has no view at all if its nodes are dead, wait to join, or have left service discovery within the last hour.
+        # Uses the best view, because an isolated node sees no majority while the others keep working. A cluster has no view at all if its
+        # nodes are dead, are waiting to join, or have left service discovery within the last hour.
         expr: >-
           max by (cluster) (apexkv_cluster_quorum_margin) < 0
           or (group by (cluster) (last_over_time(apexkv:up[1h])) unless group by (cluster) (apexkv_cluster_quorum_margin))
@@ -51,49 +51,49 @@ groups:
         expr: max by (cluster) (apexkv_cluster_quorum_margin) == 0 and max by (cluster) (apexkv_cluster_voters) > 2
         for: 3m
         labels: { severity: warning }
-        annotations: { summary: "A node is away: the next failure stops the cluster" }
+        annotations: { summary: "A node is down: the next failure stops the cluster" }
       - alert: ApexKVNoLeader
-        # Asks all nodes, because Prometheus may fail to reach just the leader.
+        # Uses all nodes, because Prometheus may be unable to reach just the leader.
         expr: max by (cluster) (apexkv_raft_has_leader) == 0
         for: 10s
         labels: { severity: critical }
-        annotations: { summary: "No node leads" }
+        annotations: { summary: "The cluster has no leader" }
       - alert: ApexKVLeaderChangesOften
         expr: sum by (cluster) (increase(apexkv_raft_elections_won_total[15m])) >= 4
         labels: { severity: warning }
-        annotations: { summary: "Leadership changed {{ $value | humanize }} times in 15 minutes: look at disk and network" }
+        annotations: { summary: "Leadership changed {{ $value | humanize }} times in 15 minutes: check disks and network" }
       - alert: ApexKVDamage
         expr: apexkv_storage_damaged == 1
         labels: { severity: critical }
-        annotations: { summary: "{{ $labels.instance }} found damaged data. It repairs itself from the other nodes; check its disk" }
+        annotations: { summary: "{{ $labels.instance }} found corrupt data. It repairs itself from the other nodes; check its disk" }
       - alert: ApexKVDiverged
         expr: apexkv_state_diverged == 1
         labels: { severity: critical }
         annotations: { summary: "The nodes hold different data, and no majority agrees: see state_hash_alarm in /status" }
       - alert: ApexKVCertificateEnds
-        # 0 stands for a node without TLS.
+        # The metric is 0 on a node without TLS.
         expr: (apexkv_tls_certificate_expiry_timestamp_seconds > 0) - time() < 14 * 86400
         labels: { severity: critical }
-        annotations: { summary: "Other nodes will soon refuse the certificate of {{ $labels.instance }}: renew it with apexkv certs nodes" }
+        annotations: { summary: "The certificate of {{ $labels.instance }} expires within 14 days: renew it with apexkv certs nodes" }
       - alert: ApexKVNoRoom
         expr: apexkv_storage_short_of_room == 1
         for: 1m
         labels: { severity: critical }
-        annotations: { summary: "The disk of {{ $labels.instance }} is full: remove keys or enlarge it. If a majority is full, writes are refused" }
+        annotations: { summary: "The disk of {{ $labels.instance }} is full: delete keys or enlarge it. If a majority is full, writes are refused" }
       - alert: ApexKVDiskFullSoon
         expr: predict_linear(apexkv_disk_free_bytes[2h], 4 * 3600) < 0 and apexkv_disk_free_bytes / apexkv_disk_size_bytes < 0.2
         for: 15m
         labels: { severity: warning }
-        annotations: { summary: "The disk of {{ $labels.instance }} is full in four hours if it goes on so" }
+        annotations: { summary: "The disk of {{ $labels.instance }} will be full within four hours at the current rate" }
       - alert: ApexKVSlowDisk
         expr: histogram_quantile(0.99, sum by (cluster, instance, le) (rate(apexkv_log_sync_duration_seconds_bucket[5m]))) > 0.1
         for: 10m
         labels: { severity: warning }
-        annotations: { summary: "One in a hundred syncs of {{ $labels.instance }} takes {{ $value | humanizeDuration }}" }
+        annotations: { summary: "The p99 fsync latency of {{ $labels.instance }} is {{ $value | humanizeDuration }}" }
       - alert: ApexKVDiskHangs
         expr: apexkv_log_sync_pending_seconds > 1
         labels: { severity: critical }
-        annotations: { summary: "A sync of {{ $labels.instance }} has not returned for {{ $value | humanizeDuration }}" }
+        annotations: { summary: "An fsync on {{ $labels.instance }} has been pending for {{ $value | humanizeDuration }}" }
       - alert: ApexKVRequestsFail
         expr: >-
           sum by (cluster) (rate(apexkv_responses_total{status=~"BUSY|UNKNOWN|ERROR"}[5m]))
@@ -110,9 +110,9 @@ groups:
         expr: apexkv_client_connections / apexkv_client_connections_limit > 0.8
         for: 5m
         labels: { severity: warning }
-        annotations: { summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of the clients it takes" }
+        annotations: { summary: "{{ $labels.instance }} is at {{ $value | humanizePercentage }} of its connection limit" }
       - alert: ApexKVVersionsDiffer
         expr: count by (cluster) (count by (cluster, version) (apexkv_build_info)) > 1
         for: 1d
         labels: { severity: info }
-        annotations: { summary: "Nodes run different versions for a day: finish the upgrade" }
+        annotations: { summary: "Nodes have run different versions for a day: finish the upgrade" }

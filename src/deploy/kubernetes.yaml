@@ -1,5 +1,5 @@
-# Three nodes in Kubernetes, each with a certificate, a disk and a name of its own. Before the first `kubectl apply -f`, make the certificates
-# and hand them over (the names are those of the pods):
+# Three nodes in Kubernetes, each with its own certificate, disk and name. Before the first `kubectl apply -f`, create the certificates (for
+# the pods' names) and store them in a Secret:
 #
 #   apexkv certs nodes apexkv-0.apexkv:8001 apexkv-1.apexkv:8001 apexkv-2.apexkv:8001
 #   kubectl create secret generic apexkv --from-file=certs/ca.pem --from-file=certs/root.secret \
@@ -8,7 +8,7 @@
 # Clients in the namespace connect to apexkv-0.apexkv:9001, with certs/ca.pem and a user: see `apexkv-client user --help`.
 #
 # To renew the certificates, repeat both commands, the second one with `--dry-run=client -o yaml | kubectl apply -f -` at its end. The nodes
-# take the new files within a few minutes, without a restart.
+# load the new files within a few minutes, without a restart.
 #
 # A change of the pod template, such as a new image, restarts nothing, and neither does `kubectl rollout restart`. Evict the pods in turn.
 # The disruption budget refuses an eviction until both other pods are ready, so the loop waits while a node is down:

@@ -1,5 +1,5 @@
-//! Names that become addresses: where this node listens, and where the members are. A name that does not resolve yet ends no node: in a
-//! container, names often appear only after the first start. [`wait_until_found`] waits for settings, too.
+//! Resolves the node's listen addresses and the members' addresses. A name that does not resolve yet is retried rather than fatal, because
+//! in containers DNS entries often appear only after the first start.
 
 use crate::config::sources::Settings;
 use crate::config::{Config, own_id};
@@ -16,20 +16,21 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-/// How often the addresses of the members are looked up.
+/// How often the members' addresses are resolved again.
 const MEMBERS_INTERVAL: Duration = Duration::from_secs(60);
-/// How often the node looks for something without which it cannot go on.
+/// How often the node retries something that it cannot start without.
 const LOOK_AGAIN: Duration = Duration::from_secs(1);
 
-/// The settings of this node, as soon as it is known which node it is.
+/// Waits until this node's id can be determined, and returns its settings.
 pub(super) fn own_settings(settings: &Settings, stop: &AtomicBool) -> Result<Config> {
     settings.check()?;
     let flags = settings.flags();
     settings.of(&wait_for_names(stop, || own_id::find(&flags))?)
 }
 
-/// Listens on every address that the name resolves to. An address that this machine does not have (IPv6 switched off) is skipped as long
-/// as another one works. If there is none, the flag is wrong, unless the node `has_run`: after a boot, addresses may come late.
+/// Listens on every address that `name` resolves to. Addresses that this machine lacks (say, with IPv6 disabled) are skipped if another one
+/// works. If none works, the flag is wrong, unless the node `has_run` before: then it waits, because addresses may appear late after a
+/// boot.
 pub(super) fn listen(name: &str, users: &str, flag: &str, has_run: bool, stop: &AtomicBool) -> Result<Vec<TcpListener>> {
     wait_for_names(stop, || {
         let failed = |reason: String| format!("cannot listen for {users} on {name}: {reason}");
@@ -45,7 +46,7 @@ pub(super) fn listen(name: &str, users: &str, flag: &str, has_run: bool, stop: &
                     failure = format!("{address} is not an address of this machine; name a local one with {flag}");
                 }
                 Err(Error::Io { source, .. }) if source.kind() == ErrorKind::AddrInUse => {
-                    let remedy = format!("stop the program that uses it (ss -ltnp shows it), or name another address with {flag}");
+                    let remedy = format!("stop the process that uses it (ss -ltnp shows it), or name another address with {flag}");
                     return Err(Error::Config(failed(format!("{address} is in use; {remedy}"))));
                 }
                 Err(error) => return Err(Error::Config(failed(error.to_string()))),
@@ -59,13 +60,13 @@ pub(super) fn listen(name: &str, users: &str, flag: &str, has_run: bool, stop: &
     })
 }
 
-/// Waits for names. The inner error of `look` says which do not resolve.
+/// Retries `attempt` until names resolve. Its inner error says which names do not.
 fn wait_for_names<T>(stop: &AtomicBool, look: impl Fn() -> Result<std::result::Result<T, String>>) -> Result<T> {
-    wait_until_found(stop, look, |missing| log::warn!(target: "name_waits", "{missing}; trying again each second"))
+    wait_until_found(stop, look, |missing| log::warn!(target: "name_waits", "{missing}; retrying every second"))
 }
 
-/// Repeats `look` until it finds something. The inner error says what the node waits for; the first one is logged. [`Error::Closed`] if the
-/// node is stopped before.
+/// Retries `attempt` until it succeeds. Its inner error says what the node is waiting for, and is logged the first time. Returns
+/// [`Error::Closed`] if the node is stopped first.
 pub(super) fn wait_until_found<T>(
     stop: &AtomicBool,
     look: impl Fn() -> Result<std::result::Result<T, String>>,
@@ -87,8 +88,8 @@ pub(super) fn wait_until_found<T>(
     Err(Error::Closed)
 }
 
-/// The addresses of the members, looked up again now and then by a thread that runs until the process ends: some names resolve only once
-/// their nodes have started, and in a cloud they change. `listeners` are those for peers.
+/// Starts a thread that resolves the members' addresses periodically until the process exits, and returns the shared result. Some names
+/// resolve only once their nodes have started, and in a cloud addresses change. `listeners` are the peer listeners.
 pub(super) fn follow_members(
     config: &Config,
     listeners: &[TcpListener],
@@ -97,7 +98,7 @@ pub(super) fn follow_members(
     let addresses = Arc::new(Mutex::new(Vec::new()));
     let published = Arc::clone(&addresses);
     let (id, named, position) = (config.id.clone(), config.members.clone(), Arc::clone(position));
-    // An operator who names the address means it.
+    // Do not warn if the operator chose the listen address explicitly.
     let own = listeners.iter().filter(|_| config.listen_peer == id).filter_map(|listener| listener.local_addr().ok());
     let mut own: Vec<IpAddr> = own.map(|address| address.ip()).collect();
     spawn("member-addresses", move || {

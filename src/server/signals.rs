@@ -1,4 +1,4 @@
-//! Signals: SIGINT and SIGTERM stop the node, SIGHUP reads its settings again.
+//! Signal handling: SIGINT and SIGTERM stop the node, and SIGHUP reloads its settings.
 
 use crate::config::Flags;
 use crate::config::sources::Settings;
@@ -13,8 +13,8 @@ use signal_hook::iterator::Signals;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Starts the thread. The first SIGINT or SIGTERM sets `stop` and tells the Raft thread; the second one ends the process at once. Each
-/// SIGHUP also puts a message into the channel that is returned.
+/// Starts the signal thread. The first SIGINT or SIGTERM sets `stop` and notifies the Raft thread; a second one exits immediately. Each
+/// SIGHUP is also signalled on the returned channel.
 pub(super) fn handle<C: Send + 'static>(stop: &Arc<AtomicBool>, inbox: &Sender<Event<C>>, settings: &Settings) -> Result<Receiver<()>> {
     let (hung_up, hangups) = bounded(1);
     let (stop, inbox, settings) = (Arc::clone(stop), inbox.clone(), settings.clone());
@@ -22,11 +22,11 @@ pub(super) fn handle<C: Send + 'static>(stop: &Arc<AtomicBool>, inbox: &Sender<E
     let handle = move || {
         for signal in signals.forever() {
             if signal == SIGHUP {
-                // Ignore errors: a full channel holds a message already.
+                // Ignore errors: if the channel is full, a notification is already pending.
                 let _ = hung_up.try_send(());
                 match settings.read_again() {
                     Ok(newer) => apply(&settings, &newer),
-                    Err(error) => log::error!(target: "settings", "SIGHUP: {error}; all settings stay as they are"),
+                    Err(error) => log::error!(target: "settings", "SIGHUP: {error}; the settings are unchanged"),
                 }
                 continue;
             }
@@ -41,7 +41,7 @@ pub(super) fn handle<C: Send + 'static>(stop: &Arc<AtomicBool>, inbox: &Sender<E
     spawn("signals", handle).map(|_| hangups)
 }
 
-/// Applies what can change while the node runs, and names the rest. `started` are the settings of the start.
+/// Applies the settings that can change at run time, and warns about changes to the others. `started` holds the settings from startup.
 fn apply(started: &Settings, newer: &Settings) {
     let Flags { log_level, slow, .. } = newer.flags();
     let level = (log::max_level() != log_level).then(|| format!("; log-level is {} now", log_level.as_str().to_lowercase()));
@@ -51,8 +51,8 @@ fn apply(started: &Settings, newer: &Settings) {
         false => format!("; slow is {slow:?} now"),
     });
     let changes: String = level.into_iter().chain(limit).collect();
-    log::info!(target: "settings", "SIGHUP: the settings were read again{changes}");
+    log::info!(target: "settings", "SIGHUP: settings reloaded{changes}");
     for name in started.differences(newer).iter().filter(|name| !["log-level", "slow"].contains(&name.as_str())) {
-        log::warn!(target: "settings", "{name} changed: counts from the next start on");
+        log::warn!(target: "settings", "{name} changed: takes effect after a restart");
     }
 }

@@ -1,5 +1,5 @@
-//! `apexkv backup`: writes the state of a stopped node to a backup file, for a cluster that has lost a majority for good. Says plainly what
-//! may be missing.
+//! `apexkv backup`: writes the state of a stopped node to a backup, for a cluster that has permanently lost its quorum. Reports which
+//! writes may be missing.
 
 use super::arguments::BackupArguments;
 use super::backup_reader::renamed;
@@ -66,7 +66,7 @@ fn failed(source: io::Error) -> Error {
     Error::Io { doing: "write the backup".to_owned(), source }
 }
 
-/// Hands the record of each key to `add`.
+/// Encodes each key as a record and passes it to `add`.
 fn each_record(inspected: &Inspected, mut add: impl FnMut(&[u8]) -> io::Result<()>) -> Result<()> {
     let (mut bytes, mut renamed_keys) = (Vec::new(), 0);
     inspected.keys(|key, written, value, life| {
@@ -89,26 +89,26 @@ fn summary(arguments: &BackupArguments, log: &LogReport, voters: (&[&str], bool)
     [wrote, format!("sha256 {sha256}")].into_iter().chain(missing(log, voters)).collect()
 }
 
-/// Which writes the file may lack, and which of its writes may never have been acknowledged. `votes` tells whether the node was one of the
-/// `voters`.
+/// Explains which writes the backup may lack, and which of its writes may never have been acknowledged. `is_voter` says whether this node
+/// was one of the `voters`.
 fn missing(log: &LogReport, (voters, votes): (&[&str], bool)) -> Vec<String> {
     let mut lines = Vec::new();
     if let Some(floor) = log.floor {
         let known = format!(
-            "this node once lost its log, which ended at index {} of term {}, and had not fetched all of it",
+            "this node lost its log, which ended at index {} of term {}, and had not yet fetched all of it again",
             floor.index, floor.term
         );
         lines.push(format!("INCOMPLETE: {known}. Use the backup of another survivor if there is one"));
     }
     if log.knows_newer {
         lines.push(
-            "INCOMPLETE: this node knows newer members than those in its log. Use the backup of another survivor if there is one"
+            "INCOMPLETE: this node knows a newer membership than the one in its log. Use the backup of another survivor if there is one"
                 .to_owned(),
         );
     }
     let (count, majority) = (voters.len(), quorum::majority(voters.len()));
     if !votes {
-        lines.push("this node had no vote, so acknowledged writes may be missing: the backup of a voter is better".to_owned());
+        lines.push("this node was not a voter, so acknowledged writes may be missing: prefer a voter's backup".to_owned());
     } else if count == 1 {
         return lines;
     }
@@ -119,9 +119,9 @@ fn missing(log: &LogReport, (voters, votes): (&[&str], bool)) -> Vec<String> {
     lines.push(format!("the voters were {}; an acknowledged write is on at least {majority} of these {count}", voters.join(", ")));
     let needed = count - majority + 1;
     lines.push(
-        "back up all survivors, and restore the file with the greatest term, or of equal terms the one with the greatest index".to_owned(),
+        "back up all survivors, and restore the file with the highest term; if the terms are equal, the one with the highest index".to_owned(),
     );
-    lines.push(format!("with {needed} of these or more it has every acknowledged write; with fewer, the newest writes may be missing"));
+    lines.push(format!("with {needed} or more surviving voters, that file has every acknowledged write; with fewer, some may be missing"));
     lines
 }
 

@@ -1,13 +1,14 @@
-//! A backup file: checks all of it, then makes the data directory of a member of a new cluster from it. Nothing is made from a damaged
-//! file. Memory holds 40 bytes for each record, so a machine that runs a node can also restore it.
+//! Verifies a backup, then restores it into the data directory of a member of a new cluster. Nothing is created from a corrupt file. It
+//! needs 40 bytes of memory per record, so any machine that can run the node can also restore it.
 //!
 //! # Identity of the new cluster
 //!
-//! The cluster's id and the members' uuids are SHA-256 hashes of the file's records and the sorted list of members. So the same command
-//! with the same file and members makes directories of the same cluster on every machine, and another file or list makes another cluster.
-//! The uuids prove membership: only a reader of the file can compute them, not a stranger who knows the cluster's id. A second restore of
-//! the same file for the same members makes the same identity again, unless it is counted with `--again`. Then all members must be
-//! restored: the others refuse a single one as an old copy, like any directory that went back in time.
+//! The cluster id and the members' uuids are SHA-256 hashes of the file's records and the sorted member list. The same file and members
+//! therefore yield the same cluster on every machine, and a different file or list yields a different cluster. The uuids prove membership:
+//! computing them requires the file, and the cluster id alone is not enough.
+//!
+//! Restoring the same file for the same members again yields the same identity, unless `--again` is given. In either case all members must
+//! be restored, because the others would refuse a single restored member as an old copy.
 
 use super::backup_reader::{Contents, Progress, Records, name_of, renamed, verify};
 use super::streams::Input;
@@ -24,21 +25,21 @@ use std::io::{BufWriter, Seek, Write};
 use std::path::Path;
 use std::sync::Arc;
 
-/// An undamaged backup file.
+/// A backup that has been verified.
 #[derive(Debug)]
 pub(super) struct Backup {
     /// A regular file, which can be read a second time.
     input: Input,
     contents: Contents,
-    /// How often the file has been restored, this time included.
+    /// How often this file has been restored, including this time (`--again`).
     times: u64,
 }
 
 impl Backup {
-    /// Checks every byte of a backup, against its SHA-256 as well if that is given. A pipe can be read only once, so it is copied to a file
-    /// without a name on the disk of `data_dir`.
+    /// Verifies every byte of a backup, and its SHA-256 if one is given. A pipe can be read only once, so it is copied to an unnamed file
+    /// on the disk of `data_dir`.
     ///
-    /// Errors: those of [`verify`].
+    /// Fails if [`verify`] does.
     pub(super) fn open(mut input: Input, data_dir: &Path, sha256: Option<&str>, progress: Progress<'_>) -> Result<Backup> {
         let unrestored = |error| match error {
             Error::Corrupt { file, offset, reason } => Error::Corrupt { file, offset, reason: format!("{reason}; nothing was restored") },
@@ -56,31 +57,31 @@ impl Backup {
         Ok(Backup { input, contents, times: 1 })
     }
 
-    /// Sets how often the file has been restored, this time included, so that no version is given out a second time.
+    /// Sets how often this file has been restored, including this time, so that no version is assigned twice.
     pub(super) fn for_time(self, times: u64) -> Result<Backup> {
         self.contents.check_index(&self.input.name, times)?;
         Ok(Backup { times, ..self })
     }
 
-    /// The last entry of the state.
+    /// Returns the last entry that the backup's state includes.
     pub(super) fn last(&self) -> EntryId {
         self.contents.last()
     }
 
-    /// The number of keys that belong to clients.
+    /// Returns the number of user keys.
     pub(super) fn keys(&self) -> usize {
         self.contents.keys()
     }
 
-    /// The number of keys that get another name.
+    /// Returns the number of keys that are renamed by the restore.
     pub(super) fn renamed(&self) -> usize {
         self.contents.renamed()
     }
 
-    /// The founding record of the new cluster; see the top of this file. `members` are sorted.
+    /// Derives the bootstrap record of the new cluster. `members` must be sorted.
     pub(super) fn founding(&self, members: &[String]) -> Founding {
         assert!(members.is_sorted_by(|a, b| a < b), "members are sorted and distinct: {members:?}");
-        // 0 means that there is no cluster.
+        // Never yields 0, which means "no cluster".
         let drawn = |purpose: &str, id: &str| {
             let mut hash = Sha256::new();
             for text in [purpose, id].into_iter().chain(members.iter().map(String::as_str)) {
@@ -95,7 +96,7 @@ impl Backup {
         Founding { cluster: drawn("cluster", ""), members: members.iter().map(member).collect() }
     }
 
-    /// Makes the directory of the member `id`. See [`crate::storage::recovery::restore`] for the state after a crash.
+    /// Creates the data directory of the member `id`. See [`crate::storage::recovery::restore`] for what a crash leaves behind.
     pub(super) fn restore(&self, disk: Arc<dyn Disk>, id: &str, members: &[String], progress: Progress<'_>) -> Result<Founding> {
         let founding = self.founding(members);
         let mut restorer = Restorer::begin(disk, id, founding.clone(), goes_on_after(self.last(), self.times))?;
@@ -104,7 +105,7 @@ impl Backup {
         Ok(founding)
     }
 
-    /// Adds all values, in the order of the file.
+    /// Copies all values, in file order.
     fn fill(&self, restorer: &mut Restorer, progress: Progress<'_>) -> Result<()> {
         let Input { file, name, .. } = &self.input;
         (&*file).rewind().map_err(Error::io(format!("read {name} again")))?;

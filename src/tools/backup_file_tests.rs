@@ -1,4 +1,4 @@
-//! Tests of backup files: whole, damaged and cut ones.
+//! Tests of intact, corrupt and truncated backups.
 
 use super::*;
 use crate::storage::disk::simulated::SimulatedDisk;
@@ -24,7 +24,7 @@ fn record(out: &mut Vec<u8>, index: u64, operation: &Operation<'_>) {
     record::seal(&mut out[start..], EntryId { term: 3, index });
 }
 
-/// A file with keys that occur twice, in both orders, and a deleted key.
+/// Builds a backup with duplicate keys, in both orders, and a deleted key.
 fn file_of(index: u64) -> Vec<u8> {
     let header = Header { cluster: 5, term: 3, index }.encode();
     let mut records = Vec::new();
@@ -48,7 +48,7 @@ fn open(bytes: &[u8]) -> Result<Backup> {
 }
 
 fn open_with_sum(bytes: &[u8], sha256: Option<&str>) -> Result<Backup> {
-    let dir = tempfile::tempdir().expect("a place for files");
+    let dir = tempfile::tempdir().expect("a scratch directory");
     let path = dir.path().join("backup");
     std::fs::write(&path, bytes).expect("it can be written");
     Backup::open(Input::open(&path)?, dir.path(), sha256, &|_, _| {})
@@ -56,7 +56,7 @@ fn open_with_sum(bytes: &[u8], sha256: Option<&str>) -> Result<Backup> {
 
 #[test]
 fn the_newest_value_of_each_key_counts_and_the_members_form_one_cluster() {
-    let backup = open(&file_of(40)).expect("whole");
+    let backup = open(&file_of(40)).expect("intact");
     assert_eq!((backup.keys(), backup.last()), (4, EntryId { term: 3, index: 40 }));
     let mut foundings = Vec::new();
     for id in MEMBERS {
@@ -74,7 +74,7 @@ fn the_newest_value_of_each_key_counts_and_the_members_form_one_cluster() {
     let uuids: std::collections::BTreeSet<u128> = foundings[0].members.iter().map(|member| member.uuid).collect();
     assert_eq!(uuids.len(), 3, "each member has its own");
     let others = [
-        open(&file_of(41)).expect("whole").founding(&members()),
+        open(&file_of(41)).expect("intact").founding(&members()),
         backup.founding(&members()[..2]),
         backup.founding(&["localhost:8001,localhost:8002".to_owned()]),
     ];
@@ -91,16 +91,16 @@ fn contents(device: &Arc<SimulatedDisk>, id: &str, last: EntryId) -> BTreeMap<Ve
     let opened = directory
         .open_log(&crate::storage::Options { segment_bytes: 1 << 20, reserve_bytes: 0 })
         .and_then(Attempt::or_quarantine)
-        .expect("whole");
+        .expect("intact");
     assert_eq!(
         (opened.commit, opened.hard_state.term),
         (last.index + DISTANCE, last.term),
-        "versions since the backup are not given out again"
+        "versions since the backup are not assigned again"
     );
     let page = opened.store.scan(b"", b"", 100, 1 << 20, false);
     let value = |key: &[u8], located| {
         let mut value = Vec::new();
-        opened.store.read(key, located, &mut value).expect("whole");
+        opened.store.read(key, located, &mut value).expect("intact");
         value
     };
     page.entries.iter().map(|(key, located)| (key.to_vec(), (located.version, value(key, located)))).collect()
@@ -109,7 +109,7 @@ fn contents(device: &Arc<SimulatedDisk>, id: &str, last: EntryId) -> BTreeMap<Ve
 /// Every later release must read this file, so it never changes.
 #[test]
 fn this_release_reads_a_backup_of_0_1_0() {
-    let backup = open(&std::fs::read(fixtures::path("0.1.0/backup")).expect("the file is kept")).expect("whole");
+    let backup = open(&std::fs::read(fixtures::path("0.1.0/backup")).expect("the file is kept")).expect("intact");
     let device = SimulatedDisk::new(1);
     backup.restore(device.boot(), MEMBERS[0], &members(), &|_, _| {}).expect("restored");
     let newest: [(&[u8], &[u8]); 4] = [(b"a", b"newer"), (b"b", b"newer"), (b"empty", b""), (b"twice", b"second")];
@@ -120,7 +120,7 @@ fn this_release_reads_a_backup_of_0_1_0() {
 #[test]
 fn this_release_reads_a_backup_of_5e1ee27_and_names_a_newer_one() {
     let mut bytes = std::fs::read(fixtures::path("5e1ee27/small.backup")).expect("the file is kept");
-    let (backup, device) = (open(&bytes).expect("whole"), SimulatedDisk::new(1));
+    let (backup, device) = (open(&bytes).expect("intact"), SimulatedDisk::new(1));
     backup.restore(device.boot(), MEMBERS[0], &members(), &|_, _| {}).expect("restored");
     assert_eq!(contents(&device, MEMBERS[0], backup.last()), fixtures::legacy_keys("small"));
 
@@ -146,7 +146,7 @@ fn a_file_with_any_changed_byte_or_of_another_length_is_refused_with_its_place()
         }
     }
     for length in 1..good.len() {
-        assert!(matches!(open(&good[..length]), Err(Error::Corrupt { .. })), "cut to {length}");
+        assert!(matches!(open(&good[..length]), Err(Error::Corrupt { .. })), "truncated to {length}");
     }
     assert!(matches!(open(&[&good[..], &[0]].concat()), Err(Error::Corrupt { .. })), "a byte too many");
     assert!(matches!(open(&file_of(39)), Err(Error::Corrupt { .. })), "a version above its last entry");
@@ -156,7 +156,7 @@ fn a_file_with_any_changed_byte_or_of_another_length_is_refused_with_its_place()
 #[test]
 fn a_file_that_was_made_on_purpose_is_refused() {
     let highest = 1 << 48;
-    let refused = open(&file_of(highest)).and_then(|backup| backup.for_time(1)).expect_err("it could not go on").to_string();
+    let refused = open(&file_of(highest)).and_then(|backup| backup.for_time(1)).expect_err("no indexes would be left").to_string();
     assert!(refused.contains("the highest one is 2^48"), "{refused}");
     let refused = open(&file_of(highest + 1)).expect_err("an index above 2^48").to_string();
     assert!(refused.contains("index 281474976710657") && refused.contains("2^48"), "{refused}");

@@ -1,5 +1,5 @@
-//! Reads a backup from front to back and verifies every byte, for `apexkv check` and `apexkv restore`. It never needs the length of its
-//! input, so that may be a pipe.
+//! Reads a backup sequentially and verifies every byte, for `apexkv check` and `apexkv restore`. It never needs the input's length, so the
+//! input may be a pipe.
 
 use super::streams::Input;
 use crate::error::{Error, Result};
@@ -17,13 +17,13 @@ use std::cmp::Reverse;
 use std::fs::File;
 use std::io::{BufReader, Read};
 
-/// Size of a read, in bytes.
+/// Size of the read buffer.
 const PART_BYTES: usize = 1 << 20;
-/// Highest term or index that is accepted. No cluster gets there; a new one that began near the end of the numbers could not go on.
+/// Highest accepted term or index. No real cluster reaches it, and a restored cluster that started near `u64::MAX` would overflow.
 const NUMBER_MAX: u64 = 1 << 48;
 const MAGIC: &[u8] = b"ApexKVbk";
 const END_MAGIC: &[u8] = b"ApexKVbe";
-/// The version that commit 5e1ee27 wrote.
+/// The format version written by commit 5e1ee27.
 const LEGACY_VERSION: u32 = 1;
 
 /// Compressed formats: magic bytes, name, and the command that writes the content to standard output.
@@ -35,7 +35,7 @@ const COMPRESSED: [(&[u8], &str, &str); 6] = [
     (b"\x04\x22\x4d\x18", "lz4", "lz4 -dc"),
     (b"PK\x03\x04", "zip", "unzip -p"),
 ];
-/// Other files that are mistaken for a backup: offset and magic bytes, and what to say.
+/// Other files that users mistake for a backup: offset, magic bytes, and description with remedy.
 const FOREIGN: [(usize, &[u8], &str); 11] = [
     (257, b"ustar", "a tar archive; unpack the backup from it first"),
     (0, b"age-encryption.org/", "encrypted with age; decrypt it first"),
@@ -44,50 +44,50 @@ const FOREIGN: [(usize, &[u8], &str); 11] = [
     (0, b"Salted__", "encrypted with openssl; decrypt it first"),
     (0, b"QXBleEtWYm", "encoded in base64; decode it first with base64 -d"),
     (0, b"\xff\xfeA\0p\0e\0x\0", "converted to UTF-16, as > does in PowerShell; make the backup again, and name its file instead"),
-    (0, b"REDIS", "an RDB file of Redis, which ApexKV cannot read; copy the keys with a Redis client"),
-    (0, b"ApexKVsg", "a log segment; name its data directory to `apexkv check` or `apexkv backup`"),
-    (0, b"ApexKVdt", "a data file; name its data directory to `apexkv check` or `apexkv backup`"),
-    (0, b"APEXSLOT", "a file of a data directory; name the directory to `apexkv check` or `apexkv backup`"),
+    (0, b"REDIS", "an RDB file from Redis, which ApexKV cannot read; copy the keys with a Redis client"),
+    (0, b"ApexKVsg", "a log segment; pass its data directory to `apexkv check` or `apexkv backup`"),
+    (0, b"ApexKVdt", "a data file; pass its data directory to `apexkv check` or `apexkv backup`"),
+    (0, b"APEXSLOT", "a file of a data directory; pass the directory to `apexkv check` or `apexkv backup`"),
 ];
-/// Enough bytes to recognise each of them.
+/// Enough bytes to recognise any of these formats.
 const SNIFFED_BYTES: usize = 512;
 
-/// Called with the number of bytes done and the number of all bytes.
+/// Progress callback, called with the bytes done and the total.
 pub(super) type Progress<'a> = &'a dyn Fn(u64, u64);
 
-/// The place of a record.
+/// The location of a record in the backup.
 #[derive(Debug)]
 pub(super) struct Place {
-    /// Stands for the key, which may be long: the first half of its SHA-256.
+    /// The first half of the key's SHA-256. The key itself may be too long to keep in memory.
     pub(super) key: [u8; 16],
     pub(super) version: u64,
     pub(super) offset: u64,
-    /// Whether it deletes the key.
+    /// Whether the record is a tombstone.
     deletes: bool,
-    /// Whether the key belongs to the system.
+    /// Whether the key is in the reserved key space.
     reserved: bool,
     /// Whether the key is restored under another name.
     renamed: bool,
 }
 
-/// See [`Place::key`].
+/// Returns the first half of the key's SHA-256.
 pub(super) fn name_of(key: &[u8]) -> [u8; 16] {
     *Sha256::digest(key).first_chunk().expect("SHA-256 has 32 bytes")
 }
 
-/// The name that a key gets: its own, unless it is a key of commit 5e1ee27 that is now reserved.
+/// Returns the name under which a key is restored. It differs only for keys from commit 5e1ee27 whose prefix is now reserved.
 pub(super) fn renamed(key: &[u8], is_legacy: bool) -> Result<Cow<'_, [u8]>> {
     match is_legacy.then(|| rename_legacy(key)).flatten() {
         Some(name) if name.len() > MAX_KEY => Err(Error::Directory(format!(
-            "a key of {} bytes has a prefix that is now reserved, and is too long to get `{RENAMED}` before it; delete or rename it with \
-             the program of commit 5e1ee27",
+            "a key of {} bytes has a prefix that is now reserved, and is too long to be prefixed with `{RENAMED}`; delete or rename it with \
+             the binary of commit 5e1ee27",
             key.len()
         ))),
         name => Ok(name.map_or(Cow::Borrowed(key), Cow::Owned)),
     }
 }
 
-/// What a verified backup holds.
+/// A summary of a verified backup.
 #[derive(Debug)]
 pub(super) struct Contents {
     pub(super) header: Header,
@@ -96,35 +96,35 @@ pub(super) struct Contents {
     pub(super) records: u64,
     /// The length of the file.
     pub(super) bytes: u64,
-    /// Of the file, in hexadecimal digits.
+    /// The file's SHA-256, in hexadecimal.
     pub(super) sha256: String,
-    /// A hash of all records. Only a reader of the file can know it.
+    /// A hash of all records, which only someone who has the file can compute.
     pub(super) secret: [u8; 32],
-    /// The places of the current values, in the order of the file.
+    /// The locations of the live values, in file order.
     pub(super) places: Vec<Place>,
 }
 
 impl Contents {
-    /// The last entry of the state.
+    /// Returns the last entry that the backup's state includes.
     pub(super) fn last(&self) -> EntryId {
         EntryId { term: self.header.term, index: self.header.index }
     }
 
-    /// The number of keys that belong to clients.
+    /// Returns the number of user keys.
     pub(super) fn keys(&self) -> usize {
         self.places.iter().filter(|place| !place.reserved).count()
     }
 
-    /// The number of keys that get another name.
+    /// Returns the number of keys that a restore renames.
     pub(super) fn renamed(&self) -> usize {
         self.places.iter().filter(|place| place.renamed).count()
     }
 
-    /// Checks that a cluster has indexes left after the file `name` is restored for the `times`th time.
+    /// Checks that a cluster would have log indexes left after the file `name` has been restored `restore_count` times.
     pub(super) fn check_index(&self, name: &str, times: u64) -> Result<()> {
         match goes_on_after(self.last(), times).index {
             ..=NUMBER_MAX => Ok(()),
-            index => Err(corrupt(name, 36, format!("a cluster cannot go on at index {index}: the highest one is 2^48"))),
+            index => Err(corrupt(name, 36, format!("a cluster cannot continue at index {index}: the highest one is 2^48"))),
         }
     }
 }
@@ -133,13 +133,13 @@ fn corrupt(name: &str, offset: u64, reason: impl Into<String>) -> Error {
     Error::Corrupt { file: name.to_owned(), offset, reason: reason.into() }
 }
 
-/// Reads the parts of a backup in order.
+/// Reads the header, records and trailer of a backup in order.
 pub(super) struct Records<'a> {
     reader: BufReader<&'a File>,
     name: &'a str,
-    /// The part that was read last.
+    /// The current item: the header, a record or the trailer.
     bytes: Vec<u8>,
-    /// The offset of the next part.
+    /// The offset of the next byte to read.
     at: u64,
 }
 
@@ -149,21 +149,21 @@ impl<'a> Records<'a> {
         Records { reader: BufReader::with_capacity(PART_BYTES, &input.file), name: &input.name, bytes: Vec::new(), at: 0 }
     }
 
-    /// Reads on until the present part has `length` bytes. False if the input ends before.
+    /// Reads until the current item has `length` bytes. Returns false if the input ends first.
     fn fill(&mut self, length: usize) -> Result<bool> {
         let read = (&mut self.reader).take((length - self.bytes.len()) as u64).read_to_end(&mut self.bytes);
         self.at += read.map_err(|source| Error::Io { doing: format!("read {} at {}", self.name, self.at), source })? as u64;
         Ok(self.bytes.len() == length)
     }
 
-    /// Goes forward to `offset`. Only for regular files.
+    /// Seeks forward to `offset`. Works only on regular files.
     pub(super) fn skip_to(&mut self, offset: u64) -> Result<()> {
         let moved = self.reader.seek_relative(offset as i64 - self.at as i64);
         self.at = offset;
         moved.map_err(|source| Error::Io { doing: format!("read {} at {offset}", self.name), source })
     }
 
-    /// The header, decoded and as bytes.
+    /// Reads the header, and returns it both decoded and raw.
     fn header(&mut self) -> Result<(Header, [u8; HEADER_BYTES])> {
         self.fill(HEADER_BYTES)?;
         let name = self.name;
@@ -182,16 +182,16 @@ impl<'a> Records<'a> {
             (Err(reason), ..) => return Err(corrupt(name, 0, reason)),
         };
         if !(1..=NUMBER_MAX).contains(&header.index) || !(1..=NUMBER_MAX).contains(&header.term) {
-            return Err(corrupt(name, 28, format!("no cluster has term {} or index {}: they are 1 to 2^48", header.term, header.index)));
+            return Err(corrupt(name, 28, format!("term {} or index {} is out of range: both must be 1 to 2^48", header.term, header.index)));
         }
         Ok((header, front))
     }
 
-    /// The error for an input that is no backup, with what its first bytes say that it is.
+    /// Returns the error for an input that is not a backup, naming its format if the first bytes reveal it.
     fn foreign(&self) -> Error {
         let has = |at: usize, magic: &[u8]| self.bytes.get(at..).is_some_and(|bytes| bytes.starts_with(magic));
         let what = if self.bytes.is_empty() {
-            "it is empty; see whether the command that wrote it has failed".to_owned()
+            "it is empty; check whether the command that wrote it has failed".to_owned()
         } else if let Some((_, name, command)) = COMPRESSED.iter().find(|(magic, ..)| has(0, magic)) {
             format!("it is compressed with {name}; pipe `{command} FILE` into this command, and name - as its file")
         } else if let Some((.., what)) = FOREIGN.iter().find(|(at, magic, _)| has(*at, magic)) {
@@ -203,14 +203,14 @@ impl<'a> Records<'a> {
     }
 
     fn cut(&self) -> String {
-        format!("it is truncated after {} bytes; see whether the command that wrote or copied it has failed", self.at)
+        format!("it is truncated after {} bytes; check whether the command that wrote or copied it has failed", self.at)
     }
 
-    /// The next record with its offset; `None` at the trailer, which is the present part then.
+    /// Returns the next record with its offset, or `None` at the trailer, which is then the current item.
     pub(super) fn next(&mut self) -> Result<Option<(u64, &[u8])>> {
         let (name, at) = (self.name, self.at);
         self.bytes.clear();
-        // A trailer is shorter than the header of a record, and its magic bytes would be a length above the maximum.
+        // The two cannot be confused: a trailer is shorter than a record header, and its magic bytes would be a length above the maximum.
         let has_header = self.fill(record::HEADER_BYTES)?;
         if self.bytes.len() >= TRAILER_BYTES && self.bytes.starts_with(END_MAGIC) {
             return Ok(None);
@@ -218,19 +218,19 @@ impl<'a> Records<'a> {
         if !has_header {
             return Err(corrupt(name, at, self.cut()));
         }
-        let (length, _) = record::parse_header(&self.bytes).map_err(|bad| corrupt(name, at, format!("no record stands here: {bad:?}")))?;
+        let (length, _) = record::parse_header(&self.bytes).map_err(|bad| corrupt(name, at, format!("invalid record header: {bad:?}")))?;
         if !self.fill(length)? {
             return Err(corrupt(name, at, self.cut()));
         }
-        record::parse(&self.bytes).map_err(|bad| corrupt(name, at, format!("the record is not what was written: {bad:?}")))?;
+        record::parse(&self.bytes).map_err(|bad| corrupt(name, at, format!("invalid record: {bad:?}")))?;
         Ok(Some((at, &self.bytes)))
     }
 }
 
-/// Reads a backup to its end, and hands all its bytes to `copy`. The checksums within a file find corruption; only `sha256` finds a file
-/// that was changed on purpose.
+/// Verifies a backup to its end, passing all its bytes to `copy`. The file's checksums detect corruption; only `sha256` detects tampering.
 ///
-/// Errors: [`Error::Corrupt`] with the offset, [`Error::Directory`] for an input that is no backup or a newer one, [`Error::Io`].
+/// Fails with [`Error::Corrupt`] and the offset, with [`Error::Directory`] if the input is not a backup or has a newer format, or with
+/// [`Error::Io`].
 pub(super) fn verify(
     input: &Input,
     sha256: Option<&str>,
@@ -248,7 +248,7 @@ pub(super) fn verify(
         let id = record.id;
         let known = (1..=header.index).contains(&id.index) && (1..=header.term).contains(&id.term);
         let (key, change) =
-            only_operation(&record).filter(|_| known).ok_or_else(|| corrupt(name, offset, format!("{id} is no record of a backup")))?;
+            only_operation(&record).filter(|_| known).ok_or_else(|| corrupt(name, offset, format!("record {id} is not valid in a backup")))?;
         let restored = renamed(key, is_legacy)?;
         let (deletes, reserved, renamed) = (change == Change::Removed, is_reserved(&restored), restored.len() != key.len());
         places.push(Place { key: name_of(key), version: id.index, offset, deletes, reserved, renamed });
@@ -264,14 +264,14 @@ pub(super) fn verify(
     }
     let bytes = end + TRAILER_BYTES as u64;
     if records.at > bytes {
-        return Err(corrupt(name, bytes, "the backup ends here, and more bytes follow; see whether other output was appended to it"));
+        return Err(corrupt(name, bytes, "the backup ends here, and more bytes follow; check whether other output was appended to it"));
     }
     copy(&records.bytes)?;
     let found = hex(&sum.chain_update(&records.bytes).finalize());
     if let Some(expected) = sha256.filter(|expected| !found.eq_ignore_ascii_case(expected)) {
         return Err(corrupt(name, 0, format!("its SHA-256 is {found}, and --sha256 says {expected}")));
     }
-    // The newest record of each key comes first and stays.
+    // Keep only the newest record of each key, which sorts first.
     places.sort_unstable_by_key(|place| (place.key, Reverse((place.version, place.offset))));
     places.dedup_by_key(|place| place.key);
     places.retain(|place| !place.deletes);

@@ -1,4 +1,4 @@
-//! `apexkv certs`: an authority and the secret of root in a folder, and below it a folder with the files of each node or user.
+//! `apexkv certs`: maintains a directory with a CA and the root secret, and one subdirectory of TLS files per node or user.
 
 use super::output::{Output, Stop};
 use crate::config::{CLIENT_PORT_OFFSET, ROOT_SECRET, folder_name, members};
@@ -24,31 +24,31 @@ use std::time::SystemTime;
 pub(super) struct CertsArguments {
     #[command(subcommand)]
     owner: CertsOwner,
-    /// The folder; created if missing
+    /// The output directory; created if missing
     #[arg(long, value_name = "DIR", default_value = "certs", global = true)]
     dir: PathBuf,
 }
 
 #[derive(Debug, Subcommand)]
 enum CertsOwner {
-    /// For the nodes of a cluster: one folder for each, to be copied there
+    /// Create node certificates: one directory per node, to be copied to that node
     Nodes {
         /// The ids of the nodes, as in --id and --peers
         #[arg(value_name = "HOST:PORT", required = true, value_delimiter = ',', value_parser = apexkv_client::input::address)]
         ids: Vec<String>,
-        /// A further name or address under which clients reach the nodes, for instance a load balancer; may be repeated
+        /// Additional host name or address that clients connect to, such as a load balancer; may be repeated
         #[arg(long, value_name = "HOST", value_parser = host)]
         also: Vec<String>,
     },
-    /// For a user who logs in without a secret: a folder for --tls-dir
+    /// Create a client certificate for a user who logs in without a secret: a directory for --tls-dir
     User {
-        /// The name, as in apexkv-client user add NAME --no-secret
+        /// The user name, as in apexkv-client user add NAME --no-secret
         #[arg(value_parser = user)]
         name: String,
     },
 }
 
-/// Makes the files and says where they belong.
+/// Creates the files and prints where to copy them.
 pub(super) fn run(arguments: &CertsArguments, output: &mut Output) -> std::result::Result<(), Stop> {
     let (dir, end) = (&arguments.dir, SystemTime::now() + CERTIFICATE_TIME);
     if let CertsOwner::Nodes { ids, .. } = &arguments.owner {
@@ -56,7 +56,7 @@ pub(super) fn run(arguments: &CertsArguments, output: &mut Output) -> std::resul
     }
     let (authority, certificate, is_new) = authority(dir)?;
     if is_new {
-        output.line(&format!("{}: the key of the new authority; keep it safe, and copy it to no node", dir.join("ca.key").display()))?;
+        output.line(&format!("{}: the key of the new CA; keep it safe, and do not copy it to any node", dir.join("ca.key").display()))?;
     }
     let earlier = earlier_nodes(dir)?;
     let (ids, also) = match &arguments.owner {
@@ -65,14 +65,14 @@ pub(super) fn run(arguments: &CertsArguments, output: &mut Output) -> std::resul
             let folder = dir.join(name);
             let is_renewal = folder.join("user.pem").exists();
             store(&folder, &certificate, &authority.sign_user(name, end)?, ["user.key", "user.pem"])?;
-            output.line(&format!("{}: copy it to the programs of {name}, for --tls-dir", folder.display()))?;
+            output.line(&format!("{}: copy it to the applications of {name}, for --tls-dir", folder.display()))?;
             return output.line(&match is_renewal {
-                true => "restart these programs; the old certificate stays valid until it expires".to_owned(),
+                true => "restart these applications; the old certificate stays valid until it expires".to_owned(),
                 false => format!("create the user, if it is new: {} user add {name} --no-secret", root_client(dir, earlier.keys().next())),
             });
         }
     };
-    // The first call for nodes makes the secret, so it tells of earlier nodes even if their folders were moved away.
+    // The first run for nodes creates the root secret, so that file reveals an earlier run even if the nodes' directories were moved away.
     let is_first = earlier.is_empty() && !dir.join(ROOT_SECRET).exists();
     let secret = root_secret(&dir.join(ROOT_SECRET))?;
     for id in ids {
@@ -85,14 +85,14 @@ pub(super) fn run(arguments: &CertsArguments, output: &mut Output) -> std::resul
         let flags: String = dropped.map(|host| format!(" --also {host}")).collect();
         if !flags.is_empty() {
             output
-                .line(&format!("warning: the last certificate of {id} had more names; if clients use them, run this again with{flags}"))?;
+                .line(&format!("warning: the old certificate of {id} had more names; if clients use them, run this again with{flags}"))?;
         }
     }
     let advice = if is_first { bootstrap_advice(dir, ids) } else { later_advice(dir, ids, &earlier) };
     advice.iter().try_for_each(|line| output.line(line))
 }
 
-/// The nodes that have a folder already, with the hosts in their certificates.
+/// The nodes that already have a directory, with the host names in their certificates.
 type Earlier = BTreeMap<String, Vec<String>>;
 
 fn earlier_nodes(dir: &Path) -> Result<Earlier> {
@@ -101,37 +101,37 @@ fn earlier_nodes(dir: &Path) -> Result<Earlier> {
     Ok(certificates.filter_map(|certificate| Some((nodes_of(&certificate).pop()?, hosts_of(&certificate)))).collect())
 }
 
-/// What to do with the first certificates of an authority.
+/// Returns the instructions for the first certificates of a CA.
 fn bootstrap_advice(dir: &Path, ids: &[String]) -> Vec<String> {
     let (voters, others) = ids.split_at(ids.len().min(VOTERS_MAX));
-    let mut lines = vec!["for a new cluster, start each node with its folder:".to_owned()];
+    let mut lines = vec!["for a new cluster, start each node with its directory:".to_owned()];
     lines.extend(ids.iter().map(|id| start_command(dir, id, &voters.join(","))));
     if !others.is_empty() {
         lines.push(format!("at most {VOTERS_MAX} nodes bootstrap a cluster; add the others: {}", add_command(dir, ids.first(), others)));
     }
-    lines.push("a running cluster moves to TLS or to a new authority in steps: see the section TLS of the operations guide".to_owned());
-    lines.push(format!("{}: copy it to a folder of each client, for --tls-dir", dir.join("ca.pem").display()));
+    lines.push("to move a running cluster to TLS or to a new CA, follow the steps in docs/security.md".to_owned());
+    lines.push(format!("{}: copy it to a directory on each client, for --tls-dir", dir.join("ca.pem").display()));
     let client = root_client(dir, ids.first());
-    lines.push(format!("{}: opens all data; make users with it: {client} user add NAME", dir.join(ROOT_SECRET).display()));
+    lines.push(format!("{}: grants access to all data; use it to create users: {client} user add NAME", dir.join(ROOT_SECRET).display()));
     lines
 }
 
-/// What to do with renewed certificates, and with those of further nodes. New nodes must name a member: among themselves, they would
-/// bootstrap a second cluster.
+/// Returns the instructions for renewed certificates and for additional nodes. New nodes must list an existing member in `--peers`, or they
+/// would bootstrap a second cluster.
 fn later_advice(dir: &Path, ids: &[String], earlier: &Earlier) -> Vec<String> {
     let (renewed, new): (Vec<String>, Vec<String>) = ids.iter().cloned().partition(|id| earlier.contains_key(id));
     let mut lines = Vec::new();
     if !renewed.is_empty() {
-        let effect = "a running node takes its new files within 30 seconds; it needs no restart and no other flags";
+        let effect = "a running node loads its new files within 30 seconds; it needs no restart and no other flags";
         lines.push(format!("renewed for {}: {effect}", renewed.join(", ")));
     }
     if !new.is_empty() {
         let known: Vec<&str> = earlier.keys().map(String::as_str).take(VOTERS_MAX).collect();
         let peers = if known.is_empty() { "MEMBER".to_owned() } else { known.join(",") };
-        lines.push("to grow the running cluster, start each new node with its folder and an empty data directory:".to_owned());
+        lines.push("to grow the running cluster, start each new node with its certificates and an empty data directory:".to_owned());
         lines.extend(new.iter().map(|id| start_command(dir, id, &peers)));
         lines.push(format!("then add the new nodes: {}", add_command(dir, earlier.keys().next(), &new)));
-        lines.push("--peers must name a present member, or the new nodes bootstrap a second cluster".to_owned());
+        lines.push("--peers must list an existing member, or the new nodes bootstrap a second cluster".to_owned());
         lines.push("if no node has been started yet, give all nodes the same --peers, with all ids, and add none".to_owned());
     }
     lines
@@ -145,14 +145,14 @@ fn add_command(dir: &Path, member: Option<&String>, ids: &[String]) -> String {
     format!("{} member add {}", root_client(dir, member), ids.iter().map(quote).collect::<Vec<_>>().join(" "))
 }
 
-/// The start of a client command that logs in as root at `member`.
+/// Returns the start of a client command that logs in as root at `member`.
 fn root_client(dir: &Path, member: Option<&String>) -> String {
     let endpoint = member.map_or_else(|| "HOST:PORT".to_owned(), |id| quote(client_address(id)));
     let (secret, dir) = (quote(dir.join(ROOT_SECRET).display()), quote(dir.display()));
     format!("apexkv-client --endpoints {endpoint} --tls-dir {dir} --user root --secret-file {secret}")
 }
 
-/// One word for a shell: paths may have spaces, and IPv6 ids have brackets.
+/// Quotes an argument for the shell, because paths may contain spaces and IPv6 ids contain brackets.
 fn quote(word: impl ToString) -> String {
     let word = word.to_string();
     let is_plain = word.chars().all(|letter| letter.is_alphanumeric() || "-_.,:/@".contains(letter));
@@ -160,27 +160,27 @@ fn quote(word: impl ToString) -> String {
 }
 
 fn parse(signed: &Signed) -> CertificateDer<'static> {
-    CertificateDer::from_pem_slice(signed.certificate.as_bytes()).expect("the authority writes PEM")
+    CertificateDer::from_pem_slice(signed.certificate.as_bytes()).expect("the CA writes PEM")
 }
 
-/// Where the node `id` serves clients, unless it is told otherwise.
+/// Returns the default client address of the node `id`.
 fn client_address(id: &str) -> String {
     let (host, port) = id.rsplit_once(':').unwrap_or((id, ""));
     format!("{host}:{}", port.parse().map_or(0, |port: u16| port.saturating_add(CLIENT_PORT_OFFSET)))
 }
 
-/// The secret of root, which is made once.
+/// Reads the root secret, creating it on first use.
 fn root_secret(path: &Path) -> Result<String> {
     match fs::read_to_string(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => {
-            let secret = new_secret().map_err(Error::io("make a secret"))? + "\n";
+            let secret = new_secret().map_err(Error::io("generate a secret"))? + "\n";
             write(path, &secret).map(|()| secret)
         }
         read => read.map_err(Error::io(format!("read {}", path.display()))),
     }
 }
 
-/// The authority of the folder with its certificate, and whether it is new.
+/// Loads or creates the CA in `dir`. Returns it with its certificate, and whether it is new.
 fn authority(dir: &Path) -> Result<(Authority, String, bool)> {
     fs::create_dir_all(dir).map_err(Error::io(format!("create {}", dir.display())))?;
     let (certificate_path, key_path) = (dir.join("ca.pem"), dir.join("ca.key"));
@@ -193,7 +193,7 @@ fn authority(dir: &Path) -> Result<(Authority, String, bool)> {
             return Ok((authority, signed.certificate, true));
         }
         Err(error) => {
-            let remedy = "it signs the certificates: bring it back, or use another --dir";
+            let remedy = "it signs the certificates: restore it, or use another --dir";
             return Err(Error::Config(format!("{}: {error}; {remedy}", key_path.display())));
         }
     };
@@ -203,7 +203,7 @@ fn authority(dir: &Path) -> Result<(Authority, String, bool)> {
     Ok((authority, certificate, false))
 }
 
-/// Refuses to sign certificates that the `ca.pem` beside them would not verify.
+/// Fails if `ca.pem` would not verify the certificates that `ca` signs.
 fn check_trusted(authority: &Authority, dir: &Path) -> Result<()> {
     let roots = Authorities::read(dir).and_then(|authorities| authorities.roots()).map_err(Error::Config)?;
     let probe = parse(&authority.sign_user("probe", SystemTime::now() + CERTIFICATE_TIME)?);
@@ -212,13 +212,13 @@ fn check_trusted(authority: &Authority, dir: &Path) -> Result<()> {
         return Ok(());
     }
     Err(Error::Config(format!(
-        "{}: ca.key and ca.pem are not an authority that `apexkv certs` has made. Restore both, or use another --dir; a CA of your own \
-         issues certificates with its own tools",
+        "{}: ca.key and ca.pem are not a CA created by `apexkv certs`. Restore both, or use another --dir; with a CA of your own, \
+         issue certificates with its own tools",
         dir.display()
     )))
 }
 
-/// Writes the folder of a node or user, with these names for key and certificate.
+/// Writes the directory of a node or user. The last argument holds the file names of the key and the certificate.
 fn store(folder: &Path, authority: &str, signed: &Signed, [key, certificate]: [&str; 2]) -> Result<()> {
     fs::create_dir_all(folder).map_err(Error::io(format!("create {}", folder.display())))?;
     write(&folder.join("ca.pem"), authority)?;
@@ -230,16 +230,16 @@ fn write(path: &Path, text: &str) -> Result<()> {
     replace_file(path, text).map_err(Error::io(format!("write {}", path.display())))
 }
 
-/// The name of a user. Root has no certificate.
+/// Parses a user name. Root is rejected, because it has no certificate.
 fn user(text: &str) -> std::result::Result<String, String> {
     match check_name(text.as_bytes())? {
-        ROOT => Err("root has no certificate: its secret is a file of each node".to_owned()),
-        "." | ".." => Err("the name of the user is also that of its folder: choose another".to_owned()),
+        ROOT => Err("root has no certificate: it logs in with the root secret file".to_owned()),
+        "." | ".." => Err("the user name is also used as a directory name: choose another".to_owned()),
         name => Ok(name.to_owned()),
     }
 }
 
-/// A name or address in a certificate.
+/// Parses a host name or IP address for a certificate.
 fn host(text: &str) -> std::result::Result<String, String> {
     let valid = ServerName::try_from(text).is_ok();
     if valid { Ok(text.to_owned()) } else { Err("expected a host name or an address, without a port".to_owned()) }

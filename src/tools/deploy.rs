@@ -1,4 +1,4 @@
-//! `apexkv deploy`: prints files that help to run nodes. They are part of the program, so they always fit it.
+//! `apexkv deploy`: prints deployment files. They are compiled into the binary, so they always match its version.
 
 use super::output::{Output, Stop};
 use crate::runtime::log_output;
@@ -7,25 +7,25 @@ use std::path::Path;
 
 /// Name, purpose and text of each file.
 const FILES: [(&str, &str, &str); 4] = [
-    ("config", "Settings to begin with, for /etc/apexkv/apexkv.toml", include_str!("../deploy/apexkv.toml")),
+    ("config", "Sample config file for /etc/apexkv/apexkv.toml", include_str!("../deploy/apexkv.toml")),
     ("docker", "Dockerfile that builds an image with server and client from the source", include_str!("../deploy/Dockerfile")),
     ("kubernetes", "Manifest for three nodes in Kubernetes, with certificates", include_str!("../deploy/kubernetes.yaml")),
     ("systemd", "Unit for /etc/systemd/system/apexkv.service", include_str!("../deploy/apexkv.service")),
 ];
 
-/// Where the files take the server to be.
+/// The path of the server binary in the templates.
 const PROGRAM: &str = "/usr/bin/apexkv";
 
-/// Folders that our systemd unit hides from the server, and where it belongs instead.
+/// Directories that the systemd unit hides from the server. A binary in one of them must be copied to `INSTALLED`.
 const HIDDEN: [&str; 5] = ["/home", "/root", "/run/user", "/tmp", "/var/tmp"];
 const INSTALLED: &str = "/usr/local/bin/apexkv";
 
-/// The names of all files.
+/// Returns the parser for the file names.
 pub(super) fn names() -> PossibleValuesParser {
     PossibleValuesParser::new(FILES.map(|(name, purpose, _)| PossibleValue::new(name).help(purpose)))
 }
 
-/// Prints a file, with the place of this program.
+/// Prints a file, with the path of this binary filled in.
 pub(super) fn run(name: &str, output: &mut Output) -> Result<(), Stop> {
     let text = FILES.iter().find(|(known, ..)| *known == name).map_or("", |(_, _, text)| text);
     let own = std::env::current_exe().unwrap_or_else(|_| PROGRAM.into());
@@ -36,7 +36,7 @@ pub(super) fn run(name: &str, output: &mut Output) -> Result<(), Stop> {
     output.line(text.replace(PROGRAM, &program.display().to_string()).trim_end())
 }
 
-/// Where a service finds this program.
+/// Returns the path at which a service can run the binary `own`.
 fn installed(own: &Path) -> &Path {
     if HIDDEN.iter().any(|folder| own.starts_with(folder)) { Path::new(INSTALLED) } else { own }
 }
@@ -45,7 +45,7 @@ fn installed(own: &Path) -> &Path {
 mod tests {
     use super::*;
 
-    /// The lines of a file without its comments.
+    /// Returns the lines of a file, without comments.
     fn settings(name: &str) -> Vec<&'static str> {
         let (_, _, text) = FILES.iter().find(|(known, ..)| *known == name).expect("a known file");
         text.lines().map(str::trim).filter(|line| !line.starts_with('#')).collect()

@@ -1,4 +1,4 @@
-//! `apexkv forget`: clears what the node of a directory remembers of a peer's process, so that the peer is let in again.
+//! `apexkv forget`: clears a stopped node's watermarks for one peer, so that the peer is accepted again.
 
 use super::output::{Output, Stop};
 use crate::error::Error;
@@ -10,10 +10,10 @@ use crate::storage::recovery::directory::{Directory, owner};
 use std::path::Path;
 use std::sync::Arc;
 
-/// Rewrites the marks and prints what they held.
+/// Rewrites the peer watermarks and prints what was cleared.
 pub(super) fn run(dir: &Path, peer: &str, output: &mut Output) -> Result<(), Stop> {
-    let no_member = || Error::Directory(format!("data directory {} belongs to no member of a cluster", dir.display()));
-    // Unlike the next lines, this one changes nothing.
+    let no_member = || Error::Directory(format!("data directory {} does not belong to a cluster member", dir.display()));
+    // Check read-only first, because opening the directory for writing changes it.
     let (id, _) = owner(&RealDisk::open_read_only(dir)?)?.ok_or_else(no_member)?;
     let disk: Arc<dyn Disk> = Arc::new(RealDisk::open(dir)?);
     let mut directory = Directory::open(disk, &id)?;
@@ -22,5 +22,5 @@ pub(super) fn run(dir: &Path, peer: &str, output: &mut Output) -> Result<(), Sto
     let (mut file, payload) = directory.take_marks();
     let (payload, mark) = marks::forget(&payload, &roll, admission.number, peer)?;
     file.write(&payload)?;
-    output.line(&format!("{id} forgot start {} and term {} of {peer}, whose next hello counts as its first", mark.boot, mark.term_seen))
+    output.line(&format!("{id} forgot start {} and term {} of {peer}, and will treat it as newly seen", mark.boot, mark.term_seen))
 }

@@ -1,5 +1,4 @@
-//! `apexkv man` and `apexkv completions`: what the help says, in the forms that a system installs. Both are made of the definition of the
-//! command line.
+//! `apexkv man` and `apexkv completions`: man pages and shell completions, generated from the command line definition.
 
 use super::arguments::CommandLine;
 use super::output::{Output, Stop};
@@ -9,7 +8,7 @@ use clap::{Command, CommandFactory};
 use clap_complete::Shell;
 use std::path::Path;
 
-/// The server's flags with all tools as subcommands.
+/// Returns the server's command, with all tools as subcommands.
 fn whole() -> Command {
     server_command().subcommands(CommandLine::command().get_subcommands().cloned())
 }

@@ -1,5 +1,5 @@
-//! The tools beside the server, most of them for the data directory of a stopped node: command lines, output and exit codes. They print;
-//! the judgements are those of the library.
+//! The subcommands of `apexkv`, most of which work on the data directory of a stopped node. This module has their command lines, output and
+//! exit codes. The checks themselves are shared with the server.
 //!
 //! | file | tool | uses |
 //! |---|---|---|
@@ -7,13 +7,13 @@
 //! | `certs.rs` | `apexkv certs` | [`crate::net::tls::authority`] |
 //! | `check.rs` | `apexkv check` | [`crate::storage::inspect`], `backup_reader.rs` |
 //! | `deploy.rs` | `apexkv deploy` | the files in `src/deploy/` |
-//! | `doctor/` | `apexkv doctor` | the settings, and what the server itself asks of disk, system and peers |
+//! | `doctor/` | `apexkv doctor` | the settings, and the server's own checks of disk, system and peers |
 //! | `dump.rs` | `apexkv dump` | [`crate::storage::inspect`] |
 //! | `forget.rs` | `apexkv forget` | [`crate::peers::members::marks`] |
 //! | `manual.rs` | `apexkv man`, `apexkv completions` | the command line |
 //! | `restore.rs` | `apexkv restore` | `backup_file.rs`, `backup_reader.rs`, [`crate::storage::recovery::restore`] |
-//! | `arguments.rs`, `output.rs` | | the command lines; what all tools print with |
-//! | `streams.rs` | | backups that come from standard input or go to standard output |
+//! | `arguments.rs`, `output.rs` | | command line definitions; output helpers |
+//! | `streams.rs` | | backups on standard input and output |
 
 mod arguments;
 mod backup;
@@ -37,14 +37,14 @@ use clap::{CommandFactory, FromArgMatches};
 use output::{Output, Stop};
 use std::ffi::OsString;
 
-/// Runs the tool that the first argument names and returns its exit code; `None` if the argument names no tool.
+/// Runs the tool named by the first argument and returns its exit code, or `None` if the argument is not a tool.
 pub(crate) fn run_if_named() -> Option<i32> {
     let arguments: Vec<OsString> = std::env::args_os().collect();
     let named = arguments.get(1).is_some_and(|first| CommandLine::command().find_subcommand(first).is_some());
     named.then(|| {
         let (matches, warnings) = input::parse(&CommandLine::command(), &arguments).unwrap_or_else(|error| error.exit());
         let parsed = CommandLine::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
-        // `doctor` has them in its report.
+        // `doctor` includes these warnings in its report.
         if !matches!(parsed.tool, Tool::Doctor(_)) {
             warnings.iter().for_each(|text| log_output::say("setting_doubtful", &format!("apexkv: warning: {text}")));
         }

@@ -1,4 +1,4 @@
-//! What the tools print: results, warnings and progress bars; and why a tool ends early.
+//! Output helpers for the tools: results, warnings, progress bars and early exits.
 
 use crate::error::{Error, Result};
 use crate::peers::members::marks;
@@ -14,20 +14,20 @@ use std::io::{self, BufWriter, IsTerminal, StdoutLock, Write};
 use std::path::Path;
 use std::sync::Arc;
 
-/// How results are printed.
+/// The output format of a tool.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(super) enum Format {
-    /// For people and pipes
+    /// Plain text
     Text,
-    /// One object a line
+    /// One JSON object per line
     Json,
 }
 
-/// The reason why a tool ends early.
+/// The reason why a tool exits early.
 pub(super) enum Stop {
     /// The reader of the output has closed the pipe.
     ReaderGone,
-    /// The tool has said why a node cannot run.
+    /// `doctor` has reported a problem that prevents the node from running.
     Unfit,
     /// The tool failed.
     Failed(Error),
@@ -67,7 +67,7 @@ fn stopped(error: io::Error) -> Stop {
     }
 }
 
-/// A progress bar, hidden unless standard error is a terminal, and the function that moves it: bytes done, bytes in all.
+/// Returns a progress bar and a callback that takes the bytes done and the total. The bar is hidden unless standard error is a terminal.
 pub(super) fn terminal_bar() -> (ProgressBar, impl Fn(u64, u64)) {
     let bar = if io::stderr().is_terminal() { ProgressBar::new(0) } else { ProgressBar::hidden() };
     let style = ProgressStyle::with_template("{msg} {bar:40} {bytes} of {total_bytes}, {eta} left");
@@ -91,12 +91,12 @@ pub(super) fn look(dir: &Path) -> Result<Inspected> {
     inspected
 }
 
-/// Writes a line to standard error. Ignores errors: it may be closed, and the exit code tells the result.
+/// Writes a line to standard error. Errors are ignored: it may be closed, and the exit code carries the result.
 pub(super) fn note(line: &str) {
     let _ = writeln!(io::stderr(), "{line}");
 }
 
-/// Says how many keys of commit 5e1ee27 get another name, if any do.
+/// Warns if keys from commit 5e1ee27 are renamed.
 pub(super) fn warn_renamed(count: usize) {
     if count > 0 {
         let prefix = escape(reserved::PREFIX);

@@ -1,4 +1,4 @@
-//! Backups in pipelines: opens the input that a path or `-` names, and writes a backup to standard output or to a pipe.
+//! Backups in shell pipelines: opens an input given as a path or `-`, and writes a backup to standard output or a named pipe.
 
 use super::output::note;
 use crate::error::{Error, Result};
@@ -13,22 +13,22 @@ use std::os::fd::AsFd;
 use std::os::unix::fs::FileTypeExt;
 use std::path::Path;
 
-/// The descriptors are used instead of these paths, which cannot be opened for a socket or for a pipe of another user.
+/// For these paths the existing descriptor is used, because they cannot be opened if it is a socket or another user's pipe.
 const STANDARD_INPUT: [&str; 3] = ["/dev/stdin", "/dev/fd/0", "/proc/self/fd/0"];
 const STANDARD_OUTPUT: [&str; 4] = ["-", "/dev/stdout", "/dev/fd/1", "/proc/self/fd/1"];
 
-/// Whether `path` names standard input. A file or directory called `-` keeps its meaning.
+/// Returns whether `path` means standard input. An existing file or directory called `-` takes precedence.
 pub(super) fn is_standard_input(path: &Path) -> bool {
     STANDARD_INPUT.iter().any(|name| path.as_os_str() == *name) || (path.as_os_str() == "-" && !path.exists())
 }
 
-/// An open backup.
+/// A backup opened for reading.
 #[derive(Debug)]
 pub(super) struct Input {
     pub(super) file: File,
-    /// For messages.
+    /// The name to use in messages.
     pub(super) name: String,
-    /// `None` unless it is a whole regular file, which can be read twice.
+    /// The length of a regular file that is read from its start, and so can be read twice. Otherwise `None`.
     pub(super) length: Option<u64>,
 }
 
@@ -46,7 +46,7 @@ impl Input {
         if file.is_terminal() {
             return Err(Error::Config(format!("{name} is a terminal; pipe a backup into this command, or name its file")));
         }
-        let found = file.metadata().map_err(Error::io(format!("look at {name}")))?;
+        let found = file.metadata().map_err(Error::io(format!("stat {name}")))?;
         if found.is_dir() {
             return Err(Error::Directory(format!("{name} is a directory; `apexkv backup {name} FILE` makes a backup of a data directory")));
         }
@@ -59,7 +59,7 @@ impl Input {
 pub(super) struct Stream(File);
 
 impl Stream {
-    /// `None` if `path` names neither.
+    /// Returns `None` if `path` is neither standard output nor a named pipe.
     pub(super) fn open(path: &Path) -> Result<Option<Stream>> {
         let opened = if STANDARD_OUTPUT.iter().any(|name| path.as_os_str() == *name) {
             io::stdout().as_fd().try_clone_to_owned().map(File::from)
@@ -84,7 +84,7 @@ impl Stream {
     }
 }
 
-/// A backup being written to a [`Stream`]. Without [`StreamWriter::finish`] it has no trailer, and every reader refuses it.
+/// A backup being written to a [`Stream`]. Until [`StreamWriter::finish`] is called it has no trailer, so every reader rejects it.
 pub(super) struct StreamWriter<'a> {
     out: BufWriter<&'a File>,
     sum: Sha256,
@@ -99,7 +99,7 @@ impl StreamWriter<'_> {
         self.out.write_all(record)
     }
 
-    /// Writes the trailer, and syncs an output that was redirected to a file.
+    /// Writes the trailer, and syncs the output if it was redirected to a file.
     pub(super) fn finish(mut self) -> io::Result<Written> {
         let end = self.trailer.encode();
         self.out.write_all(&end)?;

@@ -1,15 +1,15 @@
-//! The server as its users run it: real processes, real sockets, real files, and the faults that real machines have. Everything is
-//! observed from outside, through the client port, the exit code and standard error.
+//! End-to-end tests of the server with real processes, sockets and files, under realistic faults. Everything is observed from outside:
+//! through the ports, the exit code and standard error.
 //!
-//! | folder | what |
+//! | folder | covers |
 //! |---|---|
 //! | `harness` | nodes, clusters, their links and disks, and waiting for conditions |
-//! | `leaders` | leaders that die, freeze, or are cut off |
-//! | `members` | founding, changes of the membership, and impostors |
-//! | `disks` | damaged and full disks, snapshots, backups |
-//! | `clients` | large values, crowds, users, hostile programs |
+//! | `leaders` | leaders that crash, freeze, or are partitioned |
+//! | `members` | bootstrap, membership changes, and impostors |
+//! | `disks` | corrupt and full disks, snapshots, backups |
+//! | `clients` | large values, many connections, users, hostile clients |
 //! | `operators` | settings, signals, tools, health and metrics |
-//! | `releases` | the interface of 0.1.0 is kept |
+//! | `releases` | compatibility with the interface of 0.1.0 |
 
 mod clients;
 mod disks;

@@ -43,7 +43,7 @@ fn the_released_command_line_is_kept() {
 
 #[test]
 fn the_released_log_events_are_kept() {
-    // `tests/tidy.rs` proves that some line of the log has each of these names.
+    // `tests/tidy.rs` checks that each of these names is used by some log statement.
     let names: Vec<&str> = apexkv::runtime::events::EVENTS.iter().map(|(name, _)| *name).collect();
     let kept = std::fs::read_to_string(list("log-events-0.1.0.txt")).expect("the list is there");
     assert_eq!(names, kept.lines().collect::<Vec<_>>());
@@ -117,7 +117,7 @@ fn metric(line: &str) -> Option<String> {
     Some(format!("series {name} {}", labels.split(',').map(label).collect::<Vec<_>>().join(" ")))
 }
 
-/// Runs into each exit code beside the running `node`, and stops it. Code 75 needs a failing `exec`; `storage::disk::mapping` tests it.
+/// Provokes each exit code, and stops the running `node`. Code 75 needs a failing `exec`; `storage::disk::mapping` tests it.
 fn exit_codes(node: &mut Node) -> Facts {
     let program = node.program.clone();
     let code = |arguments: &[&str]| run(Command::new(&program).args(arguments)).code;

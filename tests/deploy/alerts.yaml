@@ -69,7 +69,7 @@ tests:
           - { labels: '{alertname="ApexKVNodeDown",cluster="b",instance="n2"}', value: 1 }
           - { labels: '{alertname="ApexKVMemberDisconnected",cluster="b",peer="n2"}', value: 1 }
 
-  - name: a follower loses its forwarding link for a moment, then for good
+  - name: a follower loses its forwarding link for a moment, then permanently
     interval: 1m
     input_series:
       - *a_up

@@ -1,4 +1,4 @@
-//! One native and one Redis client for each node. All add to one counter, so what they are told must add up.
+//! One native client and one Redis client per node. All increment one counter, so their replies must be consistent.
 
 use crate::harness::node::PATIENCE;
 use crate::harness::redis::{Redis, Reply, sha_of};
@@ -12,7 +12,7 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 const COUNTER: &str = "counter";
-/// Between two additions, so that the clients leave the processors to the nodes.
+/// Pause between two increments, so that the clients leave CPU time to the nodes.
 const PAUSE: Duration = Duration::from_millis(2);
 
 /// The result of one addition.
@@ -23,7 +23,7 @@ enum Added {
     NotDone,
 }
 
-/// What one client was told.
+/// The outcomes of one client's increments.
 #[derive(Default)]
 struct Tally {
     sums: Vec<i64>,
@@ -130,8 +130,8 @@ pub(crate) fn log_in(address: &str, secret: Option<&[u8]>) -> Option<Redis> {
     }
 }
 
-/// Adds with a command, a script, EVALSHA, a transaction and one under WATCH in turn, then reads. The next way is tried only after a success.
-/// `name` is a key that only this client uses.
+/// Increments the counter, then reads it. The method rotates after each success: a plain command, EVAL, EVALSHA, a transaction, and a
+/// transaction under WATCH. `name` is a key that only this client uses.
 fn add_with_redis(redis: &mut Redis, name: &str, round: usize) -> io::Result<Added> {
     let reply = match round % 5 {
         0 => redis.call(&["INCR", COUNTER])?,

@@ -1,8 +1,8 @@
 //! A rolling upgrade from the last release and back, under load: `make upgrade-test`.
 //!
-//! `APEXKV_OLD` is the folder of the programs of that release. After each restart, every node leads once, the leader is killed once, and
-//! the clients of every node must be served. While the versions are mixed, each also sends a snapshot to the other and admits a
-//! replacement of the other version.
+//! `APEXKV_OLD` is the directory with that release's binaries. After each restart, every node leads once, the leader is killed once, and
+//! the clients of every node must be served. While the versions are mixed, each also sends a snapshot to the other, and admits a
+//! replacement node that runs the other.
 
 #[allow(dead_code, reason = "the tests in `cluster` use the rest")]
 #[path = "../cluster/harness/mod.rs"]
@@ -23,7 +23,7 @@ use std::process::Command;
 const FLAGS: [&str; 4] = ["--retain-log-bytes", "1MiB", "--replace-after", "2s"];
 
 fn old() -> PathBuf {
-    PathBuf::from(std::env::var_os("APEXKV_OLD").expect("APEXKV_OLD names the programs of a release: run `make upgrade-test`"))
+    PathBuf::from(std::env::var_os("APEXKV_OLD").expect("APEXKV_OLD names the binaries of a release: run `make upgrade-test`"))
         .join("apexkv")
 }
 
@@ -36,7 +36,7 @@ fn a_plain_cluster_is_upgraded_and_downgraded() {
     up_and_down(Cluster::new(3).with_flags(&STEADY).with_flags(&FLAGS));
 }
 
-/// The nodes speak TLS with each other and with native clients. Redis clients log in without it.
+/// The nodes use TLS with each other and with native clients. Redis clients log in without it.
 #[test]
 fn a_cluster_with_tls_and_users_is_upgraded_and_downgraded() {
     let mut cluster = Cluster::new(3).with_flags(&STEADY).with_flags(&FLAGS).with_flags(&["--tls-mode", "allow"]);
@@ -117,7 +117,7 @@ fn use_command_line(cluster: &Cluster, server: &Path) {
     }
 }
 
-/// Keeps `follower` away until `leader` no longer has the entries that it lacks.
+/// Keeps `follower` down until `leader` no longer has the entries that it lacks.
 fn send_snapshot(cluster: &mut Cluster, leader: usize, follower: usize) {
     cluster.transfer_to(leader);
     cluster.nodes[follower].stop();
@@ -132,7 +132,7 @@ fn send_snapshot(cluster: &mut Cluster, leader: usize, follower: usize) {
     assert!(cluster.nodes[follower].output().contains("snapshot"), "{}", cluster.nodes[follower].output());
 }
 
-/// `lost` comes back with an empty directory.
+/// Replaces the node `lost` by restarting it with an empty directory.
 fn replace(cluster: &mut Cluster, leader: usize, lost: usize) {
     cluster.transfer_to(leader);
     let before = cluster.nodes[lost].member_number();
@@ -146,7 +146,7 @@ fn replace(cluster: &mut Cluster, leader: usize, lost: usize) {
 /// Stops the nodes. Both versions must find each directory intact, and the same keys in all of them.
 fn assert_same_state(cluster: &mut Cluster) {
     let (leader, _) = cluster.wait_leader();
-    // A directory shows the entries that it proves to be committed, which takes a later write.
+    // `dump` shows only entries that the directory proves to be committed, which takes a later write.
     for _ in 0..2 {
         cluster.client(PATIENCE).delete(b"absent").expect("the cluster serves");
         cluster.wait_caught_up(leader);

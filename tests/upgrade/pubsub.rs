@@ -89,7 +89,7 @@ struct Numbers {
     acknowledged: usize,
 }
 
-/// Each message names the last acknowledged one before it, so a subscriber sees a gap by itself.
+/// Each message includes the number of the last acknowledged one, so a subscriber can detect gaps.
 fn publish(mut redis: Redis, node: usize, numbers: &mut Numbers, stop: &AtomicBool) {
     while !stop.load(SeqCst) {
         numbers.sent += 1;

@@ -1,4 +1,4 @@
-//! The data directory: who may use it, what file system it is on, how much room there is, and how long a sync takes.
+//! Checks of the data directory: permissions, file system, free space and fsync latency.
 
 use super::finding::Finding;
 use crate::config::Config;
@@ -16,48 +16,48 @@ use std::path::Path;
 use std::time::Duration;
 
 const SYNCS: usize = 500;
-/// A slow disk makes fewer.
+/// Time budget for the fsync test. A slow disk completes fewer than `SYNCS`.
 const SYNCS_TIME: Duration = Duration::from_secs(3);
-/// Where 99 of 100 syncs take no longer than this, no client notices the disk.
+/// Clients do not notice the disk if its p99 fsync latency is at most this.
 const SYNC_GOOD: Duration = Duration::from_millis(10);
-/// Beyond this, the disk keeps clients waiting all the time.
+/// Above this p99 latency, the disk constantly delays clients.
 const SYNC_BAD: Duration = Duration::from_millis(100);
-/// No storage that survives a power cut is faster.
+/// No storage that survives a power failure syncs faster than this.
 const SYNC_REAL: Duration = Duration::from_micros(20);
-/// A node with room for fewer segments is soon full.
+/// A disk with space for fewer segments will soon be full.
 const SEGMENTS_MIN: u64 = 8;
 
-/// File systems that do not keep data as a node needs it: number, name, and what goes wrong.
+/// Unsuitable file systems: magic number, name, and the problem.
 const UNFIT: [(FsWord, &str, &str); 6] = [
-    (0x0102_1994, "tmpfs", "lies in memory, and a reboot loses all data"),
-    (0x8584_58f6, "ramfs", "lies in memory, and a reboot loses all data"),
-    (0x794c_7630, "overlay", "belongs to a container, and goes with it: mount a volume"),
+    (0x0102_1994, "tmpfs", "is held in memory, so a reboot loses all data"),
+    (0x8584_58f6, "ramfs", "is held in memory, so a reboot loses all data"),
+    (0x794c_7630, "overlay", "is deleted with its container: mount a volume"),
     (0x6969, "NFS", "may lose or delay what a node has synced"),
     (0xff53_4d42, "SMB", "may lose or delay what a node has synced"),
     (0xfe53_4d42, "SMB", "may lose or delay what a node has synced"),
 ];
 
-/// Rights, file system and room.
+/// Checks permissions, file system and free space.
 pub(super) fn directory(config: &Config) -> Vec<Finding> {
     let path = nearest_existing(&config.data_dir);
     let kind = statfs(path).ok().and_then(|system| UNFIT.iter().find(|(number, ..)| *number == system.f_type));
     let unfit = |(_, name, reason): &(FsWord, &str, &str)| {
         Finding::bad(format!("file system: {} is on {name}, which {reason}; name a local disk with --data-dir", path.display()))
     };
-    let room = room(path, config).unwrap_or_else(|error| Finding::warning(format!("room: {error}")));
+    let room = room(path, config).unwrap_or_else(|error| Finding::warning(format!("disk space: {error}")));
     [rights(path, config)].into_iter().chain(kind.map(unfit)).chain(overwrites(path, config)).chain([room]).collect()
 }
 
-/// Whether the node can overwrite its files on a full disk. Nothing to say on a file system that always can.
+/// Checks that the node can overwrite its files on a full disk. Returns `None` on file systems where that always works.
 fn overwrites(path: &Path, config: &Config) -> Option<Finding> {
-    // A file without a name shows what a start can do, and changes nothing.
+    // Probing with an unnamed file shows what startup can do, and changes nothing.
     let (probe, wanted) = (unnamed_file(path).ok()?, config.data_dir.display());
     if let Err(warning) = copy_on_write::turn_off(&probe, &config.data_dir) {
         return Some(Finding::warning(format!("file system: {warning}")));
     }
     let disk = RealDisk::open_read_only(path).ok()?;
     let has_run = path == config.data_dir && matches!(directory::owner(&disk), Ok(Some(_)));
-    let effect = "if the disk fills up, this node ends";
+    let effect = "if the disk fills up, this node exits";
     if has_run && File::open(path).is_ok_and(copy_on_write::lacks_nocow) {
         let remedy = "restart it while there is free space: a start sets NOCOW and copies the files that need it";
         return Some(Finding::warning(format!("file system: {wanted} is on btrfs without NOCOW: {effect}; {remedy}")));
@@ -79,17 +79,17 @@ fn rights(path: &Path, config: &Config) -> Finding {
     if path != config.data_dir {
         let found = path.display();
         return match access(path, Access::WRITE_OK | Access::EXEC_OK) {
-            Ok(()) => Finding::good(format!("data directory: {wanted} will be made in {found}")),
+            Ok(()) => Finding::good(format!("data directory: {wanted} will be created in {found}")),
             Err(error) => {
                 let remedy =
-                    write_remedy(&error.into(), "make the directory and give it to this user, or name another one with --data-dir");
-                Finding::bad(format!("data directory: this user cannot make {wanted} in {found} ({error}): {remedy}"))
+                    write_remedy(&error.into(), "create the directory and give it to this user, or name another one with --data-dir");
+                Finding::bad(format!("data directory: this user cannot create {wanted} in {found} ({error}): {remedy}"))
             }
         };
     }
-    // Root often runs this for a service that has a user of its own.
+    // Root often runs this for a service that runs as another user.
     if let Some(owner) = path.metadata().ok().map(|data| data.uid()).filter(|owner| user.is_root() && *owner != 0) {
-        let remedy = format!("run this command as that user to test its rights: sudo -u '#{owner}' apexkv doctor …");
+        let remedy = format!("run this command as that user to test its permissions: sudo -u '#{owner}' apexkv doctor …");
         return Finding::warning(format!(
             "data directory: {wanted} belongs to user {owner}, and only that user can run this node; {remedy}"
         ));
@@ -106,15 +106,15 @@ fn room(path: &Path, config: &Config) -> Result<Finding> {
     let stored = if path == config.data_dir { directory::owner(&disk)? } else { None };
     let suitable = stored.map_or_else(|| directory::segment_bytes(&disk), |(_, segment_bytes)| Ok(segment_bytes))?;
     let (free, segment) = (disk.free_bytes().unwrap_or(u64::MAX), config.sizes(suitable).segment_bytes);
-    let text = format!("room: {} are free", HumanBytes(free));
+    let text = format!("disk space: {} free", HumanBytes(free));
     if free >= SEGMENTS_MIN * segment {
         return Ok(Finding::good(text));
     }
     let needed = HumanBytes(SEGMENTS_MIN * segment);
-    Ok(Finding::warning(format!("{text}, and the node soon takes no more writes with less than {needed}: make room")))
+    Ok(Finding::warning(format!("{text}; with less than {needed}, the node will soon refuse writes: free some space")))
 }
 
-/// How long the disk takes to keep a write for good.
+/// Measures the fsync latency.
 pub(super) fn syncs(config: &Config) -> Vec<Finding> {
     let path = nearest_existing(&config.data_dir);
     vec![match time_syncs(path, SYNCS, SYNCS_TIME) {
@@ -132,14 +132,14 @@ fn judge_syncs(mut times: Vec<Duration>) -> Finding {
     let (median, slow) = (quantile(50), quantile(99));
     let milliseconds = |time: Duration| format!("{:.2} ms", time.as_secs_f64() * 1e3);
     let rate = (1.0 / median.as_secs_f64().max(1e-9)).round();
-    let text = format!("disk: some {rate} syncs a second; half take {}, one in 100 takes {}", milliseconds(median), milliseconds(slow));
+    let text = format!("disk: about {rate} syncs per second; median {}, p99 {}", milliseconds(median), milliseconds(slow));
     match () {
         () if slow > SYNC_BAD => {
             Finding::bad(format!("{text}: each write waits for a sync, so use a faster disk, or one without other load"))
         }
-        () if slow > SYNC_GOOD => Finding::warning(format!("{text}: clients will notice; an SSD of its own is better")),
+        () if slow > SYNC_GOOD => Finding::warning(format!("{text}: clients will notice; a dedicated SSD is better")),
         () if median < SYNC_REAL => {
-            Finding::warning(format!("{text}: that is too fast for a real disk; make sure that it keeps synced data in a power cut"))
+            Finding::warning(format!("{text}: that is too fast for a real disk; make sure that it keeps synced data in a power failure"))
         }
         () => Finding::good(text),
     }
@@ -159,6 +159,6 @@ mod tests {
         for (usual, slow, mark) in cases {
             assert!(judged(usual, slow).starts_with(mark), "{usual} and {slow}: {}", judged(usual, slow));
         }
-        assert!(judged(500, 600).contains("some 2000 syncs a second; half take 0.50 ms, one in 100 takes 0.60 ms"));
+        assert!(judged(500, 600).contains("about 2000 syncs per second; median 0.50 ms, p99 0.60 ms"));
     }
 }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-/// How bad it is; the worst comes last.
+/// The severity of a finding, in ascending order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Mark {
     Good,
@@ -10,7 +10,7 @@ pub(super) enum Mark {
     Bad,
 }
 
-/// What a check has found; unless it is good, the text ends with the remedy.
+/// The result of a check. Unless it is good, the text ends with the remedy.
 #[derive(Debug)]
 pub(super) struct Finding {
     pub(super) mark: Mark,
@@ -22,7 +22,7 @@ impl Finding {
         Finding { mark: Mark::Good, text: text.into() }
     }
 
-    /// The node can run, but worse than it could.
+    /// The node can run, but not as well as it could.
     pub(super) fn warning(text: impl Into<String>) -> Finding {
         Finding { mark: Mark::Warning, text: text.into() }
     }

@@ -1,4 +1,4 @@
-//! What the operating system gives the node: connections for its clients, and memory for its keys.
+//! Checks of operating system resources: limits on client connections, and memory for the key index.
 
 use super::finding::Finding;
 use super::node::running_process;
@@ -7,13 +7,13 @@ use crate::runtime::system;
 use crate::storage::files::membership::MEMBERS_MAX;
 use indicatif::HumanBytes;
 
-/// With the 1,024 open files of an old default, a node serves so many clients.
+/// The number of clients that a node can serve with the traditional limit of 1,024 open files.
 const CONNECTIONS_MIN: usize = 512;
 
-/// Open files, threads, memory maps and memory.
+/// Checks the limits on open files, threads, memory maps and memory.
 pub(super) fn limits(config: &Config) -> Vec<Finding> {
     if let Some(process) = running_process(config) {
-        return vec![Finding::good(format!("limits: process {process} is this node; its log names any limit that it met"))];
+        return vec![Finding::good(format!("limits: process {process} is this node; its log reports any limit that it hit"))];
     }
     let files = std::fs::read_dir(&config.data_dir).map_or(0, Iterator::count);
     let (connections, lowered) = system::connections_max(config.flags.max_connections, files, MEMBERS_MAX - 1);
@@ -24,7 +24,7 @@ pub(super) fn limits(config: &Config) -> Vec<Finding> {
     lowered.into_iter().map(|reason| find(format!("limits: {reason}"))).collect()
 }
 
-/// Room for the index of keys, and swap.
+/// Checks the memory for the key index, and whether swap is enabled.
 pub(super) fn memory(config: &Config) -> Vec<Finding> {
     let (memory, index) = (system::memory(), config.flags.max_index_bytes.unwrap_or_else(system::index_bytes));
     let mut findings = vec![if index > memory {
@@ -34,12 +34,12 @@ pub(super) fn memory(config: &Config) -> Vec<Finding> {
             HumanBytes(memory)
         ))
     } else {
-        Finding::good(format!("memory: {} for the index of keys, of {}", HumanBytes(index), HumanBytes(memory)))
+        Finding::good(format!("memory: {} for the key index, of {}", HumanBytes(index), HumanBytes(memory)))
     }];
     // The first line is a heading.
     if std::fs::read_to_string("/proc/swaps").is_ok_and(|list| list.lines().count() > 1) {
-        let remedy = "switch it off with swapoff -a, and remove it from /etc/fstab";
-        findings.push(Finding::warning(format!("memory: swap is on, and a node that is swapped out answers late: {remedy}")));
+        let remedy = "disable it with swapoff -a, and remove it from /etc/fstab";
+        findings.push(Finding::warning(format!("memory: swap is enabled, and a node that is swapped out responds slowly: {remedy}")));
     }
     findings
 }

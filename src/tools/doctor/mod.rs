@@ -1,13 +1,13 @@
-//! `apexkv doctor`: tests what a node with these settings relies on, before it is started or beside it. It changes nothing, leaves nothing
-//! behind, and reports within seconds, however slow a disk, a peer or a name server is.
+//! `apexkv doctor`: checks everything that a node with these settings depends on, before it starts or while it runs. It changes nothing,
+//! leaves no files, and finishes within seconds even if a disk, a peer or DNS hangs.
 //!
-//! | file | looks at |
+//! | file | checks |
 //! |---|---|
-//! | `node` | the node's name and ports; its forwarding link, if it runs |
-//! | `peers` | the other nodes: connection, protocol, clock |
-//! | `disk` | the data directory, its file system, the time of a sync |
-//! | `machine` | memory, and limits on files, threads and memory maps |
-//! | `finding` | a line of the report |
+//! | `node` | the node's name, ports and certificates; its forwarding link, if it is running |
+//! | `peers` | the other nodes: connection, protocol version, clock |
+//! | `disk` | the data directory, its file system, fsync latency |
+//! | `machine` | memory, and the limits on files, threads and memory maps |
+//! | `finding` | (a line of the report) |
 
 mod disk;
 mod finding;
@@ -26,10 +26,10 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
-/// The name servers have this long to say which node this is, and then all checks together have as long.
+/// Timeout for determining the node's id, which may need DNS, and then again for all checks together.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// Prints a line for each finding, and what they mean for the node. `arguments` are those of the server.
+/// Prints one line per finding, then a summary. `arguments` are the server's arguments.
 pub(super) fn run(arguments: Vec<OsString>, output: &mut Output) -> std::result::Result<(), Stop> {
     let read = move || Settings::read(arguments).and_then(|settings| Ok((settings.own()?, preflight::warnings(&settings))));
     let findings = match Check::begin("the settings", read)?.end(Instant::now() + PATIENCE) {
@@ -43,14 +43,14 @@ pub(super) fn run(arguments: Vec<OsString>, output: &mut Output) -> std::result:
     findings.iter().try_for_each(|finding| output.line(&finding.to_string()))?;
     let worst = findings.iter().map(|finding| finding.mark).max();
     output.line(match worst {
-        Some(Mark::Bad) => "This node cannot run well yet: do what the lines with [-] say, then run this command again.",
-        Some(Mark::Warning) => "This node can run: start it, and do what the lines with [!] say when you have time.",
-        _ => "All is well: this node can run with these settings.",
+        Some(Mark::Bad) => "This node is not ready to run: fix the problems marked [-], then run this command again.",
+        Some(Mark::Warning) => "This node can run: start it, and address the warnings marked [!] when you have time.",
+        _ => "All checks passed: this node can run with these settings.",
     })?;
     if worst == Some(Mark::Bad) { Err(Stop::Unfit) } else { Ok(()) }
 }
 
-/// Makes all checks side by side.
+/// Runs all checks in parallel.
 fn examine(config: &Arc<Config>) -> Result<Vec<Finding>> {
     let check = |what: &str, look: fn(&Config) -> Vec<Finding>| {
         let config = Arc::clone(config);
@@ -75,7 +75,7 @@ fn examine(config: &Arc<Config>) -> Result<Vec<Finding>> {
     Ok(checks.into_iter().flat_map(|check| check.end(deadline).unwrap_or_else(|late| vec![late])).collect())
 }
 
-/// A check in a thread of its own. If it hangs, the process ends without it.
+/// A check running in its own thread. If it hangs, the process exits without waiting for it.
 struct Check<T> {
     what: String,
     result: Receiver<T>,
@@ -84,7 +84,7 @@ struct Check<T> {
 impl<T: Send + 'static> Check<T> {
     fn begin(what: &str, look: impl FnOnce() -> T + Send + 'static) -> Result<Check<T>> {
         let (sender, result) = channel();
-        // Ignore errors: the time may be over.
+        // Ignore send errors: the check may have timed out.
         spawn("check", move || drop(sender.send(look())))?;
         Ok(Check { what: what.to_owned(), result })
     }
@@ -92,7 +92,7 @@ impl<T: Send + 'static> Check<T> {
     fn end(self, deadline: Instant) -> std::result::Result<T, Finding> {
         let left = deadline.saturating_duration_since(Instant::now());
         self.result.recv_timeout(left).map_err(|_| {
-            let remedy = "a disk or a name server does not answer; see to it first";
+            let remedy = "a disk or a DNS server is not responding; fix that first";
             Finding::bad(format!("{}: no result within {} s: {remedy}", self.what, PATIENCE.as_secs()))
         })
     }

@@ -1,4 +1,4 @@
-//! The node itself: whether others can reach it under its name, whether its ports are free, and whether it can forward requests.
+//! Checks of the node itself: its name, ports, certificates and forwarding link.
 
 use super::finding::Finding;
 use super::peers::get;
@@ -13,7 +13,7 @@ fn addresses(id: &str) -> std::io::Result<Vec<IpAddr>> {
     Ok(id.to_socket_addrs()?.map(|address| address.ip()).collect())
 }
 
-/// Whether other machines can connect to this node under its name.
+/// Checks that other machines can reach this node by its name.
 pub(super) fn name(config: &Config) -> Vec<Finding> {
     let id = &config.id;
     let own = match addresses(id) {
@@ -23,20 +23,20 @@ pub(super) fn name(config: &Config) -> Vec<Finding> {
         }
     };
     let members: Vec<IpAddr> = config.members.iter().filter_map(|member| addresses(member).ok()).flatten().collect();
-    // An operator who names an address to listen on means it.
+    // Do not complain if the operator chose the listen address explicitly.
     if let Some(reason) = own_id::unreachable(id, &own, &members).filter(|_| config.listen_peer == *id) {
         return vec![Finding::bad(format!("name: {reason}"))];
     }
     let own: Vec<String> = own.iter().map(IpAddr::to_string).collect();
-    vec![Finding::good(format!("name: this node is {id}, here {}", own.join(" and ")))]
+    vec![Finding::good(format!("name: this node is {id}, which resolves to {}", own.join(" and ")))]
 }
 
-/// Whether the data directory belongs to another node. The check of the directory reports one that cannot be read.
+/// Checks that the data directory does not belong to another node. An unreadable directory is reported by `disk::directory`.
 pub(super) fn owner(config: &Config) -> Vec<Finding> {
     preflight::other_owner(config).into_iter().map(Finding::bad).collect()
 }
 
-/// Whether this node can listen.
+/// Checks that this node can listen on its ports.
 pub(super) fn ports(config: &Config) -> Vec<Finding> {
     let process = running_process(config);
     let ports = preflight::listen_addresses(config);
@@ -46,7 +46,7 @@ pub(super) fn ports(config: &Config) -> Vec<Finding> {
         return findings;
     }
     vec![Finding::good(match process {
-        Some(process) => format!("ports: this node runs already, as process {process}"),
+        Some(process) => format!("ports: this node is already running, as process {process}"),
         None => {
             let [peer, client, admin] = [0, 1, 2].map(|at| ports[at].1.rsplit(':').next().unwrap_or_default());
             format!("ports: {peer}, {client} and {admin} are free")
@@ -54,10 +54,10 @@ pub(super) fn ports(config: &Config) -> Vec<Finding> {
     })]
 }
 
-/// Whether this node can speak TLS with its files, and can read the secret of root.
+/// Checks the node's TLS files and its root secret.
 pub(super) fn certificates(config: &Config) -> Vec<Finding> {
     let open = protection::open_address(config).map(|open| match protection::check(config) {
-        Ok(()) => Finding::warning(format!("protection: other machines can reach {open} without TLS or without a user (--insecure)")),
+        Ok(()) => Finding::warning(format!("protection: other machines can reach {open} without TLS or without authentication (--insecure)")),
         Err(error) => Finding::bad(format!("protection: {error}")),
     });
     let root = preflight::root_secret(config).err().map(|error| Finding::bad(format!("users: {error}")));
@@ -66,14 +66,14 @@ pub(super) fn certificates(config: &Config) -> Vec<Finding> {
     let warnings = opened.as_ref().map_or(Vec::new(), |tls| tls.warnings());
     let files = match opened.and_then(|tls| tls.valid_until()) {
         Ok(_) => Finding::good(format!("TLS: the files in {} are valid", directory.display())),
-        Err(reason) if config.members.len() > 1 => Finding::bad(format!("TLS: {reason}; the other nodes are tested when this is right")),
+        Err(reason) if config.members.len() > 1 => Finding::bad(format!("TLS: {reason}; the other nodes are tested once this is fixed")),
         Err(reason) => Finding::bad(format!("TLS: {reason}")),
     };
     let warnings = warnings.into_iter().map(|text| Finding::warning(format!("TLS: {text}")));
     open.into_iter().chain([files]).chain(warnings).chain(root).collect()
 }
 
-/// Whether the running node has its forwarding link to the leader. Only the node itself knows: no other process may open one.
+/// Checks the running node's forwarding link to the leader. This queries the node's STATUS, because no other process may open such a link.
 pub(super) fn forwarding(config: &Config) -> Vec<Finding> {
     let Some(status) = running_status(config) else { return Vec::new() };
     let text = |key: &str| status["forward"][key].as_str().unwrap_or_default();
@@ -83,13 +83,13 @@ pub(super) fn forwarding(config: &Config) -> Vec<Finding> {
         "unsupported" => Finding::good(format!("forwarding: the leader {leader} runs 0.1.0, so requests go to its client port")),
         "down" => Finding::bad(format!(
             "forwarding: no link to the leader {leader} ({cause}), so this node cannot serve Redis clients: let each proxy and firewall \
-             before the leader's peer port pass several long-lived connections from this node, and read the leader's log"
+             on the way to the leader's peer port pass several long-lived connections from this node, and read the leader's log"
         )),
         _ => return Vec::new(),
     }]
 }
 
-/// What keeps a node from listening on `name`, as `addresses::listen` of the server judges it. If the node runs, it uses its own ports.
+/// Checks one listen address by the same rules as the server's `addresses::listen`. If the node `is_running`, ports in use are its own.
 fn port(flag: &str, name: &str, runs: bool) -> Vec<Finding> {
     let Ok(addresses) = name.to_socket_addrs() else {
         return vec![Finding::bad(format!("ports: {name} does not resolve: name an address of this machine with {flag}"))];
@@ -104,39 +104,39 @@ fn port(flag: &str, name: &str, runs: bool) -> Vec<Finding> {
                 local = true;
                 findings.push(Finding::bad(match error.kind() {
                     ErrorKind::AddrInUse => {
-                        format!("ports: another program listens on {address}: stop it, or choose another port with {flag}")
+                        format!("ports: another process listens on {address}: stop it, or choose another port with {flag}")
                     }
                     _ => format!("ports: this user cannot listen on {address} ({error}): choose another port with {flag}"),
                 }));
             }
         }
     }
-    // Names of this machine often stand for ::1 where IPv6 is switched off.
+    // Local names often resolve to ::1 even where IPv6 is disabled, so ignore loopback addresses.
     let misleads = foreign.iter().any(|address| !address.is_loopback());
     let foreign: Vec<String> = foreign.iter().map(IpAddr::to_string).collect();
     let foreign = foreign.join(" and ");
     match local {
-        false => findings.push(Finding::bad(format!("ports: {name} is {foreign}, not this machine: name a local address with {flag}"))),
+        false => findings.push(Finding::bad(format!("ports: {name} resolves to {foreign}, not this machine: name a local address with {flag}"))),
         true if misleads => {
             let remedy = "correct DNS or /etc/hosts, or others may try it first";
-            findings.push(Finding::warning(format!("ports: {name} is also {foreign}, which is not this machine: {remedy}")));
+            findings.push(Finding::warning(format!("ports: {name} also resolves to {foreign}, which is not this machine: {remedy}")));
         }
         true => {}
     }
     findings
 }
 
-/// The process of this node, if it runs on this data directory.
+/// Returns the node's process id, if it is running on this data directory.
 pub(super) fn running_process(config: &Config) -> Option<u64> {
     running_status(config)?["pid"].as_u64()
 }
 
-/// The STATUS of this node, if it runs on this data directory.
+/// Returns the node's STATUS, if it is running on this data directory.
 fn running_status(config: &Config) -> Option<serde_json::Value> {
     let (_, status) = get(config, &config.id, &config.listen_admin, "/status")?;
     let status: serde_json::Value = serde_json::from_str(&status).ok()?;
     let process = status["pid"].as_u64().filter(|_| status["id"] == *config.id)?;
-    // A node writes its process id into the file that locks its directory.
+    // A node writes its process id into its directory's lock file.
     match std::fs::read_to_string(config.data_dir.join("lock")) {
         Ok(owner) => (owner.trim() == process.to_string()).then_some(status),
         Err(error) => (error.kind() == ErrorKind::PermissionDenied).then_some(status),

@@ -1,4 +1,5 @@
-//! The other nodes. They are asked for nothing but the versions of their protocol and the time, so no node and no founding notices.
+//! Checks of the other nodes. They are asked only for their protocol versions and the time, which disturbs neither a running node nor a
+//! bootstrap.
 
 use super::finding::Finding;
 use crate::config::{ADMIN_PORT_OFFSET, Config};
@@ -14,13 +15,13 @@ use std::io::{Read, Write};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-/// For an answer.
+/// Timeout for a peer's response.
 const ANSWER_TIME: Duration = Duration::from_secs(1);
 const ANSWER_BYTES_MAX: u64 = 1 << 20;
-/// Logs of clocks that are further apart are hard to compare.
+/// With a larger clock skew, the logs of two nodes are hard to compare.
 const CLOCKS_APART_MAX: Duration = Duration::from_secs(2);
 
-/// Asks the node `id`. Without TLS of its own, this node could ask none, and `node::certificates` says why.
+/// Checks the node `id`. Skipped if this node's own TLS files are unusable, which `node::certificates` reports.
 pub(super) fn peer(config: &Config, id: &str) -> Vec<Finding> {
     if !tls(config).is_ok_and(|tls| tls.is_none_or(|tls| tls.valid_until().is_ok())) {
         return Vec::new();
@@ -32,7 +33,7 @@ pub(super) fn peer(config: &Config, id: &str) -> Vec<Finding> {
             let remedy = if reason.contains("does not resolve") {
                 "add the name to DNS or /etc/hosts, or correct --peers"
             } else {
-                "start the node there; if it runs, let this port through the firewall"
+                "start the node there; if it is running, open this port in the firewall"
             };
             return vec![Finding::warning(format!("{id} is not reachable at {address} ({reason}): {remedy}"))];
         }
@@ -41,8 +42,8 @@ pub(super) fn peer(config: &Config, id: &str) -> Vec<Finding> {
     let versions = match ask_versions(&stream, ANSWER_TIME) {
         Ok(versions) => versions,
         Err(error) => {
-            let reason = if let Error::Protocol(_) = error { "another program listens there".to_owned() } else { describe_error(&error) };
-            let remedy = "correct the port in --peers, or look whether the node there hangs";
+            let reason = if let Error::Protocol(_) = error { "another service listens there".to_owned() } else { describe_error(&error) };
+            let remedy = "correct the port in --peers, or check whether the node there hangs";
             return vec![Finding::warning(format!("{id} does not answer as a node ({reason}): {remedy}"))];
         }
     };
@@ -60,7 +61,7 @@ fn judge_round_trip(id: &str, round_trip: Duration, election_timeout: Duration) 
     if round_trip <= election_timeout / 3 {
         return Finding::good(format!("{id} answers in {milliseconds:.1} ms"));
     }
-    // Some room above three times the round trip, as a round number.
+    // Suggest a round number with some margin above three round trips.
     let needed = (round_trip.as_millis() * 4).next_multiple_of(50);
     Finding::warning(format!(
         "{id} answers in {milliseconds:.0} ms, too slowly for --election-timeout {election_timeout:?}: give all nodes \
@@ -68,20 +69,20 @@ fn judge_round_trip(id: &str, round_trip: Duration, election_timeout: Duration) 
     ))
 }
 
-/// A clock that differs from ours; nothing if the node does not tell the time.
+/// Returns a warning if the clock of the node `id` differs from ours, and `None` if it agrees or cannot be read.
 fn clock(config: &Config, id: &str) -> Option<Finding> {
     let (host, port) = id.rsplit_once(':')?;
     let port = port.parse::<u16>().ok()?.checked_add(ADMIN_PORT_OFFSET)?;
     let (head, _) = get(config, id, &format!("{host}:{port}"), "/livez")?;
     let date = head.lines().find_map(|line| line.strip_prefix("Date: "))?;
     let (theirs, ours) = (httpdate::parse_http_date(date).ok()?, SystemTime::now());
-    // The date has whole seconds.
+    // The `Date` header has a resolution of one second.
     let (apart, word) = match ours.duration_since(theirs) {
         Ok(behind) => (behind.saturating_sub(Duration::from_secs(1)), "behind"),
         Err(ahead) => (ahead.duration(), "ahead of"),
     };
     let text = || {
-        let remedy = "let a time service such as chrony run on both, or logs are hard to compare";
+        let remedy = "run a time service such as chrony on both, or logs are hard to compare";
         format!("the clock of {id} is {} s {word} this one: {remedy}", apart.as_secs())
     };
     (apart > CLOCKS_APART_MAX).then(|| Finding::warning(text()))
@@ -91,16 +92,16 @@ fn tls(config: &Config) -> crate::error::Result<Option<Arc<Tls>>> {
     config.flags.tls_dir.as_ref().map(|directory| Tls::open(directory, &config.id, config.tls_mode, &Arc::default())).transpose()
 }
 
-/// Connects to a port of the node `id`, as the settings want it.
+/// Connects to a port of the node `id`, with TLS if it is configured.
 fn dial(config: &Config, id: &str, address: &str) -> Result<Arc<Stream>, String> {
     Stream::dial(address, id, tls(config).map_err(|error| error.to_string())?.as_ref(), &Timing::default(), |_| Ok(()))
 }
 
-/// The head and the body of an answer of the admin port of the node `id`.
+/// Sends a GET request to the admin port of the node `id`. Returns the head and the body of the response.
 pub(super) fn get(config: &Config, id: &str, address: &str, path: &str) -> Option<(String, String)> {
     let stream = dial(config, id, address).ok()?;
     let mut limited = Limited::new(&*stream, ANSWER_TIME);
-    // The secret of root leaves this machine for no check.
+    // Never send the root secret to another node.
     let secret = config.root_secret_file.as_deref().filter(|_| id == config.id).and_then(|file| read_secret(file).ok());
     let login = secret.map(|secret| format!("Authorization: Basic {}\r\n", base64(&[b"root:", &*secret].concat())));
     write!(limited, "GET {path} HTTP/1.1\r\nHost: localhost\r\n{}\r\n", login.unwrap_or_default()).ok()?;

@@ -1,5 +1,5 @@
-//! Hostile connections to a node's ports, all at once: idle crowds, garbage, resets, slow requests, and clients that never read. The node
-//! keeps running, its memory stays bounded, and it serves its other clients.
+//! Hostile connections to all of a node's ports at the same time: idle connections, garbage, resets, slow requests, and clients that never
+//! read. The node must keep running, keep its memory bounded, and serve its other clients.
 
 use crate::harness::Cluster;
 use crate::harness::node::{Node, PATIENCE};
@@ -13,15 +13,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// How long the hostile connections last: longer than a request may take.
+/// How long the hostile connections last. This is longer than the request timeout.
 const SIEGE: Duration = Duration::from_secs(12);
 const IDLE: usize = 1000;
 const NEVER_READING: usize = 100;
-/// Size and number of the answers for each client that never reads: more than any socket buffer takes.
+/// Size and number of the responses for each client that never reads. Together they exceed any socket buffer.
 const ANSWER_BYTES: usize = 1 << 20;
 const ANSWERS: usize = 24;
 const RESETS_PER_SECOND: u32 = 100;
-/// By how many bytes the hostile connections may make a node's own memory grow.
+/// Maximum growth of the node's anonymous memory, in bytes.
 const GROWTH_MAX: u64 = 64 << 20;
 
 fn request(command: Command, key: &[u8], value: &[&[u8]]) -> Vec<u8> {
@@ -31,7 +31,7 @@ fn request(command: Command, key: &[u8], value: &[&[u8]]) -> Vec<u8> {
 }
 
 fn connect(address: &str) -> TcpStream {
-    TcpStream::connect(address).expect("the listener's queue has room")
+    TcpStream::connect(address).expect("the listener's queue is not full")
 }
 
 /// Connections that send one request and are idle afterwards.
@@ -73,7 +73,7 @@ fn reset(address: &str, over: &AtomicBool) {
     }
 }
 
-/// Sends a request byte by byte, one a second, until the node closes the connection. Then begins again.
+/// Sends a request at one byte per second until the node closes the connection, then starts again.
 fn trickle(address: &str, over: &AtomicBool) {
     let frame = request(Command::Set, &[b'k'; 1000], &[b"value"]);
     while !over.load(Ordering::Relaxed) {
@@ -87,7 +87,7 @@ fn trickle(address: &str, over: &AtomicBool) {
     }
 }
 
-/// Connections with random bytes, cut frames, and frames that announce gigabytes.
+/// Sends random bytes, truncated frames, and frames that announce gigabytes.
 fn garbage(address: &str, random: &mut ChaCha8Rng, over: &AtomicBool) {
     while !over.load(Ordering::Relaxed) {
         let mut bytes = vec![0; random.random_range(1..5000)];
@@ -106,7 +106,7 @@ fn garbage(address: &str, random: &mut ChaCha8Rng, over: &AtomicBool) {
         let mut socket = connect(address);
         let _ = socket.set_read_timeout(Some(Duration::from_millis(500)));
         if socket.write_all(&bytes).and_then(|()| socket.shutdown(Shutdown::Write)).is_ok() {
-            // Ignore the answer: read until the end or the time limit.
+            // Discard the response: read until the end or the timeout.
             let _ = socket.read_to_end(&mut Vec::new());
         }
         thread::sleep(Duration::from_millis(20));
@@ -180,11 +180,11 @@ fn hostile_connections_cost_little_memory_and_disturb_no_client() {
     assert!(cluster.nodes.iter_mut().all(Node::is_running));
 }
 
-/// A full pipe that no process reads: its writing end, and the end that keeps it open.
+/// Creates a full pipe that no process reads. Returns its writing end, and a handle that keeps it open.
 fn stopped_sink(path: &std::path::Path) -> (File, File) {
     rustix::fs::mknodat(rustix::fs::CWD, path, rustix::fs::FileType::Fifo, rustix::fs::Mode::RUSR | rustix::fs::Mode::WUSR, 0)
         .expect("the scratch directory is writable");
-    // Opened for both, so that neither open waits for the other side.
+    // Opened for reading and writing, so that no open blocks waiting for the other side.
     let keeper = OpenOptions::new().read(true).write(true).open(path).expect("the pipe was just made");
     let mut sink = OpenOptions::new().append(true).open(path).expect("the pipe has a reader");
     let filler = OpenOptions::new().append(true).open(path).expect("the pipe has a reader");

@@ -8,7 +8,7 @@ fn at_leader_and_follower(cluster: &Cluster) -> [(&'static str, Redis); 2] {
     [("leader", cluster.nodes[leader].redis()), ("follower", cluster.nodes[(leader + 1) % 3].redis())]
 }
 
-/// The segments have 1 MiB, so the pipeline is faster than their preparation.
+/// With 1 MiB segments, the pipeline outruns their preallocation.
 #[test]
 fn a_bulk_load_and_a_value_larger_than_a_segment_get_no_error() {
     let cluster = Cluster::for_redis(3, &[]);
@@ -29,7 +29,7 @@ fn keys(prefix: &str, count: usize) -> String {
     each(count, &format!("{prefix}:#")).join(" ")
 }
 
-/// `pattern` with each number below `count` in place of `#`.
+/// Returns `pattern` once for each number below `count`, with `#` replaced by that number.
 fn each(count: usize, pattern: &str) -> Vec<String> {
     (0..count).map(|number| pattern.replace('#', &number.to_string())).collect()
 }

@@ -5,7 +5,7 @@ use crate::harness::redis::Reply;
 use crate::harness::{Cluster, wait_for};
 use std::time::{Duration, Instant};
 
-/// The other keys are written for part of this time, and all expire at its end.
+/// The other keys are written during this period, and all expire at its end.
 const LOADING: Duration = Duration::from_millis(1_500);
 const OTHER_KEYS_MAX: usize = 50_000;
 const HOUR_MS: u128 = 3_600_000;

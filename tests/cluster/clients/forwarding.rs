@@ -1,4 +1,4 @@
-//! Redis clients of followers: they are served wherever Raft works, with their own permissions, and do not hold each other up.
+//! Redis clients connected to followers. They are served wherever Raft works, with their own permissions, and do not block each other.
 
 use crate::harness::node::{Node, PATIENCE};
 use crate::harness::redis::{Redis, Reply, is_closed};
@@ -105,7 +105,7 @@ fn with_tls_followers_serve_users_with_their_own_permissions() {
         }
     }
 
-    // Root listens beside the users. When its message has arrived at a node, theirs would have been sent, too.
+    // Root subscribes too. Once its message has arrived at a node, the users' messages would also have been sent.
     let root_secret = String::from_utf8(cluster.nodes[0].root.clone().expect("it was made with the CA")).expect("text");
     let mut witnesses: Vec<Redis> = cluster.nodes.iter().map(|node| log_in(node, "root", &root_secret)).collect();
     witnesses.iter_mut().for_each(|witness| witness.subscribe("own:news"));

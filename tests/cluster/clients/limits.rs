@@ -1,4 +1,5 @@
-//! File descriptors that run out: the node lives, does not spin, and serves again as soon as there are some. Threads do not run out.
+//! A node that runs out of file descriptors survives, does not spin, and serves again once some are free. Clients cannot exhaust its
+//! threads.
 
 use crate::harness::files::set_mode;
 use crate::harness::node::{Node, PATIENCE};
@@ -9,17 +10,17 @@ use serde_json::Value;
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
-/// More than a node needs for itself, and few enough that clients exhaust them at once.
+/// Enough for the node itself, but few enough that clients exhaust them immediately.
 const OPEN_FILES: u32 = 64;
 const CLIENTS: usize = 150;
-/// A user without any other process.
+/// A uid that owns no other process.
 const USER: u32 = 54321;
-/// What a node says once for as long as it lasts.
+/// The message that a node logs once per shortage.
 const EXHAUSTED: &str = "raise the limits on open files";
 
-/// Connections of clients that say nothing. Those that the node cannot accept wait in its listener's queue.
+/// Opens idle connections. Those that the node cannot accept wait in its listen backlog.
 fn crowd(address: &str) -> Vec<TcpStream> {
-    (0..CLIENTS).map(|_| TcpStream::connect(address).expect("the queue of the listener has room")).collect()
+    (0..CLIENTS).map(|_| TcpStream::connect(address).expect("the listen backlog is not full")).collect()
 }
 
 #[test]
@@ -50,11 +51,12 @@ fn running_out_of_file_descriptors_costs_no_processor_time_and_passes() {
     assert_eq!(client.get(b"key").expect("the node serves again"), Some(b"after".to_vec()));
 }
 
-/// A table in `runtime/system.rs` says for every user how many threads clients get. This test shows with a process that the others suffice.
+/// Unit tests in `runtime/system.rs` check how many threads clients get. This test shows with a real process that the remaining threads
+/// suffice.
 #[test]
 fn clients_leave_a_node_the_threads_for_its_peers() {
     if !rustix::process::geteuid().is_root() {
-        eprintln!("left out: the limit counts all threads of a user, so the node needs a user of its own, which only root can give it");
+        eprintln!("skipped: the limit counts all threads of a user, so the node needs a user of its own, which only root can give it");
         return;
     }
     let mut cluster = Cluster::new(3).with_flags(&STEADY);
@@ -127,7 +129,7 @@ fn a_log_that_cannot_open_its_next_segment_refuses_writes_until_it_can() {
 
 #[test]
 fn three_nodes_without_file_descriptors_keep_their_leader() {
-    // A segment that takes all writes of the test: the next one could not be opened.
+    // One segment must hold all writes of the test, because the next one could not be opened.
     let mut cluster = Cluster::new(3).with_flags(&STEADY).with_flags(&["--segment-bytes", "64MiB"]);
     cluster.nodes.iter_mut().for_each(|node| node.open_files = Some(OPEN_FILES));
     cluster.start_all();

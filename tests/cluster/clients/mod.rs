@@ -1,16 +1,16 @@
-//! What reaches a node through its ports: large values, crowds, users, and programs that mean harm.
+//! Traffic on a node's ports: large values, many connections, users, and hostile clients.
 //!
-//! | file | what |
+//! | file | covers |
 //! |---|---|
 //! | `sizes` | large values, lowered limits, pipelines |
-//! | `limits` | file descriptors and threads that run out |
-//! | `border` | everything that strangers do to the ports, at once |
-//! | `strangers` | a client in another language; programs that speak in the name of a member |
-//! | `tls` | certificates, and the way of a running cluster to TLS |
-//! | `users` | rights that are taken away while leaders die |
-//! | `root_secret` | a follower that lacks the secret of root |
+//! | `limits` | running out of file descriptors and threads |
+//! | `hostile` | many kinds of hostile connections at the same time |
+//! | `outsiders` | a client in another language; processes that impersonate a member |
+//! | `tls` | certificates, and moving a running cluster to TLS |
+//! | `users` | revoking permissions during failovers |
+//! | `root_secret` | a follower that lacks the root secret |
 //! | `forwarding` | Redis clients of followers: wrong addresses, users, large values, subscribers |
-//! | `transactions` | scripts inside MULTI, and WATCH, across changes of the leader |
+//! | `transactions` | scripts inside MULTI, and WATCH, across leader changes |
 //! | `expiry` | expired keys, while many keys expire |
 //! | `bulk` | backpressure, and the limits of one Redis command |
 //! | `role` | `--redis-role` |

@@ -1,4 +1,4 @@
-//! The role that a node tells Redis clients, with and without `--redis-role master`.
+//! The role that a node reports to Redis clients, with and without `--redis-role master`.
 
 use crate::harness::Cluster;
 use crate::harness::node::Node;

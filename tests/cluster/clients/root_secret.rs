@@ -1,4 +1,4 @@
-//! A node that was started without the secret of root must not become a way around the leader's login.
+//! A node started without the root secret must not let clients bypass the leader's authentication.
 
 use crate::harness::redis::Reply;
 use crate::harness::{Cluster, REDIS_PATIENT, STEADY};

@@ -1,4 +1,4 @@
-//! Values larger than a segment, limits that were lowered, pipelines as long as a socket takes.
+//! Values larger than a segment, lowered limits, and pipelines that fill a socket buffer.
 
 use crate::harness::Cluster;
 use crate::harness::node::PATIENCE;
@@ -6,7 +6,7 @@ use apexkv_client::protocol::{Command, Status};
 use apexkv_client::{Connection, Error, Pipeline};
 use std::time::{Duration, Instant};
 
-/// Pairs of SET and GET in one go.
+/// Number of SET/GET pairs per pipeline.
 const PAIRS: usize = 500;
 
 fn pattern(bytes: usize, seed: u8) -> Vec<u8> {
@@ -37,7 +37,7 @@ fn each_read_of_a_pipeline_sees_exactly_the_write_before_it() {
             let expected = if pair % 2 == 0 { expected } else { [&version.to_le_bytes()[..], &expected].concat() };
             let get = pipeline.receive(deadline).expect("an answer to the GET");
             let found = (get.status, get.payload.escape_ascii().to_string());
-            assert_eq!(found, (Status::Ok, expected.escape_ascii().to_string()), "the GET behind SET {pair} of round {round}");
+            assert_eq!(found, (Status::Ok, expected.escape_ascii().to_string()), "the GET after SET {pair} of round {round}");
         }
     }
 }
@@ -60,7 +60,7 @@ fn a_value_larger_than_a_segment_is_kept_and_outlives_a_lowered_limit() {
     for (key, value) in
         [(&b"largest"[..], &largest), (b"large", &large), (b"small before", &b"1".to_vec()), (b"small after", &b"2".to_vec())]
     {
-        let found = client.get(key).expect("a lowered limit makes no old value bad");
+        let found = client.get(key).expect("a lowered limit does not invalidate existing values");
         assert!(found.as_ref() == Some(value), "{} comes back changed after the restart", key.escape_ascii());
     }
     match client.set(b"new", &pattern(2 << 20, 3)) {
@@ -70,7 +70,7 @@ fn a_value_larger_than_a_segment_is_kept_and_outlives_a_lowered_limit() {
         other => panic!("2 MiB over a limit of 1 MiB ended with {other:?}"),
     }
     client.set(b"new", b"within the limit").expect("the cluster works");
-    // Every node holds the large values itself, also those that another leader wrote.
+    // Every node holds the large values itself, including those written under another leader.
     for _ in 0..3 {
         let (leader, _) = cluster.wait_leader();
         cluster.wait_caught_up(leader);
@@ -96,7 +96,7 @@ fn a_log_of_many_segments_is_recovered_whole() {
     }
 }
 
-/// The leader repeats a refused append after twelve heartbeats, which is later than the client's timeout here. So a write fails if a
+/// The leader resends a refused append after twelve heartbeats, which here exceeds the client's timeout. A write therefore fails if a
 /// follower refuses it.
 #[test]
 fn the_change_to_a_new_segment_holds_up_no_write_even_with_a_node_down() {

@@ -1,5 +1,5 @@
-//! A client that shares no line with ours: the one page of Python in `tests/python`, and with it the wire protocol byte by byte. And
-//! programs on the peer port that are no members, or only claim to be.
+//! Tests with foreign code on both ports: an independent Python client (`tests/python`) checks the wire protocol byte by byte, and
+//! processes that are not members, or only claim to be, connect to the peer port.
 
 use crate::harness::Cluster;
 use crate::harness::node::{Node, PATIENCE};
@@ -15,7 +15,7 @@ use std::process::Command;
 
 #[test]
 fn the_wire_protocol_holds_byte_by_byte_for_a_client_in_python() {
-    // Two paused followers must not cost the leader its role before it has answered.
+    // The timeout is long so that the leader does not step down while the script pauses both followers.
     let mut cluster = Cluster::new(3).with_flags(&["--election-timeout", "2s"]);
     cluster.start_all();
     let (leader, _) = cluster.wait_leader();
@@ -30,13 +30,13 @@ fn the_wire_protocol_holds_byte_by_byte_for_a_client_in_python() {
     assert_eq!(told.lines().filter(|line| line.starts_with("ok ")).count(), told.lines().count(), "{told}");
 }
 
-/// The uuid of a stopped node's directory, as 32 digits.
+/// Returns the uuid of a stopped node's directory, as 32 hexadecimal digits.
 fn uuid_of(node: &Node) -> String {
-    let checked: serde_json::Value = serde_json::from_str(&tool(&["check", "-o", "json"], &node.data).out).expect("a sound directory");
+    let checked: serde_json::Value = serde_json::from_str(&tool(&["check", "-o", "json"], &node.data).out).expect("an intact directory");
     checked["uuid"].as_str().expect("the directory is a member's").to_owned()
 }
 
-/// The uuids of all nodes, which are stopped one after another for it.
+/// Returns the uuids of all nodes, stopping each in turn to read it.
 fn uuids_of(cluster: &mut Cluster) -> Vec<u128> {
     let uuid = |node: &mut Node| {
         node.stop();
@@ -47,7 +47,7 @@ fn uuids_of(cluster: &mut Cluster) -> Vec<u128> {
     cluster.nodes.iter_mut().map(uuid).collect()
 }
 
-/// Says hello to `node` under the name `id`, as the newest start of a member would. `known` is the uuid that it takes for that of `node`.
+/// Sends a handshake to `node` as the newest start of the member `id`. `known` is the sender's guess at the uuid of `node`.
 fn pose(cluster: &Cluster, node: &Node, id: &str, uuid: u128, known: u128, link: LinkClass) -> Result<Hello, Unwelcome> {
     let (_, status) = cluster.wait_leader();
     let mut members: Vec<String> = cluster.nodes.iter().map(|node| node.id.clone()).collect();
@@ -104,6 +104,6 @@ fn strangers_learn_no_uuid_and_a_member_that_an_impostor_locked_out_returns() {
     cluster.nodes.iter().for_each(|node| told.push_str(&node.all_output()));
     for node in &cluster.nodes {
         let uuid = uuid_of(node);
-        assert!(!told.contains(&uuid[8..]), "the uuid {uuid} of {} stands in a text:\n{told}", node.id);
+        assert!(!told.contains(&uuid[8..]), "the uuid {uuid} of {} was disclosed:\n{told}", node.id);
     }
 }

@@ -1,5 +1,5 @@
-//! Clusters that speak TLS: certificates of `apexkv certs`, nodes that show the wrong one, new files without a restart, and the way of a
-//! running cluster from plain connections to TLS.
+//! Clusters with TLS: certificates from `apexkv certs`, nodes that present the wrong one, reloading without a restart, and moving a running
+//! cluster from plaintext to TLS.
 
 use crate::harness::node::{Node, PATIENCE};
 use crate::harness::tool::tool;
@@ -14,7 +14,7 @@ use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-/// Makes certificates for all nodes, and returns their folder.
+/// Creates certificates for all nodes, and returns their directory.
 fn certify(cluster: &Cluster) -> PathBuf {
     certify_in(cluster, "certs")
 }
@@ -31,14 +31,14 @@ fn folder_of(folder: &Path, node: &Node) -> String {
     folder.join(node.id.replace(':', "-")).display().to_string()
 }
 
-/// From its next start on, the node speaks TLS.
+/// Configures the node to use TLS from its next start.
 fn give(node: &mut Node, folder: &Path, mode: &str) {
     node.flags.extend(["--tls-dir".to_owned(), folder_of(folder, node), "--tls-mode".to_owned(), mode.to_owned()]);
-    node.tls = Some(Tls::from_dir(folder).expect("the authority is there"));
-    node.root = Some(read_secret(&folder.join("root.secret")).expect("it was made with the authority"));
+    node.tls = Some(Tls::from_dir(folder).expect("the CA is there"));
+    node.root = Some(read_secret(&folder.join("root.secret")).expect("it was made with the CA"));
 }
 
-/// Clients that do not log in may do everything, too.
+/// Gives unauthenticated clients all permissions.
 fn let_strangers_in(cluster: &Cluster) {
     let everything = User { admin: true, ..User::default() };
     cluster.client(PATIENCE).put_user("default", 0, &everything).expect("the cluster serves");
@@ -97,7 +97,7 @@ fn a_node_never_uses_the_certificate_of_another_one() {
     let (code, said) = cluster.nodes[2].start_in_vain();
     let reason = format!("shows a certificate of apexkv://node/{}", cluster.nodes[1].id);
     assert!(code == Some(2) && said.contains(&reason), "{code:?} {said}");
-    // The same command as before mends it.
+    // Running the same command again fixes it.
     certify(&cluster);
     cluster.nodes[2].start();
     cluster.nodes[0].signal(Signal::HUP);
@@ -111,21 +111,21 @@ fn the_authority_of_a_running_cluster_can_be_replaced() {
     let (old, new) = (certify(&cluster), certify_in(&cluster, "new"));
     cluster.nodes.iter_mut().for_each(|node| give(node, &old, "require"));
     cluster.start_all();
-    let read = |folder: &Path| std::fs::read_to_string(folder.join("ca.pem")).expect("the authority is there");
+    let read = |folder: &Path| std::fs::read_to_string(folder.join("ca.pem")).expect("the CA is there");
     let both = read(&new) + &read(&old);
     std::fs::write(new.join("ca.pem"), &both).expect("the scratch directory is writable");
     for node in &mut cluster.nodes {
         std::fs::write(Path::new(&folder_of(&old, node)).join("ca.pem"), &both).expect("the scratch directory is writable");
         node.signal(Signal::HUP);
         node.wait_says("new files of --tls-dir");
-        node.tls = Some(Tls::from_dir(&new).expect("both authorities are there"));
+        node.tls = Some(Tls::from_dir(&new).expect("both CAs are there"));
     }
     certify_in(&cluster, "new");
     for number in 0..3 {
         let node = &mut cluster.nodes[number];
         assert_eq!(read(Path::new(&folder_of(&new, node))), both);
         copy(&folder_of(&new, node), &folder_of(&old, node));
-        // All its links are new, and those of the others are not.
+        // After the restart all its links use the new certificate, while the links among the others do not.
         node.stop();
         node.start();
         cluster.wait_leader();
@@ -153,7 +153,7 @@ fn a_running_cluster_moves_to_tls_without_a_stop() {
     let folder = certify(&cluster);
     let_strangers_in(&cluster);
     let over = AtomicBool::new(false);
-    // This client speaks no TLS as long as that is allowed.
+    // This client uses plaintext for as long as that is allowed.
     let mut plain = cluster.client(PATIENCE);
     std::thread::scope(|scope| {
         let writing = scope.spawn(|| {
@@ -176,7 +176,7 @@ fn a_running_cluster_moves_to_tls_without_a_stop() {
         over.store(true, Ordering::SeqCst);
         assert!(writing.join().expect("no write fails") > 0);
     });
-    let sealed = cluster.client(PATIENCE).set(b"sealed", b"").expect("TLS is possible now");
+    let sealed = cluster.client(PATIENCE).set(b"encrypted", b"").expect("TLS is possible now");
     assert!(sealed > 0);
     for number in 0..3 {
         cluster.nodes[number].stop();
@@ -189,7 +189,7 @@ fn a_running_cluster_moves_to_tls_without_a_stop() {
             (!status.text("leader").is_empty()).then_some(())
         });
     }
-    cluster.client(PATIENCE).set(b"strict", b"").expect("TLS is demanded now");
+    cluster.client(PATIENCE).set(b"strict", b"").expect("TLS is required now");
     cluster.nodes.iter_mut().for_each(|node| (node.tls, node.root) = (None, None));
     wait_for("a refusal that says `TLS only`", PATIENCE, || {
         let refusal = cluster.client(Duration::from_secs(1)).set(b"plain", b"").expect_err("plain connections are over");
@@ -205,13 +205,13 @@ fn the_same_command_renews_certificates_and_leaves_the_authority_alone() {
     let state = || ["ca.key", "ca.pem", "a.example-8001/ca.pem", "a.example-8001/node.pem", "a.example-8001/node.key"].map(read);
     let made = certs(&["nodes", "a.example:8001"]);
     assert_eq!(made.code, Some(0), "{}", made.err);
-    assert!(made.out.contains("the new authority") && made.out.contains("a.example-8001: copy it to a.example:8001"), "{}", made.out);
+    assert!(made.out.contains("the new CA") && made.out.contains("a.example-8001: copy it to a.example:8001"), "{}", made.out);
     let before = state();
-    // There may be more than a cluster has members: some are made in advance.
+    // There may be more certificates than a cluster can have members, because some are created in advance.
     let ids: Vec<String> = (0..20).map(|number| format!("n{number}.example:8001")).collect();
     let all: Vec<&str> = ["nodes", "a.example:8001"].into_iter().chain(ids.iter().map(String::as_str)).collect();
     let made = certs(&all);
-    assert!(made.code == Some(0) && !made.out.contains("the new authority"), "{}{}", made.out, made.err);
+    assert!(made.code == Some(0) && !made.out.contains("the new CA"), "{}{}", made.out, made.err);
     let after = state();
     assert_eq!(before[..3], after[..3]);
     assert!(before[3] != after[3] && before[4] != after[4]);
@@ -267,6 +267,6 @@ fn the_advice_suits_a_first_call_a_renewal_and_a_folder_without_its_nodes() {
     // A key that does not belong to ca.pem would sign certificates that no node accepts.
     std::fs::copy(scratch.path().join("shop/user.key"), scratch.path().join("ca.key")).expect("both are there");
     let refused = certs(&["nodes", "e:1"]);
-    assert!(refused.code == Some(2) && refused.err.contains("ca.key and ca.pem are not an authority"), "{}", refused.said());
+    assert!(refused.code == Some(2) && refused.err.contains("ca.key and ca.pem are not a CA"), "{}", refused.said());
     assert_eq!(certs(&["user", ".."]).code, Some(2));
 }

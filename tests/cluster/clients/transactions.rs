@@ -77,7 +77,7 @@ fn a_transaction_with_a_script_is_applied_whole_or_not_at_all_after_a_change_of_
     }
 }
 
-/// What another client does between WATCH and EXEC to the absent key `KEY`. Each leaves it absent.
+/// What another client does to the absent key `KEY` between WATCH and EXEC. Each sequence leaves it absent.
 const CHANGES: [&[&str]; 8] = [
     &["SET KEY 1", "DEL KEY"],
     &["INCR KEY", "GETDEL KEY"],
@@ -93,7 +93,7 @@ fn wait_absent(redis: &mut Redis, key: &str) {
     wait_for("the key is absent", PATIENCE, || (redis.run(&format!("EXISTS {key}")) == Reply::Number(0)).then_some(()));
 }
 
-/// Whether a transaction commits. One that does not must have no effect.
+/// Runs a transaction and returns whether it committed. Asserts that an aborted one had no effect.
 fn commits(redis: &mut Redis) -> bool {
     let witness = format!("witness:{}", rand::random::<u64>());
     let reply = redis.transact(&[format!("SET {witness} 1")]);

@@ -1,4 +1,5 @@
-//! Users of a real cluster: rights that are taken away hold at once, whichever node leads; and nodes that other machines can reach.
+//! Users in a real cluster: a revocation takes effect immediately, whichever node leads, and nodes that other machines can reach require
+//! protection.
 
 use crate::harness::node::PATIENCE;
 use crate::harness::tool::tool;
@@ -12,7 +13,7 @@ use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 const ROOT: &[u8] = b"the secret of root, of more than 32 bytes";
 const SECRET: &[u8] = b"the secret of all other users of these tests";
 
-/// Three nodes with a secret of root.
+/// Starts three nodes with a root secret.
 fn protected() -> Cluster {
     let mut cluster = Cluster::new(3);
     let file = cluster.scratch().join("root.secret");
@@ -34,7 +35,7 @@ fn is_denied(error: &Error) -> bool {
     matches!(error, Error::Refused { status: Status::Denied, .. })
 }
 
-/// The rights change all the time, and leaders die. Whatever begins behind a change and ends before the next one is judged by it.
+/// Permissions change constantly while leaders are killed. A request that starts after one change and ends before the next must obey it.
 #[test]
 fn a_revocation_holds_for_all_that_begins_behind_it_while_leaders_die() {
     let mut cluster = protected();
@@ -42,7 +43,8 @@ fn a_revocation_holds_for_all_that_begins_behind_it_while_leaders_die() {
     let may = User { secrets: vec![Hash::of(SECRET)], grants: Grant::named("read-write", b"w/").into_iter().collect(), ..User::default() };
     let may_not = User { grants: Vec::new(), ..may.clone() };
     let mut version = root.put_user("worker", 0, &may).expect("root may");
-    // 0: the worker may; 2: it may not; between them, its rights are being changed. The phases count on, so that none is mistaken.
+    // `phase % 4` is 0 while access is allowed, 2 while it is revoked, and odd during a change. It never repeats, so phases cannot be
+    // confused.
     let (phase, judged) = (AtomicU64::new(0), AtomicU64::new(0));
     std::thread::scope(|scope| {
         for number in 0..4_u8 {
@@ -76,7 +78,7 @@ fn a_revocation_holds_for_all_that_begins_behind_it_while_leaders_die() {
                     Ok(_) | Err(Error::Conflict { .. } | Error::Unknown { .. }) => {}
                     Err(error) => panic!("{error}"),
                 }
-                // After an unknown outcome, only the record tells.
+                // After an unknown outcome, read the user back to see what happened.
                 let known = root.users().expect("root may").into_iter().find(|known| known.name == "worker").expect("it is there");
                 version = known.version;
                 if known.user.as_ref() == Some(user) {
@@ -90,7 +92,7 @@ fn a_revocation_holds_for_all_that_begins_behind_it_while_leaders_die() {
                 cluster.nodes[leader].start();
             }
             let enough = judged.load(SeqCst) + 20;
-            wait_for("the workers are judged", PATIENCE, || (judged.load(SeqCst) >= enough).then_some(()));
+            wait_for("the workers' results are checked", PATIENCE, || (judged.load(SeqCst) >= enough).then_some(()));
         }
         phase.store(u64::MAX, SeqCst);
     });
@@ -116,11 +118,11 @@ fn a_node_that_other_machines_can_reach_is_protected_or_does_not_start() {
     assert_eq!(made.code, Some(0), "{}", made.err);
     node.flags = open;
     node.flags.extend(["--tls-dir".to_owned(), folder.join(node.id.replace(':', "-")).display().to_string()]);
-    node.tls = Some(Tls::from_dir(&folder).expect("the authority is there"));
+    node.tls = Some(Tls::from_dir(&folder).expect("the CA is there"));
     node.start();
     node.wait_says("ready id=");
     assert!(node.client(PATIENCE).set(b"k", b"v").is_err_and(|error| is_denied(&error)), "there is no user yet");
-    let secret = std::fs::read(folder.join("root.secret")).expect("it was made with the authority");
+    let secret = std::fs::read(folder.join("root.secret")).expect("it was made with the CA");
     node.root = Some(secret.trim_ascii_end().to_vec());
     let user = User { grants: Grant::named("read-write", b"").into_iter().collect(), ..User::default() };
     node.client(PATIENCE).put_user("shop", 0, &user).expect("root may");

@@ -1,5 +1,5 @@
-//! Backups of a cluster under load, and new clusters made from them: a backup holds everything acknowledged before it began, it is the
-//! state at one entry, and no version is used twice.
+//! Backups of a cluster under load, and clusters restored from them. A backup contains every write acknowledged before it began, it is the
+//! state at a single log index, and no version is assigned twice.
 
 use crate::harness::files::flip_byte;
 use crate::harness::ledger::Load;
@@ -24,7 +24,7 @@ fn said(output: &Output) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr)
 }
 
-/// Writes a backup into a file. `between` is called after each part.
+/// Writes a backup to a file, calling `between` after each chunk.
 fn back_up(client: &mut Client, file: &Path, mut between: impl FnMut()) -> Result<Header, Error> {
     let mut backup = client.backup()?;
     let header = backup.header();
@@ -42,13 +42,13 @@ fn back_up(client: &mut Client, file: &Path, mut between: impl FnMut()) -> Resul
     Ok(header)
 }
 
-/// The whole state, page by page. There may be no writers.
+/// Scans the whole state. There must be no concurrent writers.
 pub(super) fn contents(client: &mut Client) -> BTreeMap<Vec<u8>, (u64, Vec<u8>)> {
     let pairs = client.scan(b"", ScanOptions::default()).collect::<Result<Vec<_>, _>>().expect("the cluster works");
     pairs.into_iter().map(|pair| (pair.key, (pair.version, pair.value))).collect()
 }
 
-/// The nodes of a new cluster beside the old one, not started.
+/// Creates the nodes of a second cluster, without starting them.
 fn new_nodes(cluster: &Cluster) -> Vec<Node> {
     let ids: Vec<String> = (0..3).map(|number| format!("127.0.0.1:{}", cluster.spare_port(number))).collect();
     let node = |number: usize| {
@@ -67,7 +67,7 @@ fn client_of(nodes: &[Node]) -> Client {
     Client::builder().endpoints(endpoints).timeout(PATIENCE).build().expect("the settings are valid")
 }
 
-/// Writes keys that do not change afterwards, and deletes some of them. Returns the others.
+/// Writes keys that never change afterwards, and deletes some of them. Returns the remaining ones.
 fn write_still(client: &mut Client) -> BTreeMap<Vec<u8>, (u64, Vec<u8>)> {
     let mut still = BTreeMap::new();
     for number in 0..200_u32 {
@@ -158,9 +158,9 @@ fn a_cluster_that_lost_its_majority_lives_on_from_the_backup_of_a_survivor() {
     assert!(contents(&mut client_of(&nodes)) == still, "every acknowledged write is there");
 }
 
-/// Conditions still accept old versions, and new versions are above all of them.
+/// Checks that conditional writes still accept old versions, and that new versions are higher than all of them.
 fn check_versions(client: &mut Client, still: &BTreeMap<Vec<u8>, (u64, Vec<u8>)>, index: u64) {
-    let (key, (version, _)) = still.first_key_value().expect("some keys stand");
+    let (key, (version, _)) = still.first_key_value().expect("some keys remain");
     let refused = client.compare_and_set(key, version + 1, b"x").expect_err("another version");
     assert_eq!(refused, Error::Conflict { current: *version });
     let new = client.compare_and_set(key, *version, b"new").expect("the version that was backed up");
@@ -182,7 +182,7 @@ fn a_restore_makes_nothing_of_a_damaged_file_and_nothing_in_a_directory_that_is_
     let refused = restore(&file, &nodes[0], &[]);
     assert_eq!(refused.status.code(), Some(7));
     let text = said(&refused);
-    assert!(text.contains("backup is damaged at offset 48") && text.lines().count() == 1, "{text}");
+    assert!(text.contains("backup is corrupt at offset 48") && text.lines().count() == 1, "{text}");
     assert!(!nodes[0].data.exists(), "nothing was made");
     flip_byte(&file, 1000);
     let other = restore(&file, &nodes[0], &["--sha256", &"0".repeat(64)]);
@@ -265,9 +265,9 @@ fn a_backup_goes_on_where_its_node_no_longer_leads_and_ends_where_it_dies() {
     cluster.nodes[leader].signal(rustix::process::Signal::CONT);
     cluster.nodes[leader].wait_status("follows", |status| !status.leads());
     let mut records = 0;
-    backup.next_records().expect("the state stands still").expect("there is more than a part");
+    backup.next_records().expect("the backup is a snapshot").expect("there is more than a part");
     while records < 10 {
-        records += backup.next_records().expect("the state stands still").expect("there is more").0;
+        records += backup.next_records().expect("the backup is a snapshot").expect("there is more").0;
     }
     cluster.nodes[leader].kill();
     let ended = loop {

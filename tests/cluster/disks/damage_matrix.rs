@@ -1,6 +1,6 @@
-//! The corruption matrix of Protocol-Aware Recovery with real processes: four entries on three nodes, each copy whole or damaged. If each
-//! entry has a whole copy, the cluster answers all of them; otherwise all nodes refuse to start. `APEXKV_MASKS` is the number of cases to
-//! draw from the 4,096 (default: 2, and 8 in `make proof`). `src/peers/repair/repair_tests.rs` runs them without processes.
+//! The corruption matrix of Protocol-Aware Recovery, with real processes: four entries on three nodes, each copy intact or corrupt. If
+//! every entry has an intact copy, the cluster serves all of them; otherwise all nodes refuse to start. `APEXKV_MASKS` sets how many of the
+//! 4,096 cases are sampled (default 2, or 8 in `make proof`). `src/peers/repair/repair_tests.rs` runs them without processes.
 
 use crate::disks::repair::{stopped_with_values, value, wait_repaired};
 use crate::harness::files::{copy_directory, find};
@@ -17,7 +17,7 @@ fn number_of(variable: &str) -> Option<u64> {
     std::env::var(variable).ok().map(|text| text.parse().unwrap_or_else(|_| panic!("{variable} is a number, not {text}")))
 }
 
-/// Damages a node's copy of a value: one byte, or the whole value.
+/// Corrupts a node's copy of a value: one byte, or the whole value.
 fn spoil(node: &Node, number: usize, whole: bool) {
     let (segment, at) = find(node.segments(), &value(number));
     let noise = vec![0xA5; if whole { value(number).len() } else { 1 }];
@@ -25,7 +25,7 @@ fn spoil(node: &Node, number: usize, whole: bool) {
     file.write_all_at(&noise, at).expect("the file is ours");
 }
 
-/// Whether an entry has no whole copy.
+/// Returns whether some entry has no intact copy.
 fn is_lost(mask: u32) -> bool {
     (0..ENTRIES).any(|entry| (0..3).all(|node| mask & 1 << (ENTRIES * node + entry) != 0))
 }

@@ -1,4 +1,4 @@
-//! Nodes whose state is not what their log says: the cluster notices, and a node that differs from a majority ends.
+//! Nodes whose state does not match their log. The cluster detects this, and a node that differs from a majority exits.
 
 use crate::harness::node::{Node, PATIENCE};
 use crate::harness::{Cluster, wait_for};
@@ -14,7 +14,7 @@ const SPACING: u64 = 1024;
 /// Requests in flight.
 const DEPTH: u64 = 64;
 
-/// Writes the key until the leader has applied entry `index`, or ends.
+/// Writes the key until the leader has applied entry `index`, or exits.
 fn write_until(leader: &Node, index: u64) {
     let deadline = Instant::now() + PATIENCE;
     let mut pipeline = Pipeline::new(Connection::open(&leader.client_address, PATIENCE, deadline).expect("the client port is open"));
@@ -30,7 +30,7 @@ fn write_until(leader: &Node, index: u64) {
         }
         for _ in 0..count {
             let Ok(answer) = pipeline.receive(deadline) else { return };
-            // The node is about to end, or has lost leadership.
+            // The node is about to exit, or has lost leadership.
             if answer.status == Status::Unknown {
                 return;
             }
@@ -39,7 +39,7 @@ fn write_until(leader: &Node, index: u64) {
     }
 }
 
-/// Writes the key, and so much behind it that every node seals the segment and makes its hint.
+/// Writes the key, and enough data after it that every node seals the segment and writes its hint file.
 fn write_hinted_key(cluster: &Cluster) {
     let mut client = cluster.client(PATIENCE);
     let half_a_segment = vec![0; 600 << 10];
@@ -55,13 +55,13 @@ fn hint_files(node: &Node) -> Vec<PathBuf> {
     entries.map(|entry| entry.path()).filter(|path| path.extension().is_some_and(|extension| extension == "hint")).collect()
 }
 
-/// Restarts a node that has lost the key: its log has it, but the hint, from which the start loads the keys, does not name it any more.
-/// The node's state hash differs from the next write of the key on.
+/// Restarts a node with the key removed from its hint file, from which startup loads the keys. The log still has the key. The node's state
+/// hash diverges with the next write of the key.
 fn restart_without_key(cluster: &mut Cluster, number: usize) {
     let node = &mut cluster.nodes[number];
     node.stop();
     let read = |path: PathBuf| (std::fs::read(&path).expect("the file is ours"), path);
-    // A hint file ends with its greatest key, and 24 bytes about the key stand before it.
+    // A hint file ends with its greatest key, preceded by 24 bytes of metadata.
     let (mut bytes, path) = hint_files(node).into_iter().map(read).find(|(bytes, _)| bytes.ends_with(KEY)).expect("a hint names the key");
     bytes.truncate(bytes.len() - KEY.len() - 24);
     let keys = u64::from_le_bytes(bytes[96..104].try_into().expect("8 bytes"));
@@ -80,7 +80,7 @@ fn next_checkpoint(node: &Node) -> u64 {
     (last + 200).next_multiple_of(SPACING)
 }
 
-/// The node's state hash after an entry, once there is one.
+/// Waits for the node's state hash after entry `index`, and returns it.
 fn hash_after(node: &Node, index: u64) -> String {
     let status = node.wait_status("has a state hash", |status| status.0["state_hash"]["index"] == index);
     status.0["state_hash"]["hash"].as_str().expect("text").to_owned()
@@ -90,11 +90,12 @@ fn alarms(node: &Node) -> u64 {
     node.wait_status("answers", |_| true).0["counters"]["state_hash_alarms"].as_u64().expect("there is such a counter")
 }
 
-/// The node ends and says why, and the other nodes go on. The remedy that it names helps: without its hint files it reads its whole log.
+/// Asserts that the node exits with an explanation while the others continue, and that the suggested remedy works: without its hint files,
+/// it replays its whole log.
 fn ends_and_comes_back(cluster: &mut Cluster, number: usize) {
     assert_eq!(cluster.nodes[number].wait_exit().code(), Some(7));
     let said = cluster.nodes[number].output();
-    let line = said.lines().find(|line| line.starts_with("fatal: ")).unwrap_or_else(|| panic!("it does not say why it ends: {said}"));
+    let line = said.lines().find(|line| line.starts_with("fatal: ")).unwrap_or_else(|| panic!("it does not say why it exits: {said}"));
     assert!(line.contains("after entry ") && line.contains("start it again"), "{line}");
 
     let (leader, _) = cluster.wait_leader();
@@ -139,7 +140,7 @@ fn a_leader_at_rest_that_differs_from_the_others_ends() {
         cluster.wait_leader();
         cluster.nodes[leader].start();
     }
-    // Too few entries for the next multiple of SPACING: the nodes also compare their states at rest.
+    // Too few entries to reach the next multiple of `SPACING`. Nodes also compare their states when idle.
     let last = cluster.nodes[0].wait_status("answers", |_| true).number("last_index");
     write_until(&cluster.nodes[0], last + 200);
     ends_and_comes_back(&mut cluster, 0);
@@ -160,7 +161,7 @@ fn without_a_majority_that_agrees_all_nodes_go_on_and_status_shows_an_alarm() {
     assert!(text.contains("after entry "), "{text}");
     let before = alarms(&cluster.nodes[leader]);
     assert!(before > 0, "{before}");
-    // Standard error is written by a thread of its own.
+    // Standard error is written asynchronously.
     cluster.nodes[leader].wait_says(&text);
     assert_eq!(cluster.nodes[leader].count_said(&text), 1, "it is said once for each entry");
     write_until(&cluster.nodes[leader], index + SPACING);

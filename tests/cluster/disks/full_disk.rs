@@ -1,5 +1,5 @@
-//! Disks that are full: writes are refused with what is missing, reads go on, leadership goes where there is room, and everything goes on
-//! by itself as soon as there is room again.
+//! Full disks. Writes are refused with the amount of space needed, reads continue, leadership moves to a node with free space, and
+//! everything resumes automatically once space is freed.
 
 use crate::harness::ledger::Ledger;
 use crate::harness::node::{Node, PATIENCE};
@@ -9,17 +9,17 @@ use apexkv_client::protocol::{Command, Status};
 use std::os::unix::fs::MetadataExt;
 use std::time::{Duration, Instant};
 
-/// Room for some twenty segments of this cluster.
+/// Space for about twenty segments.
 const DISK: u64 = 24 << 20;
 const MIB: u64 = 1 << 20;
 const VALUE: usize = 20_000;
 
-/// Nodes on disks of their own.
+/// Starts nodes that each have their own small disk.
 fn cluster_on_small_disks(count: usize) -> (Cluster, Vec<SmallDisk>) {
     start_on_disks(Cluster::new(count).with_flags(&STEADY), DISK)
 }
 
-/// Gives each node a disk of so many bytes, and starts all.
+/// Gives each node a disk of `bytes`, and starts all nodes.
 fn start_on_disks(mut cluster: Cluster, bytes: u64) -> (Cluster, Vec<SmallDisk>) {
     let scratch = cluster.scratch().to_path_buf();
     let nodes = cluster.nodes.iter_mut().enumerate();
@@ -28,7 +28,7 @@ fn start_on_disks(mut cluster: Cluster, bytes: u64) -> (Cluster, Vec<SmallDisk>)
     (cluster, disks)
 }
 
-/// Waits for the reserve, which is made in the background.
+/// Waits for the reserve, which is created in the background.
 fn assert_reserve(node: &Node) {
     let reserve = node.data.join("reserve");
     let held = || std::fs::metadata(&reserve).ok().filter(|file| file.len() == 2 * MIB && file.blocks() * 512 >= 2 * MIB);
@@ -36,13 +36,13 @@ fn assert_reserve(node: &Node) {
     node.wait_status("tells of its reserve", |status| status.0["counters"]["reserve_bytes"] == 2 * MIB);
 }
 
-/// Writes to a leader until another node leads. What was written before goes to the ledger.
+/// Writes to a leader until it loses leadership, recording the acknowledged writes in the ledger.
 fn write_until_handover(node: &Node, ledger: &mut Ledger) {
     let (mut connection, deadline) = (node.connect(), Instant::now() + PATIENCE);
     for number in 0_u64.. {
         let key = format!("until full {}", number % 50).into_bytes();
         let value = vec![number as u8; VALUE];
-        connection.request(Command::Set, &key, &[&value], deadline).expect("the connection stands");
+        connection.request(Command::Set, &key, &[&value], deadline).expect("the connection is open");
         let response = connection.receive(deadline).expect("an answer");
         let text = String::from_utf8_lossy(response.payload).into_owned();
         match response.status {
@@ -50,7 +50,7 @@ fn write_until_handover(node: &Node, ledger: &mut Ledger) {
                 let version = response.payload.try_into().map(u64::from_le_bytes).expect("a version");
                 ledger.acknowledge(&key, value, version);
             }
-            // No write is taken while the leader hands over.
+            // Writes are refused during a leadership transfer.
             Status::Busy => std::thread::sleep(Duration::from_millis(5)),
             Status::NotLeader => return,
             other => panic!("{} answers {other:?}: {text}", node.id),
@@ -59,10 +59,10 @@ fn write_until_handover(node: &Node, ledger: &mut Ledger) {
 }
 
 fn no_room(node: &Node) -> String {
-    node.wait_status("lacks room", |status| !status.0["no_room"].is_null()).text("no_room").to_owned()
+    node.wait_status("has a full disk", |status| !status.0["no_room"].is_null()).text("no_room").to_owned()
 }
 
-/// Writes `count` values through any of these nodes; all must be taken.
+/// Writes `count` values through any of these nodes. All writes must succeed.
 fn write(cluster: &Cluster, numbers: &[usize], ledger: &mut Ledger, prefix: &str, count: u64) {
     let mut client = cluster.client_of(numbers, PATIENCE);
     for number in 0..count {
@@ -88,14 +88,14 @@ fn a_leader_without_room_hands_over_says_why_and_goes_on_when_there_is_room() {
     }
     assert_eq!(["/livez", "/readyz?wait=20s"].map(|path| cluster.nodes[full].ask(path).0), [200, 200], "a restart would not help");
 
-    // Leadership goes to a node with room; reads and writes go on, also for a client that knows only the full node.
+    // Leadership moves to a node with free space. Reads and writes continue, even for a client that knows only the full node.
     cluster.wait_new_leader(&others, &before);
     write(&cluster, &[full], &mut ledger, "meanwhile", 150);
     ledger.verify(&mut cluster.client_of(&[full], PATIENCE));
     let commit = cluster.wait_leader().1.number("commit_index");
     assert!(cluster.nodes[full].wait_status("answers", |_| true).number("durable_index") < commit, "the disk was not full");
 
-    // It starts without room, follows, and does not lead.
+    // It can start with a full disk. It follows, and does not lead.
     cluster.nodes[full].kill();
     cluster.nodes[full].start();
     cluster.nodes[full].wait_status("knows a leader", |status| !status.0["leader"].is_null());
@@ -115,7 +115,7 @@ fn a_leader_without_room_hands_over_says_why_and_goes_on_when_there_is_room() {
     write(&cluster, &others, &mut ledger, "after", 20);
     let (leader, _) = cluster.wait_leader();
     cluster.wait_caught_up(leader);
-    cluster.nodes[full].wait_status("has room", |status| status.0["no_room"].is_null());
+    cluster.nodes[full].wait_status("has free space", |status| status.0["no_room"].is_null());
     // Its disk counts again: without it there would be no majority.
     let spare = others.iter().copied().find(|number| *number != leader).expect("two others");
     cluster.nodes[spare].stop();
@@ -132,7 +132,7 @@ fn a_cluster_without_room_anywhere_serves_reads_and_goes_on_when_there_is_room()
     write(&cluster, &[0, 1, 2], &mut ledger, "before", 100);
     disks.iter().for_each(SmallDisk::fill);
 
-    // Leadership may go round once; in the end everyone refuses, and one of them leads and serves reads.
+    // Leadership may rotate once. In the end all nodes refuse writes, and one of them leads and serves reads.
     let mut client = cluster.client(Duration::from_millis(1500));
     let refusal = wait_for("a refusal by all", PATIENCE, || match client.set(b"until full", &[1; VALUE]) {
         Ok(_) => None,
@@ -141,7 +141,7 @@ fn a_cluster_without_room_anywhere_serves_reads_and_goes_on_when_there_is_room()
             texts.into_iter().find(|text| text.starts_with("busy: "))
         }
         Err(apexkv_client::Error::Unknown { .. }) => None,
-        Err(error) => panic!("a write without room ended with {error}"),
+        Err(error) => panic!("a write to full disks ended with {error}"),
     });
     let named = refusal.contains(&format!("needs {MIB} bytes")) || refusal.contains("too few nodes have room");
     assert!(named, "{refusal}");
@@ -154,25 +154,25 @@ fn a_cluster_without_room_anywhere_serves_reads_and_goes_on_when_there_is_room()
     let mut reader = cluster.client(PATIENCE);
     while began.elapsed() < Duration::from_secs(10) {
         ledger.verify(&mut reader);
-        assert!(client.set(b"another", &[2; VALUE]).is_err(), "there is no room");
+        assert!(client.set(b"another", &[2; VALUE]).is_err(), "the disks are full");
     }
     let (leader, after) = cluster.wait_leader();
     let elections = after.number("term") - before.number("term");
-    assert!(elections <= 2, "{elections} elections: everyone refuses once, and then leadership goes round no more");
+    assert!(elections <= 2, "{elections} elections: everyone refuses once, and then leadership stops rotating");
 
-    // One that is started without room takes part.
+    // A node that starts with a full disk still participates.
     let follower = (leader + 1) % 3;
     cluster.nodes[follower].kill();
     cluster.nodes[follower].start();
     cluster.nodes[follower].wait_status("follows", |status| !status.0["leader"].is_null());
     ledger.verify(&mut cluster.client(PATIENCE));
 
-    // Another one leads without room for clients, for the sake of reads.
+    // After a failover, another full node becomes leader so that reads keep working.
     let (old, before) = cluster.wait_leader();
     cluster.nodes[old].kill();
     cluster.wait_new_leader(&[(old + 1) % 3, (old + 2) % 3], &before);
     ledger.verify(&mut cluster.client(PATIENCE));
-    assert!(client.set(b"another", &[2; VALUE]).is_err(), "there is no room");
+    assert!(client.set(b"another", &[2; VALUE]).is_err(), "the disks are full");
     cluster.nodes[old].start();
     cluster.wait_leader();
 
@@ -203,7 +203,7 @@ fn removed_keys_make_room_on_disks_that_hold_nothing_else() {
 
         let mut client = cluster.client(PATIENCE);
         for number in 0..written / 2 {
-            assert!(client.delete(&key(number)).expect("removing keys makes room").is_some(), "key {number} of {written}");
+            assert!(client.delete(&key(number)).expect("deleting keys frees space").is_some(), "key {number} of {written}");
         }
         disks.iter().for_each(SmallDisk::make_room_if_told);
         for number in 0..written / 4 {
@@ -219,7 +219,7 @@ fn removed_keys_make_room_on_disks_that_hold_nothing_else() {
 
 #[test]
 fn a_cluster_on_small_disks_serves_with_default_flags_and_keeps_its_segment_size() {
-    // A new file system of 128 MiB has a little less to give.
+    // A new 128 MiB file system has slightly less than that free.
     for (disk, segment) in [(64 * MIB, MIB), (129 * MIB, 2 * MIB)] {
         let mut cluster = Cluster::as_shipped(3);
         cluster.nodes.iter_mut().for_each(|node| node.flags.clear());

@@ -1,4 +1,4 @@
-//! Data directories and backups that commit 5e1ee27 has written, opened by real processes.
+//! Data directories and backups written by commit 5e1ee27, opened by real processes.
 
 use super::backups::contents;
 use super::fixtures;

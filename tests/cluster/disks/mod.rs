@@ -1,15 +1,15 @@
-//! What nodes have on their disks: damage, lack of room, snapshots and backups.
+//! The nodes' disks: corruption, full disks, snapshots and backups.
 //!
-//! | file | what |
+//! | file | covers |
 //! |---|---|
-//! | `repair` | damaged logs that come back from the other nodes, or are refused |
-//! | `damage_matrix` | which copies of which entries are lost, case by case |
-//! | `divergence` | nodes whose memory does not hold what their log says |
-//! | `full_disk` | disks that are full, on file systems of a few megabytes |
-//! | `snapshots` | followers that need what the log has given up |
-//! | `backups` | backups of a cluster under load, and clusters made of them |
+//! | `repair` | corrupt logs that are repaired from the other nodes, or refused |
+//! | `corruption_matrix` | combinations of corrupt copies of entries |
+//! | `divergence` | nodes whose state does not match their log |
+//! | `full_disk` | full disks, on file systems of a few megabytes |
+//! | `snapshots` | followers that need entries that are no longer in the log |
+//! | `backups` | backups of a cluster under load, and clusters restored from them |
 //! | `pipelines` | backups on standard input and output, and their verification |
-//! | `migration` | data directories and backups of commit 5e1ee27 |
+//! | `migration` | data directories and backups from commit 5e1ee27 |
 
 mod backups;
 mod damage_matrix;

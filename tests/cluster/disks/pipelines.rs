@@ -7,7 +7,7 @@ use crate::harness::tool::Ended;
 use serde_json::Value;
 use std::process::{Command, Stdio};
 
-/// Runs a line of bash in the scratch directory. `$NODE` are the arguments of the node, whose old directory is `old`.
+/// Runs a line of bash in the scratch directory. `$NODE` expands to the node's arguments.
 fn shell(cluster: &Cluster, line: &str) -> Ended {
     let mut bash = Command::new("bash");
     bash.args(["-o", "pipefail", "-c", &format!("apexkv() {{ \"$0\" \"$@\"; }}; {line}"), env!("CARGO_BIN_EXE_apexkv")]);
@@ -87,7 +87,7 @@ fn check_verifies_a_backup_and_both_tools_name_what_is_wrong_with_an_input() {
         ("true", "is not an ApexKV backup: it is empty"),
         ("head -c 1000000 file", "it is truncated after 1000000 bytes"),
         ("apexkv backup old - 2>&1", "more bytes follow"),
-        ("tr '\\4' '\\5' < file", "is damaged at offset"),
+        ("tr '\\4' '\\5' < file", "is corrupt at offset"),
     ] {
         for tool in ["check -", "restore - $NODE"] {
             let refused = shell(&cluster, &format!("{input} | apexkv {tool}"));

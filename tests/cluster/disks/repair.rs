@@ -1,5 +1,5 @@
-//! Damaged logs on the disks of some nodes: entries that another node has are repaired, a lost entry makes the nodes refuse, and no answer
-//! is ever wrong. `damage_matrix` goes through the cases one by one.
+//! Corrupt logs on some nodes. Entries that another node has are repaired, an entry lost everywhere makes the nodes refuse to start, and no
+//! response is ever wrong. `corruption_matrix` enumerates the combinations.
 
 use crate::harness::files::{find, flip_byte};
 use crate::harness::node::{Node, PATIENCE};
@@ -20,7 +20,7 @@ pub(crate) fn value(number: usize) -> Vec<u8> {
     format!("needle {number} ").repeat(30).into_bytes()
 }
 
-/// A stopped cluster of three with the same values on all disks. Each node has closed its last batch.
+/// Returns a stopped three-node cluster with the same values on all disks. Each node has written its closing batch.
 pub(crate) fn stopped_with_values(keys: usize) -> Cluster {
     let mut cluster = Cluster::started(3);
     let mut client = cluster.client(PATIENCE);
@@ -45,7 +45,7 @@ pub(crate) fn stopped_with_values(keys: usize) -> Cluster {
     cluster
 }
 
-/// Changes a byte of a value in a node's log. Returns its file and offset.
+/// Flips a byte of a value in a node's log. Returns the file and offset.
 fn damage(cluster: &Cluster, node: usize, number: usize) -> (PathBuf, u64) {
     let (segment, at) = find(cluster.nodes[node].segments(), &value(number));
     flip_byte(&segment, at + 20);
@@ -77,14 +77,14 @@ fn a_damaged_node_is_filled_again_and_counts_as_before() {
     let said = cluster.nodes[1].all_output();
     assert!(said.contains("00000001.log") && said.contains("offset") && said.contains("has been repaired with 1 entries"), "{said}");
     assert_all_there(&cluster);
-    // With another node gone for good, every quorum needs the repaired node.
+    // With another node down, every quorum needs the repaired node.
     let (leader, _) = cluster.wait_leader();
     cluster.wait_caught_up(leader);
     let other = if leader == 1 { 0 } else { leader };
     cluster.nodes[other].kill();
     assert_all_there(&cluster);
     cluster.client(PATIENCE).set(b"new", b"value").expect("two of three");
-    // The next start finds no damage.
+    // The next start finds no corruption.
     cluster.nodes[1].stop();
     cluster.nodes[1].start();
     cluster.nodes[other].start();
@@ -116,7 +116,7 @@ fn a_node_that_meets_an_unreadable_page_begins_anew_and_is_repaired_without_help
     }
     let (leader, _) = cluster.wait_leader();
     cluster.wait_caught_up(leader);
-    // Pages behind the end of a file raise SIGBUS, as lost sectors do.
+    // Pages past the end of a file raise SIGBUS, just as bad sectors do.
     let first = &cluster.nodes[leader].segments()[0];
     std::fs::OpenOptions::new().write(true).open(first).and_then(|file| file.set_len(4096)).expect("the file is ours");
     for number in 0..24 {
@@ -175,7 +175,7 @@ fn an_entry_without_a_copy_makes_all_nodes_refuse_and_change_nothing() {
         let status = node.wait_exit();
         let said = node.output();
         assert_eq!(status.code(), Some(7), "{said}");
-        for text in ["00000001.log is damaged at offset", "no node of the cluster has a good copy", "from a copy", "backup"] {
+        for text in ["00000001.log is corrupt at offset", "no node of the cluster has a good copy", "from a copy", "backup"] {
             assert!(said.contains(text), "'{text}' is not in what {} said:\n{said}", node.id);
         }
     }
@@ -191,15 +191,15 @@ fn an_entry_without_a_copy_makes_all_nodes_refuse_and_change_nothing() {
 fn an_operator_can_put_files_back_if_no_other_node_has_their_entries() {
     let mut cluster = stopped_with_values(KEYS);
     let damaged: Vec<(PathBuf, u64)> = (0..3).map(|node| damage(&cluster, node, 20)).collect();
-    // This node puts its files aside as if the others had been whole.
+    // Make this node quarantine its files, as it would if the other nodes were intact.
     let disk = Arc::new(RealDisk::open(&cluster.nodes[0].data).expect("the directory is ours"));
     let directory = Directory::open(disk, &cluster.nodes[0].id).expect("no other process has it");
-    drop(directory.open_log(&Options { segment_bytes: 1 << 20, reserve_bytes: 0 }).and_then(Attempt::or_quarantine).expect("put aside"));
+    drop(directory.open_log(&Options { segment_bytes: 1 << 20, reserve_bytes: 0 }).and_then(Attempt::or_quarantine).expect("quarantined"));
     cluster.nodes.iter_mut().for_each(Node::start);
     for node in &mut cluster.nodes[1..] {
         assert_eq!(node.wait_exit().code(), Some(7), "{}", node.output());
     }
-    cluster.nodes[0].wait_status("put aside", |status| status.0["lost_to_damage"].is_u64());
+    cluster.nodes[0].wait_status("has quarantined its log", |status| status.0["lost_to_damage"].is_u64());
     cluster.nodes[0].stop();
     flip_byte(&damaged[0].0, damaged[0].1);
     let data = cluster.nodes[0].data.clone();
@@ -252,7 +252,7 @@ fn the_only_voter_goes_on_in_spite_of_damage_and_its_learner_repairs_its_log() {
     cluster.nodes[0].start();
     cluster.nodes[0].wait_says("has been repaired with 1 entries");
 
-    // The learner lacks what is damaged now, and does not need it, because the value changes.
+    // The learner lacks the entry that is corrupted next, but does not need it, because the value is overwritten.
     cluster.nodes[learner].stop();
     write(KEYS..KEYS + 100, 100);
     let (segment, _) = find(cluster.nodes[0].segments(), &value(KEYS));
@@ -260,7 +260,7 @@ fn the_only_voter_goes_on_in_spite_of_damage_and_its_learner_repairs_its_log() {
     damage(&cluster, 0, KEYS);
     write(KEYS..KEYS + 100, 100);
     cluster.nodes[learner].start();
-    cluster.nodes[0].wait_says("is damaged at offset");
+    cluster.nodes[0].wait_says("is corrupt at offset");
     cluster.nodes[0].wait_ready();
     cluster.wait_caught_up(0);
     assert_eq!(cluster.nodes[0].count_said("recovered the log to"), 1, "it restarts itself");
@@ -274,7 +274,7 @@ fn a_damaged_node_asks_members_that_came_while_it_was_away() {
     let new = cluster.add_node();
     cluster.nodes[new].start();
     let mut client = cluster.client(PATIENCE);
-    // The founders are numbered by their ids.
+    // The initial members are numbered in the order of their ids.
     let order = MemberOrder::Replace { number: 2, id: cluster.nodes[new].id.clone() };
     wait_for("a member is replaced", PATIENCE, || matches!(client.member(&order), Ok(MemberProgress::Done(_))).then_some(()));
     assert!(cluster.nodes[1].wait_exit().success());

@@ -1,5 +1,5 @@
-//! Followers that were away for longer than the log is kept get a snapshot. They end up with the same state as the leader, even if
-//! connections break or the leader changes.
+//! Followers that fall behind the retained log get a snapshot. They end up with the same state as the leader, even if connections break or
+//! the leader changes.
 
 use crate::harness::node::{Node, PATIENCE};
 use crate::harness::proxy::{Links, between_all};
@@ -12,20 +12,20 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-/// Sets the number of rounds of absence and return.
+/// Sets how many times a follower falls behind and catches up.
 const ROUNDS_VARIABLE: &str = "APEXKV_SNAPSHOT_ROUNDS";
-/// `--retain-log-bytes`. A log that a follower needs is kept up to four times this long.
+/// The value of `--retain-log-bytes`. Up to four times as much is kept if a follower needs it.
 const RETAINED: usize = 1 << 20;
 /// Number of keys: enough live data for a test to catch a transfer in the middle.
 const KEYS: u32 = 500;
 const VALUE_BYTES: usize = 12 << 10;
-/// Written while a follower is away.
+/// Number of writes while a follower is down.
 const WRITES: usize = 12 * RETAINED / VALUE_BYTES;
-/// Requests that are under way at a time.
+/// Number of requests in flight.
 const DEPTH: usize = 32;
-/// Bytes a second of a link while a test catches a transfer in the middle.
+/// Link rate, in bytes per second, while a test catches a transfer in progress.
 const SLOW: u64 = 3 << 20;
-/// A transfer with this many bytes is in the middle.
+/// A transfer is considered in progress after this many bytes.
 const MIDDLE: u64 = 1 << 20;
 
 /// Written last, and not compared.
@@ -71,7 +71,7 @@ fn write(leader: &Node, random: &mut StdRng, round: usize, expected: &mut Expect
     }
 }
 
-/// A key and its new value; `None` to delete it.
+/// Returns a random key and its new value, or `None` to delete it.
 fn draw(random: &mut StdRng, round: usize, number: usize) -> (String, Option<String>) {
     let value = (!random.random_ratio(1, 5)).then(|| format!("{round} {number} ").repeat(VALUE_BYTES / 8));
     (format!("key {}", random.random_range(0..KEYS)), value)
@@ -90,11 +90,11 @@ fn leave_behind(cluster: &mut Cluster, behind: usize, random: &mut StdRng, round
     cluster.nodes[behind].kill();
     write(&cluster.nodes[leader], random, round, expected);
     for (number, node) in cluster.nodes.iter().enumerate().filter(|(number, _)| *number != behind) {
-        node.wait_status(&format!("node {number} has given up the log to {last}"), |status| status.number("first_index") > last + 1);
+        node.wait_status(&format!("node {number} has compacted its log past {last}"), |status| status.number("first_index") > last + 1);
     }
 }
 
-/// Waits until a snapshot has arrived in part.
+/// Waits until part of a snapshot has arrived.
 fn wait_middle(node: &Node, what: &str) {
     wait_for(what, PATIENCE, || (counter(node, "snapshot_bytes_in") >= MIDDLE).then_some(()));
     assert_eq!(counter(node, "snapshots_received"), 0, "the transfer was too fast to be caught in the middle");
@@ -106,12 +106,12 @@ fn wait_equal(cluster: &Cluster, behind: usize) {
         let status = cluster.nodes[behind].status()?;
         (status.number("applied_index") == leader.number("applied_index")).then_some(())
     });
-    // The process has begun anew since, and counts from zero.
+    // Check the log output, because the process has restarted since, which resets its counters.
     let received = cluster.nodes[behind].count_said("received a snapshot from");
     assert!(received > 0, "the log alone cannot have brought it here");
 }
 
-/// Keys, versions and values in the directory of a node that does not run.
+/// Returns the keys, versions and values in a stopped node's directory.
 fn dump(node: &Node) -> BTreeMap<String, (u64, String)> {
     let dumped = tool(&["dump", "--keys", "-o", "json"], &node.data);
     assert_eq!(dumped.code, Some(0), "{}: {}", node.id, dumped.err);
@@ -125,7 +125,7 @@ fn dump(node: &Node) -> BTreeMap<String, (u64, String)> {
 
 /// Stops all nodes, compares their keys and values, and starts them again.
 fn compare(cluster: &mut Cluster, expected: &Expected) {
-    // Later records prove in a directory that an entry is committed, so two more writes prove all others.
+    // A directory proves that an entry is committed only through later records, so write two more.
     for _ in 0..2 {
         cluster.client(PATIENCE).set(LAST_KEY.as_bytes(), b"").expect("the cluster works");
     }
@@ -175,7 +175,7 @@ fn a_follower_that_was_away_for_long_gets_files_though_its_connection_breaks() {
         wait_equal(&cluster, behind);
         eprintln!("round {round}: {:?} from the break on", began.elapsed());
         assert!(cluster.nodes[behind].count_said("goes on with the snapshot") > 0, "what had arrived was sent again");
-        assert_eq!(cluster.nodes[leader].count_said("cannot be read"), 0, "the snapshot's files went while it was under way");
+        assert_eq!(cluster.nodes[leader].count_said("cannot be read"), 0, "the snapshot's files were deleted during the transfer");
         compare(&mut cluster, &expected);
     }
 }
@@ -198,7 +198,7 @@ fn a_new_leader_offers_its_own_snapshot_when_the_old_one_dies_in_the_middle() {
     assert!(said.contains(&format!("received a snapshot from {}", new.id)), "the new leader sent none");
     let left = std::fs::read_dir(&cluster.nodes[behind].data).expect("the data directory is readable");
     let left: Vec<String> = left.map(|entry| entry.expect("readable").file_name().to_string_lossy().into_owned()).collect();
-    assert!(left.iter().all(|name| !name.ends_with(".data.tmp")), "half files stay behind: {left:?}");
+    assert!(left.iter().all(|name| !name.ends_with(".data.tmp")), "partial files remain: {left:?}");
     cluster.nodes[leader].start();
     cluster.client(PATIENCE).set(b"key 0", b"after").expect("the cluster works");
     expected.insert("key 0".to_owned(), "after".to_owned());

@@ -1,9 +1,9 @@
-//! What tests do to the files of nodes.
+//! Helpers that modify and search the nodes' files.
 
 use std::os::unix::fs::{FileExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-/// Sets the rights of a file or directory.
+/// Sets the permissions of a file or directory.
 pub(crate) fn set_mode(path: &Path, mode: u32) {
     std::fs::set_permissions(path, std::fs::Permissions::from_mode(mode)).expect("the path is ours");
 }
@@ -25,12 +25,12 @@ pub(crate) fn copy_directory(from: &Path, to: &Path) {
     }
 }
 
-/// The first of these files that holds `bytes`, and their offset.
+/// Returns the first of these files that contains `bytes`, and the offset.
 pub(crate) fn find(files: Vec<PathBuf>, bytes: &[u8]) -> (PathBuf, u64) {
     let found = files.into_iter().find_map(|file| {
         let content = std::fs::read(&file).expect("the file is ours");
         let at = content.windows(bytes.len()).position(|window| window == bytes)?;
         Some((file, at as u64))
     });
-    found.unwrap_or_else(|| panic!("'{}' stands in none of the files", bytes.escape_ascii()))
+    found.unwrap_or_else(|| panic!("'{}' is in none of the files", bytes.escape_ascii()))
 }

@@ -1,4 +1,4 @@
-//! What one writer sent to its keys and what came of it, and the verdict at the end: nothing acknowledged may be missing.
+//! Records each writer's writes and their outcomes, and checks at the end that no acknowledged write is missing.
 
 use super::node::PATIENCE;
 use super::{Cluster, wait_for};
@@ -9,17 +9,17 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 use std::time::Duration;
 
-/// Threads of a [`Load`].
+/// Number of threads in a [`Load`].
 pub(crate) const WRITERS: usize = 4;
 const KEYS_PER_WRITER: u64 = 200;
-/// One write in this many is a plain SET, which would hide that the one before was lost.
+/// One write in this many is a plain SET. The others are compare-and-set, because a SET would hide the loss of the previous write.
 const PLAIN_EVERY: u64 = 4;
 
 /// One write of a key, in the order of sending.
 #[derive(Debug)]
 struct Attempt {
     value: Vec<u8>,
-    /// Its version if it was acknowledged; otherwise its outcome is open.
+    /// The version if the write was acknowledged, or `None` if its outcome is unknown.
     version: Option<u64>,
 }
 
@@ -29,13 +29,13 @@ pub(crate) struct Ledger {
     keys: BTreeMap<Vec<u8>, Vec<Attempt>>,
     /// How many writes were acknowledged.
     pub(crate) acknowledged: u64,
-    /// How many writes have an open outcome.
+    /// How many writes have an unknown outcome.
     pub(crate) unknown: u64,
 }
 
 impl Ledger {
-    /// Sends one write and takes down its outcome; returns whether it was acknowledged. A write that had no effect leaves no trace. Most
-    /// name the version that the key must have, if it is known.
+    /// Sends one write, records its outcome, and returns whether it was acknowledged. A write that had no effect is not recorded. Most
+    /// writes are conditional on the key's version, if that is known.
     pub(crate) fn set(&mut self, client: &mut Client, key: &[u8], value: Vec<u8>) -> bool {
         // An earlier ledger may have written a key that is new here.
         let outcome = match self.version(key) {
@@ -62,7 +62,7 @@ impl Ledger {
         }
     }
 
-    /// Takes down a SET that was answered OK.
+    /// Records an acknowledged SET.
     pub(crate) fn acknowledge(&mut self, key: &[u8], value: Vec<u8>, version: u64) {
         let before = self.version(key);
         assert!(version > before, "{}: version {version} was acknowledged after {before}", key.escape_ascii());
@@ -80,7 +80,7 @@ impl Ledger {
         self.keys.get(key).is_some_and(|attempts| attempts.iter().any(|attempt| attempt.version.is_none()))
     }
 
-    /// The keys as the acknowledged writes left them at this version.
+    /// Returns the state that the acknowledged writes up to `version` produce.
     pub(crate) fn state_at(&self, version: u64) -> impl Iterator<Item = (Vec<u8>, (u64, Vec<u8>))> {
         self.keys.iter().filter_map(move |(key, attempts)| {
             let mut written = attempts.iter().rev().filter_map(|attempt| Some((attempt.version?, &attempt.value)));
@@ -89,8 +89,8 @@ impl Ledger {
         })
     }
 
-    /// Reads every key back. The final value must be the last acknowledged one, at exactly its version, or one of an open outcome that
-    /// was sent after it, at a later version.
+    /// Reads every key back. Each must hold the last acknowledged value at exactly its version, or the value of a later write with an
+    /// unknown outcome at a higher version.
     pub(crate) fn verify(&self, client: &mut Client) {
         for (key, attempts) in &self.keys {
             let name = key.escape_ascii();
@@ -156,12 +156,12 @@ impl Load {
         wait_for("writes are acknowledged", PATIENCE, || (self.acknowledged.load(Ordering::SeqCst) >= before + count).then_some(()));
     }
 
-    /// Lets each thread end after its current write.
+    /// Tells each thread to exit after its current write.
     pub(crate) fn stop(&self) {
         self.stop.store(true, Ordering::SeqCst);
     }
 
-    /// Waits until all threads have ended.
+    /// Stops the threads and returns their ledgers.
     pub(crate) fn finish(self) -> Vec<Ledger> {
         self.stop();
         self.threads.into_iter().map(|thread| thread.join().expect("no writer panicked")).collect()

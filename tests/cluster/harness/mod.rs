@@ -1,16 +1,15 @@
-//! A cluster of real processes in a scratch directory of its own. When a test fails, what every node said is printed; whatever happens,
-//! no process stays behind.
+//! A cluster of real processes in its own scratch directory. When a test fails, every node's log is printed. No process outlives its test.
 //!
-//! | file | what |
+//! | file | provides |
 //! |---|---|
-//! | `node` | one process: start, kill, pause, look at it |
-//! | `ports` | port numbers that no other process uses, and how many clusters may run at a time |
-//! | `proxy` | links between nodes that a test can cut or slow down |
-//! | `ledger` | writers, what was acknowledged to them, and whether it is still there |
-//! | `files` | damage to files, and copies of them |
+//! | `node` | one process: start, kill, pause, inspect |
+//! | `ports` | unused port numbers, and a limit on concurrent clusters |
+//! | `proxy` | links between nodes that a test can partition or throttle |
+//! | `ledger` | writers, and a check that their acknowledged writes survive |
+//! | `files` | corrupting and copying files |
 //! | `redis` | a minimal Redis client |
 //! | `small_disk` | a file system of a few megabytes |
-//! | `tool` | the tools of the server binary |
+//! | `tool` | running the subcommands of the server binary |
 
 pub(crate) mod files;
 pub(crate) mod ledger;
@@ -32,23 +31,23 @@ use std::thread;
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
-/// Pause between two looks at a condition.
+/// Pause between two checks of a condition.
 const LOOK_AGAIN: Duration = Duration::from_millis(10);
-/// Flags of nodes that take no pause of the machine for a dead leader, but soon notice one.
+/// An election timeout that tolerates pauses of the test machine, but still detects a dead leader quickly.
 const PATIENT: [&str; 2] = ["--election-timeout", "1s"];
-/// Flags of nodes that keep their leader as long as its links hold, however the machine stumbles.
+/// An election timeout so long that the leader stays as long as its links do, even on an overloaded machine.
 pub(crate) const STEADY: [&str; 2] = ["--election-timeout", "2s"];
-/// Flags of nodes whose Redis clients get no timeout from a slow machine, and still an answer within [`PATIENCE`].
+/// Timeouts that a slow machine does not exceed, but that still yield a reply within [`PATIENCE`].
 pub(crate) const REDIS_PATIENT: [&str; 4] = ["--redis-timeout", "15s", "--request-timeout", "15s"];
-/// Of each node's output, this much is printed when a test fails.
+/// How much of each node's output is printed when a test fails.
 const OUTPUT_SHOWN: usize = 6000;
 
-/// How often a long test repeats itself: `thorough` times with `APEXKV_THOROUGH=1`, as in `make proof`.
+/// Returns how often a long test repeats: `thorough` times with `APEXKV_THOROUGH=1` (as in `make proof`), otherwise `quick` times.
 pub(crate) fn rounds(quick: usize, thorough: usize) -> usize {
     if std::env::var_os("APEXKV_THOROUGH").is_some_and(|value| value == "1") { thorough } else { quick }
 }
 
-/// Waits until `look` finds something, and fails when that takes longer than `limit`.
+/// Polls until `poll` returns a value. Panics after `timeout`.
 pub(crate) fn wait_for<T>(what: &str, limit: Duration, mut look: impl FnMut() -> Option<T>) -> T {
     let deadline = Instant::now() + limit;
     loop {
@@ -60,9 +59,9 @@ pub(crate) fn wait_for<T>(what: &str, limit: Duration, mut look: impl FnMut() ->
     }
 }
 
-/// Nodes that name each other as peers, numbered from 0.
+/// Nodes that list each other as peers, numbered from 0.
 pub(crate) struct Cluster {
-    /// The nodes. Dropped before the directory they write to.
+    /// The nodes. Declared first, so that they are dropped before their directory.
     pub(crate) nodes: Vec<Node>,
     ports: Ports,
     scratch: TempDir,
@@ -70,16 +69,16 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// `count` nodes that have not been started, with small segments, so that a start does not wait for large files.
+    /// Creates `count` nodes without starting them. Segments are small, so that startup does not wait for large files.
     pub(crate) fn new(count: usize) -> Cluster {
         Cluster::as_shipped(count).with_flags(&PATIENT)
     }
 
-    /// As [`Cluster::new`], with the default timeouts.
+    /// Like [`Cluster::new`], but with the default timeouts.
     pub(crate) fn as_shipped(count: usize) -> Cluster {
         let permit = Permit::acquire();
         let ports = Ports::claim();
-        // Beside the build, not in a system directory for temporary files that may lie in memory: syncs shall be real.
+        // Use the build directory, because the system's temporary directory may be in memory and fsyncs must be real.
         let scratch = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("the build directory is writable");
         let ids: Vec<String> = (0..count).map(|number| format!("127.0.0.1:{}", ports.peer(number))).collect();
         let node = |number: usize| {
@@ -92,21 +91,21 @@ impl Cluster {
         Cluster { nodes: (0..count).map(node).collect(), ports, scratch, _permit: permit }
     }
 
-    /// `count` nodes that have found a leader.
+    /// Starts `count` nodes and waits for a leader.
     pub(crate) fn started(count: usize) -> Cluster {
         let mut cluster = Cluster::new(count);
         cluster.start_all();
         cluster
     }
 
-    /// `count` nodes that have found a leader and keep it: for tests that count on who leads.
+    /// Like [`Cluster::started`], with a stable leader, for tests that depend on which node leads.
     pub(crate) fn steady(count: usize) -> Cluster {
         let mut cluster = Cluster::new(count).with_flags(&STEADY);
         cluster.start_all();
         cluster
     }
 
-    /// As [`Cluster::steady`], with [`REDIS_PATIENT`] and these flags.
+    /// Like [`Cluster::steady`], with [`REDIS_PATIENT`] and these flags.
     pub(crate) fn for_redis(count: usize, flags: &[&str]) -> Cluster {
         let mut cluster = Cluster::new(count).with_flags(&STEADY).with_flags(&REDIS_PATIENT).with_flags(flags);
         cluster.start_all();
@@ -114,7 +113,7 @@ impl Cluster {
         cluster
     }
 
-    /// Adds flags to every node, pairs of name and value, each in place of what the flag said before.
+    /// Sets flags on every node. `flags` holds name-value pairs, and each replaces an earlier value.
     pub(crate) fn with_flags(mut self, flags: &[&str]) -> Cluster {
         for node in &mut self.nodes {
             for pair in flags.chunks(2) {
@@ -127,7 +126,7 @@ impl Cluster {
         self
     }
 
-    /// Another node, which has not been started and names all others as peers. Returns its number.
+    /// Adds a node that lists all others as peers, without starting it. Returns its number.
     pub(crate) fn add_node(&mut self) -> usize {
         let (number, port) = (self.nodes.len(), self.ports.peer(self.nodes.len()));
         let peers = self.nodes.iter().map(|node| node.id.clone()).collect();
@@ -138,7 +137,7 @@ impl Cluster {
         number
     }
 
-    /// Makes certificates with `program`. From their next start on, the nodes speak TLS, and their clients log in as root.
+    /// Creates certificates with the binary `program`. From their next start, the nodes use TLS and their clients log in as root.
     pub(crate) fn certify(&mut self, program: &Path) {
         let folder = self.scratch().join("certs");
         let ids = self.nodes.iter().map(|node| &node.id);
@@ -151,12 +150,12 @@ impl Cluster {
         }
     }
 
-    /// Where the cluster's files are.
+    /// Returns the directory of the cluster's files.
     pub(crate) fn scratch(&self) -> &Path {
         self.scratch.path()
     }
 
-    /// Peer ports that no node of the cluster has by default, by number.
+    /// Returns the `number`th peer port that no node of the cluster uses.
     pub(crate) fn spare_port(&self, number: usize) -> u16 {
         self.ports.peer(self.nodes.len() + number)
     }
@@ -176,7 +175,7 @@ impl Cluster {
         }
     }
 
-    /// Waits until a majority of the nodes agrees on a leader that can serve: its number and STATUS.
+    /// Waits until a majority agrees on a leader that can serve. Returns its number and STATUS.
     pub(crate) fn wait_leader(&self) -> (usize, Status) {
         wait_for("a leader that a majority follows", PATIENCE, || self.leader())
     }
@@ -195,13 +194,14 @@ impl Cluster {
         statuses.into_iter().nth(number).flatten().map(|status| (number, status))
     }
 
-    /// Waits until one of these nodes leads a later term than the one of `before`.
+    /// Waits until one of these nodes is the leader of a later term than that of `before`.
     pub(crate) fn wait_new_leader(&self, among: &[usize], before: &Status) {
         let leads = |status: Status| status.leads() && status.number("term") > before.number("term");
         wait_for("another leader", PATIENCE, || among.iter().find(|number| self.nodes[**number].status().is_some_and(leads)));
     }
 
-    /// Transfers the leadership, and waits until this node leads. A leader takes such an order only after two election timeouts in office.
+    /// Transfers leadership to this node and waits until it leads. A leader accepts the request only after leading for two election
+    /// timeouts.
     pub(crate) fn transfer_to(&self, number: usize) {
         let (mut client, order) = (self.client(PATIENCE), MemberOrder::Transfer(self.nodes[number].member_number()));
         wait_for(&format!("node {number} leads"), PATIENCE, || {
@@ -237,7 +237,7 @@ impl Cluster {
         self.nodes[numbers[0]].settings(builder).build().expect("the settings are valid")
     }
 
-    /// Expects that no write succeeds: fewer than a majority of nodes that count are up.
+    /// Asserts that no write succeeds, because the cluster has no quorum.
     pub(crate) fn assert_no_quorum(&self) {
         match self.client(Duration::from_millis(1500)).set(b"without a quorum", b"") {
             Err(Error::Unavailable { .. } | Error::Unknown { .. }) => {}

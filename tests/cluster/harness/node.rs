@@ -1,4 +1,4 @@
-//! One server process: its command line, its directory, its standard error, and what can be done to it.
+//! One server process: its command line, data directory and standard error, and the operations that tests perform on it.
 
 use crate::harness::redis::Redis;
 use crate::harness::wait_for;
@@ -14,43 +14,43 @@ use std::path::PathBuf;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
-/// How long a process may take to do what it does at once on an idle machine.
+/// Generous timeout for anything that happens immediately on an idle machine.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
 
 /// A node; its process is killed when this is dropped.
 pub(crate) struct Node {
-    /// The text of `--id`.
+    /// The value of `--id`.
     pub(crate) id: String,
-    /// Whether `--id` is left out.
+    /// Whether `--id` is omitted.
     pub(crate) is_nameless: bool,
-    /// The texts of `--peers`.
+    /// The values of `--peers`.
     pub(crate) peers: Vec<String>,
     /// Where clients reach it.
     pub(crate) client_address: String,
     /// Its data directory.
     pub(crate) data: PathBuf,
-    /// Further flags.
+    /// Additional flags.
     pub(crate) flags: Vec<String>,
-    /// Its environment; of this process's own only the planted mistake is passed on.
+    /// Its environment. From the test's own environment, only the injected bug (`APEXKV_BUG`) is passed on.
     pub(crate) environment: Vec<(String, OsString)>,
-    /// Limit of open files, if not the usual one.
+    /// Limit on open files, if it is lowered.
     pub(crate) open_files: Option<u32>,
-    /// Limit of threads of all processes of its user, if not the usual one.
+    /// Limit on the threads of its user, if it is lowered.
     pub(crate) threads: Option<u32>,
-    /// How clients speak with it, if not without TLS.
+    /// The TLS settings of its clients, if it uses TLS.
     pub(crate) tls: Option<Tls>,
-    /// The secret of root, with which clients log in.
+    /// The root secret, with which clients log in.
     pub(crate) root: Option<Vec<u8>>,
     /// The server binary.
     pub(crate) program: PathBuf,
-    /// Where its standard error goes instead of the file that the tests read.
+    /// If set, standard error goes here instead of to the file that the tests read.
     pub(crate) sink: Option<File>,
-    /// The user to run it as, if not this one.
+    /// The uid to run it as, if not the test's own.
     pub(crate) user: Option<u32>,
-    /// The text of `--advertise-client`.
+    /// The value of `--advertise-client`.
     advertised: Option<String>,
     output: PathBuf,
-    /// Length of the output before the newest start.
+    /// Length of the output before the latest start.
     output_before: usize,
     child: Option<Child>,
 }
@@ -80,18 +80,18 @@ impl Node {
         }
     }
 
-    /// From its next start on, other nodes name this address as its client address.
+    /// Sets `--advertise-client` for its next start.
     pub(crate) fn advertise_client(&mut self, address: String) {
         self.flags.extend(["--advertise-client".to_owned(), address.clone()]);
         self.advertised = Some(address);
     }
 
-    /// The client address that other nodes name for it.
+    /// Returns the client address that other nodes report for it.
     pub(crate) fn advertised(&self) -> &str {
         self.advertised.as_deref().unwrap_or(&self.client_address)
     }
 
-    /// Starts the process and returns at once.
+    /// Starts the process without waiting for it.
     pub(crate) fn start(&mut self) {
         assert!(self.child.is_none(), "{} runs already", self.id);
         self.output_before = self.all_output().len();
@@ -101,7 +101,7 @@ impl Node {
         };
         let mut command = self.command();
         let planted = std::env::var_os("APEXKV_BUG").map(|number| ("APEXKV_BUG", number));
-        // Founding waits to be found by a running cluster, which most tests do not have.
+        // Skip the wait in which a bootstrapping node listens for an existing cluster. Most tests have none.
         command
             .env_clear()
             .envs(planted)
@@ -116,7 +116,7 @@ impl Node {
 
     fn command(&self) -> Command {
         let files = self.open_files.map(|limit| format!("ulimit -n {limit} && "));
-        // Shells do not agree on the letter.
+        // Shells disagree on the option letter.
         let threads = self.threads.map(|limit| format!("{{ ulimit -u {limit} 2>/dev/null || ulimit -p {limit}; }} && "));
         let limits: String = files.into_iter().chain(threads).collect();
         let mut command = if limits.is_empty() {
@@ -148,17 +148,17 @@ impl Node {
         Pid::from_child(self.child.as_ref().unwrap_or_else(|| panic!("{} does not run", self.id)))
     }
 
-    /// Whether it was started and has not ended by itself.
+    /// Returns whether it was started and has not exited.
     pub(crate) fn is_running(&mut self) -> bool {
         self.child.as_mut().is_some_and(|child| child.try_wait().expect("a child can be waited for").is_none())
     }
 
-    /// Sends a signal. After SIGSTOP, waits until no thread runs any more: a thread that is in the middle of something may still answer.
+    /// Sends a signal. After SIGSTOP, waits until all threads have stopped, because a thread that is still running could respond.
     pub(crate) fn signal(&self, signal: Signal) {
         kill_process(self.pid(), signal).expect("the process is ours and not waited for yet");
         if signal == Signal::STOP {
-            wait_for("all threads stand still", PATIENCE, || {
-                let threads = std::fs::read_dir(format!("/proc/{}/task", self.pid().as_raw_nonzero())).expect("the process lives");
+            wait_for("all threads have stopped", PATIENCE, || {
+                let threads = std::fs::read_dir(format!("/proc/{}/task", self.pid().as_raw_nonzero())).expect("the process is running");
                 let stands = |stat: String| stat.rsplit_once(") ").is_some_and(|(_, state)| state.starts_with('T'));
                 let mut states = threads.map(|thread| std::fs::read_to_string(thread.expect("a folder").path().join("stat")));
                 states.all(|stat| stat.is_ok_and(stands)).then_some(())
@@ -170,54 +170,54 @@ impl Node {
     pub(crate) fn kill(&mut self) {
         let mut child = self.child.take().unwrap_or_else(|| panic!("{} does not run", self.id));
         let ended = child.try_wait().expect("a child can be waited for");
-        assert!(ended.is_none(), "{} ended by itself: {ended:?}\n{}", self.id, self.output());
+        assert!(ended.is_none(), "{} exited unexpectedly: {ended:?}\n{}", self.id, self.output());
         child.kill().expect("the process is ours");
         child.wait().expect("a child can be waited for");
     }
 
-    /// Waits until it ends by itself.
+    /// Waits until it exits.
     pub(crate) fn wait_exit(&mut self) -> ExitStatus {
         let child = self.child.as_mut().unwrap_or_else(|| panic!("{} does not run", self.id));
-        let status = wait_for("the process ends", PATIENCE, || child.try_wait().expect("a child can be waited for"));
+        let status = wait_for("the process exits", PATIENCE, || child.try_wait().expect("a child can be waited for"));
         self.child = None;
         status
     }
 
-    /// Asks it to stop and expects that it does so cleanly.
+    /// Sends SIGTERM and asserts a clean exit.
     pub(crate) fn stop(&mut self) {
         self.signal(Signal::TERM);
         let status = self.wait_exit();
         assert!(status.success(), "{} stopped with {status}\n{}", self.id, self.output());
     }
 
-    /// Starts it and waits for the end that must follow: its exit code, and what it said.
+    /// Starts it and waits for it to exit. Returns the exit code and standard error.
     pub(crate) fn start_in_vain(&mut self) -> (Option<i32>, String) {
         self.start();
         let status = self.wait_exit();
         (status.code(), self.output())
     }
 
-    /// Standard error of all starts.
+    /// Returns standard error of all starts.
     pub(crate) fn all_output(&self) -> String {
         std::fs::read(&self.output).map_or_else(|_| String::new(), |bytes| String::from_utf8_lossy(&bytes).into_owned())
     }
 
-    /// Standard error since the newest start.
+    /// Returns standard error since the latest start.
     pub(crate) fn output(&self) -> String {
         self.all_output().split_off(self.output_before)
     }
 
-    /// Waits until standard error holds `text` since the newest start.
+    /// Waits until standard error since the latest start contains `text`.
     pub(crate) fn wait_says(&self, text: &str) {
         wait_for(&format!("{} says \"{text}\"", self.id), PATIENCE, || self.output().contains(text).then_some(()));
     }
 
-    /// How often standard error holds `text` since the newest start.
+    /// Counts the occurrences of `text` in standard error since the latest start.
     pub(crate) fn count_said(&self, text: &str) -> usize {
         self.output().matches(text).count()
     }
 
-    /// The settings of a client that speaks with this node.
+    /// Adds this node's TLS settings and login to a client builder.
     pub(crate) fn settings(&self, builder: Builder) -> Builder {
         let builder = self.tls.iter().fold(builder, |builder, tls| builder.tls(tls.clone()));
         self.root.iter().fold(builder, |builder, secret| builder.login("root", secret))
@@ -240,7 +240,7 @@ impl Node {
         wait_for(&format!("{}: {what}", self.id), PATIENCE, || self.status().filter(&wanted))
     }
 
-    /// Asks its admin port: the status code, and the text behind the head. Code 0 if it does not answer.
+    /// Sends a GET request to its admin port. Returns the status code and body, or code 0 if there is no response.
     pub(crate) fn ask(&self, path: &str) -> (u16, String) {
         let (host, port) = self.id.rsplit_once(':').expect("the id has a port");
         let port = port.parse::<u16>().expect("a number") + 2000;
@@ -255,7 +255,7 @@ impl Node {
         }
     }
 
-    /// Waits until `/readyz` says that others may rely on it.
+    /// Waits until `/readyz` returns 200.
     pub(crate) fn wait_ready(&self) {
         wait_for(&format!("{} is ready", self.id), PATIENCE, || (self.ask("/readyz?wait=20s").0 == 200).then_some(()));
     }
@@ -278,17 +278,17 @@ impl Node {
         own.and_then(|member| member["number"].as_u64()).unwrap_or_else(|| panic!("{} is no member: {}", self.id, status.0)) as u32
     }
 
-    /// Processor time that it has used, in clock ticks of a hundredth of a second.
+    /// Returns the CPU time that it has used, in ticks of 10 ms.
     pub(crate) fn processor_ticks(&self) -> u64 {
-        let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.pid().as_raw_nonzero())).expect("the process lives");
+        let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.pid().as_raw_nonzero())).expect("the process is running");
         let fields: Vec<&str> = stat.rsplit(')').next().unwrap_or_default().split_whitespace().collect();
-        // Fields 14 and 15 of the line; the first two stand before the parenthesis.
+        // These are fields 14 and 15 of the line. The first two fields come before the closing parenthesis.
         [11, 12].iter().map(|at| fields[*at].parse::<u64>().expect("a number of ticks")).sum()
     }
 
-    /// Memory that belongs to it alone, in bytes; files that it maps do not count.
+    /// Returns its resident anonymous memory in bytes, which excludes mapped files.
     pub(crate) fn anonymous_bytes(&self) -> u64 {
-        let status = std::fs::read_to_string(format!("/proc/{}/status", self.pid().as_raw_nonzero())).expect("the process lives");
+        let status = std::fs::read_to_string(format!("/proc/{}/status", self.pid().as_raw_nonzero())).expect("the process is running");
         let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).expect("Linux tells");
         line.trim().trim_end_matches(" kB").parse::<u64>().expect("a number of kilobytes") << 10
     }
@@ -302,7 +302,7 @@ impl Node {
         found
     }
 
-    /// Creates or removes the file that stalls the syncs of this node's log, whose name is in its environment.
+    /// Stalls or resumes the fsyncs of this node's log, by creating or removing the file named in its environment.
     pub(crate) fn stall_syncs(&self, stalled: bool) {
         let (_, name) = self.environment.iter().find(|(name, _)| name == STALL_VARIABLE).expect("the node was given a stall file");
         if stalled {
@@ -319,14 +319,14 @@ pub(crate) const STALL_VARIABLE: &str = "APEXKV_TEST_SYNC_STALL_FILE";
 impl Drop for Node {
     fn drop(&mut self) {
         if let Some(child) = &mut self.child {
-            // It may have ended already; either way it is gone afterwards.
+            // It may have exited already.
             let _ = child.kill();
             let _ = child.wait();
         }
     }
 }
 
-/// A STATUS object.
+/// A parsed STATUS object.
 #[derive(Debug)]
 pub(crate) struct Status(pub(crate) Value);
 

@@ -1,26 +1,26 @@
-//! Port numbers for nodes that do not collide: not within a node's three ports, not between tests of this process, not with another
-//! process that runs the same tests. And a bound on how many clusters run at a time, because a starved node looks like a dead one.
+//! Allocates ports that collide neither with other tests in this process nor with other test processes. Also limits the number of
+//! concurrent clusters, because a node starved of CPU looks like a dead one.
 
 use parking_lot::{Condvar, Mutex};
 use std::net::{TcpListener, UdpSocket};
 
-/// Clusters at a time. Two cores carry them, because nodes wait most of the time.
+/// Maximum number of concurrent clusters. Two cores suffice, because nodes are mostly idle.
 const CLUSTERS_MAX: usize = 6;
-/// Peer ports of one cluster.
+/// Number of peer ports per cluster.
 const BLOCK: u16 = 10;
-/// Below the range from which the system takes the local ports of outgoing connections, and above the well-known ones.
+/// Keeps ports above the well-known ones and below the ephemeral range.
 const REGIONS: std::ops::Range<u16> = 4..10;
-/// A region holds peer ports, then client ports, then admin ports, 1,000 each: the distances between a node's ports.
+/// A region holds 1,000 peer ports, then 1,000 client ports, then 1,000 admin ports, matching a node's port offsets.
 const REGION: u16 = 3000;
 
 static RUNNING: Mutex<usize> = Mutex::new(0);
 static ENDED: Condvar = Condvar::new();
 
-/// The right to run a cluster; given back when it is dropped.
+/// Permission to run a cluster, released on drop.
 pub(crate) struct Permit(());
 
 impl Permit {
-    /// Waits for its turn.
+    /// Blocks until a permit is free.
     pub(crate) fn acquire() -> Permit {
         let mut running = RUNNING.lock();
         while *running >= CLUSTERS_MAX {
@@ -38,16 +38,15 @@ impl Drop for Permit {
     }
 }
 
-/// Ten peer ports with the client and admin ports that follow from them.
+/// Ten peer ports, with their client and admin ports.
 pub(crate) struct Ports {
     first: u16,
-    /// No program listens on a UDP port of these numbers, so holding one tells other processes that the block is taken, also while the
-    /// nodes on it are down.
+    /// Acts as a cross-process lock on the block, even while its nodes are down. Nothing else uses UDP ports with these numbers.
     _claim: UdpSocket,
 }
 
 impl Ports {
-    /// A block of free ports.
+    /// Claims a block of free ports.
     pub(crate) fn claim() -> Ports {
         for _ in 0..1000 {
             let first = rand::random_range(REGIONS) * REGION + rand::random_range(0..1000 / BLOCK) * BLOCK;

@@ -1,4 +1,4 @@
-//! A link between two nodes that a test can cut, mend and slow down: a proxy that one node dials in place of the other.
+//! A link between two nodes that a test can partition, heal and throttle: a proxy that one node dials instead of the other.
 
 use crate::harness::Cluster;
 use parking_lot::Mutex;
@@ -10,15 +10,15 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 use std::time::Duration;
 
-/// Most bytes that a connection carries in one go.
+/// Maximum number of bytes copied at a time.
 const CHUNK: u64 = 64 << 10;
-/// A slow connection carries what is due in this time in one go.
+/// A throttled connection copies this many chunks per second.
 const CHUNKS_PER_SECOND: u64 = 50;
 
 /// Proxies, by dialing node and dialed node.
 pub(crate) type Links = BTreeMap<(usize, usize), Proxy>;
 
-/// Leads all links of a cluster that has not been started through proxies.
+/// Routes all links of a cluster through proxies. The cluster must not be started yet.
 pub(crate) fn between_all(cluster: &mut Cluster) -> Links {
     let ids: Vec<String> = cluster.nodes.iter().map(|node| node.id.clone()).collect();
     let mut links = Links::new();
@@ -32,7 +32,7 @@ pub(crate) fn between_all(cluster: &mut Cluster) -> Links {
     links
 }
 
-/// One direction of one pair of nodes. Ends when it is dropped.
+/// The proxy for one direction of one pair of nodes. Stops when dropped.
 pub(crate) struct Proxy {
     /// Where to dial.
     pub(crate) address: String,
@@ -42,17 +42,17 @@ pub(crate) struct Proxy {
 #[derive(Default)]
 struct Shared {
     cut: AtomicBool,
-    /// Bytes a second that each connection carries in either direction; 0 is as many as it can.
+    /// Rate limit of each connection and direction, in bytes per second. 0 means unlimited.
     rate: AtomicU64,
     carried: AtomicU64,
     ended: AtomicBool,
     streams: Mutex<Vec<TcpStream>>,
-    /// Whether forwarding links are cut, and those that are open.
+    /// Whether forwarding links are blocked, and the ones that are open.
     forwarding: Mutex<(bool, Vec<TcpStream>)>,
 }
 
 impl Proxy {
-    /// Starts to carry connections to `target`.
+    /// Starts proxying connections to `target`.
     pub(crate) fn start(target: String) -> Proxy {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a free port on this machine");
         let address = listener.local_addr().expect("a bound listener has an address").to_string();
@@ -73,7 +73,7 @@ impl Proxy {
         Proxy { address, shared }
     }
 
-    /// Breaks all connections and takes no new ones, or takes them again.
+    /// Closes all connections and refuses new ones, or accepts them again.
     pub(crate) fn set_cut(&self, cut: bool) {
         self.shared.cut.store(cut, Ordering::SeqCst);
         if cut {
@@ -81,22 +81,22 @@ impl Proxy {
         }
     }
 
-    /// As [`Proxy::set_cut`], for forwarding links alone. They are recognized only without TLS.
+    /// Like [`Proxy::set_cut`], but only for forwarding links. They can be recognized only without TLS.
     pub(crate) fn set_forwarding_cut(&self, cut: bool) {
         let mut forwarding = self.shared.forwarding.lock();
         forwarding.0 = cut;
         if cut {
-            // It may have ended already.
+            // It may be closed already.
             forwarding.1.drain(..).for_each(|stream| drop(stream.shutdown(Shutdown::Both)));
         }
     }
 
-    /// How many bytes it has carried, in both directions.
+    /// Returns the number of bytes proxied, in both directions.
     pub(crate) fn carried(&self) -> u64 {
         self.shared.carried.load(Ordering::SeqCst)
     }
 
-    /// Limits each connection to so many bytes a second in either direction.
+    /// Limits each connection to `rate` bytes per second in each direction.
     pub(crate) fn set_rate(&self, rate: u64) {
         self.shared.rate.store(rate, Ordering::SeqCst);
     }
@@ -106,7 +106,7 @@ impl Drop for Proxy {
     fn drop(&mut self) {
         self.shared.ended.store(true, Ordering::SeqCst);
         self.shared.break_all();
-        // Wakes the thread that accepts; if it cannot be reached, it is gone already.
+        // Wake the accept thread. If the connection fails, it has already exited.
         let _ = TcpStream::connect(&self.address);
     }
 }
@@ -125,7 +125,7 @@ impl Shared {
             self.streams.lock().push(from.try_clone()?);
             let (shared, mut from, mut to) = (self.clone(), from.try_clone()?, to.try_clone()?);
             thread::spawn(move || {
-                // However it ends, by either side or by the test, both sides learn of it.
+                // Whatever ends the copy, close both sides.
                 let _ = shared.copy(&mut from, &mut to);
                 let _ = from.shutdown(Shutdown::Both);
                 let _ = to.shutdown(Shutdown::Both);
@@ -162,7 +162,7 @@ impl Shared {
 
     fn break_all(&self) {
         for stream in self.streams.lock().drain(..) {
-            // It may have ended already.
+            // It may be closed already.
             let _ = stream.shutdown(Shutdown::Both);
         }
     }

@@ -134,13 +134,13 @@ impl Redis {
     }
 }
 
-/// Whether an error says that the node has closed the connection, and not that it is silent.
+/// Returns whether the error means that the node closed the connection, rather than a timeout.
 pub(crate) fn is_closed(error: &io::Error) -> bool {
     use io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
     matches!(error.kind(), UnexpectedEof | ConnectionReset | BrokenPipe)
 }
 
-/// The name of a script in EVALSHA.
+/// Returns a script's SHA-1, as EVALSHA expects it.
 pub(crate) fn sha_of(script: &str) -> String {
     <sha1::Sha1 as sha1::Digest>::digest(script).iter().map(|byte| format!("{byte:02x}")).collect()
 }

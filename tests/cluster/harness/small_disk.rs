@@ -1,5 +1,5 @@
-//! A file system of a few megabytes for one node, and a way to fill it and to make room again. Where this process may not mount one, the
-//! node's disk is as large as the machine's and only said to be full; with `APEXKV_SMALL_DISKS=mounted` that is a failure.
+//! A file system of a few megabytes for one node, which a test can fill and free. If this process may not mount one, the free space is only
+//! simulated; with `APEXKV_SMALL_DISKS=mounted` that is an error.
 
 use crate::harness::node::Node;
 use std::fs::File;
@@ -7,21 +7,21 @@ use std::io::{ErrorKind, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// The variable that names a file: the number in it limits the free space that the node sees.
+/// Names a file whose content limits the free space that the node sees.
 const FREE_BYTES_VARIABLE: &str = "APEXKV_TEST_FREE_BYTES_FILE";
-/// With the value `mounted`: only real file systems will do.
+/// Set to `mounted` to require real file systems.
 const DEMAND_VARIABLE: &str = "APEXKV_SMALL_DISKS";
 
-/// Where a node's data directory lies. Dropped before the cluster that uses it.
+/// The disk of a node's data directory. Must be dropped before the cluster that uses it.
 pub(crate) enum SmallDisk {
-    /// A file system of its own, mounted here.
+    /// A real file system, mounted at this path.
     Mounted(PathBuf),
-    /// This file says how many bytes are free.
+    /// A simulated limit: this file holds the number of free bytes.
     Told(PathBuf),
 }
 
 impl SmallDisk {
-    /// Gives a node that has not been started a disk of `bytes` under `place`.
+    /// Gives a node that has not been started a disk of `bytes` at `path`.
     pub(crate) fn new(node: &mut Node, place: &Path, bytes: u64) -> SmallDisk {
         std::fs::create_dir(place).expect("the scratch directory is writable");
         let mut mount = Command::new("mount");
@@ -33,18 +33,18 @@ impl SmallDisk {
         }
         let demanded = std::env::var_os(DEMAND_VARIABLE).is_some_and(|value| value == "mounted");
         assert!(!demanded, "a file system cannot be mounted here: run this as root, or under `unshare --map-root-user --mount`");
-        eprintln!("no file system can be mounted here: {} is only told that its disk is full", node.id);
+        eprintln!("no file system can be mounted here: the full disk of {} is only simulated", node.id);
         let file = place.join("free-bytes");
         std::fs::write(&file, bytes.to_string()).expect("the scratch directory is writable");
         node.environment.push((FREE_BYTES_VARIABLE.to_owned(), file.clone().into()));
         SmallDisk::Told(file)
     }
 
-    /// Leaves no byte free.
+    /// Uses up all free space.
     pub(crate) fn fill(&self) {
         match self {
             SmallDisk::Mounted(place) => {
-                let mut ballast = File::create(place.join("ballast")).expect("a name needs no room");
+                let mut ballast = File::create(place.join("ballast")).expect("an empty file needs no space");
                 for part in [64 << 10, 4096, 1] {
                     let full = loop {
                         if let Err(error) = ballast.write_all(&vec![0; part]) {
@@ -58,14 +58,14 @@ impl SmallDisk {
         }
     }
 
-    /// Leaves no byte free, unless the disk fills by itself.
+    /// Fills a simulated disk. A real one fills up through the node's writes.
     pub(crate) fn fill_if_told(&self) {
         if let SmallDisk::Told(_) = self {
             self.fill();
         }
     }
 
-    /// Makes room, unless the node must do so by itself.
+    /// Frees a simulated disk. On a real one, the node must free the space itself.
     pub(crate) fn make_room_if_told(&self) {
         if let SmallDisk::Told(_) = self {
             self.make_room();
@@ -75,7 +75,7 @@ impl SmallDisk {
     /// Takes `bytes` of the free space.
     pub(crate) fn take(&self, bytes: u64) {
         match self {
-            SmallDisk::Mounted(place) => std::fs::write(place.join("ballast"), vec![0; bytes as usize]).expect("there is room"),
+            SmallDisk::Mounted(place) => std::fs::write(place.join("ballast"), vec![0; bytes as usize]).expect("there is enough space"),
             SmallDisk::Told(file) => {
                 let free: u64 = std::fs::read_to_string(file).expect("the file is ours").parse().expect("a number");
                 std::fs::write(file, (free - bytes).to_string()).expect("the file is ours");
@@ -83,7 +83,7 @@ impl SmallDisk {
         }
     }
 
-    /// Takes back what [`SmallDisk::fill`] did.
+    /// Undoes [`SmallDisk::fill`].
     pub(crate) fn make_room(&self) {
         match self {
             SmallDisk::Mounted(place) => std::fs::remove_file(place.join("ballast")).expect("it was filled"),
@@ -95,7 +95,7 @@ impl SmallDisk {
 impl Drop for SmallDisk {
     fn drop(&mut self) {
         if let SmallDisk::Mounted(place) = self {
-            // The node may run still; what it has open goes with it.
+            // Unmount lazily, because the node may still have files open.
             let _ = Command::new("umount").arg("--lazy").arg(place).status();
         }
     }

@@ -1,9 +1,9 @@
-//! The tools of the server binary, as processes.
+//! Runs the subcommands of the server binary.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-/// The end of a tool.
+/// The exit code and output of a finished tool.
 pub(crate) struct Ended {
     pub(crate) code: Option<i32>,
     pub(crate) out: String,
@@ -11,20 +11,20 @@ pub(crate) struct Ended {
 }
 
 impl Ended {
-    /// All that it has printed.
+    /// Returns standard output followed by standard error.
     pub(crate) fn said(&self) -> String {
         format!("{}{}", self.out, self.err)
     }
 }
 
-/// Runs `apexkv` with these arguments and this path behind them.
+/// Runs `apexkv` with these arguments, followed by this path.
 pub(crate) fn tool(arguments: &[&str], dir: &Path) -> Ended {
     run(Command::new(env!("CARGO_BIN_EXE_apexkv")).args(arguments).arg(dir))
 }
 
 /// Runs a command that starts a tool.
 pub(crate) fn run(command: &mut Command) -> Ended {
-    // Tools ignore the variables of the server, even wrong ones.
+    // Tools must ignore the server's environment variables, even invalid ones.
     let command = command.env_clear().env("APEXKV_REQUEST_TIMEOUT", "wrong").env("APEXKV_ID", "wrong").stdin(Stdio::null());
     let output = command.output().expect("the binary can be started");
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();

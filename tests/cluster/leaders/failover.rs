@@ -1,4 +1,4 @@
-//! Leaders that die or freeze, under load. Acknowledged writes stay, and no client reads an old value.
+//! Leaders that crash or freeze under load. Acknowledged writes survive, and no client reads a stale value.
 
 use crate::harness::Cluster;
 use crate::harness::ledger::{Load, WRITERS, verify};
@@ -26,7 +26,7 @@ fn nothing_acknowledged_is_lost_while_twenty_leaders_are_killed() {
     let ledgers = load.finish();
     let (acknowledged, unknown) = ledgers.iter().fold((0, 0), |(sum, open), ledger| (sum + ledger.acknowledged, open + ledger.unknown));
     assert!(acknowledged > 500, "only {acknowledged} writes were acknowledged");
-    assert!(unknown <= 20 * WRITERS as u64 * 2, "{unknown} writes have an open outcome; a kill leaves at most one per writer");
+    assert!(unknown <= 20 * WRITERS as u64 * 2, "{unknown} writes have an unknown outcome; a kill leaves at most one per writer");
     verify(&cluster, &ledgers);
     let (leader, _) = cluster.wait_leader();
     cluster.wait_caught_up(leader);
@@ -48,7 +48,7 @@ fn everything_acknowledged_is_there_after_all_nodes_were_killed_at_once() {
     }
 }
 
-/// The newest value that a node gives out for `key` on this connection, unless it refuses or closes.
+/// Receives the response to a GET. Returns `None` if the node refuses it or closes the connection.
 fn answer(connection: &mut apexkv_client::Connection) -> Option<Vec<u8>> {
     match connection.receive(Instant::now() + PATIENCE) {
         Ok(response) if response.status == Status::Ok => Some(response.payload.to_vec()),
@@ -81,7 +81,7 @@ fn a_leader_that_was_paused_serves_no_stale_read_when_it_wakes() {
         cluster.nodes[old].signal(Signal::STOP);
         cluster.wait_new_leader(&others, &status);
         cluster.client_of(&others, PATIENCE).set(b"key", &fresh).expect("a majority is up");
-        // These wait in the sockets of the sleeping leader, one of them behind a write, and are the first that it finds.
+        // These requests queue in the paused leader's sockets, one of them after a write, and are the first thing it sees on waking.
         during.request(Command::Get, b"key", &[], deadline).expect("an open connection");
         during.request(Command::Set, b"other", &[b"value"], deadline).expect("an open connection");
         during.request(Command::Get, b"key", &[], deadline).expect("an open connection");

@@ -1,5 +1,5 @@
-//! Redis clients and subscribers at all nodes while the leader changes. A planned handover gives them no error and ends only the connections
-//! of a node that stops. A crash closes all subscribers, and applies no write twice.
+//! Redis clients and subscribers on all nodes while the leader changes. A planned leadership transfer causes no errors, and closes only the
+//! connections of a node that stops. A crash closes all subscribers, and applies no write twice.
 
 use crate::harness::node::{Node, PATIENCE};
 use crate::harness::redis::{Redis, Reply, is_closed};
@@ -23,12 +23,12 @@ const WORKLOADS: [&[&str]; 6] = [
 /// Leaves CPU time to the nodes.
 const PAUSE: Duration = Duration::from_millis(1);
 
-/// What one client has seen.
+/// What one client has observed.
 #[derive(Debug, Default)]
 struct Seen {
     name: String,
     node: usize,
-    /// Rounds without an error; of a subscriber, messages.
+    /// Number of rounds without an error or, for a subscriber, of messages.
     rounds: usize,
     errors: Vec<String>,
     ended: Option<io::Error>,
@@ -73,7 +73,7 @@ impl Seen {
         self.rounds += usize::from(self.errors.len() == errors);
     }
 
-    /// Every acknowledged INCR counts once, and one with an unknown outcome at most once.
+    /// Asserts that every acknowledged INCR took effect once, and each with an unknown outcome at most once.
     fn assert_counted_once(&self, redis: &mut Redis) {
         let Some(last) = self.sums.last() else { return };
         let Reply::Number(total) = redis.run(&format!("INCRBY {} 0", self.name)) else { panic!("the counter is a number") };
@@ -119,7 +119,7 @@ fn listen(mut redis: Redis, seen: &Mutex<Seen>) {
 
 type Shared = Arc<Mutex<Seen>>;
 
-/// The running clients. Their threads end with their connections, at the latest with the cluster.
+/// The running clients. Their threads exit when their connections close, at the latest when the cluster is dropped.
 struct Load {
     workers: Vec<Shared>,
     subscribers: Vec<Shared>,
@@ -161,7 +161,7 @@ impl Load {
         }
     }
 
-    /// No client has had an error, and only those of the node `stopped` may have been disconnected.
+    /// Asserts that no client has had an error, and that only clients of the node `stopped` were disconnected.
     #[track_caller]
     fn assert_undisturbed(&self, stopped: Option<usize>) {
         let disturbed = |seen: &Seen| {
@@ -197,7 +197,7 @@ impl Load {
 fn clients_and_subscribers_of_all_nodes_notice_nothing_of_a_planned_handover() {
     let mut cluster = Cluster::for_redis(3, &[]);
     let (first, _) = cluster.wait_leader();
-    // Waits, without load, until the leader takes orders.
+    // Waits, without load, until the leader accepts transfer requests.
     cluster.transfer_to(first);
     let (mut load, second) = (Load::start(&cluster.nodes), (first + 1) % 3);
     cluster.transfer_to(second);

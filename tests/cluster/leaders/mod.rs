@@ -1,16 +1,16 @@
-//! Leaders that die, freeze or lose their links and disks for a while, under load: nothing acknowledged is lost, and no client reads an
-//! old value.
+//! Leaders that crash, freeze, or temporarily lose their links or disks, under load. No acknowledged write is lost, and no client reads a
+//! stale value.
 //!
-//! | file | what |
+//! | file | covers |
 //! |---|---|
-//! | `failover` | leaders killed, paused and asked to stop |
-//! | `partitions` | nodes that live and do not reach each other |
-//! | `slow_links` | links that take seconds for a value |
+//! | `failover` | leaders that are killed or paused |
+//! | `partitions` | network partitions |
+//! | `slow_links` | links that take seconds to carry a value |
 //! | `stalls` | disks that hang for seconds |
-//! | `quiet` | housekeeping without writes |
-//! | `handover` | Redis clients and subscribers of all nodes, while the leader hands over or crashes |
-//! | `redis` | Redis clients of nodes that do not lead |
-//! | `values` | values that end, counters, reads of old data |
+//! | `quiet` | maintenance without writes |
+//! | `handover` | Redis clients and subscribers of all nodes, during a leadership transfer or a crash |
+//! | `redis` | Redis clients of followers |
+//! | `values` | TTLs, counters, stale reads |
 
 mod failover;
 mod handover;

@@ -1,4 +1,4 @@
-//! Nodes that run and do not reach each other.
+//! Network partitions between running nodes.
 
 use crate::harness::Cluster;
 use crate::harness::node::PATIENCE;
@@ -7,8 +7,8 @@ use apexkv_client::Error;
 use apexkv_client::protocol::{Command, Status};
 use std::time::{Duration, Instant};
 
-/// Three nodes whose links lead through proxies. With the long election timeout, an isolated leader takes a while to step down. The other
-/// nodes replace it at once, because their links break.
+/// Starts three nodes whose links go through proxies. With the long election timeout, an isolated leader takes a while to step down, but
+/// the other nodes replace it immediately because their links break.
 fn partitionable_cluster() -> (Cluster, Links) {
     let mut cluster = Cluster::new(3).with_flags(&["--election-timeout", "2s"]);
     let links = between_all(&mut cluster);
@@ -16,7 +16,7 @@ fn partitionable_cluster() -> (Cluster, Links) {
     (cluster, links)
 }
 
-/// Cuts or restores all links of a node.
+/// Partitions a node from all others, or heals the partition.
 fn set_isolated(links: &Links, number: usize, isolated: bool) {
     let touching = links.iter().filter(|((from, to), _)| *from == number || *to == number);
     touching.for_each(|(_, proxy)| proxy.set_cut(isolated));
@@ -40,7 +40,7 @@ fn a_deposed_leader_that_does_not_know_it_yet_serves_no_stale_read() {
         let deadline = Instant::now() + PATIENCE;
         believed += usize::from(cluster.nodes[old].wait_status("answers alone", |_| true).leads());
         connection.request(Command::Get, b"key", &[], deadline).expect("an open connection");
-        let answer = connection.receive(deadline).expect("a node that is cut off answers its clients");
+        let answer = connection.receive(deadline).expect("an isolated node answers its clients");
         let said = answer.payload.escape_ascii().to_string();
         assert!(matches!(answer.status, Status::NotLeader | Status::Busy), "a deposed leader answered {:?} '{said}'", answer.status);
         match cluster.nodes[old].client(Duration::from_millis(500)).set(b"key", b"lost") {

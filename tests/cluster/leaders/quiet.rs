@@ -1,4 +1,4 @@
-//! Housekeeping without writes: every node frees the space of deleted values, and restarts do not stop keys from expiring.
+//! Maintenance without writes: every node frees the space of deleted values, and restarts do not stop keys from expiring.
 
 use crate::harness::node::PATIENCE;
 use crate::harness::{Cluster, wait_for};

@@ -1,5 +1,5 @@
-//! Redis clients of nodes that do not lead, while the leader is killed, paused or asked to stop. Their connections never break, and what
-//! they are told adds up.
+//! Redis clients of followers, while the leader is killed, paused or stopped. Their connections never break, and their replies are
+//! consistent.
 
 use crate::harness::node::{Node, PATIENCE};
 use crate::harness::{Cluster, wait_for};
@@ -26,7 +26,7 @@ impl Client {
         self.0.get_mut().write_all(format!("{command}\r\n").as_bytes()).expect("the connection goes on");
         let mut reply = String::new();
         self.0.read_line(&mut reply).expect("the connection goes on");
-        assert!(reply.ends_with('\n'), "the connection ended behind {reply:?}");
+        assert!(reply.ends_with('\n'), "the connection closed after {reply:?}");
         reply.trim_end().to_owned()
     }
 }
@@ -41,16 +41,16 @@ fn without_a_majority_the_answer_comes_before_libraries_give_up() {
     assert!(reply.starts_with("-NOLEADER ") || reply.starts_with("-UNKNOWN "), "{reply}");
 }
 
-/// What clients were told about their additions.
+/// The outcomes of the clients' INCRs.
 #[derive(Default)]
 struct Told {
     sums: Vec<u64>,
     unknown: u64,
-    /// Errors that say that nothing was done.
+    /// Number of errors that guarantee that nothing was done.
     refused: u64,
 }
 
-/// Adds 1 until `stop`, or until the test must have failed.
+/// Sends INCRs until `stop` is set, or until the test must have failed.
 fn add(address: &str, acknowledged: &AtomicU64, stop: &AtomicBool) -> Told {
     let (mut client, mut told) = (Client::connect(address), Told::default());
     let deadline = Instant::now() + 3 * PATIENCE;
@@ -69,7 +69,7 @@ fn add(address: &str, acknowledged: &AtomicU64, stop: &AtomicBool) -> Told {
     told
 }
 
-/// Lets clients of all nodes but the leader count while `fault` happens to the leader, three times. Returns what they were told.
+/// Runs INCR clients on the followers while the leader receives the signal `fault`, three times. Returns the outcomes.
 fn count_through(fault: Signal, flags: &[&str]) -> Told {
     let mut cluster = Cluster::as_shipped(3).with_flags(flags);
     cluster.start_all();
@@ -83,7 +83,7 @@ fn count_through(fault: Signal, flags: &[&str]) -> Told {
             let clients: Vec<_> = others.iter().cycle().take(6).map(|node| scope.spawn(move || add(node, acknowledged, stop))).collect();
             let progress = |what: &str| {
                 let goal = acknowledged.load(SeqCst) + 50;
-                // A client that has panicked counts no further.
+                // A client that has panicked makes no progress, so stop waiting.
                 wait_for(what, PATIENCE, || (acknowledged.load(SeqCst) > goal || clients.iter().any(|it| it.is_finished())).then_some(()));
             };
             progress("clients count");
@@ -104,14 +104,14 @@ fn count_through(fault: Signal, flags: &[&str]) -> Told {
             cluster.nodes[leader].wait_status("follows a leader", |status| !status.text("leader").is_empty());
         }
     }
-    // A leader that has just been continued learns with the first command that it does not lead any more.
+    // A leader that has just been resumed learns with its first command that it was deposed.
     let mut client = Client::connect(&cluster.nodes[0].client_address);
     let value: u64 = wait_for("the sum", PATIENCE, || client.call("INCRBY n 0").strip_prefix(':')?.parse().ok());
     let (acknowledged, distinct) = (all.sums.len() as u64, all.sums.iter().collect::<BTreeSet<_>>().len() as u64);
     assert_eq!(acknowledged, distinct, "two additions had the same sum");
     assert!(
         (acknowledged..=acknowledged + all.unknown).contains(&value),
-        "{value} after {acknowledged} additions and {} of open outcome",
+        "{value} after {acknowledged} additions and {} with an unknown outcome",
         all.unknown
     );
     all
@@ -131,5 +131,5 @@ fn clients_at_followers_count_through_pauses_of_the_leader() {
 fn clients_at_followers_notice_nothing_of_a_leader_that_is_asked_to_stop() {
     // A slow machine must cause neither an election nor a timeout.
     let told = count_through(Signal::TERM, &["--election-timeout", "2s", "--redis-timeout", "60s", "--request-timeout", "60s"]);
-    assert_eq!((told.unknown, told.refused), (0, 0), "additions of open outcome, and refused ones");
+    assert_eq!((told.unknown, told.refused), (0, 0), "additions with an unknown outcome, and refused ones");
 }

@@ -1,5 +1,5 @@
-//! Slow links: a value takes seconds to replicate. No leader is deposed for that, no value is sent twice, and every write gets a true
-//! answer.
+//! Slow links, on which a value takes seconds to replicate. No leader is deposed, no value is sent twice, and every write gets a correct
+//! response.
 
 use crate::harness::ledger::Ledger;
 use crate::harness::node::PATIENCE;
@@ -8,9 +8,9 @@ use crate::harness::{Cluster, wait_for};
 use std::thread;
 use std::time::Duration;
 
-/// Bytes a second: one megabit.
+/// One megabit per second, in bytes.
 const RATE: u64 = 125_000;
-/// Takes six seconds at that rate: longer than a request may take, and several times `--disk-stall-handover`.
+/// Takes six seconds at that rate, which is longer than the request timeout and several times `--disk-stall-handover`.
 const LARGE_BYTES: usize = 768 << 10;
 /// Between two small writes.
 const PAUSE: Duration = Duration::from_millis(20);

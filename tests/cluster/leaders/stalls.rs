@@ -1,14 +1,14 @@
-//! Disks that hang for seconds. A majority without the hung disk commits. The leader stays, even if its own disk hangs, and serves what it
-//! has in memory.
+//! Disks that hang for seconds. A majority without the hung disk still commits. The leader stays even if its own disk hangs, and serves
+//! from memory.
 
 use crate::harness::Cluster;
 use crate::harness::node::{PATIENCE, STALL_VARIABLE, Status};
 use std::time::{Duration, Instant};
 
-/// How long a disk hangs: longer than any election timeout of these clusters, far shorter than what makes a leader hand over.
+/// How long a disk hangs: longer than these clusters' election timeouts, but far shorter than `--disk-stall-handover`.
 const HUNG: Duration = Duration::from_millis(4000);
-/// Between two writes: all that wait for a hung disk fit a small segment, however fast the machine is. Beyond the segments prepared
-/// before it hung, a leader rightly answers busy.
+/// Pause between writes, so that all writes during a stall fit into a small segment on any machine. Once the segments preallocated before
+/// the stall are full, a leader correctly responds BUSY.
 const PAUSE: Duration = Duration::from_millis(5);
 
 /// Three nodes whose syncs can be stalled.
@@ -22,8 +22,8 @@ fn stallable_cluster(election_timeout: &str, handover: &str) -> Cluster {
     cluster
 }
 
-/// The election timeout is long enough that a busy machine is not taken for a dead leader, and short enough that a leader without
-/// heartbeats would be voted out while its disk hangs.
+/// The election timeout is long enough that a busy machine is not mistaken for a dead leader, and short enough that a leader that stopped
+/// sending heartbeats during the stall would be deposed.
 fn patient_cluster() -> Cluster {
     stallable_cluster("1500ms", "10m")
 }
@@ -73,7 +73,7 @@ fn a_leader_whose_disk_hangs_commits_and_serves_what_it_has_not_written() {
     let mut cluster = patient_cluster();
     let (leader, _) = cluster.wait_leader();
     serve_while_stalled(&cluster, leader);
-    // What was acknowledged while the leader's disk hung is on the others' disks, and after that on its own.
+    // Writes acknowledged during the stall were on the followers' disks, and have since reached the leader's.
     cluster.nodes.iter_mut().for_each(|node| node.kill());
     cluster.start_all();
     let value = cluster.client(PATIENCE).get(b"key").expect("the cluster works").expect("the key was acknowledged");

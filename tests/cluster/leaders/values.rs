@@ -1,4 +1,4 @@
-//! Values that end, counters and reads of old data, while leaders die.
+//! TTLs, counters and stale reads while leaders are killed.
 
 use crate::harness::node::{Node, PATIENCE};
 use crate::harness::{Cluster, wait_for};
@@ -44,7 +44,7 @@ fn a_value_outlives_its_leader_and_a_restart_and_ends_afterwards() {
     let mut client = cluster.client(PATIENCE);
     let (life, hour) = (Duration::from_secs(4), Duration::from_secs(3600));
     let set = Instant::now();
-    client.set_for(b"mortal", b"1", life).expect("written");
+    client.set_for(b"short", b"1", life).expect("written");
     client.set_for(b"long", b"1", hour).expect("written");
     let (leader, _) = cluster.wait_leader();
     cluster.nodes[leader].kill();
@@ -52,9 +52,9 @@ fn a_value_outlives_its_leader_and_a_restart_and_ends_afterwards() {
     cluster.nodes[leader].wait_ready();
     cluster.stop_all();
     cluster.start_all();
-    wait_for("the value ends", PATIENCE + Duration::from_secs(20), || client.get(b"mortal").expect("an answer").is_none().then_some(()));
-    assert!(set.elapsed() >= life, "it ends after {:?}", set.elapsed());
-    let left = client.state(b"long").expect("an answer").life.expect("it has an end");
+    wait_for("the value expires", PATIENCE + Duration::from_secs(20), || client.get(b"short").expect("an answer").is_none().then_some(()));
+    assert!(set.elapsed() >= life, "it expired after {:?}", set.elapsed());
+    let left = client.state(b"long").expect("an answer").life.expect("it has a TTL");
     assert!(left + set.elapsed() >= hour && left <= hour + Duration::from_secs(11), "{left:?} are left after {:?}", set.elapsed());
 }
 
@@ -68,7 +68,7 @@ fn a_former_leader_answers_reads_of_old_data_without_its_followers() {
     one_node_answers_reads_of_old_data(|leader| leader);
 }
 
-/// Every node but the chosen one dies.
+/// Kills every node except the chosen one.
 fn one_node_answers_reads_of_old_data(choose: fn(usize) -> usize) {
     let mut cluster = Cluster::started(3);
     let mut writer = cluster.client(PATIENCE);
@@ -87,7 +87,7 @@ fn one_node_answers_reads_of_old_data(choose: fn(usize) -> usize) {
     wait_for("the data is old", PATIENCE, || match left.client(Duration::from_millis(50)).get_recent(b"b", Duration::from_millis(500)) {
         Ok(_) => None,
         Err(Error::Unavailable { attempts, .. }) if matches!(attempts[..], [FailedAttempt { failure: Failure::Busy(_), .. }]) => Some(()),
-        // No answer has come in time.
+        // The request timed out.
         Err(Error::Unavailable { .. }) => None,
         Err(error) => panic!("{error}"),
     });

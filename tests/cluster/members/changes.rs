@@ -1,5 +1,4 @@
-//! Members that come and go: dead machines are replaced by starting empty ones, clusters grow and shrink, and nothing that was acknowledged
-//! is lost on the way.
+//! Membership changes: dead machines are replaced by starting empty ones, clusters grow and shrink, and no acknowledged write is lost.
 
 use crate::harness::ledger::{Load, verify};
 use crate::harness::node::{Node, PATIENCE, Status};
@@ -10,10 +9,10 @@ use serde_json::Value;
 use std::path::Path;
 use std::time::Duration;
 
-/// A replacement waits for silence, copies all data, and is swapped in.
+/// Timeout for a replacement, which waits for the old member's silence and then copies all data.
 const LONG: Duration = Duration::from_secs(90);
 
-/// Gives an order until it is carried out; returns the last answer, or the refusal.
+/// Repeats a membership command until it completes. Returns the final response, or the refusal.
 pub(super) fn order(cluster: &Cluster, order: &MemberOrder) -> Result<String, String> {
     let mut client = cluster.client(PATIENCE);
     wait_for(&format!("{order:?} is carried out"), LONG, || match client.member(order) {
@@ -25,13 +24,13 @@ pub(super) fn order(cluster: &Cluster, order: &MemberOrder) -> Result<String, St
     })
 }
 
-/// Orders that these nodes become members, and waits until they vote.
+/// Adds these nodes as members, and waits until they are voters.
 pub(crate) fn add(cluster: &Cluster, numbers: &[usize]) {
     let mut client = cluster.client(PATIENCE);
     let orders: Vec<MemberOrder> =
         numbers.iter().map(|number| MemberOrder::Add { id: cluster.nodes[*number].id.clone(), learner: false }).collect();
     let is_done = |progress| matches!(progress, Ok(MemberProgress::Done(_)));
-    // Each waits for the others, so all are given again and again.
+    // Each addition waits for the others, so repeat all commands until all are done.
     wait_for(&format!("{orders:?} are carried out"), LONG, || {
         let done = orders.iter().map(|order| is_done(client.member(order))).filter(|done| *done).count();
         (done == orders.len()).then_some(())
@@ -74,11 +73,11 @@ pub(super) fn lose_disk(node: &mut Node) {
 #[test]
 fn dead_machines_are_replaced_by_starting_empty_ones() {
     let mut cluster = Cluster::steady(3).with_flags(&["--replace-after", "1s"]);
-    // The flag counts from the next start on.
+    // The flag takes effect after a restart.
     cluster.stop_all();
     cluster.start_all();
     let load = Load::start(&cluster);
-    // In the end, no disk of the founders is left.
+    // In the end, none of the initial members' disks is left.
     for dead in 0..3 {
         load.wait_progress(50);
         let number = number_of(&cluster, dead);
@@ -91,7 +90,7 @@ fn dead_machines_are_replaced_by_starting_empty_ones() {
     load.wait_progress(50);
     verify(&cluster, &load.finish());
     assert_eq!(voters(&cluster), 3);
-    // They are full members: each may lead, and the cluster outlives one of them.
+    // They are full members: each may lead, and the cluster survives the loss of one.
     let (leader, _) = cluster.wait_leader();
     cluster.nodes[leader].kill();
     cluster.client(PATIENCE).set(b"key", b"value").expect("two of three are up");
@@ -112,7 +111,7 @@ fn a_cluster_grows_to_five_nodes_and_shrinks_again() {
         assert_eq!(voters(&cluster), size as u64);
         load.wait_progress(50);
     }
-    // The founder leaves, too.
+    // The initial member leaves too.
     for leaver in [4, 0] {
         let member = MemberOrder::Remove { number: number_of(&cluster, leaver), consent: true };
         order(&cluster, &member).expect("the others go on");
@@ -122,7 +121,7 @@ fn a_cluster_grows_to_five_nodes_and_shrinks_again() {
     }
     assert_eq!(voters(&cluster), 3);
     verify(&cluster, &load.finish());
-    // All members know each other, not only the founder.
+    // All members know each other, not only the initial one.
     cluster.nodes[1].stop();
     let forgot = tool(&["forget", &cluster.nodes[1].data.display().to_string()], Path::new(&cluster.nodes[3].id));
     assert!(forgot.code == Some(0), "{}", forgot.err);
@@ -165,7 +164,7 @@ fn changes_that_would_end_the_quorum_are_refused() {
         order(&cluster, &remove(numbers[0])).err().filter(|text| text.contains("cannot be removed"))
     });
     assert!(refused.contains(&cluster.nodes[dead].id) && refused.contains("replace it first"), "{refused}");
-    // The dead one may go, and the last voter never.
+    // The dead node can be removed, but the last voter cannot.
     order(&cluster, &remove(numbers[1])).expect("two nodes go on without it");
     let learned = cluster.nodes[dead].start_in_vain();
     assert!(learned.0 == Some(0) && learned.1.contains("removed"), "{learned:?}");

@@ -1,5 +1,5 @@
-//! Clusters whose CA also certifies other services: a certificate without a node URI gets neither data nor a seat without an admin's order,
-//! and nodes with such certificates still work.
+//! Clusters whose CA also certifies other services. A certificate without a node URI gets neither data nor membership unless an admin adds
+//! it, but nodes with such certificates still work.
 
 use super::changes::{lose_disk, members, number_of, order, wait_replaced};
 use crate::harness::node::{Node, PATIENCE};
@@ -74,17 +74,17 @@ fn started(count: usize, has_uris: bool) -> (Cluster, Company) {
     (cluster, company)
 }
 
-/// Waits until the leader lists the node as an applicant, and returns the reason that it gives.
+/// Waits until the leader lists the node's join request, and returns its description.
 fn wait_applies(cluster: &Cluster, leader: usize, node: usize) -> String {
-    wait_for("the leader has reached the applicant", PATIENCE, || {
+    wait_for("the leader lists the join request", PATIENCE, || {
         let status = cluster.nodes[leader].status()?;
         let applicant = members(&status, &cluster.nodes[node].id).into_iter().find(|member| member["state"] == "applicant")?;
         applicant["reason"].as_str().map(str::to_owned)
     })
 }
 
-/// Starts a node with its URI that joins by itself, and waits until it has caught up. The leader has then passed over all earlier
-/// applicants.
+/// Starts a node that has its URI and joins automatically, and waits until it has caught up. By then the leader has considered and skipped
+/// all earlier join requests.
 fn join_with_uri(cluster: &mut Cluster, company: &Company) {
     let number = cluster.add_node();
     let node = &mut cluster.nodes[number];

@@ -1,4 +1,4 @@
-//! Founding: nodes found exactly one cluster in every order of starting, and none while their command lines contradict each other.
+//! Bootstrap: nodes form exactly one cluster whatever order they start in, and none while their command lines disagree.
 
 use crate::harness::Cluster;
 use crate::harness::node::{Node, PATIENCE, Status};
@@ -39,7 +39,7 @@ fn start_in_order(order: &[usize]) -> Cluster {
         }
         for waiting in &order[..at] {
             cluster.nodes[*waiting].wait_says("not founded yet, waiting for");
-            assert!(is_empty(&cluster.nodes[*waiting].wait_status("answers", |_| true)), "two nodes of three found nothing");
+            assert!(is_empty(&cluster.nodes[*waiting].wait_status("answers", |_| true)), "two nodes of three do not bootstrap");
         }
         cluster.nodes[*number].start();
     }
@@ -58,7 +58,7 @@ fn nodes_killed_in_the_middle_of_founding_found_one_cluster_in_the_end() {
     let mut cluster = Cluster::as_shipped(3);
     for round in 0..12 {
         cluster.nodes.iter_mut().for_each(Node::start);
-        // Each round gets a little further into the founding before one node dies.
+        // Each round gets a little further into the bootstrap before a node is killed.
         let victim = round % 3;
         std::thread::sleep(Duration::from_millis(4 * round as u64));
         cluster.nodes[victim].kill();
@@ -111,7 +111,7 @@ fn command_lines_that_name_different_members_found_nothing_and_say_so() {
         assert_eq!(node.count_said("ready id="), 0);
     }
     cluster.assert_no_quorum();
-    // After a restart of this node with the right members, the cluster is founded.
+    // Once this node restarts with the right members, the bootstrap completes.
     cluster.nodes[2].stop();
     cluster.nodes[2].peers[0] = cluster.nodes[0].id.clone();
     cluster.nodes[2].start();
@@ -129,7 +129,7 @@ fn a_founded_node_needs_no_peers_any_more() {
     cluster.client(PATIENCE).set(b"key", b"value").expect("the cluster works");
 }
 
-/// The founder of a cluster that has grown loses its disk, and starts as ever.
+/// The initial member of a cluster that has since grown loses its disk, and starts with its original command line.
 #[test]
 fn an_empty_node_that_a_running_cluster_knows_founds_no_other() {
     let mut cluster = Cluster::started(3);
@@ -154,7 +154,7 @@ fn a_peer_name_that_does_not_resolve_is_tried_again_and_logged_once() {
     node.start();
     node.wait_says("no-such-host.invalid:18002 (the name does not resolve");
     node.wait_says("also-no-such-host.invalid:18003 (the name does not resolve");
-    // Many rounds of questions later, the node has not logged it again.
+    // Many retries later, the node has not logged it again.
     let tried = node.wait_status("answers", |_| true).number("uptime_ms") + 1500;
     let status = node.wait_status("goes on", |status| status.number("uptime_ms") > tried);
     assert!(is_empty(&status));

@@ -1,5 +1,5 @@
-//! Nodes with wiped, foreign, copied or rolled-back directories. None of them counts for a quorum, both sides log why, and the cluster goes
-//! on.
+//! Nodes with wiped, foreign, copied or rolled-back directories. None of them counts towards a quorum, both sides log why, and the cluster
+//! keeps working.
 
 use crate::harness::files::copy_directory;
 use crate::harness::node::{Node, PATIENCE};
@@ -9,7 +9,7 @@ use apexkv_client::Error;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// Expects that the cluster works, that `outsider` takes no part, and that it does not replace a member that is down.
+/// Asserts that the cluster works without `outsider`, and that it cannot substitute for a member that is down.
 fn assert_does_not_count(cluster: &mut Cluster, outsider: usize) {
     let mut members: Vec<usize> = (0..3).filter(|number| *number != outsider).collect();
     let mut client = cluster.client_of(&members, PATIENCE);
@@ -120,8 +120,8 @@ fn a_node_of_another_cluster_is_refused_and_both_say_why() {
     assert_does_not_count(&mut cluster, 2);
 }
 
-/// Copies the directory of a stopped follower, lets the original run on and acknowledge more, and puts the copy in its place.
-/// Returns the node's number and the original directory.
+/// Copies the directory of a stopped follower, lets the original acknowledge more writes, and then swaps in the copy. Returns the node's
+/// number and the original directory.
 fn swap_in_old_copy(cluster: &mut Cluster) -> (usize, PathBuf) {
     let mut client = cluster.client(PATIENCE);
     client.set(b"key", b"before the copy").expect("the cluster works");
@@ -244,7 +244,7 @@ fn a_copy_that_runs_beside_the_original_stays_out() {
     twin.kill();
 }
 
-/// The cluster has grown since the copy was made, which therefore knows of no other member.
+/// The copy predates the cluster's growth, so it knows no other member.
 #[test]
 fn an_old_copy_from_when_a_node_was_alone_does_not_lead() {
     let mut cluster = Cluster::new(3).with_flags(&STEADY);
@@ -271,8 +271,8 @@ fn an_old_copy_from_when_a_node_was_alone_does_not_lead() {
     assert_eq!(found, Some(b"value".to_vec()));
 }
 
-/// A member is silent, and a program elsewhere asks for its place in its name. A cluster without TLS on one machine replaces dead members
-/// by itself, so only the address stands between the program and all data.
+/// A member is silent, and a process at another address asks to replace it under its id. A cluster without TLS on one machine replaces dead
+/// members automatically, so only the address check protects the data.
 #[test]
 fn a_node_at_another_address_does_not_take_the_place_of_a_dead_member() {
     let mut cluster = Cluster::steady(3).with_flags(&["--replace-after", "500ms"]);
@@ -291,7 +291,7 @@ fn a_node_at_another_address_does_not_take_the_place_of_a_dead_member() {
     let is_long_silent = |cluster: &Cluster| listed(cluster).iter().any(|member| member["heard_ms"].as_u64() > Some(4_000));
     wait_for("the leader has missed the member for long", PATIENCE, || is_long_silent(&cluster).then_some(()));
     twin.wait_says("with another disk");
-    assert_eq!(listed(&cluster).len(), 1, "the twin is no applicant, and no member");
+    assert_eq!(listed(&cluster).len(), 1, "the twin is neither a join request nor a member");
     twin.stop();
     // The same empty directory at the address of the member is welcome.
     cluster.nodes[dead].data.clone_from(&twin.data);

@@ -1,10 +1,10 @@
-//! Who belongs to a cluster: its founding, its changes, and nodes that must not take part.
+//! Cluster membership: bootstrap, changes, and nodes that must be kept out.
 //!
-//! | file | what |
+//! | file | covers |
 //! |---|---|
-//! | `founding` | every order of starting |
-//! | `changes` | machines that are replaced, clusters that grow and shrink |
-//! | `company_ca` | certificates of a CA that also certifies other services |
+//! | `bootstrap` | every start order |
+//! | `changes` | replacing machines, growing and shrinking clusters |
+//! | `company_ca` | certificates from a CA that also certifies other services |
 //! | `impostors` | wiped, foreign, copied and rolled-back directories |
 
 mod changes;

@@ -1,4 +1,4 @@
-//! What the admin port says while nodes fail and come back.
+//! What the admin port reports while nodes fail and recover.
 
 use crate::harness::node::{Node, PATIENCE};
 use crate::harness::{Cluster, wait_for};
@@ -40,7 +40,7 @@ fn a_node_without_a_majority_is_not_ready_and_needs_no_restart() {
     cluster.nodes[others[0]].wait_ready();
 }
 
-/// Each node is stopped and started again as soon as the one before is ready. A client that tries again notices nothing.
+/// Each node is restarted as soon as the previous one is ready. A client that retries notices nothing.
 #[test]
 fn a_rolling_restart_needs_only_readyz() {
     let mut cluster = Cluster::started(3);
@@ -67,7 +67,7 @@ fn a_rolling_restart_needs_only_readyz() {
     });
 }
 
-/// The samples of a text in the format of Prometheus, without their values, by family. Fails if the text does not follow the format.
+/// Parses the Prometheus text format into sample names by family. Panics if the text violates the format.
 fn families(text: &str) -> BTreeMap<&str, Vec<&str>> {
     assert!(text.ends_with('\n') && !text.contains("\n\n"), "each line ends with a line feed");
     let (mut families, mut lines) = (BTreeMap::new(), text.lines().peekable());
@@ -84,8 +84,8 @@ fn families(text: &str) -> BTreeMap<&str, Vec<&str>> {
             if metric == format!("{name}_bucket") {
                 let bound = labels.rsplit_once("le=\"").expect("a bucket has a bound").1.trim_end_matches("\"}");
                 let bound = if bound == "+Inf" { f64::INFINITY } else { bound.parse().expect("a number") };
-                // The last bucket of the samples with other labels was infinite.
-                assert!(bucket.0 == f64::INFINITY || (bound > bucket.0 && value >= bucket.1), "{line} behind {bucket:?}");
+                // A new label set starts after the previous one's `+Inf` bucket.
+                assert!(bucket.0 == f64::INFINITY || (bound > bucket.0 && value >= bucket.1), "{line} after {bucket:?}");
                 bucket = (bound, value);
             } else if metric == format!("{name}_count") {
                 assert_eq!(bucket, (f64::INFINITY, value), "{line}");
@@ -94,10 +94,10 @@ fn families(text: &str) -> BTreeMap<&str, Vec<&str>> {
             }
             samples.push(sample);
         }
-        assert!(!samples.is_empty() && families.insert(name, samples).is_none(), "{name} stands in one place");
+        assert!(!samples.is_empty() && families.insert(name, samples).is_none(), "{name} is contiguous");
     }
     let samples: Vec<&&str> = families.values().flatten().collect();
-    assert_eq!(samples.iter().collect::<BTreeSet<_>>().len(), samples.len(), "no sample stands there twice");
+    assert_eq!(samples.iter().collect::<BTreeSet<_>>().len(), samples.len(), "no sample appears twice");
     families
 }
 
@@ -142,7 +142,7 @@ fn metrics_follow_the_format_and_count_what_clients_do() {
     }
 }
 
-/// Vitals travel once a second: each node knows all others, and notices soon that one is gone.
+/// Node stats are exchanged once per second, so each node knows all others and soon notices when one is down.
 #[test]
 fn every_node_shows_the_whole_cluster() {
     let mut cluster = Cluster::started(3);
@@ -167,12 +167,12 @@ fn every_node_shows_the_whole_cluster() {
     cluster.nodes[0].kill();
     let view = wait_view(&cluster.nodes[1], "that a node is away", &|view| count(view, "up") == 2);
     assert!(view["nodes"][0]["away_ms"].as_u64() >= Some(3000) && view["nodes"][0]["up"] == false, "{view}");
-    assert!(view["nodes"][0]["live"] == false && view["nodes"][0]["ready"] == false, "its last vitals do not count: {view}");
+    assert!(view["nodes"][0]["live"] == false && view["nodes"][0]["ready"] == false, "its last stats must be ignored: {view}");
     let metrics = wait_for("no further node may fail", PATIENCE, || {
         Some(cluster.nodes[2].ask("/metrics").1).filter(|text| text.contains("\napexkv_cluster_quorum_margin 0\n"))
     });
     let round_trip =
         metrics.lines().find(|line| line.starts_with("apexkv_peer_round_trip_seconds{")).and_then(|line| line.rsplit(' ').next());
-    let seconds: f64 = round_trip.expect("vitals went there and back").parse().expect("a number");
+    let seconds: f64 = round_trip.expect("a round trip was measured").parse().expect("a number");
     assert!(seconds > 0.0 && seconds < 1.0, "{seconds}");
 }

@@ -1,11 +1,11 @@
-//! `apexkv doctor` as a real process, with the arguments of the node that it looks at.
+//! Runs `apexkv doctor` as a real process, with the arguments of the node that it checks.
 
 use crate::harness::node::{Node, PATIENCE};
 use crate::harness::{Cluster, STEADY};
 use std::net::TcpListener;
 use std::process::{Command, Stdio};
 
-/// What the doctor says about a node, after a check of its form and its exit code.
+/// Runs `doctor` for a node, checks the report's format and the exit code, and returns the report.
 pub(super) fn examine(node: &Node) -> String {
     let mut command = Command::new(env!("CARGO_BIN_EXE_apexkv"));
     let output = command.env_clear().arg("doctor").args(node.arguments()).stdin(Stdio::null()).output().expect("the binary can be started");
@@ -13,7 +13,7 @@ pub(super) fn examine(node: &Node) -> String {
     let (findings, verdict) = said.trim_end().rsplit_once('\n').expect("findings and a verdict");
     assert!(findings.lines().all(|line| ["[+] ", "[!] ", "[-] "].iter().any(|mark| line.starts_with(mark))), "{said}");
     assert!(verdict.ends_with('.') && !verdict.starts_with('['), "{said}");
-    // How good the disk is depends on the machine.
+    // The exit code is not fixed, because the disk's speed depends on the machine.
     assert_eq!(output.status.code(), Some(i32::from(said.contains("[-] "))), "{said}{}", String::from_utf8_lossy(&output.stderr));
     said
 }
@@ -39,13 +39,13 @@ fn assert_says(said: &str, parts: &[&str]) {
 fn before_the_first_start_it_names_what_is_missing_and_makes_nothing() {
     let cluster = Cluster::new(3);
     let node = &cluster.nodes[0];
-    // It takes connections and says nothing.
+    // This listener accepts connections but never responds.
     let _silent = TcpListener::bind(&cluster.nodes[2].id).expect("the port is free");
     let said = examine(node);
     let ports = format!("[+] ports: {} and ", node.id.rsplit(':').next().expect("a port"));
     let away = format!("[!] {} is not reachable", cluster.nodes[1].id);
     let silent = format!("[!] {} does not answer as a node (no answer in time)", cluster.nodes[2].id);
-    assert_says(&said, &[&ports.replace(" and ", ", "), "will be made in", "syncs a second", "[+] memory: ", &away, &silent]);
+    assert_says(&said, &[&ports.replace(" and ", ", "), "will be created in", "syncs per second", "[+] memory: ", &away, &silent]);
     assert_eq!(std::fs::read_dir(cluster.scratch()).expect("it is ours").count(), 0, "nothing was made");
 }
 
@@ -61,7 +61,7 @@ fn neither_a_founding_nor_a_running_node_notices() {
     cluster.client(PATIENCE).set(b"key", b"value").expect("the cluster works");
 
     let node = &cluster.nodes[0];
-    let process = format!("[+] ports: this node runs already, as process {}\n", node.pid().as_raw_nonzero());
+    let process = format!("[+] ports: this node is already running, as process {}\n", node.pid().as_raw_nonzero());
     assert_says(&examine(node), &[&process, &ids[1], &ids[2]]);
     let (leader_after, status_after) = cluster.wait_leader();
     assert_eq!((leader_after, status_after.number("term")), (leader, status.number("term")));
@@ -75,7 +75,7 @@ fn what_keeps_a_node_from_starting_is_named_with_a_remedy() {
     let node = &mut cluster.nodes[0];
     let taken = TcpListener::bind(&node.client_address).expect("the port is free");
     let other =
-        format!("[-] ports: another program listens on {}: stop it, or choose another port with --listen-client", node.client_address);
+        format!("[-] ports: another process listens on {}: stop it, or choose another port with --listen-client", node.client_address);
     assert_says(&examine(node), &[&other]);
     drop(taken);
 
@@ -85,18 +85,18 @@ fn what_keeps_a_node_from_starting_is_named_with_a_remedy() {
     node.peers.push("127.0.0.1:1".to_owned());
     let said = examine(node);
     assert_says(&said, &[&format!("{port}: stop it, or choose another port with --listen-redis"), "[-] TLS: ", "absent"]);
-    assert!(said.contains("; the other nodes are tested when this is right") && !said.contains("127.0.0.1:1 is"), "{said}");
+    assert!(said.contains("; the other nodes are tested once this is fixed") && !said.contains("127.0.0.1:1 is"), "{said}");
     node.peers.clear();
     node.flags.truncate(flags);
     node.flags.extend(["--root-secret-file", "absent"].map(str::to_owned));
     assert_says(&examine(node), &["[-] users: --root-secret-file ", "absent"]);
     node.flags.truncate(flags);
 
-    // The same node on another directory is another program.
+    // With another data directory, the running node counts as a different process.
     node.start();
     node.wait_says("ready id=");
     let data = std::mem::replace(&mut node.data, another);
-    assert_says(&examine(node), &["[-] ports: another program listens on "]);
+    assert_says(&examine(node), &["[-] ports: another process listens on "]);
     node.data = data;
 
     node.flags.extend(["--heartbeat-interval", "9s"].map(str::to_owned));

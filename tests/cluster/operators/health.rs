@@ -1,4 +1,4 @@
-//! What `/readyz?failure-tolerance`, INFO, the Sentinel port and the service manager are told while nodes die, freeze and come back.
+//! What `/readyz?failure-tolerance`, INFO, the Sentinel port and the service manager report while nodes crash, freeze and recover.
 
 use crate::harness::node::{Node, PATIENCE, STALL_VARIABLE};
 use crate::harness::{Cluster, wait_for};
@@ -17,7 +17,7 @@ fn wait_until_one_may_fail(node: &Node) {
     assert_eq!((code, text.as_str()), (200, expected), "{}", node.id);
 }
 
-/// Asks the nodes at the same time, once each, and expects that they all blame `culprit`.
+/// Queries the nodes concurrently, once each, and asserts that all of them blame `culprit`.
 fn assert_none_may_fail(nodes: [&Node; 2], culprit: &str) {
     std::thread::scope(|threads| {
         for node in nodes {
@@ -39,7 +39,7 @@ fn no_node_may_fail_from_the_moment_that_one_is_dead_or_frozen() {
     let (code, text) = cluster.nodes[leader].ask("/readyz?failure-tolerance=2");
     assert!(code == 503 && text.ends_with("[-] failure-tolerance: with 3 voters at most 1 may fail, not 2\n"), "{text}");
 
-    // Its links stay open, and its last vitals are good.
+    // A frozen node's links stay open, and its last stats look healthy.
     cluster.nodes[victim].signal(Signal::STOP);
     assert_none_may_fail([&cluster.nodes[leader], &cluster.nodes[follower]], &id);
     cluster.nodes[victim].signal(Signal::CONT);
@@ -68,13 +68,13 @@ fn a_voter_that_runs_but_cannot_catch_up_does_not_count() {
     wait_until_one_may_fail(follower);
     slow.stall_syncs(true);
     cluster.client(PATIENCE).set(b"key", b"value").expect("two nodes are enough");
-    slow.wait_status("notices that its disk hangs", |status| status.text("trouble").contains("has not answered"));
+    slow.wait_status("notices that its disk hangs", |status| status.text("trouble").contains("has not responded"));
     assert_none_may_fail([&cluster.nodes[leader], follower], &slow.id);
     slow.stall_syncs(false);
     wait_until_one_may_fail(follower);
 }
 
-/// A Redis connection that shows replies as JSON, and errors as texts that begin with `-`.
+/// A Redis connection that converts replies to JSON, and errors to strings that start with `-`.
 struct Redis(BufReader<TcpStream>);
 
 impl Redis {

@@ -1,16 +1,16 @@
 //! What operators see and do: settings, signals, tools, health and metrics.
 //!
-//! | file | what |
+//! | file | covers |
 //! |---|---|
-//! | `settings` | flags, environment and file; SIGHUP |
-//! | `startup` | wrong flags, unusable directories, ports in use, damage |
+//! | `settings` | flags, environment and config file; SIGHUP |
+//! | `startup` | invalid flags, unusable directories, ports in use, corruption |
 //! | `stopping` | signals |
-//! | `admin` | health and metrics over HTTP, through failures |
-//! | `health` | failure tolerance, INFO, Sentinel and the service manager, through failures |
+//! | `admin` | health and metrics over HTTP, during failures |
+//! | `health` | failure tolerance, INFO, Sentinel and the service manager, during failures |
 //! | `forwarding` | how a broken forwarding link is reported |
-//! | `slow` | what a node says about slow requests |
-//! | `doctor` | what is said about a node before its start and beside it |
-//! | `tools` | looking at the directory of a node that does not run |
+//! | `slow` | how slow requests are reported |
+//! | `doctor` | `apexkv doctor`, before the first start and beside a running node |
+//! | `tools` | inspecting the directory of a stopped node |
 
 mod admin;
 mod doctor;

@@ -1,4 +1,4 @@
-//! Settings from all sources: which one counts, one file for all nodes, and a file that changes while a node runs.
+//! Settings from all sources: their precedence, one config file for all nodes, and a file that changes while a node runs.
 
 use crate::harness::Cluster;
 use crate::harness::files::set_mode;
@@ -7,7 +7,7 @@ use rustix::process::Signal;
 use std::path::Path;
 use std::process::{Command, Output};
 
-/// What `--check-config` prints and returns with these flags and this environment.
+/// Runs `--check-config` with these flags and this environment.
 fn check(flags: &[&str], environment: &[(String, &str)]) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_apexkv"));
     // Some tests name other machines.
@@ -24,7 +24,7 @@ fn listed(flags: &[&str], environment: &[(String, &str)]) -> Vec<String> {
 
 #[test]
 fn a_flag_wins_over_the_environment_over_the_file_over_the_default() {
-    // Of each kind of value: name, default, and what file, environment and flag say; each as it is given and as it is printed.
+    // One row per kind of value: name, default line, and the values from file, environment and flag, each as given and as printed.
     type Given<'a> = (&'a str, &'a str);
     let table: [(&str, &str, Given<'_>, Given<'_>, Given<'_>); 9] = [
         ("id", "id = \"a:1\" # flag", ("\"b:2\"", "\"b:2\""), ("c:3", "\"c:3\""), ("a:1", "\"a:1\"")),
@@ -65,7 +65,7 @@ fn a_flag_wins_over_the_environment_over_the_file_over_the_default() {
             assert!(lines.contains(&line), "no line {line:?} in {lines:#?}");
         }
     }
-    // The list is a file of settings itself.
+    // The printed list is itself a valid config file.
     std::fs::write(&path, flag.join("\n")).expect("writable");
     let values = |lines: &[String]| lines.iter().filter_map(|line| Some(line.split_once(" # ")?.0.to_owned())).collect::<Vec<_>>();
     assert_eq!(values(&listed(&config, &[])), values(&flag));
@@ -130,12 +130,12 @@ fn sighup_applies_a_good_file_and_nothing_of_a_bad_one() {
     write(&path, "log-level = \"debug\"\nslow = \"2s\"\nheartbeat-interval = \"40ms\"\n");
     node.signal(Signal::HUP);
     node.wait_says("log-level is debug now; slow is 2s now");
-    node.wait_says("heartbeat-interval changed: counts from the next start on");
+    node.wait_says("heartbeat-interval changed: takes effect after a restart");
 
     write(&path, "log-level = \"info\"\nheartbeat-interval = \"40\"\n");
     node.signal(Signal::HUP);
     node.wait_says("apexkv.toml line 2: invalid value '40' for heartbeat-interval: '40' has no unit");
-    // This one contradicts another setting, and is no less wrong.
+    // This value is valid by itself, but contradicts another setting.
     write(&path, "log-level = \"info\"\nheartbeat-interval = \"9s\"\n");
     node.signal(Signal::HUP);
     node.wait_says("must be at least twice --heartbeat-interval");

@@ -6,7 +6,7 @@ use rustix::process::Signal;
 use serde_json::Value;
 use std::time::{Duration, Instant};
 
-/// Requests are slow from this time on.
+/// The value of `--slow`.
 const SLOW: Duration = Duration::from_millis(300);
 
 #[test]
@@ -53,6 +53,6 @@ fn a_read_that_waits_for_a_majority_says_so() {
     wait_for("the read has waited for long", PATIENCE, || (arrived.elapsed() > 2 * SLOW).then_some(()));
     others().for_each(|other| other.signal(Signal::CONT));
     assert_eq!(read.join().expect("no panic").expect("the cluster works again"), Some(b"value".to_vec()));
-    // Log lines are rationed, this list is not.
+    // Log lines are rate-limited, but this list is not.
     wait_for("the read is listed", PATIENCE, || node.ask("/slow").1.contains("\"kind\":\"read\"").then_some(()));
 }

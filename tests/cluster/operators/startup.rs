@@ -1,4 +1,4 @@
-//! Starts that must fail, and how: the exit code that a supervisor looks at, and one sentence that a person can act on.
+//! Starts that must fail, each with the right exit code for a supervisor and a message that a person can act on.
 
 use crate::harness::files::{flip_byte, set_mode};
 use crate::harness::node::{Node, PATIENCE};
@@ -7,7 +7,7 @@ use rustix::process::geteuid;
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;
 
-/// Expects a start to fail with this code, saying all of these on standard error.
+/// Asserts that a start fails with this exit code, and that standard error contains all these texts.
 fn assert_refused(node: &mut Node, code: i32, says: &[&str]) {
     let (found, said) = node.start_in_vain();
     assert_eq!(found, Some(code), "{said}");
@@ -40,7 +40,7 @@ fn wrong_flags_end_with_exit_code_2_and_the_flag_s_name() {
         node.flags = usual.iter().cloned().chain(flags.iter().map(|flag| (*flag).to_owned())).collect();
         assert_refused(node, 2, says);
     }
-    // The environment counts as a flag that the command line may override.
+    // An environment variable is validated like a flag, unless the command line overrides it.
     node.flags = usual.to_vec();
     node.environment = vec![("APEXKV_REQUEST_TIMEOUT".to_owned(), "5".into())];
     assert_refused(node, 2, &["unit", "APEXKV_REQUEST_TIMEOUT"]);
@@ -77,7 +77,7 @@ fn a_port_in_use_ends_with_exit_code_2_and_its_number() {
         let taken = TcpListener::bind(&address).expect("the port is free");
         assert_refused(node, 2, &[&address, flag, "in use"]);
         drop(taken);
-        // A process that another test has just started holds the listener until it runs its own program.
+        // A child that another test has just forked holds a copy of the listener until it calls exec.
         wait_for("the port is free again", PATIENCE, || TcpStream::connect(&address).err());
     }
     cluster.start_all();
@@ -130,10 +130,10 @@ fn a_directory_that_cannot_be_used_ends_with_exit_code_7_and_its_name() {
     set_mode(&node.data, 0o755);
 }
 
-/// The user with few rights where the tests run as root.
+/// The unprivileged uid to use when the tests run as root.
 const UNPRIVILEGED: u32 = 65534;
 
-/// The same node as another user if the tests run as root, because root may write to any directory.
+/// Returns the same node, run as an unprivileged user if the tests run as root, because root can write to any directory.
 fn with_few_rights(node: &Node, scratch: &Path) -> Node {
     let mut limited = Node::new(1, Vec::new(), node.data.clone(), scratch.join("limited.stderr"));
     limited.id.clone_from(&node.id);
@@ -166,18 +166,18 @@ fn a_damaged_value_ends_with_exit_code_7_and_file_and_offset() {
     let segment = node.segments().into_iter().next().expect("a log");
     let name = segment.file_name().expect("it has a name").to_string_lossy().into_owned();
     let bytes = std::fs::read(&segment).expect("the file is ours");
-    let at = bytes.windows(9).position(|window| window == b"needle 3 ").expect("the value stands in the log") as u64;
+    let at = bytes.windows(9).position(|window| window == b"needle 3 ").expect("the value is in the log") as u64;
     for offset in [at, at + 100] {
         flip_byte(&segment, offset);
         let (code, said) = node.start_in_vain();
         assert_eq!(code, Some(7), "{said}");
         let named = said.rsplit("offset ").next().and_then(|rest| rest.split(|c: char| !c.is_ascii_digit()).next());
         let named: u64 = named.and_then(|digits| digits.parse().ok()).unwrap_or_else(|| panic!("no offset in: {said}"));
-        assert!(said.contains(&name), "the damaged file {name} is not named: {said}");
-        assert!(named <= offset && offset - named < 64 << 10, "offset {named} is named, the damage is at {offset}: {said}");
+        assert!(said.contains(&name), "the corrupt file {name} is not named: {said}");
+        assert!(named <= offset && offset - named < 64 << 10, "offset {named} is named, the corruption is at {offset}: {said}");
         flip_byte(&segment, offset);
     }
-    // Nothing was cut away by looking at it.
+    // The failed starts did not truncate anything.
     cluster.start_all();
     let found = cluster.client(PATIENCE).get(b"key 3").expect("the node works");
     assert_eq!(found, Some(b"needle 3 ".repeat(40)));

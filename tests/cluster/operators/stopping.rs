@@ -1,4 +1,4 @@
-//! Signals: SIGTERM and Ctrl-C end a node cleanly, and a leader leaves only when another one can go on.
+//! Signals: SIGTERM and Ctrl-C stop a node cleanly, and a leader transfers leadership before it exits.
 
 use crate::harness::node::PATIENCE;
 use crate::harness::{Cluster, wait_for};
@@ -57,10 +57,10 @@ fn a_follower_without_a_leader_stops_at_once() {
 #[test]
 fn a_leader_that_is_asked_to_stop_hands_leadership_over_first() {
     let mut cluster = Cluster::new(3).with_flags(&["--election-timeout", "5s"]);
-    // The very first leader takes over from no other.
+    // The first election has to wait for the long timeout.
     cluster.nodes.iter_mut().for_each(|node| node.start());
     wait_for("the first leader", Duration::from_secs(60), || cluster.client(Duration::from_secs(5)).set(b"key", b"first").ok());
-    // A leader stops in the end even if the handover is slow, so that one does not count.
+    // A leader eventually stops even if the transfer is slow, so such rounds are not counted.
     let (mut round, mut handovers) = (0, 0);
     while handovers < 3 {
         round += 1;
@@ -78,7 +78,7 @@ fn a_leader_that_is_asked_to_stop_hands_leadership_over_first() {
         });
         assert_eq!(client.get(b"key").expect("the successor serves"), Some(value));
         let term = cluster.nodes[new].wait_status("leads", |status| status.leads()).number("term");
-        // The old leader's connections break when it ends; the other follower may take that for a death and be the faster one.
+        // The old leader's connections break when it exits. The other follower may take that for a crash and win an election first.
         let elections = term - before.number("term");
         assert!((1..=2).contains(&elections), "{elections} elections for one handover");
         let status = cluster.nodes[old].wait_exit();

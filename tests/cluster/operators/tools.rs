@@ -75,7 +75,7 @@ fn what_was_written_is_dumped_and_the_directory_stays_as_it_is() {
         let file = std::fs::File::open(dir.join(entry["file"].as_str().expect("a name"))).expect("it is there");
         let mut stored = [0; 8];
         file.read_exact_at(&mut stored, entry["offset"].as_u64().expect("an offset") + 8).expect("it is that long");
-        assert_eq!(u64::from_le_bytes(stored), index, "the record stands there: {entry}");
+        assert_eq!(u64::from_le_bytes(stored), index, "the record is at that offset: {entry}");
     }
     assert_eq!(tool(&["dump", "--log"], &dir).out.lines().count(), log.len());
     assert!(content(&dir) == before, "nothing was changed, not even the lock's file");
@@ -102,22 +102,22 @@ fn damage_is_named_with_file_and_offset_and_an_interrupted_write_is_none() {
     let segment = node.segments().into_iter().next().expect("a log");
     let name = segment.file_name().expect("it has a name").to_string_lossy().into_owned();
     let bytes = std::fs::read(&segment).expect("the file is ours");
-    let at = |number| bytes.windows(9).position(|window| window == format!("needle {number} ").as_bytes()).expect("it stands there") as u64;
+    let at = |number| bytes.windows(9).position(|window| window == format!("needle {number} ").as_bytes()).expect("it is in the segment") as u64;
     flip_byte(&segment, at(3));
     flip_byte(&segment, at(7));
     let checked = tool(&["check"], &node.data);
     assert_eq!(checked.code, Some(7), "{}", checked.out);
-    assert!(checked.err.contains("damaged") && checked.err.lines().count() == 1, "{}", checked.err);
+    assert!(checked.err.contains("corrupt") && checked.err.lines().count() == 1, "{}", checked.err);
     let damage: Vec<Value> = json_lines(&tool(&["check", "-o", "json"], &node.data).out)[0]["damage"].as_array().expect("a list").clone();
     for number in [3, 7] {
-        // The record's header, operation and key stand in front of the value.
+        // The record's header, operation and key precede the value.
         let start = at(number) - 32 - 9 - 5;
         assert!(damage.iter().any(|one| one["file"] == *name && one["offset"] == start), "entry of needle {number}: {damage:?}");
     }
     let dumped = tool(&["dump"], &node.data);
     assert_eq!((dumped.code, dumped.out.as_str()), (Some(7), ""), "the state is not known");
     let dumped = tool(&["dump", "--log"], &node.data);
-    assert_eq!((dumped.code, dumped.out.lines().count()), (Some(7), 4), "the entries in front of the damage: {}", dumped.out);
+    assert_eq!((dumped.code, dumped.out.lines().count()), (Some(7), 4), "the entries before the corruption: {}", dumped.out);
     for file in ["identity", "cluster", "hardstate", "marks", "manifest"] {
         let (path, area) = (node.data.join(file), node.data.join(file).metadata().expect("it is there").len() / 4);
         let flip_pair = || [0, 2].iter().for_each(|copy| flip_byte(&path, copy * area + 50));
@@ -130,7 +130,7 @@ fn damage_is_named_with_file_and_offset_and_an_interrupted_write_is_none() {
     flip_byte(&segment, at(3));
     flip_byte(&segment, at(7));
 
-    // A changed byte behind the last batch counts as an interrupted write.
+    // A changed byte after the last batch is treated as a torn write.
     let summary = json_lines(&tool(&["check", "-o", "json"], &node.data).out).remove(0);
     let (tail, end) = (summary["open_file"].as_str().expect("a name"), summary["open_offset"].as_u64().expect("an offset"));
     flip_byte(&node.data.join(tail), end + 1);
@@ -161,7 +161,7 @@ fn wrong_usage_wrong_rights_and_wrong_directories_are_told_apart() {
     assert_eq!(tool(&["dump"], &empty).code, Some(7));
     assert_eq!(std::fs::read_dir(&empty).expect("it is ours").count(), 0, "nothing was made");
 
-    // A user without the right to read the files, and then without the right to list them.
+    // A user without permission to read the files, and then without permission to list them.
     let (program, user) = (scratch.join("apexkv"), geteuid().is_root().then_some(65534));
     std::fs::copy(env!("CARGO_BIN_EXE_apexkv"), &program).expect("the scratch directory is writable");
     [scratch, &program, dir].iter().for_each(|path| set_mode(path, 0o755));
