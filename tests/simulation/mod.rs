@@ -1,19 +1,26 @@
-//! The cluster simulator: whole clusters of the shipping replica, log, store and recovery in one thread, with simulated disks, links,
-//! clients and clocks. The seed draws the cluster, the faults and the order in which all work completes.
+//! The deterministic cluster simulator.
 //!
-//! | module | what is in it |
+//! It runs whole clusters of the real replica, log, store and recovery code on one thread, with simulated disks, links, clients and clocks.
+//! A seed determines the cluster, the faults and the order in which all work completes.
+//!
+//! | module | contents |
 //! |---|---|
-//! | `plan`, `random` | what a seed draws before anything runs: settings, surroundings, the schedule of faults |
-//! | `world` | nodes, links, clients, and the queue of what happens next |
-//! | `faults` | what breaks, and how it is healed |
-//! | `oracles` | what must hold after every step, and at the end |
-//! | `runs` | the tests: many seeds, and single schedules; the results |
+//! | `plan`, `random` | what a seed determines before the run: settings, environment and fault schedule |
+//! | `world` | nodes, links, clients and the event queue |
+//! | `faults` | fault injection and healing |
+//! | `oracles` | the invariants that are checked after every step and at the end |
+//! | `runs` | the tests (many seeds, and hand-written schedules) and their reports |
 //!
-//! It is a module of the server crate's unit tests, because it needs private items: `cargo test --lib simulation::`.
+//! The simulator needs private items, so it is part of the server crate's unit tests: `cargo test --lib simulation::`.
 //!
-//! `APEXKV_SEED=n` replays one seed and says what happened; `APEXKV_FAULTS=1,4` keeps only these of its faults. `APEXKV_SEEDS=n` runs so
-//! many from `APEXKV_FIRST` on, in `APEXKV_THREADS` threads, until `APEXKV_FAILURES` of them have failed; `APEXKV_PROGRESS=1` shows how
-//! far it is, as a bar on a terminal and as a line now and then elsewhere.
+//! | variable | effect |
+//! |---|---|
+//! | `APEXKV_SEED=n` | replays one seed and prints its plan and report |
+//! | `APEXKV_FAULTS=1,4` | keeps only these faults of the replayed seed |
+//! | `APEXKV_SEEDS`, `APEXKV_FIRST` | the number of seeds to run, and the first one |
+//! | `APEXKV_THREADS` | the number of threads |
+//! | `APEXKV_FAILURES` | stops after this many seeds have failed |
+//! | `APEXKV_PROGRESS=1` | shows a progress bar on a terminal, and periodic lines elsewhere |
 
 mod faults;
 mod oracles;

@@ -19,17 +19,17 @@ impl Random {
         self.0.next_u64()
     }
 
-    /// From 0 to `end`, exclusive.
+    /// Returns a number in `0..end`.
     pub(crate) fn below(&mut self, end: u64) -> u64 {
         self.0.next_u64() % end.max(1)
     }
 
-    /// Both included.
+    /// Returns a number in `from..=to`.
     pub(crate) fn between(&mut self, (from, to): (u64, u64)) -> u64 {
         from + self.below(to.max(from) - from + 1)
     }
 
-    /// True so many times in a thousand.
+    /// Returns true with a probability of `chance` in 1000.
     pub(crate) fn per_mille(&mut self, chance: u64) -> bool {
         chance > 0 && self.below(1000) < chance
     }
@@ -38,7 +38,7 @@ impl Random {
         &from[self.below(from.len() as u64) as usize]
     }
 
-    /// A number between the bounds. All orders of magnitude are equally likely.
+    /// Returns a number between the bounds, with all orders of magnitude equally likely.
     pub(crate) fn spread(&mut self, (from, to): (u64, u64)) -> u64 {
         let magnitudes = u64::from((to / from.max(1)).max(1).ilog2());
         let top = (from.max(1) << self.below(magnitudes + 1)).saturating_mul(2).min(to);

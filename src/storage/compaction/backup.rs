@@ -1,6 +1,7 @@
-//! The state after one applied entry, pinned: what a backup is made of. It consists of the snapshot at the end of the hinted log, and of
-//! the later entries that took effect. The Raft thread pins it, which costs no I/O. Any thread reads it, from files and not from maps, and
-//! reads the same whatever happens to the log and the files meanwhile.
+//! The source of a backup: the state after one applied entry, pinned.
+//!
+//! It consists of the snapshot at the end of the hinted log, plus the later entries that took effect. The Raft thread pins it without I/O.
+//! Any thread can then read it (with file reads, not through memory maps) and gets the same result however the log and the files change.
 
 use crate::error::Result;
 use crate::raft::EntryId;
@@ -9,10 +10,10 @@ use crate::storage::files::{data_file, record};
 use crate::storage::index::applier::Applier;
 use crate::storage::log::{Log, Piece};
 
-/// Entries of the log are pinned, and later read, in portions of about this size.
+/// Log entries are pinned, and later read, in slices of about this size.
 const PIECE_BYTES: u64 = 1 << 20;
 
-/// The state after an entry, pinned.
+/// The state after one log entry, pinned.
 #[derive(Debug)]
 pub struct StateAt {
     /// The last entry that it includes.
@@ -25,7 +26,7 @@ pub struct StateAt {
 }
 
 impl StateAt {
-    /// About how many bytes a reader will read; never fewer.
+    /// Returns an upper estimate of the number of bytes that a reader will read.
     pub fn bytes(&self) -> u64 {
         self.snapshot.as_ref().map_or(0, Snapshot::bytes) + self.pieces.iter().map(Piece::bytes).sum::<u64>()
     }
@@ -35,7 +36,7 @@ impl Log {
     /// Pins the state after the last applied entry. All applied entries must be frozen.
     pub fn state_at(&self, applier: &Applier) -> StateAt {
         let (applied, hinted) = (applier.applied(), self.hinted());
-        assert!(hinted <= applied, "hints name what took effect up to {hinted}, but only {applied} is applied");
+        assert!(hinted <= applied, "hints cover the entries up to {hinted}, but only {applied} is applied");
         let mut pieces = Vec::new();
         let mut next = hinted + 1;
         while next <= applied {
@@ -49,36 +50,38 @@ impl Log {
 }
 
 impl SnapshotMaker {
-    /// The cluster that this node belongs to.
+    /// Returns the id of this node's cluster.
     pub fn cluster(&self) -> u128 {
         self.owner.cluster
     }
 
-    /// Reads a state of this node from front to back.
+    /// Returns a reader for a pinned state of this node.
     pub fn read_state(&self, state: StateAt) -> StateReader {
         let snapshot = state.snapshot.map(|snapshot| self.read(snapshot, Position::default()));
         StateReader { snapshot, pieces: state.pieces.into_iter(), effects: state.effects.into_iter(), entries: Vec::new() }
     }
 }
 
-/// Reads a [`StateAt`] from front to back. Releases each part once it is read.
+/// Reads a [`StateAt`] sequentially, and unpins each part once it is read.
 #[derive(Debug)]
 pub struct StateReader {
     snapshot: Option<SnapshotReader>,
     pieces: std::vec::IntoIter<Piece>,
     effects: std::vec::IntoIter<bool>,
-    /// The entries of one piece.
+    /// Buffer for the entries of one log slice.
     entries: Vec<u8>,
 }
 
 impl StateReader {
-    /// Appends records to `out` and returns how many; 0 at the end. They take about `budget` bytes, or are a single larger record; entries
-    /// of the log come in portions of a megabyte. Each record holds one operation that took effect, with the index and term of its entry. A
-    /// key may come several times: the highest index counts, and of several with the same index the last. Damage names file and offset.
+    /// Appends records to `out` and returns their number, or 0 at the end.
+    ///
+    /// The records take about `budget` bytes. A single record can be larger, and log entries come in slices of a megabyte. Each record
+    /// holds one operation that took effect, with the index and term of its entry. A key can occur several times: the highest index wins,
+    /// and within one index the last record. A corruption error names the file and offset.
     pub fn read(&mut self, budget: usize, out: &mut Vec<u8>) -> Result<u32> {
         let start = out.len();
         let mut count = 0;
-        // The next portion may be larger than the rest of the budget, so half of the budget is enough.
+        // The next chunk can be larger than the remaining budget, so stop at half of it.
         while out.len() - start <= budget / 2 {
             if let Some(snapshot) = &mut self.snapshot {
                 match snapshot.read(budget - (out.len() - start), out)? {
@@ -101,7 +104,7 @@ impl StateReader {
         while !rest.is_empty() {
             let (entry, bytes) = record::view(rest);
             rest = &rest[bytes..];
-            let took = self.effects.next().unwrap_or_else(|| panic!("nothing says whether {} took effect", entry.id));
+            let took = self.effects.next().unwrap_or_else(|| panic!("it is unknown whether {} took effect", entry.id));
             if !took {
                 continue;
             }

@@ -15,9 +15,9 @@ use std::{fmt, io};
 pub struct Finding {
     /// The file's name.
     pub file: String,
-    /// The offset, if the finding concerns one place in the file.
+    /// The offset, if the finding concerns one position in the file.
     pub offset: Option<u64>,
-    /// The finding in words.
+    /// The description.
     pub text: String,
 }
 
@@ -35,17 +35,17 @@ impl fmt::Display for Finding {
 pub struct Report {
     /// Number of files.
     pub files: u64,
-    /// Length of all files in bytes.
+    /// The total length of all files, in bytes.
     pub bytes: u64,
     /// The node's identity and its id.
     pub node: Option<(Identity, String)>,
-    /// The node's cluster.
+    /// The bootstrap record of the node's cluster.
     pub founding: Option<Founding>,
     /// The node's term and vote.
     pub hard_state: Option<HardState>,
-    /// The node's log; `None` if there is none or the damage hides it.
+    /// The node's log; `None` if there is none or corruption hides it.
     pub log: Option<LogReport>,
-    /// Everything that makes a start refuse, except for damage that other damage makes unreachable.
+    /// All corruption that would prevent a start, except for what other corruption hides.
     pub damage: Vec<Finding>,
     /// What a start would change or ignore, and what could not be checked.
     pub notes: Vec<Finding>,
@@ -54,35 +54,35 @@ pub struct Report {
 /// The report on the segments.
 #[derive(Debug, Default)]
 pub struct LogReport {
-    /// Segments with entries.
+    /// The number of segments with entries.
     pub segments: u64,
-    /// Prepared segments.
+    /// The number of preallocated segments.
     pub prepared: u64,
-    /// Undamaged entries.
+    /// The number of intact entries.
     pub entries: u64,
     /// Number of terms that wrote them.
     pub terms: u64,
     /// The last entry.
     pub last: EntryId,
-    /// The highest index that is known to be committed: a file says so, or the node is a cluster of its own.
+    /// The highest index known to be committed, either from a file or because this is a single-node cluster.
     pub commit: u64,
-    /// The members in force at the end of the log.
+    /// The membership in effect at the end of the log.
     pub members: Option<MembershipEntry>,
-    /// The node knows newer members, whose entry is not in this log.
+    /// Whether the node knows a newer membership, whose entry is not in this log.
     pub knows_newer: bool,
-    /// The last entry of a damaged log that this one replaces and has not reached yet.
+    /// The vote floor: the last entry of the quarantined log, if this log has not reached it yet.
     pub floor: Option<EntryId>,
-    /// Number of keys after the last entry known to be committed; `None` if an entry is damaged.
+    /// The number of keys after the last entry known to be committed; `None` if an entry is corrupt.
     pub keys: Option<u64>,
-    /// The file and offset where a start would go on writing; `None` if it would begin another segment.
+    /// The file and offset where the node would continue to append; `None` if it would start a new segment.
     pub open: Option<(String, u64)>,
 }
 
-/// The caller's part in an inspection.
+/// The callbacks of an inspection.
 pub struct Caller<'a> {
-    /// Checks the payload of the marks file, whose format storage does not know.
+    /// Checks the payload of the peer watermarks file, whose format is unknown to storage.
     pub marks: &'a dyn Fn(&[u8]) -> Result<()>,
-    /// Called after each file with the number of bytes done and the number of all bytes.
+    /// Called after each file with the bytes checked so far and the total bytes.
     pub progress: &'a dyn Fn(u64, u64),
 }
 
@@ -101,7 +101,7 @@ impl Inspection<'_> {
         self.report.notes.push(Finding { file: file.to_owned(), offset, text: text.into() });
     }
 
-    /// Reports an error as damage to the file that it names, or else to `file`. Each place is reported once.
+    /// Reports an error as corruption in the file that it names, or else in `file`. Each offset is reported only once.
     pub(super) fn damage(&mut self, file: &str, error: Error) {
         let finding = finding(file, error);
         let known = |other: &Finding| other.file == finding.file && other.offset == finding.offset && finding.offset.is_some();
@@ -125,7 +125,7 @@ impl Inspection<'_> {
     }
 }
 
-/// The finding for an error.
+/// Converts an error into a finding.
 fn finding(file: &str, error: Error) -> Finding {
     match error {
         Error::Corrupt { file, offset, reason } => {

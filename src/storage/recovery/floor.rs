@@ -1,5 +1,6 @@
-//! The last entry that a damaged log can have held, which becomes the floor of the node. The result may be too high, and is never too low:
-//! the node has acknowledged everything that its log held.
+//! Computes the vote floor: the last entry that a corrupt log may have held.
+//!
+//! The result may be too high but is never too low, because the node may have acknowledged everything in its log.
 
 use crate::error::Result;
 use crate::raft::{EntryId, HardState};
@@ -11,10 +12,12 @@ use crate::storage::files::{batch, record};
 use crate::storage::recovery::scan::{check_term, header_at, open_listed};
 use crate::storage::recovery::tail;
 
-/// The last entry that the log can have held, never an older one than it did hold. Where batch headers do not tell, this is a bound: the
-/// newest term that this node knows, at the end that the manifest gives, or at as many entries as fit in the file.
+/// Returns an upper bound for the last entry that the log held.
 ///
-/// Errors: the hard state is older than the log, so the node cannot know what it promised.
+/// Batch headers give the exact entry. Where they are unreadable, the bound is the node's current term with the last index in the manifest,
+/// or with as many entries as would fit in the file.
+///
+/// Fails if the hard state is older than the log, because the node then cannot know what it has promised.
 pub(in crate::storage) fn last_held(
     disk: &dyn Disk,
     manifest: &Manifest,
@@ -30,10 +33,10 @@ pub(in crate::storage) fn last_held(
         }
         let found = open_listed(disk, listed, cluster, node).and_then(|segment| end_of(&segment, end.is_some()));
         match (end, found) {
-            // A seal may cut a batch. The last term of the batch is at least that of the last entry before the seal.
+            // A seal can fall inside a batch. The batch's last term is at least that of the last entry before the seal.
             (Some(end), Ok(Some(found))) if found.index >= end => last = last.max(EntryId { index: end, ..found }),
             (Some(end), _) => last = last.max(EntryId { term: hard_state.term, index: end }),
-            // No real log has such an index: the header is damaged, too.
+            // No real log reaches such an index, so this header is corrupt too.
             (None, Ok(Some(found))) if found.index > NUMBER_MAX => untold += listed.length / record::HEADER_BYTES as u64,
             (None, Ok(Some(found))) => last = last.max(found),
             (None, Ok(None)) => {}
@@ -41,23 +44,24 @@ pub(in crate::storage) fn last_held(
         }
     }
     check_term(last, hard_state)?;
-    // Before the first term, a log has no entries: what is damaged is fill.
+    // A log has no entries before the first term, so only fill is corrupt in that case.
     if untold == 0 || hard_state.term == 0 {
         return Ok(last);
     }
-    // The entries that no header tells about follow the greatest known index.
+    // The entries without a readable header follow the highest known index.
     let index = last_index(manifest).max(last.index).saturating_add(untold);
     Ok(EntryId { term: hard_state.term, index: index.min(NUMBER_MAX) })
 }
 
-/// The greatest index in the manifest.
+/// Returns the highest index in the manifest.
 fn last_index(manifest: &Manifest) -> u64 {
     let ends = manifest.segments.iter().filter_map(|listed| listed.state.in_log()).map(|extent| extent.last);
     ends.fold(manifest.base.index, u64::max)
 }
 
-/// The last entry of a segment according to its batch headers; `None` if it has no batch. An error if there may have been another batch
-/// after the last valid one. Below a seal that does not matter, because the manifest says where the segment ends.
+/// Returns the last entry of a segment according to its batch headers, or `None` if it has no batch.
+///
+/// Fails if another batch may have followed the last valid one, unless the segment is sealed: then the manifest says where it ends.
 fn end_of(segment: &Segment, sealed: bool) -> Result<Option<EntryId>> {
     let (mut at, mut last) = (HEADER_BLOCK, None);
     loop {

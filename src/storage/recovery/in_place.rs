@@ -1,5 +1,7 @@
-//! The files that a node overwrites in place: slot files and open segments. A node survives a full disk only if these writes need no new
-//! space, so a start replaces each of them that is copy-on-write by a copy that is not.
+//! Replaces the copy-on-write files among those that a node overwrites in place: slot files and open segments.
+//!
+//! A node survives a full disk only if these writes need no new space. At startup, each such file is therefore replaced by a copy that is
+//! not copy-on-write.
 
 use crate::error::{Error, Result};
 use crate::storage::disk::{Disk, DiskFile};
@@ -9,7 +11,7 @@ use crate::storage::files::segment::{PART, file_name};
 use crate::storage::files::slots;
 use std::io;
 
-/// The `slot_files` and the open segments that are copy-on-write although a copy would not be. Changes nothing.
+/// Returns those `slot_files` and open segments that are copy-on-write, provided that a copy would not be. Changes nothing.
 pub(in crate::storage) fn copy_on_write(disk: &dyn Disk, slot_files: &[&str]) -> Vec<String> {
     // Ignore errors: an empty node has no manifest, and recovery reports a corrupt one.
     let manifest = slots::look(disk, manifest::NAME).and_then(|found| Manifest::decode(&found.payload)).unwrap_or_default();
@@ -17,28 +19,28 @@ pub(in crate::storage) fn copy_on_write(disk: &dyn Disk, slot_files: &[&str]) ->
     slot_files.iter().map(|name| (*name).to_owned()).chain(open).filter(|name| disk.needs_copy(name)).collect()
 }
 
-/// Replaces these files by copies. A power cut leaves the file or its copy, which hold the same bytes. A file that cannot be copied stays.
+/// Replaces these files by copies. A power cut leaves either the file or its identical copy. A file that cannot be copied is left as it is.
 pub(in crate::storage) fn replace(disk: &dyn Disk, names: &[String]) -> Result<()> {
     let (path, mut failure) = (disk.path(), None);
     for name in names {
         let doing = |what: &str| format!("{what} {path}/{name}");
-        // The copy must hold what the disk has, and not what a killed process has left in the cache.
+        // Copy what is on disk, not what a killed process left in the page cache.
         let file = disk.open(name).map_err(Error::io(doing("open")))?;
         file.sync().and_then(|()| file.drop_cache(0)).map_err(Error::io(doing("sync")))?;
         let copied = give_up_for(disk, || copy(disk, &*file, name).map_err(Error::io(doing("copy"))));
-        // The space of the file is free for the next copy once it is closed and its removal is durable.
+        // The old file's space is free for the next copy only once it is closed and its removal is durable.
         drop(file);
         disk.sync_directory().map_err(Error::io(format!("sync directory {path}")))?;
         failure = failure.or(copied.err());
     }
     if let Some(error) = failure {
-        let effect = "the file stays copy-on-write, so this node ends if the disk fills up. The next start tries again";
+        let effect = "the file stays copy-on-write, so this node exits if the disk fills up. The next start tries again";
         log::warn!(target: "copy_on_write", "{error}; {effect}");
     }
     Ok(())
 }
 
-/// Copies the bytes themselves: a copy by the file system would share their blocks.
+/// Copies by reading and writing, because a file system copy would share the blocks.
 fn copy(disk: &dyn Disk, file: &dyn DiskFile, name: &str) -> io::Result<()> {
     let temporary = format!("{name}.tmp");
     let write = || {

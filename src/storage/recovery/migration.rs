@@ -1,11 +1,12 @@
 //! Migrates a data directory of commit 5e1ee27 (the *legacy* format: identity 1, hint 2, manifest 3) to the format of 0.1.0.
 //!
-//! The decoders read both formats, so every mixture of migrated and legacy files is a valid directory, and a power cut may come at any
-//! point. All writes are in place and need no free space. The order:
+//! The decoders read both formats, so any mix of migrated and legacy files is a valid directory, and a power cut is safe at any point. All
+//! writes are in place and need no free space. The steps are:
 //!
 //! 1. [`reserved_key`] looks for a key that cannot be migrated. Nothing has changed yet.
-//! 2. The start writes the identity, as every start does. From then on the legacy program refuses the directory.
-//! 3. [`finish`] rewrites the first sector of each hint, and then the manifest. As long as that is a legacy one, a start repeats this step.
+//! 2. The node writes its identity, as on every start. From then on the legacy binary refuses the directory.
+//! 3. [`finish`] rewrites the first sector of each hint, and then the manifest. Every start repeats this step until the manifest is
+//!    migrated.
 
 use crate::error::{Error, Result};
 use crate::raft::EntryId;
@@ -21,13 +22,15 @@ use crate::storage::recovery::scan::{first_header, open_listed};
 use crate::storage::recovery::walk::{Batch, Visitor, Walk};
 use apexkv_client::text::escape;
 
-/// Bytes of a key that a message shows.
+/// The maximum number of key bytes in an error message.
 const KEY_SHOWN: usize = 64;
 
-/// Why a legacy directory cannot be migrated, if it holds a record of a reserved key. Clients could write such keys then. Now they cannot
-/// read them, and the system would take some for its own: a record of a user turns logins on, even if a later entry deletes it.
+/// Returns an error message if a legacy directory holds a record of a reserved key, and so cannot be migrated.
 ///
-/// Reads the hints, and the segments that have none. Corrupt parts are skipped: recovery reports them.
+/// Legacy clients could write such keys. Clients can no longer read them, and the server would mistake some for its own: a user record
+/// turns authentication on, even if a later entry deletes it.
+///
+/// Reads the hints, and the segments that have none. Corrupt parts are skipped, because recovery reports them.
 pub(in crate::storage) fn reserved_key(disk: &dyn Disk, cluster: u128, manifest: &Manifest) -> Result<Option<String>> {
     let mut search = Search::default();
     for listed in manifest.segments.iter().filter(|listed| !matches!(listed.state, State::Dropped | State::Quarantined)) {
@@ -47,7 +50,7 @@ pub(in crate::storage) fn reserved_key(disk: &dyn Disk, cluster: u128, manifest:
     Ok(None)
 }
 
-/// What was found in the files that were read.
+/// The result of searching files for reserved keys.
 #[derive(Default)]
 struct Search {
     /// The first reserved key.
@@ -100,7 +103,7 @@ impl Visitor for Search {
     }
 }
 
-/// False for a hinted segment that recovery could not read in full.
+/// Returns false for a hinted segment that recovery could not read in full.
 fn is_intact(disk: &dyn Disk, cluster: u128, listed: &Listed) -> Result<bool> {
     let State::Hinted(extent) = listed.state else { return Ok(true) };
     let (seal, last, mut search) = (Some((extent.last, extent.end)), EntryId { term: 0, index: extent.first - 1 }, Search::default());
@@ -112,20 +115,20 @@ fn is_intact(disk: &dyn Disk, cluster: u128, listed: &Listed) -> Result<bool> {
     }
 }
 
-/// Rewrites the hints and the manifest of a directory whose manifest is a legacy one.
+/// Rewrites the hints and the manifest of a directory that still has a legacy manifest.
 pub(in crate::storage) fn finish(writer: &mut LogWriter) -> Result<()> {
     let (path, manifest) = (writer.disk.path(), &mut writer.manifest);
     for listed in manifest.segments.iter().filter(|listed| listed.state.has_hint()) {
         hint::migrate(&*writer.disk, listed.id)?;
     }
-    // Legacy state hashes are void. If every entry since the start of the hash can be applied again, recovery computes them anew.
+    // Legacy state hashes are invalid. Recovery recomputes them if it can replay every entry since the start of the hash.
     let is_needed = |listed: &Listed| matches!(listed.state, State::Hinted(extent) if extent.first <= manifest.decided);
     let mut has_hash = manifest.base_hash.is_known() && !manifest.segments.iter().any(is_needed);
     for listed in &manifest.segments {
         has_hash = has_hash && is_intact(&*writer.disk, writer.cluster, listed)?;
     }
     if !has_hash {
-        // Otherwise recovery would scan the hinted segments for it, and stop at corruption that their hints avoid.
+        // With a known base hash, recovery would scan the hinted segments and stop at corruption that their hints avoid.
         manifest.base_hash = StateHash::UNKNOWN;
     }
     for listed in manifest.segments.iter_mut().filter(|_| has_hash) {

@@ -1,5 +1,6 @@
-//! A start: turns the files of a data directory into the log, the index and the parts for the disk threads. It changes nothing on disk
-//! before it has judged everything that it found.
+//! The startup sequence: turns the files of a data directory into the log, the index and the state of the disk threads.
+//!
+//! It checks everything that it finds before it changes anything on disk.
 
 use crate::error::{Error, Result};
 use crate::raft::{EntryId, HardState, NodeId};
@@ -33,18 +34,18 @@ use crate::storage::recovery::tail::{self, Tail};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// The state of the threads that wait for the disk.
+/// The state of the threads that do blocking disk I/O.
 #[derive(Debug)]
 pub struct Workers {
     /// Writes the log, the hard state and the manifest.
     pub writer: LogWriter,
-    /// Prepares segments.
+    /// Preallocates segments.
     pub preparer: Preparer,
-    /// Makes hints.
+    /// Writes hints.
     pub hinter: Hinter,
     /// Merges and removes files.
     pub merger: Merger,
-    /// Reads all files again, to find damage.
+    /// Rereads all files to find corruption.
     pub scrubber: Scrubber,
 }
 
@@ -53,15 +54,15 @@ pub struct Workers {
 pub struct Opened {
     /// The directory's files.
     pub disk: Arc<dyn Disk>,
-    /// Keeps other processes out. Must live as long as this process may write.
+    /// Keeps other processes out. Must be held as long as this process may write.
     pub lock: Lock,
     /// The identity of this node.
     pub identity: Identity,
-    /// The cluster of this node.
+    /// The bootstrap record of this node's cluster.
     pub founding: Founding,
-    /// This node's place in its cluster, and the core's number for it.
+    /// This node's admission to its cluster, including its Raft node id.
     pub admission: Admission,
-    /// The newest membership that this node has seen, although its log may have lost it.
+    /// The newest membership that this node has seen, even if its log has lost that entry.
     pub seen: MembershipEntry,
     /// Term and vote.
     pub hard_state: HardState,
@@ -69,76 +70,76 @@ pub struct Opened {
     pub log: Log,
     /// Applies entries, for the Raft thread.
     pub applier: Applier,
-    /// The parts for the threads that wait for the disk.
+    /// The state of the threads that do blocking disk I/O.
     pub workers: Workers,
     /// Writes received snapshots.
     pub snapshots: SnapshotMaker,
     /// Reads values, for all threads.
     pub store: Arc<Store>,
-    /// The highest index known to be committed. It is applied. Everything in the log is durable.
+    /// The highest index known to be committed. Entries up to it are applied, and the whole log is durable.
     pub commit: u64,
-    /// The last entry of the log in quarantine, as long as the new log ends before it; otherwise zero.
+    /// The vote floor: the last entry of the quarantined log while the new log ends before it, otherwise zero.
     pub floor: EntryId,
-    /// The damage that the other nodes could not repair yet, if there is any.
+    /// A description of corruption that the other nodes could not repair yet, if any.
     pub damage: Option<String>,
-    /// Whether the state was recovered, too, and not only the log.
+    /// Whether the key-value state was recovered as well as the log.
     pub has_state: bool,
 }
 
-/// A recovered log, or the damage that prevents it.
+/// A recovered log, or the corruption that prevented recovery.
 pub(in crate::storage) type Recovery = std::result::Result<Opened, (Unopened, Error)>;
 
-/// The listed segments, sorted by state.
+/// The segments in the manifest, grouped by state.
 #[derive(Default)]
 pub(in crate::storage) struct Sorted {
     /// Retired segments and data files.
     pub(in crate::storage) files: Vec<ValueFile>,
-    /// Sealed, in log order.
+    /// Sealed segments, in log order.
     pub(in crate::storage) sealed: Vec<(Arc<Segment>, Listed)>,
     /// The open segment that holds batches.
     pub(in crate::storage) tail: Option<Arc<Segment>>,
-    /// Open segments without any write.
+    /// Open segments that were never written to.
     pub(in crate::storage) prepared: VecDeque<Arc<Segment>>,
     /// Open segments that hold nothing but a torn first write.
     pub(in crate::storage) torn: Vec<u32>,
 }
 
-/// What the files say, before recovery changes anything.
+/// The result of reading the files, before recovery changes anything.
 struct Found {
     sorted: Sorted,
     scan: Scan,
-    /// Seals and drops of segments whose last write was interrupted.
+    /// Manifest edits that seal or drop segments with a torn write.
     edits: Vec<Edit>,
-    /// Whether writing goes on in the last segment.
+    /// Whether appending continues in the last segment.
     active: bool,
 }
 
 impl Unopened {
-    /// Recovers the log. A damaged log comes back with the damage that was found, and nothing on disk has changed.
+    /// Recovers the log. If it is corrupt, returns `self` with the corruption, and nothing on disk has changed.
     ///
-    /// Errors: the directory cannot be used whatever other nodes have, or the disk does not answer.
+    /// Fails on I/O errors, and if the directory is unusable whatever the other nodes have.
     pub(in crate::storage) fn recover(self) -> Result<Recovery> {
         if !self.writer.manifest.distrusted || self.is_sole_voter() {
             return self.recover_by(Unopened::read);
         }
-        // A start believes hints instead of reading the segments, so it would miss much of the damage.
-        let reason = "damage was found while this node ran".to_owned();
+        // Recovery trusts hints instead of reading their segments, so it could miss the corruption that was found at run time.
+        let reason = "corruption was found while this node was running".to_owned();
         self.recover_by(|_| Err(Error::Corrupt { file: "the log".to_owned(), offset: 0, reason }))
     }
 
-    /// As `recover`, but opens the log although the manifest notes damage. Values that cannot be read are refused later.
+    /// Like `recover`, but ignores the corruption flag in the manifest. Reads of corrupt values fail later.
     pub(in crate::storage) fn recover_distrusted(self) -> Result<Recovery> {
         self.recover_by(Unopened::read)
     }
 
-    /// Recovers the log without the state: damage to hints or to files outside the log has cost a part of the state. The store then holds
-    /// only the effects of the log, which no client may read.
+    /// Recovers only the log, for when corrupt hints or files outside the log have lost part of the state. The store then holds only the
+    /// effects of the log, and clients must not read it.
     pub(in crate::storage) fn recover_log(self) -> Result<Recovery> {
         self.recover_by(Unopened::read_log)
     }
 
     fn recover_by(mut self, read: impl FnOnce(&mut Unopened) -> Result<Found>) -> Result<Recovery> {
-        // Quarantine would not help against an unlisted segment with a batch: the file stays in the way, and may hold acknowledged entries.
+        // Quarantine cannot resolve an unlisted segment with a batch: the file would remain, and may hold acknowledged entries.
         let unlisted = find_unlisted(&self.writer)?;
         let manifest = self.writer.manifest.clone();
         match read(&mut self) {
@@ -150,7 +151,7 @@ impl Unopened {
         }
     }
 
-    /// Reads the log and nothing else. All of its entries must be whole.
+    /// Reads only the log. All its entries must be intact.
     fn read_log(&mut self) -> Result<Found> {
         let sorted = sort(&self.writer, self.identity.uuid, false)?;
         let (store, &Manifest { base, applied, .. }) = (Arc::new(Store::default()), &self.writer.manifest);
@@ -162,17 +163,17 @@ impl Unopened {
         self.read_tail(sorted, scan)
     }
 
-    /// The newest membership, as far as this node knows without its log.
+    /// Returns the newest membership that this node knows without its log.
     pub(in crate::storage) fn members(&self) -> Arc<Membership> {
         self.writer.manifest.seen(&self.founding).membership
     }
 
-    /// Whether this node is the only voter: then the cluster cannot go on without its log.
+    /// Whether this node is the only voter, in which case the cluster cannot continue without its log.
     pub(in crate::storage) fn is_sole_voter(&self) -> bool {
         self.members().is_sole_voter(self.admission.number)
     }
 
-    /// Reads everything and judges it.
+    /// Reads and checks the log and the state.
     fn read(&mut self) -> Result<Found> {
         let writer = &mut self.writer;
         let mut sorted = sort(writer, self.identity.uuid, true)?;
@@ -190,7 +191,7 @@ impl Unopened {
         let mut edits: Vec<Edit> = sorted.torn.iter().map(|id| Edit::Drop { id: *id }).collect();
         let mut active = false;
         if let Some(segment) = &sorted.tail {
-            match scan.tail(segment)?.expect("a start ends at damage") {
+            match scan.tail(segment)?.expect("recovery stops at corruption") {
                 Tail::Untouched => active = true,
                 Tail::Torn => {
                     edits.push(end_of(scan.segments.back(), segment));
@@ -207,7 +208,7 @@ impl Unopened {
         Ok(Found { sorted, scan, edits, active })
     }
 
-    /// Seals interrupted writes, removes unused files, and puts everything together.
+    /// Seals torn writes, removes unused files, and assembles the result.
     fn assemble(self, found: Found, unlisted: &Unlisted) -> Result<Opened> {
         let Unopened { lock, identity, founding, admission, hard_state, options, mut writer } = self;
         let Found { sorted, scan, edits, active } = found;
@@ -280,9 +281,10 @@ impl Unopened {
     }
 }
 
-/// The newest membership that this node has seen. Entries that were fetched to repair the log may have brought a newer one. The one in the
-/// manifest does not count any more if other entries have been committed in its place: then it was never in force for good. Nor does one
-/// that makes this node, `own`, the only voter, if the log lacks it: only this node could have committed it.
+/// Returns the newest membership that this node has seen. Entries fetched for a repair may contain a newer one than the manifest.
+///
+/// The manifest's membership is discarded if the log lacks its entry and it can never have been committed: either another entry is
+/// committed at its index, or it makes this node (`own`) the only voter, so that only this node could have committed it.
 fn newest_seen(manifest: &Manifest, memberships: &[MembershipEntry], commit: u64, own: NodeId) -> Option<MembershipEntry> {
     let is_lost = |seen: &MembershipEntry| memberships.iter().all(|entry| entry.id != seen.id);
     let is_dead = |seen: &&MembershipEntry| is_lost(seen) && (seen.id.index <= commit || seen.membership.is_sole_voter(own));
@@ -290,8 +292,8 @@ fn newest_seen(manifest: &Manifest, memberships: &[MembershipEntry], commit: u64
     seen.chain(memberships).filter(|entry| !entry.is_first()).max_by_key(|entry| entry.id).cloned()
 }
 
-/// Recovers the log up to the open segment: from hints as far as they can be believed, then from the segments themselves. Also returns how
-/// many hints were believed.
+/// Recovers the log up to the open segment: from hints as long as they are usable, then from the segments. Also returns the number of hints
+/// used.
 pub(in crate::storage) fn scan_sealed(disk: &dyn Disk, cluster: u128, manifest: &Manifest, sorted: &mut Sorted) -> Result<(Scan, usize)> {
     let store = Arc::new(Store::default());
     let Loaded { logs, last_batch } = load_hints(disk, manifest, sorted, &store)?;
@@ -317,9 +319,11 @@ struct Loaded {
     last_batch: u64,
 }
 
-/// Loads the keys of the files outside the log and of the hinted segments at the front of the log: together they are the state at the end
-/// of these segments. If a hint in the log cannot be believed, its segment and all later ones are scanned and get new hints. That is
-/// impossible once a merge has removed the records against which the conditions of these entries were decided.
+/// Loads the keys of the files outside the log and of the hinted segments at the front of the log. Together they are the state at the end
+/// of those segments.
+///
+/// If a hint in the log is unusable, its segment and all later ones are scanned and get new hints. That is impossible once a merge has
+/// removed the records that their conditional writes were evaluated against.
 fn load_hints(disk: &dyn Disk, manifest: &Manifest, sorted: &mut Sorted, store: &Store) -> Result<Loaded> {
     let mut loader = Loader::new(store);
     let mut loaded = Loaded { logs: Vec::new(), last_batch: 0 };
@@ -356,7 +360,7 @@ fn load_hints(disk: &dyn Disk, manifest: &Manifest, sorted: &mut Sorted, store: 
     let rest = sorted.sealed[loaded.logs.len()..].iter().map(|(segment, _)| segment).chain(&sorted.tail);
     let unread = rest.map(|segment| segment.length()).sum();
     if loader.finish(entries_in(unread, &loaded.logs)) {
-        // Reading these hints again takes less memory than keeping the deleted keys. Hints of the log need no second look: all older
+        // Rereading these hints takes less memory than remembering the deleted keys. The log's hints need no second pass, because all older
         // values are loaded before them.
         for file in deleting {
             load::delete(store, &file.hint(disk)?);
@@ -365,14 +369,13 @@ fn load_hints(disk: &dyn Disk, manifest: &Manifest, sorted: &mut Sorted, store: 
     Ok(loaded)
 }
 
-/// Estimates the number of entries in `bytes` of the log from the hinted segments. Hash tables that have this size from the start need not
-/// grow.
+/// Estimates the number of entries in `bytes` of log from the hinted segments, in order to presize the hash tables.
 fn entries_in(bytes: u64, logs: &[HintLog]) -> usize {
     let (entries, taken) = logs.iter().fold((0, 0), |(entries, taken), log| (entries + log.offsets.len() as u64, taken + log.end));
     (bytes.saturating_mul(entries) / taken.max(1)) as usize
 }
 
-/// The edit for a segment with a torn write: a seal after its last valid batch, or a drop if it has none.
+/// Returns the manifest edit for a segment with a torn write: a seal after its last valid batch, or a drop if it has none.
 pub(in crate::storage) fn end_of(scanned: Option<&LogSegment>, segment: &Segment) -> Edit {
     match scanned.filter(|scanned| scanned.segment.id() == segment.id()) {
         Some(scanned) => Edit::Seal { id: segment.id(), extent: scanned.extent() },
@@ -380,12 +383,12 @@ pub(in crate::storage) fn end_of(scanned: Option<&LogSegment>, segment: &Segment
     }
 }
 
-/// Opens all listed segments, syncs the open ones, and sorts them by state. Files outside of the log are left out unless `files` is set.
+/// Opens all listed segments, syncs the open ones, and groups them by state. Includes the files outside the log only if `files` is set.
 fn sort(writer: &LogWriter, node: u128, files: bool) -> Result<Sorted> {
     let mut sorted = Sorted::default();
     let open = |listed: &Listed| -> Result<Arc<Segment>> {
         let mut segment = open_listed(&*writer.disk, listed, writer.cluster, node)?;
-        // An unreadable page of one of these files may have ended the last process, so the maps are not used.
+        // An unreadable page in one of these files may have killed the previous process, so avoid the memory maps.
         if let Some(segment) = Arc::get_mut(&mut segment).filter(|_| writer.manifest.distrusted) {
             segment.avoid_map();
         }
@@ -410,7 +413,7 @@ fn sort(writer: &LogWriter, node: u128, files: bool) -> Result<Sorted> {
             sorted.sealed.push((segment, *listed));
             continue;
         }
-        // A process that was killed before its sync, or whose sync failed, leaves bytes in the cache that are not on the disk. Recovery
+        // A process that was killed before its fsync, or whose fsync failed, leaves bytes in the page cache that are not on disk. Recovery
         // must not rely on them.
         let doing = |what: &str| format!("{what} {}/{}", writer.disk.path(), segment.name());
         segment.file().sync().map_err(Error::io(doing("sync")))?;
@@ -449,8 +452,8 @@ struct Unlisted {
     highest: u32,
 }
 
-/// Finds segments and data files that the manifest does not list: the process died before it could list them. A segment must be listed
-/// before its first batch, so an unlisted segment with a batch is damage.
+/// Finds segments and data files that the manifest does not list, because the process died before it listed them. A segment is always
+/// listed before its first batch, so an unlisted segment with a batch is corruption.
 fn find_unlisted(writer: &LogWriter) -> Result<Unlisted> {
     let names = writer.disk.list().map_err(Error::io(format!("list {}", writer.disk.path())))?;
     let listed = |id| writer.manifest.segments.iter().any(|listed| listed.id == id);
@@ -466,17 +469,19 @@ fn find_unlisted(writer: &LogWriter) -> Result<Unlisted> {
         unlisted.highest = unlisted.highest.max(id);
         match may_be_removed(&*writer.disk, id, writer.cluster)? {
             Ok(()) => unlisted.removable.push(name),
-            Err(reason) => log::warn!(target: "file_unknown", "{name} is left alone, {LEFT_ALONE}: {reason}"),
+            Err(reason) => log::warn!(target: "file_unknown", "{name} is ignored, because {LEFT_ALONE}: {reason}"),
         }
     }
     Ok(unlisted)
 }
 
-/// Why an unlisted segment that cannot be opened is no loss.
+/// Explains why an unlisted segment that cannot be opened is harmless.
 pub(in crate::storage) const LEFT_ALONE: &str = "this node has never listed it and so never written to it";
 
-/// Whether an unlisted segment may be removed because it holds no batch. The inner error says why the segment cannot be opened. Such a file
-/// stays, and it is no loss: a segment leaves the manifest only after its file is gone, so this node has never written to an unlisted one.
+/// Checks that an unlisted segment holds no batch, so that it can be removed.
+///
+/// The inner error says why the segment cannot be opened. Such a file is kept, and no data is lost with it: a segment leaves the manifest
+/// only after its file is gone, so this node has never written to an unlisted one.
 pub(in crate::storage) fn may_be_removed(disk: &dyn Disk, id: u32, cluster: u128) -> Result<std::result::Result<(), String>> {
     let name = file_name(id);
     if id > manifest::ID_MAX {
@@ -487,7 +492,7 @@ pub(in crate::storage) fn may_be_removed(disk: &dyn Disk, id: u32, cluster: u128
         opened => opened?,
     };
     match tail::find_batch(&segment, HEADER_BLOCK)? {
-        Some(at) => Err(storage::corrupt(&name, at, format!("it holds a batch, and {} does not list it", manifest::NAME))),
+        Some(at) => Err(storage::corrupt(&name, at, format!("it holds a batch, but {} does not list it", manifest::NAME))),
         None => Ok(Ok(())),
     }
 }
@@ -501,16 +506,16 @@ pub(in crate::storage) fn check_commit(scan: &Scan, manifest: &Manifest) -> Resu
     Ok(())
 }
 
-/// Removes unused files: dropped segments and then their entries in the manifest, unlisted segments, unnamed hints, and an outdated list of
+/// Removes unused files: dropped segments (and then their manifest entries), unlisted segments, unlisted hints, and an outdated list of
 /// quarantined files.
 fn sweep(writer: &mut LogWriter, unlisted: &[String]) -> Result<()> {
     let names = writer.disk.list().map_err(Error::io(format!("list {}", writer.disk.path())))?;
     let dropped = writer.manifest.segments.iter().filter(|listed| listed.state == State::Dropped);
     let dropped: Vec<String> = dropped.flat_map(|listed| [file_name(listed.id), data_name(listed.id)]).collect();
-    // A hint counts only once the manifest names it.
+    // A hint is valid only once the manifest lists it.
     let hinted = |id| writer.manifest.segments.iter().any(|listed| listed.id == id && listed.state.has_hint());
     let stray = |name: &String| hint::id_of(name).is_some_and(|id| !hinted(id));
-    // The list was removed with the files that it names, but a power cut may have brought it back.
+    // The list was removed together with the quarantined files, but a power cut may have undone that.
     let outdated = |name: &String| name == manifest::ASIDE && writer.manifest.floor == EntryId::default();
     let present = names.iter().filter(|name| dropped.contains(name) || unlisted.contains(name) || stray(name) || outdated(name));
     remove_all(&*writer.disk, &present.map(String::as_str).collect::<Vec<_>>())?;

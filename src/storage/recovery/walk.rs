@@ -1,10 +1,11 @@
-//! The walk over the batches of a segment, for a start ([`super::scan`]), for the survey of a damaged log (`repair`) and for `apexkv check`
-//! (`inspect`). It checks every byte and tells a [`Visitor`] about records and damage. A start ends the walk at the first damage, and the
-//! others let it go on; so all of them find the same damage.
+//! Walks the batches of a segment, checks every byte, and reports records and corruption to a [`Visitor`].
 //!
-//! After damage the walk looks for records only at places that follow from checked bytes: after a whole header, or after a whole record
-//! of the same batch. A header cannot be forged, because clients do not know the segment's seed; but a value may contain bytes that look
-//! like a record.
+//! Recovery ([`super::scan`]), the survey of a corrupt log (`repair`) and `apexkv check` (`inspect`) share this walk, so they all find the
+//! same corruption. Recovery stops at the first one; the others continue.
+//!
+//! After corruption, the walk looks for records only at offsets that follow from verified bytes: after an intact batch header, or after an
+//! intact record of the same batch. A value can contain bytes that look like a record, but clients cannot forge a batch header, because
+//! they do not know the segment's seed.
 
 use crate::error::{Error, Result};
 use crate::raft::EntryId;
@@ -15,50 +16,50 @@ use crate::storage::files::segment::{HEADER_BLOCK, Segment, Window};
 use crate::storage::recovery::tail::{self, Tail};
 use std::ops::ControlFlow::{self, Break, Continue};
 
-/// Receives everything that a walk finds, in the order of the file. An error ends the walk.
+/// Receives everything that a walk finds, in file order. Returning an error stops the walk.
 pub(in crate::storage) trait Visitor {
-    /// The record of the next entry is at `at`. `None` if its payload is damaged.
+    /// Reports the next entry, whose record is at offset `at`. `record` is `None` if its payload is corrupt.
     fn entry(&mut self, id: EntryId, at: u64, record: Option<&[u8]>) -> Result<()>;
 
-    /// The next entries, up to the one before `next`, are lost. The first of them was at `at` or later.
+    /// Reports that the entries before `next` that were not yet visited are lost. The first of them was at offset `at` or later.
     fn lost(&mut self, next: u64, at: u64) -> Result<()>;
 
-    /// The end of a batch with a valid header, whose CRC is `crc`. Its last records may lie after the seal.
+    /// Reports the end of a batch with a valid header, whose CRC is `crc`. Its last records may lie past the seal.
     fn batch(&mut self, header: &BatchHeader, crc: u32, found: Batch) -> Result<()>;
 
-    /// Damage to the segment.
+    /// Reports corruption in the segment.
     fn damage(&mut self, damage: Error) -> Result<()>;
 }
 
 /// What a walk found out about a batch.
 pub(in crate::storage) struct Batch {
-    /// The start of the next batch, or the seal.
+    /// The offset of the next batch, or of the seal.
     pub(in crate::storage) end: u64,
-    /// Whether the records do not match their CRC.
+    /// Whether the records fail their CRC.
     pub(in crate::storage) damaged: bool,
 }
 
-/// The start of the next batch, or the end of the walk.
+/// The offset of the next batch, or the result of the walk.
 type Step = ControlFlow<Option<Tail>, u64>;
 
 /// A walk over one segment.
 pub(in crate::storage) struct Walk<'a> {
     pub(in crate::storage) segment: &'a Segment,
     pub(in crate::storage) cluster: u128,
-    /// The last entry and the end of a sealed segment.
+    /// The last index and the end offset, if the segment is sealed.
     pub(in crate::storage) seal: Option<(u64, u64)>,
     /// The last entry found so far.
     pub(in crate::storage) last: EntryId,
-    /// The number of the last batch found so far. At first it is one of an earlier segment.
+    /// The sequence number of the last batch found so far; initially that of an earlier segment's batch.
     pub(in crate::storage) sequence: u64,
-    /// The CRC that the next batch must repeat; `None` if damage hides it.
+    /// The CRC that the next batch must chain to; `None` if corruption hides it.
     pub(in crate::storage) previous: Option<u32>,
 }
 
 impl Walk<'_> {
-    /// Reads the whole segment. Says what follows the last batch; `None` if that is damage that may have held more entries.
+    /// Reads the whole segment. Returns what follows the last batch, or `None` if that is corruption that may hide more entries.
     ///
-    /// Errors: the visitor's, those of the disk, and [`Error::Corrupt`] if whole batches contradict each other or the seal.
+    /// Fails on errors of the visitor or the disk, and with [`Error::Corrupt`] if intact batches contradict each other or the seal.
     pub(in crate::storage) fn run(mut self, visitor: &mut impl Visitor) -> Result<Option<Tail>> {
         let segment = self.segment;
         let limit = self.seal.map_or(segment.length(), |(_, offset)| offset);
@@ -86,7 +87,7 @@ impl Walk<'_> {
         crate::storage::corrupt(self.segment.name(), at, reason)
     }
 
-    /// Whether a valid header was written for this place and does not contradict itself.
+    /// Whether a header with a valid CRC was written for this segment and offset, and is consistent in itself.
     fn belongs(&self, at: u64, header: &BatchHeader) -> bool {
         let BatchHeader { sequence, body, first_index, last_index, commit, .. } = *header;
         let numbers = [sequence, first_index].iter().all(|number| (1..=NUMBER_MAX).contains(number)) && last_index <= NUMBER_MAX;
@@ -97,11 +98,11 @@ impl Walk<'_> {
         place && numbers && fits && inside && commit <= last_index
     }
 
-    /// Checks a batch. Returns the start of the next one, or the torn write that ends an open segment.
+    /// Checks a batch. Returns the offset of the next one, or the torn write that ends an open segment.
     fn batch(&mut self, window: &mut Window<'_>, at: u64, header: &BatchHeader, crc: u32, visitor: &mut impl Visitor) -> Result<Step> {
         self.follow(at, header, visitor)?;
         let (start, end) = (at + HEADER_BYTES, at + HEADER_BYTES + u64::from(header.body));
-        // The CRC of a batch that the seal cuts covers more than the records that count.
+        // If the seal falls inside the batch, its CRC also covers discarded records, so a mismatch is not corruption by itself.
         let cut = self.seal.filter(|(_, offset)| *offset < end);
         let matches = crc32fast::hash(window.get(start, u64::from(header.body))?) == header.body_crc;
         let damaged = cut.is_none() && !matches;
@@ -148,10 +149,10 @@ impl Walk<'_> {
         Ok(())
     }
 
-    /// Judges bytes that are no whole batch. Returns what follows the last batch of an open segment; `None` after damage. Everything below
-    /// a seal was durable, so there it is always damage.
+    /// Classifies bytes that are not an intact batch. Returns what follows the last batch of an open segment, or `None` after corruption.
+    /// Everything before a seal was durable, so bad bytes there are always corruption.
     fn judge(&self, at: u64, header: Option<&BatchHeader>, visitor: &mut impl Visitor) -> Result<Option<Tail>> {
-        let what = if header.is_some() { "the records of this batch do not match their CRC" } else { "this is no batch header" };
+        let what = if header.is_some() { "the records of this batch do not match their CRC" } else { "there is no valid batch header here" };
         let judged = match self.seal {
             Some((_, offset)) => Err(self.corrupt(at, format!("{what}, but the segment was sealed at {offset}"))),
             None => tail::judge(self.segment, at, header),
@@ -162,8 +163,8 @@ impl Walk<'_> {
         }
     }
 
-    /// Reads the records from `at` up to `stop` for the entries up to `last`, as long as one record leads to the next. Returns the end of
-    /// the last one. `whole` says whether the batch header before them is undamaged; otherwise anything may follow.
+    /// Reads the records between `at` and `stop`, up to the entry `last`, as long as each record leads to the next. Returns the end offset
+    /// of the last one read. Unless `header_intact` is set, the batch header is corrupt and any bytes may follow it.
     fn records(
         &mut self,
         window: &mut Window<'_>,
@@ -192,12 +193,12 @@ impl Walk<'_> {
             };
             match found {
                 Err(BadRecord::Unknown) => {
-                    let what = "a record that this program does not know: start a newer apexkv";
+                    let what = "a record that this version does not know: start a newer apexkv";
                     return Err(Error::Directory(format!("{} holds at offset {at} {what}", self.segment.name())));
                 }
                 Ok((id, sound)) if id.index == self.last.index + 1 && id.term >= self.last.term.max(1) => {
                     if !sound {
-                        visitor.damage(self.corrupt(at, format!("the payload of entry {id} is not what was written")))?;
+                        visitor.damage(self.corrupt(at, format!("the payload of entry {id} is corrupt")))?;
                     }
                     visitor.entry(id, at, sound.then_some(bytes))?;
                     self.last = id;
@@ -217,7 +218,7 @@ impl Walk<'_> {
         Ok(at)
     }
 
-    /// Handles bytes at `at` that are no batch header.
+    /// Handles bytes at `at` that are not a batch header.
     fn gap(&mut self, window: &mut Window<'_>, at: u64, visitor: &mut impl Visitor) -> Result<Step> {
         if let Some(tail) = self.judge(at, None, visitor)? {
             return Ok(Break(Some(tail)));
@@ -225,7 +226,7 @@ impl Walk<'_> {
         let (stop, last) = match (self.find(window, at + ALIGNMENT)?, self.seal) {
             (Some((next, header)), _) => (next, header.first_index - 1),
             (None, Some((last, offset))) => (offset, last),
-            // Records never equal the fill. So if only fill follows, the damaged header was that of an empty closing batch.
+            // Records never equal the fill. If only fill follows, the corrupt header therefore belonged to an empty closing batch.
             (None, None) => return Ok(Break(self.segment.is_fill_from(at + HEADER_BYTES)?.then_some(Tail::Untouched))),
         };
         if last.saturating_sub(self.last.index) > (stop - at) / record::HEADER_BYTES as u64 {
@@ -237,7 +238,7 @@ impl Walk<'_> {
         Ok(Continue(stop))
     }
 
-    /// The next valid header at or after `from`.
+    /// Returns the next valid header at or after `from`.
     fn find(&self, window: &mut Window<'_>, mut from: u64) -> Result<Option<(u64, BatchHeader)>> {
         let limit = self.seal.map_or(u64::MAX, |(_, offset)| offset);
         while let Some(at) = tail::find_batch(self.segment, from)?.filter(|at| *at < limit) {
@@ -250,7 +251,7 @@ impl Walk<'_> {
         Ok(None)
     }
 
-    /// Tells the visitor that the entries up to the one before `next` are lost, if there are any.
+    /// Reports the entries before `next` that were not visited, if any, as lost.
     fn lose(&mut self, next: u64, at: u64, visitor: &mut impl Visitor) -> Result<()> {
         if self.last.index + 1 >= next {
             return Ok(());

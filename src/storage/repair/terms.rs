@@ -1,8 +1,8 @@
-//! The known terms of a damaged log: which term wrote which entries. Pure.
+//! The known terms of a corrupt log: which term wrote which entries. No I/O.
 //!
-//! In one term one leader writes, and it only appends. So all logs with an entry of that term agree with the leader's log, and with each
-//! other, up to the last entry of the term that both hold. Therefore a hole before an entry of term t can be filled from any log that has
-//! an entry of term t at the same index or later, committed or not.
+//! This is Raft's log matching property. A term has one leader, which only appends, so all logs with an entry of that term agree up to the
+//! last such entry that they share. A hole before an entry of term t can therefore be filled from any log that has an entry of term t at
+//! the hole's index or later, committed or not.
 
 use crate::raft::EntryId;
 
@@ -14,7 +14,7 @@ struct Run {
     last: u64,
 }
 
-/// The known terms of a log. Terms and indexes rise.
+/// The known terms of a log, in ascending order of term and index.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Terms {
     runs: Vec<Run>,
@@ -42,13 +42,14 @@ impl Terms {
         true
     }
 
-    /// The term of the first known entry at `index` or later. A log with an entry of that term there has the right entry at `index`.
+    /// Returns the term of the first known entry at or after `index`. Any log with an entry of that term at or after `index` has the right
+    /// entry at `index`.
     pub(super) fn next_term(&self, index: u64) -> Option<u64> {
         self.runs.get(self.runs.partition_point(|run| run.last < index)).map(|run| run.term)
     }
 
-    /// The terms of known entries at `index` or later, rising, at most `most`: the nearest ones and the newest. Each of them can prove the
-    /// entry at `index`, so more terms find a helpful log more often.
+    /// Returns up to `max` terms of known entries at or after `index`, in ascending order: the nearest ones and the newest. Any of them
+    /// identifies the entry at `index`, so more terms make it likelier that another log matches.
     pub(super) fn proofs(&self, index: u64, most: usize) -> Vec<u64> {
         let later = &self.runs[self.runs.partition_point(|run| run.last < index)..];
         let mut terms: Vec<u64> = later.iter().map(|run| run.term).take(most).collect();
@@ -58,7 +59,7 @@ impl Terms {
         terms
     }
 
-    /// The lowest and the highest possible term of the entry at `index`.
+    /// Returns the lowest and the highest possible term of the entry at `index`.
     pub(super) fn bounds(&self, index: u64) -> (u64, u64) {
         let at = self.runs.partition_point(|run| run.last < index);
         let lowest = match self.runs.get(at) {
@@ -68,12 +69,12 @@ impl Terms {
         (lowest, self.runs.get(at).map_or(u64::MAX, |run| run.term))
     }
 
-    /// The index of the last known entry of this term; 0 if there is none.
+    /// Returns the index of the last known entry of this term, or 0 if there is none.
     pub(super) fn last_of(&self, term: u64) -> u64 {
         self.runs.iter().find(|run| run.term == term).map_or(0, |run| run.last)
     }
 
-    /// The highest possible index of an entry of this term in a log that ends at the index `end`; 0 if the log can have no such entry.
+    /// Returns the highest possible index of an entry of this term in a log that ends at `end`, or 0 if it can have no such entry.
     pub(super) fn bound_of(&self, term: u64, end: u64) -> u64 {
         let after = self.runs.partition_point(|run| run.term <= term);
         let bound = self.runs.get(after).map_or(end, |next| next.first - 1);
@@ -81,7 +82,7 @@ impl Terms {
         if before.is_some_and(|before| before.term < term && before.last >= bound) { 0 } else { bound }
     }
 
-    /// The newest known entry.
+    /// Returns the newest known entry.
     pub(super) fn newest(&self) -> EntryId {
         self.runs.last().map_or(EntryId::default(), |run| EntryId { term: run.term, index: run.last })
     }

@@ -1,4 +1,4 @@
-//! Tests of the replacement of copy-on-write files at a start.
+//! Tests of replacing copy-on-write files at startup.
 
 use super::crashes::policies;
 use super::*;
@@ -57,7 +57,7 @@ fn a_full_disk_costs_the_reserve_and_then_only_the_copy() {
     for copies in [2, 0] {
         device.set_free_bytes(Some(0));
         device.record();
-        replace(&*device.boot(), &FILES.map(str::to_owned)).expect("a start goes on");
+        replace(&*device.boot(), &FILES.map(str::to_owned)).expect("startup continues");
         let renames = device.recorded().into_iter().filter(|done| done.kind == OperationKind::Rename);
         assert_eq!(renames.count(), copies);
         assert!(device.list().expect("listed").iter().all(|name| name != "reserve" && !name.ends_with(".tmp")));
@@ -65,7 +65,7 @@ fn a_full_disk_costs_the_reserve_and_then_only_the_copy() {
     assert_whole(&device, &contents, "on a full disk");
 }
 
-/// A disk on which every file is copy-on-write. It notes the targets of renames.
+/// A disk on which every file is copy-on-write. It records the targets of renames.
 #[derive(Debug)]
 struct CopyOnWrite(Arc<dyn Disk>, parking_lot::Mutex<Vec<String>>);
 

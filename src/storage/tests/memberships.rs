@@ -1,4 +1,4 @@
-//! Which memberships a node knows after a crash, after its log was compacted, and after it was admitted to a running cluster.
+//! Tests of the memberships that a node knows after a crash, after log compaction, and after joining a running cluster.
 
 use super::*;
 use crate::raft::NodeId;
@@ -11,7 +11,7 @@ use crate::storage::tests::repair::founded_as_one_of_three;
 
 const CHANGE: EntryId = EntryId { term: 1, index: 4 };
 
-/// A log of a few entries, the last of which is a membership that is not written yet.
+/// Returns a log of a few entries, the last of which is a membership that is not written yet.
 fn changing(device: &SimulatedDisk) -> Result<Engine> {
     let mut engine = Engine::open(device.boot())?;
     engine.set_term(1)?;
@@ -32,10 +32,10 @@ fn a_membership_is_noted_before_its_entry_can_be_durable() {
         drop(engine);
         device.clear_faults();
         device.crash(if nth % 2 == 0 { &CrashPolicy::KeepAll } else { &CrashPolicy::Random });
-        let seen = Directory::open(device.boot(), ID).and_then(|directory| directory.seen()).expect("sound");
+        let seen = Directory::open(device.boot(), ID).and_then(|directory| directory.seen()).expect("intact");
         let engine = Engine::open(device.boot()).expect("reopened");
-        let newest = engine.log.memberships().last().expect("one is in force");
-        assert!(newest.id <= seen.id, "operation {nth}: {} stands in the log, {} was noted", newest.id, seen.id);
+        let newest = engine.log.memberships().last().expect("one is in effect");
+        assert!(newest.id <= seen.id, "operation {nth}: {} is in the log, {} is in the manifest", newest.id, seen.id);
         if done {
             assert_eq!((newest, &seen), (&members(3, CHANGE), &members(3, CHANGE)));
             return;
@@ -105,7 +105,8 @@ fn an_empty_node_becomes_the_member_that_a_committed_membership_names() {
     assert_eq!(Directory::open(device.boot(), ID).expect("opened").admission().map(|admission| admission.removed), Some(removed));
 }
 
-/// The log of one of three founders. Its last entry, which is not written yet, makes this node the only voter beside some learners.
+/// Returns the log of one of three initial members. Its last entry, which is not written yet, leaves this node as the only voter, with
+/// `learners` learners.
 fn left_with(learners: usize, device: &SimulatedDisk) -> Engine {
     founded_as_one_of_three(device);
     let mut engine = Engine::open(device.boot()).expect("opened");
@@ -138,12 +139,12 @@ fn a_node_that_has_outlived_the_other_founders_starts_in_spite_of_a_damaged_valu
 fn a_node_counts_on_the_others_if_the_entry_that_removed_them_was_lost() {
     let device = SimulatedDisk::new(1);
     let mut engine = left_with(0, &device);
-    assert!(engine.run_job().expect("written"), "the note is written before the entry");
+    assert!(engine.run_job().expect("written"), "the manifest is written before the entry");
     drop(engine);
     device.crash(&CrashPolicy::LoseAll);
-    let seen = || Directory::open(device.boot(), ID).and_then(|directory| directory.seen()).expect("sound");
+    let seen = || Directory::open(device.boot(), ID).and_then(|directory| directory.seen()).expect("intact");
     assert_eq!(seen().id, CHANGE);
-    let mut engine = Engine::open(device.boot()).expect("whole");
+    let mut engine = Engine::open(device.boot()).expect("intact");
     engine.writer.run(Job::Distrust).expect("noted");
     drop(engine);
     device.crash(&CrashPolicy::LoseAll);
@@ -163,7 +164,7 @@ fn the_only_voter_asks_learners_for_lost_entries_and_refuses_if_entries_do_not_h
         let (name, record) = (tail.segment.name().to_owned(), u64::from(tail.offsets[1]));
         drop(engine);
         device.crash(&CrashPolicy::LoseAll);
-        // Without the last segment, nothing says how far the log went.
+        // Without the last segment, the end of the log is unknown.
         if is_whole { device.delete(&name) } else { device.rot(&name, record + 9, 1) }.expect("it is there");
         match start(&device) {
             Ok(Attempt::Damaged(damaged)) if !is_whole => assert!(damaged.obstacle().is_none() && !damaged.wanted().is_empty()),

@@ -1,4 +1,4 @@
-//! Tests of the migration of data directories that the real programs of commit 5e1ee27 have written.
+//! Tests of migrating data directories that were written by the real binaries of commit 5e1ee27.
 
 use super::crashes::policies;
 use super::*;
@@ -22,13 +22,13 @@ fn device(name: &str, number: usize) -> Arc<SimulatedDisk> {
 fn open(device: &SimulatedDisk, number: usize) -> Result<Engine> {
     let directory = Directory::open(device.boot(), &fixtures::legacy_id(number))?;
     let Attempt::Opened(opened) = directory.open_log(&Options { segment_bytes: 1 << 20, reserve_bytes: 1 << 20 })? else {
-        panic!("node {number} takes its log for corrupt")
+        panic!("node {number} considers its log corrupt")
     };
     assert_eq!(opened.admission.number, NodeId(number as u32));
     Ok(Engine::of(*opened))
 }
 
-/// The last entry, term and vote, the keys and the state hash after all entries.
+/// Returns the last entry, the hard state, the contents and the state hash after applying all entries.
 fn state(mut engine: Engine) -> (EntryId, HardState, Contents, StateHash) {
     engine.apply();
     (engine.last(), engine.hard_state, engine.contents(), engine.applier.hash())
@@ -38,12 +38,12 @@ fn look(device: &SimulatedDisk) -> Inspected {
     inspect(device.boot(), &Caller { marks: &crate::peers::members::marks::check, progress: &|_, _| {} }).expect("inspected")
 }
 
-/// The node of a cluster with the longest log.
+/// Returns the node with the longest log in a cluster.
 fn leader(name: &str, count: usize) -> usize {
     (1..=count).max_by_key(|number| look(&device(name, *number)).report.log.expect("a log").last).expect("a node")
 }
 
-/// Asserts that a power cut leaves only the versions of 0.1.0, so that this release can open the directory, too.
+/// Asserts that only the format versions of 0.1.0 are left after a power cut, so that 0.1.0 can open the directory too.
 fn assert_migrated(device: &SimulatedDisk, what: &str) {
     device.crash(&CrashPolicy::LoseAll);
     let version = |name: &str| slots::look(&*device.boot(), name).expect("readable").payload[0];
@@ -94,7 +94,7 @@ fn the_state_hash_is_that_of_a_node_that_applies_the_whole_log_or_is_unknown() {
 
 #[test]
 fn a_power_cut_a_kill_or_a_failed_sync_at_any_operation_loses_nothing() {
-    // The first keeps its hints, the second computes its state hash again.
+    // The first keeps its hints; the second recomputes its state hash.
     for (name, count) in [("compacted", 3), ("restored", 1)] {
         let number = leader(name, count);
         let device = device(name, number);
@@ -149,7 +149,7 @@ fn a_torn_write_is_sealed_off_and_a_corrupt_hint_is_not_made_valid() {
     let seed = u64::from_le_bytes(*torn.durable(&name).expect("it is there")[60..68].as_array().expect("eight bytes"));
     assert!(fill::is_fill(seed, end, &torn.durable(&name).expect("it is there")[end as usize..]));
     torn.overwrite(&name, end.next_multiple_of(512) + 512, &[7; 512]).expect("it is there");
-    // The hint of the data file that the restore has made.
+    // The hint of the data file that the restore wrote.
     torn.rot("00000001.hint", 112, 1).expect("it is there");
     let rotten = torn.durable("00000001.hint").expect("it is there");
     assert!(state(open(&torn, 1).expect("migrated")).2 == fixtures::legacy_keys("restored"));
@@ -162,7 +162,7 @@ fn corruption_in_a_hinted_segment_costs_only_the_state_hash() {
     let device = device("whole", number);
     assert!(device.durable("00000001.hint").is_ok());
     device.rot("00000001.log", 4096 + 200, 1).expect("it is there");
-    let mut engine = open(&device, number).expect("the legacy program starts on this directory, too");
+    let mut engine = open(&device, number).expect("the legacy binary starts on this directory, too");
     engine.apply();
     assert_eq!(engine.applier.hash(), StateHash::UNKNOWN);
     assert!(engine.store.keys() as usize >= fixtures::legacy_keys("whole").len());

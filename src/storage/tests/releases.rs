@@ -1,9 +1,9 @@
-//! Data directories that releases have written. Every later release must open them, so they never change.
+//! Tests that open data directories written by past releases. Every later release must open them, so the fixtures never change.
 
 use super::*;
 use crate::storage::tests::merges::SMALL;
 
-/// Entries with all kinds of records and all operations. The last ones change the state no more.
+/// Returns the entries in the fixture, which cover all kinds of records and all operations.
 fn entries() -> Vec<Vec<u8>> {
     let mut entries = vec![sealed(EntryId { term: 1, index: 1 }, Kind::NoOp, &[])];
     let membership = members(1, EntryId { term: 1, index: 2 }).membership;

@@ -1,5 +1,5 @@
-//! Tests of repair: records from other nodes restore the same log, whatever was damaged and whenever the power fails. A hole that no term
-//! proves is not filled.
+//! Tests of repair: records from other nodes restore the same log, whatever is corrupt and whenever the power fails. A hole whose entries
+//! no term identifies is not filled.
 
 use super::*;
 use crate::runtime::sample;
@@ -12,7 +12,7 @@ use rand_chacha::ChaCha8Rng;
 
 const SMALL: u64 = 12 << 10;
 
-/// A member of a cluster of three; its log has sealed segments, one that a conflict cut short, and a tail.
+/// A member of a three-node cluster. Its log has sealed segments, a segment truncated by a conflict, and an open segment.
 struct Member {
     image: DiskImage,
     records: Vec<Vec<u8>>,
@@ -25,7 +25,7 @@ struct Member {
 enum Hints {
     None,
     Made,
-    /// A merge has run, so hints cannot be made again.
+    /// A merge has run, so the hints cannot be rebuilt.
     Needed,
 }
 
@@ -39,7 +39,7 @@ pub(super) fn founded_as_one_of_three(device: &SimulatedDisk) {
     let mut directory = Directory::open(device.boot(), ID).expect("opened");
     let member = |id: &str, uuid| FoundingMember { id: id.into(), uuid };
     let members = vec![member(ID, directory.identity().uuid), member("localhost:8002", 2), member("localhost:8003", 3)];
-    directory.found(&Founding { cluster: 0xC1, members }).expect("founded");
+    directory.found(&Founding { cluster: 0xC1, members }).expect("bootstrapped");
     drop(directory);
     device.kill();
 }
@@ -90,7 +90,7 @@ fn member(closed: bool, hints: Hints) -> Member {
         engine.flush().expect("closed");
     }
     if hints == Hints::Made {
-        // Otherwise a start believes the hints, and damage shows only in a later read.
+        // Otherwise recovery trusts the hints, and the corruption shows only in a later read.
         engine.writer.run(Job::Distrust).expect("remembered");
     }
     let ends = engine.log.segments.iter().map(|held| (held.segment.name().to_owned(), held.end)).collect();
@@ -108,12 +108,12 @@ impl Member {
     }
 
     fn first(&self) -> u64 {
-        record::parse(&self.records[0]).expect("sound").0.id.index
+        record::parse(&self.records[0]).expect("valid").0.id.index
     }
 
-    /// The answer of an undamaged node with the same log.
+    /// Returns the response of an intact node with the same log.
     fn give(&self, wanted: &Wanted) -> Found {
-        let id = |record: &Vec<u8>| record::parse(record).expect("sound").0.id;
+        let id = |record: &Vec<u8>| record::parse(record).expect("valid").0.id;
         let is_proved = |id: &EntryId| wanted.terms.contains(&id.term) || id.index <= wanted.commit;
         let proved = self.records.iter().map(id).filter(is_proved).map(|id| id.index).max().unwrap_or(0);
         if wanted.first < self.first() {
@@ -133,11 +133,11 @@ impl Member {
         }
     }
 
-    /// Checks that the log is the same as before the damage, and that the node can go on.
+    /// Checks that the log is the same as before the corruption, and that the node can continue.
     fn check(&self, device: &SimulatedDisk, what: &str) {
         device.kill();
         let mut engine = Engine::open_with(device.boot(), SMALL).unwrap_or_else(|error| panic!("{what}: {error}"));
-        assert_eq!(engine.log.last(), record::parse(self.records.last().expect("some")).expect("sound").0.id, "{what}");
+        assert_eq!(engine.log.last(), record::parse(self.records.last().expect("some")).expect("valid").0.id, "{what}");
         assert!(engine.records() == self.records, "{what}: other records");
         engine.commit = engine.last().index;
         engine.apply_to(engine.commit);
@@ -154,7 +154,7 @@ fn attempt(device: &SimulatedDisk) -> Result<Attempt> {
     Directory::open(device.boot(), ID)?.open_log(&options())
 }
 
-/// Repairs the log if possible; false if there is an obstacle.
+/// Repairs the log if possible. Returns false if there is an obstacle.
 fn try_repair(member: &Member, device: &SimulatedDisk, what: &str) -> bool {
     let mut damaged = match attempt(device).unwrap_or_else(|error| panic!("{what}: {error}")) {
         Attempt::Opened(_) => return true,
@@ -166,7 +166,7 @@ fn try_repair(member: &Member, device: &SimulatedDisk, what: &str) -> bool {
     member.fill(&mut damaged);
     match damaged.repair().unwrap_or_else(|error| panic!("{what}: {error}")) {
         Attempt::Opened(_) => true,
-        Attempt::Damaged(damaged) => panic!("{what}: repaired, and damaged again: {}, {:?}", damaged.cause(), damaged.wanted()),
+        Attempt::Damaged(damaged) => panic!("{what}: repaired, but corrupt again: {}, {:?}", damaged.cause(), damaged.wanted()),
     }
 }
 
@@ -178,7 +178,7 @@ fn any_flipped_bit_is_repaired_if_a_later_entry_proves_the_lost_one() {
         assert!(member.ends.len() >= 4, "{:?}", member.ends);
         let mut obstacles = 0;
         for (number, (name, end)) in member.ends.iter().enumerate() {
-            // Each of the cases takes another third of the similar bytes.
+            // Each case samples a different third of the similar bytes.
             let sampled = |offset: &u64| *offset < 80 || *end - *offset < 200 || offset % 3 == closed as u64 + hints as u64;
             for offset in sample::one_in(8, seed, (0..*end).filter(|offset| is_worth_flipping(*offset, *end) && sampled(offset))) {
                 let what = format!("closed {closed}, {name} at {offset} of {end}");
@@ -204,8 +204,8 @@ fn missing_cut_and_unreadable_files_are_repaired_if_entries_follow() {
     for (number, (name, end)) in member.ends.iter().enumerate() {
         let damages: [(&str, Damage<'_>); 4] = [
             ("missing", &|device| device.delete(name).expect("deleted")),
-            ("empty", &|device| device.truncate(name, 0).expect("cut")),
-            ("cut", &|device| device.truncate(name, HEADER_BLOCK + 700).expect("cut")),
+            ("empty", &|device| device.truncate(name, 0).expect("truncated")),
+            ("truncated", &|device| device.truncate(name, HEADER_BLOCK + 700).expect("truncated")),
             ("overwritten", &|device| device.overwrite(name, HEADER_BLOCK, &vec![7; (*end - HEADER_BLOCK) as usize]).expect("overwritten")),
         ];
         for (how, damage) in damages {
@@ -228,7 +228,7 @@ fn hints_that_cannot_be_made_again_are_kept_with_the_repaired_segment() {
         for (number, (name, end)) in member.ends.iter().enumerate() {
             let device = member.device();
             if distrusted {
-                let mut engine = Engine::open_with(device.boot(), SMALL).expect("whole");
+                let mut engine = Engine::open_with(device.boot(), SMALL).expect("intact");
                 engine.writer.run(Job::Distrust).expect("remembered");
                 drop(engine);
                 device.kill();
@@ -259,7 +259,7 @@ fn several_damages_at_once_are_repaired_together_and_an_alarm_without_damage_is_
     assert!(try_repair(&member, &device, "everywhere"));
     member.check(&device, "everywhere");
     let device = member.device();
-    let Attempt::Damaged(damaged) = attempt(&device).expect("looked at") else { panic!("it is distrusted") };
+    let Attempt::Damaged(damaged) = attempt(&device).expect("surveyed") else { panic!("it is marked corrupt") };
     assert!(damaged.is_complete() && damaged.wanted().is_empty());
     assert!(matches!(damaged.repair().expect("nothing to do"), Attempt::Opened(_)));
     member.check(&device, "a false alarm");
@@ -276,7 +276,7 @@ fn a_power_cut_at_any_operation_of_a_repair_leaves_a_repaired_log_or_a_repairabl
             device.overwrite(name, *end - 500, &[9; 300]).expect("overwritten");
         }
         device.delete(&member.ends[1].0).expect("deleted");
-        let Attempt::Damaged(mut damaged) = attempt(&device).expect("looked at") else { panic!("it is damaged") };
+        let Attempt::Damaged(mut damaged) = attempt(&device).expect("surveyed") else { panic!("it is corrupt") };
         device.power_off_at(nth);
         let filled = damaged.wanted().into_iter().try_for_each(|wanted| match member.give(&wanted) {
             Found::Records(records) => damaged.take(&wanted, &records).map(drop),
@@ -303,7 +303,7 @@ fn a_power_cut_at_any_operation_of_a_repair_leaves_a_repaired_log_or_a_repairabl
 fn a_write_that_was_interrupted_stays_torn_beside_damage_that_is_repaired() {
     let member = member(true, Hints::None);
     let device = member.device();
-    let mut engine = Engine::open_with(device.boot(), SMALL).expect("whole");
+    let mut engine = Engine::open_with(device.boot(), SMALL).expect("intact");
     engine.set(b"torn", &[7; 600]).expect("staged");
     let place =
         |held: &crate::storage::log::segment::LogSegment| (held.segment.name().to_owned(), u64::from(held.offsets[held.offsets.len() - 1]));
@@ -315,8 +315,8 @@ fn a_write_that_was_interrupted_stays_torn_beside_damage_that_is_repaired() {
     device.clear_faults();
     device.crash(&CrashPolicy::TearAt { name, offset: start.next_multiple_of(512) });
     device.overwrite(&member.ends[1].0, HEADER_BLOCK + 200, &[1; 50]).expect("overwritten");
-    assert!(try_repair(&member, &device, "torn and damaged"));
-    member.check(&device, "torn and damaged");
+    assert!(try_repair(&member, &device, "torn and corrupt"));
+    member.check(&device, "torn and corrupt");
 }
 
 #[test]
@@ -325,7 +325,7 @@ fn what_a_damaged_log_still_holds_it_gives_and_what_it_cannot_prove_it_does_not(
     let device = member.device();
     let (name, end) = &member.ends[1];
     device.overwrite(name, HEADER_BLOCK + 100, &vec![9; (end - HEADER_BLOCK - 100) as usize]).expect("overwritten");
-    let Attempt::Damaged(damaged) = attempt(&device).expect("looked at") else { panic!("it is damaged") };
+    let Attempt::Damaged(damaged) = attempt(&device).expect("surveyed") else { panic!("it is corrupt") };
     let lost = damaged.wanted();
     let last = member.first() + member.records.len() as u64 - 1;
     let newest = damaged.last().expect("its end is known");
@@ -341,7 +341,7 @@ fn what_a_damaged_log_still_holds_it_gives_and_what_it_cannot_prove_it_does_not(
     let other = |first, last, term| damaged.look(&Wanted { first, last, terms: vec![term], commit: 0 }).expect("read");
     assert_eq!(other(last, last + 5, newest.term + 1), Found::Missing { through: last + 5, why: Missing::Other }, "a newer term");
     assert_eq!(other(last + 1, last + 2, newest.term), Found::Missing { through: last + 2, why: Missing::Other }, "after the end");
-    assert_eq!(other(last, last, 1), Found::Missing { through: last, why: Missing::Other }, "another term stands there");
+    assert_eq!(other(last, last, 1), Found::Missing { through: last, why: Missing::Other }, "a different term");
 }
 
 #[test]
@@ -349,7 +349,7 @@ fn records_that_cannot_be_the_lost_ones_are_refused() {
     let member = member(true, Hints::None);
     let device = member.device();
     device.overwrite(&member.ends[0].0, HEADER_BLOCK + 100, &[9; 900]).expect("overwritten");
-    let Attempt::Damaged(mut damaged) = attempt(&device).expect("looked at") else { panic!("it is damaged") };
+    let Attempt::Damaged(mut damaged) = attempt(&device).expect("surveyed") else { panic!("it is corrupt") };
     let wanted = damaged.wanted()[0].clone();
     let right = member.records[(wanted.first - member.first()) as usize].clone();
     let with = |id: EntryId| sealed_operation(id, &Operation::Set { key: b"k", value: b"v" });
@@ -366,7 +366,7 @@ fn records_that_cannot_be_the_lost_ones_are_refused() {
         assert!(matches!(damaged.take(&wanted, &records), Err(Error::Protocol(_))));
     }
     assert_eq!(damaged.wanted()[0], wanted);
-    // A wrong record of a possible term is found by the CRC of its batch.
+    // A wrong record with a plausible term is caught by the CRC of its batch.
     let forged: Vec<u8> = (wanted.first..=wanted.last).flat_map(|index| with(EntryId { term: 1, index })).collect();
     damaged.take(&wanted, &forged).expect("each is well formed");
     let others: Vec<Wanted> = damaged.wanted();
@@ -382,7 +382,7 @@ fn records_that_cannot_be_the_lost_ones_are_refused() {
 fn a_sector_that_cannot_be_read_is_repaired_wherever_it_is_also_where_nothing_was_written() {
     let member = member(true, Hints::None);
     let device = member.device();
-    let mut engine = Engine::open_with(device.boot(), SMALL).expect("whole");
+    let mut engine = Engine::open_with(device.boot(), SMALL).expect("intact");
     let prepared = engine.preparer.prepare(0).expect("made");
     engine.writer.run(Job::List(prepared)).expect("listed");
     drop(engine);
@@ -450,9 +450,9 @@ fn new_damage_after_interrupted_repairs_is_repaired() {
     }
 }
 
-/// The damaged log. A start that believed the hints and missed the damage is told about it.
+/// Returns the corrupt log. If recovery trusted the hints and missed the corruption, marks the files as corrupt and returns `None`.
 fn distrusted(device: &SimulatedDisk) -> Option<Box<Damaged>> {
-    match attempt(device).expect("the directory is sound") {
+    match attempt(device).expect("the directory is usable") {
         Attempt::Damaged(damaged) => Some(damaged),
         Attempt::Opened(mut opened) => {
             opened.workers.writer.run(Job::Distrust).expect("remembered");
@@ -477,8 +477,8 @@ fn a_full_disk_is_repaired_in_the_space_of_the_reserve() {
             for (name, _) in &member.ends {
                 device.overwrite(name, HEADER_BLOCK + 40, &[0; 600]).expect("overwritten");
             }
-            let Attempt::Damaged(mut damaged) = attempt(&device).expect("looked at") else { panic!("it is damaged") };
-            // A repair needs room only for temporary files; slot files are preallocated.
+            let Attempt::Damaged(mut damaged) = attempt(&device).expect("surveyed") else { panic!("it is corrupt") };
+            // A repair needs space only for temporary files; slot files are preallocated.
             let effect = Effect::Fail(rustix::io::Errno::NOSPC);
             device.inject(Fault { kind: Some(kind), name: ".tmp".to_owned(), nth, lasting: false, effect });
             let filled = damaged.wanted().into_iter().try_for_each(|wanted| match member.give(&wanted) {
@@ -489,7 +489,7 @@ fn a_full_disk_is_repaired_in_the_space_of_the_reserve() {
             let what = format!("{kind:?} {nth}, reserve {reserve}");
             match repaired {
                 Ok(Attempt::Opened(_)) => {}
-                Ok(Attempt::Damaged(_)) => panic!("{what}: repaired, and damaged again"),
+                Ok(Attempt::Damaged(_)) => panic!("{what}: repaired, but corrupt again"),
                 Err(error) => assert!(!reserve && matches!(error, Error::Io { .. }), "{what}: {error}"),
             }
             device.clear_faults();
@@ -517,9 +517,9 @@ fn a_segment_of_a_newer_program_is_no_damage() {
 }
 
 fn damaged(device: &SimulatedDisk) -> Box<Damaged> {
-    match attempt(device).expect("looked at") {
+    match attempt(device).expect("surveyed") {
         Attempt::Damaged(damaged) => damaged,
-        Attempt::Opened(_) => panic!("the damage was not noticed"),
+        Attempt::Opened(_) => panic!("the corruption was not noticed"),
     }
 }
 
@@ -527,7 +527,7 @@ fn damaged(device: &SimulatedDisk) -> Box<Damaged> {
 fn a_node_with_a_damaged_value_outside_its_log_serves_all_others() {
     let member = member(true, Hints::Needed);
     let device = member.device();
-    let mut engine = Engine::open_with(device.boot(), SMALL).expect("whole");
+    let mut engine = Engine::open_with(device.boot(), SMALL).expect("intact");
     engine.writer.run(Job::Distrust).expect("remembered");
     let merged = engine.store.scan(b"", b"", usize::MAX, usize::MAX, false).entries;
     let (lost, located) = merged.into_iter().find(|(_, located)| located.segment.name().ends_with(".data")).expect("a merge has run");
@@ -537,7 +537,7 @@ fn a_node_with_a_damaged_value_outside_its_log_serves_all_others() {
     device.make_unreadable(&name, sector).expect("there");
     let damaged = damaged(&device);
     assert!(damaged.has_log() && !damaged.is_complete());
-    let Attempt::Opened(opened) = damaged.open_log().expect("the log is whole") else { panic!("no entry is lost") };
+    let Attempt::Opened(opened) = damaged.open_log().expect("the log is intact") else { panic!("no entry is lost") };
     assert!(opened.has_state && opened.damage.as_ref().is_some_and(|text| text.contains(&name)), "{:?}", opened.damage);
     let page = opened.store.scan(b"", b"", usize::MAX, usize::MAX, false);
     assert_eq!(page.entries.len(), member.contents.len());
@@ -554,7 +554,7 @@ fn an_entry_lost_between_the_survey_and_the_opening_of_a_log_begins_the_repair_a
     let member = member(true, Hints::Needed);
     let device = member.device();
     device.rot(&member.ends[0].0.replace(".log", ".hint"), 100, 1).expect("rotted");
-    let Attempt::Opened(opened) = damaged(&device).open_log().expect("the log is whole") else { panic!("no entry is lost") };
+    let Attempt::Opened(opened) = damaged(&device).open_log().expect("the log is intact") else { panic!("no entry is lost") };
     assert_eq!((opened.has_state, opened.log.last().index), (false, member.first() + member.records.len() as u64 - 1));
     drop(opened);
     device.kill();

@@ -1,10 +1,13 @@
-//! Disks whose content changes without the node's doing: bits flip, writes are lost or hit the wrong sector, a disk is wiped or replaced
-//! by an old copy. Unless a plan harms all disks, only a minority is damaged at a time, so the others hold a good copy of all committed
-//! entries. A repaired node counts as undamaged.
+//! Faults that change the content of a disk: flipped bits, lost or misdirected writes, a wiped disk, or a restored old copy.
 //!
-//! The node itself must notice flipped bits and misdirected writes. A wiped node must learn from the others that it may not take part. A
-//! node that has lost promises cannot know that: its peers must convict it. Only peers that counted such a promise have the evidence. So
-//! the node meets those peers first; without any it stays down. Nothing that it says may count. A convicted node stays down.
+//! Unless the plan corrupts all disks, only a minority is corrupt at a time, so the other nodes hold a good copy of every committed entry.
+//! A repaired node counts as intact.
+//!
+//! * A node must detect flipped bits and misdirected writes by itself.
+//! * A wiped node must learn from its peers that it may not take part.
+//! * A rolled-back node, which has lost votes or acknowledged entries, cannot detect that. Only peers that counted one of these promises
+//!   (the *witnesses*) can. The simulator therefore lets it connect only to witnesses, and keeps it down if there is none. None of its
+//!   messages may take effect, and once it is rejected it stays down.
 
 use apexkv::peers::members::founding::{Answer, EmptyNode, Step};
 use apexkv::peers::members::identity::{Refusal, judge};
@@ -18,15 +21,15 @@ use crate::simulation::plan::{Death, Fault, MILLISECOND, Time};
 use crate::simulation::world::node::{Found, name_of, number_of, standing};
 use crate::simulation::world::{What, World};
 
-/// An empty node asks for its cluster again after this time.
+/// The interval at which an empty node retries its bootstrap requests.
 const ASK_AGAIN: Time = 200 * MILLISECOND;
 
-/// A node that restarted without something that it had promised, and the peers that can convict it.
+/// A node that restarted without something that it had promised, and the peers that can detect this.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RolledBack {
-    /// The first life without the promise.
+    /// The first incarnation without the promise.
     since: u64,
-    /// Peers with evidence at that restart, and the lives in which they have it.
+    /// The peers that had evidence at that restart, each with the incarnation that has it.
     witnesses: Vec<(usize, u64)>,
 }
 
@@ -37,7 +40,7 @@ impl World {
             return;
         }
         match fault {
-            // Without a sound majority no peer may have the evidence.
+            // Without an intact majority, it is possible that no peer has the evidence.
             Fault::Restore { .. } | Fault::Wipe { .. } | Fault::LoseWrite { .. } if self.plan.harms_all => {}
             Fault::Rot { node, pick } => self.rot(node, pick),
             Fault::Decay { node, pick } => self.decay(node, pick),
@@ -74,7 +77,7 @@ impl World {
         self.schedule(self.now + down, What::Start(node));
     }
 
-    /// One of a disk's files, with its durable content.
+    /// Picks one of a disk's files, and returns its name and durable content.
     fn some_file(&self, node: usize, pick: u64) -> Option<(String, Vec<u8>)> {
         let disk = &self.members[node].disk;
         let mut names = disk.list().unwrap_or_default();
@@ -89,7 +92,7 @@ impl World {
         let Some((name, content)) = self.some_file(node, pick) else { return };
         self.members[node].harm.hits(&name);
         let length = content.len() as u64;
-        // Slots and headers stand at the front, and most of a large file is never read.
+        // Slots and headers are at the start of a file, and most of a large file is never read.
         let reach = if pick & 1 << 20 == 0 { length } else { length.min(8192) };
         let _ = self.members[node].disk.rot(&name, (pick >> 24) % reach, 1 << (pick >> 21 & 7));
     }
@@ -100,12 +103,12 @@ impl World {
         let mut names = disk.list().unwrap_or_default();
         names.retain(|name| name.starts_with(|first: char| first.is_ascii_digit()));
         if self.members[node].harm.is_aside() {
-            // The older files are in quarantine, where damage has no effect.
+            // The older files are quarantined, so corrupting them has no effect.
             names.drain(..names.len().saturating_sub(3));
         }
         let Some(name) = names.get((pick % names.len().max(1) as u64) as usize).cloned() else { return };
         let Ok(content) = disk.durable(&name) else { return };
-        // Most files are full; in others only the first part was written.
+        // Most files are full, but in the others only the first part is written.
         let reach = if pick & 1 << 20 == 0 { content.len() } else { content.len().min(12 << 10) } as u64;
         if reach > 0 {
             self.members[node].harm.hits(&name);
@@ -124,7 +127,7 @@ impl World {
         let _ = self.members[node].disk.overwrite(&name, to as u64, &source[from..from + bytes]);
     }
 
-    /// Puts a sector back to its content at the time of the copy, as if all later writes were lost.
+    /// Reverts a sector to its content in the disk copy, as if all later writes to it were lost.
     fn lose_write(&mut self, node: usize, pick: u64) {
         // A copy from before a wipe is a copy of another disk.
         let member = &self.members[node];
@@ -146,7 +149,7 @@ impl World {
 
     // ---- a wiped node ----
 
-    /// An empty node starts and asks for its cluster. No peer may count it, and it must neither found nor join a cluster.
+    /// Starts a wiped node, which tries to bootstrap. Every peer must refuse it, and it must neither bootstrap nor join a cluster.
     pub(crate) fn join(&mut self, node: usize) {
         let disk = self.members[node].disk.clone();
         let identity = match Directory::open(disk.boot(), &name_of(node)) {
@@ -182,9 +185,9 @@ impl World {
         }
     }
 
-    // ---- a node that forgot ----
+    // ---- a rolled-back node ----
 
-    /// Whether a node has lost promises, after a start on a disk that may be too old.
+    /// Whether a node that started on a possibly stale disk has lost promises.
     pub(crate) fn has_forgotten(&mut self, node: usize, found: &Found) -> bool {
         let member = &mut self.members[node];
         let older = std::mem::take(&mut member.older);
@@ -195,7 +198,7 @@ impl World {
         forgot
     }
 
-    /// Finds the peers that can convict a node that lost promises. Without any the node stays down.
+    /// Finds the peers that can detect that a node was rolled back. If there are none, the node stays down.
     pub(crate) fn look_for_witnesses(&mut self, node: usize) {
         self.counts.forgot += 1;
         let founding = self.founding.clone();
@@ -220,7 +223,7 @@ impl World {
         }
     }
 
-    /// Whether two nodes must not meet, because one of them lost promises and the other has no evidence.
+    /// Whether two nodes must not connect, because one of them was rolled back and the other has no evidence of it.
     pub(crate) fn lacks_evidence(&self, one: usize, other: usize) -> bool {
         let lacks = |forgetful: usize, peer: usize| {
             let life = self.members[peer].process.as_ref().map(|process| process.life);
@@ -230,19 +233,19 @@ impl World {
         lacks(one, other) || lacks(other, one)
     }
 
-    /// A node has accepted a peer. The peer must not have lost promises.
+    /// Checks that a peer whose handshake was accepted has not been rolled back.
     pub(crate) fn check_belief(&self, believer: usize, peer: usize) {
         let rolled_back = &self.members[peer].rolled_back;
-        assert!(rolled_back.is_none(), "{believer} believes {peer}, which forgot what it had promised: {rolled_back:?}");
+        assert!(rolled_back.is_none(), "{believer} accepts {peer}, which was rolled back: {rolled_back:?}");
     }
 
-    /// A message has arrived. Its sender must not have lost promises.
+    /// Checks that the sender of a delivered message has not been rolled back.
     pub(crate) fn check_words(&self, from: usize, life: u64) {
         let forgot = self.members[from].rolled_back.as_ref().is_some_and(|rolled_back| life >= rolled_back.since);
-        assert!(!forgot, "words of {from} count, which forgot what it had promised");
+        assert!(!forgot, "a message of {from} is delivered although it was rolled back");
     }
 
-    /// A peer was refused. Only a damaged peer may be refused, or for a moment one whose newer message overtook its hello.
+    /// Records that a peer was refused. Only a corrupt peer may be refused, or briefly one whose hello was overtaken by a newer message.
     pub(crate) fn note_refusal(&mut self, peer: usize, refusal: &Refusal) {
         self.counts.refusals += 1;
         let passing = matches!(refusal, Refusal::RolledBack { .. } | Refusal::OldCopy { .. });
@@ -252,14 +255,14 @@ impl World {
         }
     }
 
-    /// Takes a node out of service whose disk is not its own newest one.
+    /// Takes a node with a wiped or stale disk out of service.
     fn convict(&mut self, node: usize) {
         self.counts.convicted += 1;
         self.die(node, Death::Kill, None);
         self.members[node].gone = true;
     }
 
-    /// Ends the nodes that lost promises and that no peer has convicted yet.
+    /// Stops the rolled-back nodes that no peer has rejected yet.
     pub(crate) fn end_the_forgetful(&mut self) {
         for node in 0..self.members.len() {
             if self.members[node].rolled_back.is_some() {
@@ -276,7 +279,7 @@ mod tests {
     use crate::simulation::plan::{Healed, Plan, SECOND};
     use crate::simulation::runs::{Report, run};
 
-    /// Runs three nodes. These faults hit the second one only.
+    /// Runs three nodes with these faults, which hit only the second node.
     fn hit(faults: &[(Time, Fault)]) -> Report {
         let plan = (0..).map(Plan::of).find(|plan| plan.nodes == 3 && plan.sync.1 < 5 * MILLISECOND && plan.silent_loss == 0);
         let plan = Plan { time: 5 * SECOND, healed: Healed::All, faults: faults.to_vec(), ..plan.expect("every third seed is like this") };

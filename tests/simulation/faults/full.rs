@@ -1,13 +1,13 @@
-//! Full disks: no node has any room left, while leaders die, old leaders return, and the power fails. Any majority must serve reads.
+//! Full disks: every disk is full while leaders die, old leaders return, and the power fails. Any majority must still serve reads.
 
 use crate::simulation::plan::{Death, MILLISECOND, SECOND, Time};
 use crate::simulation::runs::{agree, wait_for};
 use crate::simulation::world::{What, World};
 
-/// For ever, as far as a run goes.
+/// A time that no run reaches.
 pub(crate) const ALWAYS: Time = Time::MAX / 2;
 
-/// Fills all disks, lets some mishaps happen, and makes room again. All nodes must be sound and have the same log.
+/// Fills all disks, injects some faults, and frees the space again. All nodes must be intact and have the same log beforehand.
 pub(crate) fn endure_full_disks(world: &mut World) {
     fill(world);
     for _ in 0..world.random.between((1, 3)) {
@@ -24,10 +24,10 @@ pub(crate) fn endure_full_disks(world: &mut World) {
         expect_reads(world, 0);
     }
     (0..world.plan.nodes).for_each(|node| world.make_room(node));
-    wait_for(world, world.now, "does not agree once there is room", |world| agree(world, 0));
+    wait_for(world, world.now, "does not agree once there is space", |world| agree(world, 0));
 }
 
-/// From here on no disk has room.
+/// Makes all disks full.
 pub(crate) fn fill(world: &mut World) {
     for member in &mut world.members {
         member.full_until = ALWAYS;
@@ -35,7 +35,7 @@ pub(crate) fn fill(world: &mut World) {
     }
 }
 
-/// Clients write for a moment, and little at a time: entries that only one node has must fit what is left on the others.
+/// Lets clients write a little for a moment. Entries that only one node has must fit in the space left on the others.
 fn write(world: &mut World) {
     (world.plan.value_bytes, world.plan.batch, world.plan.depth) = ((8, 100), 2, 2);
     let time = world.random.between((10 * MILLISECOND, 300 * MILLISECOND));
@@ -44,8 +44,8 @@ fn write(world: &mut World) {
     world.quiet = true;
 }
 
-/// A new leader writes entries that reach no other node, at least its no-op, and dies. Another node takes over, and then the old leader
-/// returns. Returns the new leader.
+/// Makes a new leader write entries (at least its no-op) that reach no other node, and kills it. Another node takes over, and then the old
+/// leader returns. Returns the final leader.
 pub(crate) fn replace_leader(world: &mut World) -> usize {
     let Some(first) = world.leader().filter(|_| world.plan.nodes > 2) else { return 0 };
     world.die(first, Death::Kill, Some(SECOND));
@@ -65,7 +65,7 @@ pub(crate) fn replace_leader(world: &mut World) -> usize {
     world.leader().unwrap_or(0)
 }
 
-/// The power fails for all nodes while they write.
+/// Cuts the power of all nodes while they write.
 pub(crate) fn interrupt_writes(world: &mut World) {
     write(world);
     for node in 0..world.plan.nodes {
@@ -75,7 +75,7 @@ pub(crate) fn interrupt_writes(world: &mut World) {
     world.run_until(world.now + 50 * MILLISECOND);
 }
 
-/// Cuts off as many nodes as a majority can do without, from `first` on.
+/// Isolates the largest possible minority, starting at `first`, and expects the rest to serve reads.
 pub(crate) fn expect_reads_without(world: &mut World, first: usize) {
     let nodes = world.plan.nodes;
     let apart = (0..nodes - world.plan.majority()).fold(0, |mask, more| mask | 1 << ((first + more) % nodes));
@@ -83,8 +83,10 @@ pub(crate) fn expect_reads_without(world: &mut World, first: usize) {
     expect_reads(world, apart);
 }
 
-/// Waits until the nodes that are not cut off serve reads. Expects nothing if some of them lack clients' operations that another one has:
-/// their disks may have no room for these. `schedules.rs` tests with segments of a real size that there is enough.
+/// Waits until the nodes that are not isolated serve reads.
+///
+/// Expects nothing if one of them lacks client operations that another has, because its disk may have no space for them. `schedules.rs`
+/// tests with real segment sizes that there is enough.
 fn expect_reads(world: &mut World, apart: u64) {
     let here: Vec<usize> = (0..world.plan.nodes).filter(|node| apart >> node & 1 == 0).collect();
     if !world.oracle.lack_operations(&here) {
@@ -93,7 +95,7 @@ fn expect_reads(world: &mut World, apart: u64) {
     }
 }
 
-/// Whether a node leads the newest term of all that are not cut off, with a state that may be read.
+/// Whether one of the nodes that are not isolated leads in their highest term and can serve reads.
 pub(crate) fn serves_reads(world: &World, apart: u64) -> bool {
     let here = world.members.iter().enumerate().filter(|(node, _)| apart >> node & 1 == 0);
     let replicas: Vec<_> = here.filter_map(|(_, member)| member.process.as_ref()).map(|process| &process.replica).collect();

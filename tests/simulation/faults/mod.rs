@@ -1,9 +1,9 @@
-//! Injects faults, and ends all of them when the cluster is healed.
+//! Injects faults, and clears them all when the cluster is healed.
 //!
-//! | module | what is in it |
+//! | module | contents |
 //! |---|---|
-//! | `damage` | disks that rot, are mixed up, wiped or put back to an old copy; which peers can convict their nodes |
-//! | `full` | no disk has room, and leaders die |
+//! | `corruption` | bit rot, misdirected and lost writes, wiped and rolled-back disks, and which peers can detect them |
+//! | `full` | all disks are full while leaders die |
 
 pub(crate) mod damage;
 pub(crate) mod full;
@@ -15,7 +15,7 @@ use crate::simulation::plan::{Death, Fault, LEADER, MILLISECOND, Time};
 use crate::simulation::world::node::position_of;
 use crate::simulation::world::{What, World};
 
-/// Longest latency in a healed network: thirty messages fit the shortest election timeout.
+/// The maximum latency of a healed network. Thirty messages fit in the shortest election timeout.
 const HEALED_LATENCY_MAX: Time = 5 * MILLISECOND;
 
 impl World {
@@ -49,7 +49,7 @@ impl World {
         }
     }
 
-    /// The node that leads the highest term.
+    /// Returns the leader with the highest term.
     pub(crate) fn leader(&self) -> Option<usize> {
         let cores = self.members.iter().filter_map(|member| member.process.as_ref()).map(|process| process.replica.node());
         let leader = cores.filter(|core| core.is_leader()).max_by_key(|core| core.term());
@@ -85,7 +85,7 @@ impl World {
         }
     }
 
-    /// From now on only these nodes are cut off. All connections break, because those that waited for an end of a cut would wait for ever.
+    /// Isolates exactly the nodes in the mask. Resets all connections, because those that wait for a partition to end would wait forever.
     pub(crate) fn cut_off(&mut self, nodes: u64) {
         self.network.heal(|node| nodes >> node & 1 == 1);
         self.reset_where(|_, _| true);
@@ -133,7 +133,7 @@ impl World {
         }
     }
 
-    /// The operator asks a process to stop.
+    /// Asks a process to shut down gracefully.
     fn ask_to_stop(&mut self, node: usize, down: Time) {
         let now = self.now;
         if let Some(process) = &mut self.members[node].process {
@@ -153,7 +153,7 @@ impl World {
         }
     }
 
-    /// Ends all faults. Only the nodes for which `keep` is true stay cut off.
+    /// Clears all faults. Only the nodes for which `keep` is true stay isolated.
     pub(crate) fn heal(&mut self, keep: impl Fn(usize) -> bool) {
         self.end_the_forgetful();
         self.network.heal(&keep);
@@ -177,8 +177,7 @@ impl World {
         }
     }
 
-    /// Makes the network faster than the election timeouts. Clients send as much as before, which may be more than small appends can
-    /// carry.
+    /// Makes the network faster than the election timeouts. Clients keep their rate, which may be more than small appends can carry.
     fn calm_down(&mut self) {
         let plan = &mut self.plan;
         plan.silent_loss = 0;

@@ -1,4 +1,4 @@
-//! What clients ask and are told: each answer must follow from the committed commands, at its place in their order.
+//! Checks replies to clients: each must follow from the committed commands, at its position in their order.
 
 use apexkv::replica::outcome::Outcome;
 use apexkv::storage::index::applier::Effect;
@@ -7,7 +7,7 @@ use crate::simulation::oracles::Oracle;
 use crate::simulation::world::operations::{Action, Learned, Operation, key_bytes, writer_of};
 
 impl Oracle {
-    /// A client is about to send an operation. Returns its number.
+    /// Records that a client is about to send an operation, and returns its number.
     pub(crate) fn invoke(&mut self, key: u64, action: Action, value_bytes: u64) -> usize {
         self.clock += 1;
         let operation = Operation {
@@ -31,7 +31,7 @@ impl Oracle {
         assert!(before.is_none(), "{:?} is answered a second time", self.operations[number]);
     }
 
-    /// A write was answered. Returns the version of the key that the client knows now.
+    /// Checks the reply to a write. Returns the version of the key that the client now knows.
     pub(crate) fn answered(&mut self, number: usize, outcome: &Outcome) -> Option<u64> {
         let operation = self.operations[number].clone();
         let effect = match outcome {
@@ -70,10 +70,10 @@ impl Oracle {
         Some(known)
     }
 
-    /// A read saw the state after the entry at `position`.
+    /// Checks a read that saw the state after the entry at `position`.
     pub(crate) fn read(&mut self, number: usize, position: u64, version: u64) {
         let operation = &self.operations[number];
-        assert!(position >= operation.floor, "{operation:?} reads at {position}, behind an answer that relied on {}", operation.floor);
+        assert!(position >= operation.floor, "{operation:?} reads at {position}, although an earlier reply relied on {}", operation.floor);
         assert!(position <= self.commit(), "{operation:?} reads at {position} with {} committed", self.commit());
         let expected = self.model.version_at(&key_bytes(operation.key), position);
         assert!(version == expected, "{operation:?} reads version {version} at {position}, the model says {expected}");
@@ -83,12 +83,12 @@ impl Oracle {
 
     fn complete(&mut self, number: usize, position: u64) {
         let operation = &self.operations[number];
-        assert!(position > operation.floor, "{operation:?} stands at {position}, not behind {}", operation.floor);
+        assert!(position > operation.floor, "{operation:?} is at {position}, not after {}", operation.floor);
         self.high_water = self.high_water.max(position);
         self.acknowledged = self.acknowledged.max(position);
     }
 
-    /// The value of a read has arrived: it must consist of the written bytes.
+    /// Checks that a read returned exactly the bytes that were written.
     pub(crate) fn read_bytes(&mut self, read: usize, value: &[u8]) {
         let key = key_bytes(self.operations[read].key);
         let Some((_, Learned::Found { version, writer })) = &mut self.operations[read].learned else {
@@ -99,7 +99,7 @@ impl Oracle {
         assert!(value == expected, "version {version} reads {} bytes that were not written", value.len());
     }
 
-    /// A page has named a version without its value.
+    /// Records a read from a keys-only scan, which returns a version without its value.
     pub(crate) fn read_version(&mut self, read: usize) {
         if let Some((_, Learned::Found { version, .. })) = self.operations[read].learned {
             let writer = Some(writer_of(self.model.value(&key_bytes(self.operations[read].key), version).0));

@@ -1,21 +1,23 @@
-//! The clients' history for the linearizability checker. The oracle checks answers with its inside knowledge. The checker knows only
-//! calls, answers and their order, and so it also tests the oracle.
+//! Builds the clients' history for the linearizability checker.
+//!
+//! The oracle checks replies with inside knowledge of the nodes. The checker sees only calls, replies and their order, so it also tests the
+//! oracle.
 
 use apexkv_chaos::linearizability::{Answer, Call, History, Operation as Recorded, Returned, Verdict, check_within};
 
 use crate::simulation::world::World;
 use crate::simulation::world::operations::{Action, Learned, Operation, Pair, key_bytes};
 
-/// Most steps for each key. A history of some thousand operations takes about one step per operation. A hundred times as many leave room
+/// The checker's step limit per key. A history of a few thousand operations takes about one step per operation; a hundred times that allows
 /// for writes with an unknown outcome.
 const STEPS_MAX: u64 = 200_000;
 
-/// The number of the writing operation stands for a value: the oracle has compared all bytes.
+/// Represents a value by the number of the operation that wrote it. The oracle has already compared the bytes.
 fn name_of_value(number: u64) -> Vec<u8> {
     number.to_le_bytes().to_vec()
 }
 
-/// What the checker learns of an operation. A transaction becomes an operation on each of its keys.
+/// Converts an operation for the checker. A transaction becomes one operation on each of its keys.
 fn recorded(number: usize, operation: &Operation) -> Vec<Recorded> {
     let value = name_of_value(number as u64);
     let of_pair = |pair: Pair| {
@@ -57,7 +59,7 @@ fn recorded(number: usize, operation: &Operation) -> Vec<Recorded> {
     vec![Recorded { process: number as u32, key: key_bytes(operation.key).to_vec(), invoked: operation.invoked, call, returned }]
 }
 
-/// The history of these operations. Reads without an answer say nothing.
+/// Returns the history of these operations. Omits refused operations, and reads without a reply.
 pub(crate) fn history(operations: &[Operation]) -> History {
     let numbered = operations.iter().enumerate();
     let telling = numbered.filter(|(_, operation)| match operation.learned {
@@ -86,7 +88,7 @@ impl World {
     /// Checks the whole history. Undecided histories are counted.
     pub(crate) fn judge_history(&mut self) {
         let mut history = history(&self.oracle.operations);
-        // A value that ends looks like a removal by a client that got no answer.
+        // To the checker, an expiry is a delete that got no reply.
         for (key, writer) in &self.oracle.ended {
             let invoked = self.oracle.operations[*writer].invoked;
             history.push(Recorded { process: u32::MAX, key: key.clone(), invoked, call: Call::Delete, returned: None });

@@ -1,4 +1,4 @@
-//! What must hold of time: no value ends early, and no state is older than its node says.
+//! Invariants of time: no value expires early, and no node's state is staler than the node reports.
 
 use std::collections::BTreeMap;
 
@@ -8,12 +8,12 @@ use crate::simulation::oracles::Oracle;
 use crate::simulation::plan::{Fault, MILLISECOND, Plan, Time};
 use crate::simulation::world::World;
 
-/// The deadlines that servers have computed.
+/// The expiry times that servers have computed.
 #[derive(Debug, Default)]
 pub(crate) struct Lives {
-    /// The earliest moment at which each deadline may be over.
+    /// For each expiry time, the earliest simulated time at which it may have passed.
     over: BTreeMap<u64, Time>,
-    /// The speed of the fastest clock in thousandths.
+    /// The speed of the fastest clock, in thousandths.
     fastest: u64,
 }
 
@@ -23,7 +23,7 @@ impl Lives {
         Lives { over: BTreeMap::new(), fastest: speeds.max().unwrap_or(0).max(1000) }
     }
 
-    /// At `now`, a value with this deadline is to live for `life` milliseconds.
+    /// Records that a TTL of `ttl` milliseconds was turned into this deadline at `now`.
     pub(crate) fn give(&mut self, now: Time, deadline: u64, life: u64) {
         let over = now + life * MILLISECOND * 1000 / self.fastest;
         self.over.entry(deadline).and_modify(|earlier| *earlier = over.min(*earlier)).or_insert(over);
@@ -34,14 +34,14 @@ impl Lives {
         self.over.contains_key(&deadline)
     }
 
-    /// Whether a value with this deadline may be gone at `now`.
+    /// Whether a value with this deadline may have expired at `now`.
     pub(crate) fn may_be_over(&self, deadline: u64, now: Time) -> bool {
         self.over.get(&deadline).is_some_and(|over| *over <= now)
     }
 }
 
 impl Oracle {
-    /// The last entry that leaders up to this term had committed at a moment.
+    /// Returns the last index that leaders up to this term had committed by the time `at`.
     fn committed_by(&self, at: Time, term: u64) -> u64 {
         let then = self.committed_at.partition_point(|committed| *committed <= at);
         self.committed_in[..then].iter().rposition(|leader| *leader <= term).map_or(0, |position| position as u64 + 1)
@@ -49,7 +49,7 @@ impl Oracle {
 }
 
 impl World {
-    /// Asks each node how old its state is, as a PEEK does.
+    /// Checks the staleness that each node would report for a PEEK.
     pub(crate) fn peek(&mut self) {
         let clock = self.now / MILLISECOND;
         for (node, member) in self.members.iter().enumerate() {
@@ -59,7 +59,7 @@ impl World {
             let then = clock - age;
             let promised = if process.fresh_at & LEADS == 0 {
                 self.counts.peeks += 1;
-                // A leader cannot know of a newer one that it does not hear.
+                // A leader cannot know about a newer leader that it has not heard from.
                 let led = || self.oracle.leaders.iter().rev().find(|(_, leader)| **leader == node).map(|(term, _)| *term);
                 let led = || led().unwrap_or_else(|| panic!("{node} has the stamp {then}, which no leader has sent"));
                 self.oracle.committed_by(then * MILLISECOND, process.stamps.get(&then).copied().unwrap_or_else(led))
@@ -69,12 +69,12 @@ impl World {
                 0
             };
             let applied = process.store.applied();
-            assert!(applied >= promised, "{node} calls its state {age} ms old, which ends at {applied} and not at {promised}");
+            assert!(applied >= promised, "{node} reports an age of {age} ms, but has applied {applied}, not {promised}");
         }
     }
 }
 
-/// Whether no value is left that has an end, on all nodes that are not cut off.
+/// Whether all values with a TTL have expired on all nodes that are not isolated.
 pub(crate) fn all_have_ended(world: &World, apart: u64) -> bool {
     let here = world.members.iter().enumerate().filter(|(node, _)| apart >> node & 1 == 0);
     here.filter_map(|(_, member)| member.process.as_ref()).all(|process| process.store.next_end().is_none())

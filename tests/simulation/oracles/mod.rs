@@ -1,12 +1,14 @@
-//! The invariants, checked after every step. The oracle sees the nodes only from outside, but all of them. It compares their behaviour
-//! with a model that applies the committed commands one by one.
+//! The invariants that are checked after every step.
 //!
-//! | module | what is in it |
+//! The oracle observes all nodes from outside, and compares their behaviour with a model that applies the committed commands one by one.
+//!
+//! | module | contents |
 //! |---|---|
-//! | `ghost`, `model` | what each node has shown, and what the committed commands amount to |
-//! | `answers` | what clients are told must follow from the committed commands |
-//! | `lives` | what must hold of time: ends of values, and the age of states |
-//! | `history` | what the clients saw, for the judge of linearizability |
+//! | `ghost` | what the oracle has observed of each node |
+//! | `model` | the state that the committed commands produce |
+//! | `replies` | replies to clients must follow from the committed commands |
+//! | `time` | expiry and staleness |
+//! | `history` | the clients' history, for the linearizability checker |
 
 mod answers;
 pub(crate) mod ghost;
@@ -28,7 +30,7 @@ use crate::simulation::plan::Time;
 use crate::simulation::world::node::{Found, number_of, position_of};
 use crate::simulation::world::operations::{Operation, writer_of};
 
-/// Every so many observations, the oracle checks a node's whole log and state, and not only the changes.
+/// The number of observations between two checks of a node's whole log and state. In between, only the changes are checked.
 const WHOLE_EVERY: u64 = 64;
 
 fn has_operations(record: &[u8]) -> bool {
@@ -45,33 +47,33 @@ struct Origin {
     previous: Option<u64>,
 }
 
-/// See the module's doc.
+/// Checks the safety invariants against a global view of all nodes.
 #[derive(Debug, Default)]
 pub(crate) struct Oracle {
     nodes: Vec<Ghost>,
-    /// By index, from 1: the terms of all entries that leaders wrote there.
+    /// By index, starting at 1: the terms and origins of all entries that leaders wrote there.
     entries: Vec<Vec<(u64, Origin)>>,
     pub(crate) leaders: BTreeMap<u64, usize>,
     votes: BTreeMap<(usize, u64), NodeId>,
-    /// Terms of the committed entries.
+    /// The terms of the committed entries.
     committed: Vec<u64>,
-    /// The term in which each entry was first seen committed: every leader of a later term must hold it.
+    /// The term in which each entry was first seen committed. Every leader of a later term must hold it.
     pub(crate) committed_in: Vec<u64>,
-    /// The moment at which each entry was first seen committed.
+    /// The time at which each entry was first seen committed.
     pub(crate) committed_at: Vec<Time>,
     /// The state hash after each committed entry at which a node was observed.
     hashes: BTreeMap<u64, StateHash>,
     pub(crate) model: Model,
     pub(crate) operations: Vec<Operation>,
-    /// The highest log position that any answer relied on.
+    /// The highest log index that any reply relied on.
     pub(crate) high_water: u64,
-    /// The last write that was answered.
+    /// The index of the last acknowledged write.
     pub(crate) acknowledged: u64,
     pub(crate) lives: Lives,
-    /// The keys whose values have ended, with the operations that wrote them.
+    /// The keys whose values have expired, with the operations that wrote them.
     pub(crate) ended: Vec<(Vec<u8>, usize)>,
     pub(crate) now: Time,
-    /// Advances with every call and every answer.
+    /// A logical clock that advances with every call and every reply.
     clock: u64,
 }
 
@@ -80,24 +82,24 @@ impl Oracle {
         Oracle { nodes: vec![Ghost::default(); nodes], lives, ..Oracle::default() }
     }
 
-    /// There are more nodes from now on.
+    /// Grows the cluster to `nodes` nodes.
     pub(crate) fn grow(&mut self, nodes: usize) {
         self.nodes.resize(nodes.max(self.nodes.len()), Ghost::default());
     }
 
-    /// How many entries are committed.
+    /// Returns the number of committed entries.
     pub(crate) fn commit(&self) -> u64 {
         self.committed.len() as u64
     }
 
-    /// The term of a committed entry.
+    /// Returns the term of a committed entry.
     pub(crate) fn term_of(&self, index: u64) -> u64 {
         self.committed[index as usize - 1]
     }
 
     // ---- terms and votes ----
 
-    /// A job has made a hard state durable.
+    /// Checks a hard state that a job has made durable.
     pub(crate) fn stored(&mut self, node: usize, state: HardState) {
         let before = self.nodes[node].hard_state;
         let keeps = state.term > before.term || state.term == before.term && (before.vote.is_none() || state.vote == before.vote);
@@ -105,16 +107,16 @@ impl Oracle {
         self.nodes[node].hard_state = state;
     }
 
-    /// A job has written and synced these entries.
+    /// Records that a job has written and synced these entries.
     pub(crate) fn written(&mut self, node: usize, entries: &[EntryId]) {
         let Some(first) = entries.first() else { return };
         let on_disk = &mut self.nodes[node].on_disk;
-        assert!(on_disk.len() as u64 + 1 >= first.index, "{node} writes {first} behind {} entries", on_disk.len());
+        assert!(on_disk.len() as u64 + 1 >= first.index, "{node} writes {first} after {} entries", on_disk.len());
         on_disk.truncate(first.index as usize - 1);
         on_disk.extend(entries.iter().map(|entry| entry.term));
     }
 
-    /// Checks a message before it leaves.
+    /// Checks a message before it is sent.
     pub(crate) fn sent(&mut self, node: usize, envelope: &Envelope) {
         let Envelope { to, term, message, .. } = envelope;
         let stored = self.nodes[node].hard_state;
@@ -138,11 +140,11 @@ impl Oracle {
         assert!(before == vote, "{node} votes for {before} and for {vote} in term {term}");
     }
 
-    /// Compares what a started process found with its earlier behaviour. Returns whether the log was put in quarantine.
+    /// Compares what a restarted process recovered with its earlier behaviour. Returns whether its log was quarantined.
     pub(crate) fn started(&mut self, node: usize, found: &Found) -> bool {
         let ghost = &self.nodes[node];
         let term = found.hard_state.term;
-        assert!(term >= ghost.told, "{node} comes back in term {term} and has spoken in {}", ghost.told);
+        assert!(term >= ghost.told, "{node} comes back in term {term} but has sent a message in {}", ghost.told);
         let terms = self.whole(node, found.base, &found.terms);
         let ghost = &self.nodes[node];
         let (kept, last) = (in_common(&terms, &ghost.terms), terms.len());
@@ -150,7 +152,7 @@ impl Oracle {
         let stands = found.floor >= self.position(node, durable);
         assert!(kept >= durable || stands, "{node} comes back with {last} entries of which {kept} are as before; {durable} were durable");
         let lost = self.lost_for_good(node, found.floor, &terms);
-        assert!(lost.is_none(), "{node} was put aside up to {} and comes back with {}, and without {lost:?}", ghost.floor, found.floor);
+        assert!(lost.is_none(), "{node} was quarantined up to {} and comes back with {}, and without {lost:?}", ghost.floor, found.floor);
         let aside = (kept < durable).then(|| ghost.terms[..durable as usize].to_vec());
         if let Some(vote) = self.votes.get(&(node, term)) {
             assert!(found.hard_state.vote == Some(*vote), "{node} comes back with {:?} and has voted for {vote}", found.hard_state);
@@ -174,19 +176,21 @@ impl Oracle {
         put_aside
     }
 
-    /// Whether a floor is beyond all entries that the log ever had.
+    /// Whether a vote floor is beyond all entries that the log ever had.
     pub(crate) fn never_reached(&self, node: usize, floor: EntryId) -> bool {
         floor.index > self.nodes[node].terms.len() as u64
     }
 
-    /// The entry that a node had at an index; zero before the first.
+    /// Returns the entry that a node had at an index, or zero for index 0.
     fn position(&self, node: usize, index: u64) -> EntryId {
         let term = index.checked_sub(1).map_or(0, |position| self.nodes[node].terms[position as usize]);
         EntryId { term, index }
     }
 
-    /// The entry that a node stood for and no longer does, if there is one. Either its floor has fallen; or the floor is gone, and the log,
-    /// whose durable entries have these `terms`, still lacks a committed entry of a log that was put aside.
+    /// Returns an entry that a node's vote floor covered and no longer covers, if any.
+    ///
+    /// That happens if the floor was lowered, or if it was cleared while the log (whose durable entries have these `terms`) still lacks a
+    /// committed entry of a quarantined log.
     fn lost_for_good(&self, node: usize, floor: EntryId, terms: &[u64]) -> Option<EntryId> {
         let ghost = &self.nodes[node];
         if floor.term > 0 {
@@ -203,28 +207,28 @@ impl Oracle {
         ghost.aside.iter().find_map(|aside| entries(aside))
     }
 
-    /// The terms of all entries of a log that begins behind `base`: what is not in it any more has been committed.
+    /// Returns the terms of all entries of a log that starts after `base`, including the compacted ones, which are committed.
     fn whole(&self, node: usize, base: EntryId, terms: &[u64]) -> Vec<u64> {
         let gone = self.gone(node, base);
         gone.iter().chain(terms).copied().collect()
     }
 
-    /// The terms of the entries up to `base`, behind which a log begins.
+    /// Returns the terms of the compacted entries up to `base`, and checks that they are committed.
     fn gone(&self, node: usize, base: EntryId) -> &[u64] {
         let gone = self.committed.get(..base.index as usize);
         let known = gone.is_some_and(|gone| gone.last().copied().unwrap_or(0) == base.term);
-        assert!(known, "the log of {node} begins behind {base}, which was never committed");
+        assert!(known, "the log of {node} begins after {base}, which was never committed");
         gone.unwrap_or(&[])
     }
 
-    /// The last entry that a node must still have after a restart. An entry that a snapshot replaces was never committed.
+    /// Returns the last index that a node must still have after a restart. An entry that a snapshot replaces was never committed.
     fn promised(&self, node: usize) -> u64 {
         let ghost = &self.nodes[node];
         let installing = ghost.installing.map(|last| in_common(&self.committed[..last as usize], &ghost.terms));
         installing.map_or(ghost.durable, |common| common.min(ghost.durable))
     }
 
-    /// A node keeps acknowledged entries for as long as the term stands.
+    /// Checks that a node still has the entries that it acknowledged in its current term.
     fn keeps_acknowledged(&self, node: usize, term: u64) {
         let ghost = &self.nodes[node];
         if ghost.floor.term > 0 {
@@ -235,18 +239,18 @@ impl Oracle {
         assert!(said != term || last >= matched, "{node} ends with entry {last} in term {term}, in which it acknowledged {matched}");
     }
 
-    /// A snapshot up to `last` is about to replace a node's log.
+    /// Records that a snapshot up to `last` is about to replace a node's log.
     pub(crate) fn installs(&mut self, node: usize, last: EntryId) {
         self.gone(node, last);
         self.nodes[node].installing = Some(last.index);
     }
 
-    /// A job has replaced a node's log by a snapshot up to `last`.
+    /// Records that a job has replaced a node's log by a snapshot up to `last`.
     pub(crate) fn replaced(&mut self, node: usize, last: EntryId) {
         self.nodes[node].on_disk = self.committed[..last.index as usize].to_vec();
     }
 
-    /// A process has ended, and its volatile state is lost.
+    /// Records that a process has exited and lost its volatile state.
     pub(crate) fn ended(&mut self, node: usize) {
         self.nodes[node].commit = 0;
         self.nodes[node].applied = 0;
@@ -268,12 +272,12 @@ impl Oracle {
         term >= ghost.told && stands && vote.is_none_or(|vote| found.hard_state.vote == Some(*vote))
     }
 
-    /// A node has lost leadership.
+    /// Records that a node has lost leadership.
     pub(crate) fn follows(&mut self, node: usize) {
         self.nodes[node].leads = None;
     }
 
-    /// A node has become leader. Called once for each node and term.
+    /// Checks election safety and leader completeness for a new leader. Called once for each node and term.
     pub(crate) fn leads(&mut self, node: usize, core: &Node) {
         let term = core.term();
         self.nodes[node].leads = Some(term);
@@ -295,7 +299,7 @@ impl Oracle {
         entries.iter_mut().find(|(term, _)| *term == id.term).map(|(_, origin)| origin)
     }
 
-    /// Notes a new entry; false if that term and index exist already.
+    /// Records a new entry. Returns false if that term and index already exist.
     fn create(&mut self, id: EntryId, operation: Option<usize>) -> bool {
         let new = self.origin(id).is_none();
         if self.entries.len() <= id.index as usize {
@@ -305,7 +309,7 @@ impl Oracle {
         new
     }
 
-    /// A leader has appended an operation to its log.
+    /// Records that a leader has appended an operation to its log.
     pub(crate) fn proposed(&mut self, id: EntryId, operation: usize) {
         assert!(self.create(id, Some(operation)), "the entry {id} is proposed twice");
         let before = self.operations[operation].entry.replace(id);
@@ -317,7 +321,7 @@ impl Oracle {
         self.origin(id).is_none_or(|origin| origin.record.is_none())
     }
 
-    /// Learns the content of new entries. Some were made by the leader itself.
+    /// Records the content of new entries, including those that the leader created itself.
     pub(crate) fn recorded(&mut self, mut records: &[u8]) {
         while !records.is_empty() {
             let (record, length) = record::view(records);
@@ -334,16 +338,16 @@ impl Oracle {
 
     fn append(&mut self, node: usize, index: u64, term: u64) {
         let ghost = &mut self.nodes[node];
-        assert!(ghost.terms.len() as u64 + 1 == index, "{node} appends {index} behind {}", ghost.terms.len());
+        assert!(ghost.terms.len() as u64 + 1 == index, "{node} appends {index} after {}", ghost.terms.len());
         let previous = ghost.terms.last().copied().unwrap_or(0);
         let origin = self.origin(EntryId { term, index });
         let origin = origin.unwrap_or_else(|| panic!("{node} holds the entry {term}:{index}, which no leader has written"));
         let expected = *origin.previous.get_or_insert(previous);
-        assert!(expected == previous, "{node} holds {term}:{index} behind term {previous}, others behind {expected}");
+        assert!(expected == previous, "{node} holds {term}:{index} after term {previous}, others after {expected}");
         self.nodes[node].terms.push(term);
     }
 
-    /// Checks a node after each of its steps. A damaged node may be unable to read some of its values, or have no state.
+    /// Checks a node after each of its steps. A corrupt node may have unreadable values, or no state at all.
     pub(crate) fn observe(&mut self, node: usize, core: &Node, store: Option<&Store>, damaged: bool) {
         let outline = core.outline();
         let last = core.last().index;
@@ -359,11 +363,11 @@ impl Oracle {
         let before = std::mem::replace(&mut ghost.term, core.term()).max(ghost.hard_state.term);
         if ghost.observations.is_multiple_of(WHOLE_EVERY) {
             let wrong = (ghost.base + 1..=kept).find(|index| !same(*index, &ghost.terms));
-            assert!(wrong.is_none(), "{node} holds another entry at {wrong:?} than before, below an equal one");
+            assert!(wrong.is_none(), "{node} has changed its entry at {wrong:?}, before an unchanged one");
         }
         let (lost, committed) = (ghost.terms.get(kept as usize), self.committed.get(kept as usize));
-        // Only a node in the term of the commit, or a later one, can have been counted. A late append of a deposed leader may replace the
-        // copy of any other, also if the node reaches that term in the same step.
+        // Only a node in the term of the commit, or a later one, can have been counted for it. On any other node, a late append of a
+        // deposed leader may replace the entry, even if the node reaches that term in the same step.
         let may_count = self.committed_in.get(kept as usize).is_some_and(|term| before >= *term);
         let broken = may_count && lost.is_some() && lost == committed;
         assert!(!broken, "{node} no longer holds {}, which is committed in term {lost:?}", kept + 1);
@@ -394,36 +398,35 @@ impl Oracle {
     /// Compares a node's state hash with that of all nodes seen at the same entry.
     pub(crate) fn observe_hash(&mut self, node: usize, applied: u64, hash: StateHash) {
         let known = *self.hashes.entry(applied).or_insert(hash);
-        assert!(hash.is_known() && known == hash, "{node} has the state hash {hash} behind {applied}, others {known}");
+        assert!(hash.is_known() && known == hash, "{node} has the state hash {hash} after {applied}, others {known}");
     }
 
-    /// Checks where a node's log begins. After the installation of a snapshot, returns the last entry that stayed the same.
+    /// Checks where a node's log starts. After a snapshot installation, returns the last index that is unchanged.
     fn observe_base(&mut self, node: usize, base: EntryId) -> Option<u64> {
         let before = self.nodes[node].base;
-        assert!(before <= base.index, "the log of {node} began behind {before} and begins behind {base}");
+        assert!(before <= base.index, "the log of {node} began after {before} and begins after {base}");
         if before == base.index {
             return None;
         }
         let kept = in_common(self.gone(node, base), &self.nodes[node].terms);
         let ghost = &mut self.nodes[node];
         let installed = ghost.installing.take_if(|last| *last <= base.index).is_some();
-        assert!(kept == base.index || installed, "the log of {node} begins behind {base} and was as committed up to {kept} before");
+        assert!(kept == base.index || installed, "the log of {node} begins after {base}, but matched the committed log only up to {kept}");
         ghost.base = base.index;
         installed.then_some(kept)
     }
 
-    /// Entries that a node takes for durable must be on its disk. Those up to `kept` were checked before, as far as they were durable
-    /// then.
+    /// Checks that the entries that a node considers durable are on its disk. Skips those up to `kept` that were already checked.
     fn observe_durable(&mut self, node: usize, kept: u64, durable: u64) {
         let ghost = &mut self.nodes[node];
         for index in ghost.durable.min(kept) as usize..durable as usize {
             let (said, held) = (ghost.terms[index], ghost.on_disk.get(index));
-            assert!(held == Some(&said), "{node} takes {said}:{} for durable, and its disk holds {held:?} there", index + 1);
+            assert!(held == Some(&said), "{node} considers {said}:{} durable, but its disk holds {held:?} there", index + 1);
         }
         ghost.durable = durable;
     }
 
-    /// A node may drop its floor only when its log holds all committed entries of the quarantine.
+    /// Checks that a node clears its vote floor only once its log holds all committed entries of the quarantined logs.
     fn observe_floor(&mut self, node: usize, floor: EntryId) {
         let ghost = &self.nodes[node];
         if floor == ghost.floor {
@@ -431,25 +434,25 @@ impl Oracle {
         }
         if floor.term > 0 {
             let stood = self.stood_for(node);
-            assert!(floor < ghost.floor && floor >= stood, "{node} put {stood} aside, its floor was {} and is {floor}", ghost.floor);
+            assert!(floor < ghost.floor && floor >= stood, "{node} quarantined {stood}, its floor was {} and is {floor}", ghost.floor);
             self.nodes[node].floor = floor;
             return;
         }
         let lost = self.lost_for_good(node, floor, &ghost.terms[..ghost.durable as usize]);
-        assert!(lost.is_none(), "{node} takes its log for fetched again, and lacks {lost:?} of what it had put aside");
+        assert!(lost.is_none(), "{node} clears its vote floor, but lacks {lost:?} of its quarantined log");
         let ghost = &mut self.nodes[node];
         ghost.floor = floor;
         ghost.aside.clear();
     }
 
-    /// The newest entry of all logs that a node has put in quarantine.
+    /// Returns the newest entry of all logs that a node has quarantined.
     fn stood_for(&self, node: usize) -> EntryId {
         let last = |aside: &Vec<u64>| EntryId { term: aside.last().copied().unwrap_or(0), index: aside.len() as u64 };
         self.nodes[node].aside.iter().map(last).max().unwrap_or_default()
     }
 
-    /// Whether the disk of one of these nodes lacks operations that the newest of their logs holds: of clients, or of a leader that keeps
-    /// the time and ends values. No-ops do not count.
+    /// Whether the disk of one of these nodes lacks operations that the newest of their logs holds. This includes the leader's clock
+    /// records and expiries, but not no-ops.
     pub(crate) fn lack_operations(&self, nodes: &[usize]) -> bool {
         let logs = nodes.iter().map(|node| &self.nodes[*node].on_disk);
         let Some(newest) = logs.clone().max_by_key(|terms| (terms.last(), terms.len())) else { return false };
@@ -462,7 +465,8 @@ impl Oracle {
         })
     }
 
-    /// Whether the log of a node holds all committed entries, and reaches as far as any of these nodes ever stood for.
+    /// Whether a node's log holds all committed entries, and is at least as up to date as every log, quarantined or not, of the nodes in
+    /// `among`.
     pub(crate) fn could_lead(&self, node: usize, among: &[usize]) -> bool {
         let end = |terms: &[u64]| EntryId { term: terms.last().copied().unwrap_or(0), index: terms.len() as u64 };
         let own = &self.nodes[node].terms;
@@ -484,7 +488,7 @@ impl Oracle {
         }
     }
 
-    /// An entry is committed for the first time, by the leader.
+    /// Checks an entry that the leader commits for the first time, and applies it to the model.
     fn commit_next(&mut self, node: usize, id: EntryId, core: &Node) {
         // The membership may have changed since the commit, in the same round.
         let (term, voters, before) = (core.term(), &core.config().voters, &self.nodes[node].voters);
@@ -507,7 +511,7 @@ impl Oracle {
         }
         for (key, version) in self.model.apply(record) {
             let (value, life) = self.model.value(&key, version);
-            assert!(self.lives.may_be_over(life, self.now), "{id} ends version {version} of {} too early", key.escape_ascii());
+            assert!(self.lives.may_be_over(life, self.now), "{id} expires version {version} of {} too early", key.escape_ascii());
             let writer = writer_of(value) as usize;
             self.ended.extend(key.starts_with(b"k").then_some((key, writer)));
         }

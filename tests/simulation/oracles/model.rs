@@ -19,11 +19,11 @@ struct Entry {
 #[derive(Debug, Default)]
 pub(crate) struct Model {
     entries: Vec<Entry>,
-    /// For each key: the entries that changed it, with the versions they left; 0 is absent.
+    /// For each key, the entries that changed it and the resulting versions. Version 0 means absent.
     versions: BTreeMap<Vec<u8>, Vec<(u64, u64)>>,
 }
 
-/// The operations of a record that was checked before.
+/// Returns the operations of an already verified record.
 pub(crate) fn operations(record: &[u8]) -> Vec<Operation<'_>> {
     let (record, _) = record::view(record);
     let command = record.kind == record::Kind::Command;
@@ -31,7 +31,7 @@ pub(crate) fn operations(record: &[u8]) -> Vec<Operation<'_>> {
 }
 
 impl Model {
-    /// Applies the next committed entry. Returns the keys and versions of values whose life it has ended.
+    /// Applies the next committed entry. Returns the keys and versions of the values that it expired.
     pub(crate) fn apply(&mut self, record: Vec<u8>) -> Vec<(Vec<u8>, u64)> {
         let index = self.entries.len() as u64 + 1;
         let operations = operations(&record);
@@ -66,23 +66,23 @@ impl Model {
         self.entries[index as usize - 1].effect
     }
 
-    /// The entries that changed a key, with the versions they left; 0 is absent.
+    /// Returns the entries that changed a key, with the resulting versions. Version 0 means absent.
     pub(crate) fn history(&self, key: &[u8]) -> &[(u64, u64)] {
         self.versions.get(key).map_or(&[], Vec::as_slice)
     }
 
-    /// The version of a key right after the entry at `index`.
+    /// Returns the version of a key right after the entry at `index`.
     pub(crate) fn version_at(&self, key: &[u8], index: u64) -> u64 {
         let Some(history) = self.versions.get(key) else { return 0 };
         let after = history.partition_point(|(from, _)| *from <= index);
         after.checked_sub(1).map_or(0, |position| history[position].1)
     }
 
-    /// The value that a version gave to a key, and its life.
+    /// Returns the value and expiry time of a key at a version.
     pub(crate) fn value(&self, key: &[u8], version: u64) -> (&[u8], u64) {
         let written = operations(&self.entries[version as usize - 1].record);
         let change = written.iter().filter(|operation| operation.key() == key).find_map(Operation::change);
-        let Some(Change::Stored { value, life }) = change else { panic!("version {version} of {} is none", key.escape_ascii()) };
+        let Some(Change::Stored { value, life }) = change else { panic!("version {version} of {} has no value", key.escape_ascii()) };
         (value, life)
     }
 
@@ -95,7 +95,7 @@ impl Model {
         }
     }
 
-    /// Compares a node's whole state with the model. Values that the node cannot read may be `damaged`.
+    /// Compares a node's whole state with the model. Unreadable values are allowed only if the node is `corrupt`.
     pub(crate) fn compare(&self, node: usize, applied: u64, store: &Store, damaged: bool) {
         let page = store.scan_all(b"", usize::MAX, usize::MAX);
         let mut found = page.entries.iter();
@@ -110,7 +110,7 @@ impl Model {
                 panic!("at {applied}, {node} has no version {version} of {}: {:?}", key.escape_ascii(), page.entries);
             };
             let (value, life) = self.value(key, version);
-            assert!(located.life == life, "{node} holds version {version} with the life {}, not {life}", located.life);
+            assert!(located.life == life, "{node} holds version {version} with the expiry time {}, not {life}", located.life);
             bytes.clear();
             match store.read(key, located, &mut bytes) {
                 Ok(()) => assert!(value == bytes, "{node} holds {} bytes as version {version}, which were not written", bytes.len()),

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use apexkv::replica::outcome::Outcome;
 
-/// See the module's doc.
+/// Counts what happened in one run, or in many.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Counts {
-    /// Inputs of all cores: events, passing time, and rounds.
+    /// Inputs of all Raft cores: events, ticks and rounds.
     pub(crate) events: u64,
     pub(crate) messages: u64,
     /// Messages that were lost silently.
@@ -16,31 +16,31 @@ pub(crate) struct Counts {
     /// Messages that the sender knows to be lost.
     pub(crate) dropped: u64,
     pub(crate) syncs: u64,
-    /// Disk jobs that were under way when their process died.
+    /// Disk jobs that were in progress when their process died.
     pub(crate) jobs_cut: u64,
     pub(crate) elections: u64,
     pub(crate) starts: u64,
     pub(crate) fatal: u64,
     pub(crate) full: u64,
     pub(crate) hints: u64,
-    /// Times that segments retired.
+    /// Retirements of segments.
     pub(crate) retirements: u64,
     pub(crate) merges: u64,
     /// Merges during which the Raft thread handled other events.
     pub(crate) merges_disturbed: u64,
     /// Rounds of Raft threads during a merge.
     pub(crate) merge_rounds: u64,
-    /// Files that were removed because the manifest no longer names them.
+    /// Files that were removed because the manifest no longer lists them.
     pub(crate) discarded: u64,
-    /// Snapshots that began to be sent.
+    /// Snapshot transfers that were started.
     pub(crate) snapshots_begun: u64,
-    /// Connections that broke while one was sent.
+    /// Connections that broke during a snapshot transfer.
     pub(crate) snapshots_cut: u64,
     /// Transfers that continued after a broken connection.
     pub(crate) snapshots_resumed: u64,
-    /// Snapshots for which the receiver had no room.
+    /// Snapshots for which the receiver had no disk space.
     pub(crate) snapshots_full: u64,
-    /// Snapshots that arrived whole.
+    /// Snapshots that arrived completely.
     pub(crate) snapshots_received: u64,
     /// Of these, snapshots that had arrived before.
     pub(crate) snapshots_repeated: u64,
@@ -53,58 +53,58 @@ pub(crate) struct Counts {
     pub(crate) disks_back: u64,
     /// Machines that became members.
     pub(crate) admitted: u64,
-    /// Nodes that learned that they are no members any more.
+    /// Nodes that learned that they were removed.
     pub(crate) removed: u64,
-    /// Starts that were refused for damaged files.
+    /// Starts that were refused because of corrupt files.
     pub(crate) gone: u64,
-    /// Nodes that were taken out of service because their disk was too old.
+    /// Nodes that were taken out of service because their disk was stale.
     pub(crate) convicted: u64,
-    /// Starts on an older disk that had lost no promise.
+    /// Starts on a stale disk that had lost no promise.
     pub(crate) intact: u64,
-    /// Starts on an older disk that had lost a promise.
+    /// Starts on a stale disk that had lost a promise.
     pub(crate) forgot: u64,
-    /// Nodes that lost promises while no peer had the evidence.
+    /// Rolled-back nodes for which no peer had evidence.
     pub(crate) without_witness: u64,
-    /// Damage that was left out because too few nodes would have been sound.
+    /// Corruption faults that were skipped because too few nodes would have stayed intact.
     pub(crate) spared: u64,
     /// Files that the scrubber has read.
     pub(crate) scrubs: u64,
-    /// Damage that the scrubber has found.
+    /// Corruptions that the scrubber has found.
     pub(crate) scrub_finds: u64,
-    /// Processes that ended because a link met damage.
+    /// Processes that exited because a link hit corruption.
     pub(crate) damage_met: u64,
-    /// Logs that were put in quarantine.
+    /// Logs that were quarantined.
     pub(crate) quarantines: u64,
     /// Of these, logs whose earlier quarantine had not ended.
     pub(crate) quarantines_again: u64,
-    /// Quarantines for which the node had to guess its floor.
+    /// Quarantines for which the node had to guess its vote floor.
     pub(crate) floors_guessed: u64,
     /// Guessed floors that a leader corrected.
     pub(crate) floors_lowered: u64,
-    /// Damage to nodes whose log was in quarantine.
+    /// Corruption faults on nodes whose log was quarantined.
     pub(crate) harmed_while_aside: u64,
     /// Logs that reached their floor again.
     pub(crate) heals: u64,
     pub(crate) healed_by_log: u64,
     pub(crate) healed_by_snapshot: u64,
-    /// Votes given by nodes whose log was put aside.
+    /// Votes granted by nodes whose log was quarantined.
     pub(crate) votes_aside: u64,
-    /// Candidates that were refused only because of a floor.
+    /// Candidates that were refused only because of a vote floor.
     pub(crate) refused_for_floor: u64,
-    /// Starts that met damage which other nodes could repair.
+    /// Starts that found corruption which other nodes might repair.
     pub(crate) repairs_begun: u64,
     /// Logs whose lost entries came from other nodes, or were not lost after all.
     pub(crate) repairs_done: u64,
     pub(crate) entries_fetched: u64,
     /// Logs that were opened without their state.
     pub(crate) logs_opened: u64,
-    /// Nodes that took part with their state although some values were damaged.
+    /// Nodes that took part with their state although some values were corrupt.
     pub(crate) opened_damaged: u64,
-    /// Processes that began anew because other nodes could repair their files.
+    /// Processes that restarted themselves because other nodes could repair their files.
     pub(crate) begun_anew: u64,
-    /// Repairs that ended because no node had an entry any more.
+    /// Repairs that were abandoned because no node had an entry any more.
     pub(crate) repairs_given_up: u64,
-    /// Majorities that were healed although they needed a damaged node.
+    /// Healed majorities that depended on a corrupt node.
     pub(crate) needed: u64,
     /// Notes between nodes.
     pub(crate) notes: u64,
@@ -116,19 +116,19 @@ pub(crate) struct Counts {
     pub(crate) refused: u64,
     pub(crate) unknown: u64,
     pub(crate) reads: u64,
-    /// Of these, looked up before they were confirmed.
+    /// Of these, reads that were looked up before ReadIndex confirmed them.
     pub(crate) early_reads: u64,
     pub(crate) scans: u64,
-    /// Transactions whose answer told the states of keys.
+    /// Transactions whose reply included the states of keys.
     pub(crate) transactions: u64,
     pub(crate) additions: u64,
-    /// Appended to texts through the evaluator.
+    /// Appends through the executor.
     pub(crate) appended: u64,
-    /// Answers of the evaluator to the question which keys there are.
+    /// Key listings through the executor.
     pub(crate) lists: u64,
-    /// Values whose life was over.
+    /// Values that expired.
     pub(crate) ended: u64,
-    /// Records that removed an overdue key ahead of a request.
+    /// Records that removed an expired key ahead of a request.
     pub(crate) expired_on_access: u64,
     /// Writes bound to an index that took effect.
     pub(crate) watched: u64,
@@ -140,16 +140,16 @@ pub(crate) struct Counts {
     pub(crate) handovers: u64,
     /// States of followers whose age was known.
     pub(crate) peeks: u64,
-    /// Operations in the histories that were judged.
+    /// Operations in the histories that were checked.
     pub(crate) judged: u64,
     pub(crate) undecided: u64,
-    /// Faults that struck, by kind.
+    /// Injected faults, by kind.
     pub(crate) faults: BTreeMap<&'static str, u64>,
 }
 
 type Number = fn(&mut Counts) -> &mut u64;
 
-/// All plain numbers, with what they count.
+/// All counters, with their labels.
 pub(crate) const NUMBERS: [(&str, Number); 79] = [
     ("core events", |all| &mut all.events),
     ("messages sent", |all| &mut all.messages),
@@ -157,11 +157,11 @@ pub(crate) const NUMBERS: [(&str, Number); 79] = [
     ("messages repeated", |all| &mut all.repeated),
     ("messages dropped", |all| &mut all.dropped),
     ("disk jobs", |all| &mut all.syncs),
-    ("disk jobs cut off", |all| &mut all.jobs_cut),
+    ("disk jobs interrupted", |all| &mut all.jobs_cut),
     ("elections won", |all| &mut all.elections),
     ("starts", |all| &mut all.starts),
-    ("ends by a failed disk", |all| &mut all.fatal),
-    ("segments without room", |all| &mut all.full),
+    ("exits on disk errors", |all| &mut all.fatal),
+    ("segments without space", |all| &mut all.full),
     ("hints made", |all| &mut all.hints),
     ("retirements", |all| &mut all.retirements),
     ("merges", |all| &mut all.merges),
@@ -169,9 +169,9 @@ pub(crate) const NUMBERS: [(&str, Number); 79] = [
     ("rounds while merging", |all| &mut all.merge_rounds),
     ("files discarded", |all| &mut all.discarded),
     ("snapshots begun", |all| &mut all.snapshots_begun),
-    ("snapshots cut", |all| &mut all.snapshots_cut),
+    ("snapshots interrupted", |all| &mut all.snapshots_cut),
     ("snapshots resumed", |all| &mut all.snapshots_resumed),
-    ("snapshots without room", |all| &mut all.snapshots_full),
+    ("snapshots without space", |all| &mut all.snapshots_full),
     ("snapshots received", |all| &mut all.snapshots_received),
     ("snapshots repeated", |all| &mut all.snapshots_repeated),
     ("snapshots installed", |all| &mut all.installations),
@@ -181,32 +181,32 @@ pub(crate) const NUMBERS: [(&str, Number); 79] = [
     ("disks mounted again", |all| &mut all.disks_back),
     ("nodes removed", |all| &mut all.removed),
     ("starts refused", |all| &mut all.gone),
-    ("nodes convicted", |all| &mut all.convicted),
-    ("older disks, nothing lost", |all| &mut all.intact),
-    ("older disks, promises lost", |all| &mut all.forgot),
+    ("stale nodes rejected", |all| &mut all.convicted),
+    ("stale disks, nothing lost", |all| &mut all.intact),
+    ("stale disks, promises lost", |all| &mut all.forgot),
     ("of these without witness", |all| &mut all.without_witness),
-    ("damage spared", |all| &mut all.spared),
+    ("corruption skipped", |all| &mut all.spared),
     ("files scrubbed", |all| &mut all.scrubs),
-    ("damage found by it", |all| &mut all.scrub_finds),
-    ("damage met by links", |all| &mut all.damage_met),
-    ("logs put aside", |all| &mut all.quarantines),
+    ("corruption found by scrub", |all| &mut all.scrub_finds),
+    ("corruption hit by links", |all| &mut all.damage_met),
+    ("logs quarantined", |all| &mut all.quarantines),
     ("of these again", |all| &mut all.quarantines_again),
     ("of these of unknown end", |all| &mut all.floors_guessed),
-    ("ends told by the leader", |all| &mut all.floors_lowered),
-    ("damaged while aside", |all| &mut all.harmed_while_aside),
+    ("floors lowered by leader", |all| &mut all.floors_lowered),
+    ("corrupted in quarantine", |all| &mut all.harmed_while_aside),
     ("logs fetched again", |all| &mut all.heals),
     ("of these from the log", |all| &mut all.healed_by_log),
     ("of these with a snapshot", |all| &mut all.healed_by_snapshot),
-    ("votes with a log aside", |all| &mut all.votes_aside),
-    ("votes refused for it", |all| &mut all.refused_for_floor),
+    ("votes in quarantine", |all| &mut all.votes_aside),
+    ("votes refused for floor", |all| &mut all.refused_for_floor),
     ("log repairs begun", |all| &mut all.repairs_begun),
     ("logs repaired", |all| &mut all.repairs_done),
     ("lost entries fetched", |all| &mut all.entries_fetched),
     ("logs without their state", |all| &mut all.logs_opened),
-    ("states with damaged values", |all| &mut all.opened_damaged),
-    ("damaged nodes begun anew", |all| &mut all.begun_anew),
+    ("states with corrupt values", |all| &mut all.opened_damaged),
+    ("restarts for repair", |all| &mut all.begun_anew),
     ("log repairs given up", |all| &mut all.repairs_given_up),
-    ("damaged nodes needed", |all| &mut all.needed),
+    ("corrupt nodes needed", |all| &mut all.needed),
     ("notes about states", |all| &mut all.notes),
     ("reads from full disks", |all| &mut all.full_disks_served),
     ("client batches", |all| &mut all.batches),
@@ -221,19 +221,19 @@ pub(crate) const NUMBERS: [(&str, Number); 79] = [
     ("additions", |all| &mut all.additions),
     ("appended to texts", |all| &mut all.appended),
     ("lists of all keys", |all| &mut all.lists),
-    ("values ended", |all| &mut all.ended),
+    ("values expired", |all| &mut all.ended),
     ("expired on access", |all| &mut all.expired_on_access),
     ("writes under WATCH", |all| &mut all.watched),
     ("pauses of writes", |all| &mut all.backpressure),
     ("rounds of draining", |all| &mut all.drain_waits),
     ("drained handovers", |all| &mut all.handovers),
     ("ages of states", |all| &mut all.peeks),
-    ("operations judged", |all| &mut all.judged),
+    ("operations checked", |all| &mut all.judged),
     ("histories undecided", |all| &mut all.undecided),
 ];
 
 impl Counts {
-    /// How often clusters did each of the things that they do for their files.
+    /// Returns the counters that a thorough run must cover: each of them must be nonzero.
     pub(crate) fn upkeep(&self) -> [(&'static str, u64); 32] {
         [
             ("hints", self.hints),
@@ -241,27 +241,27 @@ impl Counts {
             ("merges", self.merges),
             ("changes during a merge", self.merges_disturbed),
             ("discarded files", self.discarded),
-            ("snapshots that were cut", self.snapshots_cut),
-            ("snapshots that went on", self.snapshots_resumed),
+            ("interrupted snapshots", self.snapshots_cut),
+            ("resumed snapshots", self.snapshots_resumed),
             ("snapshots that arrived twice", self.snapshots_repeated),
             ("installed snapshots", self.installations),
-            ("finds of the scrubber", self.scrub_finds),
-            ("logs put aside", self.quarantines),
-            ("logs put aside of unknown end", self.floors_guessed),
-            ("ends of logs told by the leader", self.floors_lowered),
-            ("damage while a log was aside", self.harmed_while_aside),
+            ("corruption found by the scrubber", self.scrub_finds),
+            ("quarantined logs", self.quarantines),
+            ("quarantined logs with an unknown end", self.floors_guessed),
+            ("vote floors lowered by the leader", self.floors_lowered),
+            ("corruption during a quarantine", self.harmed_while_aside),
             ("logs fetched again from a log", self.healed_by_log),
             ("logs fetched again with a snapshot", self.healed_by_snapshot),
-            ("votes with a log aside", self.votes_aside),
-            ("votes refused for a log aside", self.refused_for_floor),
+            ("votes during a quarantine", self.votes_aside),
+            ("votes refused because of a floor", self.refused_for_floor),
             ("repaired logs", self.repairs_done),
             ("fetched entries", self.entries_fetched),
-            ("damaged nodes that began anew", self.begun_anew),
+            ("restarts for a repair", self.begun_anew),
             ("notes about states", self.notes),
             ("reads from full disks", self.full_disks_served),
-            ("texts with an addition", self.appended),
+            ("appends", self.appended),
             ("lists of all keys", self.lists),
-            ("ended values", self.ended),
+            ("expired values", self.ended),
             ("keys that expired on access", self.expired_on_access),
             ("writes under WATCH", self.watched),
             ("held batches", self.backpressure),
@@ -271,7 +271,7 @@ impl Counts {
         ]
     }
 
-    /// Adds another run's.
+    /// Adds the counts of another run.
     pub(crate) fn add(&mut self, other: &Counts) {
         let mut other = other.clone();
         for (_, number) in NUMBERS {
@@ -282,7 +282,7 @@ impl Counts {
         }
     }
 
-    /// An answer to a write.
+    /// Counts the reply to a write.
     pub(crate) fn answer(&mut self, outcome: &Outcome) {
         match outcome {
             Outcome::Written { .. } => self.written += 1,

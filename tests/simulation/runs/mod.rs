@@ -1,10 +1,10 @@
-//! One seed from beginning to end: faults, healing, and the final checks. A failure carries its message.
+//! Runs one seed from start to end: faults, healing, and the final checks.
 //!
-//! | module | what is in it |
+//! | module | contents |
 //! |---|---|
 //! | `swarm` | the tests that run many seeds |
-//! | `schedules` | single schedules, played step by step |
-//! | `counts`, `report` | how much of what happened, and what is said about it |
+//! | `schedules` | hand-written schedules |
+//! | `counts`, `report` | statistics, and how they are printed |
 
 pub(crate) mod counts;
 pub(crate) mod report;
@@ -23,15 +23,15 @@ use crate::simulation::world::members::all_are_placed;
 use crate::simulation::world::node::number_of;
 use crate::simulation::world::{What, World};
 
-/// A healed majority must elect and serve within so many ticks, and agree within as many more. That covers a few of the longest election
-/// timeouts, and the ban of a leader that could not work. Healed clocks tick once a millisecond.
+/// A healed majority must elect a leader and serve within this many ticks, and converge within as many more. That covers a few of the
+/// longest election timeouts, and the campaign ban of a stalled leader. Healed clocks tick once per millisecond.
 const HEALING_TICKS: u64 = 40_000;
-/// More ticks for each entry of the longest log: the smallest window carries one entry per round trip and sync.
+/// Extra ticks for each entry of the longest log, because the smallest window carries one entry per round trip and sync.
 const TICKS_PER_ENTRY: u64 = 50;
-/// A cluster with damage on all disks is watched for this long.
+/// How long to wait for a cluster in which all disks may be corrupt.
 const HARMED: Time = 5_000 * MILLISECOND;
-/// A cluster is at rest if nothing happens while each node looks at its files this often. That is more than a quiet node waits before it
-/// seals a segment. Plans in which it would take longer than the maximum are not checked.
+/// A cluster is at rest if nothing happens during this many compaction checks, which is longer than an idle node waits before it seals a
+/// segment. Plans for which that exceeds [`REST_MAX`] are not checked.
 const REST_LOOKS: u64 = 15;
 const REST_MAX: Time = 2_000 * MILLISECOND;
 const STEP: Time = 50 * MILLISECOND;
@@ -41,13 +41,13 @@ const STEP: Time = 50 * MILLISECOND;
 pub(crate) struct Report {
     pub(crate) counts: Counts,
     pub(crate) trace: u64,
-    /// Time from healing to the first committed operation, and from there to agreement.
+    /// The time from healing to the first committed operation, and from then until all nodes agree.
     pub(crate) served_after: Time,
     pub(crate) agreed_after: Time,
     pub(crate) committed: u64,
 }
 
-/// A violation, and its time.
+/// A violation, and when it happened.
 #[derive(Clone, Debug)]
 pub(crate) struct Failure {
     pub(crate) message: String,
@@ -67,7 +67,7 @@ thread_local! {
     static LAST_PANIC: RefCell<String> = const { RefCell::new(String::new()) };
 }
 
-/// Stores the message of a violation instead of printing it: the shrinker meets the same one many times.
+/// Stores the message of a violation instead of printing it, because the shrinker hits the same one many times.
 fn listen_to_panics() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
@@ -76,8 +76,8 @@ fn listen_to_panics() {
             let name = std::thread::current().name().unwrap_or("").to_owned();
             if name.starts_with("seeds") {
                 let place = info.location().map_or(String::new(), |place| format!("{}:{}", place.file(), place.line()));
-                let text = info.payload_as_str().unwrap_or("a panic without words");
-                // A second panic during the first one ends the process, so everything must be printed now.
+                let text = info.payload_as_str().unwrap_or("a panic without a message");
+                // A second panic during the first one aborts the process, so print everything now.
                 let before = LAST_PANIC.replace(format!("{text} ({place})"));
                 if !before.is_empty() {
                     eprintln!("{before}; and then");
@@ -101,16 +101,16 @@ fn play(world: &mut World) -> Report {
     world.quiet = true;
     let agreed_after = wait_for(world, world.now, "does not agree", |world| agree(world, apart));
     if !world.plan.harms_all {
-        wait_for(world, world.now, "does not end its values", |world| agree(world, apart) && all_have_ended(world, apart));
+        wait_for(world, world.now, "does not expire its values", |world| agree(world, apart) && all_have_ended(world, apart));
     }
     if world.plan.changes {
-        wait_for(world, world.now, "does not give all machines their places", |world| agree(world, apart) && all_are_placed(world));
+        wait_for(world, world.now, "does not admit all machines", |world| agree(world, apart) && all_are_placed(world));
     }
-    // A damaged node that the cluster needs stays as it is.
+    // A corrupt node that the majority depends on is not repaired.
     let here = |node: &usize| apart >> node & 1 == 0 && !world.members[*node].gone;
     let others = (0..world.members.len()).filter(here).count().saturating_sub(1);
     if !world.plan.harms_all && others >= world.plan.majority() {
-        wait_for(world, world.now, "does not repair its damage", |world| agree(world, apart) && is_repaired(world, apart));
+        wait_for(world, world.now, "does not repair its corruption", |world| agree(world, apart) && is_repaired(world, apart));
     }
     if !world.members.iter().any(|member| member.is_damaged()) {
         come_to_rest(world);
@@ -152,7 +152,7 @@ fn come_to_rest(world: &mut World) {
     });
 }
 
-/// Whether all nodes that are not cut off hold and have applied all that is committed, and nothing else.
+/// Whether all nodes that are not isolated hold and have applied exactly the committed entries.
 pub(crate) fn agree(world: &World, apart: u64) -> bool {
     let commit = world.oracle.commit();
     let members = world.newest_members();
@@ -168,13 +168,13 @@ pub(crate) fn agree(world: &World, apart: u64) -> bool {
         })
 }
 
-/// Whether no node that is not cut off knows of damage. No person helps.
+/// Whether all nodes that are not isolated have repaired the corruption that they know of, without an operator.
 fn is_repaired(world: &World, apart: u64) -> bool {
     let here = world.members.iter().enumerate().filter(|(node, _)| apart >> node & 1 == 0);
     here.filter_map(|(_, member)| member.process.as_ref()).all(|process| process.replica.position().damage.is_none())
 }
 
-/// The nodes that stay cut off: as many as a majority can do without.
+/// Returns the mask of the nodes that stay isolated after healing: at most the largest minority.
 fn choose_apart(world: &mut World) -> u64 {
     if world.plan.healed == Healed::All || world.plan.harms_all {
         return 0;
@@ -191,8 +191,10 @@ fn choose_apart(world: &mut World) -> u64 {
     order[..spare].iter().fold(0, |mask, node| mask | 1 << node)
 }
 
-/// Chooses the nodes to cut off, so that the rest is a majority only with its one damaged node, which must then repair its log or fill it
-/// again. A sound node of the rest must be able to lead. A node that fills its log again is restarted, too.
+/// Chooses the nodes to isolate so that the rest is a majority only together with its one corrupt node, which must then repair or refill
+/// its log.
+///
+/// An intact node of that majority must be able to lead. A node that is refilling its log is also restarted.
 fn choose_sound(world: &mut World) -> Option<u64> {
     let (nodes, leader) = (world.plan.nodes, world.leader());
     let masks = (0..1_u64 << nodes).filter(|mask| mask.count_ones() as usize == nodes - world.plan.majority());
@@ -203,7 +205,7 @@ fn choose_sound(world: &mut World) -> Option<u64> {
         let (damaged, sound): (Vec<usize>, Vec<usize>) = rest.iter().partition(|node| world.members[**node].is_damaged());
         let [damaged] = damaged[..] else { return None };
         let end = |node: usize| world.members[node].process.as_ref().map(|process| process.replica.node().last());
-        // What the damaged node believes that it stood for may be more than that.
+        // The corrupt node may believe that its log reached further than it did.
         let believed = world.members[damaged].believed_end()?;
         let may_lead = |node: &usize| end(*node) >= Some(believed) && world.oracle.could_lead(*node, &rest);
         (sound.iter().all(|node| end(*node).is_some()) && sound.iter().any(may_lead)).then_some((mask, damaged))
@@ -216,13 +218,13 @@ fn choose_sound(world: &mut World) -> Option<u64> {
     Some(apart)
 }
 
-/// Lets time pass until something is so. Returns how long that took.
+/// Runs the world until `done` holds, and returns how long that took. Panics if it takes too long.
 pub(crate) fn wait_for(world: &mut World, since: Time, what: &str, done: impl Fn(&World) -> bool) -> Time {
     let longest =
         world.members.iter().filter_map(|member| member.process.as_ref()).map(|process| process.replica.node().last().index).max();
     let ticks = HEALING_TICKS + TICKS_PER_ENTRY * longest.unwrap_or(0);
     while !done(world) {
-        // Entries may be lost for good.
+        // Entries may be lost permanently.
         if world.plan.harms_all && world.now > since + HARMED {
             return world.now - since;
         }
@@ -232,7 +234,7 @@ pub(crate) fn wait_for(world: &mut World, since: Time, what: &str, done: impl Fn
     world.now - since
 }
 
-/// The power fails for all nodes, and all unsynced writes are lost. All acknowledged entries must be there again.
+/// Cuts the power of all nodes, losing all unsynced writes, and restarts them. All acknowledged entries must survive.
 fn lose_power(world: &mut World) {
     for node in 0..world.members.len() {
         world.die(node, Death::LoseAll, None);
@@ -259,7 +261,7 @@ pub(crate) fn describe(world: &World) -> String {
     text
 }
 
-/// Shortens the schedule of a failing plan, by leaving out ever smaller parts, to faults that are all needed.
+/// Shrinks the schedule of a failing plan to the faults that are needed, by removing ever smaller parts.
 pub(crate) fn shrink(plan: &Plan, budget: usize) -> Plan {
     let mut best = plan.clone();
     let mut part = best.faults.len().div_ceil(2);
@@ -282,7 +284,7 @@ pub(crate) fn shrink(plan: &Plan, budget: usize) -> Plan {
     best
 }
 
-/// The positions of the remaining faults in the whole plan, as `APEXKV_FAULTS` takes them.
+/// Returns the positions of the remaining faults in the whole plan, in the format of `APEXKV_FAULTS`.
 pub(crate) fn kept(whole: &[(Time, Fault)], part: &[(Time, Fault)]) -> String {
     let mut next = 0;
     let mut positions = Vec::new();

@@ -7,14 +7,14 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use crate::simulation::runs::Report;
 use crate::simulation::runs::counts::{Counts, NUMBERS};
 
-/// Without a terminal, a line shows the progress this often.
+/// The interval between progress lines when there is no terminal.
 const LINE_EVERY: Duration = Duration::from_secs(10);
-/// The bar is drawn at most so often in a second.
+/// The maximum refresh rate of the progress bar.
 const DRAWN_PER_SECOND: u8 = 4;
-/// Number of columns of a table, each with a name and a number.
+/// The number of columns in a table, each with a name and a number.
 const COLUMNS: usize = 3;
 
-/// The run of many seeds.
+/// The progress and statistics of a run of many seeds.
 pub(crate) struct Course {
     first: u64,
     seeds: u64,
@@ -30,10 +30,10 @@ pub(crate) struct Course {
 }
 
 impl Course {
-    /// Begins a run of so many seeds.
+    /// Starts a run of `seeds` seeds.
     pub(crate) fn begin(first: u64, seeds: u64, progress: bool) -> Course {
         let style = "{bar:30} {pos} of {len} schedules  {elapsed_precise}, {eta_precise} left  {msg}";
-        let style = ProgressStyle::with_template(style).expect("the template is one").progress_chars("=> ");
+        let style = ProgressStyle::with_template(style).expect("the template is valid").progress_chars("=> ");
         let shown = progress.then(|| {
             let bar = ProgressBar::with_draw_target(Some(seeds), ProgressDrawTarget::stderr_with_hz(DRAWN_PER_SECOND));
             bar.set_style(style);
@@ -72,7 +72,7 @@ impl Course {
         }
     }
 
-    /// Prints a text without tearing the bar.
+    /// Prints a text without disturbing the progress bar.
     pub(crate) fn say(&self, text: &str) {
         match &self.shown {
             Some(bar) if !bar.is_hidden() => bar.suspend(|| eprintln!("{text}")),
@@ -80,19 +80,19 @@ impl Course {
         }
     }
 
-    /// The kinds of file maintenance and repair that no seed has had.
+    /// Returns the kinds of compaction, repair and other events that no seed has covered.
     pub(crate) fn missing(&self) -> Vec<&'static str> {
         self.counts.upkeep().into_iter().filter(|(_, count)| *count == 0).map(|(what, _)| what).collect()
     }
 
-    /// The kinds of changes of the members that no seed has had.
+    /// Returns the kinds of membership changes that no seed has covered.
     pub(crate) fn missing_changes(&self) -> Vec<&'static str> {
         let kinds = [
             ("lost disks", self.counts.disks_lost),
             ("disks that came back", self.counts.disks_back),
             ("new members", self.counts.admitted),
             ("removed members", self.counts.removed),
-            ("damaged logs", self.counts.repairs_begun),
+            ("corrupt logs", self.counts.repairs_begun),
         ];
         kinds.into_iter().filter(|(_, count)| *count == 0).map(|(what, _)| what).collect()
     }
@@ -107,7 +107,7 @@ impl Course {
         sums.push(("entries committed", self.committed));
         eprintln!("\nwhat happened\n{}", table(&sums));
         let mut faults: Vec<(&str, u64)> = self.counts.faults.iter().map(|(kind, count)| (*kind, *count)).collect();
-        faults.push(("in all", faults.iter().map(|(_, count)| count).sum()));
+        faults.push(("total", faults.iter().map(|(_, count)| count).sum()));
         eprintln!("faults\n{}", table(&faults));
         for (what, times) in [("served", &mut self.served_after), ("agreed", &mut self.agreed_after)] {
             times.sort_unstable();
@@ -120,7 +120,7 @@ impl Course {
     }
 }
 
-/// Prints names and numbers, column by column.
+/// Formats names and numbers as a table, column by column.
 fn table(cells: &[(&str, u64)]) -> String {
     let rows = cells.len().div_ceil(COLUMNS);
     let mut text = String::new();

@@ -1,5 +1,4 @@
-//! Schedules that once left a cluster without a leader, or ended a node, although enough nodes had all the data. Each is played step by
-//! step.
+//! Hand-written regression schedules. Each once left a cluster without a leader, or killed a node, although enough nodes had all the data.
 
 use apexkv::raft::EntryId;
 
@@ -8,7 +7,7 @@ use crate::simulation::plan::{Death, Healed, MILLISECOND, Plan, SECOND};
 use crate::simulation::runs::{agree, wait_for};
 use crate::simulation::world::{What, World};
 
-/// Three nodes on a quick network. Clients have written for a while, and all nodes have the same log.
+/// Returns three nodes on a fast network. Clients have written for a while, and all nodes have the same log.
 fn three_nodes(change: impl FnOnce(&mut Plan)) -> World {
     let plan = (0..).map(Plan::of).find(|plan| plan.nodes == 3 && plan.sync.1 < 5 * MILLISECOND && plan.silent_loss == 0);
     let plan = plan.expect("every third seed is like this");
@@ -28,7 +27,7 @@ fn follower(world: &World) -> usize {
     (0..3).find(|node| Some(*node) != world.leader()).expect("two follow")
 }
 
-/// The segments of a node's log, the newest last.
+/// Returns the segments of a node's log, oldest first.
 fn segments(world: &World, node: usize) -> Vec<String> {
     let mut names = world.members[node].disk.list().expect("a list of files");
     names.retain(|name| name.ends_with(".log"));
@@ -36,8 +35,8 @@ fn segments(world: &World, node: usize) -> Vec<String> {
     names
 }
 
-/// A follower that has lost the header blocks of its log does not know where the log ended. It learns that from the others. Then the
-/// leader is gone for good, and the follower restarts before its log is filled again.
+/// A follower that has lost the header blocks of its log does not know where the log ended, and learns it from the other nodes. Then the
+/// leader fails permanently, and the follower restarts before its log is refilled.
 #[test]
 fn a_restart_forgets_no_end_that_another_node_has_told() {
     let mut world = three_nodes(|plan| (plan.settings.append_bytes, plan.settings.window_bytes) = (100, 200));
@@ -52,10 +51,10 @@ fn a_restart_forgets_no_end_that_another_node_has_told() {
     let end = world.members[leader].process.as_ref().expect("it runs").replica.node().last();
     let began = world.now;
     while floor(&world).is_none_or(|floor| floor > end) {
-        assert!(world.now < began + 10 * SECOND, "the end is not told: {:?}", floor(&world));
+        assert!(world.now < began + 10 * SECOND, "the floor is not lowered: {:?}", floor(&world));
         world.run_until(world.now + 100);
     }
-    // It must also be on the disk.
+    // Wait until the lowered floor is durable.
     world.run_until(world.now + 4 * world.plan.sync.1);
     assert_ne!(floor(&world), Some(EntryId::default()), "the log is filled already");
     world.die(damaged, Death::Kill, Some(MILLISECOND));
@@ -64,10 +63,10 @@ fn a_restart_forgets_no_end_that_another_node_has_told() {
     wait_for(&mut world, began, "has no leader", |world| serves_reads(world, 1 << leader));
 }
 
-/// Three nodes on full disks, each with a part of its last segment left.
+/// Returns three nodes on full disks, each with part of its last segment left.
 fn three_full_nodes() -> World {
     let mut world = three_nodes(|plan| {
-        // As small as segments can really be, with the usual reserve.
+        // The smallest real segment size, with the usual reserve.
         (plan.segment_bytes, plan.reserve_bytes, plan.value_bytes) = (1 << 20, 2 << 20, (100, 2_000));
     });
     // A node with one segment more than the others would never fill it.
@@ -88,7 +87,7 @@ fn three_full_nodes() -> World {
     world
 }
 
-/// An old leader has an entry that no other node has, and no room to drop it. The new leader is gone for good.
+/// An old leader has an entry that no other node has, and no space to truncate it. The new leader fails permanently.
 #[test]
 fn an_old_leader_drops_its_last_entry_on_a_full_disk() {
     let mut world = three_full_nodes();
@@ -98,7 +97,7 @@ fn an_old_leader_drops_its_last_entry_on_a_full_disk() {
     wait_for(&mut world, began, "serves no reads", |world| serves_reads(world, 1 << leader));
 }
 
-/// The power fails for all nodes in the middle of a write, again and again.
+/// The power repeatedly fails for all nodes in the middle of a write.
 #[test]
 fn interrupted_writes_on_full_disks_cost_no_reads() {
     let mut world = three_full_nodes();
@@ -109,8 +108,8 @@ fn interrupted_writes_on_full_disks_cost_no_reads() {
     }
 }
 
-/// All disks are full. A node that had to drop an entry has only a small segment left, and the others much more. Clients write as long as a
-/// node lets them. Then any node is gone for good: the other two must not need entries for which one of them has no room.
+/// All disks are full. A node that had to truncate an entry has only a small segment left, and the others much more. Clients write for as
+/// long as they are allowed to. Then any one node fails permanently: the other two must not need entries that one of them has no space for.
 #[test]
 fn the_last_writes_on_full_disks_cost_no_reads() {
     let mut world = three_full_nodes();
@@ -137,8 +136,8 @@ fn leadership_goes_to_the_only_node_with_room() {
     wait_for(&mut world, began, "does not move its leader", |world| world.leader() == Some(roomy));
 }
 
-/// Two disks are full, and the segments that the nodes have left differ in size. Clients write to the leader, which has room, as long as it
-/// lets them. Then the leader is gone for good.
+/// Two disks are full, and the nodes have different amounts of segment space left. Clients write to the leader, which has space, for as
+/// long as it accepts writes. Then the leader fails permanently.
 #[test]
 fn a_leader_with_room_takes_no_writes_that_full_nodes_cannot_share() {
     let mut world = three_full_nodes();
@@ -156,14 +155,14 @@ fn a_leader_with_room_takes_no_writes_that_full_nodes_cannot_share() {
     wait_for(&mut world, began, "serves no reads", |world| serves_reads(world, 1 << roomy));
 }
 
-/// More of a damaged log is lost after the node has looked through it. The other nodes have all of it.
+/// A corrupt log loses more entries after the node has surveyed it. The other nodes have all of them.
 #[test]
 fn damage_during_a_repair_begins_the_repair_anew() {
     let mut world = three_nodes(|_| {});
     let damaged = follower(&world);
     world.die(damaged, Death::Kill, None);
     let name = segments(&world, damaged).remove(0);
-    // A start that believes a hint does not read the segment.
+    // Recovery does not read a segment whose hint is intact.
     let hint = name.replace(".log", ".hint");
     world.members[damaged].disk.delete(&hint).expect("the oldest segment has a hint");
     [&hint, &name].iter().for_each(|file| world.members[damaged].harm.hits(file));
@@ -171,13 +170,14 @@ fn damage_during_a_repair_begins_the_repair_anew() {
     rot(&world, 4096 + 200);
     world.schedule(world.now, What::Start(damaged));
     world.run_until(world.now + 1);
-    assert!(world.members[damaged].repairing.is_some(), "no damage is found");
+    assert!(world.members[damaged].repairing.is_some(), "no corruption is found");
     (0..20).for_each(|more| rot(&world, 4096 + 500 + 300 * more));
     let began = world.now;
     wait_for(&mut world, began, "does not agree", |world| agree(world, 0));
 }
 
-/// The leader has entries that no other node has, and a damaged hint: it has lost its state, and no entry. One other node is gone for good.
+/// The leader has entries that no other node has, and a corrupt hint, so it has lost its state but no entry. One other node fails
+/// permanently.
 #[test]
 fn a_node_that_has_lost_only_its_state_hands_its_entries_on() {
     let mut world = three_nodes(|plan| plan.limits.retain_log_bytes = 4 * plan.segment_bytes);
@@ -202,7 +202,7 @@ fn a_node_that_has_lost_only_its_state_hands_its_entries_on() {
     }
     [ahead, other].into_iter().for_each(|node| world.schedule(world.now, What::Start(node)));
     world.run_until(world.now + 1);
-    assert!(world.members[ahead].repairing.is_some(), "no damage is found: {:?}", world.counts);
+    assert!(world.members[ahead].repairing.is_some(), "no corruption is found: {:?}", world.counts);
     let began = world.now;
     wait_for(&mut world, began, "has no leader", |world| serves_reads(world, 1 << gone));
 }

@@ -7,21 +7,21 @@ use crate::simulation::plan::{Fault, Plan};
 use crate::simulation::runs::report::Course;
 use crate::simulation::runs::{Failure, kept, run, shrink};
 
-/// Number of seeds unless `APEXKV_SEEDS` or `APEXKV_THOROUGH` is set.
+/// The number of seeds, unless `APEXKV_SEEDS` or `APEXKV_THOROUGH` is set.
 const SEEDS: u64 = 200;
-/// The same where members change.
+/// The number of seeds with membership changes.
 const SEEDS_WITH_CHANGES: u64 = 200;
-/// Most runs for shortening a failing schedule.
+/// The maximum number of runs spent on shrinking a failing schedule.
 const SHRINKING_RUNS: usize = 300;
-/// The test stops after so many failing seeds: the others would likely fail for the same reason.
+/// The test stops after this many failing seeds, because the others would likely fail for the same reason.
 const FAILURES_MAX: u64 = 3;
-/// So many seeds cover all file maintenance and repair. `APEXKV_THOROUGH=1` runs them, as in `make proof`.
+/// The number of seeds that covers all compaction and repair. `APEXKV_THOROUGH=1` runs them, as `make proof` does.
 const SEEDS_WITH_ALL: u64 = 1_000;
 const NO_PANIC: &str = "no thread panics while it holds the lock";
 
 fn setting(name: &str) -> Option<u64> {
     let text = std::env::var(name).ok()?;
-    Some(text.parse().unwrap_or_else(|_| panic!("{name}={text} is no number")))
+    Some(text.parse().unwrap_or_else(|_| panic!("{name}={text} is not a number")))
 }
 
 fn explain(seed: u64, plan: &Plan, failure: &Failure) -> String {
@@ -41,7 +41,7 @@ fn explain(seed: u64, plan: &Plan, failure: &Failure) -> String {
     )
 }
 
-/// The plan of a seed, reduced to the faults in `APEXKV_FAULTS`.
+/// Returns the plan of a seed, reduced to the faults in `APEXKV_FAULTS`.
 fn chosen(seed: u64, plan_of: fn(u64) -> Plan) -> Plan {
     let mut plan = plan_of(seed);
     if let Ok(kept) = std::env::var("APEXKV_FAULTS") {
@@ -70,7 +70,7 @@ fn no_seed_violates_anything() {
     try_seeds(usual, Plan::of, |course, seeds| if seeds >= SEEDS_WITH_ALL { course.missing() } else { Vec::new() });
 }
 
-/// Machines lose their disks, join and are removed, beside the faults of other schedules.
+/// Machines lose their disks, join and are removed, in addition to all other faults.
 #[test]
 fn no_change_of_the_members_violates_anything() {
     try_seeds(
@@ -80,7 +80,7 @@ fn no_change_of_the_members_violates_anything() {
     );
 }
 
-/// Runs many seeds. `missing` names what should have happened in so many.
+/// Runs many seeds. `missing` returns the events that this many seeds should have covered but did not.
 fn try_seeds(usual: u64, plan_of: fn(u64) -> Plan, missing: fn(&Course, u64) -> Vec<&'static str>) {
     if let Some(seed) = setting("APEXKV_SEED") {
         return on_its_own_thread(move || replay(seed, plan_of));
@@ -111,7 +111,7 @@ fn try_seeds(usual: u64, plan_of: fn(u64) -> Plan, missing: fn(&Course, u64) -> 
     std::thread::scope(|scope| {
         for number in 0..threads {
             let thread = std::thread::Builder::new().name(format!("seeds-{number}"));
-            thread.spawn_scoped(scope, work).expect("the system gives the test its threads");
+            thread.spawn_scoped(scope, work).expect("a thread can be spawned");
         }
     });
     let failures = failures.into_inner().expect(NO_PANIC);
@@ -125,7 +125,7 @@ fn try_seeds(usual: u64, plan_of: fn(u64) -> Plan, missing: fn(&Course, u64) -> 
 fn on_its_own_thread(work: impl FnOnce() + Send) {
     std::thread::scope(|scope| {
         let thread = std::thread::Builder::new().name("replay".to_owned());
-        let replay = thread.spawn_scoped(scope, work).expect("the system gives the test its threads");
+        let replay = thread.spawn_scoped(scope, work).expect("a thread can be spawned");
         assert!(replay.join().is_ok(), "the seed fails, see above");
     });
 }

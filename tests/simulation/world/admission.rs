@@ -1,5 +1,5 @@
-//! Admission control as the server wires it, and what must hold of it: no request overtakes a held batch, and a leader that reports a
-//! complete drain has answered every request that it admitted.
+//! Admission control as the server wires it, and its invariants: no request overtakes a held batch, and a leader that reports a complete
+//! drain has answered every request that it admitted.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -26,14 +26,14 @@ impl Drop for Permit {
     }
 }
 
-/// The requests on their way through one process.
+/// The requests in flight in one process.
 pub(crate) struct Traffic {
     admission: Rc<Admission>,
     /// Admitted and not answered.
     in_flight: BTreeMap<RequestId, Rc<Permit>>,
-    /// The writes that the replica has got and neither proposed nor answered, with their numbers in the order of arrival.
+    /// The writes that the replica has received but neither proposed nor answered, with their arrival numbers.
     writes: BTreeMap<RequestId, u64>,
-    /// The same for barriers, until they are answered.
+    /// The unanswered read barriers, with their arrival numbers.
     barriers: BTreeMap<RequestId, u64>,
     arrivals: u64,
     /// The latest arrival that was executed.
@@ -48,7 +48,7 @@ impl Traffic {
         Traffic { admission, in_flight: BTreeMap::new(), writes: BTreeMap::new(), barriers: BTreeMap::new(), arrivals: 0, executed: 0 }
     }
 
-    /// `None` if the sender must wait.
+    /// Returns a permit, or `None` if the sender must wait.
     pub(crate) fn enter(&self, writes: bool) -> Option<Permit> {
         self.admission.try_enter(1, writes).ok().map(|()| Permit(Rc::clone(&self.admission)))
     }
@@ -63,7 +63,7 @@ impl Traffic {
         self.in_flight.remove(&(client, slot));
     }
 
-    /// The replica gets a batch. An oversized one has no place in the order.
+    /// Records that the replica receives a batch. Oversized batches are exempt from the ordering check.
     pub(crate) fn arrives(&mut self, batch: &ClientBatch<u64>) {
         if self.admission.is_oversized(batch.records.len()) {
             return;
@@ -76,14 +76,14 @@ impl Traffic {
         self.barriers.extend(batch.barrier.map(|slot| ((batch.client, slot), self.arrivals)));
     }
 
-    /// A write has entered the log.
+    /// Checks a write that has entered the log.
     pub(crate) fn proposed(&mut self, request: RequestId, entry: EntryId) {
         let Some(arrival) = self.writes.remove(&request) else { return };
         assert!(arrival > self.executed, "{request:?} enters the log as {entry}, after a request that arrived later");
         self.executed = arrival;
     }
 
-    /// Takes in the answers of one flush. Writes that are left are held.
+    /// Records the replies of one flush. The writes that remain are held.
     fn answered(&mut self, replies: &[Reply<u64>]) {
         for reply in replies {
             let request = (reply.client, reply.slot);
@@ -99,7 +99,7 @@ impl Traffic {
 }
 
 impl World {
-    /// The Raft thread's work for admission after a flush, in its order. Returns whether another flush is due.
+    /// Performs the Raft thread's admission steps after a flush, in the same order. Returns whether another flush is due.
     pub(crate) fn publish_admission(&mut self, node: usize, replies: &[Reply<u64>]) -> bool {
         let Some(process) = &mut self.members[node].process else { return false };
         let (replica, traffic) = (&mut process.replica, &mut process.traffic);
@@ -119,7 +119,7 @@ impl World {
         drained
     }
 
-    /// An operator orders that leadership goes to a node.
+    /// Requests a leadership transfer to a node, as an operator would.
     pub(crate) fn order_transfer(&mut self, to: usize) {
         let Some(leader) = self.leader() else { return };
         let Some(process) = &self.members[leader].process else { return };

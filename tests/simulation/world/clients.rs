@@ -1,5 +1,7 @@
-//! The clients, simulated at the server's end of their connections. Batches enter a node's inbox as a connection's thread would send them.
-//! The oracle checks answers as soon as they exist: the shortest intervals make the strictest checks.
+//! The clients, simulated at the server's end of their connections.
+//!
+//! Batches enter a node's inbox as a connection thread would send them. The oracle checks replies as soon as they exist, because the
+//! shortest intervals give the strictest checks.
 
 use std::collections::BTreeMap;
 
@@ -17,22 +19,22 @@ use crate::simulation::world::node::{number_of, position_of};
 use crate::simulation::world::operations::{Action, Pair, key_bytes};
 use crate::simulation::world::{What, World};
 
-/// A request that waits.
+/// A request that awaits its reply.
 #[derive(Clone, Copy, Debug)]
 enum Pending {
     Write(usize),
-    /// A read in front of that write.
+    /// A read that is pipelined before that write.
     Lookup {
         read: usize,
         write: usize,
     },
 }
 
-/// A read behind the last write of its batch.
+/// A read after the last write of its batch.
 #[derive(Clone, Debug)]
 enum Query {
     Get(usize),
-    /// One read of every key, and how many are wanted.
+    /// One read of every key, and the page limit.
     Scan {
         reads: Vec<usize>,
         limit: usize,
@@ -45,7 +47,7 @@ struct Barrier {
     slot: Slot,
     queries: Vec<Query>,
     proceed: bool,
-    /// Set if the reads were looked up early and wait only for confirmation.
+    /// Set if the reads were looked up early and only await ReadIndex confirmation.
     early: Option<Early>,
 }
 
@@ -56,19 +58,19 @@ struct Early {
     found: Vec<Option<Located>>,
 }
 
-/// A client and its present connection.
+/// A client and its current connection.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Client {
-    /// Node and life that it is connected to.
+    /// The node and incarnation that it is connected to.
     server: Option<(usize, u64)>,
-    /// Counts its connections.
+    /// The number of its current connection.
     epoch: u64,
     next_slot: Slot,
     pending: BTreeMap<Slot, Pending>,
     barrier: Option<Barrier>,
-    /// About when the oldest pending request was sent.
+    /// Approximately when the oldest pending request was sent.
     since: Time,
-    /// The highest version answered on this connection.
+    /// The highest version returned on this connection.
     floor: u64,
     hint: Option<usize>,
 }
@@ -82,7 +84,7 @@ impl Client {
         self.pending.is_empty() && self.barrier.is_none()
     }
 
-    /// The node it is connected to.
+    /// Returns the node that it is connected to.
     pub(crate) fn server_node(&self) -> Option<usize> {
         self.server.map(|(node, _)| node)
     }
@@ -92,13 +94,13 @@ impl Client {
     }
 }
 
-/// Some clients stay with a leader that answers. Others visit all nodes, and meet a new leader first.
+/// Whether a client visits all nodes, and so reaches a new leader first. The other clients stay with a leader that answers.
 fn roams(number: usize) -> bool {
     number % 2 == 1
 }
 
 impl World {
-    /// A client's turn: connects, gives up on what takes too long, sends the next batch.
+    /// Runs a client's turn: connects, times out slow requests, and sends the next batch.
     pub(crate) fn client_turn(&mut self, number: usize) {
         let pause = self.random.between(self.plan.think);
         self.schedule(self.now + pause, What::Client(number));
@@ -248,14 +250,14 @@ impl World {
         }
     }
 
-    /// The leader time as the threads of a node's connections and its evaluator see it.
+    /// Returns the leader time as a node's connection threads and executor see it.
     pub(crate) fn moment(&self, node: usize) -> Moment {
         let local = self.members[node].local(self.now) / 1000;
         let newest = self.members[node].process.as_ref().map_or((Moment::default(), 0), |process| process.time);
         Moment { age: local.saturating_sub(newest.1), ..newest.0 }
     }
 
-    /// A new slot of a connection. Its upper half is the number of the operation.
+    /// Allocates a slot on a connection. Its upper 32 bits are the number of the operation.
     fn next_slot(&mut self, number: usize, operation: usize) -> Slot {
         let client = &mut self.clients[number];
         client.next_slot += 1;
@@ -284,7 +286,7 @@ impl World {
         }
     }
 
-    /// Looks reads up before they are confirmed, if the connection's thread may. They enter the gate a little later.
+    /// Looks reads up before they are confirmed, if the connection thread may do so. They enter the ReadIndex queue a little later.
     fn look_up_early(&mut self, number: usize, batch: &ClientBatch<u64>) -> bool {
         let client = &mut self.clients[number];
         let (Some((node, life)), Some(barrier), true) = (client.server, &mut client.barrier, client.pending.is_empty()) else {
@@ -308,7 +310,7 @@ impl World {
         true
     }
 
-    /// The connection's thread leaves an early read in the gate.
+    /// Adds an early read to the ReadIndex queue, as the connection thread does.
     pub(crate) fn enter_gate(&mut self, node: usize, life: u64, read: EarlyRead<u64>) {
         let Some(process) = self.members[node].process.as_ref().filter(|process| process.life == life) else { return };
         if process.gate.enter(read) {
@@ -336,7 +338,7 @@ impl World {
         }
     }
 
-    /// A node answers a request.
+    /// Handles a node's reply to a request.
     pub(crate) fn answer(&mut self, node: usize, reply: Reply<u64>) {
         if reply.client == EVALUATOR {
             return self.answer_evaluator(node, reply.slot, &reply.outcome);
@@ -370,7 +372,7 @@ impl World {
         self.read_if_ready(number);
     }
 
-    /// Checks what a transaction has seen of its keys. Returns the outcome without it.
+    /// Checks the key states that a transaction returned. Returns the outcome without them.
     fn judge_looks(&mut self, operation: usize, outcome: Outcome) -> Outcome {
         let Outcome::Transacted(done) = outcome else { return outcome };
         let (Action::Transaction(pair), Some(entry)) = (self.oracle.operations[operation].action, self.oracle.operations[operation].entry)
@@ -407,7 +409,7 @@ impl World {
             Outcome::NotLeader { .. } | Outcome::Busy(_) | Outcome::Unknown(_) => return,
             other => panic!("a lookup is answered with {other:?}"),
         };
-        let entry = self.oracle.operations[write].entry.unwrap_or_else(|| panic!("a lookup is answered before its write has a place"));
+        let entry = self.oracle.operations[write].entry.unwrap_or_else(|| panic!("a lookup is answered before its write has an index"));
         self.oracle.read(read, entry.index - 1, version);
         self.counts.reads += 1;
         if let Outcome::Found(located) = outcome {
@@ -436,7 +438,7 @@ impl World {
         }
     }
 
-    /// Looks up the reads behind a barrier once all writes of the connection are answered.
+    /// Schedules the reads after a barrier once all writes of the connection are answered.
     fn read_if_ready(&mut self, number: usize) {
         let client = &self.clients[number];
         if client.pending.is_empty() && client.barrier.as_ref().is_some_and(|barrier| barrier.proceed) {
@@ -446,7 +448,7 @@ impl World {
         }
     }
 
-    /// The connection's thread looks up the reads behind the barrier.
+    /// Looks up the reads after the barrier, as the connection thread does.
     pub(crate) fn read_now(&mut self, number: usize, epoch: u64) {
         let client = &mut self.clients[number];
         let (Some((node, life)), true) = (client.server, client.epoch == epoch) else { return };
@@ -477,7 +479,7 @@ impl World {
         }
     }
 
-    /// The early lookups are confirmed.
+    /// Checks early lookups that ReadIndex has confirmed.
     fn judge_early(&mut self, number: usize, barrier: Barrier) {
         let (Some((node, life)), Some(Early { position, found })) = (self.clients[number].server, barrier.early) else { return };
         for (query, located) in barrier.queries.iter().zip(found) {
@@ -520,7 +522,7 @@ impl World {
         }
     }
 
-    /// A connection's thread copies a value whose location was taken earlier.
+    /// Copies a value whose location was looked up earlier, as a connection thread does.
     pub(crate) fn read_value(&mut self, node: usize, life: u64, read: usize, located: &Located) {
         let member = &self.members[node];
         let Some(process) = member.process.as_ref().filter(|process| process.life == life) else { return };

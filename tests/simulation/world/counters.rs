@@ -1,7 +1,9 @@
-//! Commands that compute a value from a value, through the evaluator of a node, over failovers. Clients add to counters: each sum that a
-//! client is told must be the value of that version, and at the end every acknowledged addition counts once. Clients append to texts and
-//! let them end: a text loses nothing and keeps its life until that is over. Clients also ask which keys there are: they must learn of all
-//! that was acknowledged before.
+//! Read-modify-write commands through a node's executor, across failovers.
+//!
+//! * Clients increment counters. Each returned sum must match the value at that version, and in the end every acknowledged increment must
+//!   have taken effect exactly once.
+//! * Clients append to strings and set TTLs on them. A string loses nothing, and keeps its TTL until it expires.
+//! * Clients list the keys. The list must reflect every write that was acknowledged before.
 
 use std::collections::BTreeMap;
 
@@ -15,33 +17,33 @@ use apexkv::storage::index::store::Store;
 use crate::simulation::world::World;
 use crate::simulation::world::operations::key_bytes;
 
-/// The client of the evaluators' entries.
+/// The client id of the executors' entries.
 pub(crate) const EVALUATOR: u64 = u64::MAX;
-/// The client of their commands.
+/// The client id of the commands sent to executors.
 const COMMANDS: u64 = u64::MAX - 2;
-/// How many counters there are, and how many texts.
+/// The number of counters, and of strings.
 const KEYS: u64 = 2;
-/// The longest text.
+/// The maximum length of a string.
 pub(crate) const TEXT_MAX: usize = 400;
-/// The lives that texts get, in milliseconds.
+/// The TTLs that strings get, in milliseconds.
 const LIVES: [u64; 2] = [30, 1_000];
-/// Time limit of a command, in local milliseconds.
+/// The timeout of a command, in local milliseconds.
 const TIME_LIMIT: u64 = 2_000;
 
-/// A command that waits for its answer.
+/// A command that awaits its reply.
 #[derive(Clone, Copy, Debug)]
 enum Command {
     /// Adds 1 to this counter.
     Add(u64),
-    /// Appends its own number to this text.
+    /// Appends the command's own number to this string.
     Append(u64),
-    /// Gives this text another life.
+    /// Sets a new TTL on this string.
     Live(u64),
-    /// Asks for the names of the keys of plain requests. An earlier answer relied on this position.
+    /// Lists the keys of plain requests. Holds the highest index that an earlier reply relied on.
     List(u64),
 }
 
-/// What became of the additions of 1 to a counter.
+/// The outcomes of the increments of a counter.
 #[derive(Clone, Copy, Debug, Default)]
 struct Tally {
     asked: u64,
@@ -49,7 +51,7 @@ struct Tally {
     without_effect: u64,
 }
 
-/// What the clients know of the counters and texts.
+/// What the clients know about the counters and strings.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Counters {
     /// The number of the last command.
@@ -58,10 +60,10 @@ pub(crate) struct Counters {
     tallies: [Tally; KEYS as usize],
 }
 
-/// The state of a node, as its evaluator reads it.
+/// The applied state of a node, as its executor reads it.
 struct Applied<'a> {
     store: &'a Store,
-    /// Some values may be unreadable.
+    /// Whether values may be unreadable.
     damaged: bool,
 }
 
@@ -97,7 +99,7 @@ fn text(number: u64) -> [u8; 2] {
 }
 
 impl World {
-    /// A client sends a command to the node to which it is connected.
+    /// Sends a client's command to the node that it is connected to.
     pub(crate) fn send_command(&mut self, client: usize, node: usize) {
         let number = self.random.below(KEYS);
         let command = match self.random.below(5) {
@@ -142,7 +144,7 @@ impl World {
         self.begin_burst(node);
     }
 
-    /// The evaluator's thread runs the waiting commands.
+    /// Runs the waiting commands, as the executor thread does.
     fn begin_burst(&mut self, node: usize) {
         let (now, moment) = (self.members[node].local(self.now) / 1000, self.moment(node));
         let (damaged, Some(process)) = (self.members[node].is_damaged(), &mut self.members[node].process) else { return };
@@ -167,7 +169,7 @@ impl World {
         self.judge_commands(node, replies);
     }
 
-    /// A node has answered an entry of its evaluator.
+    /// Handles a node's reply to an entry of its executor.
     pub(crate) fn answer_evaluator(&mut self, node: usize, slot: Slot, outcome: &Outcome) {
         let Some(process) = &mut self.members[node].process else { return };
         let mut replies = Vec::new();
@@ -188,7 +190,7 @@ impl World {
                     let tally = &mut self.counters.tallies[number as usize];
                     tally.done += 1;
                     self.counts.additions += 1;
-                    // Later additions of the same entry have changed the value again.
+                    // Later increments in the same entry may have changed the value again.
                     let last = number_in(model.value(&counter(number), version).0);
                     assert!(sum <= last && last < sum + tally.asked, "addition {slot} is told {sum}, and version {version} is {last}");
                 }
@@ -200,7 +202,7 @@ impl World {
                 }
                 (Command::Live(number), Outcome::Written { version }) => {
                     let life = model.value(&text(number), version).1;
-                    assert!(self.oracle.lives.is_given(life), "{slot} has changed the life in version {version}, which is {life}");
+                    assert!(self.oracle.lives.is_given(life), "{slot} has changed the expiry time in version {version}, which is {life}");
                 }
                 (Command::Add(number), Outcome::Busy(_) | Outcome::NotLeader { .. } | Outcome::Impossible(_)) => {
                     self.counters.tallies[number as usize].without_effect += 1;
@@ -222,7 +224,7 @@ impl World {
         }
     }
 
-    /// At the end, every addition that was acknowledged counts, and none counts twice.
+    /// Checks at the end that every acknowledged increment took effect, and none twice.
     pub(crate) fn judge_counters(&self) {
         for (number, tally) in (0..).zip(&self.counters.tallies) {
             let version = self.oracle.model.version_at(&counter(number), self.oracle.commit());
@@ -232,7 +234,7 @@ impl World {
         (0..KEYS).for_each(|number| self.judge_text(&text(number)));
     }
 
-    /// Each version of a text goes on from the one before, or begins anew because the life of that one was over.
+    /// Checks that each version of a string extends the previous one, or starts over because that one expired.
     fn judge_text(&self, key: &[u8]) {
         let (model, lives) = (&self.oracle.model, &self.oracle.lives);
         let mut before = None;
@@ -242,7 +244,7 @@ impl World {
                 let goes_on = new.starts_with(old) && (life == old_life || lives.is_given(life));
                 let over = lives.may_be_over(old_life, self.oracle.committed_at[*index as usize - 1]);
                 let anew = over && (life == 0 || life > old_life);
-                assert!(goes_on || anew, "{old:?} with the life {old_life} became {new:?} with {life} in version {version}");
+                assert!(goes_on || anew, "{old:?} expiring at {old_life} became {new:?} expiring at {life} in version {version}");
             }
             before = present;
         }

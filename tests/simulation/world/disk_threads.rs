@@ -1,5 +1,6 @@
-//! Preparer, hinter and merger. Each does one job at a time and hands the result to the log writer. The Raft thread works between the
-//! steps of a merge, as in the server.
+//! Simulates the preparer, hinter and merger threads.
+//!
+//! Each runs one job at a time and hands the result to the log writer. As in the server, the Raft thread runs between the steps of a merge.
 
 use apexkv::error::Error;
 use apexkv::replica::event::Event;
@@ -11,7 +12,7 @@ use apexkv::storage::log::jobs::MergeJob;
 use crate::simulation::world::node::Chore;
 use crate::simulation::world::{What, World};
 
-/// Steps of a merge in a thousand that are followed by a round of the Raft thread.
+/// The share of merge steps that are followed by a round of the Raft thread, per mille.
 const DISTURBED: u64 = 150;
 
 impl World {
@@ -28,7 +29,7 @@ impl World {
         }
     }
 
-    /// The preparer has finished a job.
+    /// Completes the preparer's current job.
     pub(crate) fn prepared(&mut self, node: usize, life: u64) {
         let hung = self.members[node].hung_until;
         let full = self.members[node].full_until > self.now;
@@ -45,7 +46,7 @@ impl World {
                 self.begin_job(node);
             }
             Err(PrepareError::Full(reason)) => {
-                assert!(full, "{node} has no room on an empty disk: {reason}");
+                assert!(full, "{node} is out of space on a disk that is not full: {reason}");
                 self.counts.full += 1;
                 process.inbox.push(Event::NotPrepared(reason));
                 self.rouse(node);
@@ -58,7 +59,7 @@ impl World {
         self.begin_preparing(node);
     }
 
-    /// The hinter has finished a job.
+    /// Completes the hinter's current job.
     pub(crate) fn hinted(&mut self, node: usize, life: u64) {
         let member = &mut self.members[node];
         if self.now < member.hung_until {
@@ -74,12 +75,12 @@ impl World {
                 self.begin_job(node);
             }
             Err(PrepareError::Full(reason)) => {
-                assert!(member.full_until > self.now, "{node} has no room on an empty disk: {reason}");
+                assert!(member.full_until > self.now, "{node} is out of space on a disk that is not full: {reason}");
                 process.inbox.push(Event::NotHinted { retry: true });
                 self.rouse(node);
             }
             Err(PrepareError::Fatal(error @ Error::Corrupt { .. })) => {
-                assert!(member.harm.is_any(), "{node} finds damage on a sound disk: {error}");
+                assert!(member.harm.is_any(), "{node} finds corruption on an intact disk: {error}");
                 process.inbox.push(Event::NotHinted { retry: false });
                 self.rouse(node);
             }
@@ -87,7 +88,7 @@ impl World {
         }
     }
 
-    /// Gives the merger a job.
+    /// Queues a job for the merger.
     pub(crate) fn ask_merger(&mut self, node: usize, chore: Chore) {
         let Some(process) = &mut self.members[node].process else { return };
         process.chores.push_back(chore);
@@ -105,7 +106,7 @@ impl World {
         }
     }
 
-    /// The merger has finished a job.
+    /// Completes the merger's current job.
     pub(crate) fn chore_done(&mut self, node: usize, life: u64) {
         let hung = self.members[node].hung_until;
         if self.now < hung {
@@ -115,7 +116,7 @@ impl World {
         match process.chores.pop_front() {
             Some(Chore::Merge(job)) => self.merge(node, life, &job),
             Some(Chore::Discard(files)) => self.discard(node, files),
-            None => panic!("the merger of {node} has done nothing that it was asked for"),
+            None => panic!("the merger of {node} has no job to complete"),
         }
         if self.alive(node, life) {
             self.begin_chore(node);
@@ -144,12 +145,12 @@ impl World {
                 self.begin_job(node);
             }
             Err(PrepareError::Full(reason)) => {
-                assert!(member.full_until > self.now, "{node} has no room on an empty disk: {reason}");
+                assert!(member.full_until > self.now, "{node} is out of space on a disk that is not full: {reason}");
                 process.inbox.push(Event::NotMerged { damaged: None });
                 self.rouse(node);
             }
             Err(PrepareError::Fatal(Error::Corrupt { file, .. })) => {
-                assert!(member.harm.is_any(), "{node} finds damage on a sound disk: {file}");
+                assert!(member.harm.is_any(), "{node} finds corruption on an intact disk: {file}");
                 process.inbox.push(Event::NotMerged { damaged: Some(file) });
                 self.rouse(node);
             }

@@ -1,4 +1,4 @@
-//! The records that a node's dispatcher makes itself: expiry on access, and transactions under WATCH that are bound to an index and a term.
+//! The records that a node's dispatcher creates itself: expiry on access, and WATCH transactions that are bound to an index and a term.
 
 use std::collections::BTreeMap;
 
@@ -10,15 +10,15 @@ use apexkv::storage::files::record::{Operation, bind_index, bind_term, encode_op
 use crate::simulation::world::World;
 use crate::simulation::world::operations::key_bytes;
 
-/// The client of these records.
+/// The client id of these records.
 pub(crate) const DISPATCHER: u64 = u64::MAX - 1;
 /// The watched key. No other client uses it.
 const WATCHED: &[u8] = b"w";
 
-/// What a write that waits for its answer is bound to.
+/// What a pending write is bound to.
 #[derive(Clone, Copy, Debug)]
 struct Bound {
-    /// It expects that the watched key was absent ever since this entry.
+    /// The write requires that the watched key has been absent since this index.
     index: Option<u64>,
     term: Option<u64>,
 }
@@ -31,12 +31,12 @@ pub(crate) struct Dispatch {
 }
 
 impl World {
-    /// Removes those of the keys that are overdue, ahead of a request for them. A key stays visible until its record is applied, which the
-    /// model checks for every read.
+    /// Proposes the removal of those `keys` that have expired, ahead of a request for them. A key stays visible until its record is
+    /// applied, which the model checks for every read.
     pub(crate) fn expire_on_access(&mut self, node: usize, keys: impl Iterator<Item = u64>) {
         let Some(process) = &self.members[node].process else { return };
         let Some((term, time)) = process.gate.overdue() else { return };
-        assert_eq!(Some((term, time)), process.replica.leader_time(), "{node} publishes another time than its own");
+        assert_eq!(Some((term, time)), process.replica.leader_time(), "{node} publishes a time that is not its own");
         let (mut records, mut count) = (Vec::new(), 0);
         for key in keys.map(key_bytes) {
             let Some(found) = process.store.lookup(&key).filter(|found| (1..=time).contains(&found.life)) else { continue };
@@ -47,7 +47,7 @@ impl World {
         self.dispatch(node, records, count, term);
     }
 
-    /// Sets and removes the watched key, and makes writes that rely on its absence since a while ago.
+    /// Sets and deletes the watched key, and sends writes that require it to have been absent since a recent index.
     pub(crate) fn send_watched(&mut self, node: usize) {
         let Some(process) = &self.members[node].process else { return };
         let (applied, published) = (process.store.applied(), process.time.0.term);
@@ -87,7 +87,7 @@ impl World {
         self.rouse(node);
     }
 
-    /// A node has answered a write of its dispatcher.
+    /// Checks a node's reply to a write of its dispatcher.
     pub(crate) fn answer_dispatcher(&mut self, slot: Slot, outcome: &Outcome) {
         let (Some(bound), &Outcome::Written { version }) = (self.dispatch.bound.remove(&slot), outcome) else { return };
         let term = self.oracle.term_of(version);

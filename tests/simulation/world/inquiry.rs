@@ -1,5 +1,6 @@
-//! Repair of a damaged log before its node takes part: the node asks the others for lost entries, and answers them. Survey, decision and
-//! rebuilding are the shipping code. The connections between the nodes, and the time that each answer takes, are played here.
+//! Simulates the repair of a corrupt log before its node takes part: the node requests lost entries from its peers, and serves theirs.
+//!
+//! The survey, the decision and the rebuilding are the real code. Only the connections and the response times are simulated.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -16,29 +17,29 @@ use crate::simulation::plan::{Death, MILLISECOND, Time};
 use crate::simulation::world::node::{assemble, number_of, position_of};
 use crate::simulation::world::{What, World};
 
-/// Pause between two rounds of questions.
+/// The pause between two rounds of requests.
 const ROUND: Time = 100 * MILLISECOND;
-/// How long one question takes, with its answer.
+/// The round-trip time of one request.
 pub(crate) const QUESTION: (Time, Time) = (100, 20 * MILLISECOND);
-/// A log that is damaged anew as often as this is not repaired again.
+/// The maximum number of consecutive repairs of one log.
 const REPAIRS_MAX: u32 = 3;
 
 /// A node whose log is being repaired.
 pub(crate) struct Repairing {
     life: u64,
-    /// For the core of the process that follows.
+    /// The seed for the Raft core of the repaired process.
     seed: u64,
     damaged: Box<Damaged>,
     marks: (SlotFile, Vec<u8>),
     /// The members, as far as this node knows.
     roll: Roll,
     inquiry: Inquiry,
-    /// The members that were known when this round began, and the nodes that are still to be asked in it, the present one first.
+    /// The members that were known when this round began, and the peers that are left in it, starting with the current one.
     asked: Vec<NodeId>,
     peers: VecDeque<usize>,
-    /// What that node is still to be asked for; `None` until it has said how it stands.
+    /// The requests left for the current peer; `None` until it has reported its data status.
     questions: Option<VecDeque<Wanted>>,
-    /// Entries that a running node has named, and that are still to be read from its disk.
+    /// Entries that a running peer has located, and that are still to be read from its disk.
     held: Option<Held>,
     repairs: u32,
 }
@@ -46,11 +47,11 @@ pub(crate) struct Repairing {
 struct Held {
     question: Wanted,
     holding: Holding,
-    /// The life of the process that has answered.
+    /// The incarnation of the process that replied.
     life: u64,
 }
 
-/// What a look at the named entries has found.
+/// The result of reading located entries.
 enum Looked {
     Records(Vec<u8>),
     Missing {
@@ -58,12 +59,12 @@ enum Looked {
         why: Missing,
     },
     Damage(Error),
-    /// The disk gives nothing now.
+    /// The disk cannot be read right now.
     Nothing,
 }
 
 impl Repairing {
-    /// A new round of questions begins, to all members that are known by now.
+    /// Starts a new round of requests to all members known so far.
     fn begin_round(&mut self, own: NodeId) {
         let others: Vec<_> = self.roll.members().filter(|member| member.number != own).collect();
         self.inquiry.follow(&others, self.roll.newest());
@@ -81,17 +82,17 @@ impl Repairing {
         (self.questions, self.held) = (None, None);
     }
 
-    /// The last entry of the damaged log, if that is known.
+    /// Returns the last entry of the corrupt log, if it is known.
     pub(crate) fn last(&self) -> Option<EntryId> {
         self.damaged.last()
     }
 
-    /// Entries that would be of use.
+    /// Returns the requests for entries that would help the repair.
     fn wanted(&self) -> Vec<Wanted> {
         if self.damaged.obstacle().is_some() { Vec::new() } else { self.damaged.wanted() }
     }
 
-    /// The rest of a question comes first again.
+    /// Requeues the rest of a request at the front.
     fn ask_again(&mut self, question: Wanted) {
         if let Some(questions) = self.questions.as_mut().filter(|_| question.first <= question.last) {
             questions.push_front(question);
@@ -106,7 +107,7 @@ impl Repairing {
 }
 
 impl World {
-    /// A start has met damage.
+    /// Starts a repair after recovery has found corruption.
     pub(crate) fn begin_repair(
         &mut self,
         node: usize,
@@ -125,7 +126,7 @@ impl World {
         self.schedule(self.now + MILLISECOND, What::Repair { node, life });
     }
 
-    /// The next question, or the decision after the last one.
+    /// Performs the next step of a repair: a request, or the decision after the last one.
     pub(crate) fn repair(&mut self, node: usize, life: u64) {
         let hung = self.members[node].hung_until;
         if self.now < hung {
@@ -202,9 +203,9 @@ impl World {
         }
     }
 
-    /// No node has an entry any more, says the decision. That must be true.
+    /// Abandons a repair, and checks that really no node has the entry at `index` any more.
     fn give_up(&mut self, node: usize, index: u64, damaged: &Damaged) {
-        assert!(self.plan.harms_all, "{node} gives up for entry {index}, though a majority is sound");
+        assert!(self.plan.harms_all, "{node} gives up for entry {index}, although a majority is intact");
         let wanted = damaged.wanted().into_iter().find(|wanted| (wanted.first..=wanted.last).contains(&index));
         let wanted = wanted.unwrap_or_else(|| panic!("{node} gives up for entry {index}, which it does not want"));
         let wanted = Wanted { first: index, last: index, ..wanted };
@@ -223,16 +224,16 @@ impl World {
         self.members[node].gone = true;
     }
 
-    /// Whether a peer's answer would arrive.
+    /// Whether a peer's response would arrive.
     fn answers(&self, node: usize, peer: usize) -> bool {
         let member = &self.members[peer];
         let runs = member.process.is_some() || member.repairing.is_some();
-        // Handshakes refuse a node on an older disk, or a wiped one.
+        // Handshakes refuse a node on a stale or wiped disk.
         let admitted = !member.harm.older && member.rolled_back.is_none() && !member.wiped;
         peer != node && runs && admitted && member.paused_until <= self.now && self.blocked_until(node, peer) <= self.now
     }
 
-    /// A running node with damage asks the others how they stand.
+    /// Collects the data status of all peers for a running node with corruption.
     pub(crate) fn ask_all(&mut self, node: usize, life: u64) {
         if !self.alive(node, life) {
             return;
@@ -253,7 +254,7 @@ impl World {
         self.rouse(node);
     }
 
-    /// One step of the conversation with one peer. The error is one of this node's disk.
+    /// Performs one step of the exchange with one peer. Fails only on errors of this node's disk.
     fn ask(&mut self, node: usize, peer: usize, repairing: &mut Repairing) -> Result<(), Error> {
         if !self.answers(node, peer) {
             repairing.next_peer();
@@ -308,7 +309,7 @@ impl World {
         Ok(())
     }
 
-    /// The thread that answers reads what the Raft thread has named.
+    /// Reads the entries that the peer's Raft thread has located, as its responding thread does.
     fn read_held(&mut self, node: usize, peer: usize, repairing: &mut Repairing, held: Held) -> Result<(), Error> {
         let Held { question, holding, life } = held;
         if !self.alive(peer, life) {
@@ -324,7 +325,7 @@ impl World {
             }
             Looked::Damage(error) => {
                 self.finds_damage(peer, &error);
-                // Entry by entry from here on, for the sake of those that can be read.
+                // Continue entry by entry, in order to get the readable ones.
                 repairing.ask_again(Wanted { first: question.first + 1, ..question.clone() });
                 repairing.ask_again(Wanted { last: question.first, ..question });
             }
@@ -333,7 +334,7 @@ impl World {
         Ok(())
     }
 
-    /// Asks the Raft thread of a running node.
+    /// Sends a repair request to the Raft thread of a running node.
     fn question(&mut self, peer: usize, wanted: Option<Wanted>) -> Option<RepairAnswer> {
         let (sender, answers) = bounded(1);
         self.feed(peer, Event::Repair(RepairQuestion { wanted, answer: sender }));
@@ -354,7 +355,7 @@ impl World {
         }
     }
 
-    /// A process that repairs its log ends. False if there is none.
+    /// Kills a process that is repairing its log. Returns false if there is none.
     pub(crate) fn end_repair(&mut self, node: usize, death: Death, down: Option<Time>) -> bool {
         let Some(repairing) = self.members[node].repairing.take() else { return false };
         self.failing.remove(&node);

@@ -1,9 +1,11 @@
-//! Machines that come and go. A machine whose disk is lost starts with an empty one under its old name, others are new, and members are
-//! removed. The steward in the replicas decides what becomes of them. A node's position is its number in the core, less one: each admission
-//! gives a new number, so a machine that lost its disk comes back at another position.
+//! Membership changes: machines lose their disks and restart with empty ones under their old names, new machines join, and members are
+//! removed.
 //!
-//! The simulator stands in for the peers' threads: it tells the nodes who asks for a place, tells an empty node its number once that is
-//! committed, and tells a node that it was removed.
+//! The membership controller in the replicas decides what happens to them. A node's position is its Raft node id minus one. Each admission
+//! assigns a new id, so a machine that lost its disk comes back at a different position.
+//!
+//! The simulator replaces the peer threads: it delivers join requests, tells a joining node its id once that is committed, and tells a
+//! removed node that it was removed.
 
 use std::collections::BTreeSet;
 use std::collections::btree_map::Entry;
@@ -23,33 +25,33 @@ use crate::simulation::plan::{Death, Fault, MILLISECOND, SECOND, Time};
 use crate::simulation::world::node::{CLASSES, LinkOut, Member, number_of, position_of};
 use crate::simulation::world::{What, World};
 
-/// How often empty nodes ask for a place, and operators repeat their orders.
+/// The interval at which empty nodes repeat their join requests, and operators their commands.
 const ASK_AGAIN: Time = 100 * MILLISECOND;
-/// An operator gives up after so many repetitions.
+/// An operator gives up after this many attempts.
 const REPETITIONS: u32 = 30;
 
-/// An operator gives no order this long after a loss, so that the leader has noticed it.
+/// Operators send no command for this long after a disk loss, so that the leader has noticed it.
 const UNNOTICED: Time = SECOND;
 
-/// A machine with an empty disk, which asks for a place in the cluster.
+/// A machine with an empty disk that asks to join the cluster.
 pub(crate) struct Candidate {
     disk: Arc<SimulatedDisk>,
     applicant: Applicant,
-    /// It is switched on at this time.
+    /// When it is switched on.
     from: Time,
 }
 
-/// Everything that happens to the membership from outside.
+/// The pending external changes to the membership.
 #[derive(Default)]
 pub(crate) struct Changes {
     candidates: Vec<Candidate>,
-    /// Members that operators want to remove, and how often they will repeat that.
+    /// The members that operators want to remove, each with the number of attempts left.
     leaving: Vec<(NodeId, u32)>,
-    /// Members whose disks are not mounted, and when they will be.
+    /// The members whose disks are unmounted, and when they will be mounted again.
     unmounted: Vec<(usize, Time)>,
-    /// Machines that were added so far.
+    /// The number of machines added so far.
     added: usize,
-    /// When a disk was lost or damaged last.
+    /// When a disk was last lost or corrupted.
     lost_at: Time,
 }
 
@@ -75,24 +77,24 @@ impl World {
         }
     }
 
-    /// The plan does not know how many members there will be: the member that is meant by this number.
+    /// Maps a node number in the plan to a current member, because the plan cannot know how many members there will be.
     pub(crate) fn present(&self, node: usize) -> usize {
         let present: Vec<usize> = (0..self.members.len()).filter(|node| !self.members[*node].gone).collect();
         if self.plan.changes && !present.is_empty() { present[node % present.len()] } else { node }
     }
 
-    /// Whether the sound disks of these voters decide without this one.
+    /// Whether the intact nodes among these voters form a quorum without `node`.
     fn can_spare(&self, node: NodeId, voters: &[NodeId]) -> bool {
         let sound = |member: &Member| !member.gone && !member.is_damaged();
         quorum::reached(voters, |voter| voter != node && self.members.get(position_of(voter)).is_some_and(sound))
     }
 
-    /// Whether a member's disk may be lost or damaged now: the others must still decide, whatever membership comes to be in force.
+    /// Whether a member's disk may be lost or corrupted now. The others must remain a quorum in every membership that could take effect.
     pub(crate) fn may_lose(&mut self, node: usize) -> bool {
         let Some(newest) = self.newest_members() else { return false };
         let known = self.members.iter().filter_map(|member| member.known.as_ref()).filter(|known| known.id > newest.id);
         let may = known.chain([&newest]).all(|known| self.can_spare(number_of(node), &known.membership.config().voters));
-        // A removal could cost the majority together with this loss, before the leader notices it.
+        // Together with this loss, a pending removal could cost the majority before the leader notices.
         let may = may && !self.members[node].gone && self.changes.leaving.is_empty();
         if may {
             self.changes.lost_at = self.now;
@@ -100,7 +102,7 @@ impl World {
         may
     }
 
-    /// A disk is gone, and an empty one takes its place. False if that may not happen now.
+    /// Replaces a member's disk by an empty one. Returns false if that is not allowed now.
     fn lose_disk(&mut self, node: usize, down: Time) -> bool {
         let is_member = self.newest_members().is_some_and(|newest| newest.membership.member(number_of(node)).is_some());
         if !is_member || !self.may_lose(node) {
@@ -120,14 +122,14 @@ impl World {
         self.counts.disks_lost += 1;
     }
 
-    /// Disks are mounted again, each over the empty folder on which its machine has run meanwhile.
+    /// Mounts the disks that are due, each over the mount point that its machine has used meanwhile.
     fn mount(&mut self) {
         let due: Vec<(usize, Time)> = self.changes.unmounted.extract_if(.., |(_, at)| *at <= self.now).collect();
         for (node, _) in due {
             let name = self.members[node].name.clone();
             let successor = (0..self.members.len()).find(|other| self.members[*other].name == name && !self.members[*other].gone);
             if let Some(successor) = successor {
-                // The cluster may need what the machine has stored in that folder.
+                // The cluster may need what the machine has stored in the mount point.
                 if !self.may_lose(successor) {
                     continue;
                 }
@@ -140,7 +142,7 @@ impl World {
         }
     }
 
-    /// Machines that cannot go on with their disks get empty ones.
+    /// Gives empty disks to machines that cannot continue with their own.
     fn replace_disks(&mut self) {
         let Some(newest) = self.newest_members() else { return };
         for id in newest.membership.members.iter().map(|member| &member.id) {
@@ -160,9 +162,9 @@ impl World {
         self.changes.candidates.push(Candidate { disk, applicant, from: self.now + pause });
     }
 
-    // ---- what the peers' threads do ----
+    // ---- the work of the peer threads ----
 
-    /// Empty nodes ask for a place, removed nodes learn that they are, and operators repeat their orders.
+    /// Delivers join requests, notifies removed nodes, and repeats the operators' commands.
     pub(crate) fn look_at_members(&mut self) {
         self.schedule(self.now + ASK_AGAIN, What::Members);
         self.mount();
@@ -186,7 +188,7 @@ impl World {
         self.give_orders();
     }
 
-    /// A node learns that it was removed.
+    /// Possibly lets a node learn from the membership `told` that it was removed.
     fn tell_removed(&mut self, node: usize, told: &MembershipEntry) {
         let (number, members) = (number_of(node), &told.membership);
         let removed = members.last_number >= number.0 && members.member(number).is_none();
@@ -195,14 +197,14 @@ impl World {
         }
     }
 
-    /// A node knows that it was removed, and ends.
+    /// Stops a node that has learned of its removal.
     pub(crate) fn leave(&mut self, node: usize) {
         self.die(node, Death::Kill, None);
         self.members[node].gone = true;
         self.counts.removed += 1;
     }
 
-    /// What some node, if it is up, knows to be the newest committed membership.
+    /// Returns the newest committed membership that a random node knows, if that node is up.
     fn ask_any(&mut self) -> Option<MembershipEntry> {
         let node = self.random.below(self.members.len() as u64) as usize;
         let awake = self.members[node].paused_until <= self.now;
@@ -210,7 +212,7 @@ impl World {
         Some(process.replica.committed_membership().clone())
     }
 
-    /// An empty node learns its number, and starts as a member.
+    /// Tells a joining node its id, and starts it as a member.
     fn admit(&mut self, uuid: u128, told: &MembershipEntry) {
         let candidates = &mut self.changes.candidates;
         let Some(at) = candidates.iter().position(|candidate| candidate.applicant.uuid == uuid) else { return };
@@ -227,7 +229,7 @@ impl World {
         self.schedule(self.now + MILLISECOND, What::Start(node));
     }
 
-    /// Makes room for more members. Until their disks are known, nothing happens there.
+    /// Grows the member list to `count`. The new positions stay inactive until their disks are known.
     fn make_places(&mut self, count: usize) {
         while self.members.len() < count {
             self.members.push(Member { gone: true, ..Member::new(String::new(), SimulatedDisk::new(0)) });
@@ -256,7 +258,7 @@ impl World {
 
     // ---- links ----
 
-    /// Takes over the members that the log of a node names.
+    /// Updates a node's links if the membership in its log has changed.
     pub(crate) fn follow_members(&mut self, node: usize) {
         let member = &mut self.members[node];
         let Some(process) = &mut member.process else { return };
@@ -295,7 +297,7 @@ impl World {
         }
     }
 
-    /// Two nodes that meet tell each other which members they know. Returns whether each of them knows the other one then.
+    /// Lets two connecting nodes exchange their known members. Returns whether they know each other afterwards.
     pub(crate) fn introduce(&mut self, one: usize, other: usize) -> bool {
         for (from, to) in [(one, other), (other, one)] {
             let Some(process) = &self.members[from].process else { return false };
@@ -315,27 +317,28 @@ impl World {
 
     // ---- the end ----
 
-    /// The newest membership that any node knows to be committed.
+    /// Returns the newest membership that any node knows to be committed.
     pub(crate) fn newest_members(&self) -> Option<MembershipEntry> {
         let processes = self.members.iter().filter_map(|member| member.process.as_ref());
         processes.map(|process| process.replica.committed_membership()).max_by_key(|entry| entry.id).cloned()
     }
 
-    /// Operators give no more orders, and mount all disks.
+    /// Cancels the operators' pending removals, and mounts all disks.
     pub(crate) fn end_orders(&mut self) {
         self.changes.leaving.clear();
         self.changes.unmounted.iter_mut().for_each(|(_, at)| *at = 0);
     }
 }
 
-/// Whether all machines have found their places: no disk that is lost is a member, and all nodes vote that could be of use.
+/// Whether the membership has converged: no lost disk is a member, every machine that can join has joined, and every useful learner is
+/// promoted.
 pub(crate) fn all_are_placed(world: &World) -> bool {
     let Some(MembershipEntry { membership, .. }) = world.newest_members() else { return false };
     let is_here = |number| world.members.get(position_of(number)).is_some_and(|member| !member.gone);
     let learns = membership.members.iter().filter(|member| member.role == Role::Learner && member.plan != Intent::Stay).count();
     let voters = membership.config().voters.len();
     let all_vote = voters == VOTERS_MAX || learns <= voters % 2;
-    // A machine that lost its place before its disk came back waits for an operator.
+    // A machine that was removed before its disk came back waits for an operator.
     let may_wait = |asks: &Applicant| asks.wish == Wish::Wait && membership.members.iter().all(|member| member.id != asks.id);
     let all_in = world.changes.candidates.iter().all(|candidate| may_wait(&candidate.applicant));
     all_in && membership.members.iter().all(|member| is_here(member.number)) && all_vote

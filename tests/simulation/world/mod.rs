@@ -1,18 +1,20 @@
-//! The simulated world: nodes, links, clients, and one queue of planned events. One thread runs it, without a clock. All chance comes from
-//! the seed, so the same seed gives the same run.
+//! The simulated world: nodes, links, clients, and one queue of scheduled events.
 //!
-//! | module | what is in it |
+//! It runs on one thread, without a real clock. All randomness comes from the seed, so the same seed gives the same run. Each start of a
+//! node is a new *incarnation*, and events that were scheduled for an earlier one are ignored.
+//!
+//! | module | contents |
 //! |---|---|
-//! | `node`, `process` | a member: its disk, and the life of its process |
-//! | `disk_threads` | preparer, hinter and merger of a member |
+//! | `node`, `process` | a member: its disk, and the lifecycle of its process |
+//! | `disk_threads` | a member's preparer, hinter and merger |
 //! | `network` | links between members |
-//! | `transfers` | snapshots on their way from one member to another |
-//! | `members` | machines come, lose their disks, and are removed |
-//! | `repair` | damage is found, the log put aside and fetched again |
-//! | `inquiry` | a node asks the others for the lost entries of its log |
-//! | `clients`, `operations` | connections, pipelined batches, what was asked |
-//! | `counters` | commands through the evaluator |
-//! | `admission` | the hold queue, and the drain before a handover |
+//! | `transfers` | snapshot transfers |
+//! | `members` | machines join, lose their disks, and are removed |
+//! | `repair` | corruption is found, and the log is quarantined and fetched again |
+//! | `log_repair` | a node fetches the lost entries of its log from its peers |
+//! | `clients`, `operations` | connections, pipelined batches, and the record of each operation |
+//! | `counters` | commands through the executor |
+//! | `admission` | the hold queue, and the drain before a leadership transfer |
 //! | `dispatch` | expiry on access, and records that are bound to an index or a term |
 
 pub(crate) mod admission;
@@ -52,7 +54,7 @@ use crate::simulation::world::network::{Handshake, Network};
 use crate::simulation::world::node::{Member, found_cluster, name_of};
 use crate::simulation::world::transfers::{Leg, Transfer};
 
-/// A planned event.
+/// A scheduled event.
 pub(crate) enum What {
     Wake {
         node: usize,
@@ -75,7 +77,7 @@ pub(crate) enum What {
         node: usize,
         life: u64,
     },
-    /// A connection's thread leaves a read that it looked up early in the gate.
+    /// A connection thread adds a read that it looked up early to the ReadIndex queue.
     Enter {
         node: usize,
         life: u64,
@@ -86,12 +88,12 @@ pub(crate) enum What {
         node: usize,
         life: u64,
     },
-    /// A process that met damage ends.
+    /// A process that hit corruption exits.
     Ended {
         node: usize,
         life: u64,
     },
-    /// A process with damage asks the other nodes how they stand.
+    /// A process with corruption asks its peers for their data status.
     Ask {
         node: usize,
         life: u64,
@@ -120,11 +122,11 @@ pub(crate) enum What {
     Stray {
         from: usize,
         to: usize,
-        /// The sender's life when it sent the message.
+        /// The sender's incarnation when it sent the message.
         life: u64,
         bytes: Vec<u8>,
     },
-    /// A step of a snapshot transfer. Both numbers identify it: a newer connection makes the steps of older ones void.
+    /// A step of a snapshot transfer. Steps of an older `connection` of that transfer are ignored.
     Transfer {
         number: usize,
         connection: u64,
@@ -134,7 +136,7 @@ pub(crate) enum What {
     ReceiverEnds(usize),
     Pulse(usize),
     Client(usize),
-    /// Empty nodes ask for a place in the cluster.
+    /// Empty nodes send their join requests.
     Members,
     Read {
         client: usize,
@@ -147,7 +149,7 @@ pub(crate) enum What {
         located: Box<Located>,
     },
     Fault(Fault),
-    /// The second part of [`Fault::KillThenCut`].
+    /// The second part of [`Fault::KillThenPowerCut`].
     CutPower {
         node: usize,
         death: Death,
@@ -156,7 +158,7 @@ pub(crate) enum What {
     FreeSpace(usize),
 }
 
-/// All planned events, ordered by time and then by the order of planning. The heap sorts small keys; the events stay in their places.
+/// All scheduled events, ordered by time and then by scheduling order. The heap holds only small keys; the events stay in a slab.
 #[derive(Default)]
 struct Queue {
     order: BinaryHeap<Reverse<(Time, u64, u32)>>,
@@ -197,7 +199,7 @@ impl Trace {
     }
 }
 
-/// See the module's doc.
+/// The whole simulated cluster, with its clients and its oracle.
 pub(crate) struct World {
     pub(crate) plan: Plan,
     pub(crate) now: Time,
@@ -215,28 +217,28 @@ pub(crate) struct World {
     pub(crate) oracle: Oracle,
     /// The newest version that any client has learned, for each key.
     pub(crate) known: Vec<u64>,
-    /// Nodes whose power fails during a start: how, and how long they stay down.
+    /// The nodes whose power will fail during a start: how, and how long they stay down.
     pub(crate) interrupted: HashMap<usize, (Death, Time)>,
     /// Nodes with an injected disk error that has not occurred yet.
     pub(crate) failing: HashMap<usize, ()>,
-    /// Clients send no further requests.
+    /// Whether clients have stopped sending requests.
     pub(crate) quiet: bool,
     pub(crate) counts: Counts,
     pub(crate) trace: Trace,
 }
 
-/// Freshly founded clusters, by the number of nodes.
+/// Freshly bootstrapped clusters, by number of nodes.
 type Founded = HashMap<usize, (Arc<Founding>, Vec<DiskImage>)>;
 
 thread_local! {
     static FOUNDED: std::cell::RefCell<Founded> = std::cell::RefCell::default();
 }
 
-/// Founding takes longer than many runs, and its result never changes: each thread founds a cluster once.
+/// Returns a bootstrapped cluster. Bootstrap takes longer than many runs and always gives the same result, so each thread caches it.
 fn founded(nodes: usize) -> (Arc<Founding>, Vec<DiskImage>) {
     FOUNDED.with_borrow_mut(|founded| {
         let entry = founded.entry(nodes).or_insert_with(|| {
-            let (founding, images) = found_cluster(nodes).unwrap_or_else(|error| panic!("founding fails: {error}"));
+            let (founding, images) = found_cluster(nodes).unwrap_or_else(|error| panic!("bootstrap fails: {error}"));
             (Arc::new(founding), images)
         });
         entry.clone()
@@ -304,7 +306,7 @@ impl World {
         self.now = self.now.max(until);
     }
 
-    /// The node whose threads handle an event. The event waits while that node stands still.
+    /// Returns the node whose threads handle an event. The event is postponed while that node is paused.
     fn actor(&self, what: &What) -> Option<usize> {
         match what {
             What::Wake { node, .. }
@@ -376,7 +378,7 @@ impl World {
         }
     }
 
-    /// The outgoing links of a node.
+    /// Returns the outgoing links of a node.
     pub(crate) fn links_of(&self, node: usize) -> Vec<(usize, LinkClass)> {
         self.members[node].process.as_ref().map_or(Vec::new(), |process| process.links.keys().copied().collect())
     }

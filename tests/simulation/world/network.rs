@@ -1,5 +1,7 @@
-//! The links between nodes: ordered streams that break, stall and are opened again. Peer checks, link registry and frames are the shipping
-//! code. A real link tells its sender of losses. A harsher mode also loses and repeats messages silently.
+//! The links between nodes: ordered streams that break, stall and reconnect.
+//!
+//! The peer checks, the link registry and the frames are the real code. A real link reports losses to its sender; a harsher mode also loses
+//! and duplicates messages silently.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -19,19 +21,19 @@ use crate::simulation::plan::{Death, MILLISECOND, SECOND, Time};
 use crate::simulation::world::node::{CLASSES, number_of, position_of, standing};
 use crate::simulation::world::{What, World};
 
-/// A link without a byte for this long is closed.
+/// A link is closed after this long without a byte.
 pub(crate) const SILENCE: Time = 5 * SECOND;
 const PAUSE_MIN: Time = 10 * MILLISECOND;
 const PAUSE_MAX: Time = 500 * MILLISECOND;
 /// As in `peers/inbound.rs`.
 const HEARTBEAT_EVERY: Time = 5 * MILLISECOND;
-/// A link with so many waiting messages drops the next one.
+/// A link with this many queued messages drops the next one.
 const QUEUE_MAX: usize = 256;
 
 /// A packet on a connection.
 pub(crate) enum Packet {
     Bytes(Vec<u8>),
-    /// Encoded on arrival: the latest moment at which a worker thread could do it.
+    /// A message that is encoded on arrival, the latest moment at which a worker thread could do so.
     Late(Outgoing),
     End,
 }
@@ -50,7 +52,7 @@ pub(crate) struct Connection {
     last_arrival: Time,
     last_heard: Time,
     term_seen: u64,
-    /// When the Raft thread got the last heartbeat. The thread that receives answers some by itself.
+    /// When the Raft thread last got a heartbeat. The receiving thread answers some heartbeats itself.
     passed_on: Time,
 }
 
@@ -61,13 +63,13 @@ pub(crate) struct Handshake {
     sender_life: u64,
     receiver_life: u64,
     dialing: u64,
-    /// The dialer's marks of the acceptor before it asked.
+    /// The dialer's watermark for the acceptor before the handshake.
     before: Option<Mark>,
     hello: Hello,
     welcome: Option<Hello>,
 }
 
-/// All connections of the run, and the present obstacles.
+/// All connections of the run, and the current network faults.
 #[derive(Default)]
 pub(crate) struct Network {
     pub(crate) connections: Vec<Connection>,
@@ -93,7 +95,7 @@ impl Network {
         Network { blocked: vec![vec![0; nodes]; nodes], slow: vec![vec![(0, 0); nodes]; nodes], ..Network::default() }
     }
 
-    /// Makes room for more nodes, without any obstacle around them.
+    /// Grows the network to `nodes` nodes. The new ones have no faults.
     pub(crate) fn grow(&mut self, nodes: usize) {
         let nodes = nodes.max(self.blocked.len());
         self.blocked.resize(nodes, Vec::new());
@@ -110,7 +112,7 @@ impl Network {
         self.slow[from][to] = (until, extra);
     }
 
-    /// Removes all obstacles, except around the nodes that `keep` names.
+    /// Clears all network faults, and isolates the nodes for which `keep` is true.
     pub(crate) fn heal(&mut self, keep: impl Fn(usize) -> bool) {
         for from in 0..self.blocked.len() {
             for to in 0..self.blocked.len() {
@@ -135,7 +137,7 @@ impl World {
         self.now < self.network.blocked[from][to]
     }
 
-    /// Until when two nodes cannot communicate.
+    /// Returns until when two nodes cannot communicate.
     pub(crate) fn blocked_until(&self, one: usize, other: usize) -> Time {
         self.network.blocked[one][other].max(self.network.blocked[other][one])
     }
@@ -185,7 +187,7 @@ impl World {
         self.schedule(at, What::Hello(Box::new(handshake)));
     }
 
-    /// Whether both processes still live and can communicate; otherwise the dialer tries again.
+    /// Whether both processes are still alive and can communicate. If not, the dialer tries again.
     fn goes_on(&mut self, handshake: &Handshake) -> bool {
         let Handshake { from, to, .. } = *handshake;
         let alive = self.alive(from, handshake.sender_life) && self.alive(to, handshake.receiver_life);
@@ -282,7 +284,7 @@ impl World {
         self.schedule(self.now + SILENCE / 2, What::Pulse(number));
     }
 
-    /// The dialer's first keepalive has arrived.
+    /// Handles the arrival of the dialer's first keepalive.
     pub(crate) fn opened(&mut self, number: usize, hello: &Hello) {
         let Connection { from, to, receiver_life, sending, .. } = self.network.connections[number];
         if self.is_blocked(from, to) && sending {
@@ -308,7 +310,7 @@ impl World {
         self.kick(to, from);
     }
 
-    /// The peer lives: links to it that pause are dialed at once.
+    /// Redials the links to a peer immediately, skipping their backoff, because the peer is alive.
     fn kick(&mut self, from: usize, to: usize) {
         for class in CLASSES {
             let Some(process) = &mut self.members[from].process else { return };
@@ -321,9 +323,9 @@ impl World {
         }
     }
 
-    // ---- carrying ----
+    // ---- sending and delivery ----
 
-    /// A member hands a message to its transport.
+    /// Hands a member's message to its transport.
     pub(crate) fn send(&mut self, from: usize, outgoing: Outgoing) {
         self.counts.messages += 1;
         if self.members[from].rolled_back.is_none() {
@@ -404,7 +406,7 @@ impl World {
         self.schedule(at, What::Deliver(number));
     }
 
-    /// Delivers the next packet of a connection, unless an obstacle holds it back.
+    /// Delivers the next packet of a connection, unless a partition holds it back.
     pub(crate) fn deliver(&mut self, number: usize) {
         let Connection { from, to, receiver_life, receiving, .. } = self.network.connections[number];
         if self.is_blocked(from, to) {
@@ -466,9 +468,9 @@ impl World {
         }
     }
 
-    /// Delivers a message a second time, whatever has become of its connection.
+    /// Delivers a message a second time, regardless of the state of its connection.
     pub(crate) fn stray(&mut self, from: usize, to: usize, life: u64, bytes: &[u8]) {
-        // No message may reach a node that lost promises.
+        // No message may reach a rolled-back node.
         let outdated = self.is_outdated(from, to, life) || self.members[to].rolled_back.is_some();
         if self.is_blocked(from, to) || self.members[to].process.is_none() || outdated {
             return;
@@ -481,9 +483,9 @@ impl World {
         }
     }
 
-    // ---- ending ----
+    // ---- closing ----
 
-    /// Ends the links of a dead node.
+    /// Closes the links of a node that has died.
     pub(crate) fn links_of_the_dead(&mut self, node: usize, death: Death) {
         for number in 0..self.network.connections.len() {
             let Connection { from, to, sending, receiving, .. } = self.network.connections[number];
@@ -503,7 +505,7 @@ impl World {
         }
     }
 
-    /// Both directions of a connection break at once.
+    /// Breaks both directions of a connection at the same time.
     pub(crate) fn reset(&mut self, number: usize) {
         let Connection { from, to, .. } = self.network.connections[number];
         self.network.connections[number].queue.clear();

@@ -1,5 +1,7 @@
-//! A node: its disk, and its process while that runs. The process consists of the shipping replica, log writer, preparer, marks and link
-//! registry. Only the threads around them are simulated; the seed draws the order of their work.
+//! A node: its disk, and its process while that is running.
+//!
+//! The process consists of the real replica, log writer, preparer, peer watermarks and link registry. Only the threads around them are
+//! simulated, and the seed determines the order of their work.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -47,28 +49,28 @@ use crate::simulation::world::counters::TEXT_MAX;
 use crate::simulation::world::inquiry::Repairing;
 use crate::simulation::world::repair::Harm;
 
-/// The lasting connections from one node to another.
+/// The persistent connections from one node to another.
 pub(crate) const CLASSES: [LinkClass; 2] = [LinkClass::Control, LinkClass::Bulk];
 
-/// A member's name, by its position.
+/// Returns the name of the member at a position.
 pub(crate) fn name_of(node: usize) -> String {
     format!("n{}:1", node + 1)
 }
 
-/// A member's number in the core, by its position.
+/// Returns the Raft node id of the member at a position.
 pub(crate) fn number_of(node: usize) -> NodeId {
     NodeId(node as u32 + 1)
 }
 
-/// A member's position, by its number.
+/// Returns the position of the member with a Raft node id.
 pub(crate) fn position_of(node: NodeId) -> usize {
     node.0 as usize - 1
 }
 
-/// The inbox of a Raft thread: the shipping mailbox with its two lanes.
+/// The inbox of a Raft thread: the real mailbox with its two lanes.
 pub(crate) struct Inbox {
     first: Sender<Event<u64>>,
-    /// Requests of clients; all other events may overtake them.
+    /// Client requests. All other events may overtake them.
     second: Sender<Event<u64>>,
     events: Receiver<Event<u64>>,
 }
@@ -93,7 +95,7 @@ impl Inbox {
     }
 }
 
-/// What the log writer works on.
+/// The log writer's current job.
 pub(crate) enum Running {
     /// Not carried out yet.
     Before(Job),
@@ -108,7 +110,7 @@ pub(crate) enum Chore {
     Discard(Discarded),
 }
 
-/// A snapshot that this node receives.
+/// A snapshot that this node is receiving.
 pub(crate) struct Arriving {
     /// The transfer's number.
     pub(crate) number: usize,
@@ -120,7 +122,7 @@ pub(crate) struct Arriving {
 pub(crate) struct LinkOut {
     pub(crate) connection: Option<usize>,
     pub(crate) pause: Time,
-    /// Older dialing attempts than this one are void.
+    /// The number of the current dial attempt. Older attempts are ignored.
     pub(crate) dialing: u64,
 }
 
@@ -139,9 +141,9 @@ pub(crate) struct Process {
     pub(crate) gate: Arc<ReadGate<u64>>,
     pub(crate) traffic: Traffic,
     pub(crate) marks: Marks,
-    /// The newest membership that another node has told.
+    /// The newest membership that another node has reported.
     pub(crate) told: MembershipEntry,
-    /// The entries of the memberships in force and committed for which links were opened.
+    /// The effective and committed membership entries for which the links were last updated.
     pub(crate) followed: Option<(EntryId, EntryId)>,
     pub(crate) name: String,
     pub(crate) position: PublishedPosition,
@@ -150,23 +152,23 @@ pub(crate) struct Process {
     pub(crate) identity: Identity,
     pub(crate) jobs: VecDeque<Job>,
     pub(crate) running: Option<Running>,
-    /// The preparer's present job.
+    /// The preparer's current job.
     pub(crate) preparing: Option<u64>,
     pub(crate) requests: VecDeque<u64>,
-    /// The hinter's present job.
+    /// The hinter's current job.
     pub(crate) hinting: Option<HintJob>,
     /// The merger's jobs; it works on the first.
     pub(crate) chores: VecDeque<Chore>,
-    /// The scrubber's present job.
+    /// The scrubber's current job.
     pub(crate) scrubbing: Option<ScrubJob>,
     /// A node receives one snapshot at a time.
     pub(crate) arriving: Option<Arriving>,
     /// The newest leader time that the Raft thread has published, and the local millisecond when it did.
     pub(crate) time: (Moment, u64),
     pub(crate) evaluator: Evaluator<u64>,
-    /// How new the state is, as the Raft thread has published it.
+    /// The freshness of the state, as the Raft thread has published it.
     pub(crate) fresh_at: u64,
-    /// The clocks of this node that leaders have returned, with the terms of the leaders.
+    /// This node's timestamps that leaders have echoed, with the terms of those leaders.
     pub(crate) stamps: BTreeMap<u64, u64>,
     /// Local milliseconds that have been passed to the replica.
     pub(crate) ticked: u64,
@@ -176,45 +178,46 @@ pub(crate) struct Process {
     /// When the process was asked to stop, and how long it stays down afterwards.
     pub(crate) stopping: Option<(Time, Time)>,
     pub(crate) leads: Option<u64>,
-    /// The process ends because of damage as soon as the manifest notes the damage.
+    /// Whether the process exits as soon as the manifest records its corruption.
     pub(crate) ending: bool,
     _lock: Lock,
 }
 
 /// A node of the cluster.
 pub(crate) struct Member {
-    /// The text of its `--id`. Empty if it is not known yet which machine got this number.
+    /// The value of its `--id`. Empty until it is known which machine got this node id.
     pub(crate) name: String,
-    /// The membership that was last in force here.
+    /// The membership that was last in effect on this node.
     pub(crate) known: Option<MembershipEntry>,
     pub(crate) disk: Arc<SimulatedDisk>,
     pub(crate) process: Option<Process>,
-    /// Present while the process repairs a damaged log before it takes part.
+    /// Set while the process repairs a corrupt log before it takes part.
     pub(crate) repairing: Option<Box<Repairing>>,
-    /// Number of starts, failed ones included.
+    /// The number of starts, including failed ones.
     pub(crate) lives: u64,
-    /// A snapshot was installed while the floor stood.
+    /// Whether a snapshot was installed while the node had a vote floor.
     pub(crate) filled_by_snapshot: bool,
-    /// The machine has power: its kernel answers packets for dead connections with a reset.
+    /// Whether the machine has power, so that its kernel resets dead connections.
     pub(crate) powered: bool,
     pub(crate) paused_until: Time,
     pub(crate) hung_until: Time,
     pub(crate) slow_until: Time,
     pub(crate) slow_extra: Time,
     pub(crate) full_until: Time,
-    /// The local clock: its value in microseconds, the moment of that value, and its speed in thousandths.
+    /// The local clock: its value in microseconds, the simulated time of that value, and its speed in thousandths.
     pub(crate) clock: (u64, Time, u64),
-    /// Changes to the node's files that no crash made.
+    /// Changes to the node's files that a crash cannot explain.
     pub(crate) harm: Harm,
     /// An empty disk has replaced the node's disk.
     pub(crate) wiped: bool,
-    /// The disk may have lost writes: the oracle checks what the next start finds.
+    /// Whether the disk may have lost writes, so that the oracle must check what the next start finds.
     pub(crate) older: bool,
     /// An older copy of the disk.
     pub(crate) copy: Option<DiskImage>,
     /// Set when the node has restarted without something that it had promised.
     pub(crate) rolled_back: Option<RolledBack>,
-    /// Out of service: it refused to start, was convicted or removed, or its disk is lost. Only a disk that is mounted again ends this.
+    /// Whether the node is out of service: it refused to start, was rejected or removed, or lost its disk. Only remounting its disk ends
+    /// this.
     pub(crate) gone: bool,
 }
 
@@ -244,18 +247,18 @@ impl Member {
         }
     }
 
-    /// Whether its files may be incomplete or wrong.
+    /// Whether the node's files may be incomplete or wrong.
     pub(crate) fn is_damaged(&self) -> bool {
         self.harm.is_any()
     }
 
-    /// Microseconds on its own clock.
+    /// Returns the time on the node's own clock, in microseconds.
     pub(crate) fn local(&self, now: Time) -> u64 {
         let (base, since, per_mille) = self.clock;
         base + (now - since) * per_mille / 1000
     }
 
-    /// The moment at which so many local microseconds will have passed.
+    /// Returns the simulated time at which `local` microseconds will have passed on the node's clock.
     pub(crate) fn after(&self, now: Time, local: u64) -> Time {
         now + (local * 1000).div_ceil(self.clock.2)
     }
@@ -265,18 +268,18 @@ impl Member {
     }
 }
 
-/// The state that a started process found on its disk.
+/// The state that a process recovered from its disk.
 pub(crate) struct Found {
     pub(crate) hard_state: HardState,
     /// The entry before the first one of its log.
     pub(crate) base: EntryId,
     /// The terms of the entries after the base.
     pub(crate) terms: Vec<u64>,
-    /// The floor: the last entry of a log in quarantine; zero if there is none.
+    /// The vote floor: the last entry of a quarantined log, or zero if there is none.
     pub(crate) floor: EntryId,
 }
 
-/// The founding record of a cluster, and the disks of its members right after founding.
+/// Bootstraps a cluster. Returns its bootstrap record and the disks of its members.
 pub(crate) fn found_cluster(nodes: usize) -> Result<(Founding, Vec<DiskImage>)> {
     let disks: Vec<Arc<SimulatedDisk>> = (0..nodes).map(|node| SimulatedDisk::new(node as u64)).collect();
     let mut directories = Vec::new();
@@ -294,10 +297,11 @@ pub(crate) fn found_cluster(nodes: usize) -> Result<(Founding, Vec<DiskImage>)> 
     Ok((founding, disks.iter().map(|disk| disk.snapshot()).collect()))
 }
 
-/// How a start goes on.
+/// The result of starting a process.
 pub(crate) enum Begun {
     Running(Box<(Process, Found)>),
-    /// The log is damaged, and other nodes may have what is lost. Also the marks file with its payload, and the members that are known.
+    /// The log is corrupt, and other nodes may have the lost entries. Also holds the peer watermarks file with its payload, and the known
+    /// members.
     Damaged(Box<Damaged>, (SlotFile, Vec<u8>), Roll),
 }
 
@@ -306,20 +310,20 @@ pub(crate) fn start(plan: &Plan, member: &Member, node: usize, founding: &Foundi
     let mut directory = Directory::open(member.disk.boot(), &member.name)?;
     let marks = match directory.founding() {
         Some(_) => directory.take_marks(),
-        None => return Err(Error::Directory("the founding record is gone".into())),
+        None => return Err(Error::Directory("the bootstrap record is gone".into())),
     };
     let options = Options { segment_bytes: plan.segment_bytes, reserve_bytes: plan.reserve_bytes };
     let roll = Roll::new(founding, directory.seen()?);
     let opened = match directory.open_log(&options)? {
         Attempt::Opened(opened) => *opened,
-        // The other nodes refuse to help a node on an older disk, which would wait for them for ever.
+        // Peers refuse to help a node on a stale disk, so it would wait for them forever.
         Attempt::Damaged(damaged) if member.harm.older => damaged.quarantine()?,
         Attempt::Damaged(damaged) => return Ok(Begun::Damaged(damaged, marks, roll)),
     };
     assemble(plan, member, node, founding, seed, opened, marks).map(|begun| Begun::Running(Box::new(begun)))
 }
 
-/// Puts a process together around its log.
+/// Assembles a process around its opened log.
 pub(crate) fn assemble(
     plan: &Plan,
     member: &Member,
@@ -330,7 +334,7 @@ pub(crate) fn assemble(
     (marks, payload): (SlotFile, Vec<u8>),
 ) -> Result<(Process, Found)> {
     let Workers { writer, preparer, hinter, merger, scrubber } = opened.workers;
-    assert_eq!(opened.admission.number, number_of(node), "{} starts at the place of another member", member.name);
+    assert_eq!(opened.admission.number, number_of(node), "{} starts at the position of another member", member.name);
     let (hard_state, floor, seen) = (opened.hard_state, opened.floor, opened.seen);
     let recovered = recovered(hard_state, &opened.log, opened.commit);
     let (base, last) = (recovered.outline.base(), recovered.outline.last());
@@ -393,7 +397,7 @@ pub(crate) fn assemble(
 }
 
 impl Process {
-    /// How this node introduces itself on a new link.
+    /// Returns the hello with which this node opens a new link.
     pub(crate) fn hello(&mut self, founding: &Founding, link: LinkClass) -> Hello {
         let position = self.position.latest();
         self.attempts += 1;
@@ -407,7 +411,7 @@ impl Process {
     }
 }
 
-/// The identity against which a node checks its peers.
+/// Returns the identity against which a node checks its peers.
 pub(crate) fn standing<'a>(name: &'a str, founding: &'a Founding) -> ThisNode<'a> {
     ThisNode { id: name, cluster: founding.cluster }
 }

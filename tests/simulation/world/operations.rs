@@ -1,4 +1,4 @@
-//! The clients' operations, and what is remembered of them. Each value names the operation that wrote it.
+//! The clients' operations and their outcomes. Each value encodes the number of the operation that wrote it.
 
 use apexkv::raft::EntryId;
 use apexkv::storage::files::record;
@@ -13,30 +13,30 @@ pub(crate) enum Action {
     },
     Get,
     Transaction(Pair),
-    /// A value that ends: its life in milliseconds, and the deadline that the server's connection computed.
+    /// Sets a value with a TTL in milliseconds. `deadline` is the expiry time that the server's connection computed.
     SetFor {
         life: u64,
         deadline: u64,
     },
 }
 
-/// A transaction on two keys, the operation's own and another one. Both get the same value.
+/// A transaction on two keys: the operation's own and another one. Both get the same value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Pair {
     pub(crate) other: u64,
     /// The version that the operation's own key must have.
     pub(crate) expected: Option<u64>,
-    /// Removes the other key.
+    /// Whether it removes the other key instead of setting it.
     pub(crate) removes: bool,
-    /// Whether the answer tells the keys' states.
+    /// Whether the reply includes the states of the keys.
     pub(crate) answers: bool,
 }
 
-/// A client's answer.
+/// What a client learned from a reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Learned {
     Written(u64),
-    /// A transaction took effect; whether the other key was there.
+    /// A transaction took effect. `other` says whether the other key existed before.
     Both {
         version: u64,
         other: bool,
@@ -56,32 +56,32 @@ pub(crate) enum Learned {
 /// One request.
 #[derive(Clone, Debug)]
 pub(crate) struct Operation {
-    /// When the client sent it, on a clock that advances with every call and every answer.
+    /// When the client sent it, on a logical clock that advances with every call and every reply.
     pub(crate) invoked: u64,
-    /// Time on the same clock, and answer; `None` if the outcome is unknown.
+    /// The time of the reply on the same clock, and its content; `None` if the outcome is unknown.
     pub(crate) learned: Option<(u64, Learned)>,
     pub(crate) key: u64,
     pub(crate) action: Action,
     pub(crate) value_bytes: u64,
-    /// It must see the log up to here: earlier answers relied on that.
+    /// The index up to which it must see the log, because earlier replies relied on that.
     pub(crate) floor: u64,
-    /// The entry that a leader gave it.
+    /// The entry that a leader assigned to it.
     pub(crate) entry: Option<EntryId>,
     pub(crate) committed: bool,
-    /// The answer was that it has no effect.
+    /// Whether the reply said that it had no effect.
     pub(crate) refused: bool,
 }
 
-/// Most keys of a plan: each name ends with one digit.
+/// The maximum number of keys in a plan, because each name ends with a single digit.
 pub(crate) const KEYS_MAX: u64 = 10;
 
-/// The bytes of a key.
+/// Returns the bytes of a key.
 pub(crate) fn key_bytes(key: u64) -> [u8; 2] {
     assert!(key < KEYS_MAX, "key {key} has more than one digit");
     [b'k', b'0' + key as u8]
 }
 
-/// The operation that wrote a value, according to the value.
+/// Returns the number of the operation that wrote a value, as encoded in the value.
 pub(crate) fn writer_of(value: &[u8]) -> u64 {
     let mut number = [0; 8];
     let length = value.len().min(8);
@@ -90,7 +90,7 @@ pub(crate) fn writer_of(value: &[u8]) -> u64 {
 }
 
 impl Operation {
-    /// The value that it writes.
+    /// Returns the value that this operation writes.
     pub(crate) fn value(&self, number: usize) -> Vec<u8> {
         let mut value = vec![number as u8; self.value_bytes as usize];
         let front = (number as u64).to_le_bytes();
@@ -99,7 +99,7 @@ impl Operation {
         value
     }
 
-    /// Appends its unsealed record.
+    /// Appends this operation's unsealed record to `out`.
     pub(crate) fn encode(&self, number: usize, out: &mut Vec<u8>) {
         let (key, value) = (key_bytes(self.key), self.value(number));
         if let Action::Transaction(pair) = self.action {

@@ -1,5 +1,6 @@
-//! The life of a node's process: start, rounds of the Raft thread, jobs of the disk threads, death. The seed draws the order of work, and
-//! how much of it was done when the process died.
+//! The lifecycle of a node's process: start, rounds of the Raft thread, jobs of the disk threads, and death.
+//!
+//! The seed determines the order of the work, and how much of it is done when the process dies.
 
 use std::sync::Arc;
 
@@ -19,17 +20,17 @@ use crate::simulation::world::inquiry::QUESTION;
 use crate::simulation::world::node::{Begun, Chore, Found, Process, Running, start};
 use crate::simulation::world::{What, World};
 
-/// Most events that a Raft thread takes from its inbox before it hands out actions.
+/// The maximum number of events that a Raft thread takes from its inbox before it flushes.
 const BURST: usize = 4096;
 /// How long a leader without admission control waits for a successor when it is asked to stop.
 const HANDOVER_PATIENCE: Time = SECOND;
-/// How often a node makes changed marks durable.
+/// How often a node persists changed peer watermarks.
 const MARKS_EVERY: Time = SECOND;
 
 impl World {
     // ---- start and death ----
 
-    /// Starts a node's process, if it is down. A node that refuses its damaged files stays down.
+    /// Starts a node's process if it is down. A node that refuses to start on corrupt files stays down.
     pub(crate) fn start(&mut self, node: usize) {
         let member = &mut self.members[node];
         if member.process.is_some() || member.repairing.is_some() || member.gone {
@@ -48,7 +49,7 @@ impl World {
         }
     }
 
-    /// A process has opened its log and takes part from now on.
+    /// Puts a process that has opened its log into service.
     pub(crate) fn has_started(&mut self, node: usize, process: Process, found: Found) {
         self.counts.starts += 1;
         let forgot = self.has_forgotten(node, &found);
@@ -90,22 +91,22 @@ impl World {
             member.disk.kill();
             self.schedule(self.now + 100 * MILLISECOND, What::Start(node));
         } else if member.full_until > self.now && is_shortage(error) {
-            // The node must store what it knows of its damaged log before it goes on.
-            assert!(member.is_damaged(), "{node} needs room to start: {error}");
+            // The node must persist what it knows about its corrupt log before it can continue.
+            assert!(member.is_damaged(), "{node} needs space to start: {error}");
             member.disk.kill();
             self.schedule(self.now + 100 * MILLISECOND, What::Start(node));
         } else {
             assert!(member.is_damaged(), "{node} refuses to start: {error}");
             assert!(matches!(error, Error::Corrupt { .. } | Error::Io { .. }), "{node} refuses to start: {error}");
             let repairable = !member.harm.is_irreplaceable();
-            assert!(!repairable, "{node} refuses to start, though others have all that was damaged, {:?}: {error}", member.harm);
+            assert!(!repairable, "{node} refuses to start, although others have all that is corrupt, {:?}: {error}", member.harm);
             member.disk.kill();
             member.gone = true;
             self.counts.gone += 1;
         }
     }
 
-    /// A node's process ends. It starts again after a while, unless it is to stay down.
+    /// Kills a node's process. It restarts after `down`, or stays down if that is `None`.
     pub(crate) fn die(&mut self, node: usize, death: Death, down: Option<Time>) {
         if self.end_repair(node, death, down) || self.members[node].process.is_none() {
             return;
@@ -113,7 +114,7 @@ impl World {
         self.interrupt_disk_work(node);
         self.failing.remove(&node);
         self.members[node].disk.clear_faults();
-        // The disk stops listening before the process is dropped: a dying process cleans nothing up.
+        // Detach the disk before the process is dropped, because a dying process cleans nothing up.
         self.end_disk(node, death);
         self.members[node].process = None;
         self.oracle.ended(node);
@@ -138,15 +139,15 @@ impl World {
         }
     }
 
-    /// A process ends by itself after a fatal error.
+    /// Lets a process exit after a fatal error.
     pub(crate) fn fatal(&mut self, node: usize, error: &Error) {
         let known = self.failing.remove(&node).is_some() || self.members[node].is_damaged();
-        assert!(known, "{node} ends without a fault of its disk: {error}");
+        assert!(known, "{node} exits without a disk fault: {error}");
         self.counts.fatal += 1;
         self.die(node, Death::Kill, Some(200 * MILLISECOND));
     }
 
-    /// A death interrupts the disk's threads: their work is done, partly done, or not begun.
+    /// Interrupts the disk threads of a dying process: their work is done, partly done, or not started.
     fn interrupt_disk_work(&mut self, node: usize) {
         let partly = self.random.per_mille(700);
         let operations = 1 + self.random.below(4);
@@ -206,7 +207,7 @@ impl World {
 
     // ---- the Raft thread ----
 
-    /// An event waits in a node's inbox: its Raft thread wakes up soon.
+    /// Wakes a node's Raft thread after a short delay, because its inbox has an event.
     pub(crate) fn rouse(&mut self, node: usize) {
         let delay = self.random.between(self.plan.wake);
         self.wake_by(node, self.now + delay);
@@ -221,7 +222,7 @@ impl World {
         }
     }
 
-    /// One round of a Raft thread.
+    /// Runs one round of a Raft thread, if this wake-up is still the current one.
     pub(crate) fn wake(&mut self, node: usize, life: u64) {
         let now = self.now;
         let Some(process) = self.members[node].process.as_mut().filter(|process| process.life == life) else { return };
@@ -232,7 +233,7 @@ impl World {
         self.round(node);
     }
 
-    /// The work of a Raft thread between two waits.
+    /// Runs the work of a Raft thread between two waits.
     pub(crate) fn round(&mut self, node: usize) {
         for _ in 0..BURST {
             let Some(event) = self.members[node].process.as_ref().and_then(|process| process.inbox.take()) else { break };
@@ -258,7 +259,7 @@ impl World {
         let position = process.replica.node();
         let facts = [0, node as u64, position.term(), position.commit(), position.durable(), position.last().index];
         self.trace.note(&facts);
-        // After the observations: the end of a drain may stage a clock record, which only the next flush makes readable.
+        // This comes after the observations, because the end of a drain may stage a clock record that only the next flush makes readable.
         let more = self.publish_admission(node, &actions.replies) || actions.more;
         let deadline = self.members[node].process.as_ref().map_or(0, |process| process.replica.ms_to_deadline());
         self.carry_out(node, actions);
@@ -306,7 +307,7 @@ impl World {
         self.note_leadership(node);
     }
 
-    /// Tells the oracle of the clients' writes that have entered the log since it ended with `before`.
+    /// Tells the oracle about the client writes that have entered the log after the entry `before`.
     fn note_proposals(&mut self, node: usize, before: EntryId) {
         let Some(process) = &mut self.members[node].process else { return };
         let new: Vec<_> = process.replica.waiting.writes().rev().take_while(|(entry, ..)| *entry > before).collect();
@@ -324,7 +325,7 @@ impl World {
         let elapsed = local - process.ticked;
         if elapsed > 0 {
             process.ticked = local;
-            // This clock goes on over restarts.
+            // This clock keeps running across restarts.
             process.replica.set_clock(self.now / MILLISECOND);
             process.replica.tick(elapsed);
             self.counts.events += 1;
@@ -339,9 +340,9 @@ impl World {
         if leads != process.leads {
             process.leads = leads;
             if leads.is_some() {
-                assert!(member.rolled_back.is_none(), "{node} leads, which forgot what it had promised");
+                assert!(member.rolled_back.is_none(), "{node} leads although it was rolled back");
                 let floor = process.replica.node().floor();
-                assert!(floor.term == 0, "{node} leads, which lacks entries up to {floor}");
+                assert!(floor.term == 0, "{node} leads although it lacks entries up to {floor}");
                 self.counts.elections += 1;
                 self.oracle.leads(node, process.replica.node());
             } else {
@@ -372,7 +373,7 @@ impl World {
         let Some(process) = &mut self.members[node].process else { return };
         let life = process.life;
         for installation in jobs.iter().filter_map(|job| if let Job::Install(installation) = job { Some(installation) } else { None }) {
-            assert!(intact, "{node} installs a snapshot, though no peer may count it");
+            assert!(intact, "{node} installs a snapshot, although it was rolled back");
             self.oracle.installs(node, installation.last);
         }
         process.jobs.extend(jobs);
@@ -436,7 +437,7 @@ impl World {
         }
     }
 
-    // ---- the disk's threads ----
+    // ---- the disk threads ----
 
     pub(crate) fn disk_time(&mut self, node: usize, usual: (Time, Time)) -> Time {
         let time = self.random.spread(usual);
@@ -460,7 +461,7 @@ impl World {
         self.schedule(self.now + time, What::JobDone { node, life });
     }
 
-    /// Carries out the log writer's present job on the disk.
+    /// Runs the log writer's current job on the disk.
     fn run_job(&mut self, node: usize) {
         let Some(process) = &mut self.members[node].process else { return };
         match process.running.take() {
@@ -480,7 +481,7 @@ impl World {
         }
     }
 
-    /// The log writer reports its finished job.
+    /// Completes the log writer's current job, and reports it to the Raft thread.
     pub(crate) fn job_done(&mut self, node: usize, life: u64) {
         if !self.alive(node, life) {
             return;
@@ -514,7 +515,7 @@ impl World {
         }
     }
 
-    /// Makes changed marks durable.
+    /// Persists changed peer watermarks.
     pub(crate) fn flush_marks(&mut self, node: usize, life: u64) {
         let hung = self.members[node].hung_until;
         let at = (self.now + MARKS_EVERY).max(hung);

@@ -1,8 +1,7 @@
-//! How nodes handle damage to their files. The scrubber reads old files. A running process notes damage in the manifest, and the next
-//! start repairs the log or puts it in quarantine. No operator restarts anything: a damaged process begins anew by itself.
+//! How nodes handle corrupt files.
 //!
-//! The simulator remembers which files were damaged until the damage cannot matter any more. Then the node counts as sound: it must be
-//! able to read all its data, and another node may be damaged.
+//! The scrubber reads old files. A running process records corruption in the manifest and restarts itself, without an operator. That start
+//! repairs the log or quarantines it.
 
 use std::collections::BTreeSet;
 
@@ -16,30 +15,30 @@ use crate::simulation::plan::{Death, MILLISECOND, SECOND, Time};
 use crate::simulation::world::node::{Found, Member};
 use crate::simulation::world::{What, World};
 
-/// A process that ends because of damage waits no longer than this for the note in the manifest.
+/// How long a process that exits because of corruption waits for the manifest to record it.
 const REMEMBER_PATIENCE: Time = 2 * SECOND;
-/// Downtime of a process that ended because of damage.
+/// The downtime of a process that exited because of corruption.
 const DOWN: Time = 200 * MILLISECOND;
-/// A node may refuse to start only for damage to these files. Other nodes can replace everything else.
+/// A node may refuse to start only if one of these files is corrupt. Other nodes can replace everything else.
 const IRREPLACEABLE: [&str; 5] = ["identity", "cluster", "hardstate", "manifest", "marks"];
 
-/// The simulator remembers which files were damaged until the damage cannot matter any more. Then the node counts as sound: it must be
-/// able to read all its data, and another node may be damaged.
+/// The corruption that the simulator has injected into a node, tracked until it can no longer matter. The node then counts as intact: it
+/// must be able to read all its data, and another node may be corrupted.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Harm {
-    /// Damaged files that still exist.
+    /// The corrupt files that still exist.
     files: BTreeSet<String>,
-    /// A file was damaged since the last quarantine, which justifies another.
+    /// Whether a file was corrupted since the last quarantine, which justifies another one.
     untold: bool,
-    /// A file was damaged since the node last surveyed its log for a repair.
+    /// Whether a file was corrupted since the node last surveyed its log for a repair.
     unseen: bool,
-    /// The manifest notes damage.
+    /// Whether the manifest records corruption.
     distrusted: bool,
-    /// The log is in quarantine and has not been filled again.
+    /// Whether the log is quarantined and not refilled yet.
     aside: bool,
-    /// The life in which the last quarantine began.
+    /// The incarnation in which the last quarantine began.
     aside_since: u64,
-    /// The disk was wiped, restored or has lost writes.
+    /// Whether the disk was wiped or restored, or has lost writes.
     pub(crate) older: bool,
 }
 
@@ -48,18 +47,18 @@ impl Harm {
         self.older || self.aside || self.distrusted || !self.files.is_empty()
     }
 
-    /// Whether the log is in quarantine and has not been filled again.
+    /// Whether the log is quarantined and not refilled yet.
     pub(crate) fn is_aside(&self) -> bool {
         self.aside
     }
 
-    /// Notes that a file is damaged.
+    /// Records that a file is corrupt.
     pub(crate) fn hits(&mut self, file: &str) {
         self.files.insert(file.to_owned());
         (self.untold, self.unseen) = (true, true);
     }
 
-    /// The node has surveyed its log for a repair.
+    /// Records that the node has surveyed its log for a repair.
     pub(crate) fn surveyed(&mut self) {
         self.unseen = false;
     }
@@ -71,7 +70,7 @@ impl Harm {
 }
 
 impl Member {
-    /// The last entry that a damaged node believes to have held, if it repairs its log or fills it again, and has no other damage.
+    /// Returns the last entry that a corrupt node believes it held, if it is repairing or refilling its log and has no other corruption.
     pub(crate) fn believed_end(&self) -> Option<EntryId> {
         let Some(process) = &self.process else {
             // The next survey may find less than this one.
@@ -82,7 +81,7 @@ impl Member {
         (self.harm.aside && sound && is_stored).then(|| process.replica.node().floor())
     }
 
-    /// Forgets the damage in files that no longer exist.
+    /// Forgets the corruption in files that no longer exist.
     fn forget_lost_files(&mut self) {
         let names = self.disk.list().unwrap_or_default();
         self.harm.files.retain(|file| names.contains(file));
@@ -91,11 +90,11 @@ impl Member {
 }
 
 impl World {
-    /// Whether a node's files may be damaged: a majority must stay sound, unless the plan harms all.
+    /// Whether a node's files may be corrupted now. A majority must stay intact, unless the plan corrupts all disks.
     pub(crate) fn may_harm(&mut self, node: usize) -> bool {
         self.members.iter_mut().filter(|member| !member.gone && member.is_damaged()).for_each(Member::forget_lost_files);
         let others = self.members.iter().enumerate().filter(|(other, member)| *other != node && member.is_damaged()).count();
-        // Of two founders each has all committed entries.
+        // In a two-node cluster, each node has all committed entries.
         let may = match self.plan.changes {
             true => self.may_lose(node),
             false => self.plan.harms_all || others + 1 + self.plan.majority() <= self.plan.nodes || self.plan.nodes == 2 && others == 0,
@@ -109,16 +108,16 @@ impl World {
 
     // ---- start ----
 
-    /// Notes a start. `put_aside`: the log was put in quarantine, and the floor stands for its entries. `guessed`: the floor is beyond all
-    /// entries that the log ever had.
+    /// Records a start. `quarantined` means that it quarantined the log, and `guessed` that the vote floor is beyond all entries that the
+    /// log ever had.
     pub(crate) fn note_repair(&mut self, node: usize, found: &Found, put_aside: bool, guessed: bool) {
         let member = &mut self.members[node];
         let before = member.harm.aside;
         if put_aside {
-            // An older copy of a log in quarantine ends earlier, and its floor stands for the rest, too.
+            // A stale copy of a quarantined log ends earlier, and its floor covers the rest too.
             assert!(
                 member.harm.untold || member.harm.older,
-                "{node} puts its log aside up to {}, and nothing has happened to its files",
+                "{node} quarantines its log up to {}, although nothing has happened to its files",
                 found.floor
             );
             self.counts.quarantines += u64::from(member.harm.untold);
@@ -133,14 +132,14 @@ impl World {
         member.forget_lost_files();
     }
 
-    /// A repair has put all lost entries back.
+    /// Records that a repair has restored all lost entries.
     pub(crate) fn repaired(&mut self, node: usize) {
         let member = &mut self.members[node];
         member.harm.distrusted = false;
         member.forget_lost_files();
     }
 
-    /// The log has reached its floor again.
+    /// Records that the log has reached its vote floor.
     pub(crate) fn healed(&mut self, node: usize) {
         let member = &mut self.members[node];
         if member.process.is_none() {
@@ -154,25 +153,27 @@ impl World {
         member.forget_lost_files();
     }
 
-    /// Whether a repeated message is too old. Real links deliver nothing from a replaced process: its acknowledgements would name entries
-    /// that are in quarantine now, and a log in quarantine relies on the present leader.
+    /// Whether a duplicated message is too old to deliver.
+    ///
+    /// Real links deliver nothing from a process that has been replaced. Its acknowledgements could name entries that are now quarantined,
+    /// and a node with a quarantined log relies on the current leader.
     pub(crate) fn is_outdated(&self, from: usize, to: usize, life: u64) -> bool {
         life < self.members[from].harm.aside_since || self.members[to].harm.aside && life != self.members[from].lives
     }
 
-    // ---- damage met while running ----
+    // ---- corruption found at run time ----
 
-    /// The Raft thread gives the scrubber a file.
+    /// Gives the scrubber a file to read.
     pub(crate) fn begin_scrub(&mut self, node: usize, job: ScrubJob) {
         let time = self.disk_time(node, self.plan.prepare);
         let Some(process) = &mut self.members[node].process else { return };
-        assert!(process.scrubbing.is_none(), "{node} wants {:?} read while another file is", job.file());
+        assert!(process.scrubbing.is_none(), "{node} scrubs {:?} while another scrub is running", job.file());
         process.scrubbing = Some(job);
         let life = process.life;
         self.schedule(self.now + time, What::Scrubbed { node, life });
     }
 
-    /// The scrubber has read a file.
+    /// Completes the scrubber's current job.
     pub(crate) fn scrubbed(&mut self, node: usize, life: u64) {
         let hung = self.members[node].hung_until;
         if self.now < hung {
@@ -191,9 +192,9 @@ impl World {
         }
     }
 
-    /// A running process has found damage. It goes on until the other nodes can repair it.
+    /// Reports corruption to a running process, which continues until the other nodes can repair it.
     pub(crate) fn finds_damage(&mut self, node: usize, error: &Error) {
-        assert!(self.members[node].is_damaged(), "{node} finds damage on a sound disk: {error}");
+        assert!(self.members[node].is_damaged(), "{node} finds corruption on an intact disk: {error}");
         let Some(process) = &self.members[node].process else { return };
         process.inbox.push(Event::Damaged(error.to_string()));
         self.rouse(node);
@@ -209,12 +210,12 @@ impl World {
         self.begin_job(node);
     }
 
-    /// A process ends because of an error on one of its links. It notes damage first, unless that takes too long.
+    /// Lets a process exit because of an error on one of its links. It first records any corruption, unless that takes too long.
     pub(crate) fn fatal_link(&mut self, node: usize, error: &Error) {
         if !matches!(error, Error::Corrupt { .. }) {
             return self.fatal(node, error);
         }
-        assert!(self.members[node].is_damaged(), "{node} meets damage on a sound disk: {error}");
+        assert!(self.members[node].is_damaged(), "{node} hits corruption on an intact disk: {error}");
         let Some(process) = self.members[node].process.as_mut().filter(|process| !process.ending) else { return };
         process.ending = true;
         let life = process.life;
@@ -223,7 +224,7 @@ impl World {
         self.schedule(self.now + REMEMBER_PATIENCE, What::Ended { node, life });
     }
 
-    /// The manifest notes damage from now on.
+    /// Lets a waiting process exit, now that the manifest records its corruption.
     pub(crate) fn distrusted(&mut self, node: usize) {
         if let Some(process) = self.members[node].process.as_ref().filter(|process| process.ending) {
             let life = process.life;
@@ -231,7 +232,7 @@ impl World {
         }
     }
 
-    /// Ends a process because of damage.
+    /// Kills a process that hit corruption.
     pub(crate) fn ended_over_damage(&mut self, node: usize, life: u64) {
         if self.alive(node, life) {
             self.die(node, Death::Kill, Some(DOWN));
@@ -240,14 +241,14 @@ impl World {
 
     // ---- votes ----
 
-    /// Counts the votes of a node whose log is in quarantine.
+    /// Counts the votes of a node whose log is quarantined.
     pub(crate) fn count_vote(&mut self, node: usize, message: &Message) {
         if self.members[node].harm.aside && matches!(message, Message::VoteReply { granted: true }) {
             self.counts.votes_aside += 1;
         }
     }
 
-    /// Counts candidates that a node refuses only because of its floor.
+    /// Counts the candidates that a node refuses only because of its vote floor.
     pub(crate) fn count_refusal(&mut self, node: usize, message: &Message) {
         let Some(process) = &self.members[node].process else { return };
         let core = process.replica.node();

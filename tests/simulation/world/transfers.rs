@@ -1,6 +1,7 @@
-//! Snapshot transfers: the shipping reader reads chunks from the sender's disk, and the shipping writer stores them at the receiver. A
-//! connection breaks with the link between the two nodes, or when one of them dies. The sender may try again. It goes on after the last
-//! chunk that arrived, or begins anew if the receiver has forgotten the transfer. A complete snapshot may be offered again.
+//! Snapshot transfers: the real reader reads chunks from the sender's disk, and the real writer stores them on the receiver.
+//!
+//! A connection breaks with the link between the two nodes, or when one of them dies. The sender may retry: it resumes after the last chunk
+//! that arrived, or starts over if the receiver has forgotten the transfer. A complete snapshot may be offered again.
 
 use apexkv::peers::members::identity::{Refusal, judge};
 use apexkv::peers::wire::handshake::LinkClass;
@@ -14,13 +15,13 @@ use crate::simulation::world::network::SILENCE;
 use crate::simulation::world::node::{Arriving, number_of, position_of, standing};
 use crate::simulation::world::{What, World};
 
-/// Most attempts of a sender.
+/// The maximum number of attempts of a sender.
 const TRIES: u64 = 4;
-/// Broken connections in a thousand that end the transfer.
+/// The share of broken connections that end the transfer, per mille.
 const GIVEN_UP: u64 = 300;
-/// Broken connections in a thousand after which the receiver has forgotten the transfer.
+/// The share of broken connections after which the receiver has forgotten the transfer, per mille.
 const FORGOTTEN: u64 = 300;
-/// Complete snapshots in a thousand that are offered again, because the sender did not learn of their arrival.
+/// The share of complete snapshots that are offered again because the sender missed the confirmation, per mille.
 const REPEATED: u64 = 150;
 /// A sender dials within this time.
 const DIALING: Time = 3 * MILLISECOND;
@@ -53,16 +54,16 @@ pub(crate) struct Transfer {
     /// `None` after the end of the transfer.
     snapshot: Option<Snapshot>,
     reader: Option<SnapshotReader>,
-    /// Steps of older connections are void.
+    /// The number of the current connection. Steps of older connections are ignored.
     connection: u64,
     /// The snapshot has arrived completely.
     arrived: bool,
-    /// The sender's disk was full meanwhile, so the sender may have dropped the entries after the snapshot.
+    /// Whether the sender's disk was full meanwhile, so that it may have compacted the entries after the snapshot.
     cut: bool,
 }
 
 impl Transfer {
-    /// The node whose threads handle a step.
+    /// Returns the node whose threads handle a step.
     pub(crate) fn actor(&self, leg: &Leg) -> usize {
         match leg {
             Leg::Dial | Leg::Resume(_) | Leg::Done | Leg::Failed => self.from,
@@ -72,7 +73,7 @@ impl Transfer {
 }
 
 impl World {
-    /// A node begins to send a snapshot.
+    /// Starts a snapshot transfer.
     pub(crate) fn send_snapshot(&mut self, from: usize, outgoing: OutgoingSnapshot) {
         let OutgoingSnapshot { to, term, snapshot } = outgoing;
         let to = position_of(to);
@@ -104,7 +105,7 @@ impl World {
         self.schedule(self.now + pause, What::Transfer { number, connection, leg });
     }
 
-    /// The next step of a transfer.
+    /// Performs the next step of a transfer.
     pub(crate) fn transfer(&mut self, number: usize, connection: u64, leg: Leg) {
         let Transfer { from, to, sender_life, receiver_life, connection: present, .. } = self.transfers[number];
         if present != connection || self.transfers[number].snapshot.is_none() {
@@ -140,8 +141,8 @@ impl World {
         }
     }
 
-    /// The leader keeps the entries after a snapshot until the transfer has ended, unless its disk was full. Otherwise the receiver would
-    /// need the next snapshot at once.
+    /// Checks that the leader keeps the entries after a snapshot until the transfer ends, unless its disk was full. Otherwise the receiver
+    /// would immediately need another snapshot.
     fn check_rest(&self, number: usize) {
         let Transfer { from, term, snapshot, cut, .. } = &self.transfers[number];
         let (Some(process), Some(snapshot)) = (&self.members[*from].process, snapshot) else { return };
@@ -149,10 +150,10 @@ impl World {
         let base = core.outline().base().index;
         let full = *cut || self.members[*from].full_until > 0;
         let kept = full || !core.is_leader() || core.term() != *term || base <= snapshot.last.index;
-        assert!(kept, "the log of {from} begins behind {base} while a snapshot up to {} is on its way", snapshot.last);
+        assert!(kept, "the log of {from} begins after {base} while a snapshot up to {} is on its way", snapshot.last);
     }
 
-    /// The disk of a node has room from now on.
+    /// Gives a node's disk unlimited space again.
     pub(crate) fn make_room(&mut self, node: usize) {
         let member = &mut self.members[node];
         member.disk.set_free_bytes(None);
@@ -202,7 +203,7 @@ impl World {
         self.break_transfer(number);
     }
 
-    /// The receiver learns which snapshot comes, and answers with its position.
+    /// Tells the receiver which snapshot is coming. It replies with its position.
     fn begin_taking(&mut self, number: usize) {
         let Transfer { from, to, term, .. } = self.transfers[number];
         let Some(snapshot) = &self.transfers[number].snapshot else { return };
@@ -226,7 +227,7 @@ impl World {
         self.step_later(number, pause, Leg::Resume(position));
     }
 
-    /// The sender reads the next records.
+    /// Reads the next chunk on the sender.
     fn read_on(&mut self, number: usize, position: Position) {
         let pause = self.disk_time_of(number, true);
         let Transfer { from, snapshot, reader, .. } = &mut self.transfers[number];
@@ -251,7 +252,7 @@ impl World {
         }
     }
 
-    /// Duration of a step: disk time at one node, and the way to the other.
+    /// Returns the duration of a step: the disk time on one node, plus the latency to the other.
     fn disk_time_of(&mut self, number: usize, at_sender: bool) -> Time {
         let Transfer { from, to, .. } = self.transfers[number];
         let (here, there) = if at_sender { (from, to) } else { (to, from) };
@@ -259,7 +260,7 @@ impl World {
         pause + self.disk_time(here, self.plan.sync) + self.latency(here, there)
     }
 
-    /// The receiver stores records.
+    /// Stores a chunk on the receiver.
     fn take_in(&mut self, number: usize, position: Position, records: &[u8]) {
         let Transfer { from, to, sender_life, .. } = self.transfers[number];
         self.check_words(from, sender_life);
@@ -285,7 +286,7 @@ impl World {
         let Transfer { from, to, .. } = self.transfers[number];
         match error {
             SnapshotError::Full(reason) => {
-                assert!(self.members[to].full_until > self.now, "{to} has no room on an empty disk: {reason}");
+                assert!(self.members[to].full_until > self.now, "{to} is out of space on a disk that is not full: {reason}");
                 self.counts.snapshots_full += 1;
             }
             SnapshotError::Bad(reason) => {
@@ -301,7 +302,7 @@ impl World {
         self.step_later(number, pause, Leg::Failed);
     }
 
-    /// The last record has arrived.
+    /// Completes the snapshot on the receiver after the last record has arrived.
     fn finish_taking(&mut self, number: usize, membership: MembershipEntry) {
         let Transfer { to, term, sender_life, from, .. } = self.transfers[number];
         self.check_words(from, sender_life);
@@ -362,7 +363,7 @@ impl World {
         self.step_later(number, pause, Leg::Dial);
     }
 
-    /// The sender reports the end of a transfer.
+    /// Ends a transfer, and reports that to the sender's Raft thread.
     fn end_transfer(&mut self, number: usize) {
         let Transfer { from, to, .. } = self.transfers[number];
         self.forget_transfer(number);
@@ -394,7 +395,7 @@ mod tests {
     use crate::simulation::plan::{Death, Fault, Healed, MILLISECOND, Plan, SECOND};
     use crate::simulation::runs::run;
 
-    /// Three nodes with many writes and short logs. The second node is away for a while.
+    /// Returns a plan of three nodes with many writes and short logs. The second node is down for a while.
     fn plan() -> Plan {
         let plan = (0..).map(Plan::of).find(|plan| plan.nodes == 3 && plan.sync.1 < 5 * MILLISECOND && plan.silent_loss == 0);
         let plan = plan.expect("every third seed is like this");
