@@ -141,8 +141,8 @@ pub(in crate::storage) fn finish(writer: &mut LogWriter) -> Result<()> {
     if !has_hash {
         log::warn!(
             target: "migrated",
-            "the state hash cannot be computed again, because the log is compacted or corrupt: this node will not compare its data with that \
-             of the others. Checksums still protect all files. A cluster that is restored from a backup compares again"
+            "the state hash cannot be computed again, because the log is compacted or corrupt: this node will not compare its data with \
+             that of the others. Checksums still protect all files. A cluster that is restored from a backup compares again"
         );
     }
     Ok(())

@@ -152,7 +152,7 @@ impl Walk<'_> {
     /// Classifies bytes that are not an intact batch. Returns what follows the last batch of an open segment, or `None` after corruption.
     /// Everything before a seal was durable, so bad bytes there are always corruption.
     fn judge(&self, at: u64, header: Option<&BatchHeader>, visitor: &mut impl Visitor) -> Result<Option<Tail>> {
-        let what = if header.is_some() { "the records of this batch do not match their CRC" } else { "there is no valid batch header here" };
+        let what = if header.is_some() { "the records of this batch do not match their CRC" } else { "no valid batch header begins here" };
         let judged = match self.seal {
             Some((_, offset)) => Err(self.corrupt(at, format!("{what}, but the segment was sealed at {offset}"))),
             None => tail::judge(self.segment, at, header),
