@@ -12,11 +12,11 @@ use apexkv_client::protocol::Command as Metric;
 use apexkv_client::user::Need;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// Answers with the log index of the state in which it has read the keys.
+/// Replies with the log index of the state in which it read the keys.
 pub(crate) static WATCH: Command =
     Command::new("watch", -2, Keys::All, READ | DIRECT, |txn, args| Ok(Reply::Version(txn.get_all(&args.from(1).collect::<Vec<_>>())?.0)));
 
-/// `AUTH [name]`, without the secret: it runs as the user that the client wants to be, and says nothing if that is right.
+/// `AUTH [name]`, without the secret. It runs as the principal that the client wants to become, and replies nothing on success.
 pub(crate) static CHECK_LOGIN: Command = Command::new("auth", -1, Keys::None, LOGIN, check_login).counted_as(Metric::Auth);
 
 fn check_login<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
@@ -28,7 +28,7 @@ fn check_login<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
     Ok(Reply::Silent)
 }
 
-/// A cluster without users answers a login as a Redis without a password does.
+/// Answers a login on a cluster without users, as Redis does when it has no password.
 pub(crate) fn login_without_users(name: Option<&[u8]>) -> Result<(), Fault> {
     match name {
         Some(b"default") => Ok(()),

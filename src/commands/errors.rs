@@ -4,14 +4,15 @@ use crate::replica::outcome::Cause;
 use crate::service::fault::{Fault, FaultKind};
 use std::borrow::Cow;
 
-/// The error for options that are wrong or do not fit together.
+/// The error for unknown or conflicting options.
 pub(crate) const SYNTAX: &str = "syntax error";
 
-// No library knows the codes NOLEADER, UNKNOWN, OVERLOAD and NOMAJORITY. Some send a whole pipeline again if one of its replies begins with
-// a code like LOADING, TRYAGAIN or NOREPLICAS, and commands that were done would count twice.
+// No client library knows the codes NOLEADER, UNKNOWN, OVERLOAD and NOMAJORITY, which is intended. Some libraries resend a whole pipeline
+// if one reply starts with LOADING, TRYAGAIN or NOREPLICAS, and would run its successful commands twice. The legacy relay compares this
+// whole text with replies from other releases, so it must not change.
 pub(crate) const NO_LEADER: &str = "NOLEADER no node leads ApexKV yet, or its leader does not answer; nothing was done, try again";
 
-/// The error with its code.
+/// Returns the error text, prefixed with its code.
 pub(crate) fn error_line(Fault { kind, text }: &Fault) -> Cow<'_, str> {
     match kind {
         FaultKind::Invalid | FaultKind::Failed => format!("ERR {text}").into(),

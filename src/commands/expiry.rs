@@ -23,7 +23,7 @@ pub(super) enum Expiry {
 }
 
 impl Expiry {
-    /// The option EX, PX, EXAT or PXAT at this position, with its value.
+    /// Parses the option EX, PX, EXAT or PXAT at index `at`, and its value.
     pub(super) fn parse(args: &Args<'_>, at: usize) -> Result<Expiry, Fault> {
         let absolute = |unit_ms| scaled(args, at + 1, unit_ms, 1..=i64::MAX).map(Expiry::At);
         match () {
@@ -35,7 +35,7 @@ impl Expiry {
         }
     }
 
-    /// The leader time at which a key expires, 0 for never; `None` if that is past.
+    /// Returns the expiry time in leader time, 0 for no TTL, or `None` if the time has passed.
     pub(super) fn resolve(self, current: Option<&Entry>, txn: &mut Txn<'_>) -> Option<u64> {
         match self {
             Expiry::Keep => Some(current.map_or(0, |entry| entry.expires_at)),
@@ -45,7 +45,7 @@ impl Expiry {
         }
     }
 
-    /// Gives an existing key this expiry. The expiry is a part of the record, so the value is written again.
+    /// Sets the expiry of an existing key. The expiry time is part of the record, so the value is rewritten.
     pub(super) fn apply(self, txn: &mut Txn<'_>, key: &[u8], entry: &Entry) -> Result<(), Stop> {
         match self.resolve(Some(entry), txn) {
             Some(expires_at) => txn.put(key, txn.value(key, entry)?, expires_at),
@@ -54,13 +54,13 @@ impl Expiry {
     }
 }
 
-/// An argument in milliseconds, if that is within `valid`.
+/// Parses an argument and converts it to milliseconds. Fails if the result is outside `valid`.
 fn scaled(args: &Args<'_>, at: usize, unit_ms: i64, valid: std::ops::RangeInclusive<i64>) -> Result<i64, Fault> {
     let ms = integer(&args[at])?.checked_mul(unit_ms).filter(|ms| valid.contains(ms));
     ms.ok_or_else(|| format!("invalid expire time in '{}' command", args.text(0).to_lowercase()).into())
 }
 
-/// A positive TTL in milliseconds.
+/// Parses a positive TTL and converts it to milliseconds.
 pub(super) fn relative_ms(args: &Args<'_>, at: usize, unit_ms: i64) -> Result<u64, Fault> {
     scaled(args, at, unit_ms, 1..=i64::MAX - NOW_MS_MAX).map(|ttl| (ttl as u64).min(TXN_LIFE_MAX))
 }
@@ -95,7 +95,7 @@ impl Condition {
         }
     }
 
-    /// Whether a key that expires at `current`, or never if that is 0, may get the expiry `new`.
+    /// Whether the expiry time may change from `current` (0 for no TTL) to `new`.
     fn holds(self, current: u64, new: u64) -> bool {
         let (has_ttl, current) = (current > 0, if current > 0 { current } else { u64::MAX });
         !(self.nx && has_ttl || self.xx && !has_ttl || self.gt && new <= current || self.lt && new >= current)
@@ -129,7 +129,7 @@ pub(super) fn persist<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
     change(txn, &args[1], Expiry::Never, Condition { xx: true, ..Condition::default() })
 }
 
-/// -2 for an absent key, -1 for one without a TTL, else `ms` of its expiry, rounded to the unit.
+/// Replies -2 for an absent key, -1 for a key without a TTL, and otherwise `ms(expires_at)` rounded to the unit.
 fn report(entry: Option<Entry>, unit_ms: i64, ms: impl FnOnce(u64) -> i64) -> Answer<'static> {
     Ok(Reply::Int(match entry {
         None => -2,
@@ -140,7 +140,7 @@ fn report(entry: Option<Entry>, unit_ms: i64, ms: impl FnOnce(u64) -> i64) -> An
 
 /// TTL and PTTL.
 pub(super) fn ttl<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>, unit_ms: i64) -> Answer<'a> {
-    // An expiry is rounded up by a millisecond, so that the key does not expire early.
+    // Subtract the millisecond that was added to the expiry time so that the key never expires early.
     report(txn.get(&args[1])?, unit_ms, |expires_at| txn.now().left(expires_at) as i64 - 1)
 }
 

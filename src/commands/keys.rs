@@ -1,4 +1,4 @@
-//! Commands on keys, whatever their values are. A function without a comment is the command of its name.
+//! Generic commands on keys. A function without a comment implements the command of the same name.
 
 use crate::commands::errors::SYNTAX;
 use crate::commands::numbers::integer;
@@ -13,11 +13,11 @@ use crate::service::reply::{Decided, Reply};
 use crate::storage::files::record::Operation;
 
 const NO_SUCH_KEY: &str = "no such key";
-/// FLUSHDB looks at this many keys at a time.
+/// FLUSHDB lists this many keys at a time.
 const FLUSH_KEYS: usize = 1_000;
-/// Bytes of the removals in one entry of FLUSHDB. On a full disk, a longer record would not fit.
+/// Bytes of removals in one entry of FLUSHDB. A longer record would not fit on a full disk.
 const FLUSH_BYTES: usize = 16 << 10;
-/// RANDOMKEY chooses among this many neighbours.
+/// RANDOMKEY chooses among this many consecutive keys.
 const RANDOM_AMONG: usize = 1_000;
 
 pub(super) fn del<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
@@ -136,7 +136,7 @@ pub(super) fn randomkey<'a>(txn: &mut Txn<'_>, _: &'a Args<'a>) -> Answer<'a> {
     Ok(if names.is_empty() { Reply::Nil } else { Reply::bytes(&names[rand::random_range(0..names.len())]) })
 }
 
-/// FLUSHDB and FLUSHALL. Alone it removes some keys at a time, and runs again until none is left. In a transaction it removes all or none.
+/// FLUSHDB and FLUSHALL. Outside a transaction, each run removes some keys, until none is left. In a transaction it removes all or none.
 pub(super) fn flush<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
     if args.len() > 2 || args.len() == 2 && !args.is(1, "SYNC") && !args.is(1, "ASYNC") {
         return Err(SYNTAX.into());

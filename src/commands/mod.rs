@@ -2,9 +2,9 @@
 //! MULTI, in scripts and through every node, with permissions, limits and expiry. This is all of RENAMENX:
 //!
 //! ```text
-//! Command::new("renamenx", 3, Keys::All, WRITE, keys::renamenx),
+//! Command::new("renamenx", 3, KeySpec::All, WRITE, keys::renamenx),
 //!
-//! pub(super) fn renamenx<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
+//! pub(super) fn renamenx<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
 //!     let entry = txn.get(&args[1])?.ok_or(NO_SUCH_KEY)?;
 //!     if txn.get(&args[2])?.is_some() {
 //!         return Ok(Reply::Int(0));
@@ -16,9 +16,9 @@
 //! }
 //! ```
 //!
-//! The [`flags`](crate::keyspace::command::flags) say where it runs. A function returns its errors before its first change. Add its cases to
-//! `tests/client_port/redis-7.0.15.txt`, as a real Redis answers them, and its name to `client/README.md`. Commands that only touch the
-//! connection are rows of a second table, in `protocols/resp/session.rs`.
+//! The [`flags`](crate::keyspace::command::flags) decide where it runs. A function must return its errors before its first change. Add test
+//! cases to `tests/client_port/redis-7.0.15.txt`, with the replies of a real Redis, and add the name to `docs/redis.md`. Commands that only
+//! affect the connection are in a second table, in `protocols/resp/session.rs`.
 
 pub(crate) mod connection;
 pub(crate) mod errors;
@@ -92,7 +92,7 @@ pub(crate) static TABLE: &[Command] = &[
     Command::new("script", -2, Keys::None, NO_SCRIPT, scripting::script),
 ];
 
-/// The row of a command, in any case.
+/// Looks up a command by name, ignoring case.
 pub(crate) fn find(name: &[u8]) -> Option<&'static Command> {
     static BY_NAME: LazyLock<HashMap<&[u8], &Command, RandomState>> =
         LazyLock::new(|| TABLE.iter().map(|command| (command.name.as_bytes(), command)).collect());

@@ -3,10 +3,10 @@
 use crate::service::fault::Fault;
 
 pub(crate) const NOT_AN_INTEGER: &str = "value is not an integer or out of range";
-/// How many decimals INCRBYFLOAT knows.
+/// The decimal places of INCRBYFLOAT.
 const DECIMALS: i32 = 17;
 
-/// The number of these digits, if the server itself would write it so: without a plus, spaces or leading zeros.
+/// Parses an integer in canonical form: no plus sign, spaces or leading zeros.
 pub(crate) fn parse_integer(digits: &[u8]) -> Option<i64> {
     let (sign, digits) = match digits {
         [b'0'] | [b'1'..=b'9', ..] => (1, digits),
@@ -24,7 +24,7 @@ pub(crate) fn integer(digits: &[u8]) -> Result<i64, Fault> {
 pub(super) const INFINITE: &str = "increment would produce NaN or Infinity";
 const NO_FLOAT: &str = "value is not a valid float";
 
-/// A decimal number in units of 10^-17. So sums are exact: 0.1 and 0.2 are 0.3.
+/// Parses a decimal number into units of 10^-17, so that sums are exact: 0.1 + 0.2 = 0.3.
 pub(super) fn decimal(text: &[u8]) -> Result<i128, &'static str> {
     let (negative, rest) = match text {
         [b'-', rest @ ..] => (true, rest),
@@ -43,7 +43,7 @@ pub(super) fn decimal(text: &[u8]) -> Result<i128, &'static str> {
     if digits.is_empty() || !digits.iter().all(u8::is_ascii_digit) {
         return Err(NO_FLOAT);
     }
-    // How many zeros follow the digits, or how many digits are too many.
+    // The power of ten to scale by. If it is negative, that many digits are rounded away.
     let zeros = exponent.saturating_add(DECIMALS).saturating_sub(i32::try_from(fraction.len()).unwrap_or(i32::MAX));
     let cut = digits.len().checked_sub(zeros.min(0).unsigned_abs() as usize);
     let rounds_up = cut.and_then(|cut| digits.get(cut)).is_some_and(|digit| *digit >= b'5');
@@ -62,7 +62,7 @@ pub(super) fn decimal(text: &[u8]) -> Result<i128, &'static str> {
     Ok(if negative { -value } else { value })
 }
 
-/// The number as text, without an exponent and without zeros at the end.
+/// Formats a number without an exponent or trailing zeros.
 pub(super) fn digits(number: i128) -> String {
     let unit = 10_u128.pow(DECIMALS as u32);
     let (whole, fraction) = (number.unsigned_abs() / unit, number.unsigned_abs() % unit);

@@ -11,10 +11,10 @@ fn check_name(name: &[u8]) -> Result<(), Fault> {
     if name.len() <= CHANNEL_BYTES_MAX {
         return Ok(());
     }
-    Err(format!("the name of a channel has {} bytes; this server takes {CHANNEL_BYTES_MAX}", name.len()).into())
+    Err(format!("the name of a channel has {} bytes; the limit is {CHANNEL_BYTES_MAX}", name.len()).into())
 }
 
-/// It runs when all earlier writes of its client are answered: a subscriber that hears "unlocked" finds the lock gone.
+/// PUBLISH runs after all earlier writes of its client are answered, so a subscriber that receives "unlocked" finds the lock gone.
 pub(super) fn publish<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
     check_name(&args[1])?;
     Ok(Reply::count(txn.publish(&args[1], &args[2])?))

@@ -12,9 +12,9 @@ use crate::service::reply::Reply;
 use crate::service::script_cache::{Script, ScriptCache};
 use std::sync::Arc;
 
-/// With these codes the leader tells a node of release 0.1.0 that it has done nothing. No script may say so.
+/// These codes tell a relaying node of release 0.1.0 that the leader executed nothing, so scripts must not be able to return them.
 const RESERVED_CODES: [&str; 2] = ["NOLEADER", "CLOSED"];
-/// Commands of the connection, which no script may call, with their arities.
+/// Connection commands that scripts may not call, with their arities.
 #[rustfmt::skip]
 const NOT_IN_SCRIPTS: [(&str, isize); 25] = [
     ("apexkv", -3), ("asking", 1), ("auth", -2), ("client", -2), ("cluster", -2), ("command", -1), ("config", -2), ("discard", 1), ("exec", 1),
@@ -29,7 +29,7 @@ const HELP: [&str; 5] = [
     "LOAD <script>: puts a script into the cache without running it.",
 ];
 
-/// Finds a row of the command table, which imports this file.
+/// Looks up a command. Passed as an argument, because the command table imports this module.
 type Find = fn(&[u8]) -> Option<&'static Command>;
 
 /// Whether a call of a command with the flag `SCRIPT` names its script by SHA-1.
@@ -37,8 +37,8 @@ pub(crate) fn is_by_sha(call: &Call<'_>) -> bool {
     call.command.name.starts_with("evalsha")
 }
 
-/// Called when a command is decoded: finds the script that it names, and caches a script that it brings. The error is one for which Redis
-/// refuses a command before it is queued.
+/// Looks up the script that a command names, or caches the script that it carries. Called when the command is decoded. Fails with the
+/// errors that Redis reports before it queues a command.
 pub(crate) fn resolve(call: &mut Call<'_>, cache: &ScriptCache) -> Result<(), Fault> {
     let text = match call.command.name {
         "script" => match (&*call.args.option(1), call.args.len()) {
@@ -69,13 +69,13 @@ pub(crate) fn resolve(call: &mut Call<'_>, cache: &ScriptCache) -> Result<(), Fa
 /// Compiles a script, and returns whether it declares that it only reads.
 fn prepare(script: &Script, cache: &ScriptCache) -> Result<bool, Fault> {
     if script.text.len() > SCRIPT_BYTES_MAX {
-        return Err(format!("the script has {} bytes; this server takes {SCRIPT_BYTES_MAX}", script.text.len()).into());
+        return Err(format!("the script has {} bytes; the limit is {SCRIPT_BYTES_MAX}", script.text.len()).into());
     }
     let prepared = script.only_reads().and_then(|only_reads| lua::check(script).map(|()| only_reads));
     prepared.inspect_err(|_| cache.remove(&script.sha)).map_err(Fault::coded)
 }
 
-/// How many of the arguments of an EVAL are keys.
+/// Returns the `numkeys` argument of an EVAL.
 fn key_count(args: &Args<'_>) -> Result<usize, Fault> {
     let count = usize::try_from(integer(&args[2])?).map_err(|_| "Number of keys can't be negative")?;
     if count <= args.len() - 3 { Ok(count) } else { Err("Number of keys can't be greater than number of args".into()) }
@@ -123,7 +123,7 @@ fn call(txn: &mut Txn<'_>, args: &Args<'_>, read_only: bool, find: Find) -> Answ
 const WRONG_ARITY: &str = "Wrong number of args calling Redis command from script";
 const NOT_ALLOWED: &str = "This Redis command is not allowed from script";
 
-/// A command of the connection, called by a script.
+/// Runs a connection command that a script has called.
 pub(crate) fn call_without_keys(args: &Args<'_>) -> Result<Reply<'static>, Fault> {
     match (&*args.text(0).to_lowercase(), args.len()) {
         ("time", 1) => Ok(time()),
@@ -140,7 +140,7 @@ pub(crate) fn call_without_keys(args: &Args<'_>) -> Result<Reply<'static>, Fault
     }
 }
 
-/// SCRIPT, at the leader. [`resolve`] has checked the subcommand, and the client's own node clears its cache by itself.
+/// SCRIPT, on the leader. [`resolve`] has validated the subcommand. For FLUSH, the client's node clears its own cache separately.
 pub(super) fn script<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
     let cache = &txn.shared.scripts;
     if let Some(script) = &args.script {

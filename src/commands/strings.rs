@@ -1,4 +1,4 @@
-//! Commands on string values. A function without a comment is the command of its name.
+//! Commands on string values. A function without a comment implements the command of the same name.
 
 use crate::commands::errors::SYNTAX;
 use crate::commands::expiry::{Expiry, relative_ms};
@@ -26,7 +26,7 @@ pub(super) fn one_or_zero(decided: Decided) -> Reply<'static> {
     Reply::Int(matches!(decided, Decided::Written { .. }).into())
 }
 
-/// A copy of the value of a key, with its expiry.
+/// Returns a copy of a key's value, and its expiry time.
 fn value_and_expiry(txn: &mut Txn<'_>, key: &[u8]) -> Result<Option<(Vec<u8>, u64)>, Stop> {
     txn.get(key)?.map(|entry| Ok((txn.value(key, &entry)?, entry.expires_at))).transpose()
 }
@@ -56,7 +56,7 @@ pub(super) fn getrange<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> 
     Ok(entry.reply_range(&args[1], range))
 }
 
-/// The bytes from one position to another, both included. Negative positions count from the end.
+/// Converts inclusive positions to a range. Negative positions count from the end.
 fn inclusive_range(length: i64, from: i64, to: i64) -> Range<u32> {
     if to < from && from < 0 {
         return 0..0;
@@ -66,7 +66,7 @@ fn inclusive_range(length: i64, from: i64, to: i64) -> Range<u32> {
     if from > to { 0..0 } else { from as u32..to as u32 + 1 }
 }
 
-/// The write that sets a key. `expires_at` is `None` for a time in the past, which removes the key.
+/// Returns the operation that sets a key. `expires_at` is `None` for a time in the past, which removes the key.
 fn set_operation<'a>(key: &'a [u8], value: &'a [u8], expires_at: Option<u64>) -> Operation<'a> {
     match expires_at {
         Some(0) => Operation::Set { key, value },
@@ -113,7 +113,8 @@ pub(super) fn setex<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>, unit_ms: i64) -> 
     txn.write(&[set_operation(&args[1], &args[3], Some(expires_at))], ok_or_nil)
 }
 
-/// The keys of a command with every `step`th argument a key, each with the last argument of its step. Of equal keys the last one counts.
+/// Splits the arguments into groups of `step`, and maps the first of each group (the key) to the last. For duplicate keys the last one
+/// wins.
 pub(super) fn distinct<'a>(args: &'a Args<'a>, step: usize) -> Result<BTreeMap<&'a [u8], &'a [u8]>, Stop> {
     let mut keys = BTreeMap::new();
     for at in (1..args.len()).step_by(step) {

@@ -1,4 +1,4 @@
-//! Runs the requests of one client on this node or at the leader, in their order, whatever happens to the leadership meanwhile.
+//! Runs the requests of one client, locally or on the leader, and keeps their order across leader changes.
 
 use crate::dispatch::node::Node;
 use crate::dispatch::pipeline::{Interrupt, Pipeline, Scope};
@@ -17,23 +17,23 @@ use crate::service::users::caller::Principal;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-/// The pause before a request is tried again doubles from the first to the second of these.
+/// The minimum and maximum of the exponential backoff between attempts.
 const BACKOFF: (Duration, Duration) = (Duration::from_micros(500), Duration::from_millis(8));
-/// The bounds of [`Client::settle_after`].
+/// The bounds of [`ConnectedClient::settle_after`].
 const SETTLE_AFTER_MS: (u64, u64) = (4, 32);
-/// A batch that the leader had no memory for is large: it is not sent as often.
+/// The backoff after congestion. A batch that the leader had no memory for is large, so it is resent less often.
 const CONGESTION_BACKOFF: Duration = Duration::from_millis(100);
 /// A request is not forwarded with less of its timeout left.
 const FORWARD_TIME_MIN: Duration = Duration::from_millis(50);
 
 const CONGESTED: &str = "the leader, or the link to it, had no capacity for the request within its timeout; nothing was done, try again";
 
-/// How a protocol's requests reach another node. One whose clients follow redirections needs neither method.
+/// How a protocol's requests reach another node. A protocol whose clients follow redirects needs neither method.
 pub(crate) trait Forwarding {
-    /// Appends a request for a forwarded batch; with the texts of the scripts that this node knows, if `with_scripts`.
+    /// Appends a request to a forwarded batch. If `with_scripts`, includes the source of the scripts that this node has.
     fn encode(&self, _request: &Request<'_>, _with_scripts: bool, _out: &mut Vec<u8>) {}
 
-    /// One attempt to have a leader without forwarding links answer the first requests. Returns how many have their replies.
+    /// Makes one attempt to relay the first requests to a leader without forwarding links. Returns how many were answered.
     fn relay(&mut self, _: &mut Pipeline, _: &Session, _: &[Request<'_>], _: &Arc<Principal>) -> Result<usize, Closed> {
         Ok(0)
     }
@@ -53,7 +53,7 @@ impl Host {
         }
     }
 
-    /// The node whose messages subscribers should get now.
+    /// Returns the leader whose messages subscribers should receive now.
     pub(crate) fn leader(&self) -> Option<Leader> {
         match self.route() {
             Route::Local(term) => Some(Leader::this_node(term)),
@@ -63,12 +63,12 @@ impl Host {
     }
 }
 
-/// One client on its own node.
+/// A client, on the node to which it is connected.
 pub(crate) struct Client {
     pub(crate) host: Arc<Host>,
     pub(crate) session: Session,
     pub(crate) pipeline: Pipeline,
-    /// With the principal under which it was sent.
+    /// The batch in flight, and the principal under which it was sent.
     forwarded: Option<(Batch, Arc<Principal>)>,
     history: History,
     backoff: Duration,
@@ -84,25 +84,25 @@ impl Client {
         &self.host.node
     }
 
-    /// Whether another node judges this client's requests now.
+    /// Whether this client's requests currently run on another node.
     pub(crate) fn is_remote(&self) -> bool {
         self.pipeline.scope == Scope::Forwardable && self.node().serving() == 0
     }
 
-    /// Whether [`Client::settle`] must be called soon, even if the client sends nothing.
+    /// Whether a forwarded batch is in flight. If so, [`ConnectedClient::settle`] must be called soon, even if the client sends nothing.
     pub(super) fn has_forwarded(&self) -> bool {
         self.forwarded.is_some()
     }
 
-    /// How long a receive may wait while a batch is in flight, which may need to be sent again. Each change and each expiry is a system
-    /// call, so it has few steps, well above the usual latency.
+    /// Returns the receive timeout while a batch is in flight, which may need to be resent. Changing the timeout and hitting it each cost a
+    /// system call, so it takes few distinct values, well above the usual latency.
     pub(super) fn settle_after(&self) -> Duration {
         Duration::from_millis((3 * self.history.latency.as_millis() as u64).clamp(SETTLE_AFTER_MS.0, SETTLE_AFTER_MS.1).next_power_of_two())
     }
 
-    /// About how many bytes of requests wait for their replies; 0 if they are few.
+    /// Returns the approximate bytes of unanswered requests, or 0 if they are few.
     pub(super) fn backlog(&self) -> usize {
-        // The locks are taken only if the figure of the last batch matters.
+        // Take the locks only if the last batch was large.
         match &self.forwarded {
             Some((batch, _)) if batch.bytes >= BULK_BYTES && !batch.is_complete() => batch.bytes,
             None if self.pipeline.in_flight_bytes() >= BULK_BYTES => self.session.replies.with(|slots| slots.cost()),
@@ -146,7 +146,7 @@ impl Client {
         }
     }
 
-    /// Runs the first requests wherever that is possible before their timeout, and returns their number.
+    /// Runs the first requests locally or on the leader, retrying until they time out. Returns their number.
     fn step(&mut self, protocol: &mut dyn Forwarding, requests: &[Request<'_>], principal: &Arc<Principal>) -> Result<usize, Closed> {
         let first = &requests[0];
         // With less time, a write would end as UNKNOWN.
@@ -190,7 +190,7 @@ impl Client {
         self.backoff = (2 * self.backoff).min(BACKOFF.1);
     }
 
-    /// For a local request: runs a request, whose reply goes to the client, and waits for its outcome.
+    /// Runs a request on behalf of a local request, and waits for its outcome. The reply goes to the client.
     pub(crate) fn call(
         &mut self,
         protocol: &mut dyn Forwarding,
@@ -203,7 +203,7 @@ impl Client {
         Ok(self.session.replies.with(|slots| slots.last()))
     }
 
-    /// For a local request: adds a reply.
+    /// Queues the reply to a local request.
     pub(crate) fn reply(&mut self, format: Format, reply: impl Into<Reply<'static>>) {
         self.session.replies.push_reply(format, &reply.into());
         self.pipeline.note_output();
@@ -225,8 +225,8 @@ impl Client {
         }
     }
 
-    /// Waits until the leader knows all subscriptions of this node, and this node the leader's users. From then on, a connection with
-    /// `subscriptions` misses no message silently. False if that does not happen within `timeout`.
+    /// Waits until the leader knows all subscriptions of this node, and this node has the leader's users. From then on, a connection with
+    /// `subscriptions` misses no message silently. Returns false on timeout.
     pub(crate) fn sync_subscriptions(&mut self, subscriptions: Option<&Subscriptions>, timeout: Duration) -> bool {
         let (deadline, sequence) = (Instant::now() + timeout, self.node().shared.channels.sync());
         let confirm = |leader| subscriptions.is_none_or(|subscriptions| subscriptions.confirm(sequence, leader));

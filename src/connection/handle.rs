@@ -14,11 +14,11 @@ use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-/// A client that needs longer to log in may be evicted for another one.
+/// A client that has not logged in after this long is the first to be evicted.
 const LOGIN_TIME: Duration = Duration::from_secs(1);
 /// Added to the idle time of unauthenticated clients after that, so they are evicted first.
 const UNAUTHENTICATED_IDLE: Duration = Duration::from_secs(1 << 32);
-/// A TLS session encrypts at most this many bytes ahead of the operating system. How many it holds is not known.
+/// The most that a TLS session buffers ahead of the socket. The actual amount is not known, so this is what is charged.
 const ENCRYPTED_BYTES: usize = 64 << 10;
 
 /// A client's socket as the sink of its replies.
@@ -35,7 +35,7 @@ impl Transport {
         Transport { socket, tls: OnceLock::new(), caller, metrics }
     }
 
-    /// Tells a client with TLS that nothing follows, as far as the operating system takes that now.
+    /// Sends the TLS close notification, as far as the socket accepts it without blocking.
     fn end_tls(&self) {
         if let Some(mut tls) = self.tls.get().map(Mutex::lock) {
             tls.end();
@@ -73,7 +73,7 @@ impl Sink for Transport {
 
     fn close(&self) {
         self.end_tls();
-        // Ends a receive in which the connection's thread may sleep. Ignore errors: the client may have disconnected.
+        // Wakes the connection's thread from a blocking receive. Ignore errors: the client may have disconnected.
         let _ = self.socket.shut_down(Shutdown::Both);
     }
 }
@@ -82,12 +82,12 @@ pub(crate) struct Connection {
     pub(crate) transport: Arc<Transport>,
     pub(crate) replies: Arc<ReplyQueue>,
     opened: Instant,
-    /// `None` if the client is not idle, or not for long.
+    /// `None` if the client is active, or has been idle only briefly.
     idle_since: Mutex<Option<Instant>>,
 }
 
 impl Connection {
-    /// `id` is that of no other connection of this process.
+    /// Creates the connection. `id` must be unique within the process.
     pub(crate) fn new(id: u64, socket: ClientSocket, node: &Node) -> Connection {
         let caller = Arc::new(Caller::new(Arc::clone(&node.users), socket.address()));
         let transport = Arc::new(Transport::new(socket, caller, Arc::clone(&node.outlet.metrics)));
@@ -99,8 +99,8 @@ impl Connection {
         &self.transport.socket
     }
 
-    /// How long the client has been idle, if it is. A client without a login must not keep users out, whatever it sends: after the time for
-    /// a login it counts as idle for longer than any user, and before that as idle for `least`.
+    /// Returns how long the client has been idle, if it is. Unauthenticated clients must not be able to keep users out, whatever they send.
+    /// So they always count as idle for at least `minimum`, and after [`LOGIN_TIME`] for longer than any user.
     pub(crate) fn idle(&self, least: Duration) -> Option<Duration> {
         if self.transport.caller.is_unauthenticated() {
             let age = self.opened.elapsed();
@@ -109,18 +109,18 @@ impl Connection {
         self.idle_since.lock().map(|since| since.elapsed())
     }
 
-    /// Not for every request: this takes a lock.
+    /// Takes a lock, so it should not be called for every request.
     pub(super) fn set_idle_since(&self, since: Option<Instant>) {
         *self.idle_since.lock() = since;
     }
 
-    /// Ends the receive of the connection's thread. Requests that have arrived are still answered.
+    /// Shuts down the receiving side, which wakes the connection's thread. Requests that have arrived are still answered.
     pub(crate) fn stop_receiving(&self) {
         // Ignore errors: the client may have disconnected.
         let _ = self.socket().shut_down(Shutdown::Read);
     }
 
-    /// Ends the sending direction. Everything must have been sent.
+    /// Shuts down the sending side. All replies must have been sent.
     pub(super) fn stop_sending(&self) -> io::Result<()> {
         self.replies.with(|_| self.transport.end_tls());
         self.socket().shut_down(Shutdown::Write)

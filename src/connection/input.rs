@@ -15,7 +15,7 @@ const PIPELINE_BYTES: usize = 256 << 10;
 /// A larger buffer is freed as soon as it is empty, not only when the connection is idle.
 const KEEP_BYTES: usize = 1 << 20;
 
-/// Received bytes of which a prefix has been used.
+/// A buffer of received bytes, of which a prefix has been consumed.
 pub(crate) struct Input {
     transport: Arc<Transport>,
     bytes: Vec<u8>,
@@ -23,9 +23,9 @@ pub(crate) struct Input {
     budget: Arc<InputBudget>,
     /// The part of the budget that this buffer holds.
     held: usize,
-    /// The frame at the front, if it had to ask for memory because the budget was scarce.
+    /// The id of the first frame, if it had to queue for memory because the budget was scarce.
     short: Option<FrameId>,
-    /// On a connection with TLS.
+    /// Set if the connection uses TLS.
     decryptor: Option<Decryptor>,
 }
 
@@ -38,19 +38,19 @@ impl Input {
         &self.transport.socket
     }
 
-    /// From now on everything arrives encrypted. Fails if the TLS session has failed already.
+    /// Decrypts all input from now on. Fails if the TLS session has already failed.
     pub(super) fn decrypt_with(&mut self, mut decryptor: Decryptor) -> rustix::io::Result<()> {
         decryptor.decrypt(&mut self.bytes)?;
         self.decryptor = Some(decryptor);
         Ok(())
     }
 
-    /// Bytes that were received and not used.
+    /// Returns the bytes that were received and not yet consumed.
     pub(crate) fn bytes(&self) -> &[u8] {
         &self.bytes[self.used..]
     }
 
-    /// Marks the first `count` of [`Input::bytes`] as used: whole frames, or all.
+    /// Consumes the first `count` of [`ReceiveBuffer::bytes`], which must be whole frames or all bytes.
     pub(crate) fn consume(&mut self, count: usize) {
         self.used += count;
         assert!(self.used <= self.bytes.len(), "{} bytes used of {} received", self.used, self.bytes.len());
@@ -60,7 +60,7 @@ impl Input {
         }
     }
 
-    /// Receives once, see [`ClientSocket::receive`]. While a frame is incomplete, [`Input::make_room`] comes first.
+    /// Receives once; see [`ClientSocket::receive`]. While a frame is incomplete, call [`ReceiveBuffer::reserve`] first.
     pub(crate) fn receive(&mut self) -> rustix::io::Result<usize> {
         if self.bytes().is_empty() {
             self.bytes.clear();
@@ -73,9 +73,10 @@ impl Input {
         }
     }
 
-    /// Moves the incomplete frame to the front and doubles a full buffer, up to the size that pipelining or this frame can use. The frame
-    /// stays in front until it is complete, so each byte moves a bounded number of times. `frame_bytes` is its size as far as it is known.
-    /// Returns false if there is no memory for it until `deadline`.
+    /// Makes space for more of an incomplete frame, whose known size is `frame_bytes`. Returns false if there is no memory by `deadline`.
+    ///
+    /// The frame moves to the front and stays there until it is complete, so each byte is moved a bounded number of times. A full buffer is
+    /// doubled, up to the size that pipelining or this frame can use.
     pub(crate) fn make_room(&mut self, frame_bytes: usize, deadline: Instant) -> bool {
         let capacity = self.bytes.capacity();
         // If the last receive has filled the buffer, more bytes probably wait, and a larger batch costs no more syncs.
@@ -105,7 +106,7 @@ impl Input {
         true
     }
 
-    /// Whether the frame at the front has had to ask for memory because the budget was scarce.
+    /// Whether the first frame had to queue for memory because the budget was scarce.
     pub(crate) fn is_short(&self) -> bool {
         self.short.is_some()
     }
@@ -115,7 +116,7 @@ impl Input {
         self.bytes.capacity() > IDLE_BYTES
     }
 
-    /// Frees grown memory, unless the buffer holds unused bytes.
+    /// Frees a grown buffer, unless it holds unconsumed bytes.
     pub(crate) fn shrink(&mut self) {
         if let Some(decryptor) = &mut self.decryptor {
             decryptor.shrink();

@@ -1,6 +1,6 @@
 //! One client connection: its thread receives bytes, has a protocol decode them, and dispatches or forwards the requests.
 //!
-//! | file | what |
+//! | file | contents |
 //! |---|---|
 //! | `socket`, `tls`, `input` | the socket, its TLS session, and the receive buffer |
 //! | `handle` | the connection as other threads see it: where its replies go, and how long it has been idle |

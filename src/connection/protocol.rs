@@ -1,5 +1,5 @@
-//! What a protocol implements. **A protocol decodes and encodes**: it turns bytes into requests, each with the [`Format`] of its reply, and
-//! keeps the state of its connection. It decides neither where a request runs nor when its reply leaves.
+//! The trait that a protocol implements. **A protocol only decodes and encodes**: it turns bytes into requests, each with the
+//! [`ReplyFormat`] of its reply, and keeps the state of its connection. It decides neither where a request runs nor when its reply is sent.
 
 use crate::connection::client::{Client, Forwarding};
 use crate::connection::input::Input;
@@ -16,17 +16,17 @@ use crate::service::users::Users;
 use crate::service::users::caller::Caller;
 use std::time::Duration;
 
-/// What the start of the received bytes is. The numbers say how many bytes that takes.
+/// The result of decoding the start of the received bytes. Each `usize` is the number of bytes consumed.
 #[derive(Debug)]
 pub(crate) enum Decoded<'a> {
     Request(Request<'a>, usize),
-    /// A request that changes the connection, or waits on this node: [`Protocol::run_local`] follows when all earlier requests are
-    /// dispatched, and before any later one is decoded.
+    /// A *local request*: one that changes the connection, or waits on this node. [`Protocol::run_local`] is called after all earlier
+    /// requests are dispatched, and before any later one is decoded.
     Local(usize),
     /// These bytes mean nothing, and get no reply.
     Skip(usize),
     Incomplete {
-        /// The size of the request as far as it is known: never above the limits.
+        /// The size of the request as far as it is known. Never above the limits.
         bytes: usize,
         /// The request will be refused for its size. Only its id is still needed, and the wait for that is short.
         is_oversized: bool,
@@ -35,7 +35,7 @@ pub(crate) enum Decoded<'a> {
     Last(Format, Reply<'static>, usize),
 }
 
-/// What a protocol may look at while it decodes.
+/// What a protocol may access while it decodes.
 #[derive(Clone, Copy)]
 pub(crate) struct Context<'a> {
     pub(crate) shared: &'a Shared,
@@ -44,44 +44,44 @@ pub(crate) struct Context<'a> {
     pub(crate) users: &'a Users,
     pub(crate) caller: &'a Caller,
     pub(crate) session_memory: &'a Share,
-    /// Another node will judge the client's requests, and may know users that this one does not.
+    /// Whether the client's requests will run on another node, which may know users that this one does not.
     pub(crate) is_remote: bool,
 }
 
-/// How a connection goes on after a local request.
+/// What happens to a connection after a local request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Flow {
     Continue,
-    /// It is closed once the client has its replies.
+    /// The connection is closed after all replies are sent.
     Close,
 }
 
 pub(crate) trait Protocol {
-    /// While the result is [`Decoded::Incomplete`], the next call gets the same bytes with more after them.
+    /// Decodes the first request in `input`. After [`Decoded::Incomplete`], the next call gets the same bytes followed by more.
     fn decode<'a>(&mut self, input: &'a [u8], context: &Context<'_>) -> Decoded<'a>;
 
     /// Carries out the request for which `decode` has returned [`Decoded::Local`]. `input` has the bytes after it.
     fn run_local(&mut self, client: &mut Client, input: &mut Input) -> Result<Flow, Closed>;
 
-    /// How to refuse the incomplete request that begins with these bytes.
+    /// Returns the format for an error reply to the incomplete request at the start of `input`.
     fn format_of(&self, input: &[u8]) -> Format;
 
-    /// The scope with which its connection begins.
+    /// Returns the initial scope of the connection.
     fn scope(&self) -> Scope;
 
     fn forwarding(&mut self) -> &mut dyn Forwarding;
 
-    /// If it is set, [`Protocol::poll`] is called at least this often, and the connection never counts as idle.
+    /// Returns how often [`Protocol::poll`] must be called, if at all. A connection that is polled never counts as idle.
     fn poll_interval(&self) -> Option<Duration> {
         None
     }
 
     fn poll(&mut self, _client: &Client) {}
 
-    /// The client has been idle for a while: frees what can be made again.
+    /// Frees what can be recreated. Called when the client has been idle for a while.
     fn shrink(&mut self) {}
 
-    /// Bytes that follow the last reply of a connection which ends in order.
+    /// Returns the bytes to send after the last reply when the connection is closed gracefully.
     fn farewell(&self) -> &'static [u8] {
         &[]
     }

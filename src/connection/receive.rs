@@ -1,5 +1,5 @@
-//! The thread of one client connection. It owns the receive buffer, sends only through the reply queue, and never sleeps without an event
-//! that will wake it: bytes, a timeout, an answer, or the end of the connection.
+//! The thread of one client connection. It owns the receive buffer, and sends only through the reply queue. Whenever it sleeps, some event
+//! is certain to wake it: input, a timeout, a reply, or the connection closing.
 
 use crate::connection::client::{Client, Host};
 use crate::connection::handle::Connection;
@@ -22,17 +22,18 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::{Duration, Instant};
 
-/// Requests that are decoded together, so that their bookkeeping stays small however tiny they are.
+/// The maximum number of requests that are decoded together. This bounds their bookkeeping, however small they are.
 const REQUESTS_MAX: usize = 1024;
-/// Bytes of replies that a protocol makes while it decodes: STATUS requests of 9 bytes must not become megabytes before the client has taken
-/// any.
+/// The maximum bytes of replies that a protocol may produce while decoding. Otherwise STATUS requests of 9 bytes each could turn into
+/// megabytes before the client reads anything.
 const ANSWERED_BYTES_MAX: usize = 64 << 10;
 
 const OVERSIZED: &str = "the frame's lengths are over this server's limits; the connection is closed";
 const NO_MEMORY: &str =
-    "other clients' unfinished requests fill the memory for receiving; the connection is closed; try again later, or with smaller values";
+    "other clients' unfinished requests have used up the receive memory; the connection is closed; try again later, or with smaller values";
 
-/// The protocol of a connection that begins with this byte, or has sent none yet; `None` if it must be closed.
+/// Chooses the protocol from the first byte of a connection, which is `None` before any has arrived. Returns `None` to close the
+/// connection.
 pub(crate) type Choose<'a> = &'a dyn Fn(Option<u8>, &Session) -> Option<Box<dyn Protocol>>;
 
 /// Serves a connection until it ends.
@@ -51,7 +52,7 @@ pub(crate) fn serve(connection: &Arc<Connection>, host: &Arc<Host>, choose: Choo
 
 /// Why no more requests are decoded for now.
 pub(crate) enum Pause {
-    /// More may follow at once.
+    /// The batch is full. More requests may follow immediately.
     Full,
     Local,
     Incomplete {
@@ -61,7 +62,7 @@ pub(crate) enum Pause {
     Last(Format, Reply<'static>),
 }
 
-/// Decodes the next requests, and returns them with the number of bytes that they took.
+/// Decodes the next requests. Returns them, the number of bytes consumed, and why decoding stopped.
 pub(crate) fn decode<'a>(protocol: &mut dyn Protocol, input: &'a [u8], context: &Context<'_>) -> (Vec<Request<'a>>, usize, Pause) {
     let (mut requests, mut used, mut answered) = (Vec::new(), 0, 0);
     let pause = loop {
@@ -95,11 +96,11 @@ pub(crate) fn decode<'a>(protocol: &mut dyn Protocol, input: &'a [u8], context: 
 #[derive(Debug, PartialEq, Eq)]
 enum Received {
     Bytes,
-    /// The client sends no more, or the server is stopping.
+    /// The client has closed its sending side, or the server is stopping.
     End,
     /// The incomplete request was not completed in time.
     Late,
-    /// A large request of a client that has not logged in: the memory for those belongs to users.
+    /// An unauthenticated client is sending a large request. The input budget is only for authenticated clients.
     Unauthenticated,
 }
 
@@ -178,11 +179,11 @@ impl Receiver<'_> {
         client.pipeline.begin(self.received);
         client.run(protocol, &requests, &principal)?;
         if used > FREE_BYTES {
-            // The copies of a forwarded batch count as input for as long as they exist.
+            // Keep the input budget charged while the forwarded batch holds copies of the requests.
             client.settle(protocol)?;
         }
         drop(requests);
-        // The buffer gives memory back before the thread waits for the client.
+        // Release the buffer's memory before waiting for the client.
         self.input.consume(used);
         self.frame_began = None;
         if !self.client.has_forwarded() {
@@ -243,12 +244,12 @@ impl Receiver<'_> {
         }
     }
 
-    /// Makes space for the incomplete request, and sets the receive timeout to the time that it has left. That counts from its first byte,
-    /// so a client that sends a byte now and then gets no more time. Returns the reason if it cannot be completed.
+    /// Makes space for the incomplete request, and sets the receive timeout to the time that it has left. That time counts from its first
+    /// byte, so a client gains nothing by trickling bytes. Returns the reason if the request cannot be completed.
     fn prepare_frame(&mut self, frame_bytes: usize, is_oversized: bool) -> Result<Option<Received>, Closed> {
         self.client.settle(self.protocol.forwarding())?;
         let node = self.client.node();
-        // A node that neither leads nor knows users yet cannot tell who is one.
+        // A follower that has no user records yet cannot tell whether the client is a user.
         if frame_bytes > FREE_BYTES && self.client.session.caller.is_unauthenticated() && (node.serving() > 0 || node.users.changes() > 0) {
             return Ok(Some(Received::Unauthenticated));
         }
@@ -260,7 +261,7 @@ impl Receiver<'_> {
         if left.is_zero() || !has_space {
             return Ok(Some(if node.is_stopping.load(SeqCst) { Received::End } else { Received::Late }));
         }
-        // Between half the time and an eighth more is accurate enough: a large request takes many receives, and each change is a system call.
+        // Tolerate a timeout between 1/2 and 9/8 of the time left: a large request takes many receives, and each change is a system call.
         if self.timeout.is_none_or(|set| set > left + left / 8 || set < left / 2) {
             self.set_timeout(Some(left))?;
         }
@@ -268,13 +269,13 @@ impl Receiver<'_> {
     }
 
     fn set_timeout(&mut self, timeout: Option<Duration>) -> Result<(), Closed> {
-        // The system counts in microseconds, and zero means no timeout.
+        // The socket timeout is in microseconds, and zero disables it.
         self.timeout = timeout.map(|timeout| timeout.max(Duration::from_millis(1)));
         self.connection.socket().limit_receive(self.timeout).map_err(|_| Closed)
     }
 
-    /// The connection has been idle for a while: frees memory. Unless it waits for something, it receives without a timeout from now on, and
-    /// may be evicted for another client.
+    /// Frees the memory of a connection that has been idle for a while. Unless it has pending replies or is polled, the connection then
+    /// receives without a timeout, and may be evicted for another client.
     fn rest(&mut self) -> Result<(), Closed> {
         self.input.shrink();
         self.protocol.shrink();
@@ -290,15 +291,15 @@ impl Receiver<'_> {
         self.set_timeout(None)
     }
 
-    /// The client sends no more, or `is_late`: waits until all its requests are answered.
+    /// Waits until all requests are answered, after the client has stopped sending or its request has timed out (`is_late`).
     fn finish(&mut self, is_late: bool) -> Result<(), Closed> {
         if is_late {
             let (node, received) = (self.client.node(), self.input.bytes().len());
             let allowed = node.shared.limits.time_of_frame(received);
-            log::info!(target: "client_cut", "{:?}: cut, only {received} bytes of a frame arrived in {allowed:?}", self.connection.replies);
+            log::info!(target: "client_cut", "{:?}: closed, only {received} bytes of a frame came in {allowed:?}", self.connection.replies);
             node.outlet.metrics.connections_cut.increment();
         }
-        // An incomplete request must not keep its memory while the client takes its replies.
+        // An incomplete request must not hold memory while the client reads its replies.
         self.input.consume(self.input.bytes().len());
         self.client.settle(self.protocol.forwarding())?;
         let farewell = Encoded { bytes: self.protocol.farewell().to_vec(), ..Encoded::default() };
@@ -318,11 +319,10 @@ impl Receiver<'_> {
         self.close_in_order()
     }
 
-    /// Sends everything, ends the sending direction, and discards input for a bounded time: closing a socket with unread input would reset
-    /// the connection and destroy replies that are still on their way. Most clients read the refusal of a request only once they have sent
-    /// all of it.
+    /// Sends all replies, shuts down the sending side, and discards input for a bounded time. Closing a socket with unread input would
+    /// reset the connection and destroy replies in transit, and most clients read an error only after they have sent the whole request.
     fn close_in_order(&mut self) -> Result<(), Closed> {
-        // The thread may wait long for the client: the refused request must not keep memory meanwhile.
+        // The client may be slow, and the refused request must not hold memory meanwhile.
         self.input.consume(self.input.bytes().len());
         self.connection.replies.wait(Wait::Drained)?;
         self.connection.stop_sending().map_err(|_| Closed)?;

@@ -1,4 +1,4 @@
-//! The socket of a client: the only place that receives from a client or sends to one. Holds no buffer, and a send never waits.
+//! A client's socket. All network I/O with clients goes through it. It has no buffer, and sends never block.
 
 use rustix::buffer::spare_capacity;
 use rustix::io::Errno;
@@ -30,18 +30,18 @@ impl ClientSocket {
         self.address
     }
 
-    /// The addresses of the client and of this server. Fails if the client has disconnected.
+    /// Returns the addresses of the client and of this server. Fails if the client has disconnected.
     pub(crate) fn ends(&self) -> io::Result<(SocketAddr, SocketAddr)> {
         Ok((self.stream.peer_addr()?, self.stream.local_addr()?))
     }
 
-    /// Appends what arrives to `buffer`, within its capacity; 0 is the end of the stream. Waits for the first byte until the time limit is
-    /// over, which is [`Errno::AGAIN`].
+    /// Appends received bytes to `buffer`, within its capacity, and returns their number; 0 means end of stream. Blocks until a byte
+    /// arrives, or fails with [`Errno::AGAIN`] at the receive timeout.
     pub(crate) fn receive(&self, buffer: &mut Vec<u8>) -> rustix::io::Result<usize> {
         self.receive_with(buffer, RecvFlags::empty())
     }
 
-    /// As [`ClientSocket::receive`], but never waits.
+    /// Like [`ClientSocket::receive`], but never blocks.
     pub(crate) fn receive_now(&self, buffer: &mut Vec<u8>) -> rustix::io::Result<usize> {
         self.receive_with(buffer, RecvFlags::DONTWAIT)
     }
@@ -55,7 +55,7 @@ impl ClientSocket {
         }
     }
 
-    /// Waits for the first byte, and leaves it where it is; `None` if there is none.
+    /// Waits for the first byte and peeks at it. Returns `None` at the end of the stream.
     pub(crate) fn first_byte(&self) -> rustix::io::Result<Option<u8>> {
         let mut first = Vec::with_capacity(1);
         self.receive_with(&mut first, RecvFlags::PEEK)?;
@@ -67,17 +67,17 @@ impl ClientSocket {
         self.receive_with(&mut Vec::with_capacity(1), RecvFlags::PEEK | RecvFlags::DONTWAIT).is_ok_and(|bytes| bytes > 0)
     }
 
-    /// For a handshake, whose steps wait for the client.
+    /// Returns the stream, for the blocking I/O of a TLS handshake.
     pub(crate) fn stream(&self) -> &TcpStream {
         &self.stream
     }
 
-    /// The time limit of each receive.
+    /// Sets the timeout of each receive.
     pub(crate) fn limit_receive(&self, limit: Option<Duration>) -> io::Result<()> {
         self.stream.set_read_timeout(limit)
     }
 
-    /// Offers bytes to the operating system once, without waiting; returns how many it took.
+    /// Sends once without blocking, and returns how many bytes were accepted.
     pub(crate) fn send(&self, bytes: &[u8]) -> rustix::io::Result<usize> {
         loop {
             match send(&self.stream, bytes, SendFlags::DONTWAIT | SendFlags::NOSIGNAL) {
@@ -88,12 +88,12 @@ impl ClientSocket {
         }
     }
 
-    /// Ends one direction or both. Fails if the connection has ended already.
+    /// Shuts down one direction or both. Fails if the connection is already closed.
     pub(crate) fn shut_down(&self, how: Shutdown) -> io::Result<()> {
         self.stream.shutdown(how)
     }
 
-    /// The processor on which the client's bytes arrived lately, if the system knows it.
+    /// Returns the CPU on which the client's packets last arrived, if the kernel knows it.
     pub(crate) fn processor(&self) -> Option<usize> {
         socket_incoming_cpu(&self.stream).ok().map(|processor| processor as usize)
     }

@@ -1,5 +1,5 @@
-//! TLS on client connections. The first byte of a connection tells whether its client speaks TLS; the first byte inside then tells the
-//! protocol. This file shakes hands and decrypts what arrives.
+//! TLS on client connections: the handshake, and decryption of the input. The first byte of a connection tells whether the client uses TLS;
+//! the first decrypted byte then selects the protocol.
 
 use crate::connection::handle::Connection;
 use crate::dispatch::node::Node;
@@ -11,18 +11,18 @@ use rustix::io::Errno;
 use std::sync::Arc;
 use std::time::Instant;
 
-/// What the first byte of a connection leads to.
+/// How a connection starts.
 pub(super) enum Opening {
     Plain,
     Encrypted(Decryptor),
-    /// The client does not speak TLS, and this port demands it.
+    /// The client does not use TLS, but this port requires it.
     Refused,
     /// The connection has ended, or the handshake has failed.
     Closed,
 }
 
-/// Waits for the first byte, and shakes hands if it asks for that. Until it arrives, the client counts as idle. The handshake may take as
-/// long as a request, however slowly its bytes arrive.
+/// Waits for the first byte, and performs the TLS handshake if that byte starts one. Until it arrives, the client counts as idle. The whole
+/// handshake has the same timeout as a request, however slowly its bytes arrive.
 pub(super) fn open(connection: &Arc<Connection>, node: &Node) -> Opening {
     let Some(tls) = &node.tls else { return Opening::Plain };
     let socket = connection.socket();
@@ -34,7 +34,7 @@ pub(super) fn open(connection: &Arc<Connection>, node: &Node) -> Opening {
         Ok(Some(_)) => return if tls.allows_plain(Callers::Clients) { Opening::Plain } else { Opening::Refused },
         Ok(None) | Err(_) => return Opening::Closed,
     }
-    // A socket that the client has reset no longer tells its address.
+    // Get the address now: it is unavailable after the client resets the connection.
     let from = socket.stream().peer_addr();
     let shaken = tls.shake_hands(Callers::Clients, &mut Limited::new(socket.stream(), node.shared.limits.frame_time));
     match shaken.and_then(|session| socket.limit_receive(None).map(|()| session)) {
@@ -52,24 +52,25 @@ pub(super) fn open(connection: &Arc<Connection>, node: &Node) -> Opening {
     }
 }
 
-/// What arrives on a connection with TLS.
+/// Decrypts the input of a TLS connection.
 pub(super) struct Decryptor {
     connection: Arc<Connection>,
     received: Vec<u8>,
-    /// The client sends nothing more.
+    /// Whether the client has closed the TLS session.
     has_ended: bool,
 }
 
 impl Decryptor {
-    /// As [`ClientSocket::receive`](crate::connection::socket::ClientSocket::receive), with the bytes decrypted. They may exceed the capacity
-    /// of `buffer` by a record. [`Errno::INTR`] means that no byte has become readable: the timeouts must be checked.
+    /// Like [`ClientSocket::receive`](crate::connection::socket::ClientSocket::receive), but appends decrypted bytes. They may exceed the
+    /// capacity of `buffer` by one TLS record. [`Errno::INTR`] means that no plaintext is available yet, and the caller must check its
+    /// timeouts.
     pub(super) fn receive(&mut self, buffer: &mut Vec<u8>) -> rustix::io::Result<usize> {
         if self.has_ended {
             return Ok(0);
         }
         self.received.clear();
         self.received.reserve_exact(RECORD_BYTES);
-        // Without the lock, because this waits.
+        // This blocks, so it must not hold the lock.
         match self.connection.socket().receive(&mut self.received)? {
             0 => Ok(0),
             _ => match self.decrypt(buffer)? {
@@ -79,8 +80,8 @@ impl Decryptor {
         }
     }
 
-    /// Appends what has become readable, and returns its length. The first request may have come together with the end of the handshake, so
-    /// the first call comes before anything is received.
+    /// Appends the available plaintext, and returns its length. The first request may arrive together with the end of the handshake, so
+    /// this is also called once before the first receive.
     pub(super) fn decrypt(&mut self, buffer: &mut Vec<u8>) -> rustix::io::Result<usize> {
         let (before, Connection { transport, replies, .. }) = (buffer.len(), &*self.connection);
         let is_open = replies.with(|_| {

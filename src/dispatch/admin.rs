@@ -1,5 +1,5 @@
-//! Requests of administrators that the Raft thread answers by itself. They hold no share of the memory, so no drain waits for them: an order
-//! to transfer the leadership would wait for itself.
+//! Admin requests that the Raft thread answers directly. They hold no in-flight memory, so a drain does not wait for them. Otherwise a
+//! request for a leadership transfer would wait for itself.
 
 use crate::dispatch::node::Node;
 use crate::dispatch::pipeline::Pipeline;
@@ -14,21 +14,21 @@ use crate::service::slots::{Slot, Wait, fault};
 use crate::storage::compaction::backup::StateAt;
 use std::time::Duration;
 
-/// The Raft thread answers an order sooner, unless it is very busy.
+/// The Raft thread answers much sooner, unless it is overloaded.
 const ORDER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Has the leader judge an order about members. An order may be repeated, so it never matters whether an unanswered one was carried out.
+/// Submits a membership request, and returns the leader's verdict. These requests are idempotent, so one that timed out can be repeated.
 pub(crate) fn give_order(node: &Node, order: Order) -> Result<Verdict, Fault> {
     let attached = node.attached.get().ok_or(Fault::overload("this node has no data yet; try again, or ask another node"))?;
     let (answer, answers) = bounded(1);
     // Ignore errors: the process is stopping, and no answer comes.
     let _ = attached.raft.events.send(Event::Order(OrderRequest { order, answer }));
     let verdict =
-        answers.recv_timeout(ORDER_TIMEOUT).map_err(|_| Fault::overload("this node is too busy to judge the order; try again"))?;
+        answers.recv_timeout(ORDER_TIMEOUT).map_err(|_| Fault::overload("this node is too busy to handle the request; try again"))?;
     verdict.map_err(|leader| fault(&Outcome::NotLeader { leader }, false, node.outlet.cluster.as_ref()))
 }
 
-/// Pins the state as a read would see it, with all earlier writes of the client.
+/// Pins the state for a backup. Like a read, it includes all earlier writes of the client.
 pub(crate) fn pin_state(pipeline: &mut Pipeline, deadline_ms: u32) -> Result<Result<StateAt, Fault>, Closed> {
     pipeline.wait_for_replies()?;
     let (node, replies) = (&pipeline.node, &pipeline.replies);

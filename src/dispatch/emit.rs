@@ -1,4 +1,4 @@
-//! Encodes confirmed replies on the request's thread, and hands them to the client as fast as it takes them.
+//! Encodes confirmed replies on the request's thread, and passes them to the client as fast as it reads.
 
 use crate::dispatch::pipeline::Pipeline;
 use crate::replica::event::Slot as SlotId;
@@ -8,14 +8,14 @@ use crate::service::reply_queue::Closed;
 use crate::service::slots::Wait;
 use crate::service::values::Values;
 
-/// Replies go to the queue once they have this many bytes, and larger ones in pieces of this size.
+/// Replies are passed to the queue once they reach this size. Larger replies are passed in chunks of this size.
 const PIECE_BYTES: usize = 64 << 10;
 
-/// Fills owed slots, in their order.
+/// Fills reserved slots, in order.
 pub(super) struct Emitter<'a> {
     pipeline: &'a mut Pipeline,
     values: &'a Values,
-    /// Complete slots that the queue does not have yet, and their bytes.
+    /// Complete slots that have not been passed to the queue yet, and their bytes.
     complete: Vec<(SlotId, Encoded)>,
     bytes: usize,
     current: Encoded,
@@ -37,20 +37,20 @@ impl<'a> Emitter<'a> {
         }
     }
 
-    /// The slot has all its replies.
+    /// Marks a slot as complete.
     pub(super) fn complete(&mut self, slot: SlotId) {
         self.bytes += self.current.bytes.len();
         self.complete.push((slot, std::mem::take(&mut self.current)));
     }
 
-    /// Hands over the complete slots.
+    /// Passes the complete slots to the queue.
     pub(super) fn finish(&mut self) {
         self.pipeline.replies.with(|slots| self.complete.drain(..).for_each(|(slot, replies)| slots.fill(slot, replies)));
         self.pipeline.note_output();
         self.bytes = 0;
     }
 
-    /// Also hands over what the current slot has so far, and waits until the client has taken most of it.
+    /// Passes the complete slots and the current partial one to the queue, and waits until the client has read most of them.
     fn flush(&mut self, slot: SlotId) -> Result<(), Closed> {
         self.finish();
         self.pipeline.replies.wait(Wait::Front(slot))?;
@@ -67,7 +67,7 @@ impl<'a> Emitter<'a> {
                 Ok(true) => {}
                 Ok(false) => return Ok(()),
                 Err(error) => {
-                    log::error!(target: "client_cut", "{:?}: cut, a stored value changed while it was being sent: {error}", self.pipeline.replies);
+                    log::error!(target: "client_cut", "{:?}: closed, a stored value changed while being sent: {error}", self.pipeline.replies);
                     (self.values.on_damage)(&error);
                     self.pipeline.replies.close();
                     return Err(Closed);

@@ -1,5 +1,5 @@
-//! Commands for the executor. While a client has commands there, its next ones follow them, reads too: changing the path would cost a commit
-//! each time.
+//! The executor path. While a client has commands in the executor, its next commands *piggyback* on them, even reads and blind writes,
+//! because each change of path would cost a commit.
 
 use crate::dispatch::node::Attached;
 use crate::dispatch::pipeline::{EXECUTOR_WINDOW_BYTES, Interrupt, Path, Pipeline, Scope, Sender, push_done};
@@ -12,10 +12,10 @@ use crate::service::slots::{Pending, REQUEST_OVERHEAD, Slot, Wait};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// After this many commands or bytes in a row that did not need the executor, the client waits once and returns to the direct path.
+/// After this many piggybacked commands or bytes in a row, the client waits once and returns to the direct path.
 const FOLLOWERS_MAX: usize = 1_024;
 const FOLLOWER_BYTES_MAX: usize = 256 << 10;
-/// A larger command follows no other: it would need an entry of its own anyway, and the direct path has higher limits.
+/// A larger command never piggybacks: it would need its own entry anyway, and the direct path has higher limits.
 const FOLLOWER_ARGS_MAX: usize = 64;
 const FOLLOWER_SIZE_MAX: usize = 4 << 10;
 
@@ -34,7 +34,7 @@ pub(super) fn takes(pipeline: &Pipeline, request: &Request<'_>) -> bool {
     needs_executor(request) || pipeline.path == Path::Executor && may_follow(request, pipeline.followers) && is_busy()
 }
 
-/// Hands the first request to the executor, with those that can follow it. Returns their number.
+/// Submits the first request to the executor, with the following ones that can join it. Returns their number.
 pub(super) fn run(pipeline: &mut Pipeline, attached: &Attached, requests: &[Request<'_>], sender: &Sender<'_>) -> Result<usize, Interrupt> {
     let mut followers = if pipeline.path == Path::Executor { pipeline.followers } else { (0, 0) };
     let (mut slots, mut works, mut cost, arrived) = (Vec::new(), Vec::new(), 0, Instant::now());
@@ -44,10 +44,10 @@ pub(super) fn run(pipeline: &mut Pipeline, attached: &Attached, requests: &[Requ
             push_done(&mut slots, request, reply);
         } else if count == 0 || cost < EXECUTOR_WINDOW_BYTES && (needs_executor(request) || may_follow(request, followers)) {
             let bytes = request.memory();
-            // A write that reads, like SET with GET, comes here even if it may not follow.
+            // A write that turns out to read, like SET with GET, gets here even if it may not piggyback.
             let is_follower = !needs_executor(request) && may_follow(request, followers);
             followers = if is_follower { (followers.0 + 1, followers.1 + bytes) } else { (0, 0) };
-            // The command waits with its bytes, and so does its entry.
+            // Charge the bytes twice: for the command and for its entry.
             let pending = Pending { cost: (REQUEST_OVERHEAD + 2 * bytes) as u32, arrived, key: KeyStart::of(request.subject()) };
             cost += pending.cost as usize;
             works.extend(request.work().map(|work| (slots.len() as u64, work)));

@@ -1,6 +1,7 @@
-//! Expiry on access. A key is gone only when an entry has removed it, and the leader's own removals may lag while many keys expire. So while
-//! any key is overdue, the removals of the overdue keys that some requests name go to the log before these requests, which then follow them
-//! like any write of their client. **Absence is reported only once it is committed**; if a removal is refused, the key is still served.
+//! Expiry on access. A key is gone only once an entry has removed it, and the leader's background removals may lag when many keys expire.
+//! So while any key is overdue, incoming requests are checked for overdue keys. Their removals go to the log first, and the requests wait
+//! for them as for any earlier write of their client. **Absence is reported only once it is committed**; if a removal is refused, the key
+//! is still served.
 //!
 //! The executor does the same within its own entries. SCAN, KEYS, DBSIZE and PEEK may show overdue keys.
 
@@ -20,10 +21,10 @@ use apexkv_client::protocol::Status;
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-/// The client hears nothing of these writes.
+/// The client gets no reply for these writes.
 const UNANSWERED: Format = Format::new(|_, _, _| Status::Ok, 0);
 
-/// Looks at the keys of requests that have just arrived. Costs one atomic load while no key is overdue.
+/// Proposes the removal of the overdue keys that newly arrived requests name. Costs one atomic load while no key is overdue.
 pub(super) fn remove_overdue(pipeline: &mut Pipeline, attached: &Attached, requests: &[Request<'_>]) -> Result<(), Interrupt> {
     let Some((term, time)) = attached.raft.gate.overdue() else { return Ok(()) };
     if std::mem::replace(&mut pipeline.has_expired, true) {
@@ -47,16 +48,16 @@ pub(super) fn remove_overdue(pipeline: &mut Pipeline, attached: &Attached, reque
         cost += pending.cost as usize;
         slots.push(Slot::Write(pending, UNANSWERED, |_| Reply::Silent));
     }
-    // The requests keep half of their time for themselves.
+    // Leave half of the timeout for the requests themselves.
     let Ok(ticket) = pipeline.admit(cost, true, requests[0].timeout_ms.div_ceil(2))? else { return Ok(()) };
     let first = pipeline.replies.next_slot();
     let requests = (first..).take(slots.len()).map(|slot| event::Request::Write { slot }).collect();
-    // The removals are conditional, so they need no order with the commands in the executor.
+    // The removals are conditional, so they need not be ordered with the commands in the executor.
     if pipeline.path == Path::None {
         pipeline.path = Path::Direct;
     }
     pipeline.push(slots);
-    // Leader time may go back between terms, so the removals count only in the term of `time`.
+    // Leader time may go backwards between terms, so the removals are valid only in the term of `time`.
     let (client, deadline_ms) = (pipeline.asker(), ticket.timeout_ms);
     attached.raft.submit(ClientBatch { client, requests, records, barrier: None, deadline_ms, timed: term, rights: Rights::Root });
     Ok(())

@@ -6,15 +6,15 @@
 //! | SET, SET NX, DEL, MSET | run over the blind view, which appends the record to a batch; one event for the Raft thread; apply; a responder sends |
 //! | INCR, MULTI, EVAL | go to the executor, which proposes one conditional entry for each group |
 //!
-//! | file | what |
+//! | file | contents |
 //! |---|---|
-//! | `request` | what a protocol makes of bytes |
-//! | `node` | what the clients of a node share: the ways to the Raft thread and the executor |
+//! | `request` | a decoded request |
+//! | `node` | what the clients of a node share, such as the queues to the Raft thread and the executor |
 //! | `pipeline` | one client's requests in flight: admission, timeouts, backpressure |
-//! | `route` | chooses among the next three |
-//! | `read`, `write`, `execute` | the three paths; `emit` hands large replies to the client in pieces |
+//! | `route` | chooses one of the three paths |
+//! | `read`, `write`, `execute` | the three paths; `emit` passes large replies to the client in chunks |
 //! | `expire` | removes the overdue keys of requests before they run |
-//! | `admin` | orders about members, and the state for a backup |
+//! | `admin` | membership requests, and pinning the state for a backup |
 
 pub(crate) mod admin;
 mod emit;

@@ -16,7 +16,7 @@ pub(crate) struct Node {
     pub(crate) shared: Arc<Shared>,
     pub(crate) outlet: Arc<Outlet>,
     pub(crate) users: Arc<Users>,
-    /// `None` if clients speak no TLS.
+    /// `None` if the client port has no TLS.
     pub(crate) tls: Option<Arc<Tls>>,
     /// Empty until the log has been recovered.
     pub(crate) attached: OnceLock<Attached>,
@@ -24,7 +24,7 @@ pub(crate) struct Node {
     pub(crate) is_stopping: AtomicBool,
 }
 
-/// Where requests go.
+/// The parts of a node that are available once its log has been recovered.
 pub(crate) struct Attached {
     pub(crate) raft: RaftInbox,
     pub(crate) executor: Sender<Message>,
@@ -42,7 +42,7 @@ pub(crate) struct Backups {
 }
 
 impl Node {
-    /// The term in which this node leads and serves clients, or 0.
+    /// Returns the term in which this node leads and serves clients, or 0.
     pub(crate) fn serving(&self) -> u64 {
         self.attached.get().map_or(0, |attached| attached.raft.gate.serving())
     }

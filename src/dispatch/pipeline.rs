@@ -18,23 +18,23 @@ use std::time::{Duration, Instant};
 
 /// Bytes of one client's commands that may wait for the executor.
 pub(super) const EXECUTOR_WINDOW_BYTES: usize = 1 << 20;
-/// Batches in a row that are pushed without a look at the queue's limits, because another thread holds its lock.
+/// How many batches in a row may be pushed without checking the queue's limits because another thread holds its lock.
 const UNSEEN_MAX: u32 = 2;
-/// How often a waiting request looks whether earlier ones were answered, or memory is free.
+/// How often a waiting request checks whether earlier ones were answered or memory is free.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 
-pub(super) const LATE: &str = "the requests in front of this one took all of its time limit; nothing was done";
+pub(super) const LATE: &str = "the request timed out while waiting for earlier requests; nothing was done";
 const CROWDED: &str = "too many requests are waiting on this node; try again later";
-const UNTAKEN: &str = "too many responses wait for clients that do not take them; try again later";
+const UNTAKEN: &str = "too many replies are waiting for clients that do not read them; try again later";
 
-/// When requests run on this node.
+/// Under which conditions a client's requests run on this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Scope {
-    /// Always: if another node leads, the Raft thread names it, and the client goes there.
+    /// Always. If another node leads, the reply names it, and the client reconnects there.
     Redirected,
-    /// While this node serves. They wait for the end of a drain, and may then be forwarded.
+    /// While this node serves. During a drain they wait, and may be forwarded afterwards.
     Forwardable,
-    /// They come from another node, which sends them again: they wait for no drain, and run only in this term, or with 0 in any.
+    /// Only in this term (in any term if it is 0). They come from another node, which will resend them, so they do not wait for a drain.
     Forwarded(u64),
 }
 
@@ -42,7 +42,7 @@ pub(crate) enum Scope {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Interrupt {
     Closed,
-    /// They had no effect and have no reply: the next leader may run them.
+    /// This node does not lead. The requests had no effect and got no reply, so the next leader may run them.
     NotLeading,
 }
 
@@ -52,7 +52,7 @@ impl From<Closed> for Interrupt {
     }
 }
 
-/// Who sent some requests, and the permissions by which they are judged.
+/// The principal that sent some requests, and the permissions with which they run.
 pub(super) struct Sender<'a> {
     pub(super) principal: &'a Arc<Principal>,
     pub(super) permissions: Rights,
@@ -66,7 +66,7 @@ pub(super) struct Ticket {
     pub(super) timeout_ms: u32,
 }
 
-/// Where a client's writes may be in flight. The two paths are not ordered with each other, so it uses one at a time.
+/// The path on which a client may have writes in flight. The two paths are not ordered with each other, so a client uses one at a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Path {
     None,
@@ -79,15 +79,15 @@ pub(crate) struct Pipeline {
     pub(crate) node: Arc<Node>,
     pub(crate) replies: Arc<ReplyQueue>,
     pub(crate) scope: Scope,
-    /// When the timeouts of the current requests began: at their arrival, and again with each reply before them. `None` if each begins when
+    /// The start of the current requests' timeouts: their arrival, moved forward by each earlier reply. `None` if each timeout starts when
     /// its request is dispatched.
     pub(super) since: Option<Instant>,
     pub(super) path: Path,
-    /// Commands and bytes in a row that followed others to the executor without needing it.
+    /// The commands and bytes in a row that went to the executor without needing it.
     pub(super) followers: (usize, usize),
     /// The first slot that was pushed after the current requests had arrived.
     pub(super) arrival: SlotId,
-    /// The overdue keys of the current requests have been looked for.
+    /// Whether the current requests have been checked for overdue keys.
     pub(super) has_expired: bool,
     unseen: u32,
     in_flight_bytes: usize,
@@ -99,33 +99,33 @@ impl Pipeline {
         Pipeline { node, replies, scope, since, path, followers, arrival: 0, has_expired: false, unseen: 0, in_flight_bytes: 0 }
     }
 
-    /// New requests have arrived, at this time if their timeouts count from their arrival.
+    /// Starts on newly arrived requests. `received` is their arrival time, if their timeouts count from it.
     pub(crate) fn begin(&mut self, received: Option<Instant>) {
         self.since = received.map(|received| self.since.map_or(received, |since| since.max(received)));
         (self.arrival, self.has_expired) = (self.replies.next_slot(), false);
     }
 
-    /// An earlier request got its reply at this time: the timeouts of the later ones begin again.
+    /// Restarts the timeouts of later requests, because an earlier one got its reply at `time`.
     pub(crate) fn note_progress(&mut self, time: Instant) {
         self.since = self.since.map(|since| since.max(time));
     }
 
-    /// The client's thread has just answered requests with success.
+    /// Restarts the timeouts of later requests, because the client's thread has just answered some successfully.
     pub(super) fn note_answered(&mut self) {
         self.since = self.since.map(|_| Instant::now());
     }
 
-    /// What is left of a timeout.
+    /// Returns what is left of a timeout.
     pub(crate) fn time_left(&self, timeout_ms: u32) -> Duration {
         Duration::from_millis(timeout_ms.into()).saturating_sub(self.since.map_or(Duration::ZERO, |since| since.elapsed()))
     }
 
-    /// The cost of the requests that were in flight after the last batch.
+    /// Returns the cost of the requests that were in flight after the last batch.
     pub(crate) fn in_flight_bytes(&self) -> usize {
         self.in_flight_bytes
     }
 
-    /// Waits for the client. Meanwhile the timeouts stand still.
+    /// Waits for the client. The timeouts are suspended meanwhile.
     pub(crate) fn pause(&mut self, wait: Wait) -> Result<(), Closed> {
         let began = self.since.map(|_| Instant::now());
         self.replies.wait(wait)?;
@@ -133,16 +133,16 @@ impl Pipeline {
         Ok(())
     }
 
-    /// Waits until the client has taken most of its replies.
+    /// Waits until the client has read most of its replies.
     pub(crate) fn wait_for_client(&mut self) -> Result<(), Closed> {
         self.pause(Wait::Taken(self.node.shared.limits.unsent_bytes))
     }
 
-    /// Waits until the client's writes are answered, unless they are on the path `next`, and then takes that path.
+    /// Switches to the path `next`. If the client has writes on the other path, first waits until they are answered.
     pub(super) fn switch_to(&mut self, next: Path) -> Result<(), Closed> {
         if ![Path::None, next].contains(&self.path) {
             self.replies.wait(Wait::Writes)?;
-            // A long pipeline may take its time as long as it succeeds. A silent leader costs one timeout, not one for each command.
+            // A long pipeline has no overall timeout while it succeeds. An unresponsive leader costs one timeout, not one per command.
             if self.since.is_some() && !self.has_failed() {
                 self.note_answered();
             }
@@ -151,19 +151,19 @@ impl Pipeline {
         Ok(())
     }
 
-    /// Whether the last request with a reply did not get through.
+    /// Whether the last answered request ended as `Busy`, `Unknown` or `NotLeader`.
     pub(super) fn has_failed(&self) -> bool {
         matches!(self.replies.with(|slots| slots.last().status), Status::Busy | Status::Unknown | Status::NotLeader)
     }
 
-    /// Waits until all requests have their replies: the next ones may run on another node.
+    /// Waits until all requests have their replies, so that the next ones may run on another node.
     pub(crate) fn wait_for_replies(&mut self) -> Result<(), Closed> {
         self.switch_to(Path::None)?;
         self.in_flight_bytes = 0;
         self.replies.wait_for_replies()
     }
 
-    /// Reserves `cost` bytes of the in-flight share, and waits for them if need be. The inner error is the reply to the batch.
+    /// Reserves `cost` bytes of the in-flight share, waiting if necessary. The inner error is the reply to the batch.
     pub(super) fn admit(&mut self, cost: usize, writes: bool, timeout_ms: u32) -> Result<Result<Ticket, Fault>, Interrupt> {
         let node = Arc::clone(&self.node);
         let (admission, metrics) = (&node.outlet.memory.in_flight, &node.outlet.metrics);
@@ -176,7 +176,7 @@ impl Pipeline {
                 return Ok(Err(Fault::overload(if waits.is_some() { CROWDED } else { LATE })));
             }
             let blocked = match admission.try_enter(cost, writes) {
-                // Only now is the term certain to last until the batch is answered, unless the leader fails.
+                // Read the term after admission: only then does it last until the batch is answered, unless the leader fails.
                 Ok(()) => match (self.scope, node.serving()) {
                     (Scope::Redirected, term) | (Scope::Forwardable | Scope::Forwarded(0), term @ 1..) => Ok(term),
                     (Scope::Forwarded(wanted @ 1..), term) if term == wanted => Ok(term),
@@ -205,7 +205,7 @@ impl Pipeline {
         }
     }
 
-    /// Waits while untaken replies exhaust the output share; the flusher evicts the slowest client meanwhile. The error is the reply.
+    /// Waits while the output share is exhausted; the flusher evicts the slowest client meanwhile. The inner error is the reply.
     pub(crate) fn wait_for_memory(&mut self, timeout_ms: u32) -> Result<Result<(), Fault>, Closed> {
         let mut deadline = None;
         while self.node.outlet.memory.output.is_exhausted() {
@@ -220,8 +220,8 @@ impl Pipeline {
         Ok(Ok(()))
     }
 
-    /// Adds the slots of a batch. If another thread holds the queue's lock, that thread is sending replies, so a few batches may follow
-    /// without a look at the limits.
+    /// Adds the slots of a batch. If another thread holds the queue's lock, that thread is sending replies, so a few batches may be added
+    /// without checking the limits.
     pub(super) fn push(&mut self, slots: impl IntoIterator<Item = Slot>) {
         let capacity = self.capacity();
         self.unseen = match self.replies.push(slots, |slots| (!slots.is_closed() && slots.satisfies(capacity), slots.cost())) {
@@ -233,7 +233,7 @@ impl Pipeline {
         };
     }
 
-    /// Replies were added since the last push.
+    /// Notes that replies were added outside [`Pipeline::push`], so the limits must be checked again.
     pub(crate) fn note_output(&mut self) {
         self.unseen = UNSEEN_MAX + 1;
     }
@@ -253,7 +253,8 @@ impl Pipeline {
         Wait::Capacity { unsent: limits.unsent_bytes, slots: limits.unanswered_requests, cost }
     }
 
-    /// Answers requests without running them, and returns their number. Those that their protocol has answered keep their replies.
+    /// Answers requests with `reply` instead of running them, and returns their number. Requests that their protocol has answered keep that
+    /// reply.
     pub(crate) fn answer(&mut self, requests: &[Request<'_>], reply: impl Into<Reply<'static>>) -> usize {
         let (mut encoded, reply) = (Encoded::default(), reply.into());
         requests.iter().for_each(|request| request.answer(&reply, &mut encoded));
@@ -266,7 +267,7 @@ impl Pipeline {
     }
 }
 
-/// Appends the reply that a protocol has made to the slots of a batch. Neighbours share a slot.
+/// Appends a reply that the protocol has made to the slots of a batch. Consecutive replies share a slot.
 pub(super) fn push_done(slots: &mut Vec<Slot>, request: &Request<'_>, reply: &Reply<'_>) {
     if !matches!(slots.last(), Some(Slot::Ready(_))) {
         slots.push(Slot::Ready(Box::default()));

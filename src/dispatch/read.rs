@@ -1,8 +1,8 @@
-//! Reads. They run on the client's thread, over the applied state, once the client's earlier writes are answered.
+//! The read path. Reads run on the client's thread, against the applied state, after the client's earlier writes are answered.
 //!
-//! A reply may leave when this node is known to have led after the read arrived. ReadIndex shows that, and so does the commit of a write that
-//! arrived together with the read. The lookup may come before or after the confirmation. A few small reads are looked up first, so that the
-//! client's thread need not wait; all others wait, so that no large reply is held in memory.
+//! A reply may be sent once this node is known to have been leader after the read arrived. ReadIndex proves that, and so does the commit of
+//! a write that arrived together with the read. The lookup may happen before or after the confirmation. A few small reads are looked up
+//! first, so that the client's thread need not wait. All others wait for the confirmation, so that no large reply is held in memory.
 
 use crate::dispatch::emit::Emitter;
 use crate::dispatch::node::Attached;
@@ -28,7 +28,7 @@ use apexkv_client::user::Need;
 use std::sync::Arc;
 use std::time::Instant;
 
-/// Reads, and bytes of their replies, that are looked up before they are confirmed.
+/// The maximum number of reads, and bytes of their replies, that are looked up before the confirmation.
 const EARLY_READS_MAX: usize = 64;
 const EARLY_BYTES_MAX: usize = 32 << 10;
 
@@ -42,12 +42,12 @@ pub(super) struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    /// Runs a request over the applied state, or over what the Raft thread has `supplied`. A request that is no read gets here only to be
-    /// denied.
+    /// Runs a request against the applied state, or against what the Raft thread has `supplied`. A request other than a read gets here only
+    /// to be denied.
     pub(super) fn evaluate<'r>(self, request: &'r Request<'_>, supplied: Option<Outcome>) -> Reply<'r> {
         let permissions = &self.sender.permissions;
-        // The Raft thread has checked the permissions of what it supplies. A message cannot be taken back, so its check comes first. For all
-        // else it comes after the lookup: if the client lost a permission before, the value may have been written since.
+        // The Raft thread has already checked the permissions for what it supplies. PUBLISH cannot be undone, so it is checked first. Other
+        // reads are checked after the lookup, because the value may have been written after the client lost its permission.
         let (is_checked, acts) = (supplied.is_some(), request.has(PUBLISH));
         let have_changed = || !is_checked && !permissions.hold_in(&self.values.store);
         if acts && have_changed() {
@@ -67,7 +67,7 @@ impl Reader<'_> {
     }
 }
 
-/// Answers the first request, and the reads of its kind after it. Returns their number.
+/// Answers the first request and the following reads of the same kind. Returns their number.
 pub(super) fn run(pipeline: &mut Pipeline, attached: &Attached, requests: &[Request<'_>], sender: &Sender<'_>) -> Result<usize, Interrupt> {
     let first = &requests[0];
     let is_alike = |request: &&Request<'_>| request.has(READ) && !request.has(STALE) && request.has(WRITE) == first.has(WRITE);
@@ -93,10 +93,10 @@ pub(super) fn run(pipeline: &mut Pipeline, attached: &Attached, requests: &[Requ
         let slot = pipeline.replies.push_owed();
         return emit(pipeline, slot, reader, pending, reads.iter().map(|read| (read, reader.evaluate(read, None))));
     }
-    // A silent majority costs a write and the reads after it one timeout, also if each request has its own.
+    // An unresponsive majority costs a write and the reads after it only one timeout, even if each request has its own.
     let has_waited_in_vain = follows_writes && pipeline.since.is_none() && pipeline.has_failed();
     let waited_ms = if has_waited_in_vain { u32::try_from(pending.arrived.elapsed().as_millis()).unwrap_or(u32::MAX) } else { 0 };
-    // Messages must have left before a drain is complete, so they keep a share of their own beyond the confirmation.
+    // A drain must not complete before the messages are sent, so PUBLISH holds in-flight memory beyond the confirmation.
     let kept = if first.has(PUBLISH) { REQUEST_OVERHEAD } else { 0 };
     let ticket = match pipeline.admit(REQUEST_OVERHEAD + kept, false, first.timeout_ms.saturating_sub(waited_ms))? {
         Ok(ticket) => ticket,
@@ -133,7 +133,7 @@ impl Drop for Release<'_> {
     }
 }
 
-/// The replies to a few small reads of named keys; `None` if the reads must be confirmed first.
+/// Runs a few small reads of named keys before their confirmation. Returns `None` if the reads must be confirmed first.
 fn look_up_early(reader: Reader<'_>, reads: &[Request<'_>]) -> Option<Box<Unconfirmed>> {
     let names_keys = |read: &Request<'_>| read.call().is_some_and(|call| !matches!(call.command.keys, Keys::None));
     // Without a term, this node's state may lack writes that were acknowledged.
@@ -165,7 +165,7 @@ fn confirm(pipeline: &Pipeline, attached: &Attached, slot: SlotId, &Ticket { ter
     if term > 0 {
         return attached.raft.confirm(EarlyRead { client, slot, term, deadline_ms });
     }
-    // This also waits until a new leader has applied the entries of earlier terms, or names the leader.
+    // The barrier also waits until a new leader has applied the entries of earlier terms. On a follower it names the leader.
     let (requests, records, rights) = Default::default();
     attached.raft.submit(ClientBatch { client, requests, records, barrier: Some(slot), deadline_ms, timed: 0, rights });
 }

@@ -1,4 +1,4 @@
-//! What a protocol makes of bytes.
+//! A decoded request, independent of its protocol.
 
 use crate::executor::inbox::Work;
 use crate::keyspace::command::{Call, flags};
@@ -8,12 +8,12 @@ use crate::service::reply::Reply;
 use apexkv_client::protocol::Command as Metric;
 use std::sync::Arc;
 
-/// A request of correct shape, or its refusal.
+/// What a request asks for.
 #[derive(Clone, Debug)]
 pub(crate) enum Action<'a> {
     Call(Call<'a>),
     Multi(Arc<Multi>),
-    /// The protocol has answered it: PING, HELLO, a malformed request.
+    /// The protocol has already answered it, as for PING, HELLO or a malformed request.
     Done(Reply<'static>),
 }
 
@@ -57,12 +57,12 @@ impl<'a> Request<'a> {
         }
     }
 
-    /// Its first key, for the log of slow requests.
+    /// Returns its first key, for the log of slow requests.
     pub(crate) fn subject(&self) -> &[u8] {
         self.call().map_or(&[], Call::subject)
     }
 
-    /// Its label in `apexkv_requests_total`, unless the protocol has answered it.
+    /// Returns its label in `apexkv_requests_total`, or `None` if the protocol has answered it.
     pub(crate) fn metric(&self) -> Option<Metric> {
         match &self.action {
             Action::Call(call) => Some(call.command.metric),
@@ -71,7 +71,7 @@ impl<'a> Request<'a> {
         }
     }
 
-    /// About how much memory it takes as a copy.
+    /// Returns the approximate memory usage of a copy.
     pub(crate) fn memory(&self) -> usize {
         match &self.action {
             Action::Call(call) => call.args.memory(),
@@ -89,7 +89,7 @@ impl<'a> Request<'a> {
         Request { action, format: self.format, timeout_ms: self.timeout_ms }
     }
 
-    /// A copy for the executor.
+    /// Returns a copy for the executor.
     pub(super) fn work(&self) -> Option<Work> {
         match &self.action {
             Action::Call(call) => Some(Work::Call(call.to_static())),

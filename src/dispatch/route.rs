@@ -25,7 +25,7 @@ pub(crate) fn dispatch(pipeline: &mut Pipeline, requests: &[Request<'_>], princi
     let (arrived, requests, node) = (requests, &requests[..alike], Arc::clone(&pipeline.node));
     let sender = &Sender { principal, permissions: principal.permissions() };
     let is_user = sender.permissions.include(Need::User);
-    // The secret of root is a file of this node. Any other denial rests on a record that the leader may know better.
+    // The root secret is a file on this node, so this denial is final. Any other depends on a user record, which may be stale here.
     if let Rights::Stranger = sender.permissions {
         return Ok(pipeline.answer(&requests[..1], if first.has(LOGIN) { Fault::WRONG_SECRET } else { principal.denial() }));
     }

@@ -40,11 +40,11 @@ fn request(command: &'static Command, key: &str, timeout_ms: u32) -> Request<'st
 
 /// A store that has applied this operation with index 1.
 fn store_with(operation: &Operation<'_>) -> Arc<Store> {
-    let mut directory = Directory::open(SimulatedDisk::new(1).boot(), "n1:1").expect("a sound disk");
+    let mut directory = Directory::open(SimulatedDisk::new(1).boot(), "n1:1").expect("a healthy disk");
     let members = vec![FoundingMember { id: "n1:1".to_owned(), uuid: directory.identity().uuid }];
-    directory.found(&Founding { cluster: 1, members }).expect("a sound disk");
+    directory.found(&Founding { cluster: 1, members }).expect("a healthy disk");
     let opened = directory.open_log(&Options { segment_bytes: 1 << 20, reserve_bytes: 0 }).and_then(Attempt::or_quarantine);
-    let Opened { mut log, mut applier, mut workers, store, .. } = opened.expect("a sound disk");
+    let Opened { mut log, mut applier, mut workers, store, .. } = opened.expect("a healthy disk");
     let segment = workers.preparer.prepare(0).expect("space on the disk");
     let Ok(Completion::Listed(segment)) = workers.writer.run(Job::List(segment)) else { panic!("the segment is not listed") };
     log.add_prepared(segment);

@@ -1,5 +1,6 @@
-//! Writes that read nothing. The client's thread encodes their records, hands them to the Raft thread as one batch, and does not wait. A
-//! point read between two of them stays in the batch: the Raft thread looks its key up at exactly that position of the log.
+//! The direct write path, for writes that read nothing. The client's thread encodes their records and submits them to the Raft thread as
+//! one batch, without waiting. A point read between two writes stays in the batch: the Raft thread looks its key up at exactly that
+//! position in the log.
 
 use crate::dispatch::emit::Emitter;
 use crate::dispatch::node::Attached;
@@ -20,11 +21,11 @@ use crate::storage::files::record::bind_term;
 use std::sync::Arc;
 use std::time::Instant;
 
-/// Requests from the first one to a write, ready for the Raft thread.
+/// Consecutive requests that end with a write, prepared for the Raft thread.
 pub(crate) struct Batch<'a> {
     pub(crate) requests: &'a [Request<'a>],
     slots: Vec<Slot>,
-    /// Their slots count from 0 until the batch is submitted.
+    /// Their slot ids are relative to the batch until it is submitted.
     events: Vec<event::Request>,
     /// The requests that the client's thread answers from the Raft thread's outcomes.
     awaited: Vec<&'a Request<'a>>,
@@ -35,7 +36,7 @@ pub(crate) struct Batch<'a> {
 }
 
 impl<'a> Batch<'a> {
-    /// Takes as many requests as possible. Fails with the reason why the first write is not among them.
+    /// Builds a batch from as many requests as possible. Fails with the reason if not even the first write can be included.
     pub(crate) fn build(shared: &Shared, requests: &'a [Request<'a>], permissions: &Rights) -> Result<Batch<'a>, Stop> {
         let (slots, events) = (Vec::with_capacity(requests.len()), Vec::with_capacity(requests.len()));
         let (awaited, records, arrived) = (Vec::new(), Vec::new(), Instant::now());
@@ -88,11 +89,11 @@ impl<'a> Batch<'a> {
         self.cost += cost;
     }
 
-    /// Returns the number of its requests.
+    /// Submits the batch to the Raft thread, and returns the number of its requests.
     pub(super) fn submit(self, pipeline: &mut Pipeline, attached: &Attached, sender: &Sender<'_>) -> Result<usize, Interrupt> {
         let Batch { requests, slots, mut events, awaited, mut records, timed, cost, arrived } = self;
         let admission = Arc::clone(&pipeline.node.outlet.memory.in_flight);
-        // Other batches may overtake one that waits for a segment of its own, so it travels alone.
+        // Later batches could overtake one that waits for a segment of its own, so nothing else may be in flight with it.
         let is_oversized = admission.is_oversized(records.len());
         if is_oversized {
             pipeline.switch_to(Path::None)?;
@@ -126,7 +127,7 @@ impl<'a> Batch<'a> {
     }
 }
 
-/// Runs the requests whose replies have values over what the Raft thread has found for them.
+/// Answers the requests whose replies contain values, from what the Raft thread has looked up for them.
 fn answer_awaited(
     pipeline: &mut Pipeline,
     attached: &Attached,

@@ -1,4 +1,5 @@
-//! Keys whose plain writes wait, because they have made commands of the executor fail again and again.
+//! Prevents starvation of the executor: direct writes wait while their key is *contested*, that is, while executor commands keep
+//! conflicting on it.
 
 use crate::storage::files::record::{operations, view};
 use parking_lot::{Condvar, Mutex};
@@ -7,20 +8,20 @@ use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-/// A plain write waits for the executor at most this long.
+/// A direct write waits for the executor at most this long.
 const WAIT_MAX: Duration = Duration::from_secs(1);
 
-/// The executor's thread publishes the keys; the connections' threads wait.
+/// The contested keys. The executor thread publishes them, and connection threads wait for them.
 #[derive(Debug, Default)]
 pub(crate) struct Contested {
-    /// How many there are. Usually none, and then a write takes no lock.
+    /// The number of keys. It is usually 0, and then a write takes no lock.
     count: AtomicUsize,
     keys: Mutex<BTreeSet<Box<[u8]>>>,
     changed: Condvar,
 }
 
 impl Contested {
-    /// From now on, only these keys are contested.
+    /// Replaces the set of contested keys.
     pub(crate) fn publish(&self, keys: &BTreeSet<Box<[u8]>>) {
         if self.count.load(Relaxed) == 0 && keys.is_empty() {
             return;
@@ -33,8 +34,8 @@ impl Contested {
         }
     }
 
-    /// Waits while one of the unsealed `records` changes a contested key. Returns what is left of the writes' time limit,
-    /// or `None` if it is over: then it is certain that they have no effect.
+    /// Waits while any of the unsealed `records` changes a contested key. Returns what is left of `timeout_ms`, or `None` if it has run
+    /// out; the writes must not be submitted then.
     pub(crate) fn wait(&self, records: &[u8], limit_ms: u32) -> Option<u32> {
         if self.count.load(Relaxed) == 0 {
             return Some(limit_ms);
@@ -75,14 +76,14 @@ mod tests {
         contested.publish(&BTreeSet::from([b"c"[..].into()]));
         assert!(contested.wait(&records, 600_000) > Some(599_000), "a condition changes nothing");
         contested.publish(&BTreeSet::from([b"b"[..].into(), b"x"[..].into()]));
-        assert_eq!(contested.wait(&records, 10), None, "the limit of the write is over first");
+        assert_eq!(contested.wait(&records, 10), None, "the write times out first");
         // Whether the thread waits again when the keys are published is left to chance, so try often.
         for _ in 0..100 {
             released.store(false, SeqCst);
             contested.publish(&BTreeSet::from([b"b"[..].into(), b"x"[..].into()]));
             std::thread::scope(|scope| {
                 let waiting = scope.spawn(|| (contested.wait(&records, 600_000), released.load(SeqCst)));
-                // True as soon as the thread waits. It wakes up for nothing.
+                // Succeeds once the thread is waiting, and causes a spurious wake-up.
                 while !contested.changed.notify_one() && !waiting.is_finished() {
                     std::thread::yield_now();
                 }

@@ -1,4 +1,4 @@
-//! From the groups of a batch to their records.
+//! Turns the groups of a batch into records.
 
 use crate::keyspace::cells::{Cell, Key};
 use crate::replica::event::{Request, Slot};
@@ -7,7 +7,7 @@ use crate::storage::files::record::{Operation, bind_index, encode_if_sound};
 use crate::storage::files::reserved::NEVER;
 use std::collections::BTreeMap;
 
-/// What a batch needs of the Raft thread.
+/// What a batch submits to the Raft thread.
 #[derive(Debug, Default)]
 pub(crate) struct Entries {
     /// One write for each record.
@@ -19,24 +19,24 @@ pub(crate) struct Entries {
     pub(crate) timed: u64,
     /// Milliseconds until the last deadline of a command.
     pub(crate) timeout_ms: u32,
-    /// `Open` if a command relies on there being no user, else `Root`: the records of users are conditions of the entries.
+    /// `Open` if a command relies on there being no users, otherwise `Root`. Permissions of users are checked by conditions in the entries.
     pub(crate) permissions: Rights,
 }
 
-/// Everything on which the results of one group depend, and what it changes.
+/// The read set and write set of one group.
 #[derive(Debug, Default)]
 pub(super) struct Footprint<'a> {
     pub(super) cells: Vec<&'a Cell>,
-    /// The versions of the users' records by which its commands were judged.
+    /// The versions of the user records that authorized its commands.
     users: BTreeMap<Box<[u8]>, u64>,
     pub(super) is_open: bool,
 }
 
 impl Footprint<'_> {
-    /// A command of the group had these permissions.
+    /// Records that a command of the group ran with these permissions.
     pub(super) fn rely_on(&mut self, permissions: &Rights) {
         match permissions {
-            // The oldest version: if the record has changed since, the first commands had permissions that are gone.
+            // Keep the oldest version: if the record has changed since, the first commands ran with outdated permissions.
             Rights::User(record) if !self.users.contains_key(&record.key) => _ = self.users.insert(record.key.clone(), record.version),
             Rights::Open => self.is_open = true,
             _ => {}
@@ -59,14 +59,16 @@ impl Footprint<'_> {
         self.cells.iter().filter(|cell| !cell.key.is_empty()).map(|cell| cell.key.clone()).collect()
     }
 
-    /// The versions that a group without writes has read.
+    /// Returns the versions that a group without writes has read.
     pub(super) fn versions(&self) -> Vec<(&[u8], u64)> {
         let read = self.cells.iter().filter(|cell| cell.state.is_read).map(|cell| (&*cell.key, cell.version));
         self.users.iter().map(|(key, version)| (&**key, *version)).chain(read).collect()
     }
 
-    /// Appends the group's record. `applied` is the applied index from before the batch: an absent key that is set and removed again has
-    /// its version 0 back, so for a watched one the replica also looks for removals after that index. False if the format cannot hold it.
+    /// Appends the group's record. Returns false if the record format cannot hold it.
+    ///
+    /// `applied` is the applied index from before the batch. An absent key that is set and removed again is back at version 0, so if such a
+    /// key is watched, the replica also checks for removals after that index.
     pub(super) fn encode(&self, records: &mut Vec<u8>, applied: u64) -> bool {
         let users = self.users.iter().map(|(key, version)| Operation::Check { key, version: *version });
         let mut operations: Vec<Operation<'_>> = users.chain(self.cells.iter().flat_map(|cell| cell.operations())).collect();

@@ -1,4 +1,4 @@
-//! What reaches the executor's thread, and who gets the answers of the Raft thread.
+//! The messages to the executor thread, and the recipients of the Raft thread's outcomes.
 
 use crate::executor::job::Job;
 use crate::keyspace::command::{Call, Keys};
@@ -17,7 +17,7 @@ use crate::service::users::caller::Principal;
 use std::sync::Arc;
 use std::time::Instant;
 
-/// A client's commands do not run while it has left this many bytes of replies untaken.
+/// A client's commands do not run while it has this many bytes of unsent replies.
 const UNSENT_BYTES_MAX: usize = 4 << 20;
 
 /// What the executor runs for a client.
@@ -31,7 +31,7 @@ pub(crate) enum Work {
 #[derive(Debug)]
 pub(crate) struct Origin {
     pub(crate) replies: Arc<ReplyQueue>,
-    /// Who the client was when they arrived.
+    /// The client's principal at the time they arrived.
     pub(crate) principal: Arc<Principal>,
     /// If not 0, they run only in this term.
     pub(crate) term: u64,
@@ -64,7 +64,7 @@ impl Job for ClientJob {
 
     fn likely_key(&self) -> Option<&[u8]> {
         let Work::Call(Call { command, args }) = &self.work else { return None };
-        // A script has its first key after its text and the number of keys.
+        // The first key of a script follows its text and the number of keys.
         args.get(if args.script.is_some() { 3 } else { 1 }).filter(|_| args.script.is_some() || !matches!(command.keys, Keys::None))
     }
 
@@ -82,11 +82,11 @@ impl Job for ClientJob {
 pub struct Commands {
     pub(crate) jobs: Vec<ClientJob>,
     pub(crate) deadline: Instant,
-    /// See [`Task::timeout`](crate::executor::job::Task::timeout).
+    /// See [`ScheduledJob::timeout`](crate::executor::job::ScheduledJob::timeout).
     pub(crate) timeout_ms: u32,
 }
 
-/// What the executor's thread receives.
+/// A message to the executor thread.
 #[derive(Debug)]
 pub enum Message {
     /// Commands of one client.
@@ -97,7 +97,7 @@ pub enum Message {
     Stop,
 }
 
-/// Who gets the answer of the Raft thread.
+/// The recipient of the Raft thread's outcomes.
 #[derive(Clone, Debug)]
 pub enum Asker {
     /// A client.
@@ -116,7 +116,7 @@ impl Asker {
         }
     }
 
-    /// A number that tells askers apart.
+    /// Returns a number that identifies the recipient.
     pub(crate) fn number(&self) -> usize {
         match self {
             Asker::Client(queue) => Arc::as_ptr(queue) as usize,
@@ -124,7 +124,7 @@ impl Asker {
         }
     }
 
-    /// The processor on which the client's bytes arrived lately, or 0.
+    /// Returns the CPU on which the client's packets last arrived, or 0.
     pub(crate) fn processor(&self) -> usize {
         match self {
             Asker::Client(queue) => queue.processor(),
@@ -133,7 +133,7 @@ impl Asker {
     }
 }
 
-/// Hands each asker all its answers at once, so that a client's replies leave with one send.
+/// Gives each recipient all its outcomes together, so that a client's replies need only one send.
 pub fn respond(mut replies: Vec<outcome::Reply<Asker>>) {
     replies.sort_by_key(|reply| reply.client.number());
     let mut replies = replies.into_iter().peekable();
@@ -143,11 +143,11 @@ pub fn respond(mut replies: Vec<outcome::Reply<Asker>>) {
     }
 }
 
-/// The ways to the Raft thread. Once that has ended, they answer everything as not executed.
+/// The queues to the Raft thread. After that thread has exited, every request is answered with `NotLeader`.
 #[derive(Clone)]
 pub(crate) struct RaftInbox {
     pub(crate) events: Sender<Event<Asker>>,
-    /// Tells the Raft thread that reads wait in the gate. It overtakes `events`.
+    /// Notifies the Raft thread of reads in the ReadIndex queue. It has priority over `events`.
     pub(crate) reads: Sender<Event<Asker>>,
     pub(crate) gate: Arc<ReadGate<Asker>>,
 }
@@ -162,7 +162,7 @@ impl RaftInbox {
         }
     }
 
-    /// Asks for ReadIndex.
+    /// Requests a ReadIndex confirmation.
     pub(crate) fn confirm(&self, read: EarlyRead<Asker>) {
         if self.gate.enter(read) && self.reads.send(Event::Reads(Arc::clone(&self.gate))).is_err() {
             for read in self.gate.take() {

@@ -1,4 +1,4 @@
-//! What the scheduler runs, and what becomes of it.
+//! The jobs that the scheduler runs, and their outcomes.
 
 use crate::keyspace::overlay::OwnedMessage;
 use crate::keyspace::txn::{Stop, Txn};
@@ -6,23 +6,23 @@ use crate::replica::outcome::Outcome;
 use crate::replica::rights::Rights;
 use crate::service::fault::Fault;
 
-/// A command, transaction or script. It may run several times, and keeps nothing from an earlier run.
+/// A command, transaction or script. It may run several times, and must keep no state between runs.
 pub(crate) trait Job {
     type Output;
 
-    /// `term` is the one in which this node serves, or 0.
+    /// Runs the job once. `term` is the term in which this node serves, or 0.
     fn run(&self, txn: &mut Txn<'_>, term: u64) -> Result<Self::Output, Stop>;
 
-    /// Those of its client in the applied state. They may change while it waits.
+    /// Returns the current permissions of its client. They may change while the job waits.
     fn permissions(&self) -> Rights;
 
-    /// A key that it will probably use. While that is busy, a run would be in vain.
+    /// Returns a key that the job will probably use. There is no point in running it while that key is busy.
     fn likely_key(&self) -> Option<&[u8]>;
 
-    /// About how much memory a result takes.
+    /// Returns the approximate memory usage of a result.
     fn memory(output: &Self::Output) -> usize;
 
-    /// False while its client has left too many replies untaken.
+    /// Returns false while its client has too many unsent replies.
     fn may_run(&self) -> bool {
         true
     }
@@ -33,9 +33,9 @@ pub(crate) trait Job {
 pub(crate) struct Task<J> {
     pub(crate) job: J,
     pub(crate) deadline: u64,
-    /// If not 0: it has at least this long after each answer to an earlier command of its client.
+    /// If not 0, the deadline is extended to this long after each reply to an earlier command of its client.
     pub(crate) timeout: u64,
-    /// A part of it has taken effect: it needs several entries.
+    /// Whether part of it has taken effect. Only for jobs that need several entries.
     pub(crate) has_begun: bool,
     pub(super) retry: Retry,
 }
@@ -45,31 +45,31 @@ impl<J> Task<J> {
         Task { job, deadline, timeout, has_begun: false, retry: Retry::Together }
     }
 
-    /// Its deadline if its client last got an answer at `progress`.
+    /// Returns its deadline, given that its client last got a reply at `progress`.
     pub(super) fn deadline_after(&self, progress: u64) -> u64 {
         if self.timeout == 0 { self.deadline } else { self.deadline.max(progress + self.timeout) }
     }
 }
 
-/// How a task runs next. A full disk or index refuses a whole batch, but takes reads and removals.
+/// How a job runs next. A full disk or index refuses a whole batch, but still accepts reads and removals.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Retry {
     Together,
     Alone,
-    /// Even the removal of its expired keys was refused, so they are still served.
+    /// Even the removal of its expired keys was refused, so it treats them as not yet expired.
     WithoutExpiry,
 }
 
-/// The end of a job.
+/// The final outcome of a job.
 #[derive(Debug)]
 pub(crate) enum Verdict<O> {
-    /// Its result counts. The messages must be published, in the given term, before its client is answered.
+    /// The job took effect. The messages must be published, in the given term, before its client is answered.
     Done { output: O, version: u64, term: u64, messages: Vec<OwnedMessage> },
-    /// It ended with an error, and has no effect.
+    /// The job returned an error, and had no effect.
     Error(Fault),
-    /// It did not get through: `Busy`, `NotLeader` or `Unknown`.
+    /// The job could not be completed: `Busy`, `NotLeader` or `Unknown`.
     Failed(Outcome),
 }
 
-/// Jobs that have ended, in their order.
+/// Finished jobs, in order.
 pub(crate) type Finished<J> = Vec<(J, Verdict<<J as Job>::Output>)>;

@@ -1,4 +1,4 @@
-//! Which commands run together, and what happens when their entries are answered. Plain data and decisions: no threads, sockets or clocks.
+//! Decides which commands run together, and what happens when their entries are answered. It uses no threads, sockets or clocks.
 
 use crate::executor::entries::{Entries, Footprint};
 use crate::executor::job::{Finished, Job, Retry, Task, Verdict};
@@ -22,28 +22,28 @@ const BATCH_BYTES_MAX: usize = 256 << 10;
 const BATCH_REPLY_BYTES_MAX: usize = 4 << 20;
 /// While the groups in flight have more bytes than this, no command runs.
 const IN_FLIGHT_BYTES_MAX: usize = 32 << 20;
-/// A command that has waited for one key after another this often is starved: it runs next, once no group is in flight.
+/// A command that has waited for more than this many different keys in a row is starved. It runs first, once no group is in flight.
 const WAITS_MAX: u32 = 8;
 
 const TOO_LARGE: &str = "the command and those that ran with it do not fit into one entry; nothing was changed";
-const TIMEOUT: &str = "the command did not get its turn within the time limit; try again";
-const UNKNOWN: &str = "the time limit passed after the result had entered the log; it may still take effect";
+const TIMEOUT: &str = "the command did not get its turn within the timeout; try again";
+const UNKNOWN: &str = "the timeout expired after the result had entered the log; it may still take effect";
 const PARTLY: &str = "a part of the command has taken effect";
 
-/// The node as one batch sees it.
+/// The store as one batch sees it.
 pub(crate) trait Node: Source {
-    /// Whether the batch has taken long, and should end.
+    /// Whether the batch has used up its time.
     fn is_late(&self) -> bool;
 
-    /// Whether, in one state, these keys have these versions, no absent one was removed after `absent_since`, and if `is_open` no user
-    /// exists.
+    /// Checks, against one state, that these keys have these versions, that no absent key was removed after `absent_since`, and, if
+    /// `is_open`, that no user exists.
     fn validate(&self, versions: &[(&[u8], u64)], absent_since: Option<u64>, is_open: bool) -> bool;
 }
 
-/// What was true before the first lookup of a batch.
+/// The node's state before the first lookup of a batch.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Start {
-    /// The term in which this node serves. With 0, a group that writes nothing still needs an entry, of conditions alone.
+    /// The term in which this node serves. With 0 there is no ReadIndex, so a group without writes needs an entry of conditions only.
     pub(crate) term: u64,
     pub(crate) applied: u64,
     pub(crate) time: Moment,
@@ -51,10 +51,10 @@ pub(crate) struct Start {
     pub(crate) expired_at: u64,
 }
 
-/// Messages of a command without a verdict: how many of the finished jobs come before them, and their term.
+/// The messages of a command that committed after its timeout: the number of finished jobs that precede them, their term, and the messages.
 pub(crate) type LateMessages = (usize, u64, Vec<OwnedMessage>);
 
-/// A task that has run. Its result counts if its group commits.
+/// A job that has run. Its result is valid if its group commits.
 struct Ran<J: Job> {
     client: u64,
     /// `None` once its client was told that the deadline has passed.
@@ -68,9 +68,9 @@ struct Group<J: Job> {
     /// In the order in which they take effect.
     commands: Vec<Ran<J>>,
     keys: Arc<[Key]>,
-    /// Its keys are busy.
+    /// Whether it has a log entry. If so, its keys are busy.
     has_entry: bool,
-    /// It is the only command of its batch.
+    /// Whether it has the only command of its batch.
     is_alone: bool,
     term: u64,
     bytes: usize,
@@ -80,11 +80,11 @@ struct Group<J: Job> {
 struct Line<J> {
     waiting: VecDeque<Task<J>>,
     in_flight: bool,
-    /// How often its first commands have run in vain.
+    /// How many times in a row its first commands have failed with a conflict.
     conflicts: u32,
-    /// The key for which its first command waited last, and how many there were.
+    /// The last key that its first command waited for, and how many keys it has waited for.
     waits: Option<(Key, u32)>,
-    /// When it last got an answer.
+    /// When the client last got a reply.
     progress: u64,
 }
 
@@ -110,18 +110,18 @@ impl<J: Job> Batch<J> {
 /// All commands of the executor.
 pub(crate) struct Scheduler<J: Job> {
     lines: BTreeMap<u64, Line<J>>,
-    /// The clients whose next command may run, in order. Clients without such a command may be among them.
+    /// The clients whose next command may run, in order. May also contain clients without such a command.
     turns: VecDeque<u64>,
-    /// Clients that must take their replies first.
+    /// Clients that must read their replies first.
     parked: Vec<u64>,
     starved: Option<u64>,
     open: BTreeMap<Slot, Group<J>>,
     /// The keys of the entries in flight, with the clients whose next command waits for them.
     busy: HashMap<Key, Vec<u64>, RandomState>,
-    /// The clients whose commands have failed twice in a row, with the keys of their group.
+    /// The clients whose commands have conflicted twice in a row, with the keys of their group.
     contests: BTreeMap<u64, Arc<[Key]>>,
     contested: BTreeSet<Box<[u8]>>,
-    /// Commands in flight that owe messages, and whose clients were told UNKNOWN.
+    /// The number of commands in flight that have messages to publish, and whose clients were already told UNKNOWN.
     abandoned: usize,
     /// The messages of those that have committed since.
     late_messages: Vec<LateMessages>,
@@ -154,22 +154,22 @@ impl<J: Job> Scheduler<J> {
         self.lines.is_empty()
     }
 
-    /// Whether clients wait that no answer will wake; see [`Scheduler::unpark`].
+    /// Whether any client is parked. No message wakes those, so the caller must call [`Scheduler::unpark`] periodically.
     pub(crate) fn has_parked(&self) -> bool {
         !self.parked.is_empty()
     }
 
-    /// The keys whose direct writes must wait.
+    /// Returns the keys whose direct writes must wait.
     pub(crate) fn contested(&self) -> &BTreeSet<Box<[u8]>> {
         &self.contested
     }
 
-    /// Whether a command that has timed out may still commit, and owes its messages then.
+    /// Whether a timed-out command may still commit, and would then have to publish messages.
     pub(crate) fn owes_messages(&self) -> bool {
         self.abandoned > 0
     }
 
-    /// The messages of commands that have committed after their timeout.
+    /// Takes the messages of commands that committed after their timeout.
     pub(crate) fn take_late_messages(&mut self) -> Vec<LateMessages> {
         std::mem::take(&mut self.late_messages)
     }
@@ -178,7 +178,7 @@ impl<J: Job> Scheduler<J> {
         self.now = now;
     }
 
-    /// The commands of a client take effect in the order in which they are added.
+    /// Adds a command. The commands of a client take effect in the order in which they are added.
     pub(crate) fn add(&mut self, client: u64, task: Task<J>) {
         let new = || Line { waiting: VecDeque::new(), in_flight: false, conflicts: 0, waits: None, progress: 0 };
         let line = self.lines.entry(client).or_insert_with(new);
@@ -193,7 +193,7 @@ impl<J: Job> Scheduler<J> {
         self.turns.extend(self.parked.drain(..));
     }
 
-    /// Runs the commands whose keys and clients have no entry in flight. `None` if there was none.
+    /// Runs the commands whose keys and clients have no entry in flight. Returns `None` if no command ran.
     pub(crate) fn run(&mut self, node: &mut dyn Node, start: Start, shared: &Shared, finished: &mut Finished<J>) -> Option<Entries> {
         if self.starved.is_some() && !self.open.is_empty() {
             return None;
@@ -251,7 +251,7 @@ impl<J: Job> Scheduler<J> {
             };
             let (result, effects) = match ran {
                 Ok(ran) => ran,
-                // With a group, the line goes on when that is answered.
+                // If the client already has commands in a group, it continues when that group is answered.
                 Err(_) if group.is_some() => break,
                 Err(key) => {
                     let waits = line.waits.take().map_or(1, |(last, waits)| waits + u32::from(last != key));
@@ -292,7 +292,7 @@ impl<J: Job> Scheduler<J> {
         }
     }
 
-    /// Makes an entry or a confirmation of each group.
+    /// Turns each group into an entry or a ReadIndex confirmation.
     fn commit(&mut self, batch: Batch<J>, node: &dyn Node, start: Start, finished: &mut Finished<J>) -> Entries {
         let Batch { cells, ran, blocked, .. } = batch;
         let (mut entries, is_alone, mut deadline) = (Entries::default(), ran.len() == 1, 0);
@@ -301,7 +301,8 @@ impl<J: Job> Scheduler<J> {
             let progress = self.lines[&command.client].progress;
             deadline = command.task.iter().map(|task| task.deadline_after(progress)).fold(deadline, u64::max);
             if command.owes_messages() {
-                // Subscribers must get them if the entry commits, however late. A change of leader ends the wait, and closes the subscribers.
+                // Subscribers must get the messages if the entry commits, however late. A leader change ends the wait and closes the
+                // subscribers.
                 deadline = u64::MAX;
             }
             let group = cells.group(command.effects.cell.expect("only commands with a cell wait"));
@@ -325,10 +326,11 @@ impl<J: Job> Scheduler<J> {
             } else if footprint.encode(&mut entries.records, start.applied) {
                 entries.requests.push(Request::Write { slot });
                 entries.permissions = if footprint.is_open { Rights::Open } else { entries.permissions };
-                // A node knows the time of a term once its state has all earlier writes. So no result of an older state counts.
+                // A node has the leader time of a term only once it has applied all earlier writes, so this rejects results from an older
+                // state.
                 entries.timed = if footprint.is_timed() { start.time.timed() } else { entries.timed };
             } else {
-                // The limits prevent this. In the log, such an entry would stop the cluster.
+                // The limits should prevent this. Such an entry would stop the cluster if it reached the log.
                 failed.push((slot, Outcome::Busy(TOO_LARGE.into())));
             }
             let keys: Arc<[Key]> = footprint.keys().into();
@@ -348,7 +350,7 @@ impl<J: Job> Scheduler<J> {
         entries
     }
 
-    /// The Raft thread has answered the entry or the confirmation of a group.
+    /// Handles the Raft thread's outcome for the entry or confirmation of a group.
     pub(crate) fn answered(&mut self, slot: Slot, outcome: &Outcome, finished: &mut Finished<J>) {
         let group = self.open.remove(&slot).unwrap_or_else(|| panic!("group {slot} is answered with {outcome:?} and is not in flight"));
         self.bytes -= group.bytes;
@@ -418,7 +420,7 @@ impl<J: Job> Scheduler<J> {
         }
     }
 
-    /// Ends the commands whose deadline has passed. They never run again.
+    /// Fails the commands whose deadline has passed. They never run again.
     pub(crate) fn expire(&mut self, finished: &mut Finished<J>) {
         let (now, mut ended) = (self.now, Vec::new());
         for (client, line) in &mut self.lines {
@@ -454,7 +456,7 @@ impl<J: Job> Ran<J> {
         self.effects.changes && !self.effects.messages.is_empty()
     }
 
-    /// Ends the command because its group has this outcome.
+    /// Finishes the command with the outcome of its group.
     fn finish(self, outcome: &Outcome, term: u64, finished: &mut Finished<J>) {
         let Some(task) = self.task else { return };
         let version = if let Outcome::Written { version } = outcome { *version } else { 0 };

@@ -1,5 +1,5 @@
-//! The executor's thread: takes commands from clients, reads the store, hands entries to the Raft thread, and answers the clients. Only this
-//! thread waits when a command's value must be read from the disk.
+//! The executor thread: receives commands, reads the store, submits entries to the Raft thread, and answers the clients. If a command's
+//! value must be read from disk, only this thread waits.
 
 use crate::executor::contested::Contested;
 use crate::executor::entries::Entries;
@@ -26,11 +26,11 @@ use std::time::{Duration, Instant};
 
 /// Deadlines are checked this often while commands wait.
 const CHECK_EVERY: Duration = Duration::from_millis(50);
-/// Clients that had not taken their replies get another turn this often.
+/// How often parked clients, which have too many unsent replies, are tried again.
 const UNPARK_EVERY: Duration = Duration::from_millis(2);
-/// A batch ends after this long, so that its entries leave.
+/// A batch is closed after this long, so that its entries are submitted.
 const BATCH_TIME: Duration = Duration::from_millis(10);
-/// Names are copied under the lock of the index, for which the Raft thread waits: at most this many bytes at a time.
+/// Bytes of key names that are copied at a time. Copying holds the index lock, which blocks the Raft thread.
 const NAMES_BYTES: usize = 1 << 20;
 const IDLE: Duration = Duration::from_secs(3600);
 
@@ -85,7 +85,7 @@ impl Executor {
             has_more = self.run_batch(&mut scheduler, &mut finished);
             self.contested.publish(scheduler.contested());
             self.publish(&finished, &scheduler.take_late_messages());
-            // No drain is complete while messages are owed.
+            // A drain must not complete while messages are still to be published.
             let (admission, owed_before) =
                 (&self.outlet.memory.in_flight, std::mem::replace(&mut owed, usize::from(scheduler.owes_messages())));
             match owed.cmp(&owed_before) {
@@ -97,12 +97,12 @@ impl Executor {
         }
     }
 
-    /// Runs one batch, unless replies fill the memory: each command may answer with a long value. Returns whether there was one.
+    /// Runs one batch, and returns whether any command ran. Runs nothing while the output share is exhausted, since any reply may be large.
     fn run_batch(&self, scheduler: &mut Scheduler<ClientJob>, finished: &mut Finished<ClientJob>) -> bool {
         if self.outlet.memory.output.is_exhausted() {
             return false;
         }
-        // The term first: all lookups must come after it.
+        // Read the term first: all lookups must come after it.
         let (term, applied, time) = (self.raft.gate.serving(), self.values.store.applied(), self.values.time.moment());
         let overdue = self.raft.gate.overdue().filter(|(of_term, _)| *of_term == time.term).map_or(0, |(_, overdue)| overdue);
         let start = Start { term, applied, time, expired_at: time.time.max(overdue) };

@@ -1,5 +1,5 @@
-//! A batch of one client on its way to the leader and back. The link's reader hands the replies to the client, so the client's thread need
-//! not wake up. That thread decides what becomes of the requests that get no reply.
+//! A client's batch while it is forwarded to the leader. The link's reader thread passes the replies directly to the client, so the
+//! client's thread need not wake up. The client's thread deals with the requests that get no reply.
 
 use crate::dispatch::pipeline::Pipeline;
 use crate::dispatch::request::Request;
@@ -21,28 +21,28 @@ use std::time::{Duration, Instant};
 
 /// A batch ends when its requests have this many bytes.
 const BATCH_BYTES: usize = 256 << 10;
-/// The leader's timeout ends this much earlier, so that this node need not guess an outcome.
+/// The leader's timeout is this much shorter than the local one, so that this node rarely has to report an unknown outcome.
 const MARGIN: Duration = Duration::from_millis(100);
 /// How long the old leader may stay silent once another node leads.
 const DEPOSED_TIMEOUT: Duration = Duration::from_millis(200);
 const LOOK_EVERY: Duration = Duration::from_millis(10);
-/// This much of the reply to a write is collected before the client gets its first byte. If it breaks off later, the connection must be
-/// closed, and many libraries then send the write again.
+/// This much of a write's reply is buffered before the client gets its first byte. If the reply breaks off after that, the connection must
+/// be closed, and many libraries then resend the write.
 const COLLECTED_BYTES: usize = 4 << 20;
 
-/// Appends a request as the leader decodes it; with the texts of its scripts if the flag is set.
+/// Appends a request in the form that the leader decodes. The flag says whether to include the source of its scripts.
 pub(crate) type Encode<'a> = &'a dyn Fn(&Request<'_>, bool, &mut Vec<u8>);
 
-/// What a client's earlier batches mean for its next one.
+/// What a client's next batch needs to know about its earlier ones.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct History {
-    /// The last batch came back, perhaps because the leader lacks a script.
+    /// Requests of the last batch were returned unexecuted, perhaps because the leader lacks a script.
     is_resend: bool,
     /// This node has given up on a batch, and no later one has run.
     has_gap: bool,
-    /// The last batch ended as [`End::Congested`].
+    /// The last batch ended as [`BatchEnd::Congested`].
     pub(crate) is_congested: bool,
-    /// How long its batches take, smoothed.
+    /// The moving average of its batches' latency.
     pub(crate) latency: Duration,
 }
 
@@ -53,12 +53,12 @@ pub(crate) struct Batch {
     replies: Arc<Replies>,
     timeout_ms: u32,
     sent: Instant,
-    /// Of its requests.
+    /// The size of its payload.
     pub(crate) bytes: usize,
 }
 
 impl Batch {
-    /// Sends the first of `requests`, and those after it that fit. The client must have nothing else in flight. `None` if the link has ended.
+    /// Sends as many of `requests` as fit, at least one. The client must have nothing else in flight. Returns `None` if the link is closed.
     pub(crate) fn send(
         (link, term): (Arc<Outbound>, u64),
         pipeline: &mut Pipeline,
@@ -101,13 +101,13 @@ impl Batch {
         self.replies.state.lock().is_complete
     }
 
-    /// How many requests it has.
+    /// Returns the number of its requests.
     pub(crate) fn len(&self) -> usize {
         self.replies.requests.len()
     }
 
-    /// Waits until the batch has ended. Returns the requests that had no effect and have no reply, for the next attempt. `is_deposed` tells
-    /// whether a later term than the batch's has begun.
+    /// Waits until the batch has ended. Returns the requests that had no effect and got no reply, for the next attempt. `is_deposed` tells
+    /// whether a leader of a later term is known.
     pub(crate) fn finish(
         self,
         pipeline: &mut Pipeline,
@@ -125,11 +125,11 @@ impl Batch {
                 drop(state);
                 pipeline.wait_for_client()?;
                 self.link.grant(self.id, std::mem::take(&mut replies.state.lock().consumed));
-                // The leader was silent for lack of credit.
+                // The leader was silent only because it had no credit.
                 deposed_since = None;
                 continue;
             }
-            // The time in which a large request travels does not count, at its first attempt.
+            // On the first attempt, the transfer time of a large request does not count against its timeout.
             if self.bytes > CHUNK_BYTES && !history.is_resend && self.link.outbox.backlog(self.id) > 0 {
                 pipeline.note_progress(Instant::now());
             }
@@ -181,12 +181,12 @@ struct State {
     answered: usize,
     /// The request whose reply comes next.
     next: usize,
-    /// The bytes of that reply that have arrived and that the client does not have, with its envelope.
+    /// The bytes of that reply, or of its envelope, that have arrived but were not passed to the client yet.
     partial: Vec<u8>,
     envelope: Option<Envelope>,
-    /// The client has a part of that reply.
+    /// Whether the client already has part of that reply.
     is_streaming: bool,
-    /// Bytes for which the leader has not got new credit.
+    /// Bytes received since the leader was last granted credit.
     consumed: usize,
     /// When a reply or a part of one last arrived.
     progress: Option<Instant>,
@@ -196,8 +196,7 @@ struct State {
 }
 
 impl Replies {
-    /// Answers the requests before `end` that have no reply yet: with their protocol's reply, or with an error. Those from `sent` on may have
-    /// run.
+    /// Answers the unanswered requests before `end`, with their protocol's reply or with an error. Those from `sent` on may have run.
     fn answer_until(&self, state: &mut State, end: usize, sent: usize, out: &mut Encoded) {
         for (at, request) in self.requests.iter().enumerate().take(end).skip(state.answered) {
             let fault = if at >= sent && request.writes() { Fault::new(FaultKind::Unknown, "") } else { Fault::NO_LEADER };
@@ -206,7 +205,7 @@ impl Replies {
         state.answered = state.answered.max(end);
     }
 
-    /// Takes bytes of the current reply, whose envelope says how many are still missing. Returns how many it has used.
+    /// Consumes bytes of the current reply, and returns how many. `envelope.length` is the number of bytes still missing.
     fn take(&self, state: &mut State, mut envelope: Envelope, bytes: &[u8], out: &mut Encoded) -> usize {
         let part = &bytes[..bytes.len().min(envelope.length)];
         envelope.length -= part.len();
@@ -216,7 +215,7 @@ impl Replies {
             state.progress = Some(Instant::now());
             let collects = if self.requests[next].writes() { COLLECTED_BYTES } else { CHUNK_BYTES };
             if is_last || state.is_streaming || state.partial.len() + part.len() >= collects {
-                // This one has run, so those before it would come too late.
+                // This request has run, so earlier ones cannot be resent without breaking the order.
                 self.answer_until(state, next, next, out);
                 let before = out.bytes.len();
                 out.bytes.append(&mut state.partial);
@@ -240,7 +239,8 @@ impl Replies {
         part.len()
     }
 
-    /// No more replies come. A write that may have run gets UNKNOWN, and a read before it an error: sent again, it could see that write.
+    /// Ends a batch whose remaining replies will not arrive. A write that may have run gets UNKNOWN. A read before it gets an error,
+    /// because it could see that write if it were resent.
     fn give_up(&self, state: &mut State) -> Result<(), Closed> {
         if state.is_streaming || state.end == Some(End::Evicted) {
             self.queue.evict(format_args!("the leader did not send all of its replies"));

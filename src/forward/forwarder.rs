@@ -1,4 +1,4 @@
-//! All forwarding links of a node, and the way to the leader.
+//! All forwarding links of a node, and the route to the leader.
 
 use crate::dispatch::node::Node;
 use crate::forward::inbound::{Decode, Server};
@@ -18,13 +18,13 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-/// Where the requests of a client that follows no redirection run now.
+/// Where to run the requests of a client that does not follow redirects.
 pub(crate) enum Route {
     /// This node serves in this term.
     Local(u64),
     /// The leader of this term is at the end of this link.
     Link(Arc<Outbound>, u64),
-    /// The leader offers no link: it runs release 0.1.0, or this node is embedded in another program.
+    /// Forwarding links are not available: the leader runs release 0.1.0, or this node is embedded in another application.
     Relay,
     /// No leader is known, or the link to it is not open.
     None,
@@ -33,7 +33,7 @@ pub(crate) enum Route {
 pub(crate) struct Forwarder {
     node: Arc<Node>,
     position: Arc<PublishedPosition>,
-    /// They own this service.
+    /// Weak, because `Peers` owns this service.
     peers: Weak<Peers>,
     links: RwLock<BTreeMap<NodeId, Arc<Outbound>>>,
     last_link: AtomicU64,
@@ -49,7 +49,7 @@ impl Forwarder {
         forwarder
     }
 
-    /// The way to another node that leads.
+    /// Returns the route to the leader, assuming that this node does not serve.
     pub(crate) fn route(&self) -> Route {
         let position = self.position.latest();
         let Some(leader) = position.leader else { return Route::None };
@@ -67,15 +67,15 @@ impl Forwarder {
         position.term > term && position.leader.is_some()
     }
 
-    /// The Raft thread has drained, and no longer leads `term`. Never waits.
+    /// Sends the end markers, after the Raft thread has drained and stepped down from `term`. Never blocks.
     pub(crate) fn end_term(&self, term: u64) {
         self.server.end_term(term);
         let channels = Arc::clone(&self.node.shared.channels);
-        // This waits for locks of subscribers. Ignore errors: without it, they are closed.
+        // This needs its own thread, because it takes subscriber locks. If the thread cannot start, the subscribers are closed later.
         let _ = spawn("handover", move || channels.end_term(Leader::this_node(term)));
     }
 
-    /// For a node that stops: waits up to `timeout` until other nodes have the replies that this one owes them.
+    /// Waits up to `timeout` until all replies to other nodes have been sent. Called at shutdown.
     pub(crate) fn flush(&self, timeout: Duration) {
         let began = Instant::now();
         while !self.server.is_idle() && began.elapsed() < timeout {

@@ -1,7 +1,7 @@
-//! The bytes of a forwarding link. Pure encoding; all integers are little-endian.
+//! The wire format of a forwarding link. All integers are little-endian.
 //!
-//! A frame travels in chunks of at most 64 KiB. Frames of one *lane* keep their order, and chunks of different lanes are interleaved. The
-//! lane of a batch is its id; lane 0 has everything about subscriptions.
+//! A frame is sent in chunks of at most 64 KiB. Frames of one *lane* keep their order, and chunks of different lanes are interleaved. Each
+//! batch has its own lane, numbered with its id; lane 0 carries all pub/sub traffic.
 //!
 //! ```text
 //! offset size field
@@ -21,7 +21,7 @@ use byteorder::{ByteOrder, LE};
 
 pub(super) const HEADER_BYTES: usize = 21;
 pub(super) const CHUNK_BYTES: usize = 64 << 10;
-/// Longer than any request with the texts of its scripts.
+/// Larger than any request, including the source of its scripts.
 const FRAME_BYTES_MAX: usize = 256 << 20;
 /// Bytes of replies that the leader may send for a batch before it gets more credit.
 pub(super) const CREDIT_BYTES: usize = 256 << 10;
@@ -36,17 +36,17 @@ pub(super) enum Kind {
     Batch,
     /// To the leader: how many more bytes of replies it may send (u32).
     Credit,
-    /// To the leader: nobody waits for the batch any more.
+    /// To the leader: the client no longer waits for the batch.
     Cancel,
     /// To a voter: pattern or not (u8), the number of subscribers (u32), the name.
     Interest,
     /// To a voter: a sequence number (u64), to be acknowledged.
     Sync,
-    /// From the leader: the next bytes of replies, each after its `Envelope`.
+    /// From the leader: the next bytes of replies, each preceded by its `ReplyEnvelope`.
     Replies,
     /// From the leader: it has no memory for the batch, and executed none of it.
     Rejected,
-    /// From the leader: it has dropped replies because the client does not take them.
+    /// From the leader: it has dropped replies because the client does not read them.
     Evicted,
     /// From a voter: the sequence number, the term in which it serves or 0, the last entry that changed a user (u64 each), and
     /// whether its clients must log in (u8).
@@ -81,7 +81,7 @@ impl Header {
         LE::write_u32(&mut out[start + HEADER_BYTES - 4..], crc);
     }
 
-    /// The chunk at the start of `bytes`; `None` if it is incomplete.
+    /// Parses the chunk at the start of `bytes`. Returns `None` if it is incomplete.
     pub(super) fn read(bytes: &[u8]) -> Result<Option<(Header, &[u8])>, Malformed> {
         use Kind::{Batch, Cancel, Credit, EndMarker, Evicted, Interest, Lost, Message, Ping, Rejected, Replies, Sync, Synced};
         let Some(header) = bytes.get(..HEADER_BYTES) else { return Ok(None) };
@@ -106,16 +106,16 @@ fn crc(chunk: &[u8]) -> u32 {
     crc.finalize()
 }
 
-/// What the leader needs to know beside the requests of a batch.
+/// What the leader needs to know besides the requests of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct BatchHeader {
-    /// Tells the clients of the sending node apart.
+    /// Identifies the client on the sending node.
     pub(super) client: u64,
     pub(super) term: u64,
     pub(super) timeout_ms: u32,
     /// What the protocol needs to decode the requests and encode their replies.
     pub(super) context: u64,
-    /// The requests have the texts of all scripts that the sending node knows. Otherwise the leader stops at the first that it lacks.
+    /// The requests include the source of every script that the sending node has. Otherwise the leader stops at the first script it lacks.
     pub(super) has_scripts: bool,
     /// The sending node has given up on an earlier batch of this client, which may still run.
     pub(super) follows_gap: bool,
@@ -140,7 +140,7 @@ impl BatchHeader {
         }
     }
 
-    /// The leader alone derives permissions from the identity.
+    /// Parses the header and the client's identity. Only the leader derives permissions from the identity.
     pub(super) fn read(fields: &mut Fields<'_>) -> Result<(BatchHeader, Identity), Malformed> {
         let (client, term, context, timeout_ms) = (fields.u64()?, fields.u64()?, fields.u64()?, fields.u32()?);
         let header = BatchHeader { client, term, timeout_ms, context, has_scripts: fields.flag()?, follows_gap: fields.flag()? };
@@ -191,7 +191,7 @@ mod tests {
         }
     }
 
-    /// The CRC is set right after each change, so that the checks after it are reached.
+    /// The CRC is corrected after each change, so that the later checks are reached.
     #[test]
     fn changed_and_truncated_chunks_are_read_or_refused() {
         let (mut random, mut counts) = (ChaCha8Rng::seed_from_u64(sample::seed()), [0; 2]);

@@ -26,16 +26,16 @@ use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::time::{Duration, Instant};
 
-/// While a link has this many bytes of messages unsent, or any while memory is scarce, further ones are dropped, and the other
-/// node closes its subscribers.
+/// Messages are dropped while a link has this many bytes of them unsent, or any at all while memory is scarce. The other node then closes
+/// its subscribers.
 const MESSAGES_BACKLOG_MAX: usize = 32 << 20;
-/// Identities whose permissions a link keeps.
+/// The number of identities whose permissions a link caches.
 const PRINCIPALS_MAX: usize = 256;
 
 /// Decodes the requests of a batch, given its context.
 pub(crate) type Decode = for<'a> fn(&'a [u8], u64, &Shared) -> Vec<Request<'a>>;
 
-/// The batches that have not ended, by link and id.
+/// The unfinished batches, by link id and batch id.
 type Running = Mutex<HashMap<(u64, u64), (Arc<ReplyQueue>, Arc<BatchSink>), RandomState>>;
 
 /// What all inbound links of a node share.
@@ -74,7 +74,7 @@ impl Server {
         Server { node, decode, workers, running: Arc::default(), links: Mutex::default() }
     }
 
-    /// Serves a link until it ends, and returns the cause. `id` is that of no other link.
+    /// Serves a link until it closes, and returns the cause. `id` must be unique among all links.
     pub(super) fn serve(&self, id: u64, peer: NodeId, stream: &Arc<Stream>) -> io::Error {
         let outbox = Arc::new(Outbox::counted_in(self.node.outlet.memory.output.clone()));
         let link = Arc::new(Inbound { id, peer, node: Arc::clone(&self.node), outbox, last_batch: AtomicU64::new(0) });
@@ -90,14 +90,15 @@ impl Server {
         cause
     }
 
-    /// This node has drained and no longer leads `term`: all its messages are in the outboxes, and it runs no further batch of that term.
+    /// Sends the end marker on all links. This node has drained and stepped down from `term`: all its messages are in the outboxes, and it
+    /// runs no further batch of that term.
     pub(super) fn end_term(&self, term: u64) {
         for link in self.links.lock().values() {
             link.outbox.send(Kind::EndMarker, SUBSCRIPTIONS_LANE, &[&term.to_le_bytes(), &link.last_batch.load(SeqCst).to_le_bytes()]);
         }
     }
 
-    /// Whether all batches have ended, and their replies have left.
+    /// Whether all batches have finished and their replies have been sent.
     pub(super) fn is_idle(&self) -> bool {
         let has_none = self.running.lock().is_empty();
         has_none && self.links.lock().values().all(|link| link.outbox.is_flushed())
@@ -108,7 +109,7 @@ impl Server {
 struct Reader<'a> {
     server: &'a Server,
     link: &'a Arc<Inbound>,
-    /// The most recent first.
+    /// A cache of principals, most recently used first.
     principals: Vec<Arc<Principal>>,
     /// Batches that go to the workers together.
     tasks: Vec<BatchTask>,
@@ -191,7 +192,7 @@ impl Receiver for Reader<'_> {
     }
 }
 
-/// Where the replies of a batch go. Without credit it acts like a full socket.
+/// The sink for the replies of a batch. Without credit it behaves like a full socket.
 struct BatchSink {
     link: Arc<Inbound>,
     id: u64,
@@ -226,7 +227,7 @@ impl Sink for BatchSink {
     }
 }
 
-/// A batch on its way to a worker, which dispatches it and does not wait for its final replies.
+/// A batch for a worker, which dispatches it without waiting for its last replies.
 struct BatchTask {
     header: BatchHeader,
     payload: Vec<u8>,
@@ -235,7 +236,7 @@ struct BatchTask {
     _reserved: Option<Reserved>,
     principal: Arc<Principal>,
     pipeline: Pipeline,
-    /// Batches of the same client on which its node has given up. Their writes must not come after this one's.
+    /// Batches of the same client that its node has given up on. Their writes must not take effect after those of this batch.
     earlier: Vec<Arc<BatchSink>>,
     arrived: Instant,
     decode: Decode,

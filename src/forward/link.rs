@@ -1,4 +1,5 @@
-//! The two threads of a forwarding link: the caller's reads, and a second one writes. A link is cut only for lack of progress.
+//! The two threads of a forwarding link: the calling thread reads, and a second thread writes. A link times out only if it makes no
+//! progress.
 
 use crate::forward::frames::{CHUNK_BYTES, HEADER_BYTES, Header, Kind};
 use crate::forward::outbox::Outbox;
@@ -32,25 +33,25 @@ impl Drop for Reserved {
 pub(super) struct Frame<'a> {
     pub(super) kind: Kind,
     pub(super) lane: u64,
-    /// `None` for a batch for which there was no memory.
+    /// `None` for a batch that was dropped for lack of memory.
     pub(super) payload: Option<Cow<'a, [u8]>>,
     pub(super) reserved: Option<Reserved>,
 }
 
-/// Takes the frames of a link, on its reading thread.
+/// Handles the frames of a link, on its reader thread.
 pub(super) trait Receiver {
     fn frame(&mut self, frame: Frame<'_>) -> Result<(), Malformed>;
 
-    /// All frames that have arrived so far were passed on.
+    /// Called when all frames received so far have been handled.
     fn caught_up(&mut self) {}
 }
 
-/// Runs a link until it ends, and returns the cause. A batch of several chunks takes its memory from `input`.
+/// Runs a link until it closes, and returns the cause. Batches of several chunks are charged to `input`.
 pub(super) fn run(stream: &Arc<Stream>, outbox: &Arc<Outbox>, input: &Arc<InputBudget>, receiver: &mut dyn Receiver) -> io::Error {
     let (writing, frames) = (Arc::clone(stream), Arc::clone(outbox));
     let writer = spawn("forward-writer", move || {
         let failure = write(&writing, &frames).err();
-        // Ends the reader. Ignore errors: the link may have ended already.
+        // Wakes the reader. Ignore errors: the link may already be closed.
         let _ = writing.shutdown(Shutdown::Both);
         failure
     });
@@ -67,14 +68,14 @@ fn write(stream: &Stream, outbox: &Outbox) -> io::Result<()> {
     let mut bytes = Vec::new();
     while outbox.take(&mut bytes, PING_EVERY) {
         let (mut rest, mut blocked_since) = (&bytes[..], None);
-        // Never a blocking write: with TLS that would hold the lock that the reader needs.
+        // Never block in a write: with TLS, that would hold the lock that the reader needs.
         while let (taken, false) = stream.offer(rest)? {
             rest = &rest[taken..];
             let since = *blocked_since.insert(blocked_since.filter(|_| taken == 0).unwrap_or_else(Instant::now));
             if since.elapsed() > STALL_TIMEOUT {
-                return Err(io::Error::new(ErrorKind::TimedOut, format!("the other node took no byte for {STALL_TIMEOUT:?}")));
+                return Err(io::Error::new(ErrorKind::TimedOut, format!("the other node read nothing for {STALL_TIMEOUT:?}")));
             }
-            // Ignore errors: the next attempt meets them again.
+            // Ignore errors: the next write reports them.
             let _ = poll(&mut [PollFd::new(stream, PollFlags::OUT)], Some(&timespec(PING_EVERY)));
         }
     }
@@ -99,7 +100,7 @@ fn read(mut stream: &Stream, input: &Arc<InputBudget>, receiver: &mut dyn Receiv
             Ok(count) => count,
             Err(error) if error.kind() == ErrorKind::Interrupted => continue,
             Err(error) if error.kind() == ErrorKind::WouldBlock => {
-                return Err(io::Error::new(ErrorKind::TimedOut, format!("the other node sent no byte for {STALL_TIMEOUT:?}")));
+                return Err(io::Error::new(ErrorKind::TimedOut, format!("the other node sent nothing for {STALL_TIMEOUT:?}")));
             }
             Err(error) => return Err(error),
         };
@@ -116,7 +117,7 @@ fn read(mut stream: &Stream, input: &Arc<InputBudget>, receiver: &mut dyn Receiv
     }
 }
 
-/// Takes a chunk, and returns the frame that it completes.
+/// Adds a chunk, and returns the frame if that is now complete.
 fn assemble<'a>(
     partials: &mut HashMap<u64, Partial>,
     header: Header,

@@ -1,19 +1,19 @@
-//! Forwarding: a node that does not lead has the leader run the requests of clients that follow no redirection. Each node keeps one
-//! multiplexed link to the peer port of every other voter, so wherever Raft works, forwarding works. A link is open before it is needed.
+//! Forwarding: a follower has the leader run the requests of clients that do not follow redirects. Each node keeps one multiplexed link to
+//! the peer port of every other voter, so forwarding works wherever Raft works, and the link to a new leader is already open.
 //!
-//! * A **batch** has requests of one client in that client's protocol, with its identity and the term. The leader runs it through the same
-//!   dispatcher as its own clients' requests, only in that term, and never forwards it again.
-//! * A client has one batch in flight, and changes between local and forwarded requests only with nothing in flight.
-//! * The leader marks the requests that it did **not execute**, and these are sent again until their timeout.
-//! * **A write without an answer is never sent again.** It gets UNKNOWN. Only the reads after the last such write are sent again.
-//! * Flow control is per batch, so a client that takes no replies holds up no other.
+//! * A **batch** carries requests of one client in that client's protocol, with its identity and the term. The leader runs it through the
+//!   same dispatcher as local requests, only in that term, and never forwards it again.
+//! * A client has at most one batch in flight, and switches between local and forwarded requests only with nothing in flight.
+//! * The leader marks the requests that it did **not execute**, and these are resent until they time out.
+//! * **A write without a reply is never resent.** It gets UNKNOWN. Only the reads after the last such write are resent.
+//! * Flow control is per batch, so a client that does not read its replies blocks no other client.
 //!
-//! | file | what |
+//! | file | contents |
 //! |---|---|
-//! | `frames`, `outbox`, `link` | the bytes of a link, their fair order, and its two threads |
+//! | `frames`, `outbox`, `link` | the wire format, the fair send queue, and the two threads of a link |
 //! | `outbound`, `batch` | the client's node: its link to a voter, and a batch in flight |
 //! | `inbound`, `workers` | the leader: a link from another node, and the threads that run batches |
-//! | `forwarder` | all links of a node, and the way to the leader |
+//! | `forwarder` | all links of a node, and the route to the leader |
 
 pub(crate) mod batch;
 pub(crate) mod forwarder;

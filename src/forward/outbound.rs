@@ -1,4 +1,4 @@
-//! The link of this node to a voter: hands the replies of batches to their clients, and keeps the voter informed of the subscriptions.
+//! This node's link to a voter. It passes the replies of batches to their clients, and keeps the voter informed of the subscriptions.
 
 use crate::dispatch::node::Node;
 use crate::forward::frames::{Kind, SUBSCRIPTIONS_LANE};
@@ -17,7 +17,7 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-/// How long a message waits until this node has applied the leader's last change of a user. The replies of all batches wait with it.
+/// How long a message waits for this node to apply the leader's last user change. The replies of all batches are delayed meanwhile.
 const USERS_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// Why the rest of a batch's replies will not come.
@@ -29,13 +29,13 @@ pub(super) enum End {
     Congested,
     /// They may have run.
     Broken,
-    /// The leader has dropped replies that the client did not take.
+    /// The leader has dropped replies that the client did not read.
     Evicted,
 }
 
-/// A batch in flight, as the link's reader sees it. No method waits.
+/// A batch in flight, as the link's reader sees it. No method blocks.
 pub(super) trait Recipient: Send + Sync {
-    /// Takes the next bytes of replies. Returns whether they are complete, and how much credit the leader may get.
+    /// Handles the next bytes of replies. Returns whether all replies have arrived, and how much credit to grant the leader.
     fn receive(&self, bytes: &[u8]) -> Result<(bool, usize), Malformed>;
 
     fn end(&self, end: End);
@@ -82,7 +82,7 @@ impl Outbound {
         Outbound { peer, node, outbox, last_batch, batches, synced, acknowledged }
     }
 
-    /// Runs the link until it ends, and returns the cause. `id` is that of no other link.
+    /// Runs the link until it closes, and returns the cause. `id` must be unique among all links.
     pub(super) fn run(self: &Arc<Self>, id: u64, stream: &Arc<Stream>) -> io::Error {
         let (channels, mut reader) = (&self.node.shared.channels, Reader { link: self, marker: None });
         channels.add_voter(id, Arc::clone(self) as Arc<dyn Voter>);
@@ -96,7 +96,7 @@ impl Outbound {
         cause
     }
 
-    /// Sends a batch, and returns its id; `None` if the link has ended, and nothing was sent.
+    /// Sends a batch, and returns its id. Returns `None`, with nothing sent, if the link is closed.
     pub(super) fn send(&self, payload: &[u8], recipient: Arc<dyn Recipient>) -> Option<u64> {
         let id = self.last_batch.fetch_add(1, Relaxed) + 1;
         self.batches.lock().insert(id, recipient);
@@ -124,12 +124,12 @@ impl Outbound {
         !self.outbox.is_closed()
     }
 
-    /// Whether the voter served only its users when it last acknowledged the subscriptions.
+    /// Whether the voter required authentication when it last acknowledged the subscriptions.
     pub(crate) fn demands_login(&self) -> bool {
         self.synced.lock().demands_login
     }
 
-    /// The voter as the source of messages in `term`.
+    /// Returns the voter as the source of messages in `term`.
     pub(crate) fn as_leader(&self, term: u64) -> Leader {
         let synced = *self.synced.lock();
         let knew = match synced.term.cmp(&term) {
@@ -140,7 +140,8 @@ impl Outbound {
         Leader { node: Some(self.peer), term, knew }
     }
 
-    /// Waits up to `timeout` until the voter knows the subscriptions up to `sequence`, and this node knows the voter's users.
+    /// Waits up to `timeout` until the voter has acknowledged the subscriptions up to `sequence`. Returns true if it has, and this node has
+    /// also applied the voter's last user change.
     pub(crate) fn wait_until_synced(&self, sequence: u64, timeout: Duration) -> bool {
         let (deadline, mut synced) = (Instant::now() + timeout, self.synced.lock());
         while synced.sequence < sequence && !self.acknowledged.wait_until(&mut synced, deadline).timed_out() {}
@@ -156,7 +157,8 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    /// **A node checks permissions only once it has applied the leader's last change of a user**, or it could serve a revoked one.
+    /// Delivers a message. **Permissions are checked only after this node has applied the leader's last user change**; otherwise a revoked
+    /// user could receive the message.
     fn message(&self, mut fields: Fields<'_>) -> Result<(), Malformed> {
         let Outbound { node, peer, .. } = self.link;
         let (leader, users, length) = (self.link.as_leader(fields.u64()?), fields.u64()?, fields.u32()?);

@@ -1,5 +1,5 @@
-//! The frames that wait for a link's writer. Senders never wait. Whatever they add during one write leaves with the next, so many clients
-//! share a system call. Large frames, and all frames while the link is congested, take turns by lane.
+//! The send queue of a link. Senders never block. Everything that is queued during one write goes out with the next, so many clients share
+//! a system call. Large frames, and all frames while the link is congested, are sent round-robin by lane.
 
 use crate::forward::frames::{CHUNK_BYTES, Header, Kind};
 use crate::service::memory::Share;
@@ -16,7 +16,7 @@ const YIELDS_MAX: u32 = 3;
 
 #[derive(Default)]
 pub(super) struct Outbox {
-    /// What the frames that wait for their turn count against.
+    /// The share to which the frames in the lanes are charged.
     share: Option<Share>,
     state: Mutex<State>,
     changed: Condvar,
@@ -28,7 +28,7 @@ struct State {
     ready: Vec<u8>,
     lanes: HashMap<u64, Lane>,
     turns: VecDeque<u64>,
-    /// Of all lanes.
+    /// The bytes in all lanes.
     bytes: usize,
     /// How many frames are in `ready`.
     frames: usize,
@@ -51,8 +51,8 @@ impl State {
         self.ready.is_empty() && self.turns.is_empty()
     }
 
-    /// On a busy link, lets the threads that are ready to run add their frames first. Otherwise the writer, which the scheduler prefers
-    /// because it sleeps much, would make a system call for each frame, and so would the reader. A single client never waits here.
+    /// On a busy link, yields so that runnable threads can add their frames first. The OS scheduler favours the writer because it sleeps
+    /// often, so both ends would otherwise make one system call per frame. A single client is never delayed here.
     fn gather(state: &mut MutexGuard<'_, State>) {
         for _ in 0..if state.busy_for > 0 { YIELDS_MAX } else { 0 } {
             let before = state.frames;
@@ -64,7 +64,7 @@ impl State {
         state.busy_for = if std::mem::take(&mut state.frames) > 1 { BUSY_WRITES } else { state.busy_for.saturating_sub(1) };
     }
 
-    /// Moves chunks of the lanes to `out`, one of each in turn.
+    /// Moves chunks from the lanes to `out`, round-robin.
     fn take_turns(&mut self, out: &mut Vec<u8>) {
         let limit = out.len() + WRITE_BYTES;
         while out.len() < limit
@@ -94,7 +94,7 @@ impl Outbox {
         self.share.iter().for_each(|share| share.replace(before, now));
     }
 
-    /// Queues a frame that consists of these parts. False if the link has ended: then the frame was certainly not sent.
+    /// Queues a frame that consists of these parts. Returns false if the link is closed; the frame was then certainly not sent.
     pub(super) fn send(&self, kind: Kind, lane: u64, parts: &[&[u8]]) -> bool {
         let frame_bytes = parts.iter().map(|part| part.len()).sum();
         // A large frame is copied outside the lock.
@@ -112,7 +112,7 @@ impl Outbox {
                 state.turns.push_back(lane);
             }
             let queue = state.lanes.entry(lane).or_default();
-            // A frame without a payload says nothing new if its like still waits.
+            // Skip an empty frame if the same one is already at the end of the lane.
             if frame_bytes > 0 || queue.frames.back().is_none_or(|(last, _)| *last != kind) {
                 queue.frames.push_back((kind, large.unwrap_or_else(|| parts.concat())));
             }
@@ -127,8 +127,8 @@ impl Outbox {
         true
     }
 
-    /// Drops the batch of a lane if its last chunk has not left, and returns whether it did. So no later batch overtakes it. The other node
-    /// forgets the first chunks at the next [`Kind::Cancel`].
+    /// Drops the batch of a lane unless its last chunk has been sent, and returns whether it did. This keeps later batches from overtaking
+    /// it. The other node discards the chunks that it has received at the next [`FrameKind::Cancel`].
     pub(super) fn withdraw(&self, lane: u64) -> bool {
         let mut state = self.state.lock();
         let Some(bytes) = state.lanes.get(&lane).filter(|lane| lane.frames[0].0 == Kind::Batch).map(|lane| lane.bytes) else {
@@ -141,12 +141,12 @@ impl Outbox {
         true
     }
 
-    /// Bytes of a lane that wait for their turn.
+    /// Returns the bytes that are queued in a lane.
     pub(super) fn backlog(&self, lane: u64) -> usize {
         self.state.lock().lanes.get(&lane).map_or(0, |lane| lane.bytes)
     }
 
-    /// For the writer: replaces `out` by the next bytes, or by a ping after `idle`. False if the link has ended.
+    /// Replaces `out` with the next bytes to write, or with a ping after `idle`. Returns false if the link is closed. Only for the writer.
     pub(super) fn take(&self, out: &mut Vec<u8>, idle: Duration) -> bool {
         let (deadline, mut state) = (Instant::now() + idle, self.state.lock());
         state.is_writing = false;
@@ -165,7 +165,7 @@ impl Outbox {
         !state.is_closed
     }
 
-    /// Whether the operating system has everything, or nothing more will be sent.
+    /// Whether everything has been written to the socket, or the link is closed.
     pub(super) fn is_flushed(&self) -> bool {
         let state = self.state.lock();
         state.is_closed || state.is_empty() && !state.is_writing

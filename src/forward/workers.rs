@@ -1,5 +1,5 @@
-//! The threads that run forwarded batches. A worker that takes a task and leaves others in the queue wakes one more worker, unless one is on
-//! its way. So a burst of quick tasks costs few wake-ups, and a task that blocks holds up no other: the pool grows.
+//! The thread pool that runs forwarded batches. A worker that takes a task and leaves others in the queue wakes one more worker, unless one
+//! is already waking. A burst of quick tasks therefore costs few wake-ups, and a blocking task delays no other, because the pool grows.
 
 use crate::runtime::threads::{CONNECTION_STACK, spawn_with_stack};
 use parking_lot::{Condvar, Mutex, MutexGuard};
@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A worker without a task for this long ends.
+/// A worker exits after being idle for this long.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) trait Task: Send + 'static {
@@ -36,7 +36,7 @@ impl<T: Task> Workers<T> {
         })
     }
 
-    /// Never waits for a worker.
+    /// Queues tasks, without waiting for a worker.
     pub(super) fn submit(self: &Arc<Self>, tasks: impl IntoIterator<Item = T>) {
         let mut state = self.state.lock();
         state.tasks.extend(tasks);
@@ -50,7 +50,7 @@ impl<T: Task> Workers<T> {
         state.is_waking = self.wake.notify_one();
         if !state.is_waking && state.threads < self.threads_max {
             let workers = Arc::clone(self);
-            // Without a new thread, the tasks wait for a worker that is busy, or for the next submission.
+            // If no thread can be started, the tasks wait for a busy worker or for the next submission.
             state.is_waking = spawn_with_stack(CONNECTION_STACK, "forward-worker", move || workers.work()).is_ok();
             state.threads += usize::from(state.is_waking);
         }

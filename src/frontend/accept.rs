@@ -1,4 +1,4 @@
-//! Connection slots: gives a new client its thread, if need be in place of an idle one.
+//! Admission of connections: starts a thread for each new client, evicting an idle client if necessary.
 
 use crate::connection::client::Host;
 use crate::connection::handle::Connection;
@@ -14,7 +14,7 @@ use std::net::{IpAddr, TcpStream};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long a new client waits for the slot of an evicted one, which takes far less.
+/// How long a new client waits for the slot of an evicted one. Eviction normally takes far less.
 const EVICTION_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// What the threads of the client port share.
@@ -45,7 +45,7 @@ impl Port {
         started.map(drop).inspect_err(|_| metrics.connections_open.lower())
     }
 
-    /// Whether a new client from `address` gets a slot. If another is evicted for it, waits until that one has gone.
+    /// Whether a new client from `address` gets a connection slot. If another client is evicted for it, waits until that one has closed.
     fn has_slot(&self, address: IpAddr) -> bool {
         let (limits, members) = (&self.host.node.shared.limits, self.members.lock());
         let rules = Rules { places: limits.connections_max, idle_min: limits.idle_time, members: &members };
@@ -64,7 +64,7 @@ impl Port {
             Decision::Replace(id) => {
                 self.host.node.outlet.metrics.connections_replaced.increment();
                 for evicted in open.iter().filter(|connection| connection.replies.id() == id) {
-                    // An unauthenticated client may be busy, and not take its replies.
+                    // An unauthenticated client may be active and not read its replies, so do not wait for it.
                     if evicted.transport.caller.is_unauthenticated() { evicted.replies.close() } else { evicted.stop_receiving() }
                 }
                 self.connections.wait_until_at_most(open.len() - 1, EVICTION_TIMEOUT) < open.len()

@@ -1,10 +1,10 @@
 //! The client port as a whole: its listeners and threads, from start to stop.
 //!
-//! | file | what |
+//! | file | contents |
 //! |---|---|
-//! | this file | puts the request path together, and takes it apart |
+//! | this file | starts and stops the request path |
 //! | `accept` | connection slots: admits, evicts or refuses |
-//! | `overflow` | tells refused clients why |
+//! | `overflow` | sends refused clients an error |
 //! | `protocols` | the list of protocols |
 
 mod accept;
@@ -44,7 +44,7 @@ pub(crate) use protocols::Protocols;
 pub(crate) struct Config {
     pub(crate) listeners: Vec<TcpListener>,
     pub(crate) protocols: Protocols,
-    /// For clients that speak TLS; `None` if none does.
+    /// `None` if the client port has no TLS.
     pub(crate) tls: Option<Arc<Tls>>,
     pub(crate) users: Arc<Users>,
     /// Addresses of the cluster's members, which may take more than half of the connection slots.
@@ -84,7 +84,7 @@ impl Frontend {
         &self.port.host.node
     }
 
-    /// From now on requests reach the Raft thread and the store.
+    /// Connects the port to the Raft thread and the store, and starts the executor.
     pub(crate) fn attach(&mut self, raft: RaftInbox, values: Values) -> Result<()> {
         let (node, inbox, contested) = (self.node(), unbounded(), Arc::default());
         node.users.attach(Arc::clone(&values.store));
@@ -96,13 +96,13 @@ impl Frontend {
         Ok(())
     }
 
-    /// From now on requests are forwarded over links to the other nodes, and theirs are served.
+    /// Starts forwarding requests to other nodes, and serving theirs.
     pub(crate) fn forward(&self, peers: &Arc<Peers>, position: Arc<PublishedPosition>) -> Arc<Forwarder> {
         let start = || Forwarder::start(Arc::clone(self.node()), peers, position, protocols::DECODE_FORWARDED);
         Arc::clone(self.port.host.forwarder.get_or_init(start))
     }
 
-    /// Until this is called, backups are refused.
+    /// Enables backups, which are refused until then.
     pub(crate) fn serve_backups(&self, snapshots: SnapshotMaker) {
         assert!(self.node().backups.maker.set(snapshots).is_ok(), "the client port serves backups already");
     }
@@ -120,7 +120,7 @@ impl Frontend {
             connections.all().iter().for_each(|connection| connection.replies.close());
             let left = connections.wait_until_ended(timeout);
             if left > 0 {
-                log::warn!(target: "clients_left", "{left} client connections did not end in time");
+                log::warn!(target: "clients_left", "{left} client connections did not close in time");
             }
         }
         host.forwarder.get().filter(|_| !self.threads.is_empty()).into_iter().for_each(|forwarder| forwarder.flush(timeout));

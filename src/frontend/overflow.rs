@@ -1,5 +1,5 @@
-//! Connections over the limit: each gets BUSY to its first frame and is closed. One thread handles all of them, a bounded number at a time
-//! and each for a short time, so that clients without a slot cannot hold anything.
+//! Connections over the limit. Each gets an error for its first request and is closed. One thread handles them all, a bounded number at a
+//! time and each only briefly, so that refused clients cannot tie up resources.
 
 use crate::connection::socket::ClientSocket;
 use crate::frontend::protocols::{HEAD_BYTES, refusal};
@@ -25,7 +25,7 @@ struct Refused {
     deadline: Instant,
 }
 
-/// The thread's body; ends when `arrivals` has no sender left.
+/// Runs the overflow thread until all senders of `arrivals` are dropped.
 pub(crate) fn run(arrivals: &Receiver<ClientSocket>, limits: &Limits) {
     let mut refused: Vec<Refused> = Vec::new();
     loop {
@@ -51,7 +51,7 @@ impl Refused {
         Refused { socket, head: Vec::new(), answered: false, discarded: 0, deadline: Instant::now() + limits.linger_time }
     }
 
-    /// Takes the bytes that have arrived; false when the connection is done.
+    /// Handles the bytes that have arrived. Returns false when the connection can be dropped.
     fn step(&mut self, limits: &Limits) -> bool {
         let mut bytes = Vec::with_capacity(4096);
         match self.socket.receive_now(&mut bytes) {

@@ -10,7 +10,7 @@ use crate::service::session::Session;
 
 /// Only Redis clients are forwarded.
 pub(super) const DECODE_FORWARDED: Decode = resp::decode_forwarded;
-/// The first bytes of a connection that [`refusal`] needs at most.
+/// The maximum number of bytes that [`refusal`] needs.
 pub(super) const HEAD_BYTES: usize = native::HEADER_WITH_ID;
 
 /// The settings of the protocols.
@@ -28,15 +28,15 @@ impl Protocols {
     pub(super) fn choose(&self, first: Option<u8>, session: &Session) -> Option<Box<dyn Protocol>> {
         match first {
             Some(first) if resp::begins_redis(first) => Some(Box::new(Resp::new(session.replies.id(), session.addresses, &self.resp))),
-            // That port may be open to clients that must not reach any key.
+            // The Sentinel port may be open to clients that must not reach any key.
             Some(_) if self.resp.sentinel_at(session.addresses).is_some() => None,
             _ => Some(Box::<Native>::default()),
         }
     }
 }
 
-/// What a client that gets no connection slot is told; `None` while `head` is too short to know. A client with TLS is told nothing:
-/// plaintext would mislead it, and a handshake costs more than a refusal is worth.
+/// Returns the error for a client that gets no connection slot, or `None` while `head` is too short to tell its protocol. A TLS client gets
+/// nothing: plaintext would confuse it, and a handshake is too expensive for a refusal.
 pub(super) fn refusal(head: &[u8], connections_max: usize) -> Option<Vec<u8>> {
     match *head.first()? {
         HANDSHAKE_BYTE => Some(Vec::new()),

@@ -1,4 +1,4 @@
-//! The arguments of a request: its bytes, and where each argument is in them. They borrow the receive buffer until a request has to wait.
+//! The arguments of a request, as ranges of its bytes. They borrow the receive buffer unless the request has to wait.
 
 use crate::service::script_cache::Script;
 use smallvec::SmallVec;
@@ -9,7 +9,7 @@ use std::sync::Arc;
 /// Positions of arguments. Common requests need no allocation.
 pub(crate) type Spans = SmallVec<[Range<u32>; 6]>;
 
-/// Argument 0 is the command's name.
+/// The arguments of a request. Argument 0 is the command name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Args<'a> {
     wire: Cow<'a, [u8]>,
@@ -23,7 +23,7 @@ impl<'a> Args<'a> {
         Args { wire: wire.into(), spans, script: None }
     }
 
-    /// Arguments that came from no client, so they have no [`Args::wire`] form.
+    /// Builds arguments that did not come from a client. Their [`Args::wire`] bytes are not a valid request.
     pub(crate) fn from_parts(parts: &[impl AsRef<[u8]>]) -> Args<'static> {
         let mut bytes = Vec::with_capacity(parts.iter().map(|part| part.as_ref().len()).sum());
         let mut append = |part: &[u8]| {
@@ -34,7 +34,7 @@ impl<'a> Args<'a> {
         Args::new(bytes, spans)
     }
 
-    /// The request in its client's protocol.
+    /// Returns the request as encoded in the client's protocol.
     pub(crate) fn wire(&self) -> &[u8] {
         &self.wire
     }
@@ -47,28 +47,28 @@ impl<'a> Args<'a> {
         self.spans.get(at).map(|span| self.slice(span))
     }
 
-    /// The arguments from this one on.
+    /// Returns the arguments from index `at` on.
     pub(crate) fn from(&self, at: usize) -> impl ExactSizeIterator<Item = &[u8]> + Clone {
         self.spans[at.min(self.len())..].iter().map(|span| self.slice(span))
     }
 
-    /// Whether an argument is this option, in any case.
+    /// Whether argument `at` equals `option`, ignoring case.
     pub(crate) fn is(&self, at: usize, option: &str) -> bool {
         self.get(at).is_some_and(|arg| arg.eq_ignore_ascii_case(option.as_bytes()))
     }
 
-    /// The start of an argument as text, for messages; empty if it is missing.
+    /// Returns the start of an argument as text, for messages; empty if the argument is missing.
     pub(crate) fn text(&self, at: usize) -> Cow<'_, str> {
         let arg = self.get(at).unwrap_or_default();
         String::from_utf8_lossy(&arg[..arg.len().min(128)])
     }
 
-    /// An argument in capitals, to match options and subcommands.
+    /// Returns an argument in upper case, for matching options and subcommands.
     pub(crate) fn option(&self, at: usize) -> String {
         self.text(at).to_ascii_uppercase()
     }
 
-    /// About how much memory it takes as a copy.
+    /// Returns the approximate memory usage of a copy.
     pub(crate) fn memory(&self) -> usize {
         self.wire.len() + self.spans.len() * size_of::<Range<u32>>()
     }

@@ -1,4 +1,5 @@
-//! The view for writes that read nothing. It encodes the record on the client's thread, and leaves the conditions to apply.
+//! The view for blind writes, which read nothing. It encodes the record on the client's thread; conditions are checked when the entry is
+//! applied.
 
 use crate::keyspace::txn::{Answer, Stop, View, Write};
 use crate::replica::event::Looks;
@@ -18,10 +19,10 @@ pub(crate) struct Proposal {
     pub(crate) looks: Option<Box<Looks>>,
 }
 
-/// The records of one batch.
+/// Collects the records of one batch of blind writes.
 pub(crate) struct Blind<'a> {
     time: &'a PublishedTime,
-    /// One leader time for all, so that their expiries belong to one term.
+    /// The leader time for the whole batch, so that all its expiry times belong to one term.
     now: Option<Moment>,
     pub(crate) records: Vec<u8>,
     /// Set when a command has ended with [`Stop::Proposed`].
@@ -82,7 +83,7 @@ pub(crate) struct WriteSize {
 }
 
 impl WriteSize {
-    /// Adds the operations of one key. `changed` has the bytes of key and value if they change it.
+    /// Adds the operations on one key. `changed` is the size of key and value if they change the key.
     pub(crate) fn add(&mut self, operations: usize, record_bytes: usize, changed: Option<usize>) {
         self.operations += operations;
         self.record_bytes += record_bytes;
@@ -98,7 +99,7 @@ impl WriteSize {
         if changed_keys > 1 && changed_bytes > WRITE_BYTES_MAX || record_bytes > MAX_BODY { Err(too_many_bytes()) } else { Ok(()) }
     }
 
-    /// For a write that shares its entry with others: its conditions are limited too.
+    /// Checks a write that may share its entry with others. The size of its conditions is then limited too.
     pub(crate) fn check_in_group(&self) -> Result<(), Stop> {
         self.check()?;
         if self.record_bytes - self.changed_bytes > WRITE_BYTES_MAX { Err(too_many_bytes()) } else { Ok(()) }

@@ -1,5 +1,5 @@
-//! The keys of an execution batch: for each, what the store holds and what the commands have done to it. Commands that share a key or a
-//! client form a *group*, and each group becomes one entry.
+//! The keys of an execution batch. Each has a *cell* with its stored state and the changes made to it. Commands that share a key or a
+//! client form a *group*, and each group becomes one log entry.
 
 use crate::keyspace::txn::{Entry, Value};
 use crate::storage::files::record::Operation;
@@ -8,7 +8,7 @@ use smallvec::{SmallVec, smallvec};
 use std::collections::HashMap;
 use std::sync::Arc;
 
-/// Maximum bytes of a record, unless it holds a single command: a read of a value checks the CRC of the whole record.
+/// Maximum size of a record with more than one command. Reading a value verifies the CRC of its whole record.
 pub(crate) const GROUP_BYTES_MAX: usize = 16 << 10;
 
 pub(crate) type Key = Arc<[u8]>;
@@ -16,24 +16,24 @@ pub(crate) type Key = Arc<[u8]>;
 /// A key as the commands of a batch see it.
 #[derive(Debug)]
 pub(crate) struct Cell {
-    /// Empty for an anchor: the cell of a command that needs a confirmation and has used no key.
+    /// Empty for an *anchor*: the cell of a command that used no key, but whose result needs confirmation.
     pub(crate) key: Key,
     /// The version in the store; 0 if the key is absent.
     pub(crate) version: u64,
     /// The stored value is past its TTL, and counts as absent.
     pub(crate) is_expired: bool,
     pub(crate) state: State,
-    /// A command that counts has used it.
+    /// Whether a command that was not rolled back has used it.
     pub(crate) is_used: bool,
-    /// The last run that has used it.
+    /// The number of the last run that used it.
     pub(crate) run: u64,
-    /// Another cell of its group, or its own number.
+    /// Union-find parent: another cell of its group, or its own index.
     group: usize,
-    /// For the cell that represents its group: bytes of the record.
+    /// In the root cell of a group: the size of the group's record.
     group_bytes: usize,
 }
 
-/// What commands have done to a cell. It is restored if a command does not count.
+/// What commands have done to a cell. Restored when a command is rolled back.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct State {
     pub(crate) entry: Option<Entry>,
@@ -42,12 +42,12 @@ pub(crate) struct State {
     pub(crate) is_changed: bool,
     /// A WATCH relies on the key having been absent all the time.
     pub(crate) is_watched_absent: bool,
-    /// A result depends on the leader time or on which keys exist. No condition covers that, so it holds only in its term.
+    /// A result depends on the leader time or on which keys exist. No condition can check that, so the result is valid only in its term.
     pub(crate) is_timed: bool,
 }
 
 impl Cell {
-    /// Whether the entry changes the key. That an expired key is absent may be told only once its removal has committed.
+    /// Whether the entry changes the key. An expired key may be reported as absent only after its removal has committed.
     pub(crate) fn writes(&self) -> bool {
         self.state.is_changed || self.is_expired && self.state.is_read
     }
@@ -72,7 +72,7 @@ impl Cell {
         }
     }
 
-    /// What it adds to a record in this state.
+    /// Returns the bytes that the cell adds to a record in this state.
     pub(crate) fn bytes_in(&self, state: &State) -> usize {
         self.operations_in(state).iter().map(Operation::bytes).sum()
     }
@@ -93,7 +93,7 @@ impl Cells {
         self.numbers.get(key).copied()
     }
 
-    /// Adds the cell of a key with what the store holds, or an anchor.
+    /// Adds the cell of a key with its stored state, or an anchor if the key is empty. Returns its index.
     pub(crate) fn add(&mut self, key: &[u8], stored: Option<Entry>, is_expired: bool) -> usize {
         let (key, number) = (Key::from(key), self.all.len());
         if !key.is_empty() {
@@ -105,7 +105,7 @@ impl Cells {
         number
     }
 
-    /// The number of the cell that represents the group of this one.
+    /// Returns the root cell of the group that contains `cell`.
     pub(crate) fn group(&self, mut cell: usize) -> usize {
         while self.all[cell].group != cell {
             cell = self.all[cell].group;
@@ -118,8 +118,8 @@ impl Cells {
         self.all[self.group(cell)].group_bytes < GROUP_BYTES_MAX
     }
 
-    /// Joins the groups of the cells that a command has `touched`, given with their states before it, and that of its client's `earlier`
-    /// commands. Fails with a shared cell if the record would become too long; a command of any size fits alone.
+    /// Merges the groups of the cells that a command `touched` (given with their previous states) and the group of its client's `earlier`
+    /// commands. Fails with a shared cell if the record would become too long. A command of any size fits into a group of its own.
     pub(crate) fn join(&mut self, touched: &[(usize, State)], earlier: Option<usize>) -> Result<(), usize> {
         let cells = || touched.iter().map(|(cell, _)| *cell).chain(earlier);
         let mut groups: SmallVec<[usize; 4]> = cells().map(|cell| self.group(cell)).collect();

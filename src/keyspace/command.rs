@@ -1,4 +1,4 @@
-//! A row of a command table, and a call of it.
+//! Commands as rows of a command table, and calls of them.
 
 use crate::keyspace::args::Args;
 use crate::keyspace::txn::{Answer, RESERVED, Txn};
@@ -10,27 +10,28 @@ use std::fmt;
 
 /// Where and how a command runs. One with neither `READ` nor `BLIND` runs on the executor.
 pub(crate) mod flags {
-    /// It changes nothing, and can run over a snapshot.
+    /// The command changes nothing, and can run on the snapshot view.
     pub(crate) const READ: u16 = 1;
-    /// A read of its first key alone, with one `Txn::get`. The Raft thread can supply that in log order, so a pipeline need not wait.
+    /// The command reads only its first key, with one `Txn::get`. The Raft thread can look that up in log order, so a pipeline need not
+    /// wait.
     pub(crate) const POINT: u16 = READ | 1 << 1;
-    /// It may have an effect, so it is never sent twice.
+    /// The command may have an effect, so it is never sent twice.
     pub(crate) const WRITE: u16 = 1 << 2;
-    /// A write that may end in `Txn::write` without having read. Then it goes straight to the log, and waits for no script.
+    /// A write that may end in `Txn::write` without reading. It then goes straight to the log, and does not wait for scripts.
     pub(crate) const BLIND: u16 = WRITE | 1 << 3;
-    /// It never follows earlier commands of its pipeline to the executor, but waits for them.
+    /// The command never follows earlier commands of its pipeline to the executor; it waits for them instead.
     pub(crate) const DIRECT: u16 = 1 << 4;
-    /// A read that acts, so it runs only after ReadIndex.
+    /// A read with a side effect, so it runs only after ReadIndex.
     pub(crate) const PUBLISH: u16 = READ | WRITE | DIRECT | 1 << 5;
     /// A read that any node answers from its own state, without ReadIndex.
     pub(crate) const STALE: u16 = READ | DIRECT | 1 << 6;
-    /// Its first argument is a script, or the SHA-1 of one.
+    /// The first argument is a script, or the SHA-1 of one.
     pub(crate) const SCRIPT: u16 = NO_SCRIPT | 1 << 7;
-    /// Scripts cannot call it.
+    /// Scripts cannot call the command.
     pub(crate) const NO_SCRIPT: u16 = 1 << 8;
-    /// It may need many entries, and has a long timeout.
+    /// The command may need many entries, and has a long timeout.
     pub(crate) const LONG: u16 = 1 << 9;
-    /// It checks the client's secret, so it runs without any permission.
+    /// The command checks the client's secret, so it needs no permission.
     pub(crate) const LOGIN: u16 = READ | DIRECT | 1 << 10;
 }
 
@@ -41,21 +42,21 @@ pub(crate) enum Keys {
     First,
     FirstTwo,
     All,
-    /// Every other one: values are between them.
+    /// Every second argument: keys and values alternate.
     Pairs,
-    /// The function visits them. The command checks them by itself.
+    /// This function visits the keys. The command must validate them itself.
     Custom(VisitKeys),
 }
 
 pub(crate) type VisitKeys = fn(&Args<'_>, &mut dyn FnMut(&[u8]));
 
-/// The function of a command. The arguments have its arity, and its keys are within the limits.
+/// The implementation of a command. The arity and the keys have already been validated.
 pub(crate) type Run = for<'a> fn(&mut Txn<'_>, &'a Args<'a>) -> Answer<'a>;
 
 /// A row of a command table.
 pub(crate) struct Command {
     pub(crate) name: &'static str,
-    /// The number of arguments with the name; if negative, at least so many.
+    /// The number of arguments, including the name. A negative number `-n` means at least `n`.
     pub(crate) arity: isize,
     pub(crate) keys: Keys,
     flags: u16,
@@ -75,7 +76,7 @@ impl Command {
         Command { name, arity, keys, flags, run, metric }
     }
 
-    /// With another label than the one that its flags imply.
+    /// Overrides the metric label that the flags imply.
     pub(crate) const fn counted_as(self, metric: Metric) -> Command {
         Command { metric, ..self }
     }
@@ -96,7 +97,7 @@ impl Command {
         args.from(1).step_by(step).take(count).for_each(visit);
     }
 
-    /// Runs it. A bad key is found before the first change.
+    /// Validates the keys and runs the command, so an invalid key is found before the first change.
     pub(crate) fn call<'a>(&self, txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
         match self.keys {
             Keys::Pairs if args.len().is_multiple_of(2) => return Err(wrong_arity(self.name).into()),
@@ -147,7 +148,7 @@ impl Call<'_> {
         self.command.call(txn, &self.args)
     }
 
-    /// Its first argument, which is usually a key.
+    /// Returns the first argument, which is usually a key.
     pub(crate) fn subject(&self) -> &[u8] {
         self.args.get(1).filter(|_| !self.command.has(flags::NO_SCRIPT)).unwrap_or_default()
     }

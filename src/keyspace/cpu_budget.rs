@@ -1,33 +1,33 @@
-//! The time that one computation of a client may take, because meanwhile no other one runs.
+//! The CPU time limit of a transaction or script. It is needed because no other one runs meanwhile.
 
 use rustix::time::{ClockId, clock_gettime};
 use std::time::{Duration, Instant};
 
-/// Processor time for a computation of this thread. Time in which the machine runs other programs hardly counts: it says nothing of the
-/// computation, and a busy machine would refuse harmless ones. Only a computation that waits long for the disk ends by the clock.
+/// A budget of CPU time for the current thread. It measures CPU time because a wall-clock limit would abort harmless work on a busy
+/// machine. A wall-clock limit of ten times the budget stops work that mostly waits for the disk.
 #[derive(Clone, Copy, Debug)]
 pub struct CpuBudget {
-    /// Cheap to compare: before it, the processor time cannot be used up.
+    /// The budget cannot be used up before this instant, which is cheap to check.
     earliest: Instant,
     processor: Duration,
     latest: Instant,
 }
 
 impl CpuBudget {
-    /// Begins now.
+    /// Starts a budget of `limit`.
     pub fn new(limit: Duration) -> CpuBudget {
         let now = Instant::now();
         CpuBudget { earliest: now + limit, processor: processor_time() + limit, latest: now + 10 * limit }
     }
 
-    /// Whether the computation must end.
+    /// Whether the work must stop.
     pub fn is_used_up(&self) -> bool {
         let now = Instant::now();
         now >= self.earliest && (now >= self.latest || processor_time() >= self.processor)
     }
 }
 
-/// What this thread has used so far.
+/// Returns the CPU time that this thread has used.
 fn processor_time() -> Duration {
     let used = clock_gettime(ClockId::ThreadCPUTime);
     Duration::new(used.tv_sec as u64, used.tv_nsec as u32)

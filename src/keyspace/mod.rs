@@ -1,13 +1,13 @@
 //! Transactions over the keys. A command is one function over a [`Txn`](txn::Txn), and runs unchanged over one of three views:
 //!
-//! | view | for | runs on | its reply leaves after |
+//! | view | used for | runs on | the reply is sent after |
 //! |---|---|---|---|
 //! | `snapshot` | reads | the client's thread | ReadIndex |
 //! | `blind` | writes that read nothing | the client's thread, which encodes the record | its entry is applied |
 //! | `overlay` | all else, and everything in MULTI or a script | the executor | its group's entry; ReadIndex if the group wrote nothing |
 //!
-//! `command` is a row of a command table, `args` its arguments, `multi` a queued transaction. `cells` holds the keys of an execution batch,
-//! and `cpu_budget` ends a computation that runs too long.
+//! `command` defines a row of a command table, `args` the arguments of a call, and `multi` a queued transaction. `cells` holds the keys of
+//! an execution batch, and `cpu_budget` limits how long a transaction or script may run.
 
 pub(crate) mod args;
 pub(crate) mod blind;

@@ -24,18 +24,18 @@ impl Queued {
         }
     }
 
-    /// About how much memory it takes.
+    /// Returns its approximate memory usage.
     pub(crate) fn memory(&self) -> usize {
         let reply = if let Queued::Answered(_, reply) = self { reply.len() } else { 0 };
         size_of::<Queued>() + self.args().memory() + reply
     }
 }
 
-/// A watched key. A log index means the same on every node, so a WATCH survives a change of leader.
+/// A watched key. Log indexes are the same on every node, so a WATCH survives a leader change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Watched {
     pub(crate) key: Box<[u8]>,
-    /// The index of the state in which the WATCH began; `None` if that is not known, and the key counts as changed.
+    /// The applied index at which the WATCH began. If it is unknown (`None`), the key counts as changed.
     pub(crate) since: Option<u64>,
 }
 
@@ -44,7 +44,7 @@ pub(crate) struct Watched {
 pub(crate) struct Multi {
     pub(crate) commands: Vec<Queued>,
     pub(crate) watched: Vec<Watched>,
-    /// What it holds of the session share on its client's node.
+    /// Its reservation in the session share, on the client's node.
     pub(crate) _memory: Option<Reservation>,
 }
 

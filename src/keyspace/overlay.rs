@@ -1,5 +1,5 @@
-//! The view of the executor: the store, and over it what the commands of the batch have done so far. Concurrency is optimistic: the
-//! entry of a group takes effect only if every key whose stored state was read still has its version.
+//! The executor's view: the store, overlaid with the changes that the commands of the batch have made so far. It uses optimistic
+//! concurrency: a group's entry takes effect only if every key that was read from the store still has the same version.
 
 use crate::keyspace::blind::{WriteSize, too_many_keys};
 use crate::keyspace::cells::{Cell, Cells, Key, State};
@@ -22,10 +22,10 @@ pub(crate) trait Source {
 
     fn load(&self, stored: &Stored<'_>) -> Result<Vec<u8>, Stop>;
 
-    /// The first keys of clients that begin with `prefix` and come after `after`: at most `limit`, but at least one if there is any.
+    /// Returns the first client keys after `after` that start with `prefix`: at most `limit`, and at least one if any exists.
     fn names(&mut self, prefix: &[u8], after: &[u8], limit: usize) -> Vec<Box<[u8]>>;
 
-    /// How many keys clients have.
+    /// Returns the number of client keys.
     fn count(&mut self) -> u64;
 
     /// Whether an entry after `index` may have removed the key.
@@ -35,19 +35,19 @@ pub(crate) trait Source {
 /// What the commands of a batch run against.
 pub(crate) struct Base<'a> {
     pub(crate) source: &'a mut dyn Source,
-    /// The key, if an entry in flight uses it.
+    /// Returns the key if an entry in flight uses it.
     pub(crate) busy: &'a dyn Fn(&[u8]) -> Option<Key>,
     pub(crate) now: Moment,
-    /// Keys are expired whose TTL ends at this leader time or earlier.
+    /// Keys whose expiry time is at or before this leader time are expired.
     pub(crate) expired_at: u64,
-    /// A group that writes nothing needs no entry.
+    /// Whether ReadIndex is available, so that a group without writes needs no entry.
     pub(crate) can_confirm: bool,
 }
 
 /// A channel, and a message for it.
 pub(crate) type OwnedMessage = (Vec<u8>, Vec<u8>);
 
-/// What a run has done, beside its result.
+/// The effects of a run, besides its result.
 #[derive(Debug, Default)]
 pub(crate) struct Effects {
     /// A cell of its group. Without one, the result depends on no state and needs no confirmation.
@@ -66,7 +66,7 @@ pub(crate) struct Overlay<'a, 'b> {
     /// The cells that this run has used, with their states before it.
     touched: Vec<(usize, State)>,
     anchor: Option<usize>,
-    /// Bytes of the values that it has put and not replaced.
+    /// Bytes of the values that it has written and not overwritten.
     value_bytes: usize,
     message_bytes: usize,
     deliveries: usize,
@@ -80,7 +80,8 @@ impl<'a, 'b> Overlay<'a, 'b> {
         Overlay { cells, base, earlier, touched, anchor: None, value_bytes: 0, message_bytes: 0, deliveries: 0, effects }
     }
 
-    /// Ends the run. Its changes stay only if the result is a reply of the command; [`Stop::KeyBusy`] is returned as the error.
+    /// Finishes the run. Its changes are kept if the command produced a reply, and rolled back otherwise. Fails with the key to wait for if
+    /// the command must run again later.
     pub(crate) fn finish<T>(mut self, result: Result<T, Stop>) -> Result<(Result<T, Stop>, Effects), Key> {
         let result = match result {
             Ok(_) | Err(Stop::Error(_)) => self.check_size().or_else(|stop| self.remove_expired_first().ok_or(stop)).and(result),
@@ -94,7 +95,7 @@ impl<'a, 'b> Overlay<'a, 'b> {
             }
             Err(stop) => {
                 self.undo();
-                // These depend on this node's state, which may be stale. A limit does not.
+                // These errors depend on this node's state, which may be stale, so they need confirmation. An exceeded limit does not.
                 if matches!(stop, Stop::Abort(fault) if matches!(fault.kind, FaultKind::Forbidden | FaultKind::Failed)) {
                     self.anchor();
                 }
@@ -110,8 +111,8 @@ impl<'a, 'b> Overlay<'a, 'b> {
         Ok((result, self.effects))
     }
 
-    /// A run that changes nothing may read more keys than fit into an entry. If it needs one only to remove expired keys, this keeps nothing
-    /// but some of these removals, and the command runs again after them.
+    /// Handles a read-only run that has read more keys than fit into an entry, but needs an entry to remove expired keys. Keeps only some
+    /// of these removals, and has the command run again after them.
     fn remove_expired_first(&mut self) -> Option<()> {
         let cells = self.touched.iter().map(|(number, _)| (*number, &self.cells.all[*number]));
         let expired = cells.filter(|(_, cell)| !self.effects.changes && cell.is_expired && cell.writes() && !cell.state.is_changed);
@@ -123,7 +124,7 @@ impl<'a, 'b> Overlay<'a, 'b> {
         let keys: Vec<Key> = expired.take_while(fits).take(OPERATIONS_MAX).map(|(_, cell)| Arc::clone(&cell.key)).collect();
         keys.first()?;
         self.undo();
-        // The cells count as new to this run again.
+        // Start a new run, so that the cells are recorded as touched again.
         self.cells.runs += 1;
         keys.iter().try_for_each(|key| self.read(key).map(drop)).ok()?;
         self.effects.runs_again = true;
@@ -184,8 +185,8 @@ impl<'a, 'b> Overlay<'a, 'b> {
         &mut self.cells.all[cell].state
     }
 
-    /// The cells of the commands that share an entry with this run so far, and whether their keys exist now. What other groups have
-    /// changed does not count: their entries may still fail.
+    /// Returns the cells of the groups that this run has joined so far, and whether each key exists now. Changes by other groups are
+    /// ignored, because their entries may still fail.
     fn presence(&self) -> impl Iterator<Item = (&Cell, bool)> {
         let cells = self.touched.iter().map(|(cell, _)| *cell).chain(self.earlier);
         let groups: BTreeSet<usize> = cells.map(|cell| self.cells.group(cell)).collect();
@@ -217,7 +218,7 @@ impl View for Overlay<'_, '_> {
     }
 
     fn put(&mut self, key: &[u8], value: Option<(Vec<u8>, u64)>) -> Result<(), Stop> {
-        // A removal is conditional on the stored version, and that of an absent key changes nothing.
+        // A removal is conditional on the stored version. Removing an absent key changes nothing.
         let state = if value.is_some() { &mut self.touch(key)?.state } else { &mut self.read(key)?.state };
         if value.is_none() && state.entry.is_none() {
             return Ok(());

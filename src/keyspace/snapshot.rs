@@ -1,4 +1,5 @@
-//! The view for reads: the applied state, on the client's thread. It takes locations under a short lock; the encoder copies the values.
+//! The view for reads: the applied state, read on the client's thread. It looks up locations under a short lock, and the encoder copies the
+//! values later.
 
 use crate::keyspace::txn::{Entry, Names, Stop, View};
 use crate::replica::event::Looks;
@@ -27,7 +28,7 @@ impl<'a> Snapshot<'a> {
         Snapshot { values, term, supplied, has_looked_up: false }
     }
 
-    /// A second lookup could see a later state than the first.
+    /// Allows only one lookup per command, because a second one could see a later state.
     fn look_up_once(&mut self) -> Result<(), Stop> {
         if std::mem::replace(&mut self.has_looked_up, true) { Err(Stop::NeedsExecutor) } else { Ok(()) }
     }

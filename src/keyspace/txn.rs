@@ -1,4 +1,4 @@
-//! The keys as a command sees them. [`Txn`] checks permissions and limits on each access; a [`View`] does the work.
+//! The keys as a command sees them. [`Txn`] checks permissions and limits on each access, and a [`KeyspaceView`] does the work.
 
 use crate::replica::event::Looks;
 use crate::replica::outcome::Transacted;
@@ -18,19 +18,19 @@ use std::borrow::Cow;
 use std::ops::Range;
 use std::sync::Arc;
 
-/// The refusal of a reserved key.
+/// The error for a reserved key.
 pub(crate) const RESERVED: &str = "keys that begin with the bytes ff 'apexkv' 00 belong to the system; choose another key";
-/// What a record needs beside a value and twice its key: two operations, and the condition for its user's permissions.
+/// The size of a record beyond the value and two copies of the key: two operation headers, and the permission check of its user.
 const RECORD_OVERHEAD: usize = 34 + 128;
 
-/// Why a command ends without a reply of its own making. Commands pass it on with `?`.
+/// Why a command ended without building a reply. Commands propagate it with `?`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Stop {
-    /// The command's reply. It has changed nothing, and a transaction or script goes on.
+    /// An error reply for this command, which has changed nothing. An enclosing transaction or script continues.
     Error(Fault),
-    /// The reply of the whole transaction or script, which has no effect.
+    /// An error reply for the whole transaction or script, which has no effect.
     Abort(Fault),
-    /// An entry in flight uses this key: everything runs again after it.
+    /// An entry in flight uses this key. The transaction runs again after that entry is answered.
     KeyBusy(Arc<[u8]>),
     /// Only the overlay view can do this.
     NeedsExecutor,
@@ -45,7 +45,7 @@ impl<F: Into<Fault>> From<F> for Stop {
 }
 
 impl Stop {
-    /// The abort of a command that exceeds a limit; `what` names the limit.
+    /// Aborts a command that exceeds a limit. `what` names the limit.
     pub(crate) fn beyond_limit(what: impl std::fmt::Display) -> Stop {
         Stop::Abort(format!("{what}; nothing was done").into())
     }
@@ -54,7 +54,7 @@ impl Stop {
 /// What a command returns.
 pub(crate) type Answer<'a> = Result<Reply<'a>, Stop>;
 
-/// A key that exists. Its value is read only when it is needed.
+/// An existing key. Its value is read only on demand.
 #[derive(Clone, Debug)]
 pub(crate) struct Entry {
     /// [`PENDING_VERSION`](crate::service::reply::PENDING_VERSION) if it is not applied yet.
@@ -77,7 +77,7 @@ impl From<Located> for Entry {
 }
 
 impl Entry {
-    /// The length of the value.
+    /// Returns the length of the value.
     pub(crate) fn len(&self) -> usize {
         match &self.value {
             Value::Stored(located) => located.value_bytes as usize,
@@ -85,7 +85,7 @@ impl Entry {
         }
     }
 
-    /// The value as a reply.
+    /// Converts the value into a reply.
     pub(crate) fn reply<'a>(self, key: impl Into<Cow<'a, [u8]>>) -> Reply<'a> {
         let length = self.len() as u32;
         self.reply_range(key, 0..length)
@@ -99,7 +99,7 @@ impl Entry {
     }
 }
 
-/// Operations that take effect together, if all their conditions hold.
+/// Operations that take effect atomically if all their conditions hold.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Write<'a> {
     /// No key is written twice.
@@ -109,10 +109,11 @@ pub(crate) struct Write<'a> {
     pub(crate) reply: WriteReply,
 }
 
-/// Names in byte order, and whether more may follow.
+/// Key names in byte order, and whether more may follow.
 pub(crate) type Names = (Vec<Box<[u8]>>, bool);
 
-/// Where a command runs. See [`Txn`] for the methods. What a view cannot do sends the command to the executor.
+/// The state that a command runs against. The methods are documented on [`Txn`]. Calling one that a view does not implement sends the
+/// command to the executor.
 pub(crate) trait View {
     fn now(&mut self) -> Moment;
 
@@ -159,9 +160,9 @@ pub(crate) struct Txn<'t> {
     view: &'t mut dyn View,
     pub(crate) permissions: &'t Rights,
     pub(crate) shared: &'t Shared,
-    /// The command is a part of a MULTI or a script.
+    /// Whether the command is part of a MULTI or a script.
     pub(crate) is_nested: bool,
-    /// Reserved keys may be used.
+    /// Whether reserved keys may be used.
     pub(crate) is_system: bool,
 }
 
@@ -170,12 +171,12 @@ impl<'t> Txn<'t> {
         Txn { view, permissions, shared, is_nested: false, is_system: false }
     }
 
-    /// The same transaction, for the commands of a MULTI or a script.
+    /// Returns this transaction for the commands of a MULTI or a script.
     pub(crate) fn nested(&mut self) -> Txn<'_> {
         Txn { view: &mut *self.view, is_nested: true, ..*self }
     }
 
-    /// The same transaction with access to the reserved keys, if the client is an admin.
+    /// Returns this transaction with access to the reserved keys. Fails unless the client is an admin.
     pub(crate) fn as_admin(&mut self) -> Result<Txn<'_>, Stop> {
         self.require(Need::Admin)?;
         Ok(Txn { view: &mut *self.view, permissions: &Rights::Root, is_system: true, ..*self })
@@ -189,7 +190,7 @@ impl<'t> Txn<'t> {
         }
     }
 
-    /// The leader time.
+    /// Returns the leader time.
     pub(crate) fn now(&mut self) -> Moment {
         self.view.now()
     }
@@ -199,7 +200,7 @@ impl<'t> Txn<'t> {
         self.view.get(key)
     }
 
-    /// Several keys in one state, and the log index of that state. A read that calls [`Txn::get`] twice could see half a write.
+    /// Reads several keys from one state, and returns the log index of that state. Two calls of [`Txn::get`] could see half of a write.
     pub(crate) fn get_all(&mut self, keys: &[&[u8]]) -> Result<(u64, Vec<Option<Entry>>), Stop> {
         if keys.len() > READ_KEYS_MAX {
             return Err(format!("one command reads at most {READ_KEYS_MAX} keys here: send several; nothing was done").into());
@@ -208,13 +209,13 @@ impl<'t> Txn<'t> {
         self.view.get_all(keys)
     }
 
-    /// Whether a key exists that the client may change. That is no secret, even without the permission to read it.
+    /// Whether a key exists. This needs write permission only: a client that may change a key may also know that it exists.
     pub(crate) fn exists_to_change(&mut self, key: &[u8]) -> Result<bool, Stop> {
         self.require(Need::Write(key))?;
         Ok(self.view.get(key)?.is_some())
     }
 
-    /// A copy of the value of an entry of `key`.
+    /// Returns a copy of the value of `entry`, which belongs to `key`.
     pub(crate) fn value(&self, key: &[u8], entry: &Entry) -> Result<Vec<u8>, Stop> {
         match &entry.value {
             Value::Stored(located) => self.view.load(&Stored { key: key.into(), located: located.clone(), range: 0..located.value_bytes }),
@@ -222,7 +223,7 @@ impl<'t> Txn<'t> {
         }
     }
 
-    /// A reply that needs neither the request nor the store any more.
+    /// Copies the borrowed bytes and stored values of a reply, so that it depends on neither the request nor the store.
     pub(crate) fn detach(&self, reply: Reply<'_>) -> Answer<'static> {
         let mut bytes = 0;
         reply.into_owned(&mut |stored| {
@@ -232,12 +233,12 @@ impl<'t> Txn<'t> {
         })
     }
 
-    /// The longest value that a key may get.
+    /// Returns the maximum length of a value for `key`.
     pub(crate) fn value_bytes_max(&self, key: &[u8]) -> usize {
         (self.shared.limits.value_bytes_max as usize).min(MAX_BODY.saturating_sub(2 * key.len() + RECORD_OVERHEAD))
     }
 
-    /// Sets a key. `expires_at` is a leader time, or 0.
+    /// Sets a key. `expires_at` is a leader time, or 0 for no TTL.
     pub(crate) fn put(&mut self, key: &[u8], value: Vec<u8>, expires_at: u64) -> Result<(), Stop> {
         self.require(Need::Write(key))?;
         self.check_value(key, &value)?;
@@ -246,7 +247,7 @@ impl<'t> Txn<'t> {
 
     fn check_value(&self, key: &[u8], value: &[u8]) -> Result<(), Stop> {
         if value.len() > self.value_bytes_max(key) {
-            return Err(Stop::beyond_limit("a value is longer than this server takes (--max-value-bytes)"));
+            return Err(Stop::beyond_limit("a value is longer than this server allows (--max-value-bytes)"));
         }
         Ok(())
     }
@@ -256,20 +257,21 @@ impl<'t> Txn<'t> {
         self.view.put(key, None)
     }
 
-    /// A command's last step. If the command has read nothing, the write goes straight to the log, and apply decides its conditions.
+    /// Writes as the last step of a command. If the command has read nothing, the write goes straight to the log, and its conditions are
+    /// checked when it is applied.
     pub(crate) fn write(&mut self, operations: &[Operation<'_>], reply: WriteReply) -> Answer<'static> {
         self.require_operations(operations)?;
         self.view.write(Write { operations, counts: false, reply })
     }
 
-    /// As [`Txn::write`], and `reply` learns how many of the keys existed.
+    /// Like [`Txn::write`], but also tells `reply` how many of the keys existed.
     pub(crate) fn write_and_count(&mut self, operations: &[Operation<'_>], reply: WriteReply) -> Answer<'static> {
         self.require_operations(operations)?;
         self.view.write(Write { operations, counts: true, reply })
     }
 
-    /// A write whose reply has the values of keys just before or after it; the caller checks the permissions for these. The command runs
-    /// twice: the first run proposes the entry, and the second one gets its outcome.
+    /// Writes, and reads keys immediately before or after the write. The caller must check the read permissions. The command runs twice:
+    /// the first run proposes the entry, and the second receives its outcome.
     pub(crate) fn write_and_read(&mut self, operations: &[Operation<'_>], looks: Looks) -> Result<Transacted, Stop> {
         self.require_operations(operations)?;
         self.view.write_and_read(operations, looks)
@@ -277,7 +279,7 @@ impl<'t> Txn<'t> {
 
     fn require_operations(&self, operations: &[Operation<'_>]) -> Result<(), Stop> {
         for operation in operations {
-            // A failed condition tells the version. That a deleted key existed is no secret.
+            // A failed condition reveals the version, so it needs read permission. Learning that a deleted key existed does not.
             if !matches!(
                 operation,
                 Operation::Set { .. } | Operation::SetWithLife { .. } | Operation::Delete { .. } | Operation::Remove { .. }
@@ -286,7 +288,7 @@ impl<'t> Txn<'t> {
             }
             let Some(change) = operation.change() else { continue };
             self.require(Need::Write(operation.key()))?;
-            // No parser has seen the arguments that a script makes.
+            // Arguments built by a script have not passed the parser's length check.
             if let (true, Change::Stored { value, .. }) = (self.is_nested, change) {
                 self.check_value(operation.key(), value)?;
             }
@@ -294,14 +296,14 @@ impl<'t> Txn<'t> {
         Ok(())
     }
 
-    /// The first keys after `after` that begin with `prefix`: at most `limit`, and fewer if they are long. They are no condition of the
-    /// transaction: another key may appear before it commits.
+    /// Returns the first keys after `after` that start with `prefix`: at most `limit`, and fewer if they are long. The result is not a
+    /// condition of the transaction, so other keys may appear before it commits.
     pub(crate) fn names(&mut self, prefix: &[u8], after: &[u8], limit: usize) -> Result<Names, Stop> {
         self.require(Need::ReadAll(prefix))?;
         self.view.names(prefix, after, limit)
     }
 
-    /// All keys that begin with `prefix` and pass `filter`; `None` if they are too many for one reply, or once `is_late`.
+    /// Returns all keys that start with `prefix` and pass `filter`. Returns `None` if they do not fit into one reply, or once `is_late`.
     pub(crate) fn all_names(
         &mut self,
         prefix: &[u8],
@@ -312,7 +314,7 @@ impl<'t> Txn<'t> {
         loop {
             let (page, more) = self.names(prefix, &after, READ_KEYS_MAX)?;
             after = page.last().cloned().unwrap_or_default();
-            // In a reply, a name has its length before it and a line end after it.
+            // The 7 bytes estimate the length prefix and line end of a name in the reply.
             all.extend(page.into_iter().filter(|name| filter(name)).inspect(|name| bytes += name.len() + 7));
             if bytes > NAMES_BYTES_MAX || more && is_late() {
                 return Ok(None);
@@ -323,7 +325,7 @@ impl<'t> Txn<'t> {
         }
     }
 
-    /// How many keys there are. The number is no condition of the transaction.
+    /// Returns the number of keys. The result is not a condition of the transaction.
     pub(crate) fn count(&mut self) -> Result<u64, Stop> {
         self.require(Need::User)?;
         self.view.count()
@@ -343,12 +345,12 @@ impl<'t> Txn<'t> {
         self.view.is_unchanged(key, since)
     }
 
-    /// The command has not done all its work: it runs once more after its changes have taken effect, and only the last reply counts.
+    /// Has the command run again after its changes have taken effect. Only the reply of the last run is sent.
     pub(crate) fn run_again(&mut self) -> Result<(), Stop> {
         self.view.run_again()
     }
 
-    /// The store itself, for a client with the permission `need`. Only for commands with the flag `DIRECT`.
+    /// Returns the store itself, if the client has the permission `need`. Only for commands with the flag `DIRECT`.
     pub(crate) fn store(&self, need: Need<'_>) -> Result<&Values, Stop> {
         self.require(need)?;
         self.view.store()

@@ -1,34 +1,34 @@
-//! What replies tell about the cluster.
+//! Cluster information that appears in replies.
 
 use crate::raft::NodeId;
 use crate::service::topology::{NodeHealth, Topology};
 use std::time::Duration;
 
-/// The facts about the cluster that responses contain. Connections' threads and the Raft thread call it: only [`NodeView::leader`] blocks.
+/// Cluster information for replies. Called by connection threads and the Raft thread; only [`NodeView::leader`] may block.
 pub trait NodeView: Send + Sync {
-    /// The address at which clients reach a member, if it is known.
+    /// Returns the client address of a member, if it is known.
     fn client_address(&self, node: NodeId) -> Option<String>;
-    /// The address at which clients reach the leader. Waits up to `limit` until there is a leader, so this is not for the Raft thread.
+    /// Returns the leader's client address. Waits up to `limit` for a leader, so the Raft thread must not call it.
     fn leader(&self, _limit: Duration) -> Option<String> {
         None
     }
-    /// The STATUS object.
+    /// Returns the reply to STATUS, a JSON object.
     fn status_json(&self) -> String;
-    /// What clients learn that have not logged in.
+    /// Returns the reply to STATUS for unauthenticated clients.
     fn status_for_strangers(&self) -> String {
         "{}".to_owned()
     }
-    /// The state of this node, for clients of the Redis protocol.
+    /// Returns this node's state for the Redis commands INFO, ROLE and SENTINEL.
     fn facts(&self) -> Facts {
         Facts::default()
     }
-    /// The mean deadline of the keys that expire, in leader time, if it is known.
+    /// Returns the mean expiry time of the keys with a TTL, in leader time, if it is known.
     #[doc(hidden)]
     fn mean_deadline(&self) -> Option<u64> {
         None
     }
-    /// The health of the members, for the Sentinel port. Its type is private, so other crates can neither call nor override it: their
-    /// views show every member of [`NodeView::facts`] as healthy.
+    /// Returns the health of the members, for the Sentinel port. The return type is private, so other crates can neither call nor override
+    /// this method; their views report every member of [`NodeView::facts`] as healthy.
     #[doc(hidden)]
     #[expect(private_interfaces)]
     fn topology(&self) -> Topology {
@@ -38,38 +38,38 @@ pub trait NodeView: Send + Sync {
     }
 }
 
-/// The state of a node, as far as clients of the Redis protocol ask for it.
+/// A node's state, as reported to Redis clients.
 #[derive(Clone, Debug, Default)]
 pub struct Facts {
-    /// It leads.
+    /// Whether this node is the leader.
     pub leads: bool,
-    /// The address at which clients reach the leader, if it is known.
+    /// The leader's client address, if it is known.
     pub leader: Option<String>,
-    /// The address at which clients reach this node, and those of the others, as far as they are known.
+    /// This node's client address.
     pub own: String,
-    /// See [`Facts::own`].
+    /// The known client addresses of the other members.
     pub others: Vec<String>,
-    /// How many voters the cluster has; 0 until this node has joined it and loaded its data.
+    /// The number of voters; 0 until this node has joined the cluster and loaded its data.
     pub members: usize,
-    /// As leader: the addresses at which clients reach the followers that are online, with the last entry that each is known to match.
+    /// On the leader: the client address and match index of each follower that is online.
     pub followers: Vec<(String, u64)>,
-    /// The last entry that is known to be committed.
+    /// The commit index.
     pub commit: u64,
-    /// How many keys clients have, and how many of the values end.
+    /// The number of client keys, and how many of them have a TTL.
     pub keys: (u64, u64),
     /// Open client connections.
     pub clients: u64,
     /// How long the process has been running.
     pub uptime: Duration,
-    /// 40 hexadecimal digits, other ones for each start of each node.
+    /// The run id: 40 hexadecimal digits, different for each node and each start.
     pub run: String,
 }
 
-/// The setting of a node's Sentinel port.
+/// The configuration of a node's Sentinel port.
 #[derive(Clone, Debug)]
 pub struct SentinelPort {
-    /// Connections that arrive here are for the Sentinel.
+    /// Connections to this TCP port get the Sentinel commands.
     pub port: u16,
-    /// The name of the service, which clients ask for.
+    /// The master name that clients ask for.
     pub name: String,
 }

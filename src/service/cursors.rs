@@ -1,24 +1,24 @@
-//! The cursors of SCAN. Clients want numbers, but a scan continues after a key: this table has the keys. It belongs to the whole port,
-//! because a library may send each SCAN on another connection.
+//! SCAN cursors. Redis clients expect a number, but a scan continues after a key, so this table maps one to the other. All connections
+//! share it, because a client library may send each SCAN on a different connection.
 
 use crate::service::limits::{CURSORS_BYTES_MAX, CURSORS_MAX};
 use parking_lot::Mutex;
 use std::collections::{HashMap, VecDeque};
 
-/// All cursors are below this, because JavaScript has no exact numbers above it.
+/// Upper bound for cursors: JavaScript cannot represent larger integers exactly.
 const LIMIT: u64 = 1 << 53;
 
-/// At its limits, used cursors are evicted first: their scans have newer ones, and only a client that missed a reply asks again. So a busy
-/// scan does not end the slower ones.
+/// The open cursors of a node. When the table is full, cursors that were already used are evicted first: their scans have moved on, and
+/// only a client that missed a reply needs them again. A fast scan therefore does not evict the cursors of slow ones.
 #[derive(Debug, Default)]
 pub(crate) struct Cursors(Mutex<Table>);
 
 #[derive(Debug, Default)]
 struct Table {
     keys: HashMap<u64, Box<[u8]>>,
-    /// All cursors, the oldest first. Some of them are removed already.
+    /// All cursors, oldest first. May contain cursors that were already removed.
     order: VecDeque<u64>,
-    /// The same for those that have been used.
+    /// The cursors that have been used, oldest first.
     used: VecDeque<u64>,
     bytes: usize,
 }
@@ -32,10 +32,10 @@ impl Table {
 }
 
 impl Cursors {
-    /// A cursor after this key.
+    /// Returns a new cursor that continues after `key`.
     pub(crate) fn add(&self, key: &[u8]) -> u64 {
         let (cursor, mut table) = (rand::random_range(1..LIMIT), self.0.lock());
-        // The same number again, by the rarest of chances: the older scan ends with the newer one.
+        // In the unlikely case of a collision, the new cursor replaces the old one.
         table.remove(cursor);
         table.keys.insert(cursor, key.into());
         table.order.push_back(cursor);
@@ -52,7 +52,7 @@ impl Cursors {
         cursor
     }
 
-    /// The key after which a cursor continues; `None` if the cursor is not known any more.
+    /// Returns the key after which `cursor` continues, or `None` if the cursor is unknown or was evicted.
     pub(crate) fn key(&self, cursor: u64) -> Option<Box<[u8]>> {
         let mut table = self.0.lock();
         let key = table.keys.get(&cursor).cloned()?;

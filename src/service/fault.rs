@@ -6,11 +6,11 @@ use std::borrow::Cow;
 /// Why a request failed. Only [`FaultKind::Unknown`] may have had an effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FaultKind {
-    /// The request is malformed, beyond a limit, or does not fit the value.
+    /// The request is malformed, exceeds a limit, or does not apply to the stored value.
     Invalid,
     /// A valid request could not be carried out, for example because a value is corrupt.
     Failed,
-    /// The text begins with an error code of its own: errors of scripts, and those that Redis clients tell apart.
+    /// The text starts with its own error code. Used for script errors and for errors that Redis clients recognize by code.
     Coded,
     Unauthenticated,
     Forbidden,
@@ -27,7 +27,7 @@ pub(crate) enum FaultKind {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Fault {
     pub(crate) kind: FaultKind,
-    /// For the user: cause and remedy.
+    /// The cause and the remedy, for the user.
     pub(crate) text: Cow<'static, str>,
 }
 
@@ -39,10 +39,10 @@ impl Fault {
     );
     pub(crate) const FORBIDDEN: Fault = Fault::constant(
         FaultKind::Forbidden,
-        "this user has no right to do that: `apexkv-client user grant` adds keys; backups, members and users need an admin",
+        "this user lacks the permission: `apexkv-client user grant` gives access to keys; backups, members and users need an admin",
     );
     pub(crate) const WRONG_SECRET: Fault =
-        Fault::constant(FaultKind::WrongSecret, "there is no such user, it is disabled, or its secret is another one");
+        Fault::constant(FaultKind::WrongSecret, "unknown user, disabled user, or wrong secret");
 
     const fn constant(kind: FaultKind, text: &'static str) -> Fault {
         Fault { kind, text: Cow::Borrowed(text) }
@@ -60,12 +60,12 @@ impl Fault {
         Fault::new(FaultKind::Failed, text)
     }
 
-    /// A shortage that outlasted the request's timeout.
+    /// Creates the error for a resource that stayed exhausted until the request timed out.
     pub(crate) fn overload(text: impl Into<Cow<'static, str>>) -> Fault {
         Fault::new(FaultKind::Busy(Cause::Load), text)
     }
 
-    /// Whether only the leadership was missing: the request had no effect, and the next leader may run it.
+    /// Whether the request failed only for lack of a leader. It had no effect, and the next leader may run it.
     pub(crate) fn lacks_leader(&self) -> bool {
         matches!(self.kind, FaultKind::NotLeader | FaultKind::Busy(Cause::Leader))
     }

@@ -1,5 +1,5 @@
-//! The flusher thread sends the responses that clients did not take at once. It sleeps in poll(2) over the sockets of all blocked
-//! connections, sends when a socket can take more, and cuts a client that takes no byte for too long. It never waits for a single client.
+//! The flusher thread sends the replies that did not fit into a client's socket. It polls the sockets of all blocked connections, writes to
+//! those that become writable, and closes clients that read nothing for too long. It never blocks on a single client.
 
 use crate::error::Result;
 use crate::runtime::wake::Wake;
@@ -10,25 +10,25 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::time::{Duration, Instant};
 
-/// A connection whose client has not taken all responses.
+/// A connection with unsent replies.
 pub(crate) trait Blocked: Send + Sync {
-    /// The socket to wait for, if it has one.
+    /// Returns the socket to poll, if there is one.
     fn descriptor(&self) -> Option<BorrowedFd<'_>>;
 
-    /// Sends more, and says whether anything is left. Cuts the connection if the client has taken no byte for `stall`.
+    /// Sends more, and returns whether anything is left. Closes the connection if the client has read nothing for `stall`.
     fn flush(self: Arc<Self>, stall: Duration) -> bool;
 
-    /// Bytes of responses that the client has not taken.
+    /// Returns the number of unsent bytes.
     fn unsent(self: Arc<Self>) -> usize;
 
-    /// Whether the client has not logged in although it must.
+    /// Whether authentication is required and the client has not logged in.
     fn is_unauthenticated(&self) -> bool;
 
-    /// Cuts the connection because too many response bytes wait for all clients.
+    /// Closes the connection because the output memory of the node is exhausted.
     fn evict_for_memory(self: Arc<Self>);
 }
 
-/// The queue in which blocked connections are reported to the flusher thread.
+/// The queue through which blocked connections reach the flusher thread.
 pub(crate) struct Flusher {
     sender: Sender<Arc<dyn Blocked>>,
     arrivals: Receiver<Arc<dyn Blocked>>,
@@ -42,7 +42,7 @@ impl Flusher {
         Ok(Flusher { sender, arrivals, wake: Wake::new()?, stopping: AtomicBool::new(false) })
     }
 
-    /// Takes over a connection with unsent bytes. Never blocks; at most one report for each connection is open at a time.
+    /// Hands over a connection with unsent bytes. Never blocks. A connection must not be handed over again while it is being watched.
     pub(crate) fn watch(&self, connection: Arc<dyn Blocked>) {
         self.sender.send(connection).expect("the flusher holds both ends of its queue");
         self.wake.ring();
@@ -53,11 +53,13 @@ impl Flusher {
         self.wake.ring();
     }
 
-    /// The thread's body. While the output share `is_exhausted`, all reads wait. So whenever that has lasted for a round, the client
-    /// that leaves the most bytes untaken is evicted, and with it all that have not logged in: there may be thousands of them.
+    /// Runs the flusher thread.
+    ///
+    /// All reads wait while the output share is exhausted. So each time that has lasted for a full round, the client with the most unsent
+    /// bytes is evicted. All unauthenticated clients are evicted with it, since there may be thousands of them.
     pub(crate) fn run(&self, stall: Duration, is_exhausted: impl Fn() -> bool) {
-        // Each round tries every blocked socket, even one that poll does not report: poll calls a socket writable only when a good part of
-        // its buffer is free, but a slow client that takes any byte makes progress and must not be cut.
+        // Each round tries every blocked socket, even those that poll did not report. Poll reports a socket as writable only when much of
+        // its buffer is free, but a slow client that reads any byte is making progress and must not be closed.
         let round = (stall / 8).clamp(Duration::from_millis(5), Duration::from_secs(1));
         let mut watched: Vec<Arc<dyn Blocked>> = Vec::new();
         let (mut last_round, mut was_exhausted) = (Instant::now(), false);
@@ -81,11 +83,12 @@ impl Flusher {
                 watched.push(connection);
             }
         }
-        // A report left in the queue would keep the connection alive, and with it the port and this queue: a cycle.
+        // A connection left in the queue would form a reference cycle: connection, port, queue.
         while self.arrivals.try_recv().is_ok() {}
     }
 
-    /// Sleeps until a socket or the bell is ready, or the round is over. Says which sockets of `watched` can take bytes or have failed.
+    /// Sleeps until a socket is ready, the thread is woken, or the round ends. Returns, for each socket, whether it is writable or has
+    /// failed.
     fn poll(&self, watched: &[Arc<dyn Blocked>], round: Duration) -> Vec<bool> {
         let bell = self.wake.descriptor();
         let mut descriptors = vec![PollFd::new(&bell, PollFlags::IN)];
@@ -93,7 +96,7 @@ impl Flusher {
         descriptors.extend(sockets.map(|socket| PollFd::from_borrowed_fd(socket, PollFlags::OUT)));
         let limit = (!watched.is_empty()).then(|| timespec(round));
         if poll(&mut descriptors, limit.as_ref()).is_err() {
-            // Interrupted by a signal, or out of memory: the next round tries all.
+            // Interrupted by a signal, or out of memory. The next round tries all sockets.
             return vec![false; watched.len()];
         }
         if !descriptors[0].revents().is_empty() {
@@ -103,7 +106,7 @@ impl Flusher {
     }
 }
 
-/// A duration in the form that poll(2) takes.
+/// Converts a duration to a timeout for poll(2).
 pub(crate) fn timespec(duration: Duration) -> Timespec {
     Timespec { tv_sec: i64::try_from(duration.as_secs()).unwrap_or(i64::MAX), tv_nsec: i64::from(duration.subsec_nanos()) }
 }

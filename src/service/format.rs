@@ -1,5 +1,5 @@
-//! From replies to bytes. A protocol supplies one function, in a [`Format`]; this file adds what all protocols share: stored values, large
-//! replies in pieces, and the count of statuses. Sends nothing.
+//! Reply encoding. A protocol supplies one encoding function in a [`ReplyFormat`]. This module adds what all protocols share: reading
+//! stored values, streaming large replies in chunks, and counting statuses. It does no network I/O.
 
 use crate::error::Error;
 use crate::runtime::metrics::Metrics;
@@ -12,20 +12,20 @@ use byteorder::{ByteOrder, LE};
 use crc32fast::Hasher;
 use std::collections::VecDeque;
 
-/// Stored values are copied into a reply until it has this many bytes. Further ones are streamed while the client takes them, so a client
-/// that asks for much and takes nothing costs little memory.
+/// Stored values are copied into a reply up to this size. Further values are streamed as the client reads, so a client that requests much
+/// and reads nothing costs little memory.
 const INLINE_BYTES_MAX: usize = 64 << 10;
 
-/// Appends a reply, and returns the status under which it counts. The number is [`Format::tag`].
+/// Appends a reply, and returns its status for the metrics. The `u64` is [`ReplyFormat::tag`].
 pub(crate) type Encode = fn(&mut Output<'_>, u64, &Reply<'_>) -> Status;
 
-/// How to answer one request.
+/// How to encode the reply to one request.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Format {
     pub(crate) encode: Encode,
-    /// What the encoder needs to know of the request: its id, or the protocol version.
+    /// What the encoder needs from the request: its id (native protocol) or the protocol version (RESP).
     pub(crate) tag: u64,
-    /// The reply goes to another node, and an [`Envelope`] precedes it.
+    /// Whether the reply goes to another node, preceded by a [`ReplyEnvelope`].
     pub(crate) enveloped: bool,
 }
 
@@ -34,7 +34,7 @@ impl Format {
         Format { encode, tag, enveloped: false }
     }
 
-    /// The bytes of a reply without stored values.
+    /// Encodes a reply that contains no stored values.
     pub(crate) fn to_bytes(self, reply: &Reply<'_>) -> Vec<u8> {
         let mut encoded = Encoded::default();
         encoded.push(self, reply);
@@ -46,7 +46,7 @@ impl Format {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Summary {
     pub(crate) status: Status,
-    /// See [`Reply::Version`]; 0 for other replies.
+    /// The index of a [`Reply::Version`]; 0 for other replies.
     pub(crate) index: u64,
 }
 
@@ -56,7 +56,7 @@ impl Default for Summary {
     }
 }
 
-/// Precedes a reply between nodes, so that the client's node need not parse it.
+/// The header of a reply on a forwarding link. It saves the client's node from parsing the reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Envelope {
     pub(crate) summary: Summary,
@@ -79,13 +79,13 @@ impl Envelope {
     }
 }
 
-/// Where an encoder writes one reply.
+/// The buffer into which an encoder writes one reply.
 pub(crate) struct Output<'a> {
-    /// Ends with the reply so far, but lacks the streamed values.
+    /// Ends with the reply so far, without its streamed values.
     pub(crate) bytes: &'a mut Vec<u8>,
     start: usize,
     values: Option<&'a Values>,
-    /// With the position in `bytes` at which each belongs.
+    /// The values to stream, each with its offset in `bytes`.
     streamed: Vec<(usize, Checked)>,
     error: Option<Error>,
 }
@@ -103,12 +103,12 @@ impl Output<'_> {
         self.error = self.error.take().or(read.err());
     }
 
-    /// The length of the reply from this position of `bytes` on.
+    /// Returns the length of the reply from `position` on, including streamed values.
     pub(crate) fn length_from(&self, position: usize) -> usize {
         self.bytes.len() - position + self.streamed.iter().map(|(_, value)| value.bytes as usize).sum::<usize>()
     }
 
-    /// Adds the reply from this position of `bytes` on to a CRC.
+    /// Feeds the reply from `position` on into `crc`, including streamed values.
     pub(crate) fn hash_from(&self, mut position: usize, crc: &mut Hasher) {
         for (at, value) in &self.streamed {
             crc.update(&self.bytes[position..*at]);
@@ -119,7 +119,7 @@ impl Output<'_> {
     }
 }
 
-/// How many replies have each status.
+/// The number of replies with each status.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Tally([u32; Status::Denied as usize + 1]);
 
@@ -136,12 +136,12 @@ impl Tally {
     }
 }
 
-/// Consecutive replies as bytes.
+/// Consecutive encoded replies.
 #[derive(Debug, Default)]
 pub(crate) struct Encoded {
     pub(crate) bytes: Vec<u8>,
     pub(crate) tally: Tally,
-    /// Of the last reply.
+    /// The summary of the last reply.
     pub(crate) last: Summary,
 }
 
@@ -151,7 +151,7 @@ impl Encoded {
         self.encode(format, reply, None);
     }
 
-    /// Appends a reply. A large one is only counted, and returned to be streamed.
+    /// Appends a reply that may contain stored values. A large reply is only counted, and is returned for streaming.
     pub(crate) fn push_stored(&mut self, format: Format, reply: &Reply<'_>, values: &Values) -> Option<Streamed> {
         self.encode(format, reply, Some(values))
     }
@@ -201,31 +201,32 @@ impl Encoded {
     }
 }
 
-/// The error for a value that fails its CRC.
+/// Logs a value that failed its CRC check, and returns the error for the client.
 pub(crate) fn unreadable(error: &Error) -> Fault {
     log::error!(target: "read_refused", "a read was refused: {error}");
     Fault::failed(format!("this node cannot read the value: {error}; try another node"))
 }
 
-/// A large reply. All its values were checked before its first byte leaves, and each is checked again before its last byte leaves.
+/// A large reply that is sent in chunks. All its values are verified before the first byte is sent, and each is verified again before its
+/// last byte is sent.
 #[derive(Debug)]
 pub(crate) struct Streamed {
     bytes: Vec<u8>,
     position: usize,
-    /// With the position in `bytes` at which each belongs.
+    /// The remaining values, each with its offset in `bytes`.
     values: VecDeque<(usize, Checked)>,
     /// How much of the first value has been copied, and the CRC of these bytes.
     copied: (u32, Hasher),
 }
 
 impl Streamed {
-    /// About how much memory it holds.
+    /// Returns its approximate memory usage.
     pub(crate) fn memory(&self) -> usize {
         self.bytes.len() + self.values.len() * size_of::<(usize, Checked)>()
     }
 
-    /// Appends the next bytes until `out` has `limit`, and returns whether more follow. Fails if a value has changed since it was checked:
-    /// then `out` must not be sent.
+    /// Fills `out` up to `limit` bytes, and returns whether more follow. Fails if a value has changed since it was verified; `out` must not
+    /// be sent in that case.
     pub(crate) fn next_piece(&mut self, out: &mut Vec<u8>, limit: usize) -> Result<bool, Error> {
         while out.len() < limit {
             match self.values.front() {

@@ -1,11 +1,11 @@
-//! Patterns as Redis has them: `*`, `?`, `[a-z]`, `[^x]` and `\x`. A pattern is a nondeterministic automaton with one bit for each state.
-//! Each byte of a text takes one step for every 64 states.
+//! Redis glob patterns: `*`, `?`, `[a-z]`, `[^x]` and `\x`. A pattern is compiled to a bit-parallel NFA, so matching never backtracks: each
+//! byte of the text costs one step per 64 states.
 
 /// A glob compiled to an NFA: one state per element, plus the accepting state.
 pub(crate) struct Glob {
-    /// An item covers 64 places of the pattern. It holds the places that match each byte, and then the places with a star.
+    /// One item per 64 states: for each byte, the states that it advances; then the states with a `*` loop.
     words: Vec<([u64; 256], u64)>,
-    /// The last place.
+    /// The accepting state.
     end: usize,
 }
 
@@ -31,7 +31,7 @@ impl Glob {
                 }
             };
         }
-        // A pattern may have more bytes than places.
+        // A pattern may have more bytes than states.
         words.truncate(end / 64 + 1);
         Glob { words, end }
     }
@@ -52,8 +52,8 @@ impl Glob {
     }
 }
 
-/// Adds a place to the bytes of a class, which is given without its first bracket. Returns the pattern behind the class. One that is not
-/// closed ends with the pattern.
+/// Adds `state` to every byte of a character class. `class` starts after the opening bracket; an unclosed class extends to the end of the
+/// pattern. Returns the rest of the pattern.
 fn add_class<'a>(class: &'a [u8], matching: &mut [u64; 256], place: u64) -> &'a [u8] {
     let (wanted, mut class) = class.strip_prefix(b"^").map_or((true, class), |rest| (false, rest));
     let behind = loop {
@@ -72,7 +72,7 @@ fn add_class<'a>(class: &'a [u8], matching: &mut [u64; 256], place: u64) -> &'a 
     behind
 }
 
-/// What every matching text begins with.
+/// Returns the literal prefix of a pattern: every matching text starts with it.
 pub(crate) fn literal(pattern: &[u8]) -> &[u8] {
     let end = pattern.iter().position(|byte| matches!(byte, b'*' | b'?' | b'[' | b'\\'));
     &pattern[..end.unwrap_or(pattern.len())]

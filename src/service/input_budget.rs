@@ -1,6 +1,6 @@
-//! The input share of the memory: all receive buffers above [`FREE_BYTES`] share it, so that unfinished frames cannot fill the memory.
-//! When the budget is used up, only the frame that asked first gets more. So one frame always arrives, and the memory in use never exceeds
-//! the budget by more than one frame. This file never touches a socket or a buffer.
+//! The input share of client memory. All receive buffers larger than [`FREE_BYTES`] draw from it, so that incomplete frames cannot exhaust
+//! the node's memory. When the budget is used up, only the oldest frame may grow. One frame therefore always completes, and usage exceeds
+//! the budget by at most one frame. This module only does the accounting.
 
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,14 +8,14 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::thread::Thread;
 use std::time::Instant;
 
-/// A buffer up to this size does not count.
+/// Buffers up to this size are not charged to the budget.
 pub(crate) const FREE_BYTES: usize = 64 << 10;
 
-/// The number of an incomplete frame, in the order in which frames first asked for memory. The oldest frame may exceed the budget, so no
-/// other frame may become older later: both would wait for each other.
+/// Identifies an incomplete frame, in the order in which frames first asked for memory. The oldest frame may exceed the budget, so no frame
+/// may later get a lower id: the two would deadlock.
 pub(crate) type FrameId = u64;
 
-/// The memory of all large receive buffers.
+/// The budget of all large receive buffers.
 #[derive(Debug)]
 pub(crate) struct InputBudget {
     bytes: usize,
@@ -27,10 +27,10 @@ pub(crate) struct InputBudget {
 #[derive(Debug, Default)]
 struct Frames {
     newest: FrameId,
-    /// The incomplete frames that have asked for memory, the oldest first.
+    /// The incomplete frames that have asked for memory, oldest first.
     incomplete: BTreeSet<FrameId>,
     waiting: BTreeMap<FrameId, Waiting>,
-    /// No frame waits any more: the port is stopping.
+    /// Set when the port stops. Nothing waits afterwards.
     closed: bool,
 }
 
@@ -46,7 +46,7 @@ impl InputBudget {
         InputBudget { bytes, used: AtomicUsize::new(0), frames: Mutex::default() }
     }
 
-    /// Whether more than half of the budget is used. Buffers then keep no memory that they can do without.
+    /// Whether more than half of the budget is used. Buffers then release all memory that they do not need.
     pub(crate) fn is_scarce(&self) -> bool {
         self.used.load(Relaxed) > self.bytes / 2
     }
@@ -62,7 +62,7 @@ impl InputBudget {
         fits
     }
 
-    /// Reserves a whole request if it fits, or if no other is there. Never waits, and overtakes nobody who does.
+    /// Reserves memory for a whole request if it fits, or if the budget is unused. Never waits, and fails while any frame is waiting.
     pub(crate) fn try_reserve(&self, bytes: usize) -> bool {
         let frames = self.frames.lock();
         let used = self.used.load(Relaxed);
@@ -73,8 +73,8 @@ impl InputBudget {
         fits
     }
 
-    /// Lets the buffer of a large frame grow from `held` to `wanted` bytes; waits until there is room, or until `deadline`. False if there
-    /// was none in time. `id` gets a number if it has none; the frame counts as incomplete until [`InputBudget::complete`].
+    /// Lets the buffer of a large frame grow from `held` to `wanted` bytes, waiting for memory until `deadline`. Returns false on timeout.
+    /// Assigns `id` if it is `None`; the frame counts as incomplete until [`InputBudget::complete`].
     pub(crate) fn grow(&self, id: &mut Option<FrameId>, held: usize, wanted: usize, deadline: Instant) -> bool {
         let mut frames = self.frames.lock();
         let frame = *id.get_or_insert_with(|| {
@@ -93,14 +93,14 @@ impl InputBudget {
                 return false;
             }
             drop(frames);
-            // An unpark between the lock's release and this call is remembered.
+            // An unpark between the unlock and this call is not lost.
             std::thread::park_timeout(left);
             frames = self.frames.lock();
         }
         true
     }
 
-    /// The frame is complete, or its connection has ended.
+    /// Marks a frame as complete. Also called when its connection closes.
     pub(crate) fn complete(&self, frame: FrameId) {
         let mut frames = self.frames.lock();
         frames.incomplete.remove(&frame);
@@ -113,15 +113,15 @@ impl InputBudget {
         self.serve(&mut frames);
     }
 
-    /// Ends all waits, now and later.
+    /// Fails all current and future waits.
     pub(crate) fn close(&self) {
         let mut frames = self.frames.lock();
         frames.closed = true;
         frames.waiting.values().for_each(|waiting| waiting.thread.unpark());
     }
 
-    /// Gives memory to waiting frames, in the order of their numbers, and stops at the first one without room. The oldest incomplete
-    /// frame needs no room, as long as the others are within the budget.
+    /// Grants memory to waiting frames in id order, and stops at the first that does not fit. The oldest incomplete frame may exceed the
+    /// budget, provided that the others are within it.
     fn serve(&self, frames: &mut Frames) {
         while let Some(first) = frames.waiting.first_entry() {
             let (held, wanted) = (first.get().held, first.get().wanted);

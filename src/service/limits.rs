@@ -1,27 +1,27 @@
-//! Every limit that a client can hit, each with its reason. The table "Limits" of the operations guide repeats them. The native protocol
-//! publishes its own in `apexkv_client::protocol`; the memory that all clients share is in `memory.rs`.
+//! Every limit that a client can hit, each with its reason. `docs/guarantees.md` lists them for users. The limits of the native protocol
+//! are in `apexkv_client::protocol`, and the memory that all clients share is in `memory.rs`.
 
 use crate::storage::files::record::{MAX_BODY, MAX_OPERATIONS};
 use apexkv_client::protocol::{DEFAULT_MAX_KEY, DEFAULT_MAX_VALUE, SCAN_PAGE_BYTES, TXN_ANSWER_BYTES};
 use std::time::Duration;
 
-// One command, transaction or script.
+// Limits for one command, transaction or script.
 
-/// Operations in its log entry: one for each key, and two for a key that is read and then set with a TTL. The format allows 4,096; the
-/// rest is for the permissions of the users whose commands share the entry.
+/// Operations in its log entry: one per key, or two for a key that is read and then set with a TTL. The format allows 4,096; the rest are
+/// for the permission checks of the users whose commands share the entry.
 pub(crate) const OPERATIONS_MAX: usize = 4_000;
 pub(crate) const USERS_PER_ENTRY_MAX: usize = MAX_OPERATIONS - OPERATIONS_MAX;
-/// Bytes of keys and values, if it changes several keys: reading one of the values checks the CRC of all.
+/// Bytes of keys and values, if it changes several keys. Reading one of the values verifies the CRC of the whole record.
 pub(crate) const WRITE_BYTES_MAX: usize = 4 << 20;
 /// Bytes of values that it may hold in memory while it runs.
 pub(crate) const WORKING_BYTES_MAX: usize = 3 * MAX_BODY;
 /// Keys that it may read if it changes nothing.
 pub(crate) const READ_KEYS_MAX: usize = 10_000;
-/// CPU time: no other transaction or script runs meanwhile. A drain waits a little longer than this.
+/// CPU time. No other transaction or script runs meanwhile, and a drain waits slightly longer than this.
 pub(crate) const CPU_TIME_MAX: Duration = Duration::from_millis(500);
 /// Bytes of a reply with several values.
 pub(crate) const REPLY_BYTES_MAX: usize = TXN_ANSWER_BYTES;
-/// Messages that it may publish, their bytes, and the subscribers that several may reach together: the executor delivers them.
+/// Messages that it may publish, their bytes, and (for several messages) their total deliveries, which the executor thread performs.
 pub(crate) const MESSAGES_MAX: usize = 4_000;
 pub(crate) const MESSAGES_BYTES_MAX: usize = WRITE_BYTES_MAX;
 pub(crate) const DELIVERIES_MAX: usize = 10_000;
@@ -41,15 +41,15 @@ pub(crate) const QUEUED_BYTES_MAX: usize = 32 << 20;
 /// Keys that a connection watches, and their bytes if there are several.
 pub(crate) const WATCHED_KEYS_MAX: usize = 2_000;
 pub(crate) const WATCHED_BYTES_MAX: usize = 256 << 10;
-/// What PING and ECHO send back, and a client's name: no permission or budget guards them.
+/// Bytes that PING and ECHO send back, and bytes of a client name. Neither permissions nor a memory budget cover them.
 pub(crate) const ECHO_BYTES_MAX: usize = 16 << 10;
 pub(crate) const CLIENT_NAME_BYTES_MAX: usize = 128;
 
 // KEYS and SCAN.
 
-/// Each byte of a key takes one step for every 64 bytes of the pattern.
+/// Matching costs one step per key byte for every 64 bytes of the pattern.
 pub(crate) const KEY_PATTERN_BYTES_MAX: usize = 1 << 10;
-/// A list of names is in memory as a whole.
+/// Bytes of a list of key names, which is built in memory.
 pub(crate) const NAMES_BYTES_MAX: usize = SCAN_PAGE_BYTES;
 /// Open cursors of a node, and the bytes of their keys. Beyond that, used ones are evicted first, then the oldest.
 pub(crate) const CURSORS_MAX: usize = 16 << 10;
@@ -57,10 +57,10 @@ pub(crate) const CURSORS_BYTES_MAX: usize = 16 << 20;
 
 // Scripts.
 
-/// No timeout holds while a script is compiled, and that time may grow with the square of its length.
+/// Compilation cannot be interrupted, and its time can be quadratic in the length of the script.
 pub(crate) const SCRIPT_BYTES_MAX: usize = 64 << 10;
 pub(crate) const SCRIPT_MEMORY_MAX: usize = 64 << 20;
-/// Values in the result of a script, and their nesting: a table may contain itself.
+/// Values in the result of a script, and their nesting depth. A Lua table may contain itself.
 pub(crate) const SCRIPT_VALUES_MAX: usize = 1 << 18;
 pub(crate) const SCRIPT_DEPTH_MAX: usize = 100;
 /// Scripts that a node caches, and their bytes. The least recently used ones are evicted.
@@ -70,7 +70,7 @@ pub(crate) const CACHED_SCRIPTS_BYTES_MAX: usize = 16 << 20;
 // Subscriptions.
 
 pub(crate) const CHANNEL_BYTES_MAX: usize = 1 << 10;
-/// Each message is compared with all patterns of the cluster.
+/// Each message is matched against all patterns in the cluster.
 pub(crate) const CHANNEL_PATTERN_BYTES_MAX: usize = 128;
 pub(crate) const CHANNEL_PATTERNS_MAX: usize = 4_096;
 /// Bytes of a connection's subscriptions, each counted with [`SUBSCRIPTION_OVERHEAD`].
@@ -78,24 +78,24 @@ pub(crate) const SUBSCRIPTIONS_BYTES_MAX: usize = 4 << 20;
 pub(crate) const SUBSCRIPTION_OVERHEAD: usize = 512;
 /// Subscriptions of a connection to the Sentinel port, which needs no login.
 pub(crate) const SENTINEL_SUBSCRIPTIONS_MAX: usize = 8;
-/// A subscriber that has not taken this many bytes of messages is closed.
+/// A subscriber with this many bytes of unsent messages is closed.
 pub(crate) const UNSENT_MESSAGES_BYTES_MAX: usize = 1 << 20;
 
 // Connections.
 
-/// A Redis client with this many bytes of requests waiting is loading data in bulk. Its commands get `--request-timeout` in place of
-/// `--redis-timeout`: it waits for the whole pipeline, and retries no single command.
+/// A Redis client with this many bytes of pending requests is treated as a bulk loader. Its commands get `--request-timeout` instead of
+/// `--redis-timeout`, because it waits for the whole pipeline and does not retry single commands.
 pub(crate) const BULK_BYTES: usize = 64 << 10;
-/// Replies that wait for a client which sends a whole pipeline before it reads.
+/// Bytes of replies that are buffered for a client that sends its whole pipeline before it reads.
 pub(crate) const PIPELINE_REPLIES_BYTES_MAX: usize = 64 << 20;
-/// Wrong secrets after which a connection is closed.
+/// Failed logins after which a connection is closed.
 pub(crate) const LOGIN_FAILURES_MAX: u32 = 3;
 /// Bytes of a user's record. It is decoded before the client's permissions are checked.
 pub(crate) const USER_RECORD_BYTES_MAX: usize = 256 << 10;
 /// Open backups of a node: each pins files that would otherwise be removed.
 pub(crate) const BACKUPS_MAX: usize = 4;
 
-/// The limits that flags or embedding programs set.
+/// The limits that are set by flags or by an embedding application.
 #[derive(Clone, Debug)]
 pub(crate) struct Limits {
     /// `--max-key-bytes`.
@@ -106,21 +106,22 @@ pub(crate) struct Limits {
     pub(crate) connections_max: usize,
     /// At the connection limit, a client that has been idle for this long may be evicted.
     pub(crate) idle_time: Duration,
-    /// Of a native request that names none: `--request-timeout`.
+    /// `--request-timeout`: the default timeout of native requests.
     pub(crate) request_timeout: Duration,
-    /// `--redis-timeout`. Some libraries give up after a second, and send a write again.
+    /// `--redis-timeout`. The default is below one second, after which some libraries give up and resend a write.
     pub(crate) redis_timeout: Duration,
     /// How long a request may take from its first byte to its last, plus a second for each `frame_bytes_per_second` that have arrived.
     pub(crate) frame_time: Duration,
     pub(crate) frame_bytes_per_second: usize,
-    /// How long an oversized request may take to deliver its id, which the refusal needs.
+    /// How long to wait for the id of an oversized request. The error reply needs it.
     pub(crate) oversized_time: Duration,
-    /// A client that takes no byte of its replies for this long is closed.
+    /// A client that reads none of its replies for this long is closed.
     pub(crate) stall_time: Duration,
-    /// Before a connection is closed for an error, its input is discarded for this long; at most `linger_bytes` if it had no slot.
+    /// Before a connection is closed after an error, its input is discarded for this long. For a connection over the connection limit, at
+    /// most `linger_bytes` are discarded.
     pub(crate) linger_time: Duration,
     pub(crate) linger_bytes: usize,
-    /// A connection is not read while it has this many unsent bytes, open requests, or bytes of open requests.
+    /// Backpressure: a connection is not read while it has this many unsent bytes, open requests, or bytes of open requests.
     pub(crate) unsent_bytes: usize,
     pub(crate) unanswered_requests: usize,
     pub(crate) unanswered_bytes: usize,
@@ -129,7 +130,7 @@ pub(crate) struct Limits {
 }
 
 impl Limits {
-    /// How long a request may take of which `received` bytes have arrived.
+    /// Returns the time allowed for a request of which `received` bytes have arrived.
     pub(crate) fn time_of_frame(&self, received: usize) -> Duration {
         self.frame_time + Duration::from_millis((received * 1000 / self.frame_bytes_per_second) as u64)
     }
@@ -158,7 +159,7 @@ impl Default for Limits {
     }
 }
 
-/// A timeout in milliseconds, at least 1.
+/// Converts a timeout to milliseconds, at least 1.
 pub(crate) fn timeout_ms(timeout: Duration) -> u32 {
     u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX).max(1)
 }

@@ -1,13 +1,14 @@
-//! The node's memory for clients: one total, in four fixed shares.
+//! The node's memory for clients: one total, divided into four fixed shares.
 //!
-//! | share | holds | when it is used up |
+//! | share | holds | when it is exhausted |
 //! |---|---|---|
-//! | input | large requests while they arrive | they wait; the oldest may exceed the share, or partial requests would wait for each other |
-//! | in flight | requests that wait for the Raft thread or the executor | further ones wait |
-//! | output | replies that clients have not taken | reads wait, and the slowest client is evicted |
+//! | input | large requests while they arrive | they wait; the oldest may exceed the share, to avoid a deadlock |
+//! | in flight | requests that wait for the Raft thread or the executor | further requests wait |
+//! | output | unsent replies | reads wait, and the slowest client is evicted |
 //! | session | MULTI, WATCH and subscriptions | the command is refused |
 //!
-//! A request takes input before in flight. The executor, the Raft thread and the readers of forwarding links never wait for a share.
+//! A request acquires input memory before in-flight memory. The executor, the Raft thread and the readers of forwarding links never wait
+//! for a share.
 
 use crate::replica::admission::Admission;
 use crate::service::input_budget::InputBudget;
@@ -37,7 +38,7 @@ impl Memory {
     }
 }
 
-/// A share for which nobody is queued.
+/// A share without a wait queue: a counter and its limit.
 #[derive(Clone, Debug)]
 pub(crate) struct Share {
     limit: usize,
@@ -53,17 +54,17 @@ impl Share {
         self.is_above(1)
     }
 
-    /// Whether more than the `part`th part is used.
+    /// Whether usage exceeds `1 / part` of the limit.
     pub(crate) fn is_above(&self, part: usize) -> bool {
         self.used.load(Relaxed) > self.limit / part
     }
 
-    /// A reservation of no bytes yet.
+    /// Returns an empty reservation.
     pub(crate) fn reservation(&self) -> Reservation {
         Reservation { share: self.clone(), bytes: 0 }
     }
 
-    /// Counts `now` bytes in place of `before`, even beyond the limit.
+    /// Changes a charge from `before` to `now` bytes, even if that exceeds the limit.
     pub(crate) fn replace(&self, before: usize, now: usize) {
         if now != before {
             self.used.fetch_add(now.wrapping_sub(before), Relaxed);
@@ -83,7 +84,7 @@ impl Reservation {
         self.bytes
     }
 
-    /// Adds `bytes` if the share has them.
+    /// Adds `bytes` if they fit into the share, and returns whether they did.
     pub(crate) fn try_grow(&mut self, bytes: usize) -> bool {
         self.resize(self.bytes + bytes);
         let fits = !self.share.is_exhausted();
@@ -93,7 +94,7 @@ impl Reservation {
         fits
     }
 
-    /// Holds `bytes` from now on, even beyond the limit.
+    /// Sets the reservation to `bytes`, even if that exceeds the limit.
     pub(crate) fn resize(&mut self, bytes: usize) {
         self.share.replace(std::mem::replace(&mut self.bytes, bytes), bytes);
     }

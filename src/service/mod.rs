@@ -1,10 +1,10 @@
 //! The types that all layers of the request path share. Nothing here knows a protocol or a command.
 //!
-//! | file | what |
+//! | file | contents |
 //! |---|---|
-//! | `reply`, `fault` | the result of a request, whatever its protocol |
-//! | `format` | how a protocol encodes replies; large replies in pieces |
-//! | `reply_queue`, `slots`, `flusher` | the replies of one client in request order, and their way to its socket |
+//! | `reply`, `fault` | the protocol-independent result of a request |
+//! | `format` | reply encoding; streaming of large replies |
+//! | `reply_queue`, `slots`, `flusher` | a client's replies in request order, and sending them |
 //! | `session`, `users/` | a client, and its permissions |
 //! | `limits`, `memory`, `input_budget` | every limit that a client can hit; the node's memory for clients |
 //! | `values`, `clock`, `cluster`, `topology` | the store, the leader time and the cluster, as requests see them |

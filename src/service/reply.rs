@@ -1,4 +1,4 @@
-//! The result of a request, whatever its protocol.
+//! The protocol-independent result of a request.
 
 use crate::service::fault::Fault;
 use crate::storage::index::state::Located;
@@ -6,13 +6,13 @@ use apexkv_client::protocol::Status;
 use std::borrow::Cow;
 use std::ops::Range;
 
-/// Stands for the log index of a write until its entry is applied.
+/// Placeholder for the log index of a write until its entry is applied.
 pub(crate) const PENDING_VERSION: u64 = u64::MAX;
 
 /// What a command returns. It may borrow from the request.
 #[derive(Clone, Debug)]
 pub(crate) enum Reply<'a> {
-    /// No bytes at all: the protocol sends its own reply later.
+    /// Encodes to nothing. The protocol sends its own reply later.
     Silent,
     Nil,
     NilArray,
@@ -22,24 +22,24 @@ pub(crate) enum Reply<'a> {
     Double(f64),
     Bool(bool),
     Bytes(Cow<'a, [u8]>),
-    /// Text for people.
+    /// Human-readable text.
     Verbatim(String),
     Array(Vec<Reply<'a>>),
     Map(Vec<(Reply<'a>, Reply<'a>)>),
-    /// A message that no request has asked for.
+    /// An out-of-band message, as for a subscriber.
     Push(Vec<Reply<'a>>),
     /// A value that the encoder copies or streams from the store.
     Stored(Stored<'a>),
     /// Success at this log index: the version of a write, or the state in which a WATCH began.
     Version(u64),
-    /// Fields under a status of the command's choice.
+    /// A sequence of fields with a status that the command chooses.
     Tagged(Status, Vec<Reply<'a>>),
     /// Bytes that the client's protocol has encoded already.
     Encoded(Vec<u8>),
     Error(Fault),
 }
 
-/// A part of a value, pinned in the store.
+/// A byte range of a value that is pinned in the store.
 #[derive(Clone, Debug)]
 pub(crate) struct Stored<'a> {
     pub(crate) key: Cow<'a, [u8]>,
@@ -47,19 +47,19 @@ pub(crate) struct Stored<'a> {
     pub(crate) range: Range<u32>,
 }
 
-/// What applying a write has decided.
+/// The result of applying a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Decided {
     Written {
         version: u64,
-        /// How many of its keys existed before, if the write has asked for that.
+        /// How many of its keys existed before. Counted only if the write asked for it.
         existed: usize,
     },
-    /// A condition failed: the number of its operation, and the version of its key.
+    /// A condition failed. Has the index of its operation and the current version of its key.
     Refused { operation: u16, current: u64 },
 }
 
-/// Makes the reply to a write. It runs on whichever thread learns the outcome, so it touches no value.
+/// Builds the reply to a write. It runs on whichever thread learns the outcome, so it must not read values.
 pub(crate) type WriteReply = fn(Decided) -> Reply<'static>;
 
 impl<'a> Reply<'a> {
@@ -69,7 +69,7 @@ impl<'a> Reply<'a> {
         Reply::Simple(Cow::Borrowed(text))
     }
 
-    /// A copy of these bytes.
+    /// Creates a reply with a copy of `bytes`.
     pub(crate) fn bytes(bytes: impl AsRef<[u8]>) -> Reply<'static> {
         Reply::Bytes(bytes.as_ref().to_vec().into())
     }
@@ -78,7 +78,7 @@ impl<'a> Reply<'a> {
         Reply::Int(count as i64)
     }
 
-    /// About how much memory it takes, without stored values.
+    /// Returns its approximate memory usage, not counting stored values.
     pub(crate) fn memory(&self) -> usize {
         let heap = match self {
             Reply::Simple(text) | Reply::Error(Fault { text, .. }) => text.len(),
@@ -92,7 +92,7 @@ impl<'a> Reply<'a> {
         size_of::<Reply<'_>>() + heap
     }
 
-    /// Bytes of its stored values.
+    /// Returns the total length of its stored values.
     pub(crate) fn stored_bytes(&self) -> usize {
         match self {
             Reply::Stored(stored) => stored.range.len(),
@@ -101,7 +101,7 @@ impl<'a> Reply<'a> {
         }
     }
 
-    /// The same reply without borrowed bytes. `load` replaces each stored value.
+    /// Converts to a reply that borrows nothing. `load` reads each stored value.
     pub(crate) fn into_owned<E>(self, load: &mut dyn FnMut(Stored<'a>) -> Result<Vec<u8>, E>) -> Result<Reply<'static>, E> {
         let mut all = |items: Vec<Reply<'a>>| items.into_iter().map(|item| item.into_owned(load)).collect::<Result<Vec<_>, E>>();
         Ok(match self {

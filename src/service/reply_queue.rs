@@ -1,12 +1,12 @@
-//! The replies of one client, shared by all threads that answer it. The thread that completes the oldest open request also sends every
-//! reply that is ready, without waiting. That is measurably faster than waking the client's thread.
+//! The replies of one client, shared by all threads that answer it. The thread that completes the oldest open request also sends all
+//! replies that are ready, without blocking. That is measurably faster than waking the client's thread.
 //!
-//! The Raft thread only *tries* the lock. If another thread holds it, the change goes into a backlog, which the holder checks after it has
-//! released the lock, so no change is left behind. The client's thread does the same with new slots: the lock is held during a send, a send
-//! wakes the client, and its next request may arrive before the send has returned.
+//! The Raft thread only *tries* the lock. If another thread holds it, the change goes into a backlog, which the holder checks after
+//! unlocking, so no change is lost. The client's thread adds new slots in the same way: the lock is held during a send, and the client's
+//! next request may arrive before that send returns.
 //!
-//! The flusher sends what a socket does not take at once. So the client's thread can sleep in a plain blocking receive: one system call
-//! for a request instead of two.
+//! The flusher sends whatever the socket does not accept immediately. The client's thread can therefore sleep in a plain blocking receive,
+//! which costs one system call per request instead of two.
 
 use crate::replica::event::Slot as SlotId;
 use crate::replica::outcome::Outcome;
@@ -26,42 +26,43 @@ use std::thread::Thread;
 use std::time::{Duration, Instant};
 use std::{fmt, io};
 
-/// A client counts as one that sends before it reads if it has taken nothing for this long while more of its requests arrived.
+/// A client that has read nothing for this long while it keeps sending is assumed to send its whole pipeline before it reads.
 const SENDS_FIRST_TIME: Duration = Duration::from_millis(100);
 
-/// Where replies go: a socket, or a forwarded batch. All methods are called under the queue's lock, and never wait.
+/// The destination of replies: a socket, or a forwarded batch. All methods are called under the queue's lock, and must not block.
 pub(crate) trait Sink: Send + Sync {
-    /// Offers bytes. Returns how many it took, and whether any byte has left.
+    /// Writes without blocking. Returns how many bytes were accepted, and whether any byte was actually sent.
     fn offer(&self, bytes: &[u8]) -> io::Result<(usize, bool)>;
 
-    /// How many of the taken bytes it may still hold.
+    /// Returns how many accepted bytes may still be buffered.
     fn buffered(&self) -> usize {
         0
     }
 
-    /// Polled while it takes nothing. Without one, the sink calls [`ReplyQueue::resume`] by itself, and never counts as stalled.
+    /// Returns the descriptor to poll while the sink is blocked. A sink without one must call [`ReplyQueue::resume`], and never counts as
+    /// stalled.
     fn descriptor(&self) -> Option<BorrowedFd<'_>> {
         None
     }
 
-    /// Whether a client that has logged in has sent requests which were not read yet.
+    /// Whether an authenticated client has sent requests that were not read yet.
     fn has_input(&self) -> bool {
         false
     }
 
-    /// Whether the client has not logged in although it must. Such clients are evicted first.
+    /// Whether authentication is required and the client has not logged in. Such clients are evicted first.
     fn is_unauthenticated(&self) -> bool {
         false
     }
 
-    /// Nothing will be offered any more.
+    /// Closes the sink. Nothing is offered afterwards.
     fn close(&self);
 
     /// Called once after [`ReplyQueue::finish`], when no request is in flight and nothing is left to send.
     fn finished(&self) {}
 }
 
-/// What all queues of a node share.
+/// The services that all reply queues of a node share.
 pub(crate) struct Outlet {
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) cluster: Arc<dyn NodeView>,
@@ -77,7 +78,7 @@ pub struct ReplyQueue {
     state: Mutex<State>,
     backlog: Mutex<Vec<Change>>,
     has_backlog: AtomicBool,
-    /// Only the client's thread changes it.
+    /// Written only by the client's thread.
     next_slot: AtomicU64,
     processor: AtomicUsize,
 }
@@ -85,12 +86,12 @@ pub struct ReplyQueue {
 #[derive(Default)]
 struct State {
     slots: Slots,
-    /// While the sink takes nothing: when it last did.
+    /// Set while the sink is blocked: the time of its last progress.
     blocked: Option<Instant>,
-    /// The flusher knows this queue.
+    /// Whether the flusher is watching this queue.
     watched: bool,
     waiter: Option<(Wait, Thread)>,
-    /// Its bytes of the output share.
+    /// The bytes that are charged to the output share.
     reported: usize,
     finishing: bool,
 }
@@ -101,7 +102,7 @@ enum Change {
 }
 
 impl ReplyQueue {
-    /// `id` tells clients apart.
+    /// Creates a queue. `id` identifies the client.
     pub(crate) fn new(id: u64, sink: Arc<dyn Sink>, outlet: Arc<Outlet>) -> ReplyQueue {
         let (state, backlog, has_backlog, next_slot, processor) = Default::default();
         ReplyQueue { id, sink, outlet, state, backlog, has_backlog, next_slot, processor }
@@ -111,7 +112,7 @@ impl ReplyQueue {
         self.id
     }
 
-    /// The processor on which the client's bytes arrived lately, or 0.
+    /// Returns the CPU on which the client's packets last arrived, or 0.
     pub(crate) fn processor(&self) -> usize {
         self.processor.load(Relaxed)
     }
@@ -120,7 +121,7 @@ impl ReplyQueue {
         self.processor.store(processor, Relaxed);
     }
 
-    /// The number that the next pushed slot gets.
+    /// Returns the id that the next pushed slot will get.
     pub(crate) fn next_slot(&self) -> SlotId {
         self.next_slot.load(Relaxed)
     }
@@ -128,7 +129,7 @@ impl ReplyQueue {
     /// Answers some slots, in any order; each slot exactly once. Never blocks, so the Raft thread may call it.
     ///
     /// # Panics
-    /// When a slot is not open, or its outcome is of the wrong kind: a bug of the caller.
+    /// If a slot is not open, or its outcome is of the wrong kind.
     pub fn complete(self: &Arc<Self>, outcomes: impl IntoIterator<Item = (SlotId, Outcome)>) {
         match self.state.try_lock() {
             Some(mut state) => {
@@ -141,7 +142,7 @@ impl ReplyQueue {
         self.pump();
     }
 
-    /// Answers slots of the executor, each with the version that it wrote.
+    /// Answers slots with replies from the executor, each with the version that its command wrote.
     pub(crate) fn executed(self: &Arc<Self>, replies: impl IntoIterator<Item = (SlotId, Reply<'static>, Option<u64>)>) {
         let (now, metrics) = (Instant::now(), &self.outlet.metrics);
         let cost =
@@ -149,8 +150,8 @@ impl ReplyQueue {
         self.outlet.memory.in_flight.release(cost);
     }
 
-    /// Adds slots before their requests are submitted, and looks at all slots then; `None` if another thread holds the lock. Only for the
-    /// client's thread.
+    /// Adds slots, before their requests are submitted, and then calls `inspect`. If another thread holds the lock, the slots go to the
+    /// backlog and `None` is returned. Only for the client's thread.
     pub(crate) fn push<T>(self: &Arc<Self>, slots: impl IntoIterator<Item = Slot>, look: impl FnOnce(&Slots) -> T) -> Option<T> {
         let mut next = self.next_slot();
         let slots = slots.into_iter().inspect(|_| next += 1);
@@ -160,7 +161,7 @@ impl ReplyQueue {
                 state.slots.push(slots);
                 state.slots.sends_first = state.slots.sends_first && self.may_send_first();
                 if state.slots.sends_first && state.blocked.is_some() {
-                    // The time in which the client must take something begins when it has sent everything.
+                    // The stall timeout starts only when the client has finished sending.
                     state.blocked = Some(Instant::now());
                 }
                 self.settle(&mut state);
@@ -183,23 +184,23 @@ impl ReplyQueue {
         self.push([Slot::Ready(Box::new(encoded))], |_| ());
     }
 
-    /// Adds a slot that the caller will fill. Only for the client's thread.
+    /// Adds a slot that the caller will fill, and returns its id. Only for the client's thread.
     pub(crate) fn push_owed(self: &Arc<Self>) -> SlotId {
         self.push([Slot::Owed], |_| ());
         self.next_slot() - 1
     }
 
-    /// Queues a message for a subscriber, and closes one that has left too many untaken. Returns whether it is still open.
+    /// Queues a message for a subscriber, or evicts the subscriber if too many are unsent. Returns whether it is still open.
     pub(crate) fn push_message(self: &Arc<Self>, message: &[u8]) -> bool {
         let is_scarce = self.outlet.memory.output.is_above(2);
         let (was_open, fits) = self.with(|slots| (!slots.is_closed(), !slots.is_closed() && slots.push_message(message, is_scarce)));
         if was_open && !fits {
-            self.evict(format_args!("a subscriber has not taken its messages"));
+            self.evict(format_args!("the subscriber does not read its messages fast enough"));
         }
         fits
     }
 
-    /// Calls `change` under the lock, and sends what has become ready. Not for the Raft thread, because this waits for the lock.
+    /// Calls `change` under the lock, and sends what has become ready. Blocks on the lock, so the Raft thread must not call it.
     pub(crate) fn with<T>(self: &Arc<Self>, change: impl FnOnce(&mut Slots) -> T) -> T {
         self.with_state(|state| change(&mut state.slots))
     }
@@ -218,7 +219,7 @@ impl ReplyQueue {
     pub(crate) fn wait(self: &Arc<Self>, wait: Wait) -> Result<(), Closed> {
         loop {
             let (done, is_blocked) = self.with_state(|state| {
-                // Any wait may depend on the client: the executor runs no command of one that leaves its replies untaken.
+                // Any wait may depend on the client reading: the executor runs no commands of a client with many unsent replies.
                 let takes_nothing = state.blocked.is_some_and(|since| since.elapsed() >= SENDS_FIRST_TIME);
                 let sends_first = state.slots.sends_first || takes_nothing && self.sink.has_input();
                 state.slots.sends_first = sends_first && self.may_send_first();
@@ -229,7 +230,7 @@ impl ReplyQueue {
             if let Some(result) = done {
                 return result;
             }
-            // An unpark between the lock's release and this call is remembered, so no wake-up is lost.
+            // An unpark between the unlock and this call is not lost.
             if is_blocked { std::thread::park_timeout(SENDS_FIRST_TIME) } else { std::thread::park() }
         }
     }
@@ -250,12 +251,12 @@ impl ReplyQueue {
         !self.outlet.memory.output.is_above(4)
     }
 
-    /// The sink may take more.
+    /// Resumes sending after the sink has become writable.
     pub(crate) fn resume(self: &Arc<Self>) {
         self.with_state(|state| self.send(state));
     }
 
-    /// No slot will be added any more; see [`Sink::finished`].
+    /// Declares that no more slots will be added. See [`ReplySink::finished`].
     pub(crate) fn finish(self: &Arc<Self>) {
         self.with_state(|state| state.finishing = true);
     }
@@ -265,9 +266,9 @@ impl ReplyQueue {
         self.with_state(|state| self.close_locked(state));
     }
 
-    /// Closes a client for a reason that the operator should know.
+    /// Closes the client, and logs and counts the eviction.
     pub(crate) fn evict(self: &Arc<Self>, reason: fmt::Arguments<'_>) {
-        log::info!(target: "client_cut", "{self:?}: cut, {reason}");
+        log::info!(target: "client_cut", "{self:?}: closed, {reason}");
         self.outlet.metrics.connections_cut.increment();
         self.close();
     }
@@ -342,12 +343,12 @@ impl ReplyQueue {
         let before = state.blocked;
         state.blocked = self.has_unsent(state).then(|| before.filter(|_| !has_left).unwrap_or_else(Instant::now));
         if before.is_none() && state.blocked.is_some() {
-            // From now on the client's thread must look whether the client sends before it reads.
+            // From now on the client's thread must check whether the client sends before it reads.
             state.waiter.iter().for_each(|(_, thread)| thread.unpark());
         }
     }
 
-    /// After a change: sends ready replies unless the sink is blocked, and wakes the client's thread if its wait is over.
+    /// Runs after each change: sends ready replies unless the sink is blocked, and wakes the client's thread if its wait is over.
     fn settle(self: &Arc<Self>, state: &mut State) {
         state.slots.advance();
         if state.blocked.is_none() {
@@ -373,7 +374,7 @@ impl ReplyQueue {
     }
 }
 
-/// The client is gone, or was evicted.
+/// The client has disconnected or was evicted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Closed;
 
@@ -389,7 +390,7 @@ impl Blocked for ReplyQueue {
             state.blocked
         });
         if blocked.is_some_and(|since| since.elapsed() >= stall) && self.sink.descriptor().is_some() {
-            self.evict(format_args!("it took no byte of its responses for {stall:?}"));
+            self.evict(format_args!("the client read none of its replies for {stall:?}"));
         }
         blocked.is_some()
     }
@@ -404,7 +405,7 @@ impl Blocked for ReplyQueue {
 
     fn evict_for_memory(self: Arc<Self>) {
         let unsent = Arc::clone(&self).unsent();
-        self.evict(format_args!("its client left {unsent} bytes untaken while the memory for the responses to all clients was full"));
+        self.evict(format_args!("the client had {unsent} bytes of unread replies while the node's reply memory was exhausted"));
     }
 }
 

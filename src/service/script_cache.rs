@@ -1,4 +1,4 @@
-//! Scripts, and those that clients may call by their SHA-1 alone.
+//! Lua scripts, and the cache from which EVALSHA takes them.
 
 use crate::service::limits::{CACHED_SCRIPTS_BYTES_MAX, CACHED_SCRIPTS_MAX};
 use parking_lot::Mutex;
@@ -6,27 +6,27 @@ use sha1::{Digest, Sha1};
 use std::collections::HashMap;
 use std::sync::Arc;
 
-/// A script.
+/// A Lua script.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Script {
-    /// The text that clients send.
+    /// The source code.
     pub text: Vec<u8>,
     /// The SHA-1 of the text in hexadecimal digits.
     pub sha: String,
 }
 
 impl Script {
-    /// A script with this text.
+    /// Creates a script from its source code.
     pub fn new(text: &[u8]) -> Script {
         Script { text: text.to_vec(), sha: sha1hex(text) }
     }
 
-    /// A script of which only the SHA-1 is known.
+    /// Creates a placeholder for a script of which only the SHA-1 is known.
     pub fn named(sha: &[u8]) -> Script {
         Script { text: Vec::new(), sha: String::from_utf8_lossy(sha).into_owned() }
     }
 
-    /// Whether its first line, `#!lua flags=no-writes`, forbids writes. The error is for the client.
+    /// Whether the shebang line (`#!lua flags=no-writes`) forbids writes. Fails with an error for the client if that line is invalid.
     pub fn only_reads(&self) -> Result<bool, String> {
         let first = String::from_utf8_lossy(self.text.split(|byte| *byte == b'\n').next().unwrap_or_default());
         let Some(first) = first.strip_prefix("#!") else { return Ok(false) };
@@ -50,26 +50,26 @@ impl Script {
     }
 }
 
-/// The SHA-1 of some bytes in hexadecimal digits.
+/// Returns the SHA-1 of `bytes` in hexadecimal digits.
 pub fn sha1hex(bytes: &[u8]) -> String {
     Sha1::digest(bytes).iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// An LRU cache of the scripts that this node has seen. They are not in the log: each node keeps those of its own clients, so they survive a
-/// change of leader as the connections do.
+/// An LRU cache of scripts. Scripts are not in the log. Each node caches those of its own clients, so they survive a leader change just as
+/// the connections do.
 #[derive(Debug, Default)]
 pub struct ScriptCache(Mutex<Entries>);
 
 #[derive(Debug, Default)]
 struct Entries {
-    /// With the number of their last use.
+    /// By SHA-1, each with the value of `uses` at its last use.
     scripts: HashMap<String, (Arc<Script>, u64)>,
     uses: u64,
     bytes: usize,
 }
 
 impl ScriptCache {
-    /// Keeps a script.
+    /// Adds a script, and evicts the least recently used ones if the cache is full.
     pub fn add(&self, script: &Arc<Script>) {
         let mut entries = self.0.lock();
         let Entries { scripts, uses, bytes } = &mut *entries;
@@ -84,7 +84,7 @@ impl ScriptCache {
         }
     }
 
-    /// The script with this SHA-1.
+    /// Returns the script with this SHA-1.
     pub fn get(&self, sha: &str) -> Option<Arc<Script>> {
         let mut entries = self.0.lock();
         entries.uses += 1;
@@ -95,13 +95,13 @@ impl ScriptCache {
         })
     }
 
-    /// Forgets a script that does not compile.
+    /// Removes a script, for example one that does not compile.
     pub(crate) fn remove(&self, sha: &str) {
         let mut entries = self.0.lock();
         entries.bytes -= entries.scripts.remove(sha).map_or(0, |(script, _)| script.text.len());
     }
 
-    /// Forgets all scripts.
+    /// Removes all scripts.
     pub fn clear(&self) {
         *self.0.lock() = Entries::default();
     }

@@ -1,4 +1,4 @@
-//! A client, and what commands share beside the keys.
+//! A client's session, and the state that commands share besides the keys.
 
 use crate::service::clock::PublishedTime;
 use crate::service::cursors::Cursors;
@@ -10,7 +10,7 @@ use crate::service::users::caller::Caller;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-/// A client, whatever its protocol. It lives on the client's node; the leader makes a temporary one for each forwarded batch.
+/// The protocol-independent state of a connected client.
 #[derive(Clone)]
 pub(crate) struct Session {
     pub(crate) caller: Arc<Caller>,

@@ -1,5 +1,5 @@
-//! The replies of one client in request order: those still owed, those ready after an unanswered request, and the bytes that the sink has
-//! not taken yet. Plain data; `reply_queue.rs` adds the lock and the sink.
+//! The replies of one client in request order: pending ones, ready ones that wait for an earlier request, and unsent bytes. This is plain
+//! data; `reply_queue.rs` adds the lock and the sink.
 
 use crate::replica::event::Slot as SlotId;
 use crate::replica::outcome::Outcome;
@@ -16,85 +16,85 @@ use std::time::Instant;
 
 /// A larger buffer is freed once it has been sent.
 const KEEP_BYTES: usize = 256 << 10;
-/// Sent bytes before unsent ones are dropped once there are this many.
+/// The buffer is compacted once it starts with this many sent bytes.
 const COMPACT_BYTES: usize = 64 << 10;
 
-/// The memory of a waiting request beside its bytes. So the limits on bytes in flight also bound the number of requests.
+/// The memory charged for a pending request in addition to its bytes. With it, the limits on bytes also bound the number of requests.
 pub(crate) const REQUEST_OVERHEAD: usize = 128;
 
 /// A request that another thread answers.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Pending {
-    /// Its bytes of the in-flight share, released by the answer.
+    /// The bytes charged to the in-flight share until the request is answered.
     pub(crate) cost: u32,
     pub(crate) arrived: Instant,
     /// For the log of slow requests.
     pub(crate) key: KeyStart,
 }
 
-/// Replies to reads that may leave once ReadIndex has confirmed the leadership.
+/// Replies to reads. They are held back until ReadIndex has confirmed leadership.
 #[derive(Debug, Default)]
 pub(crate) struct Unconfirmed {
     pub(crate) replies: Encoded,
-    /// One for each read: without the confirmation, each gets an error instead.
+    /// One per read, to encode an error instead if the confirmation fails.
     pub(crate) formats: SmallVec<[Format; 2]>,
 }
 
-/// One request, or several consecutive ones.
+/// The position of one request, or of several consecutive ones, in the reply order.
 #[derive(Debug)]
 pub(crate) enum Slot {
-    /// The Raft thread answers.
+    /// A write that the Raft thread answers.
     Write(Pending, Format, WriteReply),
-    /// The executor answers.
+    /// A command that the executor answers.
     Executed(Pending, Format),
-    /// The Raft thread confirms.
+    /// Reads that wait for the Raft thread's confirmation.
     Reads(Pending, Box<Unconfirmed>),
-    /// The Raft thread's outcome goes to the request's thread, which then owes the reply.
+    /// The Raft thread's outcome is passed to the request's thread, which then fills the slot.
     Awaited {
         cost: u32,
     },
-    /// See [`Slots::fill`].
+    /// Waits for [`ReplySlots::fill`].
     Owed,
     Ready(Box<Encoded>),
 }
 
-/// A condition for which the request's thread sleeps.
+/// A condition for which the request's thread can wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Wait {
-    /// The Raft thread and the executor have answered all but reads.
+    /// The Raft thread and the executor have answered all slots except `Reads`.
     Writes,
     /// All slots before this one have their replies.
     Front(SlotId),
-    /// Less than each of these: unsent bytes, open slots, and their cost.
+    /// Unsent bytes, open slots and their cost are all below these limits.
     Capacity { unsent: usize, slots: usize, cost: usize },
-    /// Fewer bytes than this wait for the sink. Replies after an open slot do not count: they cannot leave.
+    /// Fewer than this many bytes are ready to send. Replies after an open slot do not count, because they cannot be sent yet.
     Taken(usize),
-    /// Everything is answered, and the sink has taken it.
+    /// All requests are answered, and the sink has accepted all replies.
     Drained,
 }
 
 /// The output side of one client.
 #[derive(Debug, Default)]
 pub(crate) struct Slots {
-    /// The number of the first open slot, or of the next one.
+    /// The id of the first open slot, or of the next slot if none is open.
     first: SlotId,
     open: VecDeque<Slot>,
-    /// Replies in order; the sink has taken the bytes before `sent`.
+    /// Replies in order. The sink has accepted the bytes before `sent`.
     buffer: Encoded,
     sent: usize,
     /// Bytes of replies and messages that wait for an earlier slot.
     held: usize,
-    /// Each message leaves when all slots before its number are answered, so never within a reply.
+    /// Pub/sub messages. Each is sent once all slots before its id are answered, so never in the middle of a reply.
     messages: VecDeque<(SlotId, Vec<u8>)>,
-    /// Bytes of all messages since the client had taken everything.
+    /// Upper bound for the bytes of unsent messages.
     message_bytes: usize,
-    /// Open slots of the kinds that [`Wait::Writes`] waits for.
+    /// The number of open slots that [`Wait::Writes`] waits for.
     writes: usize,
     cost: usize,
     outcomes: Vec<(SlotId, Outcome)>,
     /// The last write whose entry was applied.
     last_applied: Option<SlotId>,
-    /// The client sends a whole pipeline before it reads, so more replies may wait for it.
+    /// Whether the client sends a whole pipeline before it reads. More replies are then buffered for it.
     pub(crate) sends_first: bool,
     closed: bool,
 }
@@ -118,13 +118,13 @@ impl Slots {
         }
     }
 
-    /// Takes a slot out; it is owed until it is filled.
+    /// Takes a slot out, and leaves `Reserved` in its place.
     fn take(&mut self, id: SlotId) -> Slot {
         let slot = id.checked_sub(self.first).and_then(|at| self.open.get_mut(at as usize));
         std::mem::replace(slot.unwrap_or_else(|| panic!("slot {id} is answered and is not open")), Slot::Owed)
     }
 
-    /// Takes an answer of the Raft thread, and returns the cost that the request had.
+    /// Handles an outcome from the Raft thread. Returns the cost of the request, for the caller to release.
     pub(crate) fn decide(&mut self, id: SlotId, outcome: Outcome, now: Instant, cluster: &dyn NodeView, metrics: &Metrics) -> usize {
         let cost = match self.take(id) {
             Slot::Write(pending, format, reply) => {
@@ -164,7 +164,7 @@ impl Slots {
         cost
     }
 
-    /// Takes an answer of the executor, and returns the cost that the request had.
+    /// Handles a reply from the executor. Returns the cost of the request, for the caller to release.
     pub(crate) fn executed(&mut self, id: SlotId, reply: &Reply<'_>, version: Option<u64>, now: Instant, metrics: &Metrics) -> usize {
         let Slot::Executed(pending, format) = self.take(id) else { panic!("slot {id} does not wait for the executor") };
         let failure = match reply {
@@ -190,9 +190,9 @@ impl Slots {
         self.fill(id, encoded);
     }
 
-    /// Completes a slot that is owed.
+    /// Completes a reserved slot.
     pub(crate) fn fill(&mut self, id: SlotId, replies: Encoded) {
-        assert!(matches!(self.take(id), Slot::Owed), "slot {id} is filled and was not owed");
+        assert!(matches!(self.take(id), Slot::Owed), "slot {id} is filled and was not reserved");
         if id == self.first {
             self.append(replies);
             return self.pop();
@@ -201,7 +201,7 @@ impl Slots {
         self.open[(id - self.first) as usize] = Slot::Ready(Box::new(replies));
     }
 
-    /// Takes the next bytes of the first slot, which stays owed.
+    /// Appends part of the replies of the first slot, which stays reserved.
     pub(crate) fn fill_part(&mut self, id: SlotId, part: Encoded) {
         assert!(id == self.first && matches!(self.open.front(), Some(Slot::Owed)), "slot {id} is filled in part at {}", self.first);
         self.append(part);
@@ -213,7 +213,7 @@ impl Slots {
         }
     }
 
-    /// The first slot is complete.
+    /// Removes the first slot, which is complete.
     fn pop(&mut self) {
         self.open.pop_front();
         self.first += 1;
@@ -236,8 +236,8 @@ impl Slots {
         }
     }
 
-    /// Queues a message for a subscriber. False if the subscriber has left too many untaken: far fewer if memory `is_scarce`. Only messages
-    /// count, because a client may take its time with a large reply.
+    /// Queues a message for a subscriber. Returns false if too many are unsent; the limit is much lower while memory `is_scarce`. Only
+    /// messages count, because a client may take its time to read a large reply.
     pub(crate) fn push_message(&mut self, message: &[u8], is_scarce: bool) -> bool {
         let unsent = self.unsent();
         let limit = if is_scarce { UNSENT_MESSAGES_BYTES_MAX / 16 } else { UNSENT_MESSAGES_BYTES_MAX + message.len() };
@@ -250,13 +250,13 @@ impl Slots {
         true
     }
 
-    /// The bytes for the sink. Their replies count as sent from now on.
+    /// Returns the bytes for the sink, and adds their replies to the metrics.
     pub(crate) fn sendable(&mut self, metrics: &Metrics) -> &[u8] {
         self.buffer.tally.report(metrics);
         &self.buffer.bytes[self.sent..]
     }
 
-    /// The sink has taken `count` bytes.
+    /// Records that the sink has accepted `count` bytes.
     pub(crate) fn mark_sent(&mut self, count: usize) {
         self.sent += count;
         let bytes = &mut self.buffer.bytes;
@@ -275,17 +275,17 @@ impl Slots {
         self.sent < self.buffer.bytes.len()
     }
 
-    /// Bytes that the sink has not taken, also those after an open slot.
+    /// Returns the bytes that the sink has not accepted, including those after an open slot.
     pub(crate) fn unsent(&self) -> usize {
         self.buffer.bytes.len() - self.sent + self.held
     }
 
-    /// The number of the first open slot: it rises while the client gets replies.
+    /// Returns the id of the first open slot. It increases as requests are answered.
     pub(crate) fn front(&self) -> SlotId {
         self.first
     }
 
-    /// The cost of the requests in flight.
+    /// Returns the cost of the requests in flight.
     pub(crate) fn cost(&self) -> usize {
         self.cost
     }
@@ -295,7 +295,7 @@ impl Slots {
         self.open.is_empty()
     }
 
-    /// The outcome of the last reply before the first open slot.
+    /// Returns the summary of the last reply before the first open slot.
     pub(crate) fn last(&self) -> Summary {
         self.buffer.last
     }
@@ -305,14 +305,14 @@ impl Slots {
         self.last_applied >= Some(id)
     }
 
-    /// Takes the outcomes of the awaited slots, in their order.
+    /// Takes the outcomes of the `Awaited` slots, in slot order.
     pub(crate) fn take_outcomes(&mut self) -> Vec<(SlotId, Outcome)> {
         let mut outcomes = std::mem::take(&mut self.outcomes);
         outcomes.sort_unstable_by_key(|(id, _)| *id);
         outcomes
     }
 
-    /// Sends nothing from now on. Open slots stay, because they will still be answered.
+    /// Discards all current and future output. Open slots stay, because they will still be answered.
     pub(crate) fn close(&mut self) {
         (self.closed, self.buffer.bytes, self.sent) = (true, Vec::new(), 0);
     }
@@ -350,7 +350,7 @@ impl Pending {
         slow::answered(took, || slow::Request { kind, key: self.key, arrived: self.arrived, failure, version });
     }
 
-    /// Counts reads that were answered together.
+    /// Records the latency of `count` reads that were answered together.
     pub(crate) fn record_reads(&self, now: Instant, count: usize, failure: Option<&'static str>, metrics: &Metrics) {
         let took = now.saturating_duration_since(self.arrived);
         if failure.is_none() {
@@ -361,7 +361,7 @@ impl Pending {
     }
 }
 
-/// What apply has decided; `None` if the write did not get there.
+/// Returns the result of applying a write, or `None` if it was not applied.
 fn decided(outcome: &Outcome) -> Option<Decided> {
     match *outcome {
         Outcome::Written { version } => Some(Decided::Written { version, existed: 0 }),
@@ -374,7 +374,7 @@ fn decided(outcome: &Outcome) -> Option<Decided> {
     }
 }
 
-/// The error for a request that the Raft thread did not carry out. Unless the request `writes`, its outcome is never unknown.
+/// Returns the error for a request that the Raft thread did not carry out. The outcome can be unknown only if the request `writes`.
 pub(crate) fn fault(outcome: &Outcome, writes: bool, cluster: &dyn NodeView) -> Fault {
     match outcome {
         Outcome::NotLeader { leader } => {
@@ -383,6 +383,6 @@ pub(crate) fn fault(outcome: &Outcome, writes: bool, cluster: &dyn NodeView) -> 
         Outcome::Unknown(text) if writes => Fault::new(FaultKind::Unknown, *text),
         Outcome::Unknown(text) => Fault::overload(*text),
         Outcome::Busy(busy) => Fault::new(FaultKind::Busy(busy.cause), busy.to_string()),
-        other => panic!("{other:?} is no answer to this request"),
+        other => panic!("{other:?} is not a valid outcome for this request"),
     }
 }

@@ -1,17 +1,17 @@
-//! The members of the cluster and their health, as far as Sentinel clients ask for it.
+//! The members of the cluster and their health, for the Sentinel port.
 
 use std::time::Duration;
 
-/// A member that was not heard for this long is down.
+/// A member that has been silent for this long is reported as down.
 pub(crate) const DOWN_AFTER: Duration = Duration::from_secs(3);
 
 /// The cluster as one node sees it.
 #[derive(Debug, Default)]
 pub(crate) struct Topology {
     pub(crate) term: u64,
-    /// No node leads, whichever leader this node remembers.
+    /// The cluster has no leader, even if this node still remembers one.
     pub(crate) is_leaderless: bool,
-    /// How long this node has known the present leader.
+    /// How long this node has known the current leader.
     pub(crate) leader_age: Duration,
     /// The members whose client address is known, this node included.
     pub(crate) nodes: Vec<NodeHealth>,
@@ -20,7 +20,7 @@ pub(crate) struct Topology {
 /// One member.
 #[derive(Clone, Debug)]
 pub(crate) struct NodeHealth {
-    /// Where clients reach it.
+    /// Its client address.
     pub(crate) address: String,
     pub(crate) is_voter: bool,
     /// Its link to this node is open.
@@ -29,14 +29,14 @@ pub(crate) struct NodeHealth {
     pub(crate) is_down: bool,
     /// It follows a leader, and has caught up since its start.
     pub(crate) is_replicating: bool,
-    /// Time since it was last heard.
+    /// The time since its last message.
     pub(crate) silence: Duration,
     /// Its applied index.
     pub(crate) offset: u64,
 }
 
 impl NodeHealth {
-    /// A voter of which nothing bad is known.
+    /// Returns a healthy voter with this address.
     pub(crate) fn healthy(address: &str) -> NodeHealth {
         let (address, silence) = (address.to_owned(), Duration::ZERO);
         NodeHealth { address, is_voter: true, is_connected: true, is_down: false, is_replicating: true, silence, offset: 0 }

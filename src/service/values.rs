@@ -1,4 +1,4 @@
-//! The store as requests read it. Corruption that a read meets is reported, and never served.
+//! Read access to the store for requests. Corrupt values are reported, and never served.
 
 use crate::error::{OnDamage, Result};
 use crate::service::clock::PublishedTime;
@@ -7,7 +7,7 @@ use crate::storage::index::store::{Checked, Store};
 use std::ops::Range;
 use std::sync::Arc;
 
-/// The store as requests read it.
+/// Read access to the store for requests.
 #[derive(Clone)]
 #[non_exhaustive]
 pub struct Values {
@@ -15,12 +15,12 @@ pub struct Values {
     pub store: Arc<Store>,
     /// The leader time, by which keys expire.
     pub time: Arc<PublishedTime>,
-    /// Called for every value that differs from what was written.
+    /// Called for every corrupt value.
     pub on_damage: OnDamage,
 }
 
 impl Values {
-    /// Puts the parts together.
+    /// Creates the handle.
     pub fn new(store: Arc<Store>, time: Arc<PublishedTime>, on_damage: OnDamage) -> Values {
         Values { store, time, on_damage }
     }
@@ -30,7 +30,7 @@ impl Values {
         self.store.read_part(key, located, range, out).inspect_err(|error| (self.on_damage)(error))
     }
 
-    /// Verifies a value, of which a range is to be copied later.
+    /// Verifies the CRC of a value, so that `range` can be copied later.
     pub(crate) fn check(&self, key: &[u8], located: &Located, range: Range<u32>) -> Result<Checked> {
         self.store.check_part(key, located, range).inspect_err(|error| (self.on_damage)(error))
     }

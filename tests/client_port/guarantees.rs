@@ -1,4 +1,4 @@
-//! Guarantees for Redis clients that only a certain order of events puts to the test: atomic reads, WATCH, expiry, and late messages.
+//! Guarantees for Redis clients that need a specific order of events to test: atomic reads, WATCH, expiry, and late messages.
 
 use super::harness::*;
 use super::redis::{command, server};
@@ -37,7 +37,7 @@ fn commits(client: &mut Client) -> bool {
 fn mget_never_sees_half_an_mset() {
     let (server, is_done) = (server(), AtomicBool::new(false));
     let (mut reader, mut writer) = (server.connect(), server.connect());
-    // The keys between the two give a write the time to come between their lookups.
+    // The many keys in between give a write time to land between the first and the last lookup.
     let mget = command(&format!("MGET first{} last", " absent".repeat(2_000)));
     assert_eq!(writer.redis("MSET first 0 last 0"), r"+OK\r\n");
     let torn = std::thread::scope(|scope| {
@@ -85,7 +85,7 @@ fn a_direct_write_waits_for_the_commands_of_its_client_in_the_executor() {
     server.mode(Mode::Hold);
     other.queue_bytes(&command("INCR n")).flush();
     server.next_batch();
-    // INCR waits for its key, and SET is too large to follow it to the executor.
+    // INCR waits for its key, and SET is too large to piggyback on it.
     client.queue_bytes(&["INCR n", &format!("SET n {}", "x".repeat(5_000))].map(command).concat()).flush();
     eventually("SET has arrived", || server.metrics.requests_set.get() == 1);
     // Enough time for a SET that does not wait to reach the log.
@@ -99,7 +99,7 @@ fn a_direct_write_waits_for_the_commands_of_its_client_in_the_executor() {
 #[test]
 fn a_long_run_of_plain_writes_leaves_the_executor() {
     let server = server();
-    // The executor is never done when the next commands are dispatched.
+    // The executor is always still busy when the next commands are dispatched.
     server.mode(Mode::Slow(Duration::from_millis(100)));
     let (mut client, lines) = (server.connect(), [vec!["INCR n"], vec!["SET k v"; 3_000]].concat());
     assert_eq!(pipeline(&mut client, &lines), format!(":1\r\n{}", "+OK\r\n".repeat(3_000)));
@@ -159,7 +159,7 @@ fn a_key_that_is_watched_again_counts_once_and_from_its_first_watch() {
     assert!(!commits(&mut client));
 }
 
-/// If the removal were lost with its leader, the next one might serve the key again: its clock may be behind.
+/// If the removal were lost in a failover, the next leader might serve the key again, because its leader time may be behind.
 #[test]
 fn an_expired_key_is_absent_only_once_its_removal_has_committed() {
     let server = server();
@@ -203,7 +203,7 @@ fn a_script_cannot_store_more_than_the_longest_value() {
     assert_eq!(pipeline(&mut client, &["EVAL redis.call('SET','k',string.rep('x',1024)) 0", "STRLEN k"]), "$-1\r\n:1024\r\n");
 }
 
-/// A script releases a lock and tells those who wait. They must hear of it, even if its own client no longer waits.
+/// A script releases a lock and notifies the waiters. They must get the message even if the script's own client has timed out.
 #[test]
 fn a_transaction_that_commits_after_its_timeout_still_publishes() {
     for (end, expected) in [(Mode::Prompt, "late"), (Mode::Refuse(Outcome::NotLeader { leader: None }), "next")] {
@@ -218,7 +218,7 @@ fn a_transaction_that_commits_after_its_timeout_still_publishes() {
         let reply = client.redis("EXEC");
         assert!(reply.starts_with("-UNKNOWN "), "{reply}");
         assert_eq!(server.next_batch().deadline_ms, u32::MAX, "the executor waits for the outcome");
-        // This entry follows the first one's answer, because it has the same key.
+        // This command has the same key, so it runs only after the first entry is answered.
         server.mode(end);
         client.redis("INCR k");
         server.next_batch();

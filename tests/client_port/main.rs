@@ -1,25 +1,25 @@
-//! The client port from outside: real sockets in front, a scripted Raft thread behind. Needs no cluster and no disk.
+//! Black-box tests of the client port, with real sockets and a scripted Raft thread. They need no cluster and no real disk.
 //!
-//! | file | what |
+//! | file | contents |
 //! |---|---|
-//! | `certificates` | an authority, a node and a user |
-//! | `harness` | the scripted Raft thread and a client that speaks raw frames |
-//! | `commands` | each command's answers, plain and extended |
+//! | `certificates` | a CA, a node and a user |
+//! | `harness` | the scripted Raft thread, and a client that sends raw frames |
+//! | `commands` | the replies of each native command, plain and extended |
 //! | `early` | reads that are looked up before they are confirmed |
 //! | `engine` | the log and the store behind the Raft thread |
 //! | `order` | pipelining, outcomes out of order, what reads see |
-//! | `bad_input` | frames that break the rules, in every way |
-//! | `transactions` | together or not at all, answers from their place in the order |
-//! | `updates` | values that are computed from values, reads of old data |
+//! | `bad_input` | invalid frames of every kind |
+//! | `transactions` | atomicity of TXN, and its position in a pipeline |
+//! | `updates` | read-modify-write commands, and stale reads |
 //! | `redis` | the Redis protocol; `redis-7.0.15.txt` and `lua-7.0.15.txt` have the recorded replies |
-//! | `publish` | publish and subscribe |
-//! | `relay` | nodes that pass the commands of Redis clients on to the leader |
-//! | `sentinel` | the port that tells Redis libraries who leads |
-//! | `redis_programs` | transactions and scripts of Redis clients |
-//! | `guarantees` | atomic reads, WATCH, expiry and late messages, in the order of events that tests them |
+//! | `publish` | pub/sub |
+//! | `relay` | followers that relay the commands of Redis clients to the leader |
+//! | `sentinel` | the Sentinel port |
+//! | `redis_transactions` | transactions and scripts of Redis clients |
+//! | `guarantees` | atomic reads, WATCH, expiry and late messages, each under the order of events that tests it |
 //! | `tls` | handshakes and certificates |
-//! | `users` | each command against each right, logins, revocation |
-//! | `limits` | caps, time limits, clients that misbehave, stopping |
+//! | `users` | each command against each permission, logins, revocation |
+//! | `limits` | limits, timeouts, misbehaving clients, shutdown |
 
 mod bad_input;
 mod certificates;

@@ -35,7 +35,7 @@ fn five_hundred_pipelined_pairs_on_one_key_in_one_go() {
 }
 
 #[test]
-fn five_hundred_pipelined_pairs_on_one_key_in_odd_pieces() {
+fn five_hundred_pipelined_pairs_on_one_key_in_odd_chunks() {
     five_hundred_pairs(&Server::start(), 37);
 }
 
@@ -88,7 +88,7 @@ fn random_pipelines_answer_like_a_map() {
                 }
             }
             client.flush();
-            // Reads alone, right behind the others.
+            // Separate reads, right after the others.
             for key in 0..random.random_range(0..4) {
                 client.queue(Get, &[key], b"").flush();
                 let value = model.get(&key).cloned();
@@ -157,7 +157,7 @@ fn writes_are_pipelined_while_earlier_ones_wait() {
     for _ in 0..10 {
         version(&client.receive());
     }
-    assert_eq!(client.receive(), ok(b"last"), "in its order behind the writes");
+    assert_eq!(client.receive(), ok(b"last"), "in order, after the writes");
 }
 
 #[test]
@@ -214,7 +214,7 @@ fn a_half_closed_socket_still_gets_its_answers() {
     client.expect_end();
 }
 
-/// The Raft thread and the connection's own thread change the output at the same time. An answer that got lost would stop all later ones.
+/// The Raft thread and the connection's thread update the reply queue concurrently. A lost reply would block all later ones.
 #[test]
 fn no_answer_is_lost_when_two_threads_answer() {
     let server = Server::start();
@@ -262,7 +262,7 @@ fn many_connections_at_once() {
 
 once_more_with_tls!(
     five_hundred_pipelined_pairs_on_one_key_in_one_go,
-    five_hundred_pipelined_pairs_on_one_key_in_odd_pieces,
+    five_hundred_pipelined_pairs_on_one_key_in_odd_chunks,
     random_pipelines_answer_like_a_map,
     writes_are_pipelined_while_earlier_ones_wait,
     requests_that_arrive_byte_by_byte_are_answered,

@@ -1,4 +1,4 @@
-//! Publish and subscribe, at the node that leads and through one that does not.
+//! Pub/sub, on the leader and through a follower.
 
 use super::harness::*;
 use super::redis::{command, server};
@@ -21,7 +21,7 @@ impl Client {
     }
 }
 
-/// Calls `test` with a client of a node that leads, and with one of a node that does not.
+/// Runs `test` with clients of the leader, and again with clients of a follower.
 fn at_both(test: impl Fn(&Server, &dyn Fn() -> Client)) {
     let leader = server();
     test(&leader, &|| leader.connect());
@@ -63,7 +63,7 @@ fn a_subscriber_of_version_3_may_send_everything() {
     });
 }
 
-/// Locks are often released by a script that tells those who wait.
+/// Locks are often released by a script that notifies the waiters.
 #[test]
 fn scripts_and_transactions_send_messages() {
     at_both(|_, connect| {
@@ -80,7 +80,7 @@ fn scripts_and_transactions_send_messages() {
     });
 }
 
-/// A client that hears of a change finds it.
+/// A subscriber that is notified of a change must be able to read it.
 #[test]
 fn a_message_leaves_when_earlier_writes_of_its_sender_are_done() {
     let server = server();
@@ -111,7 +111,7 @@ fn subscribers_are_closed_when_another_node_leads() {
     }
     let new = server();
     follower.follow(Some(new.address));
-    // A paused leader closes nothing: the follower ends its client's connection by itself.
+    // A paused leader closes nothing, so the follower must close its client's connection itself.
     for client in clients.iter_mut().rev() {
         client.expect_end();
         old.serve_in(2);
@@ -153,7 +153,7 @@ fn a_subscription_changes_nothing_for_watched_keys() {
     });
 }
 
-/// Libraries clean a connection with it.
+/// Libraries send UNSUBSCRIBE to clean up a connection.
 #[test]
 fn who_ends_no_subscription_keeps_a_connection_that_outlives_the_leader() {
     let (old, new, follower) = (server(), server(), Server::start());

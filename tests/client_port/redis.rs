@@ -8,7 +8,7 @@ use apexkv_client::protocol::Command::{Get, Set};
 use std::io::{Read, Write};
 use std::time::{Duration, Instant};
 
-/// Sent behind each command: its reply shows that all of the command's own reply has arrived.
+/// Sent after a command. Its reply shows that the command's own reply has arrived completely.
 const MARK: &[u8] = b"*2\r\n$4\r\nECHO\r\n$9\r\n--mark--\n\r\n";
 const MARKED: &[u8] = b"$9\r\n--mark--\n\r\n";
 
@@ -29,7 +29,7 @@ fn bytes(text: &str) -> Vec<u8> {
     found
 }
 
-/// The words of a line, some of them in quotes. `lua SCRIPT` is EVAL without keys, with `\N` for a line break.
+/// Encodes a line of arguments, which may be quoted. `lua SCRIPT` is EVAL without keys, with `\N` for a line break.
 pub(crate) fn command(line: &str) -> Vec<u8> {
     if let Some(script) = line.strip_prefix("lua ") {
         return array(&[b"EVAL", script.replace("\\N", "\n").as_bytes(), b"0"]);
@@ -48,14 +48,14 @@ pub(crate) fn command(line: &str) -> Vec<u8> {
 }
 
 impl Client {
-    /// Sends a command and returns its reply. Within a transaction, too, where a mark would be queued.
+    /// Sends a command and returns its reply. It uses no `MARK`, so it also works in a transaction.
     pub(crate) fn ask(&mut self, request: &[u8]) -> Vec<u8> {
         self.queue_bytes(request).flush();
         let mut reply = Vec::new();
         loop {
             let mut some = [0; 4096];
             let received = self.read(&mut some).expect("a reply");
-            assert!(received > 0, "the connection ended behind {} bytes", reply.len());
+            assert!(received > 0, "the connection closed after {} bytes", reply.len());
             reply.extend_from_slice(&some[..received]);
             if let Some(end) = reply_end(&reply) {
                 assert_eq!(end, reply.len(), "there are more replies than one: {}", reply.escape_ascii());
@@ -64,7 +64,7 @@ impl Client {
         }
     }
 
-    /// Sends bytes and returns the replies: all until the connection ends, if it `ends`.
+    /// Sends bytes and returns the replies. If `ends`, reads until the connection is closed.
     pub(crate) fn exchange(&mut self, request: &[u8], ends: bool) -> Vec<u8> {
         self.queue_bytes(request).queue_bytes(if ends { b"" } else { MARK }).flush();
         let mut replies = Vec::new();
@@ -75,20 +75,20 @@ impl Client {
         while !replies.ends_with(MARKED) {
             let mut some = [0; 4096];
             let received = self.read(&mut some).expect("a reply");
-            assert!(received > 0, "the connection ended behind {} bytes", replies.len());
+            assert!(received > 0, "the connection closed after {} bytes", replies.len());
             replies.extend_from_slice(&some[..received]);
         }
         replies.truncate(replies.len() - MARKED.len());
         replies
     }
 
-    /// The reply to a command, for reading.
+    /// Sends a command line, and returns its reply as escaped text.
     pub(crate) fn redis(&mut self, line: &str) -> String {
         self.ask(&command(line)).escape_ascii().to_string()
     }
 }
 
-/// A server with a leader time.
+/// Starts a server that leads and has a leader time.
 pub(crate) fn server() -> Server {
     let server = Server::start();
     server.time.publish(1, 1_000, Instant::now());
@@ -163,7 +163,7 @@ fn a_command_that_is_missing_names_the_reason_or_the_remedy() {
     assert!(client.redis(&format!("DEL{keys}")).contains("it may use 4000"));
 }
 
-/// Libraries read a reply only when they have sent the whole command.
+/// Libraries read a reply only after they have sent the whole command.
 #[test]
 fn a_value_over_the_limit_is_read_to_its_end_and_refused_with_the_limit() {
     let server = Server::with(ClientLimits { value_bytes_max: 1 << 20, ..ClientLimits::default() });
@@ -231,7 +231,7 @@ fn a_long_run_of_plain_commands_returns_to_the_direct_path() {
     assert!(entries > 1_500, "{entries}");
 }
 
-/// Else a full disk would refuse it.
+/// Otherwise a full disk would make the read fail.
 #[test]
 fn a_read_that_shares_a_refused_entry_runs_again_without_one() {
     let server = server();
@@ -337,13 +337,13 @@ fn each_outcome_has_its_own_error() {
         for line in ["SET k v", "GETSET k v", "INCR k", "MSET a 1 b 2"].iter().chain(reads) {
             let found = client.redis(line);
             assert!(found.starts_with(error), "{line}: {found} instead of {error}");
-            // Libraries send a whole pipeline again for these, and what was done would count twice.
+            // Libraries resend a whole pipeline on these codes, which would run its successful commands twice.
             let repeated = ["LOADING", "TRYAGAIN", "NOREPLICAS", "READONLY", "CLUSTERDOWN", "MASTERDOWN", "MOVED", "ASK"];
             assert!(!repeated.iter().any(|code| found[1..].starts_with(code)), "{found}");
         }
     }
     server.mode(Mode::Prompt);
-    assert_eq!(client.redis("GET k"), r"$-1\r\n", "the connection goes on");
+    assert_eq!(client.redis("GET k"), r"$-1\r\n", "the connection stays open");
 }
 
 #[test]
@@ -380,12 +380,12 @@ fn a_write_that_cannot_read_its_reply_has_no_effect() {
     assert_eq!(client.redis("DEL job"), r":1\r\n");
 }
 
-/// The replies to a pipeline whose first command is answered after its timeout, when the Raft thread goes on in `mode`; and how many batches
-/// have reached that thread.
+/// Stalls the first command of a pipeline beyond its timeout, and then lets the Raft thread continue in `mode`. Returns the replies, and
+/// how many batches reached that thread.
 fn replies_after_a_stall(mode: Mode) -> (Vec<String>, u64) {
     let server = server();
     server.mode(Mode::Hold);
-    // Each change between the two paths is a batch of its own, and waits for the one before.
+    // Each switch between the two paths starts a new batch, which waits for the previous one.
     let sent: Vec<u8> = ["SET a 1", "INCR n", "DBSIZE", "SET a 2"].iter().flat_map(|line| command(line)).collect();
     let mut client = server.connect();
     client.queue_bytes(&sent).flush();

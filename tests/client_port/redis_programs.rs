@@ -1,4 +1,4 @@
-//! Transactions and scripts of Redis clients: what libraries rely on beyond single replies, and what a script cannot do.
+//! Transactions and scripts of Redis clients: what libraries rely on beyond single replies, and the limits of the Lua sandbox.
 
 use super::harness::*;
 use super::redis::{command, server};
@@ -156,7 +156,7 @@ fn a_script_that_takes_too_long_leaves_nothing_and_cannot_go_on() {
         "while true do xpcall(function() error('x') end, function() while true do end end) end",
         "while true do pcall(error, setmetatable({}, {__index = function() while true do end end})) end",
         "while true do pcall(redis.call, 'nosuch') end",
-        // Where the end of its time finds this one, the C stack is full.
+        // This one hits the time limit while the C stack is full.
         "local f f = function() while true do pcall(f) end end f()",
     ];
     for script in endless {
@@ -164,7 +164,7 @@ fn a_script_that_takes_too_long_leaves_nothing_and_cannot_go_on() {
         assert!(found.starts_with("-ERR script stopped after 500 ms; nothing was written"), "{script}: {found}");
         assert_eq!(client.redis("EXISTS k"), r":0\r\n");
     }
-    // On a slow machine the time may be over first.
+    // On a slow machine the time limit may be hit first.
     eventually("memory ends a script", || {
         client.eval("local s = 'x' while true do s = s .. s end", &[], &[]).starts_with("-ERR not enough memory")
     });
@@ -173,7 +173,7 @@ fn a_script_that_takes_too_long_leaves_nothing_and_cannot_go_on() {
 
 const FULL: &str = r"-ERR not enough memory; nothing was written\r\n";
 
-/// No time limit holds within a function of Lua's library, and all other commands wait.
+/// The time limit is not checked inside Lua's library functions, and all other commands wait meanwhile.
 #[test]
 fn no_function_of_the_library_takes_long() {
     let server = patient_server();
@@ -187,7 +187,7 @@ fn no_function_of_the_library_takes_long() {
             level, call = above, table.foreach
         end
         table.foreach(level[1], call)";
-    // Without any memory, the time limit cannot be checked.
+    // When memory is exhausted, the time limit cannot be checked.
     let full = "local t, k, pcall, set, sub = {}, 0, pcall, redis.setresp, string.sub for i = 1, 20000 do t[i] = false end
         local function add(n) k = k + 1 t[k] = sub(s, 1, n) .. k end
         local function spin() while true do end end
@@ -307,6 +307,6 @@ fn who_leaves_a_large_result_untaken_gives_way_to_all_others() {
     let (mut slow, mut client) = (server.connect(), server.connect());
     let script = b"local s = string.rep('x', 1048576) local t = {} for i = 1, 40 do t[i] = s end return t";
     slow.queue_bytes(&array(&[b"EVAL", script, b"0"])).flush();
-    eventually("the client is cut", || server.metrics.connections_cut.get() > 0);
+    eventually("the client is evicted", || server.metrics.connections_cut.get() > 0);
     eventually("others are served", || client.redis("INCR n") == r":1\r\n");
 }

@@ -1,4 +1,4 @@
-//! Redis clients of a node that does not lead: their commands go to the leader, and each is answered whatever happens to it.
+//! Redis clients of a follower that uses the legacy relay. Every command gets a reply, whatever happens to the leader.
 
 use super::harness::*;
 use super::redis::{command, server};
@@ -9,19 +9,19 @@ use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener};
 use std::time::{Duration, Instant};
 
-/// A node that takes `leader` for the leader.
+/// Starts a node that follows `leader`.
 fn follower_of(leader: &Server) -> Server {
     let follower = Server::start();
     follower.follow(Some(leader.address));
     follower
 }
 
-/// A server with another time limit for commands.
+/// Starts a server with this command timeout.
 fn with_timeout(redis_timeout: Duration) -> Server {
     Server::with(ClientLimits { redis_timeout, ..ClientLimits::default() })
 }
 
-/// The replies to a command and to those before it.
+/// Sends a command, and returns its reply together with all outstanding ones.
 fn replies(client: &mut Client, line: &str) -> String {
     client.exchange(&command(line), false).escape_ascii().to_string()
 }
@@ -127,7 +127,7 @@ fn a_command_waits_for_a_leader_until_its_timeout() {
     assert_eq!(replies(&mut client, "INCR n"), r":1\r\n:2\r\n");
 }
 
-/// The first leader is paused, and another one is elected: nothing breaks the connection to the first.
+/// The first leader is paused and another is elected, so the connection to the first stays open.
 #[test]
 fn a_write_without_an_answer_is_not_sent_again_and_a_read_is() {
     let (old, new) = (server(), server());
@@ -135,7 +135,7 @@ fn a_write_without_an_answer_is_not_sent_again_and_a_read_is() {
     for (commands, expected) in [
         (&["INCR n"][..], &["-UNKNOWN "][..]),
         (&["GET n"], &["$-1"]),
-        // What stands in front of the write would see it.
+        // A read before the write could see it if it were resent.
         (&["GET n", "SET n 1 NX", "GET n"], &["-NOLEADER ", "-UNKNOWN ", "$-1"]),
     ] {
         old.mode(Mode::Hold);
@@ -170,7 +170,7 @@ fn a_leader_that_stays_silent_leaves_the_outcome_of_writes_open() {
     assert!(matches!(codes[..], ["-UNKNOWN", "-OVERLOAD" | "-NOLEADER"]), "{replies}");
     assert_eq!(leader.metrics.connections_accepted.get(), 1, "both share one timeout, so the read is not sent again");
     leader.mode(Mode::Prompt);
-    // The late answer belongs to no later command.
+    // The late reply must not be taken for that of a later command.
     assert!(client.redis("GET n").starts_with("$1"));
 }
 
@@ -199,12 +199,12 @@ fn a_leader_that_stops_leaves_no_trace() {
             })
             .collect();
         eventually("commands arrive", || old.metrics.responses_ok.get() > 50);
-        // As at a handover: the old leader refuses, and ends while the follower still sends commands to it.
+        // As in a leadership transfer: the old leader refuses requests, and exits while the follower still sends to it.
         old.mode(Mode::Refuse(Outcome::NotLeader { leader: None }));
         drop(old);
         follower.follow(Some(new.address));
         for client in clients {
-            let replies = client.join().expect("the connection goes on");
+            let replies = client.join().expect("the connection stays open");
             let wrong = replies.iter().find(|reply| !reply.starts_with(':'));
             assert!(wrong.is_none(), "{wrong:?}");
         }
@@ -235,7 +235,7 @@ fn a_client_learns_that_the_leader_has_no_place() {
     assert!(reply.starts_with("-OVERLOAD ") && reply.contains("max number of clients"), "{reply}");
 }
 
-/// The one case in which the client's connection ends: half of a reply cannot be taken back.
+/// The only case in which the client's connection is closed: half a reply cannot be taken back.
 #[test]
 fn a_reply_that_breaks_off_ends_the_connection() {
     let (leader, follower) = (with_timeout(PATIENCE), with_timeout(PATIENCE));
@@ -251,7 +251,7 @@ fn a_reply_that_breaks_off_ends_the_connection() {
     client.wait_for_end();
 }
 
-/// Half of such a reply would end the connection, and the client's library would send the write again.
+/// Sending half of such a reply would force a close, and the client's library would resend the write.
 #[test]
 fn a_large_reply_to_a_write_that_breaks_off_leaves_the_connection() {
     let (leader, next) = (TcpListener::bind("127.0.0.1:0").expect("a port"), server());
@@ -294,7 +294,7 @@ fn a_watch_outlasts_a_pause() {
     follower.follow(Some(leader.address));
     let mut client = follower.connect();
     assert_eq!(client.redis("WATCH w"), r"+OK\r\n");
-    // The client thinks.
+    // The client is idle.
     std::thread::sleep(4 * idle_time);
     let sent = ["MULTI", "SET w 1", "EXEC"].map(command).concat();
     assert_eq!(client.exchange(&sent, false), b"+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n");

@@ -1,4 +1,4 @@
-//! The Sentinel port: libraries ask it who leads.
+//! The Sentinel port, which client libraries ask for the leader.
 
 use super::harness::*;
 use apexkv::clients::limits::{ClientLimits, SentinelPort};
@@ -26,7 +26,7 @@ fn it_names_the_leader_and_tells_subscribers_of_the_next_one() {
     assert_eq!(client.redis("ROLE"), r"*2\r\n$8\r\nsentinel\r\n*1\r\n$2\r\nkv\r\n");
     assert!(client.redis("SENTINEL master other").starts_with("-ERR No such master"));
     assert!(client.redis("GET k").starts_with("-ERR unknown command"));
-    // While a leader is elected, the client waits.
+    // During an election, the client waits for the result.
     let before = server.metrics.client_bytes_in.get();
     server.follow(None);
     client.queue_bytes(b"SENTINEL get-master-addr-by-name kv\r\n").flush();

@@ -1,5 +1,5 @@
-//! Connections with TLS: handshakes that fail in every way, and certificates. What holds on plain connections is tested once more beside
-//! its plain test, see `once_more_with_tls`.
+//! TLS connections: failing handshakes, and certificates. Tests of plain connections are repeated over TLS in their own files, with
+//! `once_more_with_tls`.
 
 use super::certificates::Certificates;
 use super::harness::*;
@@ -25,7 +25,7 @@ fn client(server: &Server, certificates: &Certificates) -> Client {
     client_with(server, certificates, PATIENCE)
 }
 
-/// A client that soon gives up, for nodes that it must not reach.
+/// A client with a short timeout, for nodes that it must not reach.
 fn hasty_client(server: &Server, certificates: &Certificates) -> Client {
     client_with(server, certificates, Duration::from_millis(300))
 }
@@ -35,7 +35,7 @@ fn client_with(server: &Server, certificates: &Certificates, timeout: Duration) 
     builder.tls(certificates.client()).build().expect("good settings")
 }
 
-/// Why the client found no node that answers.
+/// Returns the reason why the client found no usable node.
 fn failure(result: Result<u64, Error>) -> String {
     match result {
         Err(error @ Error::Unavailable { .. }) => error.to_string(),
@@ -114,7 +114,7 @@ fn a_handshake_that_ends_at_any_byte_leaves_nothing_behind() {
         let _ = socket.write_all(&wrong);
         let _ = socket.shutdown(Shutdown::Write);
     }
-    eventually("all connections are over", || server.metrics.connections_open.get() == 0);
+    eventually("all connections are closed", || server.metrics.connections_open.get() == 0);
     assert_eq!(server.connect().call(Ping, b"", b"others"), ok(b"others"));
 }
 
@@ -131,11 +131,11 @@ fn a_handshake_must_be_complete_in_time_however_it_trickles() {
         std::thread::sleep(Duration::from_millis(50));
         trickling.write_all(&[*byte]).is_ok()
     });
-    assert!(!is_taken, "the server cuts the connection before the first message is complete");
+    assert!(!is_taken, "the server closes the connection before the first message is complete");
     silent.set_read_timeout(Some(PATIENCE)).expect("an option");
-    // The end of the stream or a reset: both are the end.
+    // Both a close and a reset are acceptable.
     assert!(silent.read(&mut [0; 100]).is_ok_and(|received| received == 0) || server.metrics.connections_open.get() == 0);
-    eventually("both connections are over", || server.metrics.connections_open.get() == 0);
+    eventually("both connections are closed", || server.metrics.connections_open.get() == 0);
     assert_eq!(server.metrics.handshakes_failed.get(), 2);
 }
 
@@ -150,7 +150,7 @@ fn a_request_may_come_together_with_the_end_of_the_handshake() {
     }
 }
 
-/// As other libraries do it: the client ends its direction, and keeps the connection open for the answers.
+/// As some libraries do, the client closes its sending side and keeps the connection open for the replies.
 #[test]
 fn the_end_of_the_requests_may_come_together_with_the_last_one() {
     let certificates = Arc::new(Certificates::new());
@@ -167,7 +167,7 @@ fn the_end_of_the_requests_may_come_together_with_the_last_one() {
     }
 }
 
-/// A session whose last message to the server has not been sent.
+/// Returns a session whose last handshake message has not been sent yet.
 fn almost_shaken(server: &Server, certificates: &Certificates) -> (ClientConnection, TcpStream) {
     let (mut session, mut socket) = (certificates.session(), TcpStream::connect(server.address).expect("connect"));
     socket.set_read_timeout(Some(PATIENCE)).expect("an option");
@@ -177,12 +177,12 @@ fn almost_shaken(server: &Server, certificates: &Certificates) -> (ClientConnect
             continue;
         }
         assert!(session.read_tls(&mut socket).expect("the server answers") > 0, "the server closed the connection");
-        session.process_new_packets().expect("a sound handshake");
+        session.process_new_packets().expect("a valid handshake");
     }
     (session, socket)
 }
 
-/// Sends everything in one piece.
+/// Sends a PING, together with all pending TLS data, in one write.
 fn ping(session: &mut ClientConnection, socket: &mut TcpStream, is_last: bool) {
     let mut ping = Vec::new();
     apexkv_client::protocol::encode_request(&mut ping, Ping, b"", &[b"now"]);
@@ -220,7 +220,7 @@ fn new_files_count_for_new_sessions_unless_they_are_wrong() {
     let tls = server.tls.as_ref().expect("it speaks TLS");
     let shown = || almost_shaken(&server, &certificates).0.peer_certificates().expect("the node shows one")[0].clone();
     let (first, hour) = (shown(), Duration::from_secs(3600));
-    assert!(!tls.reload().expect("sound files"), "nothing has changed");
+    assert!(!tls.reload().expect("valid files"), "nothing has changed");
     let mut open = server.connect();
     assert_eq!(open.call(Ping, b"", b"before"), ok(b"before"));
     let refused = |wanted: &str| {
@@ -238,7 +238,7 @@ fn new_files_count_for_new_sessions_unless_they_are_wrong() {
     std::fs::copy(Certificates::new().folder().join("node.key"), &key).expect("the folders are there");
     refused("do not fit together");
     std::fs::write(&key, own).expect("the folder is there");
-    assert!(tls.reload().expect("sound files"));
+    assert!(tls.reload().expect("valid files"));
     assert!(shown() != first);
     assert_eq!(open.call(Ping, b"", b"after"), ok(b"after"));
 }

@@ -1,4 +1,4 @@
-//! Transactions: together or not at all, and answers from exactly their place in the order.
+//! Native transactions: atomicity, and replies that reflect exactly their position in a pipeline.
 
 use super::harness::*;
 use apexkv::clients::limits::ClientLimits;
@@ -86,7 +86,7 @@ fn transactions_keep_their_place_in_a_pipeline() {
 }
 
 #[test]
-fn large_values_are_sent_piece_by_piece_and_lost_ones_left_out() {
+fn large_values_are_streamed_and_corrupt_ones_omitted() {
     let server = Server::start();
     let mut client = server.connect();
     let values = [vec![1; 300_000], vec![2; 100], vec![3; 70_000]];
@@ -127,9 +127,9 @@ fn while_clients_take_no_responses_reads_are_refused_and_writes_keep_their_outco
         client.queue_extended(command, key, value, Extension { deadline_ms: 20, ..Extension::default() }).flush();
         client.receive_extended().0
     };
-    let is_refused = |(status, text): Response| status == Status::Busy && String::from_utf8_lossy(&text).contains("do not take them");
+    let is_refused = |(status, text): Response| status == Status::Busy && String::from_utf8_lossy(&text).contains("do not read them");
     eventually("a TXN that only reads is refused at its deadline", || is_refused(briefly(Txn, b"", &read)));
-    // Its answer may be as long as a value.
+    // The reply of an executor command may be as long as a value.
     assert!(is_refused(briefly(Update, b"n", b"\x02x")));
     assert!(matches!(transact(&mut client, &Transaction::new().set(b"a", b"1").read(b"a")), Transacted::Done { .. }));
 }
@@ -195,11 +195,11 @@ fn a_life_is_counted_from_the_leader_time_and_told_as_the_time_left() {
     server.time.publish(7, 5_000, Instant::now());
     let Transacted::Done { keys, .. } = transact(&mut client, &set) else { panic!("there is no condition") };
     assert_eq!(server.next_batch().timed, 7);
-    let left = keys[0].life.expect("it ends");
+    let left = keys[0].life.expect("it has a TTL");
     assert!(left > hour - Duration::from_secs(20) && left <= hour + Duration::from_millis(1), "{left:?}");
     assert_eq!(keys[1].life, None);
     let endless = [&[0, 0, 1, 0, 0, 0, 0, 0, 1, 1, 0, 0, 0, 0, 0, 0, 0][..], &(1_u64 << 63).to_le_bytes(), b"a"].concat();
-    assert_eq!(client.call(Txn, b"", &endless).0, Status::BadRequest, "a life above 2^62");
+    assert_eq!(client.call(Txn, b"", &endless).0, Status::BadRequest, "a TTL above 2^62");
 }
 
-once_more_with_tls!(large_values_are_sent_piece_by_piece_and_lost_ones_left_out,);
+once_more_with_tls!(large_values_are_streamed_and_corrupt_ones_omitted,);

@@ -1,4 +1,4 @@
-//! Commands that compute a value from a value, and reads of slightly old data.
+//! Read-modify-write commands (UPDATE), and stale reads (PEEK).
 
 use super::harness::*;
 use apexkv::clients::limits::machine_time;
@@ -12,7 +12,7 @@ fn add(by: i64) -> Vec<u8> {
     [&[1][..], &by.to_le_bytes()].concat()
 }
 
-/// Version and result.
+/// Returns the version and the result of an UPDATE.
 fn computed(response: &Response) -> (u64, i64) {
     assert_eq!((response.0, response.1.len()), (Status::Ok, 16), "{:?}", String::from_utf8_lossy(&response.1));
     let number = |at: usize| i64::from_le_bytes(response.1[at..at + 8].try_into().expect("8 bytes"));
@@ -74,7 +74,7 @@ fn an_update_that_is_not_possible_changes_nothing_and_says_why() {
     let (status, payload) = client.call(Txn, b"", &Transaction::new().read(b"text").encode());
     let Ok(Transacted::Done { keys, .. }) = decode_transacted(status, &payload) else { panic!("{status:?}") };
     assert_eq!(keys[0].value.as_deref(), Some(&b"one two"[..]));
-    assert!(keys[0].life.is_some_and(|life| life > Duration::from_secs(3_000)), "appending keeps the life: {keys:?}");
+    assert!(keys[0].life.is_some_and(|life| life > Duration::from_secs(3_000)), "appending keeps the TTL: {keys:?}");
     for wrong in [&b""[..], b"\x01\x01", b"\x05", &live(1, 5), &live(1 << 63, 0), &live(1, 0)[..9]] {
         assert_eq!(client.call(Update, b"text", wrong).0, Status::BadRequest, "{wrong:?}");
     }

@@ -1,4 +1,4 @@
-//! Users: each command against each right, logins, and rights that change while connections are open.
+//! Users: each command against each permission, logins, and permissions that change while connections are open.
 
 use super::certificates::Certificates;
 use super::harness::*;
@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 const ROOT: &[u8] = b"the secret of root, of more than 32 bytes";
 const SECRET: &[u8] = b"the secret of all other users of these tests";
 
-/// A server that leads, with a secret of root.
+/// Starts a leader with a root secret.
 fn server() -> Server {
     let users = Arc::new(Users::new(Some(Hash::of(ROOT)), false));
     let server = Server::with(ClientLimits { users, ..ClientLimits::default() });
@@ -28,7 +28,7 @@ fn server() -> Server {
 }
 
 fn grants(grants: &[&str]) -> User {
-    let grant = |text: &&str| text.split_once(':').and_then(|(may, prefix)| Grant::named(may, prefix.as_bytes())).expect("a right");
+    let grant = |text: &&str| text.split_once(':').and_then(|(may, prefix)| Grant::named(may, prefix.as_bytes())).expect("a permission");
     User { grants: grants.iter().map(grant).collect(), secrets: vec![Hash::of(SECRET)], ..User::default() }
 }
 
@@ -36,14 +36,14 @@ fn library(server: &Server, name: &str, secret: &[u8]) -> Library {
     Library::builder().endpoints([server.address.to_string()]).login(name, secret).build().expect("good settings")
 }
 
-/// Stores a user over its present record.
+/// Stores a user, replacing its current record.
 fn put(server: &Server, name: &str, user: &User) {
     let mut root = library(server, "root", ROOT);
     let version = root.users().expect("root may").iter().find(|known| known.name == name).map_or(0, |known| known.version);
     root.put_user(name, version, user).expect("root may");
 }
 
-/// A connection of a user; of a stranger without a name.
+/// Connects as a user, or without a login if `name` is empty.
 fn connect(server: &Server, name: &str) -> Client {
     let mut client = server.connect();
     if !name.is_empty() {
@@ -56,9 +56,10 @@ fn is_denied(error: &Error) -> bool {
     matches!(error, Error::Refused { status: Status::Denied, .. })
 }
 
-/// What the users of the tables may do: read and write the key a/k, list the keys below a/, know all names, everything.
+/// The test users, with their grants and what these allow: `u` is logged in, `r` reads and `w` writes the key `a/k`, `l` lists the keys
+/// under `a/`, `a` lists all keys. `!` stands for admin.
 const USERS: [(&str, &[&str], &str); 7] = [
-    ("stranger", &[], ""),
+    ("anonymous", &[], ""),
     ("nothing", &["read-write:b/"], "u"),
     ("reader", &["read:a/"], "url"),
     ("writer", &["write:a/"], "uw"),
@@ -76,9 +77,9 @@ fn with_users() -> Server {
     server
 }
 
-/// Each user with what it may do.
+/// Returns each user with what it may do.
 fn users() -> impl Iterator<Item = (&'static str, &'static str)> {
-    USERS.iter().map(|(name, _, may)| (if *name == "stranger" { "" } else { *name }, *may)).chain([("admin", "urwla!")])
+    USERS.iter().map(|(name, _, may)| (if *name == "anonymous" { "" } else { *name }, *may)).chain([("admin", "urwla!")])
 }
 
 #[test]
@@ -128,7 +129,7 @@ fn each_command_needs_its_rights() {
     }
 }
 
-/// Every command of Redis clients, with what it needs; `u` is to have logged in.
+/// Every Redis command, with the permissions that it needs, in the letters of `USERS`.
 const REDIS: &str = "
     r: get a/k| mget a/k a/l| exists a/k| exists a/k a/l| ttl a/k| pttl a/k| strlen a/k| getrange a/k 0 1| substr a/k 0 1| touch a/k
     r: type a/k| expiretime a/k| pexpiretime a/k| getex a/k| watch a/k| subscribe a/k| eval \"return redis.call('get', KEYS[1])\" 1 a/k
@@ -183,10 +184,10 @@ fn an_open_connection_loses_its_rights_at_once() {
     let server = server();
     let full = grants(&["read-write:a/"]);
     let changes: [(&str, User); 4] = [
-        ("fewer rights", grants(&["read-write:b/"])),
+        ("fewer permissions", grants(&["read-write:b/"])),
         ("disabled", User { disabled: true, ..full.clone() }),
         ("another secret", User { secrets: vec![Hash::of(b"another")], ..full.clone() }),
-        ("no right and no secret", User::default()),
+        ("no permission and no secret", User::default()),
     ];
     for (what, changed) in changes {
         put(&server, "user", &full);
@@ -205,7 +206,7 @@ fn an_open_connection_loses_its_rights_at_once() {
             assert!(redis.redis(line).starts_with("-NO"), "{what}: {line}");
         }
         put(&server, "user", &full);
-        assert_eq!(apex.call(Get, b"a/k", b""), ok(b"2"), "{what}: the rights are back, and nothing was written without them");
+        assert_eq!(apex.call(Get, b"a/k", b""), ok(b"2"), "{what}: the permissions are back, and nothing was written without them");
     }
     let mut root = library(&server, "root", ROOT);
     let mut open = connect(&server, "user");
@@ -215,7 +216,7 @@ fn an_open_connection_loses_its_rights_at_once() {
     assert!(library(&server, "user", SECRET).get(b"a/k").is_err_and(|error| is_denied(&error)));
 }
 
-/// The requests are judged before the change is applied, and carried out behind it.
+/// The requests are authorized before the change is applied, and run after it.
 #[test]
 fn what_waits_behind_a_change_of_rights_is_judged_by_the_new_ones() {
     let server = server();
@@ -233,7 +234,7 @@ fn what_waits_behind_a_change_of_rights_is_judged_by_the_new_ones() {
     eventually("the change waits", || server.held() == before + 1);
     reader.queue(Get, b"a/n", b"").flush();
     adder.queue(Update, b"a/n", &[&[1][..], &1_u64.to_le_bytes()].concat()).flush();
-    eventually("both requests wait behind it", || server.held() == before + 3);
+    eventually("both requests wait after it", || server.held() == before + 3);
     server.mode(Mode::Prompt);
     assert_eq!(root.receive().0, Status::Ok);
     let (read, added) = (reader.receive(), adder.receive());
@@ -284,7 +285,7 @@ fn a_wrong_secret_opens_nothing_and_the_third_ends_the_connection() {
     assert_eq!(connect(&server, "user").call(Get, b"k", b""), ok(b"v"));
 }
 
-/// Decoding one takes many times its size, and no login is needed for that.
+/// Decoding a record takes many times its size in memory, and happens before the permission check.
 #[test]
 fn a_record_that_is_too_long_for_a_user_is_not_even_decoded() {
     let server = server();
@@ -347,8 +348,8 @@ fn many_clients_without_a_login_do_not_fill_the_memory_for_responses() {
     encode_request(&mut ping, Ping, b"", &[&[0; 1_000]]);
     let mut strangers: Vec<(TcpStream, usize)> = (0..STRANGERS).map(|_| (server.connect_plain().socket, 0)).collect();
     strangers.iter().for_each(|(stream, _)| stream.set_nonblocking(true).expect("an option"));
-    // One a second would give way if they were users.
-    eventually("most of them are cut", || {
+    // If they were users, only one per second would be evicted.
+    eventually("most of them are evicted", || {
         for (stream, sent) in &mut strangers {
             while let Ok(bytes) = stream.write(&ping[*sent % ping.len()..]) {
                 *sent += bytes;
@@ -378,7 +379,7 @@ fn later_requests_of_a_pipeline_belong_to_the_new_user() {
     assert!(replies.starts_with(r"$1\r\n1\r\n+RESET\r\n-NOAUTH"), "{replies}");
 }
 
-/// The command that logs a Redis client in.
+/// Returns the AUTH command for a user.
 fn login(name: &str) -> Vec<u8> {
     command(&format!("AUTH {name} \"{}\"", String::from_utf8_lossy(SECRET)))
 }
@@ -415,7 +416,7 @@ fn a_script_that_waits_keeps_the_rights_of_its_client() {
     assert!(replies.starts_with(r"+OK\r\n-NOPERM") && replies.ends_with(r"+OK\r\n"), "{replies}");
 }
 
-/// The refusal of one command waits for the Raft thread, the other command for the evaluator.
+/// The denial of one command waits for the Raft thread, while the other command waits for the executor.
 #[test]
 fn a_refusal_behind_a_computed_value_holds_nothing_up() {
     let server = with_users();
@@ -474,7 +475,7 @@ fn a_certificate_says_who_the_client_is_also_through_another_node() {
     for node in [&leader, &follower] {
         let mut client = node.connect_as("reader");
         assert_eq!((client.redis("GET a/k"), &client.redis("SET a/k v")[..7]), (r"$-1\r\n".to_owned(), "-NOPERM"));
-        assert_eq!(node.connect_as("stranger").redis("GET a/k")[..7], *"-NOPERM", "there is no such user");
+        assert_eq!(node.connect_as("unknown").redis("GET a/k")[..7], *"-NOPERM", "there is no such user");
         assert_eq!(node.connect_as("root").redis("GET a/k")[..7], *"-NOAUTH", "no certificate makes root");
         assert_eq!(node.connect().redis("GET a/k")[..7], *"-NOAUTH");
     }
@@ -482,7 +483,7 @@ fn a_certificate_says_who_the_client_is_also_through_another_node() {
     assert_eq!(client.call(Get, b"a/k", b"").0, Status::NotFound);
     let posing = leader.connect_as("reader").redis("APEXKV RELAY 2 admin");
     assert!(posing.contains("only a node speaks for other clients"), "{posing}");
-    // Behind SUBSCRIBE the follower passes all bytes on, on a connection that shows a node's certificate.
+    // After SUBSCRIBE the follower tunnels all bytes, over a connection that presents a node's certificate.
     let mut client = follower.connect_as("reader");
     assert_eq!(client.redis("SUBSCRIBE a/c")[..2], *"*3");
     assert_eq!((client.redis("RESET"), client.redis("GET a/k")), (r"+RESET\r\n".to_owned(), r"$-1\r\n".to_owned()));
@@ -516,10 +517,10 @@ fn a_node_that_does_not_lead_has_the_leader_judge_its_clients() {
     assert_eq!(client.redis(&format!("HELLO 3 AUTH writer \"{secret}\""))[..2], *"%7");
     assert_eq!((client.redis("SET a/k v"), &client.redis("GET a/k")[..7]), (r"+OK\r\n".to_owned(), "-NOPERM"));
     assert_eq!(client.redis("RESET"), r"+RESET\r\n");
-    assert_eq!(client.redis("SET a/k v")[..7], *"-NOAUTH", "the way to the leader belongs to the user who has left");
-    // The leader cannot see for itself whether another node hears its client in the open.
+    assert_eq!(client.redis("SET a/k v")[..7], *"-NOAUTH", "the relay connection of the previous user is not reused");
+    // The leader cannot see whether a client's connection to another node is encrypted.
     let mut client = leader.connect();
     assert_eq!(client.redis("APEXKV RELAY-OPEN 2"), r"+OK\r\n");
     let refused = client.redis(&format!("AUTH reader \"{secret}\""));
-    assert!(refused.contains("in the open"), "{refused}");
+    assert!(refused.contains("unencrypted"), "{refused}");
 }

@@ -1,11 +1,11 @@
-//! Fuzzing as far as every test run goes: the corpus replayed, and property tests that call the same entry points with drawn bytes.
-//! `make fuzz` goes on from here with coverage as its guide.
+//! The part of fuzzing that every test run includes: a replay of the corpus, and property tests that call the fuzz targets with random
+//! bytes. `make fuzz` runs the same targets with coverage guidance.
 //!
-//! | module | what is in it |
+//! | module | contents |
 //! |---|---|
-//! | `targets` | the entry points, also compiled into the cargo-fuzz programs |
-//! | `corpus` | the sound inputs that the corpus begins with, and the replay of all its files |
-//! | `properties` | drawn inputs: any bytes, mutated files of the corpus, mutated data directories |
+//! | `targets` | the entry points, also compiled into the cargo-fuzz binaries |
+//! | `corpus` | the valid inputs that seed the corpus, and the replay of all its files |
+//! | `properties` | random inputs: arbitrary bytes, mutated corpus files, mutated data directories |
 
 mod corpus;
 mod properties;

@@ -8,12 +8,12 @@ use crate::service::reply::Reply;
 use mlua::{Lua, Table, Value as LuaValue};
 use std::string::FromUtf8Error;
 
-/// The arguments of `redis.call`.
+/// Converts the arguments of `redis.call` to bytes.
 pub(super) fn arguments(words: &[LuaValue]) -> Result<Vec<Vec<u8>>, &'static str> {
     if words.is_empty() {
         return Err("ERR Please specify at least one argument for this redis lib call");
     }
-    // Each may be the same long string: here they are copied.
+    // Check before copying: every argument may refer to the same long string.
     let length = |word: &LuaValue| if let LuaValue::String(text) = word { text.as_bytes().len() } else { 0 };
     if words.iter().map(length).sum::<usize>() > REPLY_BYTES_MAX {
         return Err("ERR the arguments of this redis lib call are too long");
@@ -27,7 +27,7 @@ pub(super) fn arguments(words: &[LuaValue]) -> Result<Vec<Vec<u8>>, &'static str
     words.iter().map(word).collect::<Option<_>>().ok_or("ERR Lua redis lib command arguments must be strings or integers")
 }
 
-/// A number with 17 digits, as C writes it with `%.17g`; a whole one without an exponent.
+/// Formats a number like C's `%.17g`, except that whole numbers have no exponent.
 fn decimal(number: f64) -> String {
     if !number.is_finite() {
         return if number.is_nan() { "nan".to_owned() } else { format!("{}inf", if number < 0.0 { "-" } else { "" }) };
@@ -45,7 +45,7 @@ fn decimal(number: f64) -> String {
     format!("{}e{}{:02}", short(digits), if exponent < 0 { '-' } else { '+' }, exponent.abs())
 }
 
-/// The reply to a command, as a script sees it.
+/// Converts the reply of a command to a Lua value.
 pub(super) fn to_lua(lua: &Lua, reply: Reply<'_>, resp3: bool) -> mlua::Result<LuaValue> {
     match reply {
         Reply::Nil | Reply::NilArray | Reply::Silent => Ok(if resp3 { LuaValue::Nil } else { LuaValue::Boolean(false) }),
@@ -70,7 +70,7 @@ pub(super) fn to_lua(lua: &Lua, reply: Reply<'_>, resp3: bool) -> mlua::Result<L
     }
 }
 
-/// Reads the result of a script.
+/// Converts the result of a script to a reply, within the limits on its size.
 pub(super) struct Reader {
     resp3: bool,
     values: usize,
@@ -111,7 +111,7 @@ impl Reader {
         Reply::bytes(&*text.as_bytes())
     }
 
-    /// A status or an error, which is one line.
+    /// Converts the text of a status or an error to a single line.
     fn line(&mut self, text: &mlua::LuaString) -> Vec<u8> {
         self.bytes += text.as_bytes().len();
         let mut line = text.as_bytes().to_vec();
@@ -121,14 +121,14 @@ impl Reader {
         line
     }
 
-    /// Calls `read` for each entry of a table. A table may contain itself, so no level goes on once the limit is reached.
+    /// Calls `read` for each entry of a table. A table may contain itself, so every level stops once the limit is reached.
     fn entries<T>(&mut self, table: &Table, mut read: impl FnMut(&mut Reader, &LuaValue, &LuaValue) -> T) -> Vec<T> {
         let entries = table.pairs::<LuaValue, LuaValue>().filter_map(Result::ok);
         entries.map_while(|(key, value)| (self.values <= SCRIPT_VALUES_MAX).then(|| read(self, &key, &value))).collect()
     }
 
-    /// Sets, big numbers and verbatim strings get their RESP2 form in RESP3, too: a 0.1.0 node that relays a set would lose count of the
-    /// replies.
+    /// Converts a table. Sets, big numbers and verbatim strings get their RESP2 form even in RESP3, because a relaying node of release
+    /// 0.1.0 would miscount the replies after a set.
     fn table(&mut self, table: &Table, depth: usize) -> Reply<'static> {
         let field_of = |table: &Table, name: &str| table.raw_get::<LuaValue>(name).unwrap_or(LuaValue::Nil);
         let field = |name: &str| field_of(table, name);
@@ -170,7 +170,7 @@ impl Reader {
     }
 }
 
-/// The text of an error as one line.
+/// Converts the text of an error to a single line.
 #[expect(clippy::collapsible_str_replace, reason = "a search for one character is far faster, and the text may have many MiB")]
 fn one_line(text: &str) -> String {
     text.trim_end_matches(['\r', '\n']).replace('\r', " ").replace('\n', " ")

@@ -1,5 +1,5 @@
-//! Runs scripts in Lua 5.1. A script reaches keys only through the function that it is given, and nothing else of this process. It gets a
-//! fresh environment at each call, and is stopped when it takes too long or too much memory. `prelude.lua` builds that environment.
+//! Runs scripts in a Lua 5.1 sandbox. A script reaches keys only through the function that it is given, and has no other access to the
+//! process. Each call gets a fresh environment, built by `prelude.lua`, and is stopped if it exceeds its time or memory limit.
 
 use crate::commands::errors::error_line;
 use crate::commands::lua::convert::{Reader, arguments, to_lua};
@@ -20,15 +20,15 @@ use std::time::Duration;
 
 /// When the compiled scripts take more memory than this, all are dropped.
 const COMPILED_BYTES_MAX: usize = 32 << 20;
-/// Above this, what a script has left behind is freed at once.
+/// If more memory than this is in use after a script, garbage is collected immediately.
 const KEPT_MAX: usize = 4 << 20;
-/// The time of a script is checked each time that so many instructions have run.
+/// The time limit is checked after this many instructions.
 const INSTRUCTIONS: u32 = 10;
-/// Above this memory, the time is checked at each instruction: a single one may compare strings of many MiB.
+/// Above this memory usage, the time is checked after every instruction, since a single one may compare strings of many MiB.
 const LARGE: usize = 8 << 20;
-/// Lua's error without memory.
+/// Lua's out-of-memory error.
 const NO_MEMORY: &str = "not enough memory";
-/// The names of a script and of its surroundings in messages.
+/// The chunk names of a script and of the prelude, as they appear in messages.
 const NAME: &str = "@user_script";
 const SURROUNDINGS: &str = "=prelude.lua";
 
@@ -37,20 +37,20 @@ thread_local! {
     static ENGINE: RefCell<Option<Engine>> = const { RefCell::new(None) };
 }
 
-/// What a script gets.
+/// The inputs of one script run.
 pub(crate) struct Invocation<'a> {
     /// The table `KEYS`.
     pub(crate) keys: &'a [&'a [u8]],
     /// The table `ARGV`.
     pub(crate) arguments: &'a [&'a [u8]],
-    /// After so much time of the processor it is ended.
+    /// The CPU time limit.
     pub(crate) limit: Duration,
-    /// The function `redis.call`: carries a command out.
+    /// Implements `redis.call`.
     pub(crate) command: &'a mut dyn FnMut(&[Vec<u8>]) -> Answer<'static>,
 }
 
-/// Runs a script. An error of the script is a reply. After a [`Stop`], of a command or because the script took too long, nothing of what it
-/// did may count.
+/// Runs a script. A script error is returned as a reply. After a [`Stop`], from a command or from a limit, the caller must discard all
+/// effects of the script.
 pub(crate) fn run(script: &Script, call: Invocation<'_>) -> Answer<'static> {
     with_engine(|engine| engine.run(script, call))
 }
@@ -64,7 +64,7 @@ fn with_engine<T>(act: impl FnOnce(&Engine) -> T) -> T {
     ENGINE.with_borrow_mut(|engine| act(engine.get_or_insert_with(|| Engine::new().expect("Lua starts with its prelude"))))
 }
 
-/// Ends a script that takes too long.
+/// Stops a script that exceeds its time limit.
 #[derive(Debug)]
 struct Watch {
     budget: Cell<CpuBudget>,
@@ -72,13 +72,13 @@ struct Watch {
 }
 
 impl Watch {
-    /// Ends the script if its time is over.
+    /// Stops the script if its time is up.
     fn check(self: &Rc<Self>, lua: &Lua) -> mlua::Result<()> {
         if !self.budget.get().is_used_up() {
             return Ok(());
         }
         Engine::stop(lua, self)?;
-        Err(Error::runtime("the script is ended"))
+        Err(Error::runtime("the script was stopped"))
     }
 }
 
@@ -90,7 +90,7 @@ struct Engine {
     sha1hex: Function,
     watch: Rc<Watch>,
     random: Rc<Random>,
-    /// The compiled scripts by their SHA-1, and about how much memory they take.
+    /// The compiled scripts by SHA-1, and their approximate memory usage.
     compiled: RefCell<HashMap<String, Function>>,
     compiled_bytes: Cell<usize>,
     /// The environment of a script between its calls.
@@ -100,7 +100,8 @@ struct Engine {
 impl Engine {
     fn new() -> mlua::Result<Engine> {
         let lua = Lua::new_with(StdLib::STRING | StdLib::TABLE | StdLib::MATH, LuaOptions::new())?;
-        // CVE-2025-49844: while Lua 5.1 compiles, it may free the name of the text. Equal strings are one object, which these keys keep.
+        // CVE-2025-49844: Lua 5.1 may free the chunk name while it compiles. Strings are interned, so these registry keys keep the names
+        // alive.
         [NAME, SURROUNDINGS].iter().try_for_each(|name| lua.set_named_registry_value(name, true))?;
         let random = Rc::new(Random::default());
         let run = lua.load(include_str!("prelude.lua")).set_name(SURROUNDINGS).call(library::functions(&lua, &random)?)?;
@@ -126,7 +127,7 @@ impl Engine {
             self.compiled_bytes.set(0);
             self.collect_garbage();
         }
-        // The collector would hide what the script takes.
+        // Pause the collector to measure the memory of the compiled script.
         self.lua.gc_stop();
         let (before, function) = (self.lua.used_memory(), self.compile(script));
         let bytes = self.lua.used_memory().saturating_sub(before);
@@ -146,19 +147,19 @@ impl Engine {
     fn compile(&self, script: &Script) -> Result<Function, String> {
         let mut text = script.text.clone();
         if text.starts_with(b"#!") {
-            // The first line stays, so that messages name the right ones.
+            // Blank the shebang line instead of removing it, so that line numbers in messages stay correct.
             text.iter_mut().take_while(|byte| **byte != b'\n').for_each(|byte| *byte = b' ');
         }
-        // Bytecode is never taken: Lua does not check it, and crafted bytecode would corrupt memory.
+        // Never accept bytecode: Lua does not verify it, and crafted bytecode can corrupt memory.
         let loaded = self.lua.load(text).set_name(NAME).set_mode(ChunkMode::Text).into_function();
         loaded.map_err(|error| format!("ERR Error compiling script (new function): {}", message(&error)))
     }
 
-    /// Ends the script at its next instruction. While only some instructions were checked, a script that catches errors would never end.
+    /// Raises an error at every instruction from now on. If only some instructions failed, a script that catches errors could run forever.
     fn stop(lua: &Lua, watch: &Rc<Watch>) -> mlua::Result<()> {
         watch.over.set(true);
         // Another kind of hook needs space on the C stack, which a script may have used up.
-        lua.set_global_hook(HookTriggers::new().every_nth_instruction(1), |_, _| Err(Error::runtime("the script is ended")))
+        lua.set_global_hook(HookTriggers::new().every_nth_instruction(1), |_, _| Err(Error::runtime("the script was stopped")))
     }
 
     fn watch(&self, limit: Duration) -> mlua::Result<()> {
@@ -190,7 +191,7 @@ impl Engine {
         self.lua.remove_global_hook();
         // Ignore errors: the next call replaces the environment, too. Until then it would only keep the arguments in memory.
         let _ = function.set_environment(self.nothing.clone());
-        // The collector lets the memory double before it begins.
+        // Lua's collector would wait until memory usage has doubled.
         if self.lua.used_memory() > KEPT_MAX + 2 * self.compiled_bytes.get() {
             self.collect_garbage();
         }
@@ -205,21 +206,21 @@ impl Engine {
         }
     }
 
-    /// Runs a loaded script. Returns whether it ended without an error, and its result or the error.
+    /// Runs a loaded script. Returns whether it succeeded, and its result or error.
     fn call(&self, function: &Function, call: Invocation<'_>, halted: &RefCell<Option<Stop>>) -> mlua::Result<(bool, Reply<'static>)> {
         let (resp3, command) = (Cell::new(false), RefCell::new(call.command));
         let list = |words: &[&[u8]]| {
             let list = self.lua.create_table_with_capacity(words.len(), 0)?;
             for word in words {
                 self.watch.check(&self.lua)?;
-                // One after another: outside of tables, Lua has room for 8,000 values.
+                // Push one at a time: Lua's stack holds only 8,000 values.
                 list.raw_push(self.lua.create_string(word)?)?;
             }
             Ok::<_, Error>(list)
         };
         let carry_out = |lua: &Lua, words: &[LuaValue]| {
             if halted.borrow().is_some() {
-                return Err(Error::runtime("the script is ended"));
+                return Err(Error::runtime("the script was stopped"));
             }
             self.watch.check(lua)?;
             let value = match arguments(words) {
@@ -229,7 +230,7 @@ impl Engine {
             value.or_else(|halt| {
                 *halted.borrow_mut() = Some(halt);
                 Engine::stop(lua, &self.watch)?;
-                Err(Error::runtime("the script is ended"))
+                Err(Error::runtime("the script was stopped"))
             })
         };
         self.lua.scope(|scope| {
@@ -250,20 +251,20 @@ impl Engine {
     }
 }
 
-/// Whether a script has ended for lack of memory. `explain` puts text and line into a list, if there is memory for that.
+/// Whether a script failed for lack of memory. `explain` wraps text and line in a list only if it can still allocate.
 fn lacks_memory(explained: &Reply<'_>) -> bool {
     let text = if let Reply::Array(list) = explained { list.first() } else { Some(explained) };
     matches!(text, Some(Reply::Bytes(text)) if text.ends_with(NO_MEMORY.as_bytes()))
 }
 
-/// The reply for an error that the script did not catch: `explain` has put text and line into a list.
+/// Builds the reply for an uncaught error from the list of text and line that `explain` returned.
 fn failed(explained: Reply<'_>, script: &Script) -> Reply<'static> {
     let (text, line) = match explained {
         Reply::Array(list) => match &list[..] {
             [Reply::Bytes(text), Reply::Int(line)] => (String::from_utf8_lossy(text).into_owned(), *line),
             _ => (format!("{list:?}"), 0),
         },
-        // Without memory, Lua explains nothing.
+        // `explain` does not run when Lua is out of memory.
         Reply::Bytes(text) => (format!("ERR {}", String::from_utf8_lossy(&text)), 0),
         other => (format!("ERR {other:?}"), 0),
     };
@@ -279,12 +280,12 @@ fn failed(explained: Reply<'_>, script: &Script) -> Reply<'static> {
     Fault::coded(format!("{text} script: {}, on {NAME}{place}.", script.sha)).into()
 }
 
-/// The rest of an error that begins with a line of the prelude.
+/// Strips the position from an error that was raised in the prelude. Returns `None` for other errors.
 fn without_prelude_position(text: &str) -> Option<&str> {
     Some(text.strip_prefix("ERR ")?.strip_prefix(&SURROUNDINGS[1..])?.split_once(": ")?.1)
 }
 
-/// Called where an error arises: the text for the client, and the line of the script.
+/// The error handler of a script. Returns a list of the text for the client and the line in the script.
 fn explain(lua: &Lua, error: LuaValue) -> mlua::Result<LuaValue> {
     let text = match library::caught(lua, error)? {
         LuaValue::Table(table) => match lua.coerce_string(table.raw_get("err")?)? {

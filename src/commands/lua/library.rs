@@ -26,7 +26,7 @@ impl Random {
         self.0.set(u64::from(seed as u32) << 16 | 0x330E);
     }
 
-    /// A number from 0 up to, but not including, 1.
+    /// Returns a number in `0.0..1.0`.
     fn next(&self) -> f64 {
         self.0.set(self.0.get().wrapping_mul(0x5_DEEC_E66D).wrapping_add(0xB) & Random::MASK);
         f64::from((self.0.get() >> 17) as i32 % i32::MAX) / f64::from(i32::MAX)
@@ -47,7 +47,7 @@ impl Random {
     }
 }
 
-/// The functions that `prelude.lua` installs, by name.
+/// Returns the functions that `prelude.lua` installs, by name.
 pub(super) fn functions(lua: &Lua, random: &Rc<Random>) -> Result<Table> {
     let (functions, drawn, seeded) = (lua.create_table()?, Rc::clone(random), Rc::clone(random));
     let randomseed = move |lua: &Lua, args: Variadic<Value>| int_argument(lua, &args, 1).map(|seed| seeded.seed(seed));
@@ -78,21 +78,21 @@ fn status_reply(lua: &Lua, text: Value) -> Result<Value> {
     }
 }
 
-/// A status (`ok`) or an error (`err`) as a script sees it.
+/// Builds the table for a status (`ok`) or an error (`err`).
 pub(super) fn reply_table(lua: &Lua, field: &str, text: &[u8]) -> Result<Value> {
     let table = lua.create_table()?;
     table.raw_set(field, lua.create_string(text)?)?;
     Ok(Value::Table(table))
 }
 
-/// The RESP version that these arguments of `redis.setresp` choose.
+/// Parses the argument of `redis.setresp`.
 pub(super) fn resp_version(lua: &Lua, args: &[Value]) -> Result<i32> {
     let version = args.first().ok_or_else(|| reply_error("ERR redis.setresp() requires one argument."))?;
     let version = lua.coerce_number(version.clone())?.map(|version| version as i32);
     version.filter(|version| matches!(version, 2 | 3)).ok_or_else(|| reply_error("ERR RESP version must be 2 or 3."))
 }
 
-/// The text that `redis.sha1hex` hashes. Values other than strings and numbers count as empty: `None`.
+/// Returns the text that `redis.sha1hex` hashes, or `None` (treated as empty) for values other than strings and numbers.
 pub(super) fn hashed_text(lua: &Lua, args: &[Value]) -> Result<Option<LuaString>> {
     lua.coerce_string(args.first().ok_or_else(|| reply_error("ERR wrong number of arguments"))?.clone())
 }
@@ -102,7 +102,7 @@ pub(super) fn reply_error(text: impl Into<String>) -> Error {
     Error::external(text.into())
 }
 
-/// The value that Redis would have raised: a table for a [`reply_error`], a string for any other error from Rust.
+/// Converts an error from Rust to the value that Redis would raise: a table for a [`reply_error`], otherwise a string.
 pub(super) fn caught(lua: &Lua, error: Value) -> Result<Value> {
     let Value::Error(error) = error else { return Ok(error) };
     match cause(&error) {
@@ -111,7 +111,7 @@ pub(super) fn caught(lua: &Lua, error: Value) -> Result<Value> {
     }
 }
 
-/// The text of an error, without what the interpreter's library adds.
+/// Returns the text of an error without the context that `mlua` adds.
 pub(super) fn message(error: &Error) -> String {
     match cause(error) {
         Error::SyntaxError { message, .. } | Error::RuntimeError(message) | Error::MemoryError(message) => message.clone(),
@@ -123,7 +123,8 @@ fn cause(error: &Error) -> &Error {
     if let Error::CallbackError { cause: inner, .. } = error { cause(inner) } else { error }
 }
 
-/// The line that the function at this level of the stack is running, if it belongs to the script. The outer `None`: no such level.
+/// Returns the current line at this stack level: `Some(None)` if the function there is not part of the script, `None` if there is no such
+/// level.
 pub(super) fn script_line(lua: &Lua, level: usize) -> Option<Option<usize>> {
     lua.inspect_stack(level, |debug| {
         let of_script = debug.source().source.is_some_and(|source| source.strip_prefix('@') == Some(SCRIPT_NAME));
@@ -131,7 +132,7 @@ pub(super) fn script_line(lua: &Lua, level: usize) -> Option<Option<usize>> {
     })
 }
 
-/// The argument at `position`, from 1, cut to 32 bits as by Lua's `luaL_checkint`.
+/// Returns the argument at `position` (from 1), truncated to 32 bits as by Lua's `luaL_checkint`.
 fn int_argument(lua: &Lua, args: &[Value], position: usize) -> Result<i32> {
     let argument = args.get(position - 1);
     let number = argument.map(|argument| lua.coerce_number(argument.clone())).transpose()?.flatten();

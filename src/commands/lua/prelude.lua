@@ -1,4 +1,4 @@
--- What surrounds each script. This file runs once in the real globals, and returns a function that runs a script in an environment of its
+-- The sandbox of scripts. This file runs once in the real globals, and returns a function that runs a script in an environment of its
 -- own. Scripts reach none of the tables here: they see them through empty, read-only proxies.
 local native = ... -- from library.rs
 local error, getmetatable, next, pairs, rawget, rawset, select, setmetatable, tostring, type, xpcall =
@@ -50,7 +50,7 @@ local function writable(value)
   return value
 end
 
--- No time limit holds within a function of the library, so none may take long.
+-- The time limit is not checked inside library functions, so none of them may take long.
 local function length(text)
   return (type(text) == 'string' or type(text) == 'number') and #tostring(text) or 0
 end
@@ -101,11 +101,11 @@ function string.reverse(text)
   return reverse(short('reverse', text))
 end
 math.random, math.randomseed = native.random, native.randomseed
--- The library cuts numbers to 32 bits, and then goes through positions that the script did not mean.
+-- The library truncates numbers to 32 bits, and would then iterate over positions that the script did not intend.
 local function is_position(number)
   return number > -0x80000000 and number < 0x80000000
 end
--- Some keys far apart make the length of a list anything up to 2^30. The memory of a script holds no list of so many elements.
+-- A few sparse keys can give a list a length of up to 2^30. No real list of that many elements fits into a script's memory.
 local function check_list(name, list)
   if type(list) == 'table' and #list > 0x400000 then
     error('table.' .. name .. ' is not available here for so many elements', 3)
@@ -131,7 +131,7 @@ end
 local function is_less(one, other)
   return one < other
 end
--- The time limit holds only within functions of Lua, so the library calls no other function back.
+-- The time limit is checked only in Lua functions, so every callback of the library is wrapped in one.
 function table.sort(list, less)
   check_list('sort', list)
   return sort(list, type(less) == 'function' and function(one, other) return less(one, other) end or less or is_less)
@@ -155,7 +155,7 @@ local function raised(failure)
   if type(failure) == 'userdata' then
     failure = caught(failure)
   end
-  -- Without memory, the check of the time limit fails with this error. A script that caught it would never end.
+  -- When memory is exhausted, the time limit check fails with this error. A script that caught it would never stop.
   if failure == 'not enough memory' then
     error(failure, 0)
   end
@@ -180,7 +180,7 @@ local function passed(done, ...)
   end
   return done, failure, text
 end
--- Lua calls the handler of the real xpcall where an error arises. If that is the end of the time limit, the limit no longer holds there.
+-- The real xpcall runs its handler where the error is raised. If that is the time limit's hook, the handler would run without a limit.
 local function handled(handler, done, ...)
   if done then
     return done, ...

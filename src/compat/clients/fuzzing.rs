@@ -1,4 +1,4 @@
-//! The way from received bytes to records, without a socket. Only for fuzzing.
+//! Runs the path from received bytes to records without a socket. Only for fuzzing.
 
 use crate::compat::clients::limits::ClientLimits;
 use crate::connection::protocol::{Context, Protocol};
@@ -11,7 +11,7 @@ use crate::runtime::metrics::Metrics;
 use crate::service::cluster::NodeView;
 use crate::service::users::caller::Caller;
 
-/// The result that a connection's thread would get from some bytes.
+/// The result of decoding some bytes of the native protocol.
 #[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct Walked {
@@ -23,11 +23,11 @@ pub struct Walked {
     pub frames: usize,
     /// The connection would be closed.
     pub fault: bool,
-    /// Most bytes of records in one batch.
+    /// The maximum bytes of records in one batch.
     pub records_max: usize,
 }
 
-/// Decodes `bytes` as a connection's thread does, and hands the unsealed records of each batch to `look`.
+/// Decodes `bytes` as a connection's thread does, and passes the unsealed records of each batch to `inspect`.
 #[doc(hidden)]
 pub fn walk_requests(bytes: &[u8], limits: &ClientLimits, view: &dyn NodeView, look: &mut dyn FnMut(&[u8])) -> Walked {
     with_context(limits, view, |context| {
@@ -48,7 +48,7 @@ pub fn walk_requests(bytes: &[u8], limits: &ClientLimits, view: &dyn NodeView, l
     })
 }
 
-/// What a connection makes of some bytes of the Redis protocol.
+/// The result of decoding some bytes of the Redis protocol.
 #[doc(hidden)]
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Heard {
@@ -62,7 +62,7 @@ pub struct Heard {
     pub records: Vec<u8>,
 }
 
-/// Takes `bytes` as they arrive on a connection of the Redis protocol, `step` at a time.
+/// Decodes `bytes` as if they arrived on a Redis connection, `step` bytes at a time.
 #[doc(hidden)]
 pub fn hear_redis(bytes: &[u8], step: usize, limits: &ClientLimits, view: &dyn NodeView) -> Heard {
     with_context(limits, view, |context| {
@@ -81,7 +81,7 @@ pub fn hear_redis(bytes: &[u8], step: usize, limits: &ClientLimits, view: &dyn N
                         assert!(bytes > input.len() - used, "a complete request of {bytes} bytes is left");
                         break;
                     }
-                    // It needs a socket to run, so the next request is decoded like the first of a connection.
+                    // A local request needs a socket to run, so skip it and continue with a fresh connection state.
                     Pause::Local => protocol = connect(),
                     Pause::Full => {}
                 }

@@ -1,4 +1,4 @@
-//! The limits of clients, and the facts about the cluster that responses contain.
+//! Client limits, and the cluster information that appears in replies.
 
 use crate::replica::admission::Admission;
 use crate::service::input_budget::InputBudget;
@@ -20,7 +20,7 @@ pub use crate::service::cluster::{Facts, NodeView, SentinelPort};
 /// The limit of [`ClientLimits::queued`].
 const SESSION_BYTES_MAX: usize = 512 << 20;
 
-/// Limits that a client can run into. The last fields are no limits, but what all connections share.
+/// The limits that a client can hit. The last fields are not limits, but state that all connections share.
 #[derive(Clone)]
 pub struct ClientLimits {
     /// Longest key in bytes (`--max-key-bytes`).
@@ -31,37 +31,37 @@ pub struct ClientLimits {
     pub connections_max: usize,
     /// A client that has been idle for less time is not evicted at the connection limit.
     pub idle_time: Duration,
-    /// Timeout of a request that names none (`--request-timeout`).
+    /// The default timeout of native requests (`--request-timeout`).
     pub request_timeout: Duration,
     /// Timeout of a command of the Redis protocol (`--redis-timeout`). Some libraries give up after a second, and send a write again.
     pub redis_timeout: Duration,
-    /// How long a frame may take from its first byte to its last …
+    /// How long a frame may take from its first byte to its last.
     pub frame_time: Duration,
-    /// … and for this many bytes that have arrived, one second more.
+    /// `frame_time` is extended by one second for this many bytes received.
     pub frame_bytes_per_second: usize,
-    /// How long a frame whose lengths are too large may take to deliver its request id, which the refusal needs.
+    /// How long to wait for the request id of an oversized frame. The error reply needs it.
     pub doomed_time: Duration,
-    /// A client that takes no byte of its responses for this long is closed.
+    /// A client that reads none of its replies for this long is closed.
     pub stall_time: Duration,
-    /// After a fault input is discarded for this long before the connection is closed.
+    /// After a protocol error, input is discarded for this long before the connection is closed.
     pub drain_time: Duration,
-    /// Most bytes that are discarded from a connection over the limit on connections.
+    /// The maximum bytes that are discarded from a connection over the connection limit.
     pub drain_bytes: usize,
-    /// Memory of all receive buffers above 64 KiB. When it is used up, only the frame that began first goes on.
+    /// The memory for all receive buffers above 64 KiB. When it is used up, only the oldest frame may grow.
     pub receive_bytes_total: usize,
-    /// While this many response bytes of a connection wait for the client, its requests are neither received nor served. Large responses
-    /// are built piece by piece, so they exceed the limit by one piece at most.
+    /// While a connection has this many bytes of unsent replies, its requests are neither received nor served. Large replies are built in
+    /// chunks, so they exceed the limit by at most one chunk.
     pub unsent_bytes: usize,
-    /// While more response bytes than this wait for clients, over all connections, reads wait, and the slowest client is evicted.
+    /// While all connections together have more unsent bytes than this, reads wait, and the slowest client is evicted.
     pub unsent_bytes_total: usize,
     /// While this many requests of a connection are open, no more are received.
     pub unanswered_requests: usize,
     /// While this many bytes of a connection's requests wait for the Raft thread, no more are received.
     pub unanswered_bytes: usize,
-    /// Most bytes of all requests that wait for the Raft thread, with a fixed overhead for each; more wait until their timeout. While
-    /// none is in flight, one request of any size fits.
+    /// The maximum bytes of all requests that wait for the Raft thread, including a fixed overhead for each. Further requests wait until
+    /// their timeout. A request of any size is admitted while none is in flight.
     pub in_flight_bytes: usize,
-    /// How long the port waits at a stop until open requests have been answered.
+    /// How long the port waits for open requests when it stops.
     pub stop_time: Duration,
     /// The Sentinel port, if there is one.
     pub sentinel: Option<SentinelPort>,
@@ -75,7 +75,7 @@ pub struct ClientLimits {
     pub scripts: Arc<ScriptCache>,
     /// Bytes that connections hold for MULTI, WATCH and subscriptions.
     pub queued: Arc<AtomicUsize>,
-    /// Who may do what.
+    /// Users and their permissions.
     pub users: Arc<Users>,
 }
 

@@ -1,4 +1,4 @@
-//! The client port, for programs that embed it. It serves the native protocol and that of Redis.
+//! The client port, for applications that embed it. It serves the native protocol and the Redis protocol.
 
 #[doc(hidden)]
 pub mod fuzzing;
@@ -7,9 +7,9 @@ pub mod limits;
 /// The native protocol. It has no public items; `apexkv_client::protocol` describes its bytes.
 pub mod apex {}
 
-/// The way of commands that compute their writes.
+/// The path of read-modify-write commands through the executor.
 pub mod evaluating {
-    /// Who gets the answers of the Raft thread.
+    /// The recipients of the Raft thread's outcomes.
     pub mod asker {
         pub use crate::executor::inbox::{Asker, Commands, Message, respond};
     }
@@ -27,7 +27,7 @@ pub mod resp {
     }
 }
 
-/// Who the clients are, and what they may do.
+/// Authentication and permissions.
 pub mod users {
     pub use crate::service::users::Users;
 }
@@ -53,7 +53,7 @@ pub struct ClientPortConfig {
     pub listeners: Vec<TcpListener>,
     /// The limits of clients.
     pub limits: ClientLimits,
-    /// For clients that speak TLS; `None` if none does.
+    /// `None` if the port has no TLS.
     pub tls: Option<Arc<Tls>>,
     /// The node's counters.
     pub metrics: Arc<Metrics>,
@@ -72,8 +72,8 @@ impl ClientPort {
         Frontend::start(Config { listeners, protocols, tls, users, members, shared, memory, metrics, cluster: view }).map(ClientPort)
     }
 
-    /// Connects the port with the Raft thread and the store; from then on requests reach them. `reads` tells the Raft thread that reads
-    /// wait in the gate. It may overtake `inbox`, because such a read comes from a connection without waiting writes.
+    /// Connects the port to the Raft thread and the store. `reads` notifies the Raft thread of reads in `gate`, the ReadIndex queue. It may
+    /// overtake `inbox`, because such reads come from connections without pending writes.
     pub fn attach(
         &mut self,
         inbox: Sender<Event<Asker>>,

@@ -13,36 +13,36 @@ use std::sync::Arc;
 /// A command that waits for its result.
 #[derive(Clone, Debug)]
 pub struct Asked<C> {
-    /// Who gets the answer.
+    /// The recipient of the reply.
     pub client: C,
-    /// A number of the client's connection. Its commands take effect in their order.
+    /// Identifies the client's connection. The commands of a connection take effect in order.
     pub connection: u64,
-    /// The request.
+    /// Identifies the request.
     pub slot: Slot,
-    /// The key of an [`Update`], or keys that a [`Program`] is known to use.
+    /// The key of an [`Update`], or keys that a [`Procedure`] is known to use.
     pub keys: Vec<Box<[u8]>>,
     /// What to do.
     pub command: Command,
-    /// When it times out, on the clock that [`Evaluator::burst`](crate::evaluator::Evaluator::burst) gets.
+    /// When it times out, on the clock that is passed to [`Evaluator::burst`](crate::evaluator::Evaluator::burst).
     pub deadline: u64,
-    /// A part of it has taken effect: a program may need several entries.
+    /// Whether part of it has taken effect. A procedure may need several entries.
     pub begun: bool,
-    /// Knows what the client may do; `None` for everything.
+    /// The source of the client's permissions; `None` allows everything.
     pub holder: Option<Arc<dyn Holder>>,
 }
 
-/// Has permissions, which may change while a command waits. Each run is judged by the current ones.
+/// The source of a client's permissions, which may change while a command waits. Each run uses the current ones.
 pub trait Holder: fmt::Debug + Send + Sync {
-    /// The permissions in the applied state.
+    /// Returns the permissions according to the applied state.
     fn rights(&self) -> Rights;
 }
 
 /// What a command does.
 #[derive(Clone, Debug)]
 pub enum Command {
-    /// It changes one key.
+    /// Changes one key.
     Update(Update<'static>),
-    /// It may use any keys.
+    /// Runs a procedure, which may use any keys.
     Program(Program),
 }
 
@@ -59,7 +59,7 @@ impl<C> Job for AskedJob<C> {
         let answer = match (&self.asked.command, self.asked.keys.first()) {
             (Command::Program(program), _) => program.run(keys).map(|value| Answer::Told(Arc::new(value), keys.has_changed())),
             (Command::Update(update), Some(key)) => keys.update(key, update),
-            (Command::Update(_), None) => Err(Halt::Refused("ERR an update needs its key in Asked::keys".to_owned())),
+            (Command::Update(_), None) => Err(Halt::Refused("ERR an update needs its key in the field `keys`".to_owned())),
         };
         answer.map_err(Halt::into_stop)
     }

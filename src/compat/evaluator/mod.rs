@@ -1,10 +1,10 @@
-//! Runs the commands that compute a value from a value, for programs that bring their own store and log. The results are written on the
-//! condition that everything they were computed from is unchanged; if a condition fails, the commands run again.
+//! The executor for read-modify-write commands, for applications that bring their own store and log. It uses optimistic concurrency:
+//! results are written on the condition that everything they were computed from is unchanged. If a condition fails, the commands run again.
 //!
-//! The commands that run together are a *burst*. Those that share a key or a connection form a group, and each group becomes one entry,
-//! even if it changes nothing. Until the entry is answered, further commands of its keys and connections wait; all others go on.
+//! The commands that run together are a *batch*. Those that share a key or a connection form a group, and each group becomes one entry,
+//! even if it changes nothing. Until the entry is answered, further commands on its keys or from its connections wait; all others proceed.
 //!
-//! A command is an [`Update`](update::Update) of one key, or a [`Program`](program::Program) over any keys.
+//! A command is an [`Update`](update::Update) of one key, or a [`Procedure`](program::Procedure) on any keys.
 
 mod job;
 pub mod program;
@@ -12,12 +12,12 @@ pub mod scripts;
 mod source;
 pub mod update;
 
-/// The CPU time that one computation may take.
+/// The CPU time budget of a command.
 pub mod allowance {
     pub use crate::keyspace::cpu_budget::CpuBudget as Allowance;
 }
 
-/// The scripts that clients may call by their SHA-1.
+/// The script cache for EVALSHA.
 pub mod known {
     pub use crate::service::script_cache::ScriptCache as Scripts;
 }
@@ -39,7 +39,7 @@ use std::fmt;
 pub use job::{Asked, Command, Holder};
 pub use source::{Source, Stored};
 
-/// The entries of a burst, for the log.
+/// The log entries of one batch.
 #[derive(Debug)]
 pub struct Burst {
     /// One write for each record.
@@ -50,11 +50,12 @@ pub struct Burst {
     pub timed: u64,
     /// Milliseconds until the last deadline of a command.
     pub deadline_ms: u32,
-    /// See [`ClientBatch::rights`](crate::replica::event::ClientBatch::rights). Records of users are conditions of the entries instead.
+    /// See [`ClientBatch::rights`](crate::replica::event::ClientBatch::rights). Permissions of users are checked by conditions in the
+    /// entries.
     pub rights: Rights,
 }
 
-/// The commands in flight. `C` identifies a client.
+/// The executor, with its pending commands. `C` identifies a client.
 pub struct Evaluator<C> {
     scheduler: Scheduler<AskedJob<C>>,
     shared: Shared,
@@ -62,9 +63,9 @@ pub struct Evaluator<C> {
 }
 
 impl<C: Clone> Evaluator<C> {
-    /// Without commands. Results are at most `value_bytes_max` long.
+    /// Creates an idle executor. Values may be at most `value_bytes_max` bytes long.
     pub fn new(value_bytes_max: usize) -> Evaluator<C> {
-        // The jobs apply `value_bytes_max` themselves: it does not hold for sums.
+        // The jobs enforce `value_bytes_max` themselves, because sums are exempt from it.
         let limits = Limits { value_bytes_max: u32::MAX, ..Limits::default() };
         Evaluator { scheduler: Scheduler::new(), shared: Shared { limits, ..Shared::default() }, value_bytes_max }
     }
@@ -74,12 +75,12 @@ impl<C: Clone> Evaluator<C> {
         self.scheduler.is_idle()
     }
 
-    /// The keys on which commands have failed twice in a row. Plain writes of them must wait until the commands have had their turn.
+    /// Returns the keys on which commands have conflicted twice in a row. Direct writes to them must wait until those commands have run.
     pub fn contested(&self) -> &BTreeSet<Box<[u8]>> {
         self.scheduler.contested()
     }
 
-    /// Takes a command in.
+    /// Adds a command.
     pub fn ask(&mut self, asked: Asked<C>) {
         let (connection, deadline, has_begun) = (asked.connection, asked.deadline, asked.begun);
         let mut task = Task::new(AskedJob { asked, value_bytes_max: self.value_bytes_max }, deadline, 0);
@@ -87,10 +88,11 @@ impl<C: Clone> Evaluator<C> {
         self.scheduler.add(connection, task);
     }
 
-    /// Runs the commands whose keys and connections have no entry in flight. Commands that used no key are answered at once.
+    /// Runs one batch of the commands whose keys and connections have no entry in flight. Commands that used no key are answered
+    /// immediately.
     pub fn burst(&mut self, source: &mut dyn Source, moment: &Moment, now: u64, replies: &mut Vec<Reply<C>>) -> Option<Burst> {
-        // Without a term, every group becomes an entry: the caller has no ReadIndex to offer. No removal comes after the highest index,
-        // so versions alone decide an entry.
+        // With term 0 every group becomes an entry, since the caller has no ReadIndex. No removal can follow the highest index, so versions
+        // alone decide an entry.
         let (start, mut finished) = (Start { term: 0, applied: u64::MAX, time: *moment, expired_at: moment.time }, Vec::new());
         self.scheduler.set_now(now);
         let Entries { requests, records, timed, timeout_ms, permissions, .. } =
@@ -100,7 +102,7 @@ impl<C: Clone> Evaluator<C> {
         has_progressed.then_some(Burst { requests, records, timed, deadline_ms: timeout_ms, rights: permissions })
     }
 
-    /// The log has answered an entry.
+    /// Handles the outcome of an entry.
     pub fn answered(&mut self, slot: Slot, outcome: &Outcome, replies: &mut Vec<Reply<C>>) {
         let mut finished = Vec::new();
         self.scheduler.answered(slot, outcome, &mut finished);

@@ -1,4 +1,4 @@
-//! Programs: commands over any number of keys, which may turn out only while the program runs. All their changes take effect together.
+//! Procedures: commands on any number of keys, which need not be known in advance. All their changes take effect atomically.
 
 use crate::commands::errors::error_line;
 use crate::compat::evaluator::update::{Answer, State, Update};
@@ -15,24 +15,24 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
-/// Most bytes of all keys whose names a program asks for.
+/// The maximum bytes of the key names that a procedure lists.
 const NAMES_BYTES_MAX: usize = 4 << 20;
 /// How many names are taken from the store at a time.
 const NAMES_PAGE: usize = 1_000;
 
 type Run = dyn Fn(&mut Keys<'_>) -> Result<Value, Halt> + Send + Sync;
 
-/// A command over any keys. It runs again if its entry is refused, so it must not keep anything from an earlier run.
+/// A command on any keys. It runs again if its entry is refused, so it must keep no state between runs.
 #[derive(Clone)]
 pub struct Program(Arc<Run>);
 
 impl Program {
-    /// A function that becomes one command.
+    /// Wraps a function as one command.
     pub fn new(run: impl Fn(&mut Keys<'_>) -> Result<Value, Halt> + Send + Sync + 'static) -> Program {
         Program(Arc::new(run))
     }
 
-    /// Runs it as a part of another program, which must end with the same [`Halt`] if there is one.
+    /// Runs it as part of another procedure, which must propagate any [`Halt`].
     pub fn run(&self, keys: &mut Keys<'_>) -> Result<Value, Halt> {
         (self.0)(keys)
     }
@@ -52,14 +52,14 @@ impl fmt::Debug for Program {
     }
 }
 
-/// Why a program ends without a result. Its changes are dropped.
+/// Why a procedure ended without a result. Its changes are dropped.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Halt {
-    /// An entry that is not applied yet changes this key: the program runs again after it.
+    /// An entry in flight changes this key. The procedure runs again after that entry.
     Held(Box<[u8]>),
     /// This node cannot read a value, for this reason.
     Unread(String),
-    /// The program goes beyond a limit. The error for the client begins with its code.
+    /// The procedure exceeds a limit. The error for the client starts with its code.
     Refused(String),
     /// The client has no permission to do this.
     Denied,
@@ -88,15 +88,15 @@ impl Halt {
     }
 }
 
-/// The keys as a program sees them: the store, what the burst has done before, and the program's own changes. If a function returns a
-/// [`Halt`], the program must end with it.
+/// The keys as a procedure sees them: the store, the earlier changes of the batch, and its own changes. If a method returns a [`Halt`], the
+/// procedure must propagate it.
 pub struct Keys<'a> {
     txn: Txn<'a>,
     moment: Moment,
     value_bytes_max: usize,
-    /// The keys that the program has used, and whether it has changed them.
+    /// The keys that the procedure has used, and whether it has changed them.
     used: BTreeMap<Box<[u8]>, bool>,
-    /// Bytes of the values that it has read: a [`Source`](crate::evaluator::Source) puts them all into memory.
+    /// Bytes of the values that it has read. A [`Source`](crate::evaluator::Source) loads each into memory.
     read_bytes: usize,
     /// What [`Keys::get`] has returned last.
     last: Option<State>,
@@ -108,7 +108,7 @@ pub struct Keys<'a> {
 impl Keys<'_> {
     pub(super) fn new<'a>(txn: &'a mut Txn<'_>, value_bytes_max: usize) -> Keys<'a> {
         let mut txn = txn.nested();
-        // Whoever accepts the commands decides about reserved keys.
+        // The caller decides whether reserved keys are allowed.
         txn.is_system = true;
         let (moment, used) = (txn.now(), BTreeMap::new());
         Keys { txn, moment, value_bytes_max, used, read_bytes: 0, last: None, runs_again: false, messages: 0, deliveries: 0 }
@@ -154,13 +154,13 @@ impl Keys<'_> {
         .map_err(Halt::of)
     }
 
-    /// The value of a key, with its expiry.
+    /// Returns the value of a key, with its expiry time.
     pub fn get(&mut self, key: &[u8]) -> Result<Option<&State>, Halt> {
         self.last = self.read(key)?.map(|(_, state)| state);
         Ok(self.last.as_ref())
     }
 
-    /// Whether a key that the program is to change has a value.
+    /// Whether a key exists. Needs write permission only.
     pub fn is_there(&mut self, key: &[u8]) -> Result<bool, Halt> {
         let exists = self.txn.exists_to_change(key).map_err(Halt::of)?;
         // The value is in memory even if the client may not read it.
@@ -175,12 +175,13 @@ impl Keys<'_> {
         // This makes the stored version a condition of the entry.
         self.is_there(key)?;
         if state.as_ref().is_some_and(|state| state.value.len() > self.value_bytes_max(key)) {
-            return Err(beyond_limit("a value is longer than this server takes (--max-value-bytes)"));
+            return Err(beyond_limit("a value is longer than this server allows (--max-value-bytes)"));
         }
         self.write(key, state)
     }
 
-    /// The version of a key in the store, 0 if it is absent; `None` if this burst has changed the key, or removes it because it has expired.
+    /// Returns the stored version of a key, or 0 if it is absent. Returns `None` if this batch has changed the key, or removes it as
+    /// expired.
     pub fn version(&mut self, key: &[u8]) -> Result<Option<u64>, Halt> {
         let entry = self.txn.get(key).map_err(Halt::of)?;
         self.note(key, entry.as_ref())?;
@@ -188,12 +189,13 @@ impl Keys<'_> {
         Ok(is_unchanged.then(|| entry.map_or(0, |entry| entry.version)))
     }
 
-    /// Whether the program has used a key.
+    /// Whether the procedure has used a key.
     pub fn has_met(&self, key: &[u8]) -> bool {
         self.used.contains_key(key)
     }
 
-    /// The keys that begin with `prefix`, in byte order. They are no condition of the entry: another key may appear before that is applied.
+    /// Returns the keys that start with `prefix`, in byte order. They are not a condition of the entry, so others may appear before it is
+    /// applied.
     pub fn names(&mut self, prefix: &[u8]) -> Result<BTreeSet<Box<[u8]>>, Halt> {
         let (mut names, mut bytes) = (BTreeSet::<Box<[u8]>>::new(), 0);
         loop {
@@ -209,28 +211,29 @@ impl Keys<'_> {
         }
     }
 
-    /// The first keys after `after` that begin with `prefix`: at most `limit`, and fewer if they have more than 4 MiB. They are no
+    /// Returns the first keys after `after` that start with `prefix`: at most `limit`, and fewer if they exceed 4 MiB. They are not a
     /// condition of the entry.
     pub fn some_names(&mut self, prefix: &[u8], after: &[u8], limit: usize) -> Result<Vec<Box<[u8]>>, Halt> {
         self.txn.names(prefix, after, limit).map(|(names, _)| names).map_err(Halt::of)
     }
 
-    /// How many keys there are. The number is no condition of the entry.
+    /// Returns the number of keys. It is not a condition of the entry.
     pub fn count(&mut self) -> Result<u64, Halt> {
         self.txn.count().map_err(Halt::of)
     }
 
-    /// The leader time, by which keys expire.
+    /// Returns the leader time, by which keys expire.
     pub fn moment(&self) -> Moment {
         self.moment
     }
 
-    /// The longest value that a key may get.
+    /// Returns the maximum length of a value for `key`.
     pub fn value_bytes_max(&self, key: &[u8]) -> usize {
         self.value_bytes_max.min(self.txn.value_bytes_max(key))
     }
 
-    /// Sends a message to the `listeners` of a channel when the changes of the program have taken effect.
+    /// Publishes a message once the procedure's changes have taken effect. `listeners` is the number of subscribers, for the delivery
+    /// limit.
     pub fn publish(&mut self, channel: &[u8], message: &[u8], listeners: usize) -> Result<(), Halt> {
         self.txn.publish(channel, message).map_err(Halt::of)?;
         (self.messages, self.deliveries) = (self.messages + 1, self.deliveries.saturating_add(listeners));
@@ -238,13 +241,13 @@ impl Keys<'_> {
         if is_many { Err(beyond_limit("too many subscribers for one transaction; publish outside it")) } else { Ok(()) }
     }
 
-    /// The program has not done all its work: when its changes have taken effect, it runs once more, and only the last result counts.
+    /// Has the procedure run again after its changes have taken effect. Only the last result is returned.
     pub fn go_on(&mut self) {
         self.runs_again = true;
         self.txn.run_again().expect("the overlay view runs commands again");
     }
 
-    /// Fails if a part of a program has called [`Keys::go_on`]: only a whole program can run once more.
+    /// Fails if a nested procedure has called [`Keys::go_on`], because only a whole procedure can run again.
     pub fn is_done(&self) -> Result<(), Halt> {
         if self.runs_again { Err(Halt::of(too_many_keys())) } else { Ok(()) }
     }

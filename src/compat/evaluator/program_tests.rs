@@ -1,4 +1,4 @@
-//! Programs that ask which keys there are, and those that end without an entry.
+//! Procedures that list keys, and procedures that end without an entry.
 
 use super::*;
 use crate::evaluator::program::{Halt, Keys, Program};
@@ -21,7 +21,7 @@ impl Source for &Present {
 
     fn names(&mut self, prefix: &[u8], after: &[u8], limit: usize) -> Vec<Box<[u8]>> {
         let found = self.0.iter().filter(|key| key.starts_with(prefix) && &key[..] > after);
-        // Like the store, it may tell fewer.
+        // Like the store, it may return fewer than `limit`.
         found.take(limit.min(3)).map(|key| key[..].into()).collect()
     }
 
@@ -39,8 +39,8 @@ fn ask(evaluator: &mut Evaluator<()>, connection: u64, run: impl Fn(&mut Keys<'_
     evaluator.ask(Asked { client: (), connection, slot: 0, keys: Vec::new(), command, deadline: 1_000, begun: false, holder: None });
 }
 
-/// No condition covers which keys there are. A leader that has just been elected may not know of all yet, and neither may a follower that
-/// is elected before the entry arrives.
+/// No condition covers which keys exist. A newly elected leader may not know all of them yet, and neither may a follower that is elected
+/// before the entry arrives.
 #[test]
 fn what_depends_on_all_keys_counts_only_in_the_term_of_the_state_that_it_was_computed_from() {
     let programs = [
@@ -54,13 +54,13 @@ fn what_depends_on_all_keys_counts_only_in_the_term_of_the_state_that_it_was_com
             let (mut evaluator, moment) = (Evaluator::new(100), Moment { term, time: 5, age: 0 });
             let program = program.clone();
             ask(&mut evaluator, 1, move |keys| program.run(keys));
-            let burst = evaluator.burst(&mut &Present::default(), &moment, 0, &mut Vec::new()).expect("a program waits");
-            assert_eq!(burst.timed, if number > 0 { moment.timed() } else { 0 }, "program {number} in term {term}");
+            let burst = evaluator.burst(&mut &Present::default(), &moment, 0, &mut Vec::new()).expect("a procedure waits");
+            assert_eq!(burst.timed, if number > 0 { moment.timed() } else { 0 }, "procedure {number} in term {term}");
         }
     }
 }
 
-/// Random keys of two letters, and whether they are to be there.
+/// Returns random keys of two letters, and whether each should exist.
 fn changes(random: &mut ChaCha8Rng) -> Vec<([u8; 2], bool)> {
     let count = random.random_range(0..20);
     (0..count).map(|_| ([b'a' + random.random_range(0..2), random.random_range(0..20)], random.random())).collect()
@@ -70,7 +70,7 @@ fn carry_out(changes: &[([u8; 2], bool)], keys: &mut Keys<'_>) -> Result<(), Hal
     changes.iter().try_for_each(|(key, there)| keys.put(key, there.then(|| State { value: vec![1], life: 0 })))
 }
 
-/// An earlier program of the same burst changes keys. So does another connection, whose entry may still fail.
+/// An earlier procedure of the same batch changes keys. So does another connection, whose entry may still fail.
 #[test]
 fn a_program_finds_the_keys_that_its_connection_has_left() {
     let seed: u64 = rand::random();
@@ -97,10 +97,10 @@ fn a_program_finds_the_keys_that_its_connection_has_left() {
                 "{count}: {some:?} of {all:?}"
             );
             let page = keys.some_names(b"", &after, limit)?;
-            assert!(all.iter().filter(|name| name[..] > after[..]).take(limit).eq(&page), "{limit} behind {after:?}: {page:?} of {all:?}");
+            assert!(all.iter().filter(|name| name[..] > after[..]).take(limit).eq(&page), "{limit} after {after:?}: {page:?} of {all:?}");
             Ok(Value::List(all.into_iter().map(|name| Value::Bytes(name.into())).collect()))
         });
-        let burst = evaluator.burst(&mut &present, &Moment::default(), 0, &mut replies).expect("programs wait");
+        let burst = evaluator.burst(&mut &present, &Moment::default(), 0, &mut replies).expect("procedures wait");
         burst.requests.iter().for_each(|request| evaluator.answered(request.slot(), &Outcome::Written { version: 9 }, &mut replies));
         let expected = Value::List(expected.into_iter().map(Value::Bytes).collect());
         let told = |reply: &Reply<()>| matches!(&reply.outcome, Outcome::Told(value) if **value == expected);
@@ -116,7 +116,7 @@ fn a_program_that_ends_without_an_entry_leaves_no_key_contested() {
         if runs.fetch_add(1, Relaxed) < 2 { Ok(Value::Null) } else { Err(Halt::Refused("it took too long".to_owned())) }
     });
     for contested in [0, 1] {
-        let burst = evaluator.burst(&mut &Present::default(), &Moment::default(), 0, &mut replies).expect("a program waits");
+        let burst = evaluator.burst(&mut &Present::default(), &Moment::default(), 0, &mut replies).expect("a procedure waits");
         evaluator.answered(burst.requests[0].slot(), &Outcome::Refused { operation: 0, current: 7 }, &mut replies);
         assert_eq!(evaluator.contested().len(), contested);
     }
@@ -124,7 +124,7 @@ fn a_program_that_ends_without_an_entry_leaves_no_key_contested() {
     assert!(replies.len() == 1 && evaluator.is_idle() && evaluator.contested().is_empty(), "{:?}", evaluator.contested());
 }
 
-/// One of its keys is always busy, as that of a counter to which many clients add.
+/// One of its keys is always busy, like a counter that many clients increment.
 #[test]
 fn a_program_over_busy_keys_gets_its_turn() {
     let (mut evaluator, mut replies, mut open) = (Evaluator::new(100), Vec::new(), VecDeque::new());
@@ -143,13 +143,13 @@ fn a_program_over_busy_keys_gets_its_turn() {
     assert!(replies.iter().any(done), "it never ran, and {} others did", replies.len());
 }
 
-/// Runs one program over a store with the key `k`, and returns its result.
+/// Runs one procedure on a store with the key `k`, and returns its result.
 fn result(run: impl Fn(&mut Keys<'_>) -> Result<Value, Halt> + Send + Sync + 'static) -> Value {
     let (mut evaluator, mut replies) = (Evaluator::new(100), Vec::new());
     ask(&mut evaluator, 1, run);
-    let burst = evaluator.burst(&mut &Present([b"k".to_vec()].into()), &Moment::default(), 0, &mut replies).expect("a program waits");
+    let burst = evaluator.burst(&mut &Present([b"k".to_vec()].into()), &Moment::default(), 0, &mut replies).expect("a procedure waits");
     burst.requests.iter().for_each(|request| evaluator.answered(request.slot(), &Outcome::Written { version: 9 }, &mut replies));
-    let Some(Reply { outcome: Outcome::Told(value), .. }) = replies.pop() else { panic!("the program has no result") };
+    let Some(Reply { outcome: Outcome::Told(value), .. }) = replies.pop() else { panic!("the procedure has no result") };
     Arc::unwrap_or_clone(value)
 }
 
@@ -165,7 +165,7 @@ fn a_key_has_its_stored_version_until_the_burst_changes_it() {
         Ok(Value::Truth(keys.version(b"k")?.is_none()))
     });
     let present = Present([b"k".to_vec(), b"removed".to_vec()].into());
-    let burst = evaluator.burst(&mut &present, &Moment::default(), 0, &mut replies).expect("programs wait");
+    let burst = evaluator.burst(&mut &present, &Moment::default(), 0, &mut replies).expect("procedures wait");
     evaluator.answered(burst.requests[0].slot(), &Outcome::Written { version: 9 }, &mut replies);
     assert!(matches!(&replies[1].outcome, Outcome::Told(value) if **value == Value::Truth(true)), "{replies:?}");
 }

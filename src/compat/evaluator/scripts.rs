@@ -12,36 +12,36 @@ use std::time::Duration;
 
 pub use crate::service::script_cache::{Script, sha1hex};
 
-/// Longest script. No timeout holds while it is compiled, and that time may grow with the square of its length.
+/// The maximum length of a script. Compilation cannot be interrupted, and its time can be quadratic in the length.
 pub const SCRIPT_BYTES_MAX: usize = limits::SCRIPT_BYTES_MAX;
 
-/// What a script gets.
+/// The inputs of one script run.
 pub struct Call<'a> {
     /// The table `KEYS`.
     pub keys: &'a [Vec<u8>],
     /// The table `ARGV`.
     pub arguments: &'a [Vec<u8>],
-    /// It is stopped after this much CPU time.
+    /// The CPU time limit.
     pub limit: Duration,
-    /// The function `redis.call`: carries a command out.
+    /// Implements `redis.call`.
     #[allow(clippy::type_complexity, reason = "it is named nowhere else")]
     pub command: &'a mut dyn FnMut(&[Vec<u8>]) -> Result<Value, Halt>,
 }
 
-/// Runs a script. An error of the script is a value. After a [`Halt`], of a command or because the script took too long, nothing of what it
-/// did may count.
+/// Runs a script. A script error is returned as a value. After a [`Halt`], from a command or from a limit, the caller must discard all
+/// effects of the script.
 pub fn run(script: &Script, call: Call<'_>) -> Result<Value, Halt> {
     let [keys, arguments] = &[call.keys, call.arguments].map(|words| words.iter().map(Vec::as_slice).collect::<Vec<_>>());
     let command = &mut |words: &[Vec<u8>]| (call.command)(words).map(reply_of).map_err(Halt::into_stop);
     lua::run(&rehashed(script), Invocation { keys, arguments, limit: call.limit, command }).map(value_of).map_err(Halt::of)
 }
 
-/// Checks whether a script can be run. The error is for the client.
+/// Compiles a script. The error is for the client.
 pub fn check(script: &Script) -> Result<(), String> {
     lua::check(&rehashed(script))
 }
 
-/// Compiled scripts are cached by their SHA-1, and a caller may have put any text into that field.
+/// Recomputes the SHA-1. Compiled scripts are cached by it, and a caller may have put anything into that field.
 fn rehashed(script: &Script) -> Script {
     Script::new(&script.text)
 }
@@ -97,7 +97,7 @@ mod tests {
     fn values_and_halts_of_a_command_pass_through_a_script() {
         let script = Script::new(b"return redis.pcall(KEYS[1], ARGV[1])");
         let list = Value::List(vec![Value::Number(-1), Value::Bytes(vec![0, 255]), Value::Text("OK".into()), Value::Null]);
-        let halts = [Halt::Held((*b"k").into()), Halt::Unread("damaged".to_owned()), Halt::Refused("OOM no".to_owned()), Halt::Denied];
+        let halts = [Halt::Held((*b"k").into()), Halt::Unread("corrupt".to_owned()), Halt::Refused("OOM no".to_owned()), Halt::Denied];
         for answer in [Ok(list), Ok(Value::Error("WRONGTYPE no".to_owned()))].into_iter().chain(halts.map(Err)) {
             assert_eq!(run_with(&script, answer.clone(), 10_000), answer);
         }

@@ -8,18 +8,18 @@ use crate::service::fault::Fault;
 use crate::service::reply;
 use std::sync::Arc;
 
-/// The applied state, as a burst reads it.
+/// The applied state, as a batch reads it.
 pub trait Source {
-    /// The value of a key.
+    /// Looks up a key.
     fn look(&mut self, key: &[u8]) -> Option<Stored>;
 
-    /// The first keys of clients that begin with `prefix` and come after `after`: at most `limit`, but at least one if there is any.
+    /// Returns the first client keys after `after` that start with `prefix`: at most `limit`, and at least one if any exists.
     fn names(&mut self, prefix: &[u8], after: &[u8], limit: usize) -> Vec<Box<[u8]>>;
 
-    /// How many keys clients have.
+    /// Returns the number of client keys.
     fn count(&mut self) -> u64;
 
-    /// Whether the burst has taken long, and should end.
+    /// Whether the batch has used up its time.
     fn is_late(&self) -> bool;
 }
 
@@ -28,7 +28,7 @@ pub trait Source {
 pub struct Stored {
     /// The version.
     pub version: u64,
-    /// The value and its expiry, or a text for the user why this node cannot read them.
+    /// The value and its expiry time, or the reason why this node cannot read them.
     pub state: Result<State, String>,
 }
 
@@ -53,7 +53,7 @@ impl overlay::Source for Adapter<'_> {
         self.0.count()
     }
 
-    /// Programs compare versions, for which past removals do not count.
+    /// Procedures only compare versions, so past removals do not matter.
     fn removed_after(&self, _: &[u8], _: u64) -> bool {
         false
     }

@@ -1,5 +1,5 @@
-//! The evaluator against a plain state machine: random commands of some connections, and writes of others between a burst and its entries.
-//! Every answer must be that of the log's order.
+//! Tests the executor against a simple state machine, with random commands from several connections, and other writes between a batch and
+//! its entries. Every reply must match the order of the log.
 
 use super::*;
 use crate::evaluator::program::{Keys, Program};
@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-/// Values without a store.
+/// A `Source` that looks keys up with a closure.
 struct Look<F: FnMut(&[u8]) -> Option<Stored>>(F);
 
 impl<F: FnMut(&[u8]) -> Option<Stored>> Source for Look<F> {
@@ -36,7 +36,7 @@ impl<F: FnMut(&[u8]) -> Option<Stored>> Source for Look<F> {
     }
 }
 
-/// The applied state, as the log leaves it.
+/// The applied state.
 #[derive(Default)]
 struct Log {
     index: u64,
@@ -83,11 +83,12 @@ struct World {
     moment: Moment,
     /// The entries that are not applied yet, in the order of the log, and the time at which they were computed.
     entries: VecDeque<(Slot, Vec<u8>, Moment)>,
-    /// Most entries at a time.
+    /// The maximum number of entries in flight.
     entries_max: usize,
     /// All commands, by slot.
     asked: Vec<(&'static [u8], Update<'static>)>,
-    /// Whether entries fail, time limits end and the leader time is not always known. Then only the number and order of answers is judged.
+    /// Whether entries fail, commands time out, and the leader time is sometimes unknown. Only the number and order of replies is checked
+    /// then.
     faulty: bool,
     now: u64,
     answered: BTreeSet<Slot>,
@@ -116,7 +117,7 @@ impl World {
         self.evaluator.ask(asked_by(connection, connection, slot, key, update, deadline));
     }
 
-    /// Another client writes without the evaluator.
+    /// Another client writes directly, bypassing the executor.
     fn interfere(&mut self) {
         let key = KEYS[self.random.random_range(0..KEYS.len())];
         let value = self.random.random_range(0..1000).to_string();
@@ -177,7 +178,7 @@ impl World {
         self.count(&replies);
     }
 
-    /// Runs the answered commands of an entry one after another, without a burst.
+    /// Runs the answered commands of an entry one after another, and compares the results.
     fn judge(&mut self, before: BTreeMap<Vec<u8>, Stored>, moment: &Moment, replies: impl Iterator<Item = Reply<u64>>) {
         let (mut state, version, mut answered) = (before, self.log.index, 0);
         for reply in replies {
@@ -238,7 +239,7 @@ fn every_answer_is_that_of_the_logs_order() {
     }
 }
 
-/// A command on `key` of a connection with the same number as the slot.
+/// Returns a command on `key`, from a connection with the same number as the slot.
 fn asked(slot: Slot, key: &[u8], update: Update<'static>, deadline: u64) -> Asked<()> {
     asked_by((), slot, slot, key, update, deadline)
 }
@@ -330,7 +331,7 @@ fn a_value_that_cannot_be_read_is_an_error_only_at_the_leader() {
     let mut evaluator = Evaluator::new(100);
     for (outcome, expected) in [(Outcome::Written { version: 2 }, "Impossible"), (Outcome::NotLeader { leader: None }, "NotLeader")] {
         evaluator.ask(asked(1, b"k", Update::Add(1), 1_000));
-        let look = |_: &[u8]| Some(Stored { version: 1, state: Err("damaged".to_owned()) });
+        let look = |_: &[u8]| Some(Stored { version: 1, state: Err("corrupt".to_owned()) });
         let (burst, mut replies) =
             (evaluator.burst(&mut Look(look), &Moment::default(), 0, &mut Vec::new()).expect("a command waits"), Vec::new());
         evaluator.answered(burst.requests[0].slot(), &outcome, &mut replies);
@@ -362,8 +363,8 @@ fn transfer(from: &'static [u8], to: &'static [u8]) -> Command {
     }))
 }
 
-/// Programs over two of four keys, with several entries in flight, writes of others in between, and refused entries: money moves, but is
-/// neither made nor lost.
+/// Procedures on two of four keys, with several entries in flight, other writes in between, and refused entries. The total balance must not
+/// change.
 #[test]
 fn a_program_takes_effect_once_and_as_a_whole() {
     let seed: u64 = rand::random();
@@ -376,7 +377,7 @@ fn a_program_takes_effect_once_and_as_a_whole() {
             asked += 1;
             let [from, to] = [0, 1].map(|_| KEYS[random.random_range(0..KEYS.len())]);
             let connection = random.random_range(0..5);
-            // Some name their keys, and some let them turn out.
+            // Only some declare their keys in advance.
             let keys = if asked % 2 == 0 { vec![from.into(), to.into()] } else { Vec::new() };
             evaluator.ask(Asked {
                 client: connection,
@@ -441,7 +442,7 @@ fn a_program_beyond_the_limits_changes_nothing() {
     }
 }
 
-/// The rights of one of many users.
+/// The permissions of one of many users.
 #[derive(Debug)]
 struct Numbered(u64);
 
@@ -471,7 +472,7 @@ fn programs_of_many_users_over_the_same_keys_fill_a_record_and_no_more() {
         evaluator.ask(Asked { client: (), connection: slot, slot, keys: Vec::new(), command, deadline: 1_000, begun: false, holder });
     }
     let look = |_: &[u8]| Some(Stored { version: 1, state: Ok(State { value: Vec::new(), life: 0 }) });
-    let burst = evaluator.burst(&mut Look(look), &Moment::default(), 0, &mut Vec::new()).expect("programs wait");
+    let burst = evaluator.burst(&mut Look(look), &Moment::default(), 0, &mut Vec::new()).expect("procedures wait");
     let (record, length) = view(&burst.records);
     assert_eq!((burst.requests.len(), length, check_payload(&record)), (1, burst.records.len(), Ok(())));
     assert_eq!(operations(record.payload).count(), MAX_OPERATIONS);
@@ -491,7 +492,7 @@ fn what_other_nodes_would_refuse_never_enters_the_log() {
     assert!(replies.len() == 2 && evaluator.is_idle());
 }
 
-/// FLUSHDB is such a program.
+/// FLUSHDB is such a procedure.
 #[test]
 fn a_program_that_has_done_a_part_never_says_that_nothing_was_done() {
     let put = |keys: &mut Keys<'_>| {
@@ -514,7 +515,7 @@ fn a_program_that_has_done_a_part_never_says_that_nothing_was_done() {
     }
 }
 
-/// The rights of a client while an admin changes its user again and again.
+/// The permissions of a client whose user an admin keeps changing.
 #[derive(Debug, Default)]
 struct Changing(AtomicU64);
 
@@ -553,7 +554,7 @@ fn all_connections_of_a_user_count_together() {
     assert!(burst().is_none(), "none is left");
 }
 
-/// The rights of a client after an admin has removed its user.
+/// The permissions of a client whose user an admin has removed.
 #[derive(Debug)]
 struct Removed;
 

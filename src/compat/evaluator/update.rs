@@ -1,11 +1,11 @@
-//! The commands of UPDATE: what each makes of a value. Pure functions.
+//! The operations of UPDATE, as pure functions on a value.
 
 use crate::replica::outcome::{Impossible, Outcome, Value};
 use crate::replica::time::Moment;
 use std::borrow::Cow;
 use std::sync::Arc;
 
-/// A value and its expiry.
+/// A value and its expiry time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct State {
     /// The value.
@@ -30,43 +30,43 @@ pub enum Update<'a> {
     },
     /// Sets the value and keeps its TTL.
     Set(Cow<'a, [u8]>),
-    /// Removes the value, as if it got a TTL that has run out.
+    /// Removes the value, as if it were given an expiry time in the past.
     End(When),
 }
 
-/// The condition for a new TTL. A value without one expires later than all others.
+/// The condition for setting a TTL. A value without a TTL counts as expiring last.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum When {
-    /// None.
+    /// Unconditional.
     Always,
     /// The value has no TTL.
     Endless,
     /// The value has a TTL.
     Ending,
-    /// The new expiry is later than the current one.
+    /// The new expiry time is later than the current one.
     Later,
-    /// The new expiry is earlier than the current one.
+    /// The new expiry time is earlier than the current one.
     Earlier,
-    /// The value has a TTL, and the new expiry is earlier.
+    /// The value has a TTL, and the new expiry time is earlier.
     EndingEarlier,
 }
 
-/// The result of a command. It counts once the entry of its group has taken effect.
+/// The result of a command. It is valid once the entry of its group has taken effect.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Answer {
     /// The value was written or removed.
     Written,
-    /// The value was written; a number for the client.
+    /// The value was written. The number is the sum or the new length.
     Number(u64),
     /// The key is absent.
     Absent,
-    /// The condition does not hold. The key has this version, or that of the entry.
+    /// The condition does not hold. Has the version of the key, or `None` if that will be the version of the entry.
     Conflict(Option<u64>),
     /// The value cannot be computed.
     Impossible(Impossible),
-    /// The result of a program, and whether it has changed anything.
+    /// The result of a procedure, and whether it has changed anything.
     Told(Arc<Value>, bool),
-    /// A program has changed something, and must run again when that has taken effect.
+    /// A procedure has changed something, and must run again once that has taken effect.
     Again,
 }
 
@@ -76,7 +76,7 @@ impl Answer {
         matches!(self, Answer::Written | Answer::Number(_) | Answer::Told(_, true) | Answer::Again)
     }
 
-    /// The answer to the client, when the entry has taken effect with this version.
+    /// Returns the outcome for the client, given that the entry took effect with this version.
     pub(crate) fn outcome(self, version: u64) -> Outcome {
         match self {
             Answer::Written => Outcome::Written { version },
@@ -85,13 +85,13 @@ impl Answer {
             Answer::Conflict(current) => Outcome::Refused { operation: 0, current: current.unwrap_or(version) },
             Answer::Impossible(why) => Outcome::Impossible(why),
             Answer::Told(value, _) => Outcome::Told(value),
-            Answer::Again => panic!("a program that is to run again has no answer yet"),
+            Answer::Again => panic!("a procedure that must run again has no result yet"),
         }
     }
 }
 
 impl Update<'_> {
-    /// The same command with its own copy of all bytes.
+    /// Converts to a command that owns its bytes.
     pub fn into_owned(self) -> Update<'static> {
         match self {
             Update::Add(by) => Update::Add(by),
@@ -102,7 +102,7 @@ impl Update<'_> {
         }
     }
 
-    /// Carries the command out. `current` is the version of the key, `None` if this burst has changed it.
+    /// Applies the command to `state`. `current` is the version of the key, or `None` if this batch has changed it.
     pub(crate) fn run(&self, state: &mut Option<State>, current: Option<u64>, moment: &Moment, value_bytes_max: usize) -> Answer {
         let (value, life) = state.as_ref().map_or((&[][..], 0), |state| (&state.value[..], state.life));
         let length = match self {
@@ -122,7 +122,7 @@ impl Update<'_> {
             Update::Append(bytes) => ([value, bytes].concat(), life, Answer::Number(length as u64)),
             Update::Set(bytes) => (bytes.to_vec(), life, Answer::Written),
             Update::Live { .. } | Update::End(_) if state.is_none() => return Answer::Absent,
-            // Every expiry is later than the first moment.
+            // Treat removal as expiry time 1, which is earlier than any real one.
             Update::End(when) if !when.holds(life, 1) => return Answer::Conflict(current),
             Update::End(_) => {
                 *state = None;
@@ -142,7 +142,7 @@ impl Update<'_> {
 }
 
 impl When {
-    /// Whether a value that expires at `present` may expire at `new` instead.
+    /// Whether the expiry time may change from `current` to `new`. 0 means no TTL.
     pub(crate) fn holds(self, present: u64, new: u64) -> bool {
         let end = |life: u64| if life == 0 { u64::MAX } else { life };
         match self {
@@ -156,10 +156,10 @@ impl When {
     }
 }
 
-/// The sum of a number in a value and another one.
+/// Parses `value` as an integer, or takes 0 if the key is absent, and adds `by`.
 fn added(value: &[u8], there: bool, by: i64) -> Result<i64, Impossible> {
     let text = if there { std::str::from_utf8(value).unwrap_or_default() } else { "0" };
-    // Only what this function writes itself: no spaces, no sign in front of a positive number, no leading zeros.
+    // Accept only the canonical form: no spaces, plus sign or leading zeros.
     let number = text.parse::<i64>().ok().filter(|number| number.to_string() == text);
     let number = number.ok_or(Impossible::Number)?;
     number.checked_add(by).ok_or(Impossible::Sum(number, by))

@@ -1,4 +1,4 @@
-//! Messages that outlive the timeout of their command, and watched keys that change while a group is on its way.
+//! Messages of commands that commit after their timeout, and watched keys that change while a group is in flight.
 
 use crate::executor::entries::Entries;
 use crate::executor::job::{Finished, Job, Task, Verdict};

@@ -27,7 +27,7 @@ const LETTERS: Format = Format::new(
 );
 
 /// Runs a batch of reads (`r`), writes (`w`) and answered requests (`d`) against the leader's replies (`n` for not executed), which arrive
-/// in pieces of `piece` bytes. Returns what the client has got, and how many requests are left for the next attempt.
+/// in chunks of `chunk_size` bytes. Returns what the client received, and how many requests are left for the next attempt.
 fn outcome(requests: &str, leader: &str, end: Option<End>, piece: usize) -> (String, usize) {
     let action = |letter| match letter {
         'd' => Action::Done(Reply::Nil),
@@ -64,7 +64,7 @@ fn only_what_certainly_had_no_effect_is_sent_again() {
     ];
     for (requests, leader, end, replies, left) in cases {
         for piece in 1..=32 {
-            assert_eq!(outcome(requests, leader, end, piece), (replies.to_owned(), left), "{requests} in pieces of {piece} bytes");
+            assert_eq!(outcome(requests, leader, end, piece), (replies.to_owned(), left), "{requests} in chunks of {piece} bytes");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What the frames of a voter mean for the subscribers of this node, which has applied no change of a user.
+//! How the frames of a voter affect the subscribers of this node, which has not applied any user change.
 
 use crate::dispatch::node::Node;
 use crate::forward::frames::{Kind, SUBSCRIPTIONS_LANE};

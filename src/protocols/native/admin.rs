@@ -1,4 +1,4 @@
-//! AUTH and MEMBER: logins, the records of users, and orders about members.
+//! AUTH and MEMBER: logins, user records, and membership requests.
 
 use crate::connection::client::{Client, Forwarding};
 use crate::connection::protocol::Flow;
@@ -30,7 +30,7 @@ const ID_BYTES_MAX: usize = 300;
 pub(super) static PUT_USER: Command = Command::new("AUTH", 3, Keys::None, BLIND | DIRECT, put_user).counted_as(Metric::Auth);
 pub(super) static LIST_USERS: Command = Command::new("AUTH", 3, Keys::None, READ | DIRECT, list_users).counted_as(Metric::Auth);
 
-// A refusal rests on a record that the leader may know better, so it leaves as the reply to a read does.
+// A denial depends on a user record, which may be stale on this node. So it is confirmed like a read.
 pub(super) static CHECK_LOGIN: Command = Command::new("AUTH", 0, Keys::None, LOGIN, |txn, _| match txn.permissions.include(Need::User) {
     true => Ok(Reply::Silent),
     false => Err(Fault::WRONG_SECRET.into()),
@@ -43,7 +43,7 @@ pub(super) fn call(command: &'static Command) -> Action<'static> {
     Action::Call(Call { command, args: Args::default() })
 }
 
-/// Any node accepts a right secret by itself, because it also serves PEEK and STATUS.
+/// Logs in. Any node accepts a correct secret without asking the leader, because followers also serve PEEK and STATUS.
 pub(super) fn log_in(
     client: &mut Client,
     protocol: &mut dyn Forwarding,
@@ -65,7 +65,7 @@ pub(super) fn log_in(
     Ok(Flow::Continue)
 }
 
-/// The value has the kind, the expected version, and the record; an empty one removes the user.
+/// Stores a user. The value has the kind, the expected version, and the record; an empty record removes the user.
 fn put_user<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
     let (expected, record) = args[VALUE][1..].split_at(8);
     txn.as_admin()?.write(
@@ -74,7 +74,7 @@ fn put_user<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
     )
 }
 
-/// The value has the kind, a limit, and the last name of the page before.
+/// Lists users. The value has the kind, a limit, and the last name of the previous page.
 fn list_users<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
     let (limit, cursor) = args[VALUE][1..].split_at(4);
     let limit = LE::read_u32(limit).clamp(1, SCAN_DEFAULT_LIMIT) as usize;
@@ -89,7 +89,7 @@ pub(super) fn parse_order(value: &[u8]) -> Result<Order, Fault> {
     };
     let member = NodeId(u32::from_le_bytes([a, b, c, d]));
     let id = std::str::from_utf8(id).ok().filter(|id| id.len() <= ID_BYTES_MAX);
-    let id = id.ok_or_else(|| format!("the name in a MEMBER is no text of at most {ID_BYTES_MAX} bytes"))?.to_owned();
+    let id = id.ok_or_else(|| format!("the name in a MEMBER must be UTF-8 of at most {ID_BYTES_MAX} bytes"))?.to_owned();
     let order = match (action, flags) {
         (1, 0 | 2) if id.is_empty() => return Err("MEMBER needs the --id of the node to add".into()),
         (1, 0 | 2) => Order::Add { id, learns: flags == 2 },
@@ -105,7 +105,7 @@ pub(super) fn parse_order(value: &[u8]) -> Result<Order, Fault> {
     Ok(order)
 }
 
-/// The reply has the progress of the order (done, under way, or in need of a confirmation), and a text.
+/// Runs a MEMBER request. The reply has its progress (0 done, 1 in progress, 2 needs confirmation) and a text.
 pub(super) fn member(node: &Node, order: Order) -> Result<Reply<'static>, Fault> {
     let (progress, text) = match give_order(node, order)? {
         Verdict::Done(text) => (0, text),

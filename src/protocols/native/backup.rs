@@ -18,11 +18,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::{Duration, Instant};
 
-/// A backup that the client does not read for this long is given up.
+/// A backup that the client does not read for this long is abandoned.
 const IDLE_MAX: Duration = Duration::from_secs(60);
-/// A backup may take this long, and longer by its size at the slowest rate. Without a limit a slow client would pin the files for ever.
+/// A backup may take this long, plus its size divided by [`RATE_MIN`]. Without a limit, a slow client could pin the files forever.
 const TIME_MIN: Duration = Duration::from_secs(3600);
-/// The slowest rate, in bytes a second.
+/// The minimum transfer rate, in bytes per second.
 const RATE_MIN: u64 = 1 << 20;
 
 /// Counts as an open backup until it is dropped.
@@ -51,7 +51,7 @@ impl OpenBackup {
     }
 }
 
-/// Opens a backup in place of the connection's `current` one.
+/// Opens a backup, replacing the connection's `current` one.
 pub(super) fn open(
     current: &mut Option<OpenBackup>,
     client: &mut Client,
@@ -80,22 +80,22 @@ pub(super) fn open(
     Ok(Ok(Reply::Bytes(reply.into())))
 }
 
-/// The next part of the connection's backup. After the last part, or corruption, the backup is closed.
+/// Returns the next part of the connection's backup. The backup is closed after the last part, or on an error.
 pub(super) fn part(current: &mut Option<OpenBackup>, id: u64, position: u64) -> Result<Reply<'static>, Fault> {
     let Some(mut backup) = current.take_if(|backup| (backup.id, backup.next) == (id, position)) else {
         return Err(match current {
-            Some(OpenBackup { id, next, .. }) => format!("backup {id} is open on this connection and goes on at position {next}").into(),
+            Some(OpenBackup { id, next, .. }) => format!("backup {id} is open on this connection and continues at position {next}").into(),
             None => "no backup is open on this connection: it was read to the end, or not read for too long; open another".into(),
         });
     };
     // Whether more follow (1 byte), the next position (8), and the number of keys (4).
     let mut reply = vec![0; 13];
     let count = backup.reader.read(BACKUP_PART_BYTES, &mut reply).map_err(|error| {
-        log::error!(target: "backup_failed", "a backup was given up: {error}");
+        log::error!(target: "backup_failed", "a backup failed: {error}");
         if let Error::Corrupt { .. } = error {
             (backup.on_damage)(&error);
         }
-        let remedy = "it hands leadership over if another node can lead: try again; the damaged node repairs its log by itself";
+        let remedy = "it transfers leadership if another node can lead, and repairs its corrupt log automatically; try again";
         Fault::failed(format!("this node cannot be backed up: {error}; {remedy}"))
     })?;
     (backup.next, backup.used) = (backup.next + 1, Instant::now());

@@ -1,4 +1,4 @@
-//! The commands on keys. The arguments of each are the command byte, the key and the value of its frame, whose shape `parse` has checked.
+//! The native commands on keys. Their arguments are the command byte, the key and the value of the frame, which `parse` has validated.
 
 use crate::keyspace::args::Args;
 use crate::keyspace::command::flags::{BLIND, DIRECT, POINT, READ, STALE};
@@ -22,7 +22,7 @@ pub(super) const VALUE: usize = 2;
 /// The value of a PEEK begins with the maximum age (4 bytes) and an index (8 bytes).
 pub(super) const PEEK_BYTES: usize = 12;
 
-// All are `DIRECT`: their replies have versions, which a key that a group of the executor has changed does not have yet.
+// All are `DIRECT`, because their replies contain versions, and a key that was changed in the executor has no version yet.
 pub(super) static GET: Command = Command::new("GET", 3, Keys::First, POINT | DIRECT, get);
 pub(super) static GETV: Command = Command::new("GETV", 3, Keys::First, POINT | DIRECT, getv).counted_as(Metric::Getv);
 pub(super) static SET: Command = Command::new("SET", 3, Keys::First, BLIND | DIRECT, set);
@@ -41,7 +41,7 @@ fn getv<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
         .map_or(Reply::Nil, |entry| Reply::Tagged(Status::Ok, vec![Reply::Version(entry.version), entry.reply(&args[KEY])])))
 }
 
-/// The version of a write, or CONFLICT with that of its key.
+/// Replies with the version of a write, or with CONFLICT and the current version of its key.
 pub(super) fn version_or_conflict(decided: Decided) -> Reply<'static> {
     match decided {
         Decided::Written { version, .. } => Reply::Version(version),
@@ -67,7 +67,7 @@ fn cas<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Scan<'a> {
     prefix: &'a [u8],
-    /// The last key of the page before; empty for the first page.
+    /// The last key of the previous page; empty for the first page.
     cursor: &'a [u8],
     limit: usize,
     keys_only: bool,
@@ -84,7 +84,7 @@ impl<'a> Scan<'a> {
             return Err(format!("SCAN flags {flags:#04x} are not known to this server; only bit 0 (keys only) is").into());
         }
         if cursor.len() > LARGEST_KEY {
-            return Err(format!("the SCAN cursor has {} bytes and is no key; send the last key received", cursor.len()).into());
+            return Err(format!("the SCAN cursor has {} bytes and cannot be a key; send the last key received", cursor.len()).into());
         }
         if is_reserved(cursor) {
             return Err(RESERVED.into());
@@ -105,7 +105,7 @@ impl<'a> Scan<'a> {
     }
 }
 
-/// A page after the bytes `head`, without the first `hidden` bytes of each key.
+/// Encodes a page after the bytes `head`, omitting the first `hidden` bytes of each key.
 pub(super) fn page(page: Page, mut head: Vec<u8>, hidden: usize, keys_only: bool) -> Reply<'static> {
     let mut fields = Vec::new();
     head.push(page.more.into());
@@ -126,14 +126,14 @@ fn scan<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
     Ok(Scan::parse(&args[KEY], &args[VALUE])?.run(txn.store(Need::ReadAll(&args[KEY]))?, Vec::new()))
 }
 
-/// A GETV or SCAN of this node's data, if that is new enough.
+/// PEEK: a GETV or SCAN of this node's own data, if that is fresh enough.
 fn peek<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
     let (key, (wanted, options)) = (&args[KEY], args[VALUE].split_at(PEEK_BYTES));
     let values = txn.store(if options.is_empty() { Need::Read(key) } else { Need::ReadAll(key) })?;
-    // Both are asked before the lookup, which sees the same data or newer data.
+    // Read both before the lookup, which then sees the same or newer data.
     let (age, index) = (values.time.age().map(|age| u32::try_from(age).unwrap_or(u32::MAX)), values.store.applied());
     let Some(age) = age.filter(|age| *age <= LE::read_u32(wanted) && index >= LE::read_u64(&wanted[4..])) else {
-        let text = if age.is_some() { "the data of this node is older than wanted" } else { "this node has no data yet" };
+        let text = if age.is_some() { "the data of this node is older than requested" } else { "this node has no data yet" };
         return Err(Fault::overload(format!("{text}; ask another node, or try again")).into());
     };
     let head = [&index.to_le_bytes()[..], &age.to_le_bytes()].concat();

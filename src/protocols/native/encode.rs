@@ -1,4 +1,4 @@
-//! Replies to bytes. A response is a status and a payload; the fields of a reply follow each other without tags or lengths.
+//! Encodes replies. A response is a status and a payload; the fields of a reply are concatenated without tags or lengths.
 
 use crate::service::fault::FaultKind;
 use crate::service::format::{Format, Output};
@@ -8,7 +8,7 @@ use apexkv_client::protocol::{EXTENDED, EXTENDED_RESPONSE_HEADER, RESPONSE_HEADE
 use byteorder::{ByteOrder, LE};
 use crc32fast::Hasher;
 
-/// For a plain request, or an extended one with this id.
+/// Returns the format for a plain request, or for an extended one with this id.
 pub(super) fn format(id: Option<u64>) -> Format {
     match id {
         None => Format::new(|out, _, reply| encode(out, None, reply), 0),

@@ -1,11 +1,11 @@
-//! The protocol of `apexkv-client`, whose crate describes its bytes. Its clients follow redirections, so nothing is forwarded.
+//! The native protocol, whose wire format is documented in `apexkv-client`. Its clients follow redirects, so nothing is forwarded.
 //!
-//! | file | what |
+//! | file | contents |
 //! |---|---|
-//! | `parse` | bytes to requests: every rule about lengths and shapes |
+//! | `parse` | parses and validates requests |
 //! | `commands`, `transaction`, `update` | the commands on keys; TXN; UPDATE |
 //! | `admin`, `backup` | logins, users and members; backups |
-//! | `encode` | replies to bytes |
+//! | `encode` | encodes replies |
 
 mod admin;
 mod backup;
@@ -30,7 +30,7 @@ use std::time::Duration;
 
 pub(crate) use parse::HEADER_WITH_ID;
 
-/// How often a connection looks whether its backup was abandoned.
+/// How often a connection checks whether its backup was abandoned.
 const BACKUP_POLL: Duration = Duration::from_secs(10);
 
 /// The state of one connection.
@@ -109,8 +109,8 @@ impl Protocol for Native {
     }
 }
 
-/// The refusal for a connection that gets no slot and begins with `head`; `None` while that is too short.
+/// Returns the error for a connection over the connection limit that starts with `head`, or `None` while `head` is too short.
 pub(crate) fn refusal(head: &[u8], connections_max: usize) -> Option<Vec<u8>> {
-    let text = format!("this node has no place for another client of this address (--max-connections {connections_max}); try again later");
+    let text = format!("this node has no free connection slot for this address (--max-connections {connections_max}); try again later");
     parse::is_answerable(head).then(|| encode::format(parse::id_so_far(head)).to_bytes(&Fault::overload(text).into()))
 }

@@ -1,4 +1,4 @@
-//! Parses requests and checks them: every rule of the protocol about lengths, shapes and their order. A request borrows the received bytes.
+//! Parses requests, and enforces all rules of the protocol on lengths and layout. A request borrows the received bytes.
 
 use crate::connection::protocol::Context;
 use crate::dispatch::request::Action;
@@ -27,7 +27,7 @@ use std::sync::Arc;
 /// Bytes of an extended header up to and including the request id, which a refusal must name.
 pub(crate) const HEADER_WITH_ID: usize = 17;
 
-/// The start of the received bytes.
+/// The result of parsing the start of the received bytes.
 #[derive(Debug)]
 pub(super) enum Parsed<'a> {
     Incomplete {
@@ -36,7 +36,7 @@ pub(super) enum Parsed<'a> {
     },
     /// The rest of the stream cannot be parsed.
     Fatal(String),
-    /// After a refusal the connection goes on.
+    /// A complete frame. The connection stays open even if its content is invalid.
     Frame {
         shape: Result<Shape<'a>, Fault>,
         id: Option<u64>,
@@ -60,7 +60,7 @@ pub(super) enum Local {
     BackupPart { id: u64, position: u64 },
 }
 
-/// Parses the frame at the start of `bytes`. The checks follow the protocol's order: lengths, CRC, command and shape.
+/// Parses the frame at the start of `bytes`. The checks follow the protocol's order: lengths, CRC, command, layout.
 pub(super) fn parse<'a>(bytes: &'a [u8], context: &Context<'_>) -> Parsed<'a> {
     let incomplete = |bytes| Parsed::Incomplete { bytes, is_oversized: false };
     let Some((key_length, value_length)) = RequestHeader::lengths(bytes) else { return incomplete(REQUEST_HEADER) };
@@ -76,12 +76,12 @@ pub(super) fn parse<'a>(bytes: &'a [u8], context: &Context<'_>) -> Parsed<'a> {
     Parsed::Frame { shape: shape(&header, frame, context), id, bytes: frame.len(), deadline_ms }
 }
 
-/// Whether the start of a frame suffices to refuse it.
+/// Whether enough of a frame has arrived to send an error reply to it.
 pub(super) fn is_answerable(bytes: &[u8]) -> bool {
     bytes.len() >= if is_extended(bytes) { HEADER_WITH_ID } else { REQUEST_HEADER }
 }
 
-/// The id of a frame whose header may be incomplete: missing bytes count as zero.
+/// Returns the id of a frame whose header may be incomplete. Missing bytes count as zero.
 pub(super) fn id_so_far(bytes: &[u8]) -> Option<u64> {
     is_extended(bytes).then(|| {
         let mut id = [0; 8];
@@ -95,7 +95,7 @@ fn is_extended(bytes: &[u8]) -> bool {
     bytes.first().is_some_and(|first| first & EXTENDED != 0)
 }
 
-/// The reason for a refusal if a length is over the limits of all commands.
+/// Returns an error text if a length exceeds the limits of all commands.
 fn too_long(key_length: u32, value_length: u32, limits: &Limits) -> Option<String> {
     let (what, length, limit) = match () {
         () if key_length > limits.key_bytes_max => ("key", key_length, limits.key_bytes_max),
@@ -111,7 +111,7 @@ fn shape<'a>(header: &RequestHeader, frame: &'a [u8], context: &Context<'_>) -> 
         return Err(format!("command {:#04x} is not known to this server (protocol version 1)", header.command).into());
     };
     if header.extension.is_some_and(|extension| extension.session != 0) {
-        return Err("sessions are not served; send session 0".into());
+        return Err("sessions are not supported; send session 0".into());
     }
     let (key, value) = frame[header.header_bytes()..].split_at(header.key_length as usize);
     check_fields(command, key, value)?;
@@ -139,7 +139,7 @@ fn shape<'a>(header: &RequestHeader, frame: &'a [u8], context: &Context<'_>) -> 
             _ => {
                 let shapes =
                     "a 1 and a secret, a 3, a version (8 bytes) and a record, or, without a key, a 4, a limit (4 bytes) and a name";
-                return Err(format!("AUTH takes {shapes}; {} bytes of another shape were sent", value.len()).into());
+                return Err(format!("AUTH takes {shapes}; {} bytes in another format were sent", value.len()).into());
             }
         },
         Command::Ping => Shape::Action(Action::Done(Reply::bytes(value))),
@@ -150,7 +150,7 @@ fn shape<'a>(header: &RequestHeader, frame: &'a [u8], context: &Context<'_>) -> 
         Command::Backup => Shape::Local(parse_backup(value)?),
         Command::Member => Shape::Local(Local::Member(admin::parse_order(value)?)),
     };
-    // The receive loop counts calls by their rows.
+    // Calls are counted by the receive loop; everything else is counted here.
     context.metrics.count_request(command);
     Ok(shape)
 }
@@ -202,12 +202,12 @@ fn check_user(name: &[u8], record: &[u8], context: &Context<'_>) -> Result<(), F
     }
     if record.len() > USER_RECORD_BYTES_MAX {
         return Err(
-            format!("the record of a user has at most {USER_RECORD_BYTES_MAX} bytes, this one {}: use fewer rights", record.len()).into()
+            format!("a user record has at most {USER_RECORD_BYTES_MAX} bytes, this one {}: use fewer permissions", record.len()).into()
         );
     }
     let user = User::decode(record);
     if user.is_none() && !record.is_empty() {
-        return Err("the record of the user has another form; use a newer client, or the one of this version".into());
+        return Err("the user record has an unknown format; use a newer client, or the client of this release".into());
     }
     if !context.users.may_store(name, &user.unwrap_or_default()) {
         return Err("the first user must be an admin with a secret: without one, no further user could be made; add --admin".into());
@@ -227,7 +227,7 @@ fn parse_backup(value: &[u8]) -> Result<Local, Fault> {
         }
         _ => {
             let shapes = "a 0 to open one, or a 1, its id and the position (8 bytes each)";
-            Err(format!("BACKUP takes {shapes}, {} bytes of another shape were sent", value.len()).into())
+            Err(format!("BACKUP takes {shapes}, {} bytes in another format were sent", value.len()).into())
         }
     }
 }

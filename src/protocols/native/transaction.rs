@@ -1,4 +1,4 @@
-//! TXN: several keys are checked, changed and read at one position of the log. `apexkv_client::protocol` describes its bytes.
+//! TXN: checks, writes and reads several keys at one position in the log. `apexkv_client::protocol` documents the wire format.
 
 use crate::keyspace::args::Args;
 use crate::keyspace::command::flags::{BLIND, DIRECT, READ};
@@ -15,13 +15,13 @@ use crate::storage::files::reserved::is_reserved;
 use apexkv_client::protocol::{NOT_SENT, Status, TXN_ANSWER_BYTES, TXN_BYTES_MAX, TXN_LIFE_MAX, TXN_PARTS_MAX, TXN_RETURNS};
 use apexkv_client::user::Need;
 
-/// Values of an answer are copied at once up to this many bytes. Larger ones are only verified, and streamed later.
+/// The values of a reply are copied immediately up to this many bytes. Further values are only verified, and streamed later.
 const COPIED_BYTES_MAX: usize = 32 << 10;
 
 static READING: Command = Command::new("TXN", 3, Keys::Custom(keys), READ | DIRECT, read);
 static WRITING: Command = Command::new("TXN", 3, Keys::Custom(keys), BLIND | DIRECT, write);
 
-/// Checks the value of a TXN, and returns its row.
+/// Validates the value of a TXN, and returns the command that runs it.
 pub(super) fn command(value: &[u8], limits: &Limits) -> Result<&'static Command, Fault> {
     let transaction = Transaction::parse(value).map_err(malformed)?;
     transaction.check(limits)?;
@@ -32,27 +32,27 @@ fn malformed(Malformed(reason): Malformed) -> Fault {
     format!("TXN: {reason}").into()
 }
 
-/// A key whose state belongs to the answer.
+/// A key whose state is part of the reply.
 #[derive(Clone, Copy, Debug)]
 struct Read<'a> {
     key: &'a [u8],
-    /// Its value is wanted, not only its version and TTL.
+    /// Whether to return the value, not only the version and TTL.
     with_value: bool,
 }
 
 #[derive(Debug, Default)]
 struct Transaction<'a> {
-    /// The conditions, then the writes, with TTLs in place of expiries.
+    /// The conditions, followed by the writes. The writes hold TTLs, not yet expiry times.
     operations: Vec<Operation<'a>>,
     conditions: usize,
-    /// Answered with the state before the writes, after them, and if a condition fails.
+    /// The reads that return the state before the writes, after the writes, and when a condition fails.
     before: Vec<Read<'a>>,
     after: Vec<Read<'a>>,
     otherwise: Vec<Read<'a>>,
 }
 
 impl<'a> Transaction<'a> {
-    /// A transaction that [`command`] has checked, and whose reads the client may make.
+    /// Parses a transaction that [`command`] has validated, and checks the permissions for its reads.
     fn of(args: &'a Args<'_>, txn: &Txn<'_>) -> Result<Transaction<'a>, Stop> {
         let transaction = Transaction::parse(&args[VALUE]).map_err(malformed)?;
         transaction.before.iter().chain(transaction.reads()).try_for_each(|read| txn.require(Need::Read(read.key)))?;
@@ -103,7 +103,7 @@ impl<'a> Transaction<'a> {
         if writes.len() < 2 {
             return Ok(());
         }
-        // Each read of one of the values checks the whole record, with the conditions.
+        // Reading any of the values verifies the CRC of the whole record, including the conditions.
         let bytes: usize = self.operations.iter().map(Operation::bytes).sum();
         if bytes > TXN_BYTES_MAX {
             let (what, remedy) = ("the conditions and writes of a TXN with several writes", "split it, or write the large value alone");
@@ -125,7 +125,7 @@ fn parse_condition<'a>(fields: &mut Fields<'a>) -> Result<Operation<'a>, Malform
     }
 }
 
-/// A write, and whether the value before it is to be returned.
+/// Parses a write, and whether it asks for the previous value.
 fn parse_write<'a>(fields: &mut Fields<'a>) -> Result<(Operation<'a>, bool), Malformed> {
     let (kind, key, value, life) = (fields.u8()?, fields.u32()?, fields.u32()?, fields.u64()?);
     let (key, value) = (fields.bytes(key as usize)?, fields.bytes(value as usize)?);
@@ -133,8 +133,8 @@ fn parse_write<'a>(fields: &mut Fields<'a>) -> Result<(Operation<'a>, bool), Mal
         (1, 0) => Operation::Set { key, value },
         (1, life) if life <= TXN_LIFE_MAX => Operation::SetWithLife { key, value, life },
         (2, 0) if value.is_empty() => Operation::Remove { key },
-        (1, life) => return Err(Malformed(format!("a life of {life}; 0 is for ever, and {TXN_LIFE_MAX} ms are the longest"))),
-        _ => return Err(Malformed(format!("a write of kind {kind} with {} bytes of value and a life of {life}", value.len()))),
+        (1, life) => return Err(Malformed(format!("a TTL of {life} ms; the maximum is {TXN_LIFE_MAX} ms, and 0 means none"))),
+        _ => return Err(Malformed(format!("a write of kind {kind} with {} bytes of value and a TTL of {life}", value.len()))),
     };
     Ok((operation, kind & TXN_RETURNS != 0))
 }
@@ -191,7 +191,7 @@ fn conflict(condition: u16, current: u64) -> Vec<u8> {
     [&current.to_le_bytes()[..], &condition.to_le_bytes()].concat()
 }
 
-/// A value that cannot be read, or does not fit, is left out: the writes have happened.
+/// Builds the reply. A value that cannot be read or does not fit is omitted rather than reported as an error, since the writes took effect.
 fn answer<'a>(txn: &mut Txn<'_>, result: Result<u64, (u16, u64)>, reads: impl Iterator<Item = (Read<'a>, Option<Entry>)>) -> Reply<'a> {
     let (status, mut bytes) = match result {
         Ok(version) => (Status::Ok, version.to_le_bytes().to_vec()),

@@ -14,7 +14,7 @@ use apexkv_client::user::Need;
 
 pub(super) static UPDATE: Command = Command::new("UPDATE", 3, Keys::First, WRITE, update);
 
-/// The conditions for a new TTL, by their codes. They compare the current and the new expiry, where never is `u64::MAX`.
+/// The conditions for setting a TTL, indexed by their codes. They compare the current and the new expiry time; no TTL is `u64::MAX`.
 const CONDITIONS: [fn(u64, u64) -> bool; 5] = [
     |_, _| true,
     |current, _| current == u64::MAX,
@@ -35,8 +35,8 @@ pub(super) enum Update<'a> {
 
 impl Update<'_> {
     pub(super) fn parse(value: &[u8]) -> Result<Update<'_>, Fault> {
-        let shape = "1 and a number (8 bytes), 2 or 4 and a value, or 3, a life (8 bytes) and its condition (1 byte)";
-        let wrong = || format!("UPDATE takes {shape}; {} bytes of another shape were sent", value.len());
+        let shape = "1 and a number (8 bytes), 2 or 4 and a value, or 3, a TTL (8 bytes) and its condition (1 byte)";
+        let wrong = || format!("UPDATE takes {shape}; {} bytes in another format were sent", value.len());
         let (kind, rest) = value.split_first().ok_or_else(wrong)?;
         match (kind, rest.split_first_chunk::<8>()) {
             (1, Some((by, []))) => Ok(Update::Add(i64::from_le_bytes(*by))),
@@ -44,7 +44,7 @@ impl Update<'_> {
             (4, _) => Ok(Update::Set(rest)),
             (3, Some((ttl, [condition]))) => match u64::from_le_bytes(*ttl) {
                 ttl @ ..=TXN_LIFE_MAX => Ok(Update::Expire(ttl, *CONDITIONS.get(usize::from(*condition)).ok_or_else(wrong)?)),
-                ttl => Err(format!("a life of {ttl} ms is longer than the longest one, {TXN_LIFE_MAX} ms; 0 is for ever").into()),
+                ttl => Err(format!("a TTL of {ttl} ms is longer than the maximum, {TXN_LIFE_MAX} ms; 0 means no TTL").into()),
             },
             _ => Err(wrong().into()),
         }

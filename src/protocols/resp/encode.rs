@@ -1,4 +1,4 @@
-//! Replies to bytes, in version 2 (RESP2) or 3 of the protocol.
+//! Encodes replies in RESP2 or RESP3.
 
 use crate::commands::errors::error_line;
 use crate::service::fault::FaultKind;
@@ -6,10 +6,10 @@ use crate::service::format::{Format, Output};
 use crate::service::reply::Reply;
 use apexkv_client::protocol::Status;
 
-/// Some errors repeat what the client has sent.
+/// Errors are truncated to this length, because some repeat what the client sent.
 const ERROR_BYTES_MAX: usize = 1 << 10;
 
-/// The tag is the version of the protocol.
+/// Returns the format for this protocol version, which becomes its tag.
 pub(super) fn format(version: u64) -> Format {
     Format::new(encode, version)
 }

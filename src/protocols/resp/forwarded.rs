@@ -1,6 +1,10 @@
-//! Requests on a forwarding link. A command travels as its client sent it. A transaction is the array `EXEC count [key index]…`, followed by
-//! `count` commands; one that the client's node has answered is `ANSWERED reply`. `AUTH` has no secret: the batch has the identity to check.
-//! `TEXT script` may precede an EVALSHA: it has no reply, and puts the script into the leader's cache.
+//! The encoding of Redis requests on a forwarding link.
+//!
+//! * A command is sent as the client sent it.
+//! * A transaction is the array `EXEC count [key index]…`, followed by `count` commands. A command that the client's node has already
+//!   answered is sent as `ANSWERED reply`.
+//! * `AUTH` carries no secret, because the batch header has the identity to check.
+//! * `TEXT script` may precede an EVALSHA. It puts the script into the leader's cache, and has no reply.
 
 use crate::commands::connection::{CHECK_LOGIN, WATCH};
 use crate::commands::{self, scripting};
@@ -17,7 +21,7 @@ use crate::storage::files::record::MAX_VALUE;
 use std::collections::HashSet;
 use std::sync::Arc;
 
-/// The script of an EVALSHA, if this node knows it and it is not among those `sent`.
+/// Returns the script of an EVALSHA, if this node has it and it is not yet in `sent`. Adds it to `sent`.
 pub(super) fn unsent_script<'a>(call: &'a Call<'_>, sent: &mut HashSet<&'a str>) -> Option<&'a Script> {
     call.args.script.as_deref().filter(|script| scripting::is_by_sha(call) && sent.insert(&script.sha))
 }
@@ -48,7 +52,7 @@ pub(super) fn encode(request: &Request<'_>, with_scripts: bool, out: &mut Vec<u8
     }
 }
 
-/// The requests of a batch, whose replies have this `version` of the protocol.
+/// Decodes the requests of a batch. `version` is the RESP version of their replies.
 pub(crate) fn decode<'a>(mut bytes: &'a [u8], version: u64, shared: &Shared) -> Vec<Request<'a>> {
     let mut next = || loop {
         let Split::Args(args, length) = split(bytes, &mut Progress::default(), MAX_VALUE) else { return None };
@@ -70,7 +74,7 @@ pub(crate) fn decode<'a>(mut bytes: &'a [u8], version: u64, shared: &Shared) -> 
     requests
 }
 
-/// The client's node has checked the command, but it may have other limits, or be of a later release.
+/// Validates a command again, because the client's node may have different limits or run a later release.
 fn call<'a>(args: Args<'a>, shared: &Shared) -> Result<Call<'a>, Fault> {
     let command = commands::find(&args[0]).or_else(|| [&WATCH, &CHECK_LOGIN].into_iter().find(|command| args.is(0, command.name)));
     let unknown = || format!("the leader does not know the command '{}' in this form; upgrade all nodes", args.text(0));
@@ -92,7 +96,7 @@ fn multi<'a>(head: &Args<'_>, next: &mut dyn FnMut() -> Option<Args<'a>>, shared
         Some(reply) if args.is(0, "ANSWERED") => Ok(Queued::Answered(Args::default(), reply.to_vec())),
         _ => call(args, shared).map(|call| Queued::Call(call.to_static())),
     };
-    // All commands are taken, also after a refused one.
+    // Consume all commands of the transaction, even after an invalid one.
     let commands: Vec<_> = std::iter::from_fn(next).take(head.text(1).parse().unwrap_or(0)).map(queued).collect();
     Ok(Action::Multi(Arc::new(Multi { commands: commands.into_iter().collect::<Result<_, _>>()?, watched, _memory: None })))
 }

@@ -1,4 +1,4 @@
-//! What this node tells about itself in INFO, ROLE and CONFIG. Client libraries parse these replies.
+//! The replies to INFO, ROLE and CONFIG. Client libraries parse them.
 
 use crate::connection::protocol::Context;
 use crate::keyspace::args::Args;
@@ -22,7 +22,7 @@ const SETTINGS: [(&str, &str); 7] = [
     ("notify-keyspace-events", ""),
 ];
 
-/// The settings whose names match one of the patterns.
+/// CONFIG GET: returns the settings whose names match any of the patterns.
 pub(super) fn settings<'a>(patterns: impl Iterator<Item = &'a [u8]>) -> Reply<'static> {
     let mut is_wanted = [false; SETTINGS.len()];
     for pattern in patterns.filter(|pattern| pattern.len() <= 64) {
@@ -33,7 +33,7 @@ pub(super) fn settings<'a>(patterns: impl Iterator<Item = &'a [u8]>) -> Reply<'s
     Reply::Map(wanted.map(|((name, value), _)| (Reply::bytes(name), Reply::bytes(value))).collect())
 }
 
-/// Succeeds if the setting has this value already.
+/// CONFIG SET: succeeds only if the setting already has this value.
 pub(super) fn set(name: &[u8], value: &[u8]) -> Result<(), Fault> {
     let shown = String::from_utf8_lossy(name);
     match SETTINGS.iter().find(|(known, _)| known.as_bytes().eq_ignore_ascii_case(name)) {
@@ -43,7 +43,7 @@ pub(super) fn set(name: &[u8], value: &[u8]) -> Result<(), Fault> {
     }
 }
 
-/// Host and port of an address.
+/// Splits an address into host and port.
 pub(super) fn parts(address: &str) -> (&str, &str) {
     let (host, port) = address.rsplit_once(':').unwrap_or((address, "0"));
     (host.trim_start_matches('[').trim_end_matches(']'), port)
@@ -63,7 +63,7 @@ pub(super) fn role(facts: &Facts) -> Reply<'static> {
     Reply::Array(vec![Reply::bytes("slave"), Reply::bytes(host), Reply::Int(port.parse().unwrap_or(0)), Reply::bytes(link), commit])
 }
 
-/// The sections of INFO that the arguments name; all of them without a name. `addresses` are those of the client and of this node.
+/// INFO: returns the sections that the arguments name, or all of them. `addresses` are those of the client and of this node.
 pub(super) fn info(
     args: &Args<'_>,
     context: &Context<'_>,
@@ -119,7 +119,7 @@ fn replication(facts: &Facts, is_always_master: bool) -> String {
         let link = if facts.leader.is_some() { "up" } else { "down" };
         text += &format!("master_host:{host}\r\nmaster_port:{port}\r\nmaster_link_status:{link}\r\n");
     }
-    // Like Redis, this leaves out replicas that are gone. Those that are listed were heard within the last second.
+    // Like Redis, omit replicas that are offline. The listed ones have responded within the last second.
     text += &format!("connected_slaves:{}\r\n", facts.followers.len());
     for (number, (address, matched)) in facts.followers.iter().enumerate() {
         let (host, port) = parts(address);
@@ -129,7 +129,7 @@ fn replication(facts: &Facts, is_always_master: bool) -> String {
 }
 
 fn keyspace(facts: &Facts, mean_deadline: Option<u64>, time: &PublishedTime) -> String {
-    // Only the leader knows the time. The replicas of Redis, too, report 0.
+    // Only the leader has the leader time. Redis replicas also report 0.
     let ttl = mean_deadline.filter(|_| facts.leads).map_or(0, |deadline| deadline.saturating_sub(time.moment().deadline(0)));
     let (keys, expiring) = facts.keys;
     if keys == 0 { String::new() } else { format!("db0:keys={keys},expires={expiring},avg_ttl={ttl}\r\n") }

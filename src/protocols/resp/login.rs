@@ -1,4 +1,4 @@
-//! The commands that say who a client is: AUTH, HELLO, RESET, and the greeting of a node that relays for its client.
+//! The commands that set a client's identity: AUTH, HELLO, RESET, and the greeting of a relaying node.
 
 use crate::commands::connection::{CHECK_LOGIN, login_without_users};
 use crate::commands::errors::SYNTAX;
@@ -19,9 +19,9 @@ use crate::service::users::caller::Principal;
 use apexkv_client::protocol::Status;
 use std::sync::Arc;
 
-/// Who the client would be with this secret; `None` if the cluster has no users, and the login has no effect.
+/// Returns the principal that this login would give, or `None` if the cluster has no users and the login has no effect.
 fn candidate(state: &State, context: &Context<'_>, name: Option<&[u8]>, secret: &[u8]) -> Result<Option<Arc<Principal>>, Fault> {
-    // A node that does not lead may know no user yet.
+    // A follower may not have applied the first user yet.
     let may_have_users = context.caller.must_log_in() || context.is_remote && state.transaction.queue.is_none();
     if !may_have_users || state.sentinel.is_some() {
         return login_without_users(name).map(|()| None);
@@ -45,7 +45,7 @@ pub(super) fn auth(state: &mut State, context: &Context<'_>, args: &Args<'_>) ->
 }
 
 pub(super) fn hello(state: &mut State, context: &Context<'_>, args: &Args<'_>) -> Answer<'static> {
-    // The replies to the transaction would change their form in its middle.
+    // The protocol version would change in the middle of the transaction's reply.
     if state.transaction.queue.is_some() {
         return Err("HELLO is not possible in a transaction".into());
     }
@@ -83,7 +83,7 @@ pub(super) fn hello(state: &mut State, context: &Context<'_>, args: &Args<'_>) -
     Ok(reply)
 }
 
-/// The leader judges the secret; this node counts the failures. A refused login changes nothing.
+/// Completes a login. The leader verifies the secret, and this node counts the failures. A failed login changes nothing.
 pub(super) fn finish(state: &mut State, client: &mut Client, login: Login) -> Result<Flow, Closed> {
     let (caller, is_remote) = (Arc::clone(&client.session.caller), client.is_remote());
     if is_remote || !caller.try_log_in(&login.candidate) {
@@ -114,9 +114,11 @@ pub(super) fn run_reset(state: &mut State, client: &mut Client) {
     client.reply(state.format(), Reply::simple("RESET"));
 }
 
-/// `APEXKV RELAY 3`: the other node's client speaks version 3. `APEXKV RELAY 3 NAME`: it has shown the certificate of this user.
-/// `APEXKV RELAY-OPEN 3`: other machines can read what it sends, so no secret of it counts. The other node sends this once, before anything
-/// else: a second one is from its client, and must not count.
+/// The greeting of a relaying node. It is sent once, as the first command; a second one comes from that node's client, and is refused.
+///
+/// * `APEXKV RELAY 3`: the client uses RESP3.
+/// * `APEXKV RELAY 3 NAME`: the client has presented the certificate of this user.
+/// * `APEXKV RELAY-OPEN 3`: the client's connection is unencrypted, so its secrets must be refused.
 pub(super) fn relay(state: &mut State, _: &Context<'_>, args: &Args<'_>) -> Answer<'static> {
     match (&*args.option(1), parse_integer(&args[2])) {
         (how @ ("RELAY" | "RELAY-OPEN"), Some(version @ 2..=3))
@@ -138,7 +140,7 @@ pub(super) fn run_relay(state: &mut State, client: &mut Client, relay: &Relay) {
     if relay.is_exposed {
         caller.expose();
     }
-    // Two nodes that take each other for the leader would pass the commands on for ever.
+    // Never relay again: two nodes that take each other for the leader would pass commands back and forth forever.
     client.pipeline.scope = Scope::Forwarded(0);
     (state.is_relay, state.version) = (true, relay.version);
     client.reply(state.format(), Reply::OK);

@@ -1,14 +1,14 @@
-//! The Redis protocol. A connection whose first byte is a line end or a printable character speaks it; clients choose version 2 or 3 with
-//! HELLO. `client/README.md` lists the commands, and how they differ from Redis.
+//! The Redis protocol (RESP). It is used by connections whose first byte is a line end or a printable character; clients choose version 2
+//! or 3 with HELLO. `docs/redis.md` lists the commands and the differences from Redis.
 //!
-//! | file | what |
+//! | file | contents |
 //! |---|---|
-//! | `parse`, `encode` | bytes to arguments; replies to bytes |
+//! | `parse`, `encode` | parses requests; encodes replies |
 //! | `state` | the state of a connection |
 //! | `session` | the table of the commands that need no leader; the others are in `src/commands/` |
 //! | `login`, `transaction`, `subscribe`, `info` | AUTH and HELLO; MULTI and WATCH; subscriptions; INFO, ROLE and CONFIG |
-//! | `sentinel/` | the Sentinel port, which tells who leads |
-//! | `forwarded`, `legacy_relay/` | requests on a forwarding link; their way to a leader of release 0.1.0 |
+//! | `sentinel/` | the Sentinel port, which names the leader |
+//! | `forwarded`, `legacy_relay/` | requests on a forwarding link; relaying to a leader of release 0.1.0 |
 
 mod encode;
 mod forwarded;
@@ -49,12 +49,12 @@ pub(crate) use forwarded::decode as decode_forwarded;
 pub(crate) use parse::begins_redis;
 pub(crate) use state::Options;
 
-/// The refusal for a connection that gets no slot.
+/// The error for a connection over the connection limit.
 pub(crate) const NO_SLOT: &[u8] = b"-ERR max number of clients reached\r\n";
-/// The connection of a browser ends with this: no web page may write keys.
+/// The last reply to an HTTP request. Closing the connection keeps web pages from writing keys.
 const TO_BROWSERS: &[u8] = b"HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nConnection: close\r\n\r\n\
     This port is for clients of ApexKV. The status page is on the admin port: port + 1000, usually 10001.\n";
-/// How often a subscriber's thread looks whether another node leads.
+/// How often a subscriber's thread checks whether the leader has changed.
 const SUBSCRIBER_POLL: Duration = Duration::from_millis(500);
 
 /// One connection.
@@ -64,17 +64,17 @@ pub(crate) struct Resp {
 }
 
 impl Resp {
-    /// `addresses` are those of the client and of this node.
+    /// Creates the state of a connection. `addresses` are those of the client and of this node.
     pub(crate) fn new(id: u64, addresses: Option<(SocketAddr, SocketAddr)>, options: &Options) -> Resp {
         Resp { progress: Progress::default(), state: State::new(id, addresses, options) }
     }
 
-    /// A command that needs the leader.
+    /// Handles a command that needs the leader.
     fn call<'a>(&mut self, command: &'static Command, args: Args<'a>, context: &Context<'_>) -> Result<Action<'a>, Stop> {
         self.check(command.name, command.arity, &args)?;
         let mut call = Call { command, args };
         if command.has(flags::NO_SCRIPT) {
-            // No client without a login may fill the cache.
+            // Unauthenticated clients must not fill the script cache.
             self.check_login(context)?;
             scripting::resolve(&mut call, &context.shared.scripts).map_err(Stop::Abort)?;
         }
@@ -87,9 +87,9 @@ impl Resp {
         Ok(Action::Call(call))
     }
 
-    /// A command that this node answers. Between MULTI and EXEC it does so at once, and the reply waits.
+    /// Handles a command that this node answers itself. After MULTI it still runs immediately, but its reply is queued until EXEC.
     fn answer<'a>(&mut self, row: &Row, args: &Args<'_>, context: &Context<'_>) -> Result<Action<'a>, Stop> {
-        // The end of a transaction ends it also for a user who has lost all permissions.
+        // EXEC and DISCARD end a transaction even if the user has lost all permissions.
         let (is_queueing, ends_transaction) = (self.state.transaction.queue.is_some(), matches!(row.name, "exec" | "discard"));
         self.check(row.name, row.arity, args)?;
         if !(row.has(session::NO_LOGIN) || self.state.sentinel.is_some() || is_queueing && ends_transaction) {
@@ -115,7 +115,7 @@ impl Resp {
     }
 
     fn check_login(&self, context: &Context<'_>) -> Result<(), Stop> {
-        // A node that does not lead may not know the user yet.
+        // A follower may not have applied the user's record yet.
         let lacks = if context.is_remote { context.caller.is_unauthenticated() } else { !context.caller.permissions().include(Need::User) };
         if lacks { Err(Fault::UNAUTHENTICATED.into()) } else { Ok(()) }
     }

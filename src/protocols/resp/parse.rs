@@ -1,5 +1,5 @@
-//! Bytes of the Redis protocol to arguments: arrays of bulk strings, which borrow the received bytes, and inline commands. Every length is
-//! checked before anything waits for its bytes or reserves memory.
+//! Parses RESP requests: arrays of bulk strings, which borrow the received bytes, and inline commands. Every length is checked before the
+//! bytes are awaited or memory is reserved.
 
 use crate::commands::numbers::parse_integer;
 use crate::keyspace::args::{Args, Spans};
@@ -12,12 +12,12 @@ pub(crate) fn begins_redis(first: u8) -> bool {
     matches!(first, b'\n' | b'\r' | 0x20..=0x7f)
 }
 
-/// The start of the received bytes.
+/// The result of parsing the start of the received bytes.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Split<'a> {
     /// A request with at least one argument, and its size.
     Args(Args<'a>, usize),
-    /// So many bytes are no request: an empty line or array.
+    /// An empty line or array of this size, to be skipped.
     Nothing(usize),
     /// Incomplete; the size as far as it is known.
     Incomplete(usize),
@@ -25,7 +25,7 @@ pub(super) enum Split<'a> {
     Fault(Cow<'static, str>),
 }
 
-/// How far an incomplete array has been read. Without it, each packet of an array of many arguments would cost as much as the whole array.
+/// How far an incomplete array has been parsed. Without it, a long array would be parsed from the start for each packet.
 #[derive(Debug, Default)]
 pub(super) struct Progress {
     /// Where the next argument begins; 0 if nothing has been read.
@@ -86,7 +86,8 @@ fn too_long(length: usize, limit: usize) -> Cow<'static, str> {
     format!("invalid bulk length: {length} bytes are over this server's limit of {limit} (--max-value-bytes)").into()
 }
 
-/// The line from `start` on without its end, and where the next one begins. `Some(None)` if it is incomplete, `None` if it is too long.
+/// Returns the line at `start` without its terminator, and the offset of the next line. `Some(None)` if it is incomplete, `None` if it is
+/// too long.
 #[allow(clippy::option_option, reason = "two ways to have no line")]
 fn line(bytes: &[u8], start: usize) -> Option<Option<(&[u8], usize)>> {
     let rest = bytes.get(start..).unwrap_or_default();
@@ -98,7 +99,7 @@ fn line(bytes: &[u8], start: usize) -> Option<Option<(&[u8], usize)>> {
     }
 }
 
-/// The arguments of an inline command may have escapes, so it is copied, and becomes an array like any other request.
+/// Parses an inline command. Its arguments may contain escapes, so it is copied and re-encoded as an array.
 fn inline(bytes: &[u8], value_bytes_max: usize) -> Result<Split<'static>, Cow<'static, str>> {
     let Some(end) = bytes.iter().take(LINE_BYTES_MAX).position(|byte| *byte == b'\n') else {
         return if bytes.len() < LINE_BYTES_MAX { Ok(Split::Incomplete(bytes.len() + 1)) } else { Err("too big inline request".into()) };
@@ -111,7 +112,7 @@ fn inline(bytes: &[u8], value_bytes_max: usize) -> Result<Split<'static>, Cow<'s
     }
 }
 
-/// These arguments as if a client had sent them in an array.
+/// Encodes these arguments as if a client had sent them in an array.
 pub(super) fn request_of<'a>(args: impl IntoIterator<Item = &'a [u8], IntoIter: Clone>) -> Args<'static> {
     let (args, mut wire) = (args.into_iter(), Vec::new());
     put_request(&mut wire, args.clone());
@@ -129,7 +130,7 @@ fn is_space(byte: u8) -> bool {
     matches!(byte, b' ' | b'\t'..=b'\r')
 }
 
-/// The words of a line with quotes and escapes; `None` if a quote is not closed, or does not end a word.
+/// Splits a line into arguments, handling quotes and escapes. Returns `None` if a quote is not closed, or does not end an argument.
 fn words_of(mut line: &[u8]) -> Option<Vec<Vec<u8>>> {
     let mut words = Vec::new();
     loop {
@@ -156,7 +157,7 @@ fn words_of(mut line: &[u8]) -> Option<Vec<Vec<u8>>> {
     }
 }
 
-/// Appends the text before the closing quote to `word`, and returns the rest of the line.
+/// Appends the text before the closing quote to `arg`, and returns the rest of the line.
 fn quoted<'a>(mut line: &'a [u8], quote: u8, word: &mut Vec<u8>) -> Option<&'a [u8]> {
     loop {
         let (byte, rest) = match (line, quote) {
@@ -232,7 +233,7 @@ mod tests {
         let mut bytes = format!("*{count}\r\n").into_bytes();
         (0..count).for_each(|_| bytes.extend_from_slice(b"$1\r\nx\r\n"));
         let mut progress = Progress::default();
-        // Byte by byte: if each walk began at the front, this would take hours.
+        // Byte by byte: if each call started from the beginning, this would take hours.
         for end in 0..bytes.len() {
             assert!(matches!(split(&bytes[..end], &mut progress, LIMIT), Split::Incomplete(_)));
         }

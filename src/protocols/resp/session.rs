@@ -14,11 +14,11 @@ use crate::service::fault::Fault;
 use crate::service::limits::ECHO_BYTES_MAX;
 use crate::service::reply::Reply;
 
-/// A client need not log in first.
+/// The command needs no login.
 pub(super) const NO_LOGIN: u8 = 1;
-/// After MULTI it runs, and does not wait for EXEC.
+/// The command runs immediately after MULTI, instead of being queued.
 pub(super) const NOT_QUEUED: u8 = 1 << 1;
-/// The Sentinel port has it too.
+/// The command is also available on the Sentinel port.
 const SENTINEL: u8 = 1 << 2;
 
 type Run = fn(&mut State, &Context<'_>, &Args<'_>) -> Answer<'static>;
@@ -90,13 +90,13 @@ pub(super) fn find(name: &[u8], is_sentinel: bool) -> Option<&'static Row> {
     rows.into_iter().find(|row| row.name.as_bytes().eq_ignore_ascii_case(name))
 }
 
-/// How the commands of Redis for other types than strings begin.
+/// Prefixes of the Redis commands for data types other than strings.
 const OTHER_TYPES: [&str; 24] = [
     "h", "l", "rp", "bl", "br", "bz", "z", "x", "geo", "pf", "sadd", "scard", "sdiff", "sinter", "sism", "smem", "smis", "smove", "sort",
     "spop", "srand", "srem", "sscan", "sunion",
 ];
 
-/// The text of Redis, and what to do instead.
+/// Returns Redis's error for an unknown command, with a hint if there is an alternative.
 pub(super) fn unknown_command(args: &Args<'_>) -> Fault {
     const SHOWN_BYTES: usize = 128;
     let mut shown = String::new();
@@ -106,8 +106,8 @@ pub(super) fn unknown_command(args: &Args<'_>) -> Fault {
     }
     let text = format!("unknown command '{}', with args beginning with: {shown}", args.text(0));
     let instead = match &*args.text(0).to_ascii_lowercase() {
-        "acl" => "users are made with `apexkv-client user`",
-        "save" | "bgsave" | "lastsave" => "each write is on the disks before its answer; `apexkv-client backup FILE` makes a backup",
+        "acl" => "users are managed with `apexkv-client user`",
+        "save" | "bgsave" | "lastsave" => "every write is on disk before its reply; `apexkv-client backup FILE` makes a backup",
         "slowlog" | "latency" => "/slow of the admin port lists slow requests",
         name if OTHER_TYPES.iter().any(|start| name.starts_with(start)) => {
             "ApexKV has strings only: no hashes, lists, sets, sorted sets or streams"
@@ -174,9 +174,9 @@ fn command(state: &mut State, _: &Context<'_>, args: &Args<'_>) -> Answer<'stati
         ("", _) => Ok(Reply::Array(Vec::new())),
         ("COUNT", 2) => Ok(Reply::count(TABLE.len() + commands::TABLE.len())),
         // After an error, redis-cli uses its built-in help. After an empty list it would have none.
-        ("DOCS", 2) => Err("this server has no documentation of its commands; see the README of apexkv-client".into()),
+        ("DOCS", 2) => Err("this server has no documentation of its commands; see docs/redis.md".into()),
         ("DOCS", _) => Ok(Reply::Map(Vec::new())),
-        // Encoded at once: there may be a million names.
+        // Encode directly instead of building replies: there may be a million names.
         ("INFO", count) => Ok(Reply::Encoded(
             [format!("*{}\r\n", count - 2).into_bytes(), state.format().to_bytes(&Reply::Nil).repeat(count - 2)].concat(),
         )),
@@ -184,7 +184,7 @@ fn command(state: &mut State, _: &Context<'_>, args: &Args<'_>) -> Answer<'stati
     }
 }
 
-/// The followers that surely have every answered write.
+/// WAIT: returns the number of followers that are guaranteed to have every acknowledged write.
 fn wait(_: &mut State, context: &Context<'_>, args: &Args<'_>) -> Answer<'static> {
     args.from(1).try_for_each(|arg| integer(arg).map(drop))?;
     Ok(Reply::count(context.cluster.facts().members / 2))

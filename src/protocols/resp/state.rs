@@ -24,7 +24,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The timeout of a command that a node of release 0.1.0 has relayed ends this much earlier here, so that it need not guess an outcome.
+/// Commands that a node of release 0.1.0 has relayed time out this much earlier, so that the relaying node learns their outcome.
 const RELAY_MARGIN: Duration = Duration::from_millis(100);
 
 /// The settings of this protocol.
@@ -36,7 +36,7 @@ pub(crate) struct Options {
 }
 
 impl Options {
-    /// The setting of the Sentinel port, if a connection with these addresses of client and node has arrived there.
+    /// Returns the Sentinel configuration if the connection is to the Sentinel port. `addresses` are those of the client and of this node.
     pub(crate) fn sentinel_at(&self, addresses: Option<(SocketAddr, SocketAddr)>) -> Option<&SentinelPort> {
         self.sentinel.as_ref().filter(|sentinel| addresses.is_some_and(|(_, own)| own.port() == sentinel.port))
     }
@@ -46,7 +46,7 @@ pub(super) struct State {
     pub(super) id: u64,
     pub(super) addresses: Option<(SocketAddr, SocketAddr)>,
     pub(super) is_always_master: bool,
-    /// Of the protocol: 2 or 3.
+    /// The RESP version: 2 or 3.
     pub(super) version: u64,
     pub(super) name: String,
     pub(super) library_name: String,
@@ -57,7 +57,7 @@ pub(super) struct State {
     pub(super) subscriptions: Option<Subscriptions>,
     pub(super) transaction: Transaction,
     pub(super) remote: Remote,
-    /// What is left to do for the command that was decoded last. Its reply so far does not count.
+    /// The remaining work for the command that was decoded last. If it is set, that command's provisional reply is discarded.
     pub(super) local: Option<Local>,
 }
 
@@ -82,7 +82,7 @@ pub(super) struct Login {
     pub(super) candidate: Arc<Principal>,
     /// The command names no user.
     pub(super) is_default: bool,
-    /// What the connection gets if the secret is right.
+    /// The version, name and reply that apply if the secret is correct.
     pub(super) version: u64,
     pub(super) name: Option<String>,
     pub(super) reply: Reply<'static>,
@@ -91,12 +91,12 @@ pub(super) struct Login {
 /// The greeting of a node that relays for a client.
 pub(super) struct Relay {
     pub(super) version: u64,
-    /// The user whose certificate the client has shown.
+    /// The user whose certificate the client has presented.
     pub(super) user: Option<String>,
     pub(super) is_exposed: bool,
 }
 
-/// MULTI and WATCH.
+/// The state of MULTI and WATCH.
 #[derive(Default)]
 pub(super) struct Transaction {
     pub(super) queue: Option<Queue>,
@@ -107,7 +107,7 @@ pub(super) struct Transaction {
 }
 
 impl Transaction {
-    /// The error for a refused command. As in Redis, one that could never run also makes EXEC fail.
+    /// Returns the error for a refused command. As in Redis, a command that could never run also makes EXEC fail.
     pub(super) fn refuse(&mut self, stop: Stop) -> Fault {
         if let (Stop::Abort(_), Some(queue)) = (&stop, &mut self.queue) {
             queue.commands = None;
@@ -124,7 +124,7 @@ impl Transaction {
 pub(super) struct Queue {
     /// `None` once a command was refused.
     pub(super) commands: Option<Vec<Queued>>,
-    /// The SHA-1 of each script that they keep in memory.
+    /// The SHA-1 of each script that the commands hold, so that each is charged once.
     pub(super) scripts: HashSet<String>,
     pub(super) memory: Reservation,
 }
@@ -132,7 +132,7 @@ pub(super) struct Queue {
 impl Queue {
     pub(super) fn push(&mut self, command: Queued) -> Result<Reply<'static>, Stop> {
         if let Some(commands) = &mut self.commands {
-            // The vector may be twice as long as its content.
+            // The vector's capacity may be twice its length.
             let script = command.args().script.as_ref().filter(|script| self.scripts.insert(script.sha.clone()));
             let bytes = command.memory() + size_of::<Queued>() + script.map_or(0, |script| script.text.len());
             if commands.len() >= QUEUED_COMMANDS_MAX || self.memory.bytes() + bytes > QUEUED_BYTES_MAX {
@@ -142,7 +142,7 @@ impl Queue {
                 ));
             }
             if !self.memory.try_grow(bytes) {
-                return Err(Stop::Abort(Fault::overload("the open transactions of all clients fill their memory; try again later")));
+                return Err(Stop::Abort(Fault::overload("the memory for open transactions is exhausted; try again later")));
             }
             commands.push(command);
         }
@@ -170,7 +170,7 @@ impl State {
         }
     }
 
-    /// Later replies and messages have this version of the protocol.
+    /// Sets the RESP version of later replies and messages.
     pub(super) fn set_version(&mut self, version: u64) {
         if std::mem::replace(&mut self.version, version) != version {
             self.subscriptions.iter().for_each(|subscriptions| subscriptions.set_format(encode::format(version)));
@@ -189,20 +189,20 @@ impl State {
         self.subscriptions.as_ref().is_some_and(|subscriptions| subscriptions.count() > 0)
     }
 
-    /// Has the leader run a command of a local request, and waits for its outcome.
+    /// Runs a command on the leader on behalf of a local request, and waits for its outcome.
     pub(super) fn call(&mut self, client: &mut Client, call: Call<'_>, principal: &Arc<Principal>) -> Result<Summary, Closed> {
         let request =
             Request { action: Action::Call(call), format: self.format(), timeout_ms: self.timeout_ms(&client.node().shared.limits) };
         client.call(&mut self.remote, request, principal)
     }
 
-    /// Ends all watches, and returns them.
+    /// Clears all watches, and returns them.
     pub(super) fn unwatch(&mut self) -> Vec<Watched> {
         self.transaction.watched_memory = None;
         std::mem::take(&mut self.transaction.watched)
     }
 
-    /// Ends all watches without an EXEC.
+    /// Clears all watches without an EXEC.
     pub(super) fn discard_watches(&mut self) {
         if !self.unwatch().is_empty() {
             self.remote.discard_watches();
@@ -210,7 +210,7 @@ impl State {
     }
 }
 
-/// The error for a subcommand that does not exist, or has another number of arguments if it is among the `known` ones.
+/// Returns the error for an unknown subcommand, or the arity error if it is one of the `known` ones.
 pub(super) fn bad_subcommand(args: &Args<'_>, known: &[&str]) -> Stop {
     Stop::Abort(if known.contains(&&*args.option(1)) {
         crate::keyspace::command::wrong_arity(&format!("{}|{}", args.text(0), args.text(1)).to_lowercase())
@@ -219,7 +219,7 @@ pub(super) fn bad_subcommand(args: &Args<'_>, known: &[&str]) -> Stop {
     })
 }
 
-/// A name that fits the lines of CLIENT LIST.
+/// Validates a name that will appear in CLIENT LIST.
 pub(super) fn printable(name: &[u8], what: &str) -> Result<String, Fault> {
     use crate::service::limits::CLIENT_NAME_BYTES_MAX;
     if name.len() > CLIENT_NAME_BYTES_MAX {

@@ -19,9 +19,9 @@ use apexkv_client::user::Need;
 use std::sync::Arc;
 use std::time::Duration;
 
-const NO_ROOT_SECRET: &str = "NOAUTH the leader demands a login, which this node cannot check; start it with --root-secret-file";
+const NO_ROOT_SECRET: &str = "NOAUTH the leader requires a login, which this node cannot check; start it with --root-secret-file";
 
-/// In version 2 of the protocol, a subscriber could not tell other replies from messages.
+/// Restricts the commands of a RESP2 subscriber, which could not tell other replies from messages.
 pub(super) fn check_allowed(state: &State, command: &str) -> Result<(), Fault> {
     let allowed = ["subscribe", "psubscribe", "unsubscribe", "punsubscribe", "ping", "quit", "reset"];
     if state.version == 3 || !state.is_subscribed() || allowed.contains(&command) {
@@ -39,7 +39,7 @@ pub(super) fn command(state: &mut State, _: &Context<'_>, args: &Args<'_>) -> An
     Ok(Reply::Silent)
 }
 
-/// One confirmation for each name, with the number of subscriptions after it.
+/// Builds one confirmation per name, with the number of subscriptions after it.
 fn confirmations<'a>(format: Format, command: &str, names: impl Iterator<Item = (Option<&'a [u8]>, usize)>) -> Reply<'static> {
     let mut all = Encoded::default();
     for (name, count) in names {
@@ -71,7 +71,7 @@ pub(super) fn run(state: &mut State, client: &mut Client, input: &mut Input, arg
             }
             _ => return Ok(close_without_leader(client, format)),
         }
-        // This node must know the leader's users first. Each message is checked once more.
+        // Check permissions only after this node has the leader's users. They are checked again for each message.
         let is_denied = |client: &Client| {
             let permissions = client.session.caller.permissions();
             !names
@@ -112,13 +112,13 @@ pub(super) fn run(state: &mut State, client: &mut Client, input: &mut Input, arg
     Ok(flow)
 }
 
-/// Libraries subscribe again when their connection has ended, but few do after an error.
+/// Replies with an error and closes. Libraries resubscribe after a disconnect, but few do after an error.
 fn close_without_leader(client: &mut Client, format: Format) -> Flow {
     client.reply(format, Fault::NO_LEADER);
     Flow::Close
 }
 
-/// Without `names`, it ends all subscriptions of the kind.
+/// Unsubscribes from `names`, or from all names of this kind if `names` is empty.
 fn unsubscribe(
     mut subscriptions: Option<&mut Subscriptions>,
     kind: Kind,

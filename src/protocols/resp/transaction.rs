@@ -1,4 +1,4 @@
-//! MULTI, EXEC and WATCH. The client's node queues the commands, and EXEC makes one request of them: a change of leader before EXEC is
+//! MULTI, EXEC and WATCH. The client's node queues the commands, and EXEC turns them into one request, so a leader change before EXEC is
 //! harmless.
 
 use crate::commands::connection::WATCH;
@@ -57,7 +57,7 @@ pub(super) fn discard(state: &mut State, _: &Context<'_>, _: &Args<'_>) -> Answe
 }
 
 pub(super) fn unwatch(state: &mut State, _: &Context<'_>, _: &Args<'_>) -> Answer<'static> {
-    // After MULTI it changes nothing: EXEC has judged the watched keys by then.
+    // After MULTI this changes nothing: by the time it would run, EXEC has checked the watched keys.
     if state.transaction.queue.is_none() {
         state.discard_watches();
     }
@@ -70,7 +70,7 @@ pub(super) fn watch(state: &mut State, context: &Context<'_>, args: &Args<'_>) -
         return Err("WATCH inside MULTI is not allowed".into());
     }
     if let Err(stop) = reserve_watches(transaction, context, args) {
-        // The client may go on without looking at this reply: one key that counts as changed replaces all.
+        // The client may ignore this error, so make EXEC fail: replace all watches with one that counts as changed.
         (transaction.watched, transaction.watched_memory) = (vec![Watched { key: Box::default(), since: None }], None);
         return Err(stop);
     }
@@ -78,7 +78,7 @@ pub(super) fn watch(state: &mut State, context: &Context<'_>, args: &Args<'_>) -
     Ok(Reply::Silent)
 }
 
-/// The keys of a WATCH that are not watched yet, each once.
+/// Returns the distinct keys of a WATCH that are not watched yet.
 fn new_keys<'a>(watched: &[Watched], args: &'a Args<'_>) -> Vec<&'a [u8]> {
     let mut known: HashSet<&[u8]> = watched.iter().map(|watched| &*watched.key).collect();
     args.from(1).filter(|key| known.insert(key)).take(WATCHED_KEYS_MAX + 1).collect()
@@ -96,12 +96,12 @@ fn reserve_watches(transaction: &mut Transaction, context: &Context<'_>, args: &
     }
     let memory = transaction.watched_memory.get_or_insert_with(|| context.session_memory.reservation());
     if !memory.try_grow(bytes + keys.len() * 2 * size_of::<Watched>()) {
-        return Err(Fault::overload("the open transactions of all clients fill their memory; try again later").into());
+        return Err(Fault::overload("the memory for open transactions is exhausted; try again later").into());
     }
     Ok(())
 }
 
-/// WATCH is a read that tells the index of its state. After one that failed, EXEC does nothing.
+/// Runs WATCH as a read that returns the applied index. If it fails, the next EXEC does nothing.
 pub(super) fn run_watch(state: &mut State, client: &mut Client, call: Call<'static>) -> Result<(), Closed> {
     let keys: Vec<Box<[u8]>> = new_keys(&state.transaction.watched, &call.args).into_iter().map(Box::from).collect();
     let principal = client.session.caller.principal();

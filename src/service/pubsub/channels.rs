@@ -1,4 +1,4 @@
-//! Who listens to which channel, on this node and on others, and the delivery of messages.
+//! The subscribers of each channel, on this node and on others, and message delivery.
 
 use crate::raft::NodeId;
 use crate::service::format::Format;
@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// Names of channels, or patterns of such names.
+/// Whether a subscription names a channel or a pattern.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     Channel,
@@ -24,26 +24,26 @@ pub(crate) struct Message<'a> {
     pub(crate) payload: &'a [u8],
 }
 
-/// A node whose clients subscribe, as the leader sees it.
+/// A node with subscribers, as seen by the leader.
 pub(crate) trait RemoteNode: Send + Sync {
-    /// Passes on a message of this node, which leads `term`. Never waits.
+    /// Sends the node a message that this node published as leader of `term`. Never blocks.
     fn send(&self, term: u64, message: Message<'_>);
 }
 
-/// A node that leads or may lead next, as the subscribers' node sees it. No method waits.
+/// The current leader or a possible successor, as seen by a node with subscribers. No method blocks.
 pub(crate) trait Voter: Send + Sync {
-    /// This node has `count` subscribers for a name now.
+    /// Tells the voter that this node now has `count` subscribers for `name`.
     fn announce(&self, kind: Kind, name: &[u8], count: usize);
-    /// Asks it to acknowledge all announcements so far under this sequence number.
+    /// Asks the voter to acknowledge all announcements so far with this sequence number.
     fn sync(&self, sequence: u64);
 }
 
 #[derive(Clone, Default)]
 struct Topic {
     pattern: Option<Arc<Glob>>,
-    /// By the ids of their connections.
+    /// The subscribers on this node, by connection id.
     local: BTreeMap<u64, (Arc<Subscriber>, Format)>,
-    /// How many subscribers other nodes have, by the ids of their links.
+    /// The subscriber counts of other nodes, by link id.
     remote: BTreeMap<u64, (Arc<dyn RemoteNode>, usize)>,
 }
 
@@ -53,14 +53,14 @@ impl Topic {
     }
 }
 
-/// A topic that gets a message, with its pattern if it has one.
+/// A topic that matches a message, with its pattern if it has one.
 type Match = (Option<Box<[u8]>>, Arc<Topic>);
 
 type Topics = BTreeMap<Box<[u8]>, Arc<Topic>>;
 
 #[derive(Default)]
 struct Tables {
-    /// By [`Kind`]. Copied on write, so that patterns are matched and messages delivered outside the lock.
+    /// Indexed by [`TopicKind`]. Copy-on-write, so that pattern matching and delivery happen outside the lock.
     topics: [Arc<Topics>; 2],
     voters: BTreeMap<u64, Arc<dyn Voter>>,
     sequence: u64,
@@ -93,7 +93,7 @@ pub struct Channels {
 }
 
 impl Channels {
-    /// The topics that get a message; patterns come last.
+    /// Returns the topics that match `channel`, patterns last.
     fn matching(&self, channel: &[u8]) -> Vec<Match> {
         let (named, patterns) = {
             let [channels, patterns] = &self.tables.lock().topics;
@@ -105,12 +105,12 @@ impl Channels {
         named.map(|topic| (None, topic)).into_iter().chain(patterns.map(|(name, topic)| (Some(name.clone()), Arc::clone(topic)))).collect()
     }
 
-    /// How many subscribers of the cluster would get a message.
+    /// Returns how many subscribers in the cluster would receive a message on `channel`.
     pub(crate) fn receivers(&self, channel: &[u8]) -> usize {
         self.matching(channel).iter().map(|(_, topic)| topic.count()).sum()
     }
 
-    /// Sends a message to the subscribers of all nodes, and returns their number. This node leads `term`.
+    /// Sends a message to the subscribers on all nodes, and returns their number. This node must be the leader of `term`.
     pub(crate) fn publish(&self, term: u64, message: Message<'_>) -> usize {
         let topics = self.matching(message.channel);
         let nodes: BTreeMap<_, _> = topics.iter().flat_map(|(_, topic)| &topic.remote).collect();
@@ -121,14 +121,14 @@ impl Channels {
         topics.iter().map(|(_, topic)| topic.count()).sum()
     }
 
-    /// Sends a message of another node to the subscribers of this one.
+    /// Delivers a message from another node to the local subscribers.
     pub(crate) fn receive(&self, leader: Leader, message: Message<'_>) {
         if self.feed.follow(leader) {
             deliver(&self.matching(message.channel), message);
         }
     }
 
-    /// Called now and then while there are subscribers: closes those that a change of leader may have cost a message.
+    /// Closes the subscribers that may have missed a message in a leader change. Called periodically while there are subscribers.
     pub(crate) fn follow(&self, leader: Option<Leader>) {
         match leader {
             Some(leader) => _ = self.feed.follow(leader),
@@ -136,22 +136,22 @@ impl Channels {
         }
     }
 
-    /// `leader` has drained, and delivered its last message.
+    /// Records that `leader` has drained and delivered its last message.
     pub(crate) fn end_term(&self, leader: Leader) {
         self.feed.end(leader);
     }
 
-    /// Whether any client of this node counts on getting all messages.
+    /// Whether this node has any confirmed subscriber.
     pub(crate) fn has_subscribers(&self) -> bool {
         self.feed.has_subscribers()
     }
 
-    /// Messages of `node` may have been lost.
+    /// Reports that messages from `node` may have been lost. If it is the current leader, all local subscribers are closed.
     pub(crate) fn interrupt(&self, node: NodeId) {
         self.feed.interrupt(node);
     }
 
-    /// The channels that have subscribers and match the pattern; `None` if their names have more than `bytes_max`.
+    /// Returns the channels that have subscribers and match `pattern`, or `None` if their names exceed `bytes_max`.
     pub(crate) fn names(&self, pattern: &[u8], bytes_max: usize) -> Option<Vec<Box<[u8]>>> {
         let (channels, pattern) = (Arc::clone(&self.tables.lock().topics[Kind::Channel as usize]), Glob::new(pattern));
         let mut bytes = 0;
@@ -162,7 +162,7 @@ impl Channels {
         channels.keys().map(|name| &**name).filter(|name| pattern.matches(name)).map(within).collect()
     }
 
-    /// How many subscribers a channel has, without those by pattern.
+    /// Returns the number of subscribers of a channel, not counting pattern subscriptions.
     pub(crate) fn subscribers(&self, channel: &[u8]) -> usize {
         self.tables.lock().topics[Kind::Channel as usize].get(channel).map_or(0, |topic| topic.count())
     }
@@ -181,7 +181,7 @@ impl Channels {
         self.tables.lock().change_local(kind, name, |topic| _ = topic.local.remove(&subscriber.replies.id()));
     }
 
-    /// Asks all voters to acknowledge the subscriptions so far, and returns the sequence number under which they will.
+    /// Asks all voters to acknowledge the current subscriptions, and returns the sequence number to wait for.
     pub(crate) fn sync(&self) -> u64 {
         let mut tables = self.tables.lock();
         tables.sequence += 1;
@@ -189,7 +189,7 @@ impl Channels {
         tables.sequence
     }
 
-    /// Tells a voter all local subscriptions, and every change until [`Channels::remove_voter`].
+    /// Announces all local subscriptions to a voter, and then every change until [`Channels::remove_voter`].
     pub(crate) fn add_voter(&self, link: u64, voter: Arc<dyn Voter>) {
         let mut tables = self.tables.lock();
         for kind in [Kind::Channel, Kind::Pattern] {
@@ -204,7 +204,7 @@ impl Channels {
         self.tables.lock().voters.remove(&link);
     }
 
-    /// The node at the other end of `link` has `count` subscribers for a name now.
+    /// Records that the node at the other end of `link` now has `count` subscribers for `name`.
     pub(crate) fn set_remote(&self, (link, node): (u64, Arc<dyn RemoteNode>), kind: Kind, name: &[u8], count: usize) {
         self.tables.lock().change(kind, name, |topic| {
             _ = if count == 0 { topic.remote.remove(&link) } else { topic.remote.insert(link, (node, count)) };
@@ -222,7 +222,7 @@ impl Channels {
     }
 }
 
-/// Queues a message for each local subscriber that may still read its channel.
+/// Queues a message for each local subscriber that still has permission to read its channel.
 fn deliver(topics: &[Match], Message { channel, payload }: Message<'_>) {
     let mut closed = BTreeSet::new();
     for (pattern, topic) in topics {

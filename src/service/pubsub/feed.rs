@@ -1,11 +1,11 @@
-//! Whose messages this node gets. A subscriber survives a change of leader only if it provably misses nothing:
+//! Tracks which leader this node receives messages from. A subscriber survives a leader change only if it provably missed nothing:
 //!
-//! * the old leader has drained and sent its *end marker*, after its last message;
-//! * no other leader came between;
+//! * the old leader drained, and sent its *end marker* after its last message;
+//! * there was no other leader in between;
 //! * the new leader knew the subscription before it began to serve.
 //!
-//! Any other change closes it. A transaction can commit while its message dies with the leader, and clients look again only when they
-//! reconnect.
+//! After any other change the subscriber is closed. A transaction can commit while its message is lost with the leader, and clients check
+//! their state again only when they reconnect.
 
 use crate::raft::NodeId;
 use crate::service::reply_queue::ReplyQueue;
@@ -23,17 +23,17 @@ const LEADERLESS_TIMEOUT: Duration = Duration::from_millis(900);
 /// A connection with subscriptions.
 pub(crate) struct Subscriber {
     pub(crate) replies: Arc<ReplyQueue>,
-    /// `None` if it may hear everything without a login.
+    /// The client whose permissions are checked. `None` on the Sentinel port, which needs no login.
     pub(crate) caller: Option<Arc<Caller>>,
 }
 
-/// A source of messages.
+/// A leader, as the source of messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Leader {
     /// `None` for this node.
     pub(crate) node: Option<NodeId>,
     pub(crate) term: u64,
-    /// It knew this node's subscriptions up to this sequence number before it began to serve.
+    /// The sequence number up to which it knew this node's subscriptions before it began to serve.
     pub(crate) knew: u64,
 }
 
@@ -55,7 +55,7 @@ struct State {
     term: u64,
     has_ended: bool,
     leaderless_since: Option<Instant>,
-    /// Those whose SUBSCRIBE was answered, by id, with the sequence number of their newest subscription.
+    /// The confirmed subscribers by connection id, each with the sequence number of its latest subscription.
     subscribers: BTreeMap<u64, (Arc<Subscriber>, u64)>,
 }
 
@@ -67,7 +67,7 @@ impl State {
         }
     }
 
-    /// Closes the subscribers that are not among the first `keep` sequence numbers. It happens under the lock, so before any later message.
+    /// Closes the subscribers whose sequence number is above `keep`. This runs under the lock, so before any later message is delivered.
     fn close_after(&mut self, keep: u64) {
         self.subscribers.retain(|_, (subscriber, sequence)| {
             if *sequence > keep {
@@ -80,7 +80,7 @@ impl State {
 }
 
 impl Feed {
-    /// Called before each message of `leader`, and now and then without one. False if a later leader is known already.
+    /// Switches to `leader` if it is new. Called before each of its messages, and periodically. Returns false if a later leader is known.
     pub(super) fn follow(&self, leader: Leader) -> bool {
         let mut state = self.state.lock();
         if leader.term > state.term {
@@ -94,7 +94,7 @@ impl Feed {
         leader.term == state.term
     }
 
-    /// Called now and then while no leader is known.
+    /// Closes all subscribers after [`LEADERLESS_TIMEOUT`]. Called periodically while no leader is known.
     pub(super) fn follow_nobody(&self) {
         let mut state = self.state.lock();
         if state.leaderless_since.get_or_insert_with(Instant::now).elapsed() > LEADERLESS_TIMEOUT {
@@ -102,7 +102,7 @@ impl Feed {
         }
     }
 
-    /// `leader` has delivered its last message. It may have sent none, and led too briefly to be noticed.
+    /// Handles the end marker of `leader`. This may be the first sign of it, if it led briefly and published nothing.
     pub(super) fn end(&self, leader: Leader) {
         let mut state = self.state.lock();
         state.switch_to(leader);
@@ -114,7 +114,7 @@ impl Feed {
         !self.state.lock().subscribers.is_empty()
     }
 
-    /// Messages of `node` may have been lost.
+    /// Closes all subscribers if `node` is the current leader, because its messages may have been lost.
     pub(super) fn interrupt(&self, node: NodeId) {
         let mut state = self.state.lock();
         if state.node == Some(node) && !state.has_ended {
@@ -123,7 +123,7 @@ impl Feed {
         }
     }
 
-    /// The leader of `term` knows the subscriber's subscriptions up to `sequence`. False if another node leads by now.
+    /// Registers a subscriber whose subscriptions up to `sequence` are known to the leader of `term`. Returns false if that term is over.
     pub(super) fn confirm(&self, subscriber: &Arc<Subscriber>, sequence: u64, term: u64) -> bool {
         let mut state = self.state.lock();
         let is_current = state.term == term && !state.has_ended;
@@ -133,7 +133,7 @@ impl Feed {
         is_current
     }
 
-    /// The connection has no subscription left.
+    /// Unregisters a connection that has no subscription left.
     pub(super) fn forget(&self, subscriber: &Subscriber) {
         self.state.lock().subscribers.remove(&subscriber.replies.id());
     }

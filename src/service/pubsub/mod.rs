@@ -1,10 +1,10 @@
-//! Publish and subscribe. Messages are not in the log. A subscription stays on its client's node, and the leader knows how many subscribers
-//! each node has. **A subscriber never misses a message silently**: if one may be missing, its connection is closed.
+//! Pub/sub. Messages are not in the log. A subscription stays on its client's node, and the leader knows how many subscribers each node
+//! has. **A subscriber never misses a message silently**: if one may have been lost, its connection is closed.
 //!
-//! | file | what |
+//! | file | contents |
 //! |---|---|
-//! | `channels` | who listens, here and on other nodes; delivery |
-//! | `feed` | whose messages this node gets, and which subscribers survive a change of leader |
+//! | `channels` | the subscribers on this node and on others; delivery |
+//! | `feed` | which leader sends the messages, and which subscribers survive a leader change |
 //! | `subscriptions` | the subscriptions of one connection |
 
 mod channels;

@@ -1,4 +1,4 @@
-//! The subscriptions of one connection, within their limits.
+//! The subscriptions of one connection, and their limits.
 
 use crate::service::fault::Fault;
 use crate::service::format::Format;
@@ -12,11 +12,11 @@ use crate::service::pubsub::feed::{Leader, Subscriber};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// The subscriptions of one connection. They end when this is dropped.
+/// The subscriptions of one connection. Dropping this unsubscribes from all.
 pub(crate) struct Subscriptions {
     channels: Arc<Channels>,
     subscriber: Arc<Subscriber>,
-    /// By [`Kind`].
+    /// Indexed by [`TopicKind`].
     names: [BTreeSet<Box<[u8]>>; 2],
     memory: Reservation,
 }
@@ -38,7 +38,7 @@ impl Subscriptions {
     pub(crate) fn add(&mut self, kind: Kind, names: &[Box<[u8]>], format: Format) -> Result<Vec<usize>, Fault> {
         let longest = if kind == Kind::Pattern { CHANNEL_PATTERN_BYTES_MAX } else { CHANNEL_BYTES_MAX };
         if let Some(name) = names.iter().find(|name| name.len() > longest) {
-            return Err(format!("the name has {} bytes; this server takes {longest}", name.len()).into());
+            return Err(format!("the name has {} bytes; the limit is {longest}", name.len()).into());
         }
         let new: BTreeSet<&[u8]> = names.iter().map(|name| &**name).filter(|name| !self.names[kind as usize].contains(*name)).collect();
         let bytes = new.iter().map(|name| SUBSCRIPTION_OVERHEAD + name.len()).sum();
@@ -57,13 +57,13 @@ impl Subscriptions {
         Ok(names.iter().map(|name| &**name).map(add).collect())
     }
 
-    /// `leader` knows these subscriptions, which have the number `sequence` at most: from now on no message is missed silently. False if
-    /// another node leads by now.
+    /// Records that `leader` has acknowledged these subscriptions up to `sequence`. From now on no message is missed silently. Returns
+    /// false if the leader has changed.
     pub(crate) fn confirm(&self, sequence: u64, leader: Leader) -> bool {
         self.channels.feed.follow(leader) && self.channels.feed.confirm(&self.subscriber, sequence, leader.term)
     }
 
-    /// Later messages have this format.
+    /// Sets the format of later messages.
     pub(crate) fn set_format(&self, format: Format) {
         for kind in [Kind::Channel, Kind::Pattern] {
             self.names[kind as usize].iter().for_each(|name| self.channels.add(kind, name, &self.subscriber, format));

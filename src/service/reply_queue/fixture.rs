@@ -14,7 +14,7 @@ use std::sync::Arc;
 /// Writes replies as their debug text.
 pub(crate) const FORMAT: Format = Format::new(|out, _, reply| write!(out.bytes, "{reply:?};").map_or(Status::Error, |()| Status::Ok), 0);
 
-/// Takes everything.
+/// A sink that accepts and records everything.
 #[derive(Default)]
 pub(crate) struct Collected(Mutex<Vec<u8>>);
 

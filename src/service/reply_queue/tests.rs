@@ -1,4 +1,4 @@
-//! Replies leave in request order, whichever thread brings them.
+//! Replies are sent in request order, whichever thread completes them.
 
 use super::fixture::{FORMAT, queue};
 use super::*;

@@ -1,6 +1,5 @@
-//! Who the client of one connection is. Each login makes another [`Principal`]; a waiting command keeps the principal that its client had
-//! when the command arrived. Permissions always come from the user's current record, so an open connection loses them as soon as they are
-//! revoked.
+//! The identity and login state of a connection. Each login creates a new [`Principal`]; a pending command keeps the principal under which
+//! it arrived. Permissions always come from the user's current record, so revoking them also affects open connections immediately.
 
 use crate::replica::rights::Rights;
 use crate::service::fault::Fault;
@@ -13,8 +12,8 @@ use std::fmt;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
-/// The refusal of a secret that other machines may have read on its way.
-const EXPOSED: &str = "this secret came over the network in the open: replace it, and speak TLS (--tls-dir)";
+/// The error for a secret that arrived from another machine without TLS.
+const EXPOSED: &str = "this secret came over the network unencrypted: replace it, and use TLS (--tls-dir)";
 
 /// An identity, and its permissions.
 pub(crate) struct Principal {
@@ -29,7 +28,7 @@ impl Principal {
         Arc::new(Principal { users: Arc::clone(users), identity, cached: Mutex::default() })
     }
 
-    /// The permissions in the applied state.
+    /// Returns the permissions according to the applied state.
     pub(crate) fn permissions(&self) -> Rights {
         if !self.users.are_on() {
             return Rights::Open;
@@ -41,7 +40,7 @@ impl Principal {
         cached.clone()
     }
 
-    /// The error for a permission that it lacks.
+    /// Returns the error for a missing permission: forbidden, or unauthenticated if the client has no user name.
     pub(crate) fn denial(&self) -> Fault {
         if self.identity.name().is_some() { Fault::FORBIDDEN } else { Fault::UNAUTHENTICATED }
     }
@@ -54,7 +53,7 @@ impl Principal {
 
 impl fmt::Debug for Principal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.identity.name().unwrap_or("a client without a name"))
+        f.write_str(self.identity.name().unwrap_or("an anonymous client"))
     }
 }
 
@@ -66,11 +65,11 @@ pub(crate) struct Caller {
 
 struct State {
     principal: Arc<Principal>,
-    /// Who the client is without a login: what its certificate says.
+    /// The principal without a login: the user in the client's certificate, or anonymous.
     certified: Arc<Principal>,
-    /// Other machines can read what the client sends, and the operator has not allowed that.
+    /// The connection is unencrypted and remote, and `--insecure` is not set.
     is_exposed: bool,
-    /// The connection has the certificate of a node, which speaks for a client of its own.
+    /// The connection presented a node certificate, so it may act on behalf of that node's clients.
     is_node: bool,
     failures: u32,
 }
@@ -92,35 +91,35 @@ impl Caller {
         Caller::of(Principal::new(&users, Identity::Anonymous), !users.trusts(address, false))
     }
 
-    /// A client whose identity is known.
+    /// Creates a caller whose identity is already known.
     pub(crate) fn of(principal: Arc<Principal>, is_exposed: bool) -> Caller {
         let users = Arc::clone(&principal.users);
         let state = State { principal: Arc::clone(&principal), certified: principal, is_exposed, is_node: false, failures: 0 };
         Caller { users, state: Mutex::new(state) }
     }
 
-    /// Who the client is now.
+    /// Returns the current principal.
     pub(crate) fn principal(&self) -> Arc<Principal> {
         Arc::clone(&self.state.lock().principal)
     }
 
-    /// What the client may do now. Takes a lock only if there are users.
+    /// Returns the current permissions. Takes a lock only if authentication is required.
     pub(crate) fn permissions(&self) -> Rights {
         if self.users.are_on() { self.principal().permissions() } else { Rights::Open }
     }
 
-    /// Whether clients must log in, and this one has not.
+    /// Whether authentication is required and the client has not logged in.
     pub(crate) fn is_unauthenticated(&self) -> bool {
         let may_be = self.users.are_on() && self.users.has_state() && self.principal().identity.name().is_none();
         may_be && !self.permissions().include(Need::User)
     }
 
-    /// Whether this node serves its users only.
+    /// Whether this node requires authentication.
     pub(crate) fn must_log_in(&self) -> bool {
         self.users.are_on()
     }
 
-    /// The TLS handshake is complete. The client's certificate may name a user, or a node.
+    /// Records a completed TLS handshake. The client's certificate may name a user or a node.
     pub(crate) fn encrypt(&self, user: Option<String>, is_node: bool) {
         let mut state = self.state.lock();
         (state.is_exposed, state.is_node) = (false, is_node);
@@ -131,18 +130,18 @@ impl Caller {
         self.state.lock().is_exposed
     }
 
-    /// Another node speaks for a client that reaches it in plaintext.
+    /// Records that the connection relays for a client whose own connection is unencrypted.
     pub(crate) fn expose(&self) {
         self.state.lock().is_exposed = true;
     }
 
-    /// Who the client would be with this secret. The error is for the client.
+    /// Returns the principal that a login with this name and secret would give. Fails if the secret was exposed on the network.
     pub(crate) fn candidate(&self, name: &str, secret: &[u8]) -> Result<Arc<Principal>, &'static str> {
         if self.is_exposed() { Err(EXPOSED) } else { Ok(Principal::new(&self.users, Identity::logged_in(name, secret))) }
     }
 
-    /// Logs in if this node's own state says that the secret is right. Before there are users, every secret is: the client then keeps its
-    /// permissions if it is one of the first users.
+    /// Logs in if the secret is correct according to this node's own state. While there are no users, every secret is accepted, so that the
+    /// client keeps its permissions if it becomes one of the first users.
     pub(crate) fn try_log_in(&self, candidate: &Arc<Principal>) -> bool {
         let is_right = candidate.permissions().include(Need::User);
         if is_right {
@@ -151,27 +150,27 @@ impl Caller {
         is_right
     }
 
-    /// The secret was right.
+    /// Switches to `principal` after its secret was verified.
     pub(crate) fn log_in(&self, principal: Arc<Principal>) {
         let mut state = self.state.lock();
         (state.principal, state.failures) = (principal, 0);
     }
 
-    /// The secret was wrong. Returns whether the client may try again.
+    /// Counts a failed login. Returns whether the client may try again.
     pub(crate) fn fail_login(&self) -> bool {
         let mut state = self.state.lock();
         state.failures += 1;
         state.failures < LOGIN_FAILURES_MAX
     }
 
-    /// The client is who its certificate says, or anonymous.
+    /// Reverts to the identity in the client's certificate, or to anonymous.
     pub(crate) fn log_out(&self) {
         let mut state = self.state.lock();
         state.principal = Arc::clone(&state.certified);
     }
 
-    /// Another node speaks for a client that has shown it the certificate of this user. False if the connection is not that of a node, or
-    /// if no certificate can name this user.
+    /// Lets a relaying node act for a client that presented the certificate of user `name`. Returns false if the connection is not from a
+    /// node, or if no certificate may name this user.
     pub(crate) fn act_for(&self, name: &str) -> bool {
         let mut state = self.state.lock();
         let may = state.is_node && is_certifiable(name);
@@ -182,7 +181,7 @@ impl Caller {
     }
 }
 
-/// Whether a certificate may name this user: root always needs its secret.
+/// Whether a certificate may name this user. Root always needs its secret.
 pub(crate) fn is_certifiable(name: &str) -> bool {
     check_name(name.as_bytes()).is_ok_and(|name| name != ROOT)
 }

@@ -1,24 +1,24 @@
-//! Who a client is, by what it has shown. Says nothing of its rights.
+//! A client's identity, as given by its credentials. Permissions are derived from it elsewhere.
 
 use apexkv_client::user::{Hash, SECRET_BYTES_MAX};
 
-/// A client that has not logged in is this user, if the user has no secret. Any secret is right for this user then, as in Redis.
+/// The user of clients that have not logged in, provided that it has no secret. As in Redis, any secret is then accepted for it.
 pub(super) const DEFAULT: &str = "default";
 
-/// Who a client is.
+/// A client's identity.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub(crate) enum Identity {
-    /// It has not logged in.
+    /// The client has not logged in.
     #[default]
     Anonymous,
-    /// Its certificate names this user.
+    /// The client's certificate names this user.
     Certified(String),
-    /// It has a secret. Other nodes get only the hash, except a leader of release 0.1.0.
+    /// The client logged in with a secret. Other nodes get only the hash, except for a leader of release 0.1.0.
     LoggedIn { name: String, secret: Vec<u8>, hash: Hash },
 }
 
 impl Identity {
-    /// With this secret. One that is too long is no secret of any user, and is cut.
+    /// Creates the identity of a login. An overlong secret cannot match any user, and is truncated.
     pub(super) fn logged_in(name: &str, secret: &[u8]) -> Identity {
         let secret = &secret[..secret.len().min(SECRET_BYTES_MAX + 1)];
         Identity::LoggedIn { name: name.to_owned(), secret: secret.to_vec(), hash: Hash::of(secret) }
@@ -31,7 +31,7 @@ impl Identity {
         }
     }
 
-    /// Whether one of these secrets proves the identity. A certificate has done so already.
+    /// Whether the credentials match one of `secrets`. A certificate needs no secret.
     pub(super) fn has_secret(&self, secrets: &[Hash]) -> bool {
         match self {
             Identity::Anonymous => secrets.is_empty(),

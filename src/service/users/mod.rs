@@ -1,11 +1,11 @@
-//! Who may do what at this node: the records of users in the store, and the secret of root, which is a file of the node. `caller` is the
-//! client of one connection, and `identity` what it has shown.
+//! Authentication and permissions. User records are in the store; the root secret is a file on each node. `caller` has the login state of a
+//! connection, and `identity` its credentials.
 //!
-//! A client that has not logged in is the user `default`, if there is one without a secret, and has its rights. So an open cluster can give
-//! itself users while all programs go on: `default` keeps all rights until the last program logs in.
+//! A client that has not logged in acts as the user `default`, if that user exists and has no secret. This lets an open cluster introduce
+//! users without downtime: `default` keeps all permissions until the last application logs in.
 //!
-//! Rights are on at a node with a secret of root, and at every node whose state holds a user. There is no switch that could be forgotten,
-//! and a cluster that has ever had a user never opens itself again, because a removed user leaves an empty record.
+//! Authentication is required on a node that has a root secret, and on every node whose state contains a user. There is no switch to
+//! forget. A cluster that has ever had a user never becomes open again, because a removed user leaves an empty record.
 
 pub(crate) mod caller;
 pub(crate) mod identity;
@@ -23,38 +23,38 @@ use std::sync::{Arc, OnceLock};
 /// The users of a node.
 #[derive(Default)]
 pub struct Users {
-    /// The hashes of root's secret, if this node has one: as it is in its file, and without what an editor has added.
+    /// The hashes of the root secret, if this node has one: exactly as in its file, and without what an editor may have added.
     root: Option<Mutex<[Hash; 2]>>,
-    /// Secrets may cross a network in the open.
+    /// `--insecure`: secrets may cross the network unencrypted.
     insecure: bool,
     /// Empty until the log has been recovered.
     store: OnceLock<Arc<Store>>,
 }
 
 impl Users {
-    /// With the hash of root's secret. If `insecure`, secrets may cross a network in the open.
+    /// Creates the users of a node from the hash of its root secret. If `insecure`, secrets may cross the network unencrypted.
     pub fn new(root: Option<Hash>, insecure: bool) -> Users {
         Users { root: root.map(|hash| Mutex::new([hash; 2])), insecure, store: OnceLock::new() }
     }
 
-    /// From now on the users of this state count.
+    /// Starts to read user records from `store`.
     pub(crate) fn attach(&self, store: Arc<Store>) {
         assert!(self.store.set(store).is_ok(), "a node has one state");
     }
 
-    /// Root has this secret now. Connections that logged in with the former one have no rights any more.
+    /// Replaces the root secret. Connections that logged in with the old one lose their permissions.
     pub(crate) fn replace_root(&self, secret: &[u8]) {
         if let Some(root) = &self.root {
             *root.lock() = [secret, clean_secret(secret).as_deref().unwrap_or(secret)].map(Hash::of);
         }
     }
 
-    /// The last applied entry that changed a user, or 0.
+    /// Returns the index of the last applied entry that changed a user, or 0.
     pub(crate) fn changes(&self) -> u64 {
         self.store.get().map_or(0, |store| store.users())
     }
 
-    /// Whether the node has recovered its log, and knows users.
+    /// Whether the log has been recovered, so that user records are available.
     fn has_state(&self) -> bool {
         self.store.get().is_some()
     }
@@ -64,19 +64,19 @@ impl Users {
         self.root.is_some() || self.changes() > 0
     }
 
-    /// Whether a secret may travel on a connection with this address: no other machine can read it there, or the operator has allowed that.
+    /// Whether a secret may be sent over a connection with this address: it is encrypted or local, or `--insecure` is set.
     fn trusts(&self, address: IpAddr, is_sealed: bool) -> bool {
         is_sealed || self.insecure || address.to_canonical().is_loopback()
     }
 
-    /// Whether a user may be stored: without root, the first one must be an admin who can log in, because no other user could make the next
-    /// one.
+    /// Whether `user` may be stored. Without a root secret, the first user must be an admin who can log in, or nobody could create the
+    /// next.
     pub(crate) fn may_store(&self, name: &str, user: &User) -> bool {
         let can_log_in = !user.disabled && (!user.secrets.is_empty() || name == DEFAULT);
         user.admin && can_log_in || self.are_on()
     }
 
-    /// What a client may do. `changes` is the result of [`Users::changes`] from before the lookup.
+    /// Returns the permissions of `identity`. `last_change` is the result of [`Users::last_change`] from before the lookup.
     fn rights_of(&self, identity: &Identity, changes: u64) -> Rights {
         let name = identity.name().unwrap_or(DEFAULT);
         if name == ROOT {

@@ -1,7 +1,7 @@
-//! See `targets`.
+//! The cargo-fuzz binary for the target `state_files`; see `targets/mod.rs`.
 #![no_main]
 
-#[allow(dead_code, reason = "each program has one of them")]
+#[allow(dead_code, reason = "each binary uses only one target")]
 #[path = "../targets/mod.rs"]
 mod targets;
 

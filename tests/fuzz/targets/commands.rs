@@ -1,4 +1,4 @@
-//! Whole commands on their real way: the client port, the executor, and a log with its store. Only the other nodes are missing.
+//! Whole commands on the real request path: the client port, the executor, and a log with its store. Only the other nodes are missing.
 
 use super::client::View;
 use super::engine::Engine;
@@ -24,23 +24,23 @@ use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, Once};
 use std::time::{Duration, Instant};
 
-/// A new server follows after so many inputs, because the log of this one only grows.
+/// The server is replaced after this many inputs, because its log only grows.
 const INPUTS_MAX: u32 = 250;
-/// All answers to an input are there after this time: a script may take 100 ms.
+/// The timeout for all replies to an input, which may run many slow scripts.
 const PATIENCE: Duration = Duration::from_secs(20);
-/// A script may have 64 MiB, and so may its result, which is copied into the answer.
+/// A script may use 64 MiB, and so may its result, which is copied into the reply.
 const MEMORY_MAX: usize = 384 << 20;
-/// Within this time, a request reaches the executor. If it does not, connections take turns, which is right as well.
+/// The time for a request to reach the executor. If it takes longer, the connections run one after another, which is also valid.
 const WAY: Duration = Duration::from_millis(2);
-/// The last answers to the requests of the Redis protocol.
+/// The replies that end every exchange in the Redis protocol.
 const END: &[u8] = b"+RESET\r\n$3\r\nend\r\n";
 
-/// The beginning of the reply when commands do not fit into one entry.
+/// The start of the error for commands that do not fit into one entry.
 const TOO_LONG: &[u8] = b"-OVERLOAD the command and those that ran with it";
 
-/// A thread has panicked. The server's threads are no part of a test, which would not fail.
+/// Set when any thread panics. A panic in a server thread would not fail the test by itself.
 static PANICKED: AtomicBool = AtomicBool::new(false);
-/// Without users, and with them.
+/// One server without users, and one with users.
 static SERVERS: Mutex<[Option<Server>; 2]> = Mutex::new([None, None]);
 
 struct Server {
@@ -92,7 +92,7 @@ impl Server {
         Server { _port: port, address, engine, inputs: 0 }
     }
 
-    /// With a user who logs in, and rights for all others.
+    /// Starts a server with one user who logs in, and a `default` admin for all other clients.
     fn with_users() -> Server {
         let server = Server::start();
         let all = Grant { prefix: Vec::new(), read: true, write: true };
@@ -113,7 +113,7 @@ impl Server {
         socket
     }
 
-    /// Sends requests, and returns all answers, which end with these bytes.
+    /// Sends requests, and returns all replies up to and including the bytes `end`.
     fn exchange(socket: &mut TcpStream, requests: &[u8], end: &[u8]) -> Vec<u8> {
         socket.write_all(requests).expect("the server takes requests");
         let (mut answers, mut some, deadline) = (Vec::new(), [0; 16 << 10], Instant::now() + PATIENCE);
@@ -130,18 +130,18 @@ impl Server {
         answers
     }
 
-    /// The requests of the first connection are answered before the others send theirs, all at once.
+    /// Runs the requests of the first connection, and then those of all others concurrently.
     fn redis(&self, connections: &[Vec<Vec<u8>>]) {
         let Some((first, others)) = connections.split_first() else { return };
         Server::judge(first, &Server::exchange(&mut self.connect(), &ended(first), END));
         if others.is_empty() {
             return;
         }
-        // The executor waits for the store, and then runs together what has arrived meanwhile.
+        // Block the executor on the store, so that it runs all requests that arrive meanwhile in one batch.
         let waits = vec![first[0].clone(), array(&[b"WATCH", b"k"])];
         let mut open: Vec<_> = std::iter::once(&waits).chain(others).map(|requests| (self.connect(), requests)).collect();
         for (socket, requests) in &mut open {
-            // The rights of a connection are looked up only once.
+            // Cache the connection's permissions, since looking them up would block on the store.
             Server::exchange(socket, &ended(&requests[..1]), END);
         }
         self.engine.lock().expect("no holder panics").block_readers(|| {
@@ -177,7 +177,7 @@ impl Server {
     }
 }
 
-/// Requests of the Redis protocol with the last ones. A transaction may be open.
+/// Appends the final commands to some Redis requests. They start with EXEC, because a transaction may be open.
 fn ended(requests: &[Vec<u8>]) -> Vec<u8> {
     [requests.concat(), array(&[b"EXEC"]), array(&[b"RESET"]), array(&[b"ECHO", b"end"])].concat()
 }
@@ -186,14 +186,14 @@ fn tail(answers: &[u8]) -> String {
     answers[answers.len().saturating_sub(200)..].escape_ascii().to_string()
 }
 
-/// First byte: its two lowest bits 0 and 1 are the Redis protocol in version 2 and 3; 2 and 3, plain and extended frames. The next bit says
-/// whether there are users. The rest chooses commands and their words. At the end, a node must start again with the same state.
+/// The two lowest bits of the first byte choose the protocol: RESP2, RESP3, plain native frames or extended ones. Bit 2 says whether there
+/// are users. The remaining bytes choose commands and their arguments. Afterwards, a restart must recover the same state.
 pub(crate) fn commands(data: &[u8]) {
     let Some((mode, bytes)) = data.split_first() else { return };
     PANICKED.store(false, SeqCst);
     let users = mode & 4 > 0;
     let kept = SERVERS.lock().expect("no holder panics")[usize::from(users)].take().filter(|server| server.inputs < INPUTS_MAX);
-    // After a failure it is left alone: a thread that hangs would never be joined.
+    // Leak the server after a failure: dropping it would wait forever for a hung thread.
     let mut server = ManuallyDrop::new(kept.unwrap_or_else(if users { Server::with_users } else { Server::start }));
     server.inputs += 1;
     server.redis(&[vec![array(&[b"FLUSHALL"]), array(&[b"SCRIPT", b"FLUSH"])]]);

@@ -5,7 +5,7 @@ use apexkv::raft::{Config, Entries, EntryId, Message, NodeId, TermRun};
 use super::inputs::{Input, run};
 use super::memory::bounded;
 
-/// Each input takes a byte for its kind and one for each of its numbers; bytes that are missing count as zero.
+/// Each input takes one byte for its kind and one for each of its numbers. Missing bytes count as zero.
 pub(crate) fn core_messages(data: &[u8]) {
     let mut bytes = Bytes(data);
     let mut inputs = Vec::new();
@@ -28,7 +28,7 @@ impl Bytes<'_> {
         self.next() & 1 == 1
     }
 
-    /// A small number, or one beyond all bounds.
+    /// Returns a small number, or a huge one.
     fn small(&mut self) -> u64 {
         match self.next() {
             255 => u64::MAX,

@@ -1,6 +1,6 @@
-//! Arbitrary inputs to one member, sound and unsound ones: nothing that arrives from a peer, in whatever order, makes it panic. The one
-//! exception is documented: two leaders of one term, which only a broken quorum can bring about. So in each term one and the same peer
-//! speaks as leader here, and not while the member itself leads that term. Used by the core's property test and by fuzzing.
+//! Arbitrary inputs, valid or not, to the Raft core of one member. Nothing from a peer may make it panic, in whatever order it arrives. The
+//! one documented exception is two leaders in one term, which only a broken quorum can cause. So in each term only one peer acts as leader
+//! here, and never while the member itself leads that term. Used by the core's property test and by fuzzing.
 
 use apexkv::raft::{Config, EntryId, Envelope, EqualSizes, Message, NodeId, Settings};
 
@@ -28,7 +28,7 @@ pub(crate) enum Input {
     Restart,
 }
 
-/// The records that an append's outline speaks of, or the state that a snapshot stands for.
+/// Returns the records that an append describes, or the state that a snapshot stands for.
 fn records(message: &Message) -> Vec<Entry> {
     let entry = |term| Entry { term, label: String::new(), config: None };
     match message {
@@ -103,7 +103,7 @@ fn apply(host: &mut Host, input: Input) {
     host.stage_noop();
 }
 
-/// Hands all inputs to a fresh member of three; returns its last entry. Panics if a promise is broken.
+/// Feeds all inputs to a new member of a three-node cluster, and returns its last entry. Panics if an invariant is violated.
 pub(crate) fn run(inputs: Vec<Input>) -> Option<EntryId> {
     let settings = Settings { append_bytes: 2, window_bytes: 4, ..small_settings() };
     let founders = Config { voters: vec![NodeId(1), OWN, NodeId(3)], learners: Vec::new() };
@@ -111,7 +111,7 @@ pub(crate) fn run(inputs: Vec<Input>) -> Option<EntryId> {
     host.start(1);
     for input in inputs {
         apply(&mut host, input);
-        let node = host.node.as_ref().expect("only a crash stops a member, and it is started again at once");
+        let node = host.node.as_ref().expect("only a crash stops a member, and it is restarted immediately");
         assert_eq!(node.last(), host.id_at(host.log.len() as u64), "core and host disagree on the log");
     }
     host.node.as_ref().map(|node| node.last())

@@ -1,23 +1,25 @@
-//! The entry points of fuzzing. Each takes bytes that may be anything, hands them to shipping code as a socket or a disk would, and
-//! panics when a promise is broken: nothing panics, what is accepted survives its own encoding, and memory stays in proportion to
-//! the input. The property tests, the replay of the corpus and the cargo-fuzz programs all call these and nothing else.
+//! The fuzz targets. Each takes arbitrary bytes, passes them to production code as a socket or a disk would, and checks three invariants:
+//! nothing panics, accepted input survives a round trip through its encoding, and memory stays proportional to the input. The property
+//! tests, the corpus replay and the cargo-fuzz binaries all call only these functions.
 //!
-//! | target | the bytes are | memory, at most |
+//! | target | input | memory limit |
 //! |---|---|---|
-//! | `client_frames` | what a client sends, what a server answers | 640 KiB + 64 a byte |
-//! | `redis_requests` | what a client of the Redis protocol sends | 640 KiB + 96 a byte |
-//! | `commands` | the choice of whole commands and their words, which are carried out | 384 MiB |
-//! | `sealed_requests` | what arrives on an established TLS session | 256 KiB + 16 a byte |
-//! | `peer_frames` | frames on a link, or on a connection for a snapshot or for repair, records included | 192 KiB + 32 a byte |
-//! | `handshake` | the first exchange of two peers | 192 KiB + 32 a byte |
-//! | `segments` | changes to a data directory's segments, or a segment's batches as a whole | 24 MiB + 64 a byte |
-//! | `slots` | a slot file | 256 KiB + 16 a byte |
-//! | `state_files` | the payload of manifest, hard state, identity, founding record or peers' marks; a hint file | 12 MiB + 64 a byte |
-//! | `core_messages` | messages and other inputs to one member's core | 1 MiB + 2 KiB a byte |
+//! | `client_frames` | native requests and responses | 640 KiB + 64 per byte |
+//! | `redis_requests` | Redis requests | 640 KiB + 96 per byte |
+//! | `commands` | a choice of commands and arguments, which are executed | 384 MiB |
+//! | `sealed_requests` | bytes on an established TLS session | 256 KiB + 16 per byte |
+//! | `peer_frames` | frames of a link, a snapshot transfer or a repair, including records | 192 KiB + 32 per byte |
+//! | `handshake` | the handshake of two peers | 192 KiB + 32 per byte |
+//! | `segments` | changes to the segments of a data directory, or all batches of a segment | 24 MiB + 64 per byte |
+//! | `slots` | a slot file | 256 KiB + 16 per byte |
+//! | `state_files` | the payload of manifest, hard state, identity, bootstrap record or peer watermarks; a hint | 12 MiB + 64 per byte |
+//! | `core_messages` | messages and other inputs to one member's Raft core | 1 MiB + 2 KiB per byte |
 //!
-//! The constants: a connection's local answers may come to 256 KiB a batch and double as they grow; a peer's head may announce 64 KiB;
-//! files are read in parts of 1 MiB, whatever their size; a core's log, progress and settings are counted by entries. A checksum would
-//! keep most inputs out, so the first byte says whether checksums are set right before the bytes are used ([`seal`]).
+//! The fixed parts cover these costs: a connection's local replies may reach 256 KiB per batch, in a buffer that doubles; the head of a
+//! peer frame may announce 64 KiB; files are read in blocks of 1 MiB, whatever their size; and the core's log, progress and settings grow
+//! with the number of entries.
+//!
+//! Checksums would reject most inputs early, so the first byte says whether to fix them before the bytes are used (see [`checksums`]).
 
 pub(crate) mod client;
 pub(crate) mod commands;

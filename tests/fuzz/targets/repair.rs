@@ -1,6 +1,5 @@
-//! A damaged directory of a node that is not alone: whatever its segments hold, what is left of the log can be asked for, and what is
-//! missing can be given to it. Nothing panics, nothing is given that is no record of the entry asked for, and a log that is complete
-//! opens or is refused.
+//! Repair of a corrupt directory. Whatever its segments contain, other nodes can request the rest of its log, and it can accept the missing
+//! records. Nothing panics, only records of the requested entry are served, and a completed log either opens or is refused.
 
 use std::sync::Arc;
 
@@ -13,7 +12,7 @@ use apexkv::storage::repair::{Damaged, Found, Wanted};
 
 use super::directory::{self, ID, LAST, SEGMENT_BYTES};
 
-/// Terms that the sound directory has, and some around them.
+/// Covers the terms of the valid directory, and some beyond them.
 const TERMS: u64 = 6;
 
 fn attempt(disk: &SimulatedDisk) -> Option<Attempt> {
@@ -21,7 +20,7 @@ fn attempt(disk: &SimulatedDisk) -> Option<Attempt> {
     directory.open_log(&Options { segment_bytes: SEGMENT_BYTES as u64, reserve_bytes: 0 }).ok()
 }
 
-/// Looks at a copy of a directory, and repairs it from a sound one as far as possible.
+/// Inspects a copy of a directory, and repairs it from the valid one as far as possible.
 pub(crate) fn repair(disk: &Arc<SimulatedDisk>) {
     let patient = SimulatedDisk::new(0);
     patient.restore(disk.snapshot());
@@ -32,7 +31,7 @@ pub(crate) fn repair(disk: &Arc<SimulatedDisk>) {
         assert!(wanted.first <= wanted.last && !wanted.terms.is_empty(), "{wanted:?}");
         let held = records.iter().filter(|(index, _)| (wanted.first..=wanted.last).contains(index));
         let bytes: Vec<u8> = held.flat_map(|(_, bytes)| bytes.clone()).collect();
-        // Refused, where the directory claims to hold something else.
+        // This fails where the directory claims to hold different entries.
         let _ = damaged.take(&wanted, &bytes);
     }
     ask_for_everything(&damaged);
@@ -58,12 +57,12 @@ fn ask_for_everything(damaged: &Damaged) {
     }
 }
 
-/// The records of the sound directory, by index.
+/// Returns the records of the valid directory, by index.
 fn sound_records() -> Vec<(u64, Vec<u8>)> {
-    let Some(Attempt::Opened(opened)) = attempt(&directory::disk()) else { panic!("it is sound") };
+    let Some(Attempt::Opened(opened)) = attempt(&directory::disk()) else { panic!("it is valid") };
     let mut bytes = Vec::new();
     for piece in opened.log.pieces(opened.log.first(), LAST.index + 1 - opened.log.first()) {
-        piece.write_to(&mut bytes).expect("it is sound");
+        piece.write_to(&mut bytes).expect("it is valid");
     }
     let (mut rest, mut records) = (&bytes[..], Vec::new());
     while let Ok((record, length)) = record::parse(rest) {

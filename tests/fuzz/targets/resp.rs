@@ -1,6 +1,6 @@
-//! The bytes of the Redis protocol, as a client sees them. Also for the tests of the client port.
+//! RESP helpers for the client side. Also used by the tests of the client port.
 
-/// An array of bulk strings.
+/// Encodes an array of bulk strings.
 pub(crate) fn array(words: &[&[u8]]) -> Vec<u8> {
     let mut array = format!("*{}\r\n", words.len()).into_bytes();
     for word in words {
@@ -9,7 +9,7 @@ pub(crate) fn array(words: &[&[u8]]) -> Vec<u8> {
     array
 }
 
-/// Where the first reply in these bytes ends, if it is complete.
+/// Returns the length of the first reply in `bytes`, if it is complete.
 pub(crate) fn reply_end(bytes: &[u8]) -> Option<usize> {
     let line = bytes.iter().position(|byte| *byte == b'\n')? + 1;
     let number = || String::from_utf8_lossy(&bytes[1..line - 2]).parse::<usize>().unwrap_or(0);

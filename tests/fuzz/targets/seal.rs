@@ -1,10 +1,11 @@
-//! Checksums set right, so that an input's other bytes reach the code behind them. Written from the format documents alone.
+//! Fixes the checksums of an input, so that its other bytes reach the code after the checksum test. Written from the format documentation
+//! alone.
 
 /// Size of a record's header.
 pub(super) const RECORD_HEADER: usize = 32;
 /// Size of a batch's header.
 pub(super) const BATCH_HEADER: usize = 96;
-/// Where a segment's first batch stands.
+/// The offset of a segment's first batch.
 pub(super) const SEGMENT_BLOCK: usize = 4096;
 
 pub(super) fn u32_at(bytes: &[u8], at: usize) -> u32 {
@@ -25,7 +26,7 @@ fn put_crc(bytes: &mut [u8], at: usize, crc: u32) {
     bytes[at..at + 4].copy_from_slice(&crc.to_le_bytes());
 }
 
-/// Frames of peers out of a list: length of the head (2 bytes), of the records (2 bytes), head, records; the last one as far as it goes.
+/// Builds peer frames from a list of: head length (2 bytes), records length (2 bytes), head, records. The last item may be truncated.
 pub(super) fn frames(list: &[u8]) -> Vec<u8> {
     let mut out = Vec::new();
     let mut rest = list;
@@ -47,7 +48,7 @@ pub(super) fn frames(list: &[u8]) -> Vec<u8> {
     out
 }
 
-/// Records one after another, as far as their lengths lead.
+/// Fixes consecutive records, as far as their lengths stay within `bytes`.
 pub(super) fn records(bytes: &mut [u8]) {
     let mut at = 0;
     while at + RECORD_HEADER <= bytes.len() {
@@ -62,7 +63,7 @@ pub(super) fn records(bytes: &mut [u8]) {
     }
 }
 
-/// A segment's header block and its batches, one after another as far as their lengths lead, with the padding between them.
+/// Fixes the header block of a segment, its batches as far as their lengths stay within `bytes`, and the padding between them.
 pub(super) fn segment(bytes: &mut [u8]) {
     let block = crc(&[&bytes[..12], &bytes[16..SEGMENT_BLOCK]]);
     put_crc(bytes, 12, block);
@@ -87,7 +88,7 @@ pub(super) fn segment(bytes: &mut [u8]) {
     }
 }
 
-/// What a segment with this seed holds from `offset` on before anything is written: splitmix64.
+/// Writes the fill pattern (splitmix64) that a segment with this seed has from `offset` on.
 pub(super) fn fill(seed: u64, offset: usize, out: &mut [u8]) {
     for (at, byte) in (offset..).zip(out) {
         let mut mixed = seed.wrapping_add((at as u64 / 8 + 1).wrapping_mul(0x9E37_79B9_7F4A_7C15));
@@ -98,7 +99,7 @@ pub(super) fn fill(seed: u64, offset: usize, out: &mut [u8]) {
     }
 }
 
-/// A hint file.
+/// Fixes a hint file.
 pub(super) fn hint(bytes: &mut [u8]) {
     if bytes.len() >= 16 {
         let crc = crc(&[&bytes[..12], &bytes[16..]]);
@@ -106,7 +107,7 @@ pub(super) fn hint(bytes: &mut [u8]) {
     }
 }
 
-/// The four slots of a slot file, wherever their lengths let the checksum be computed.
+/// Fixes each of the four slots of a slot file whose length is in range.
 pub(super) fn slots(bytes: &mut [u8]) {
     let area = bytes.len() / 4;
     for slot in bytes.chunks_mut(area.max(1)).filter(|slot| slot.len() >= 512) {
@@ -118,7 +119,7 @@ pub(super) fn slots(bytes: &mut [u8]) {
     }
 }
 
-/// A founding record, which ends with its checksum.
+/// Fixes a bootstrap record, which ends with its checksum.
 pub(super) fn founding(payload: &mut [u8]) {
     if let Some(end) = payload.len().checked_sub(4) {
         let crc = crc(&[&payload[..end]]);

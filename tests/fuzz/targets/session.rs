@@ -1,4 +1,4 @@
-//! An established TLS session of a client: whatever arrives on it, the node opens what the client has sealed, and nothing else.
+//! An established TLS session with a client. Whatever arrives, the node must decrypt only what the client has encrypted.
 
 use super::memory::bounded;
 use apexkv::net::tls::authority::{Authority, CERTIFICATE_TIME};
@@ -8,12 +8,12 @@ use std::os::unix::net::UnixStream;
 use std::sync::{Arc, OnceLock};
 use std::time::SystemTime;
 
-/// A node with certificates of its own, whose files are gone again.
+/// Returns the TLS state of a node with its own CA. The certificate files are removed after loading.
 fn node() -> &'static Arc<Tls> {
     static NODE: OnceLock<Arc<Tls>> = OnceLock::new();
     NODE.get_or_init(|| {
         let folder = std::env::temp_dir().join(format!("apexkv-fuzz-{}", std::process::id()));
-        let (authority, own) = Authority::create().expect("an authority");
+        let (authority, own) = Authority::create().expect("a CA");
         let node = authority.sign_node("127.0.0.1:1", &[], SystemTime::now() + CERTIFICATE_TIME).expect("a certificate");
         std::fs::create_dir_all(&folder).expect("a scratch directory");
         for (name, text) in [("ca.pem", own.certificate), ("node.pem", node.certificate), ("node.key", node.key)] {
@@ -25,7 +25,7 @@ fn node() -> &'static Arc<Tls> {
     })
 }
 
-/// The client's side and the node's side.
+/// Returns the client's and the node's side of a new session.
 fn sessions() -> (Seal, Seal) {
     let (mut near, mut far) = UnixStream::pair().expect("a descriptor is left");
     let accepted = std::thread::spawn(move || node().shake_hands(Callers::Clients, &mut far).expect("a session"));
@@ -34,13 +34,13 @@ fn sessions() -> (Seal, Seal) {
     (client, accepted.join().expect("no panic"))
 }
 
-/// A list of steps: kind (1 byte), length (1 byte), bytes. By its kind, a step seals the bytes and sends them, sends the last record again,
-/// or sends the bytes as they are, as another program on the way could.
+/// The input is a list of steps: kind (1 byte), length (1 byte), bytes. Depending on its kind, a step encrypts and sends the bytes, replays
+/// the last record, or injects the bytes unencrypted, as an attacker on the path could.
 pub(crate) fn sealed_requests(data: &[u8]) {
     let (mut client, mut node) = sessions();
     bounded((256 << 10) + 16 * data.len(), || {
         let (mut sent, mut opened, mut record, mut rest) = (Vec::new(), Vec::new(), Vec::new(), data);
-        // A few bytes of another program may be the start of a long record, which the next ones then seem to continue.
+        // Injected bytes may look like the start of a long record, which later records then seem to continue.
         let mut disturbed = false;
         while let Some((&[kind, length], more)) = rest.split_first_chunk() {
             let (part, more) = more.split_at(usize::from(length).min(more.len()));
@@ -55,7 +55,7 @@ pub(crate) fn sealed_requests(data: &[u8]) {
             let arrives = if honest || kind % 4 == 2 { &record } else { part };
             disturbed |= !honest && !arrives.is_empty();
             let goes_on = node.open(arrives, |bytes| opened.extend_from_slice(bytes));
-            assert!(sent.starts_with(&opened), "the node has opened what the client has not sealed");
+            assert!(sent.starts_with(&opened), "the node decrypted bytes that the client did not encrypt");
             match goes_on {
                 Ok(true) => assert!(!honest || disturbed || opened == sent, "a record is missing"),
                 Ok(false) | Err(_) => return,

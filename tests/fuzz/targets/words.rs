@@ -1,4 +1,4 @@
-//! Any bytes to whole commands. Each byte chooses a command, or a word from lists of the values at which programs break.
+//! Generates commands from arbitrary bytes. Each byte chooses a command, or an argument from lists of boundary values.
 
 use super::resp::array;
 use apexkv_client::Transaction;
@@ -12,13 +12,13 @@ pub(super) const VALUE_MAX: usize = 4096;
 /// A user who may read and write everything, and its secret.
 pub(super) const USER: &str = "user";
 pub(super) const SECRET: &[u8] = b"the secret of the only user with one";
-/// Most commands of one input, and most bytes of their words: requests fit into the buffers of a socket.
+/// The maximum commands of one input, and bytes of their arguments, so that the requests fit into the socket buffers.
 const COMMANDS_MAX: usize = 64;
 const BYTES_MAX: usize = 1 << 20;
-/// Most connections of one input.
+/// The maximum connections of one input.
 const CONNECTIONS_MAX: usize = 5;
 
-/// By the two highest bits of a byte: keys; numbers, lives and cursors; options; texts. The others choose one of the list.
+/// The two highest bits of a byte choose the list: keys; numbers, TTLs and cursors; options; texts. The other bits choose the item.
 const WORDS: [&[&[u8]]; 4] = [
     &[b"k", b"k", b"n", b"n", b"ka", b"", b"\xffapexkv\0", &[b'x'; KEY_MAX]],
     &[
@@ -122,7 +122,7 @@ const WORDS: [&[&[u8]]; 4] = [
     ],
 ];
 
-/// What a script can call, and with what.
+/// The functions that a script calls, and their arguments.
 const FUNCTIONS: &[&str] = &[
     "unpack",
     "select",
@@ -193,11 +193,11 @@ const VALUES: &[&str] = &[
     "pcall",
     "redis.call",
     "function(...) return ... end",
-    // A list of which Lua believes that it has 2^29 elements.
+    // A sparse table whose length Lua reports as about 2^29.
     "(function() local t={1,1,1,1,1,nil,nil,1} for k=0,26 do t[9*2^k]=1 end return t end)()",
 ];
 
-/// The lengths, versions, lives and limits of the binary protocol.
+/// Lengths, versions, TTLs and limits for the native protocol.
 const NUMBERS: &[u64] = &[
     0,
     1,
@@ -228,7 +228,7 @@ fn word(byte: u8) -> Vec<u8> {
     choose(WORDS[usize::from(byte >> 6)], byte & 0x3F).to_vec()
 }
 
-/// As [`word`], but some bytes stand for many keys: as many as a command may have, and more.
+/// Like [`argument`], but some bytes stand for many keys, up to and beyond the limit of a command.
 fn some(byte: u8) -> Vec<Vec<u8>> {
     let numbers = match byte {
         48..60 => 0..1 << (byte - 48),
@@ -238,7 +238,7 @@ fn some(byte: u8) -> Vec<Vec<u8>> {
     numbers.map(|number: u32| number.to_string().into_bytes()).collect()
 }
 
-/// The names in the server's tables, so that none is forgotten, and how many words they have: if negative, at least so many.
+/// Returns the names and arities in the server's command tables, read from their source so that no command is forgotten.
 fn table() -> &'static [(&'static str, isize)] {
     static TABLE: OnceLock<Vec<(&str, isize)>> = OnceLock::new();
     TABLE.get_or_init(|| {
@@ -248,11 +248,11 @@ fn table() -> &'static [(&'static str, isize)] {
     })
 }
 
-/// The first two fields of each row of the table in a source file.
+/// Returns the first two fields of each row of the table in a source file.
 fn rows(source: &'static str, row: &str) -> Vec<(&'static str, isize)> {
     let (table, _) = source.split_once("static TABLE").and_then(|(_, rest)| rest.split_once("\n];")).expect("a table of commands");
     let fields = table.split(row).skip(1).map(|row| row.split(['"', ',']).collect::<Vec<_>>());
-    let rows: Vec<_> = fields.map(|fields| (fields[1], fields[3].trim().parse().expect("the number of words"))).collect();
+    let rows: Vec<_> = fields.map(|fields| (fields[1], fields[3].trim().parse().expect("an arity"))).collect();
     assert!(rows.len() > 20, "only {rows:?} were found");
     rows
 }
@@ -265,11 +265,11 @@ fn named(byte: u8, bytes: &mut impl Iterator<Item = u8>) -> Option<Vec<Vec<u8>>>
     Some(words)
 }
 
-/// The words of one command. An empty one is no command: the next connection follows.
+/// Generates the arguments of one command. An empty name is not a command, but starts the next connection.
 fn words(bytes: &mut impl Iterator<Item = u8>) -> Option<Vec<Vec<u8>>> {
     let script = |text: &str| vec![b"eval".to_vec(), text.into(), b"0".to_vec()];
     match bytes.next()? {
-        // In plain text, with tabs between the words, up to the end of the line: so the corpus can be read.
+        // A plain-text command with tabs between the arguments, up to the end of the line. This keeps the corpus readable.
         b'\n' => {
             let line: Vec<u8> = bytes.take_while(|byte| *byte != b'\n').collect();
             Some(line.split(|byte| *byte == b'\t').map(|word| word[..word.len().min(VALUE_MAX)].to_vec()).collect())
@@ -288,14 +288,14 @@ fn words(bytes: &mut impl Iterator<Item = u8>) -> Option<Vec<Vec<u8>>> {
     }
 }
 
-/// QUIT and what a browser sends end a connection. In version 2, a subscriber may do nothing else.
+/// Whether a command would end the exchange: QUIT and HTTP requests close the connection, and a RESP2 subscriber can do nothing else.
 fn ends(words: &[Vec<u8>], three: bool) -> bool {
     let is = |names: &[&str]| names.iter().any(|name| words[0].eq_ignore_ascii_case(name.as_bytes()));
     let browses = is(&["post", "host:"]) || words.last().is_some_and(|word| word.starts_with(b"HTTP/"));
     browses || is(&["quit"]) || !three && is(&["subscribe", "psubscribe"])
 }
 
-/// Requests of the Redis protocol, in version 2 or 3, for one or more connections.
+/// Generates Redis requests, in RESP2 or RESP3, for one or more connections.
 pub(super) fn redis(data: &[u8], three: bool) -> Vec<Vec<Vec<u8>>> {
     let (mut bytes, mut sum) = (data.iter().copied(), 0);
     let commands = std::iter::from_fn(|| words(&mut bytes)).filter(|words| !ends(words, three)).take(COMMANDS_MAX);
@@ -352,7 +352,7 @@ fn request(extended: bool, bytes: &mut impl Iterator<Item = u8>) -> Option<Vec<u
     Some(request)
 }
 
-/// Requests of the binary protocol.
+/// Generates requests of the native protocol.
 pub(super) fn binary(data: &[u8], extended: bool) -> Vec<Vec<u8>> {
     let mut bytes = data.iter().copied();
     std::iter::from_fn(|| request(extended, &mut bytes)).take(COMMANDS_MAX).collect()

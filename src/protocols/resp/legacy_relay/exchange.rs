@@ -22,11 +22,11 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Instant;
 
-/// Bytes of commands that are sent together, unless a single one is larger. The leader's replies are taken only afterwards: with more, both
-/// sides could wait for each other.
+/// The maximum bytes of commands that are sent together, unless a single one is larger. Replies are read only after sending, so a larger
+/// group could deadlock.
 pub(super) const GROUP_BYTES: usize = 16 << 10;
-/// This much of the reply to a write is collected before the client gets its first byte: a connection that breaks in the middle of the reply
-/// would have the client's library send the write again.
+/// This much of a write's reply is buffered before the client gets its first byte. If the connection broke in the middle of the reply, the
+/// client's library would resend the write.
 const COLLECTED_BYTES: usize = 4 << 20;
 const PIECE_BYTES: usize = 64 << 10;
 
@@ -41,7 +41,8 @@ fn put_call<'a>(call: &'a Call<'_>, sent: &mut HashSet<&'a str>, out: &mut Vec<u
     put_request(out, [name.as_bytes(), &script.text].into_iter().chain(call.args.from(2)));
 }
 
-/// Appends a request as a client would send it, with every script that this node knows as text. Returns how many replies precede its own.
+/// Appends a request as a client would send it, with the source of every script that this node has. Returns how many replies precede its
+/// own.
 fn put(request: &Request<'_>, principal: &Principal, out: &mut Vec<u8>) -> usize {
     match (&request.action, &principal.identity) {
         (Action::Call(call), Identity::LoggedIn { secret, .. }) if is_call_of(request, &CHECK_LOGIN) => {
@@ -65,8 +66,8 @@ fn put(request: &Request<'_>, principal: &Principal, out: &mut Vec<u8>) -> usize
     0
 }
 
-/// Returns how many requests have their replies; the others had no effect, and may be sent again. The connection comes back only if all
-/// are answered: a late reply must not answer the next command.
+/// Sends a group of requests and passes their replies on. Returns how many were answered; the others had no effect, and may be resent. The
+/// connection is returned only if all were answered, because a late reply would be mistaken for that of the next command.
 pub(super) fn exchange(
     pipeline: &mut Pipeline,
     mut upstream: Upstream,
@@ -77,7 +78,7 @@ pub(super) fn exchange(
     let skipped = group.iter().map(|request| put(request, principal, &mut bytes)).sum();
     let slot = pipeline.replies.push_owed();
     let mut exchange = Exchange { pipeline, cluster: cluster.as_ref(), group, slot, answered: 0, out: Encoded::default() };
-    // The leader does nothing with half a command.
+    // If a single command was not sent completely, the leader has not executed it.
     if upstream.send(&bytes, exchange.patience()) || group.len() > 1 {
         if bytes.len() > GROUP_BYTES {
             exchange.pipeline.note_progress(Instant::now());
@@ -104,7 +105,7 @@ impl<'a> Exchange<'a> {
         Patience { until: Instant::now() + self.pipeline.time_left(self.group[0].timeout_ms), view: self.cluster, stays: false }
     }
 
-    /// Takes the replies, after `skipped` ones like `+QUEUED`.
+    /// Receives the replies, after discarding `skipped` ones such as `+QUEUED`.
     fn receive(&mut self, upstream: &mut Upstream, skipped: usize) -> Result<(), Closed> {
         for at in std::iter::repeat_n(None, skipped).chain((0..self.group.len()).map(Some)) {
             let Some(reply) = upstream.reply(self.patience()) else {
@@ -117,7 +118,7 @@ impl<'a> Exchange<'a> {
             let Some(at) = at.filter(|_| !reply.bytes.strip_prefix(b"-").is_some_and(|text| text.starts_with(NO_LEADER.as_bytes()))) else {
                 continue;
             };
-            // This one has run, so those before it would come too late.
+            // This request has run, so earlier ones cannot be resent without breaking the order.
             self.answer_until(at, at);
             let (request, start) = (&self.group[at], self.out.bytes.len());
             let mut summary = Summary { status: reply.status, index: PENDING_VERSION };
@@ -173,7 +174,7 @@ impl<'a> Exchange<'a> {
         self.pipeline.wait_for_client()
     }
 
-    /// The leader answers no more, and the requests from `sent` on may have run.
+    /// Gives up on a leader that no longer responds. The requests from `sent` on may have run.
     fn give_up(&mut self, upstream: &mut Upstream, sent: usize) {
         upstream.is_usable = false;
         if let Some(last) = self.group[sent..].iter().rposition(Request::writes) {

@@ -1,8 +1,8 @@
-//! The way to a leader without forwarding links: one of release 0.1.0, or any leader if this node is embedded in another program. The
-//! client's thread sends its commands to the leader's client port, over a connection of its own that begins with `APEXKV RELAY`.
+//! The fallback for a leader without forwarding links: one of release 0.1.0, or any leader if this node is embedded in another application.
+//! The client's thread sends its commands to the leader's client port, over a dedicated connection that starts with `APEXKV RELAY`.
 //!
-//! The rules for sending again are those of `src/forward/`; `-NOLEADER` says that a command was not executed. A WATCH is kept by the leader,
-//! and fails when that connection ends. A subscriber gets a tunnel.
+//! The rules for resending are those of `src/forward/`; `-NOLEADER` means that a command was not executed. The leader holds the client's
+//! watches, so EXEC fails if that connection has closed since the WATCH. A subscriber gets a tunnel.
 
 mod exchange;
 mod tally;
@@ -33,7 +33,7 @@ use std::time::{Duration, Instant};
 
 pub(super) use upstream::FAREWELL;
 
-/// How often a tunnel looks whether another node leads.
+/// How often a tunnel checks whether the leader has changed.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
 /// How the requests of one connection reach another node.
@@ -71,7 +71,7 @@ impl Forwarding for Remote {
     }
 }
 
-/// How many of the requests are sent together.
+/// Returns how many of the requests are sent together.
 fn group(requests: &[Request<'_>]) -> usize {
     let (first, mut bytes) = (&requests[0], 0);
     let fits = |request: &&Request<'_>| {
@@ -84,7 +84,7 @@ fn group(requests: &[Request<'_>]) -> usize {
 }
 
 impl Remote {
-    /// The connection on which the leader knows `principal`. If keys are named, it watches exactly these.
+    /// Returns a connection to the leader on which `principal` is logged in. If `watched` is given, it must watch exactly these keys.
     fn connect(
         &mut self,
         pipeline: &Pipeline,
@@ -115,8 +115,8 @@ impl Remote {
         )
     }
 
-    /// Called after each WATCH, with the number of keys that the client watched `before` it and does `after` it. EXEC runs only on a
-    /// connection that has carried every WATCH: watching a key again does not cover the time since its first WATCH.
+    /// Called after each WATCH, with the number of watched keys `before` and `after` it. EXEC may only use a connection that has carried
+    /// every WATCH, because watching a key again would not cover the time since its first WATCH.
     pub(super) fn note_watch(&mut self, before: usize, after: usize) {
         if let Some(upstream) = &mut self.upstream {
             let has_all = std::mem::take(&mut upstream.has_new_watch) && upstream.watched == before;
@@ -124,18 +124,18 @@ impl Remote {
         }
     }
 
-    /// The client no longer watches the keys that the leader may be watching for it.
+    /// Closes the connection if the leader may be watching keys on it for the client.
     pub(super) fn discard_watches(&mut self) {
         self.upstream.take_if(|upstream| upstream.watched > 0);
     }
 
-    /// Closes the connection to the leader, unless EXEC would then have to say that the watched keys have changed.
+    /// Closes the connection, unless it has watches: EXEC would then have to fail.
     pub(super) fn shrink(&mut self) {
         self.upstream.take_if(|upstream| upstream.watched == 0);
     }
 
-    /// Messages may come at any time, so from a client's first subscription on, this node passes all bytes on as they are, in both
-    /// directions, until one side ends or another node leads. `first` is the subscribing command.
+    /// Passes all bytes through unchanged, in both directions, until either side closes or the leader changes. Used from a client's first
+    /// subscription on, since messages can arrive at any time. `first` is the subscribing command.
     pub(super) fn tunnel(
         &mut self,
         client: &mut Client,
@@ -167,7 +167,7 @@ impl Remote {
                 replies.push([Slot::Ready(Box::new(Encoded { bytes, ..Encoded::default() }))], |_| ());
                 replies.wait(Wait::Taken(node.shared.limits.unsent_bytes))?;
             }
-            // Not only in silence: a client that sends commands all the time would never be told.
+            // Check on every round, not only when idle: a client that keeps sending commands would otherwise never notice.
             is_open &= !upstream.is_deserted(patience());
         }
         Ok(Flow::Close)

@@ -1,4 +1,4 @@
-//! Finds the replies in a stream of bytes: where each one ends, and its status.
+//! Splits a byte stream into RESP replies, and determines the status of each.
 
 use apexkv_client::protocol::Status;
 
@@ -16,21 +16,21 @@ const ERRORS: [(&str, Status); 10] = [
     ("-ERR this node cannot read ", Status::Error),
 ];
 
-/// The state of a scan over replies. Any byte may be the last one of a piece.
+/// The state of a scan over replies. The input may be split at any byte.
 #[derive(Debug, Default)]
 pub(super) struct Tally {
     /// Bytes of a string that are still to come.
     left: usize,
-    /// How many elements of the present reply follow.
+    /// How many elements of the current reply are still to come.
     nested: usize,
     begun: bool,
-    /// The start of a line whose end has not come.
+    /// The start of an incomplete line.
     line: Vec<u8>,
 }
 
 impl Tally {
-    /// Scans the next bytes up to the end of the present reply, and returns where that is, if it is within `bytes`. Calls `count` with the
-    /// reply's status when its first line is complete.
+    /// Scans up to the end of the current reply, and returns that offset if it is within `bytes`. Calls `count` with the reply's status
+    /// once its first line is complete.
     pub(super) fn reply(&mut self, bytes: &[u8], count: &mut impl FnMut(Status)) -> Option<usize> {
         let mut at = 0;
         loop {
@@ -56,7 +56,7 @@ impl Tally {
         }
     }
 
-    /// An element begins with this line.
+    /// Handles the first line of an element.
     fn element(&mut self, line: &[u8], count: &mut impl FnMut(Status)) {
         let Some((kind, rest)) = line.strip_suffix(b"\r").unwrap_or(line).split_first() else { return };
         let number = std::str::from_utf8(rest).ok().and_then(|text| text.parse::<usize>().ok());
@@ -98,7 +98,7 @@ mod tests {
             assert_eq!(
                 found,
                 [ok, absent, ok, ok, absent, Status::BadRequest, Status::Busy, ok, ok, Status::Denied],
-                "in pieces of {size} bytes"
+                "in chunks of {size} bytes"
             );
         }
     }

@@ -1,4 +1,4 @@
-//! A connection to the client port of the node that leads. It belongs to one client's connection, and carries that client's commands only.
+//! A connection to the leader's client port. It carries the commands of exactly one client.
 
 use crate::commands::errors::NO_LEADER;
 use crate::net::sockets::Timing;
@@ -18,29 +18,30 @@ use std::io::{self, ErrorKind, Read};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// The end of such a connection: every command before it was answered, and no later one was executed.
+/// The last line of a relay connection: all earlier commands were answered, and no later one was executed. Nodes of other releases compare
+/// this text, so it must not change.
 pub(crate) const FAREWELL: &[u8] = b"-CLOSED nothing behind this reply was done\r\n";
-/// Only `--tls-mode allow` leads to such a connection.
-const PLAIN: &str = "the leader speaks no TLS, so this node sends it no secret; use TLS on all nodes, or start them with --insecure";
+/// The error for a leader without TLS, which is possible only with `--tls-mode allow`.
+const PLAIN: &str = "the leader has no TLS, so this node will not send it a secret; use TLS on all nodes, or start them with --insecure";
 /// A larger reply is passed on while it arrives.
 const PIECE_BYTES: usize = 64 << 10;
 const RECEIVE_BYTES: usize = 16 << 10;
-/// How often a waiting thread looks whether another node leads now: a leader that is paused or cut off breaks no connection.
+/// How often a waiting thread checks whether the leader has changed. A paused or partitioned leader does not close its connections.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
-/// Longest time for one attempt to connect.
+/// The timeout of one connection attempt.
 const CONNECT_MAX: Duration = Duration::from_millis(300);
 
-/// Every client's thread dials by itself, and again after each failure.
+/// Throttles the warning, since each client's thread dials on its own and retries after each failure.
 static DIAL_FAILURES: Throttle = Throttle::new(Duration::from_secs(60));
 
 /// How long a thread waits for a leader.
 #[derive(Clone, Copy)]
 pub(super) struct Patience<'a> {
-    /// When its time is over.
+    /// The deadline.
     pub(super) until: Instant,
-    /// Knows who leads.
+    /// Tells which node leads.
     pub(super) view: &'a dyn NodeView,
-    /// The thread waits on although another node leads: the client has a part of the reply already.
+    /// Keep waiting after a leader change, because the client already has part of the reply.
     pub(super) stays: bool,
 }
 
@@ -49,7 +50,7 @@ impl Patience<'_> {
         self.until.saturating_duration_since(Instant::now())
     }
 
-    /// Whether `leader` will not answer in time, or another node leads.
+    /// Whether the deadline has passed, or `leader` no longer leads.
     fn is_over(&self, leader: &str) -> bool {
         self.left().is_zero() || !self.stays && self.view.leader(Duration::ZERO).is_some_and(|present| present != leader)
     }
@@ -61,19 +62,19 @@ pub(super) struct Upstream {
     stream: Arc<Stream>,
     leader: String,
     resp3: bool,
-    /// Who the leader takes the client for.
+    /// The principal that is logged in on this connection.
     client: Arc<Principal>,
     /// How many keys the leader watches for the client; `usize::MAX` if it has missed a WATCH.
     pub(super) watched: usize,
     /// The leader has accepted a WATCH that `watched` does not count yet.
     pub(super) has_new_watch: bool,
-    /// False once a reply is overdue: it would answer the next command.
+    /// False once a reply is overdue: it would be mistaken for the reply to the next command.
     pub(super) is_usable: bool,
     received: Vec<u8>,
-    /// Where in `received` the present reply begins, and how far it has been read.
+    /// The offsets in `received` at which the current reply starts, and up to which it has been scanned.
     place: (usize, usize),
     tally: Tally,
-    /// Of the present reply.
+    /// The status of the current reply.
     status: Status,
 }
 
@@ -81,7 +82,7 @@ pub(super) struct Upstream {
 pub(super) enum Failure {
     /// Another attempt may succeed.
     NotYet,
-    /// The leader or this node has no free connection slot; the text is for the client.
+    /// The leader or this node cannot take the connection. The text is for the client.
     NoPlace(String),
     /// The leader refuses the client's login with this reply.
     Refused(Vec<u8>),
@@ -89,7 +90,7 @@ pub(super) enum Failure {
     WatchLost,
 }
 
-/// A reply, or a piece of a large one.
+/// A reply, or a chunk of a large one.
 pub(super) struct Reply<'a> {
     pub(super) bytes: &'a [u8],
     pub(super) ends: bool,
@@ -154,7 +155,7 @@ impl Upstream {
         Ok(upstream)
     }
 
-    /// Sends a command that is answered with OK, or with a refusal, which is returned.
+    /// Sends a command that should be answered with OK. Returns any other reply.
     fn ask<'a>(
         &mut self,
         args: impl IntoIterator<Item = &'a [u8], IntoIter: Clone>,
@@ -173,8 +174,8 @@ impl Upstream {
         }
     }
 
-    /// Whether this connection leads to `leader`, is open, and has no unread bytes. A command that is sent on it then arrives, unless the
-    /// leader dies at this moment.
+    /// Whether this connection can be reused: it leads to `leader`, is open, and has no unread bytes. A command sent on it will then
+    /// arrive, unless the leader fails at that very moment.
     pub(super) fn serves(&mut self, leader: &str, resp3: bool, client: &Arc<Principal>) -> bool {
         let silent = self.place.0 == self.received.len();
         self.received.clear();
@@ -186,18 +187,18 @@ impl Upstream {
         &self.stream
     }
 
-    /// Whether another node leads now.
+    /// Whether the leader has changed.
     pub(super) fn is_deserted(&self, patience: Patience<'_>) -> bool {
         patience.is_over(&self.leader)
     }
 
-    /// The bytes that have arrived, as they are; `None` if the connection has ended.
+    /// Returns the raw bytes that have arrived, or `None` if the connection is closed.
     pub(super) fn take(&mut self) -> Option<Vec<u8>> {
         let mut bytes = Vec::new();
         loop {
             match receive(&self.stream, &mut bytes) {
                 Ok(0) => return None,
-                // No event of the socket announces what TLS has decrypted already.
+                // Poll does not report bytes that TLS has already decrypted, so take them now.
                 Ok(_) if self.stream.has_opened() => {}
                 Ok(_) => return Some(bytes),
                 Err(error) => return is_early(&error).then_some(bytes),
@@ -205,7 +206,7 @@ impl Upstream {
         }
     }
 
-    /// Sends everything; false if the leader has not taken all of it.
+    /// Sends all of `bytes`. Returns false if the leader did not accept them in time.
     pub(super) fn send(&mut self, mut bytes: &[u8], patience: Patience<'_>) -> bool {
         loop {
             match self.stream.offer(bytes) {
@@ -214,7 +215,7 @@ impl Upstream {
                 Err(error) if is_early(&error) => {}
                 Err(_) => return false,
             }
-            // Ignore errors: the next attempt meets them again.
+            // Ignore errors: the next write reports them.
             let ready = poll(&mut [PollFd::new(&self.stream, PollFlags::OUT)], Some(&timespec(LOOK_EVERY)));
             if ready == Ok(0) && patience.is_over(&self.leader) {
                 return false;
@@ -222,7 +223,7 @@ impl Upstream {
         }
     }
 
-    /// The next reply, or a piece of it if it is large. `None` if none will come: then the connection must not be used any more.
+    /// Returns the next reply, or a chunk of it if it is large. Returns `None` if none will arrive; the connection must then be dropped.
     pub(super) fn reply(&mut self, patience: Patience<'_>) -> Option<Reply<'_>> {
         loop {
             let (begin, read) = self.place;
@@ -255,7 +256,7 @@ impl Upstream {
     }
 }
 
-/// Appends what arrives.
+/// Receives once, appending to `buffer`.
 fn receive(mut stream: &Stream, buffer: &mut Vec<u8>) -> io::Result<usize> {
     let before = buffer.len();
     buffer.resize(before + RECEIVE_BYTES, 0);

@@ -1,10 +1,10 @@
-//! The events that a subscriber of the Sentinel port gets: another node leads, or a replica is down or back.
+//! The events for subscribers of the Sentinel port: the leader has changed, or a replica is down or back up.
 
 use crate::protocols::resp::info::parts;
 use crate::service::topology::Topology;
 use std::collections::BTreeSet;
 
-/// What one client knows about the cluster.
+/// What one client was last told about the cluster.
 #[derive(Default)]
 pub(super) struct Known {
     leader: Option<String>,
@@ -12,10 +12,10 @@ pub(super) struct Known {
 }
 
 impl Known {
-    /// The events since the last call, as channel and message. `name` is that of the service.
+    /// Returns the events since the last call, as channel and message. `name` is the master name.
     pub(super) fn update(&mut self, name: &str, leader: Option<String>, topology: &Topology) -> Vec<(&'static str, String)> {
         let mut events = Vec::new();
-        // Every event names the leader, so the client learns of changes during an election after it.
+        // Every event names the leader, so changes during an election are reported after it.
         let Some(leader) = leader.filter(|_| !topology.is_leaderless) else { return events };
         let down: BTreeSet<String> = topology.nodes.iter().filter(|node| node.is_down).map(|node| node.address.clone()).collect();
         if let Some(old) = &self.leader {

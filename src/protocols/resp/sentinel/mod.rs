@@ -1,5 +1,5 @@
-//! The Sentinel port (`--listen-sentinel`). Client libraries that hold several addresses ask here which node leads, as they would ask the
-//! Sentinel of a Redis installation. Every node answers, and names the addresses that are advertised to clients.
+//! The Sentinel port (`--listen-sentinel`). Client libraries ask it for the leader, as they would ask a Redis Sentinel for the master.
+//! Every node answers, with the advertised client addresses.
 
 mod events;
 
@@ -17,10 +17,10 @@ use crate::service::topology::{DOWN_AFTER, NodeHealth, Topology};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The Sentinel's answer to a name that it does not know.
+/// Sentinel's error for an unknown master name.
 const NO_SUCH_MASTER: &str = "No such master with that name";
 
-/// The sources of one reply.
+/// The data from which one reply is built.
 struct Monitor<'a> {
     setting: &'a SentinelPort,
     facts: Facts,
@@ -30,7 +30,7 @@ struct Monitor<'a> {
 impl Monitor<'_> {
     fn master(&self, leader: &str) -> Reply<'static> {
         let known = self.topology.nodes.iter().find(|node| node.address == leader);
-        // Every member is a replica or the leader, and watches the others. As in Redis, those that are down still count here.
+        // Every member acts as both a data node and a Sentinel. As in Redis, those that are down still count here.
         let others = self.facts.others.len().to_string();
         let more = [
             ("config-epoch", self.topology.term.to_string()),
@@ -59,7 +59,7 @@ impl Monitor<'_> {
         Reply::Array(self.topology.nodes.iter().filter(|node| node.address != leader).map(replica).collect())
     }
 
-    /// The other nodes' Sentinel ports, if each runs on a machine of its own with the same settings.
+    /// Lists the other nodes' Sentinel ports, assuming that each node has its own machine and the same settings.
     fn sentinels(&self) -> Reply<'static> {
         let own = parts(&self.facts.own).0;
         let sentinel = |node: &NodeHealth| {
@@ -79,7 +79,7 @@ impl Monitor<'_> {
         Fault::coded(format!("NOQUORUM {usable} usable Sentinels. {reason}")).into()
     }
 
-    /// The fields that a Sentinel has for any node, and then `more`.
+    /// Returns the fields that Sentinel reports for any node, followed by `more`.
     fn describe(&self, name: &str, node: &NodeHealth, role: &str, more: &[(&str, String)]) -> Reply<'static> {
         let (host, port) = parts(&node.address);
         let flags = [node.is_down.then_some("s_down"), Some(role), (!node.is_connected).then_some("disconnected")];
@@ -127,7 +127,7 @@ impl Sentinel {
             return None;
         }
         let is_known = !wants_name || args[2] == *setting.name.as_bytes();
-        // While a leader is elected, the client waits.
+        // During an election, the client waits for the result.
         let timeout = if matches!(&*subcommand, "MYID" | "CKQUORUM") { Duration::ZERO } else { context.shared.limits.redis_timeout };
         let leader = cluster.leader(timeout).filter(|_| is_known);
         let monitor = Monitor { setting, facts: cluster.facts(), topology: cluster.topology() };
