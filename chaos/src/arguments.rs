@@ -1,4 +1,4 @@
-//! Flags and help texts. Values that can be checked without touching the machine are checked here and refused with exit code 2.
+//! Flags and help texts. Values that can be validated without I/O are validated here; an invalid one exits with code 2.
 
 use crate::error::{Error, warn};
 use crate::faults::schedule::Kind;
@@ -17,8 +17,8 @@ pub(crate) const ADMIN_PORT_OFFSET: u16 = 2000;
 
 /// Writes to an ApexKV cluster in a loop, across failovers, and checks that no acknowledged write is lost.
 ///
-/// Without a command it loads a running cluster until --duration is over or Ctrl-C. Then it reads every key back and prints the verdict. A
-/// second Ctrl-C stops it at once.
+/// Without a subcommand, it puts load on a running cluster until --duration elapses or you press Ctrl-C. It then reads every key back and
+/// prints the verdict. A second Ctrl-C exits immediately.
 ///
 /// Exit codes: 0 every acknowledged write is there; 1 a violation was found, or the cluster failed; 2 usage; 4 cluster unreachable, nothing
 /// proved; 7 local I/O; 130 second Ctrl-C.
@@ -32,7 +32,7 @@ pub(crate) struct Arguments {
 }
 
 impl Arguments {
-    /// Parses the command line and the environment. A mistake ends the process, as usual.
+    /// Parses the command line and the environment. Exits the process on a usage error.
     pub(crate) fn read() -> Arguments {
         let mut command = Arguments::command();
         let variables: Vec<&str> = command.get_arguments().filter_map(|arg| arg.get_env()?.to_str()).chain(["APEXKV_SECRET"]).collect();
@@ -76,46 +76,46 @@ pub(crate) struct EndpointArguments {
     #[arg(long, env = "APEXKV_ENDPOINTS", value_name = "HOST:PORT,...", value_delimiter = ',', value_parser = endpoint)]
     #[arg(default_value = "localhost:9001,localhost:9002,localhost:9003")]
     pub(crate) endpoints: Vec<String>,
-    /// Speak TLS with the nodes; this folder holds the cluster's ca.pem
+    /// Connect with TLS, using the cluster's ca.pem from this directory
     #[arg(long, value_name = "DIR", env = "APEXKV_TLS_DIR")]
     pub(crate) tls_dir: Option<PathBuf>,
     /// Log in as this user, with the secret of --secret-file or of APEXKV_SECRET
     #[arg(long, value_name = "NAME", env = "APEXKV_USER")]
     pub(crate) user: Option<String>,
-    /// File with the secret of --user
+    /// File that contains the secret of --user
     #[arg(long, value_name = "FILE", env = "APEXKV_SECRET_FILE")]
     pub(crate) secret_file: Option<PathBuf>,
-    /// Log in on other machines also without --tls-dir; the secret crosses the network as it is
+    /// Allow logging in to remote nodes without --tls-dir; the secret is sent unencrypted
     #[arg(long, env = "APEXKV_INSECURE", value_parser = clap::builder::FalseyValueParser::new())]
     pub(crate) insecure: bool,
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Start a scratch cluster, break it, verify, clean up
+    /// Start a scratch cluster, inject faults, verify the data and clean up
     Run(Box<RunArguments>),
     /// Run a local cluster in this terminal until Ctrl-C
     Cluster(ClusterArguments),
     /// Kill the leader of a running cluster on this machine with SIGKILL; warns if no majority is left
     KillLeader(EndpointArguments),
-    /// Show ApexKV in ten seconds: a scratch cluster, a few commands, three killed leaders, the verdict
+    /// Show ApexKV in ten seconds: start a scratch cluster, run a few commands, kill three leaders, verify the data
     Demo(ScratchArguments),
-    /// Run another program against a scratch cluster, whose addresses are in APEXKV_ENDPOINTS
+    /// Run a command against a scratch cluster, whose addresses are passed in APEXKV_ENDPOINTS
     WithCluster(WithClusterArguments),
-    /// Measure on a scratch cluster how long writes stop when the leader is killed or paused
+    /// Measure on a scratch cluster how long writes are unavailable after the leader is killed or paused
     Failover(FailoverArguments),
-    /// Start a program that dies with its parent process
+    /// Run a command that is killed when its parent process dies
     #[command(hide = true)]
     Leash(LeashArguments),
 }
 
-/// The load and its verification.
+/// Flags for the workload and its verification.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct LoadArguments {
-    /// Writer threads, each with keys of its own
+    /// Number of writer threads; each has its own keys
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub(crate) writers: u16,
-    /// Clients that mix SET, GET, DEL and CAS on a few shared keys, half of them at randomly chosen nodes. Their answers are checked for
+    /// Number of clients that mix SET, GET, DEL and CAS on a few shared keys, half of them at random nodes. Their history is checked for
     /// linearizability at the end [default: 4 for run, otherwise 0]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(0..=1024))]
     pub(crate) mixed: Option<u16>,
@@ -123,28 +123,28 @@ pub(crate) struct LoadArguments {
     /// message while its connection stays open
     #[arg(long)]
     pub(crate) redis: bool,
-    /// Write the operations of the mixed clients to this file, one JSON object per line; of a long run the last million
+    /// Write the operations of the mixed clients to this file, one JSON object per line; a long run keeps only the last million
     #[arg(long, value_name = "FILE")]
     pub(crate) history: Option<PathBuf>,
-    /// Write a report to this file: one self-contained HTML page with the timeline as a plot
+    /// Write a report to this file: a self-contained HTML page with a plot of the timeline
     #[arg(long, value_name = "FILE")]
     pub(crate) report: Option<PathBuf>,
-    /// Keys of all writers together
+    /// Total number of keys, divided among the writers
     #[arg(long, value_name = "N", default_value_t = 1000, value_parser = clap::value_parser!(u64).range(1..=10_000_000))]
     pub(crate) keys: u64,
-    /// Limit of writes per second, of all writers together [default: none]
+    /// Maximum writes per second, summed over all writers [default: none]
     #[arg(long, value_name = "N", value_parser = rate)]
     pub(crate) rate: Option<f64>,
-    /// Besides single writes, each writer sends this many at once, each to another key
+    /// In addition to single writes, each writer sends pipelines of this many writes, each to a different key
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub(crate) depth: u16,
-    /// The longest value of the writers; the lengths vary up to it [default: values of a few bytes]
+    /// Maximum size of the writers' values; sizes vary up to it [default: values of a few bytes]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(64..=16 << 20))]
     pub(crate) value_bytes: Option<u32>,
-    /// After this time without an answer the outcome of a write is unknown, and the writer continues at another node
+    /// Timeout of a write; after it the outcome is unknown and the writer tries another node
     #[arg(long, value_name = "DURATION", default_value = "500ms", value_parser = duration)]
     pub(crate) attempt_timeout: Duration,
-    /// Reading back gives up after this time without any success
+    /// Stop reading back after this long without a successful read
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = duration)]
     pub(crate) patience: Duration,
     /// Print every write instead of one per second
@@ -153,7 +153,7 @@ pub(crate) struct LoadArguments {
 }
 
 impl LoadArguments {
-    /// The settings of the load. Each writer gets at least one key.
+    /// Returns the workload settings. Each writer gets at least one key.
     pub(crate) fn settings(&self, endpoints: Vec<String>, seed: u64) -> Settings {
         Settings {
             endpoints,
@@ -178,16 +178,16 @@ pub(crate) struct ScratchArguments {
     /// Number of nodes
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=9))]
     pub(crate) nodes: u16,
-    /// The server's binary [default: apexkv beside this program]
+    /// Path of the server binary [default: apexkv in the directory of apexkv-chaos]
     #[arg(long, env = "APEXKV_SERVER", value_name = "PATH")]
     pub(crate) server: Option<PathBuf>,
-    /// Use this folder as the scratch folder and keep it; it must be empty or absent
+    /// Use this as the scratch directory and keep it; it must be empty or not exist
     #[arg(long, value_name = "DIR", conflicts_with = "scratch_in")]
     pub(crate) keep: Option<PathBuf>,
-    /// Create the scratch folder in this folder [default: the system's folder for temporary files]
+    /// Create the scratch directory inside this one [default: the system's temporary directory]
     #[arg(long, value_name = "DIR")]
     pub(crate) scratch_in: Option<PathBuf>,
-    /// The nodes speak TLS with each other and with clients, who log in; the certificates are made in the scratch folder
+    /// Use TLS between nodes and with clients, and make clients log in; certificates are generated in the scratch directory
     #[arg(long)]
     pub(crate) tls: bool,
 }
@@ -196,31 +196,31 @@ pub(crate) struct ScratchArguments {
 pub(crate) struct RunArguments {
     #[command(flatten)]
     pub(crate) scratch: ScratchArguments,
-    /// How long to write and break, with a unit (30s, 5m)
+    /// How long to write and inject faults, with a unit (30s, 5m)
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = duration)]
     pub(crate) duration: Duration,
-    /// Repeat the schedule of faults of an earlier run [default: random, and printed]
+    /// Repeat the fault schedule of an earlier run [default: random, and printed]
     #[arg(long, value_name = "N")]
     pub(crate) seed: Option<u64>,
-    /// What to break: kill (SIGKILL and restart), pause (SIGSTOP and SIGCONT), partition, one-way (a node only sends or only receives),
-    /// bridge (two groups are connected through one node), slow (links), break (connections), or all. Beside these, members replaces,
-    /// removes and adds nodes
+    /// Faults to inject: kill (SIGKILL and restart), pause (SIGSTOP and SIGCONT), partition, one-way (a node only sends or only receives),
+    /// bridge (two groups are connected through one node), slow (links), break (connections), or all of these. In addition, members
+    /// replaces, removes and adds nodes
     #[arg(long, value_name = "KIND,...", value_delimiter = ',', default_value = "kill", value_parser = fault)]
     pub(crate) faults: Vec<FaultChoice>,
     /// Load and check this running cluster instead of a scratch cluster, without faults
     #[arg(long, value_name = "HOST:PORT,...", value_delimiter = ',', value_parser = endpoint)]
     #[arg(conflicts_with_all = ["nodes", "keep", "scratch_in", "faults", "tls"])]
     pub(crate) endpoints: Vec<String>,
-    /// Speak TLS with that cluster, with the files of this folder
+    /// Connect to that cluster with TLS, using the files in this directory
     #[arg(long, value_name = "DIR", requires = "endpoints")]
     pub(crate) tls_dir: Option<PathBuf>,
-    /// Log in there as this user, with the secret of --secret-file or of APEXKV_SECRET
+    /// Log in to that cluster as this user, with the secret of --secret-file or of APEXKV_SECRET
     #[arg(long, value_name = "NAME", requires = "endpoints")]
     pub(crate) user: Option<String>,
-    /// File with the secret of --user
+    /// File that contains the secret of --user
     #[arg(long, value_name = "FILE", requires = "user")]
     pub(crate) secret_file: Option<PathBuf>,
-    /// Log in there also without --tls-dir; the secret crosses the network as it is
+    /// Allow logging in to that cluster without --tls-dir; the secret is sent unencrypted
     #[arg(long, requires = "user")]
     pub(crate) insecure: bool,
     #[command(flatten)]
@@ -230,14 +230,14 @@ pub(crate) struct RunArguments {
 /// A value of `--faults`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FaultChoice {
-    /// Every kind that is possible in a cluster of that size.
+    /// Every kind in `FaultType::ALL` that the cluster is large enough for.
     All,
-    /// One kind.
+    /// A single kind.
     One(Kind),
 }
 
 impl RunArguments {
-    /// The kinds of faults. An error if the cluster is too small for a named one.
+    /// Returns the kinds of fault to inject. Fails if the cluster is too small for a kind that was named explicitly.
     pub(crate) fn kinds(&self) -> Result<Vec<Kind>, Error> {
         let nodes = usize::from(self.scratch.nodes);
         if self.faults.contains(&FaultChoice::All) {
@@ -264,10 +264,10 @@ pub(crate) struct ClusterArguments {
     /// Peer port of the first node; clients connect to port + 1000
     #[arg(long, value_name = "PORT", default_value_t = 8001, value_parser = clap::value_parser!(u16).range(1..=63_000))]
     pub(crate) base_port: u16,
-    /// Folder with one folder per node; existing data is used again
+    /// Parent of the nodes' data directories; existing data is reused
     #[arg(long, value_name = "DIR", default_value = "data")]
     pub(crate) data_dir: PathBuf,
-    /// The server's binary [default: apexkv beside this program]
+    /// Path of the server binary [default: apexkv in the directory of apexkv-chaos]
     #[arg(long, env = "APEXKV_SERVER", value_name = "PATH")]
     pub(crate) server: Option<PathBuf>,
 }
@@ -276,7 +276,7 @@ pub(crate) struct ClusterArguments {
 pub(crate) struct WithClusterArguments {
     #[command(flatten)]
     pub(crate) scratch: ScratchArguments,
-    /// The program with its arguments, after --
+    /// The command to run and its arguments, after --
     #[arg(last = true, required = true, value_name = "COMMAND")]
     pub(crate) command: Vec<OsString>,
 }
@@ -288,28 +288,28 @@ pub(crate) struct FailoverArguments {
     /// How many leaders to kill or pause, one after the other
     #[arg(long, value_name = "N", default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub(crate) rounds: u32,
-    /// What happens to them
+    /// How each leader fails
     #[arg(long, value_enum, default_value = "kill")]
     pub(crate) how: How,
     /// Pause between rounds, after all nodes are up and agree on a leader
     #[arg(long, value_name = "DURATION", default_value = "500ms", value_parser = duration)]
     pub(crate) settle: Duration,
-    /// How the result is printed
+    /// Output format
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value = "text")]
     pub(crate) output: Format,
 }
 
-/// What happens to a leader.
+/// How the `failover` command makes a leader fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum How {
-    /// SIGKILL: its connections break at once
+    /// SIGKILL: its connections close immediately
     Kill,
-    /// SIGSTOP, and SIGCONT when writes continue: its connections stay open and silent
+    /// SIGSTOP, then SIGCONT once writes resume: its connections stay open but silent
     Pause,
 }
 
 impl How {
-    /// The word on the command line.
+    /// Returns the value of `--how` for this mode.
     pub(crate) fn name(self) -> &'static str {
         match self {
             How::Kill => "kill",
@@ -340,12 +340,12 @@ pub(crate) enum Format {
 pub(crate) struct LeashArguments {
     /// Process id of the parent
     pub(crate) parent: u32,
-    /// The program with its arguments, after --
+    /// The command to run and its arguments, after --
     #[arg(last = true, required = true)]
     pub(crate) command: Vec<OsString>,
 }
 
-/// A node as `host:port`; empty for what follows a trailing comma.
+/// Parses a node's `host:port`. The empty string, which a trailing comma produces, is passed through.
 fn endpoint(text: &str) -> Result<String, String> {
     let endpoint = input::address(text)?;
     if endpoint.is_empty() { Ok(endpoint) } else { apexkv_client::check_endpoint(&endpoint).map(|()| endpoint) }

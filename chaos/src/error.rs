@@ -1,15 +1,15 @@
-//! The errors of a command with their exit codes. A bad verdict is a result and not an error.
+//! Errors and exit codes. A failing verdict is a result, not an error.
 
 use std::io::Write;
 use std::{fmt, io};
 
 /// Success.
 pub(crate) const EXIT_OK: u8 = 0;
-/// The verdict is bad, or the cluster broke.
+/// A violation was found, or the cluster failed.
 pub(crate) const EXIT_VIOLATION: u8 = 1;
 /// The cluster could not be reached, so that nothing is proved.
 pub(crate) const EXIT_UNREACHABLE: u8 = 4;
-/// Ended by a second Ctrl-C, or by the first one before there was anything to verify.
+/// Stopped by a second Ctrl-C, or by the first one before there was anything to verify.
 pub(crate) const EXIT_INTERRUPTED: u8 = 130;
 
 /// Writes a warning to standard error.
@@ -18,26 +18,26 @@ pub(crate) fn warn(text: &str) {
     let _ = writeln!(io::stderr(), "apexkv-chaos: warning: {text}");
 }
 
-/// The message names the cause and the remedy.
+/// The error of a command. Its message names the cause and the remedy.
 #[derive(Debug)]
 pub(crate) enum Error {
     /// Wrong flags or environment. Nothing was started.
     Usage(String),
-    /// The cluster failed: a node died by itself, or no node became the leader.
+    /// The cluster failed: a node exited unexpectedly, or no leader was elected.
     Failed(String),
-    /// No node answered.
+    /// No node responded.
     Unreachable(String),
     /// An operation on this machine failed: a file, a process, a thread.
     Local { doing: String, source: io::Error },
 }
 
 impl Error {
-    /// An error of this machine. `doing` names the operation, as in "create the folder /tmp/x".
+    /// Creates an [`Error::Local`]. `doing` names the operation, as in "create the directory /tmp/x".
     pub(crate) fn local(doing: impl Into<String>, source: io::Error) -> Error {
         Error::Local { doing: doing.into(), source }
     }
 
-    /// The exit code of the process.
+    /// Returns the exit code for this error.
     pub(crate) fn exit_code(&self) -> u8 {
         match self {
             Error::Failed(_) => EXIT_VIOLATION,

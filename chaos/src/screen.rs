@@ -8,10 +8,10 @@ use std::io::{IsTerminal, Write};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// Of frequent lines, one in this time is printed.
+/// Minimum interval between sampled lines.
 const SAMPLE_EVERY: Duration = Duration::from_secs(1);
 
-/// A colour of a terminal, as its number in the escape sequence.
+/// A terminal colour, as its ANSI code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Colour {
     Red = 31,
@@ -22,7 +22,7 @@ pub(crate) enum Colour {
     Cyan = 36,
 }
 
-/// Writes to standard output; no other part of the program does during a run.
+/// Writes to standard output. During a run, all output goes through it.
 pub(crate) struct Screen {
     stop: Arc<Stop>,
     verbose: bool,
@@ -32,7 +32,7 @@ pub(crate) struct Screen {
 }
 
 impl Screen {
-    /// `verbose` prints frequent lines, too. When standard output is closed, `stop` is requested.
+    /// Creates a screen. `verbose` turns sampling off. If standard output is closed, a stop is requested through `stop`.
     pub(crate) fn new(stop: Arc<Stop>, verbose: bool) -> Screen {
         let terminal = std::io::stdout().is_terminal();
         let colours = terminal && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
@@ -92,13 +92,13 @@ impl Screen {
         }
     }
 
-    /// The text in a colour, if the output has colours.
+    /// Returns the text in a colour, if colours are enabled.
     pub(crate) fn paint(&self, colour: Colour, text: impl Display) -> String {
         if self.colours { format!("\x1b[{}m{text}\x1b[0m", colour as u8) } else { text.to_string() }
     }
 }
 
-/// A number with a comma after each three digits.
+/// Formats a number with thousands separators.
 pub(crate) fn grouped(number: u64) -> String {
     let digits = number.to_string();
     let mut text = String::new();
@@ -111,7 +111,7 @@ pub(crate) fn grouped(number: u64) -> String {
     text
 }
 
-/// A time in milliseconds or seconds, with two or three digits.
+/// Formats a duration in milliseconds or seconds, with two or three digits.
 pub(crate) fn short_time(time: Duration) -> String {
     let milliseconds = time.as_secs_f64() * 1e3;
     match milliseconds {
@@ -121,7 +121,7 @@ pub(crate) fn short_time(time: Duration) -> String {
     }
 }
 
-/// An endpoint for messages: only the port if it is on this machine.
+/// Shortens a local endpoint to its port, for messages.
 pub(crate) fn short_endpoint(endpoint: &str) -> &str {
     match endpoint.rsplit_once(':') {
         Some(("localhost" | "127.0.0.1" | "[::1]", port)) => &endpoint[endpoint.len() - port.len() - 1..],

@@ -1,4 +1,4 @@
-//! Ctrl-C. The first one (or a SIGTERM) requests an orderly end. The second one kills the nodes that this process has started and exits
+//! Ctrl-C handling. The first Ctrl-C (or SIGTERM) requests a graceful stop. The second kills the nodes that this process started and exits
 //! with code 130.
 
 use crate::error::{EXIT_INTERRUPTED, Error};
@@ -31,30 +31,30 @@ impl Stop {
         Ok(stop)
     }
 
-    /// Requests an orderly end.
+    /// Requests a graceful stop.
     pub(crate) fn request(&self) {
         *self.requested.lock() = true;
         self.changed.notify_all();
     }
 
-    /// Whether a stop was requested.
+    /// Returns whether a stop was requested.
     pub(crate) fn is_requested(&self) -> bool {
         *self.requested.lock()
     }
 
-    /// Waits for `time`, or until a stop is requested. Returns whether it is.
+    /// Waits for `time`, or until a stop is requested. Returns whether a stop was requested.
     pub(crate) fn wait(&self, time: Duration) -> bool {
         self.wait_until(Instant::now() + time)
     }
 
-    /// Waits until `deadline`, or until a stop is requested. Returns whether it is.
+    /// Waits until `deadline`, or until a stop is requested. Returns whether a stop was requested.
     pub(crate) fn wait_until(&self, deadline: Instant) -> bool {
         let mut requested = self.requested.lock();
         while !*requested && !self.changed.wait_until(&mut requested, deadline).timed_out() {}
         *requested
     }
 
-    /// Sets the action of a second Ctrl-C before the process exits. Replaces the earlier one.
+    /// Sets the action that a second Ctrl-C runs before the process exits. Replaces any earlier action.
     pub(crate) fn at_abort(&self, abort_action: impl FnOnce() + Send + 'static) {
         *self.abort_action.lock() = Some(Box::new(abort_action));
     }

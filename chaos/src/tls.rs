@@ -1,5 +1,4 @@
-//! How this process speaks with its cluster: plain or with TLS, and as which user. That is decided once, before the first connection: a run
-//! has one cluster.
+//! The process-wide connection settings: TLS and login. A run has one cluster, so they are set once, before the first connection.
 
 use crate::error::{Error, warn};
 use apexkv_client::tls::Tls;
@@ -11,12 +10,12 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 static TLS: OnceLock<Tls> = OnceLock::new();
-/// Name and secret.
+/// User name and secret.
 static LOGIN: OnceLock<(String, Vec<u8>)> = OnceLock::new();
 static INSECURE: AtomicBool = AtomicBool::new(false);
 
-/// From now on all connections use this folder of TLS, and log in as this user with the secret of the file, or of the environment. If
-/// `insecure`, the secret may go to other machines without TLS.
+/// Configures all later connections to use TLS with the files in `dir` and to log in as `user`. The secret comes from `secret_file` or the
+/// environment. If `insecure`, it may be sent to remote nodes without TLS.
 pub(crate) fn attach(
     endpoints: &[String],
     dir: Option<&Path>,
@@ -35,13 +34,13 @@ pub(crate) fn attach(
     Ok(())
 }
 
-/// From now on all connections log in as this user.
+/// Makes all later connections log in as this user.
 pub(crate) fn log_in(user: &str, secret: Vec<u8>) {
-    // Ignore errors, as for TLS.
+    // Ignore errors: a process connects to only one cluster, so this is set only once.
     let _ = LOGIN.set((user.to_owned(), secret));
 }
 
-/// From now on all connections use TLS, with the files of this folder.
+/// Makes all later connections use TLS, with the files in this directory.
 pub(crate) fn speak(dir: &Path) -> Result<(), Error> {
     let tls = Tls::from_dir(dir).map_err(|error| Error::Usage(format!("--tls-dir {error}")))?;
     // Ignore errors: a second scratch cluster of the same process would need other files, and no command starts two.
@@ -49,13 +48,13 @@ pub(crate) fn speak(dir: &Path) -> Result<(), Error> {
     Ok(())
 }
 
-/// Settings of a client.
+/// Returns a client builder with these settings.
 pub(crate) fn client() -> Builder {
     let settings = Client::builder().tls(TLS.get().cloned()).insecure(INSECURE.load(Relaxed));
     LOGIN.get().into_iter().fold(settings, |settings, (user, secret)| settings.login(user, secret))
 }
 
-/// A connection to one node.
+/// Opens a connection to one node.
 pub(crate) fn open(endpoint: &str, per_address: Duration, deadline: Instant) -> Result<Connection, apexkv_client::Error> {
     client().connect_timeout(per_address).connect(endpoint, deadline)
 }

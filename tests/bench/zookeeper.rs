@@ -1,7 +1,7 @@
-//! A closed loop against ZooKeeper, in its own wire protocol: a thread and a connection for each client, spread over the nodes. It does to
-//! ZooKeeper what `apexkv-client bench` does to ApexKV, with the same sizes. Reads there are local to a node and may be stale.
+//! A closed-loop load generator for ZooKeeper, using its wire protocol, with one thread and connection per client, spread over the nodes.
+//! It mirrors `apexkv-client bench` and uses the same sizes. ZooKeeper's reads are local to a node and may be stale.
 
-#![allow(clippy::big_endian_bytes)] // So does ZooKeeper.
+#![allow(clippy::big_endian_bytes)] // ZooKeeper's protocol is big-endian.
 
 use clap::{Parser, ValueEnum};
 use serde_json::json;
@@ -11,15 +11,15 @@ use std::process::ExitCode;
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// Numbers of ZooKeeper's requests.
+/// ZooKeeper's opcodes.
 const CREATE: i32 = 1;
 const GET_DATA: i32 = 4;
 const SET_DATA: i32 = 5;
-/// Its error for a node that is there already.
+/// ZooKeeper's error code for a znode that already exists.
 const NODE_EXISTS: i32 = -110;
-/// Longest answer that is taken.
+/// Maximum size of a response.
 const ANSWER_MAX: usize = 16 << 20;
-/// Bytes of an answer before its payload: request, transaction, error.
+/// Size of a response header: request id, transaction id and error code.
 const ANSWER_HEADER: usize = 16;
 
 /// Loads a ZooKeeper ensemble and reports operations per second and latencies.
@@ -29,22 +29,22 @@ struct Arguments {
     /// Client addresses of the nodes
     #[arg(long, value_delimiter = ',', required = true)]
     endpoints: Vec<String>,
-    /// What the requests do; create makes the keys that the other two use
+    /// The request to send; create makes the keys that set and get use
     #[arg(long, value_enum)]
     operation: Operation,
-    /// Connections, each with a thread of its own
+    /// Number of connections, each with its own thread
     #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     connections: u32,
     /// Distinct keys
     #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u64).range(1..))]
     keys: u64,
-    /// Bytes of a value
+    /// Size of a value in bytes
     #[arg(long, default_value_t = 256)]
     value_size: usize,
-    /// How long is measured
+    /// Duration of the measurement, in seconds
     #[arg(long, default_value_t = 3)]
     seconds: u64,
-    /// How long runs before it, unmeasured
+    /// Duration of the unmeasured warm-up, in seconds
     #[arg(long, default_value_t = 1)]
     warmup: u64,
 }
@@ -62,7 +62,7 @@ fn main() -> ExitCode {
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            // Standard error may be gone; the exit code says it too.
+            // Ignore errors: standard error may be closed, and the exit code reports the failure too.
             let _ = writeln!(io::stderr(), "zookeeper-load: {error}");
             ExitCode::from(7)
         }
@@ -77,13 +77,13 @@ struct Session {
     answer: Vec<u8>,
 }
 
-/// A length of four bytes, then the bytes themselves.
+/// Appends the bytes with a four-byte length prefix.
 fn put_bytes(output: &mut Vec<u8>, bytes: &[u8]) {
     output.extend((bytes.len() as i32).to_be_bytes());
     output.extend(bytes);
 }
 
-/// 16 bytes, as the keys of the other loads.
+/// Returns a 16-byte path, the key size of the other benchmarks.
 fn path(key: u64) -> Vec<u8> {
     format!("/k/{key:013}").into_bytes()
 }
@@ -94,7 +94,7 @@ impl Session {
         socket.set_nodelay(true)?;
         socket.set_read_timeout(Some(Duration::from_secs(15)))?;
         let mut session = Session { socket, request: 0, output: Vec::new(), answer: Vec::new() };
-        // Protocol 0, nothing seen yet, 30 s of session, no former session and no password, not read-only.
+        // Connect request: protocol 0, no transaction seen, a 30 s session timeout, no previous session or password, not read-only.
         session.output.extend([0; 4 + 8]);
         session.output.extend(30_000i32.to_be_bytes());
         session.output.extend([0; 8]);
@@ -104,7 +104,7 @@ impl Session {
         Ok(session)
     }
 
-    /// Sends what is in the output as one frame, and takes the next frame.
+    /// Sends `output` as one frame and reads the next frame.
     fn exchange(&mut self) -> io::Result<()> {
         let mut frame = Vec::with_capacity(self.output.len() + 4);
         put_bytes(&mut frame, &self.output);
@@ -113,7 +113,7 @@ impl Session {
         self.socket.read_exact(&mut length)?;
         let length = u32::from_be_bytes(length) as usize;
         if length > ANSWER_MAX {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, format!("an answer announces {length} bytes")));
+            return Err(io::Error::new(io::ErrorKind::InvalidData, format!("a response announces {length} bytes")));
         }
         self.answer.resize(length, 0);
         self.socket.read_exact(&mut self.answer)
@@ -127,14 +127,14 @@ impl Session {
         put_bytes(&mut self.output, path);
     }
 
-    /// The error's number that the answer carries; 0 is success.
+    /// Sends the request and returns the response's error code; 0 is success.
     fn call(&mut self) -> io::Result<i32> {
         self.exchange()?;
         let bytes = self.answer.get(12..ANSWER_HEADER).and_then(|bytes| bytes.try_into().ok());
-        bytes.map(i32::from_be_bytes).ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "an answer without a header"))
+        bytes.map(i32::from_be_bytes).ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "a response without a header"))
     }
 
-    /// Makes a node with all rights for everybody; one that is there is as good.
+    /// Creates a znode with all permissions for everyone. Succeeds if it already exists.
     fn create(&mut self, path: &[u8], value: &[u8]) -> io::Result<()> {
         self.begin(CREATE, path);
         put_bytes(&mut self.output, value);
@@ -149,7 +149,7 @@ impl Session {
         }
     }
 
-    /// Whether it succeeded.
+    /// Performs one operation and returns whether it succeeded.
     fn perform(&mut self, operation: Operation, key: u64, value: &[u8]) -> io::Result<bool> {
         match operation {
             Operation::Create => self.create(&path(key), value).map(|()| true),
@@ -176,7 +176,7 @@ fn value(arguments: &Arguments) -> Vec<u8> {
     (0..arguments.value_size).map(|number| (number * 31 + number / 7) as u8).collect()
 }
 
-/// Makes all keys, each connection its share.
+/// Creates all keys, divided among the connections.
 fn create(arguments: &Arguments) -> io::Result<()> {
     Session::open(&arguments.endpoints[0])?.create(b"/k", b"")?;
     thread::scope(|scope| {
@@ -192,7 +192,8 @@ fn create(arguments: &Arguments) -> io::Result<()> {
     })
 }
 
-/// Latencies in nanoseconds of what succeeded in the window, and the number of failures.
+/// Runs one client. Returns the latencies in nanoseconds of the operations that succeeded between `begin` and `end`, and the number of
+/// failures.
 fn load(arguments: &Arguments, mut session: Session, connection: u32, begin: Instant, end: Instant) -> io::Result<(Vec<u64>, u64)> {
     let (value, mut latencies, mut failures) = (value(arguments), Vec::new(), 0);
     let mut chance = 0x9e37_79b9_7f4a_7c15u64.wrapping_mul(u64::from(connection) + 1);
@@ -246,7 +247,7 @@ mod tests {
     use super::*;
     use std::net::TcpListener;
 
-    /// Takes a frame, and answers with one that carries this error's number.
+    /// Reads a frame and responds with this error code. Returns the frame.
     fn answer(socket: &mut TcpStream, error: i32) -> Vec<u8> {
         let mut length = [0; 4];
         socket.read_exact(&mut length).expect("a frame");
@@ -270,7 +271,7 @@ mod tests {
         });
         let mut session = Session::open(&endpoint).expect("a session");
         assert!(session.perform(Operation::Set, 7, b"v").expect("an answer"));
-        assert!(session.perform(Operation::Create, 7, b"v").expect("one that is there is as good"));
+        assert!(session.perform(Operation::Create, 7, b"v").expect("an existing znode is not an error"));
         assert!(!session.perform(Operation::Get, 7, b"v").expect("an answer"));
         let [connect, set, _, get] = server.join().expect("no panic");
         assert_eq!(connect.len(), 45);

@@ -1,25 +1,25 @@
-//! The bounds of a search. Each set has high limits for a few kinds of events and low limits for all others, because the product of all
-//! would be too large. Schedules that need many kinds at once are left to the random runs in `tests/raft`.
+//! The bounds of a search. Each set has high limits for a few kinds of event and low limits for the rest, because the full product would be
+//! too large. Schedules that need many kinds at once are left to the random runs in `tests/raft`.
 
 use std::fmt;
 
-/// The limits of one search, and which parts of the disk take their time.
+/// The limits of one search, and which disk writes are asynchronous.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Bounds {
     pub(crate) name: &'static str,
-    /// All members.
+    /// Number of members.
     pub(crate) nodes: usize,
-    /// So many of them vote at the start; the others learn.
+    /// Number of initial voters. The other members are learners.
     pub(crate) voters: usize,
-    /// Changes of the membership.
+    /// Number of membership changes.
     pub(crate) changes: u8,
-    /// The first member leads at the start, and all have its first entry.
+    /// The first member starts as the leader, and all members have its first entry.
     pub(crate) led: bool,
     /// This member's disk is lost right after the start.
     pub(crate) lost: Option<usize>,
     /// Highest term in which a member campaigns.
     pub(crate) terms: u64,
-    /// The number of members that may campaign, from the first one on, if they vote.
+    /// Only the first this many members may campaign, provided that they are voters.
     pub(crate) candidates: usize,
     /// Entries proposed, besides each leader's no-op.
     pub(crate) proposals: u8,
@@ -27,15 +27,15 @@ pub(crate) struct Bounds {
     pub(crate) crashes: u8,
     /// Messages delivered twice.
     pub(crate) duplicates: u8,
-    /// Times that a leader's heartbeat timer runs out.
+    /// How often a leader's heartbeat timer may fire.
     pub(crate) beats: u8,
-    /// Reads asked for.
+    /// Number of reads.
     pub(crate) reads: u8,
-    /// Messages under way from one member to another; one more, and the oldest is lost.
+    /// Maximum messages in flight from one member to another. One more drops the oldest.
     pub(crate) link: usize,
-    /// The first two members never reach each other.
+    /// The first two members are partitioned from each other.
     pub(crate) cut: bool,
-    /// Heartbeats and their answers are delivered; otherwise all of them are lost.
+    /// Whether heartbeats and their replies are delivered. If not, all of them are lost.
     pub(crate) heartbeats: bool,
     /// Term and vote are durable only some time after they are issued.
     pub(crate) slow_votes: bool,
@@ -43,7 +43,7 @@ pub(crate) struct Bounds {
     pub(crate) slow_writes: bool,
 }
 
-/// The smallest, for the others to start from.
+/// The minimal bounds, on which all other sets are based.
 const CORE: Bounds = Bounds {
     name: "",
     nodes: 3,
@@ -65,12 +65,13 @@ const CORE: Bounds = Bounds {
     slow_writes: false,
 };
 
-/// An old append taken again cuts off what came after it and has been acknowledged.
+/// Targets the bug in which a duplicate of an old append truncates later, acknowledged entries.
 fn old_ones() -> Bounds {
     Bounds { name: "old ones", terms: 1, candidates: 1, slow_writes: true, proposals: 1, duplicates: 1, link: 2, ..CORE }
 }
 
-/// An entry of an older term is committed by counting its copies (paper, figure 8): two candidates in turn, with one voter between them.
+/// Targets committing an entry of an older term by counting replicas (Raft paper, figure 8). Two candidates alternate, with one voter
+/// between them.
 fn figure_8() -> Bounds {
     Bounds { name: "figure 8", terms: 4, candidates: 2, cut: true, ..CORE }
 }
@@ -85,12 +86,12 @@ fn rivals() -> Bounds {
     Bounds { name: "rivals", voters: 2, changes: 2, led: true, ..CORE }
 }
 
-/// The disk of a voter is lost, and a new member takes its place.
+/// A voter's disk is lost, and a new member replaces it.
 fn replaced() -> Bounds {
     Bounds { name: "replaced", nodes: 4, changes: 2, led: true, lost: Some(2), ..CORE }
 }
 
-/// For every test run: all states, in some seconds.
+/// Returns the sets for ordinary test runs, which are searched completely in a few seconds.
 pub(crate) fn small() -> Vec<Bounds> {
     vec![
         Bounds { name: "terms", ..CORE },
@@ -108,23 +109,24 @@ pub(crate) fn small() -> Vec<Bounds> {
     ]
 }
 
-/// For up to an hour of a release build. Each set is aimed at a class of mistakes; the comment names one that it was seen to find.
+/// Returns the sets for up to an hour of a release build. Each targets a class of bugs; its comment names one that it has been seen to
+/// find.
 pub(crate) fn large() -> Vec<Bounds> {
     vec![
-        // A vote told, or asked for, before it is durable.
+        // A vote that is sent or requested before it is durable.
         Bounds { name: "votes", crashes: 1, slow_votes: true, ..CORE },
         old_ones(),
         Bounds { name: "beats", terms: 1, proposals: 1, duplicates: 1, beats: 1, link: 2, ..CORE },
-        // A leader that counts its own copy too early; a write that vouches for entries it did not write; logs compared wrongly.
+        // A leader that counts its own copy too early; a write completion that covers entries it did not write; a wrong log comparison.
         Bounds { name: "writes", slow_writes: true, proposals: 1, ..CORE },
         Bounds { name: "losses", slow_writes: true, crashes: 1, ..CORE },
         Bounds { name: "appends", proposals: 1, duplicates: 1, ..CORE },
-        // Reads of a leader that is new, or none any more.
+        // Stale reads at a new or deposed leader.
         Bounds { name: "reads", reads: 1, heartbeats: true, proposals: 1, ..CORE },
-        // Votes of other terms that count.
+        // Counting votes from other terms.
         Bounds { name: "terms", terms: 3, ..CORE },
         figure_8(),
-        // A change before the leader has committed anything in its term (Ongaro, 2015); with four voters as well.
+        // A membership change before the leader has committed anything in its term (Ongaro, 2015); also with four voters.
         Bounds { terms: 3, crashes: 1, slow_writes: true, ..rivals() },
         Bounds { name: "four", nodes: 5, voters: 4, candidates: 2, terms: 3, ..rivals() },
         Bounds { nodes: 3, terms: 2, slow_writes: false, ..growth() },
@@ -140,12 +142,12 @@ impl fmt::Display for Bounds {
         if *changes > 0 {
             write!(f, "{voters} of them vote at first, {changes} changes, ")?;
         }
-        write!(f, "{} of them stand, {terms} terms, {proposals} proposals, {crashes} crashes, ", candidates.min(nodes))?;
-        write!(f, "{duplicates} duplicates, {beats} beats, {reads} reads, {link} messages a link")?;
+        write!(f, "{} candidates, {terms} terms, {proposals} proposals, {crashes} crashes, ", candidates.min(nodes))?;
+        write!(f, "{duplicates} duplicates, {beats} heartbeats, {reads} reads, {link} messages per link")?;
         for (flag, text) in [
-            (self.led, "one leads"),
+            (self.led, "starts with a leader"),
             (self.lost.is_some(), "one disk lost"),
-            (self.cut, "two cut off from each other"),
+            (self.cut, "two partitioned from each other"),
             (self.heartbeats, "heartbeats"),
             (self.slow_votes, "slow votes"),
             (self.slow_writes, "slow writes"),

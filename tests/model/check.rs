@@ -1,5 +1,5 @@
-//! The conditions on every state (paper, figure 3, and the rules for the disk), and the history that they need. The history is part of a
-//! state: the search visits two states that differ only in their history.
+//! The invariants of every state (Raft paper, figure 3, plus the durability rules), and the history that they need. The history is part of
+//! the state, so the search treats two states that differ only in their history as distinct.
 
 use apexkv::raft::{Envelope, HardState, Message, NodeId, ReadTicket, quorum};
 
@@ -16,12 +16,12 @@ struct Read {
     committed: u64,
 }
 
-/// The memory.
+/// The history variables that the invariants need.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Memory {
-    /// The leader of term n + 1.
+    /// The leader of each term, at index term - 1.
     leaders: Vec<Option<NodeId>>,
-    /// The votes that were told, as (term, voter, candidate), sorted.
+    /// The votes that were sent, as (term, voter, candidate), sorted.
     votes: Vec<(u64, NodeId, NodeId)>,
     /// Terms of the committed entries, each with the term in which it was first known to be committed.
     committed: Vec<(u64, u64)>,
@@ -37,15 +37,15 @@ fn ensure(holds: bool, broken: impl FnOnce() -> String) -> Result {
 }
 
 impl Memory {
-    /// Of a cluster with these first voters.
+    /// Creates the history of a cluster with these initial voters.
     pub(crate) fn new(voters: Vec<NodeId>) -> Memory {
         Memory { voters, ..Memory::default() }
     }
 
-    /// A message leaves: what it says must be durable at its sender.
+    /// Checks that whatever an outgoing message claims is durable at its sender.
     pub(crate) fn check_leaving(&mut self, host: &Host, envelope: &Envelope) -> Result {
         let (id, term, stored) = (envelope.from, envelope.term, host.stored);
-        ensure(term <= stored.term, || format!("{id} tells term {term}, its disk has {stored:?}"))?;
+        ensure(term <= stored.term, || format!("{id} sends term {term}, its disk has {stored:?}"))?;
         match &envelope.message {
             Message::Vote { .. } => self.note_vote(id, term, id, stored),
             Message::VoteReply { granted: true } => self.note_vote(id, term, envelope.to, stored),
@@ -59,7 +59,7 @@ impl Memory {
 
     fn note_vote(&mut self, id: NodeId, term: u64, vote: NodeId, stored: HardState) -> Result {
         ensure(stored == HardState { term, vote: Some(vote) }, || {
-            format!("{id} tells its vote for {vote} in {term}, its disk has {stored:?}")
+            format!("{id} sends its vote for {vote} in {term}, its disk has {stored:?}")
         })?;
         let told = (term, id, vote);
         if let Some((_, _, first)) = self.votes.iter().find(|(at, voter, _)| (*at, *voter) == (term, id)) {
@@ -75,7 +75,7 @@ impl Memory {
         self.reads.push(Read { at: host.node.id(), term: host.node.term(), ticket, committed });
     }
 
-    /// A member reports a read round as confirmed, or leads no more.
+    /// Checks the reads that the ReadIndex round `confirmed` covers, and forgets the reads of a member that is no longer the leader.
     pub(crate) fn check_reads(&mut self, host: &Host, confirmed: u64) -> Result {
         let leads = host.node.is_leader().then(|| host.node.term());
         let mut broken = None;
@@ -92,7 +92,7 @@ impl Memory {
         ensure(broken.is_none(), || format!("a stale read is confirmed: {broken:?}"))
     }
 
-    /// After every move.
+    /// Checks all invariants after a move that affected member `changed`.
     pub(crate) fn check(&mut self, hosts: &[Arc<Host>], changed: usize) -> Result {
         let host = &hosts[changed];
         self.check_commit(hosts, host)?;
@@ -108,7 +108,7 @@ impl Memory {
         self.check_quorums(hosts)
     }
 
-    /// State machine safety.
+    /// Checks state machine safety.
     fn check_commit(&mut self, hosts: &[Arc<Host>], host: &Host) -> Result {
         let id = host.node.id();
         for index in 1..=host.node.commit() {
@@ -130,7 +130,7 @@ impl Memory {
         ensure(newest <= self.committed.len() as u64, || format!("{newest} entries are committed, {:?} known", self.committed))
     }
 
-    /// What is committed stays on so many disks for ever that no majority is without it.
+    /// Checks that no majority of the voters' disks ever lacks a committed entry.
     fn check_quorums(&self, hosts: &[Arc<Host>]) -> Result {
         for (index, (term, _)) in (1..).zip(&self.committed) {
             let lacks = |voter| hosts[position_of(voter)].log.term_of(index) != Some(*term);
@@ -140,7 +140,7 @@ impl Memory {
         Ok(())
     }
 
-    /// Election safety, and leader completeness.
+    /// Checks election safety and leader completeness.
     fn check_leader(&mut self, host: &Host) -> Result {
         let (id, term) = (host.node.id(), host.node.term());
         if self.leaders.len() < term as usize {
@@ -163,21 +163,21 @@ impl Memory {
     }
 }
 
-/// A member's place among the hosts.
+/// Returns a member's index among the hosts.
 fn position_of(member: NodeId) -> usize {
     member.0 as usize - 1
 }
 
-/// What the core takes for durable is on the disk.
+/// Checks that every entry that the core considers durable is on the disk.
 fn check_durable(host: &Host) -> Result {
     for index in 1..=host.node.durable() {
         let (memory, disk) = (host.term_at(index), host.log.term_of(index));
-        ensure(memory == disk, || format!("{} takes {index} for durable: {memory:?}, its disk has {disk:?}", host.node.id()))?;
+        ensure(memory == disk, || format!("{} considers {index} durable: {memory:?}, its disk has {disk:?}", host.node.id()))?;
     }
     Ok(())
 }
 
-/// Log matching: below an equal entry everything is equal.
+/// Checks log matching: if two logs agree on an entry, they agree on all entries before it.
 fn check_logs_match(one: &Host, other: &Host) -> Result {
     let last = one.node.last().index.min(other.node.last().index);
     let mut equal = false;
@@ -189,10 +189,10 @@ fn check_logs_match(one: &Host, other: &Host) -> Result {
     Ok(())
 }
 
-/// Of two members, the one with the newer log can get the other's vote. Otherwise no leader could be elected.
+/// Checks that the member with the more up-to-date log can get the other's vote. Otherwise no leader could be elected.
 fn check_votes_can_be_had(newer: &Host, older: &Host) -> Result {
     let (last, other) = (newer.node.last(), older.node.last());
-    // Only where the longer log is the older one can the order be mistaken; elsewhere asking would only cost time.
+    // The comparison can only go wrong if the longer log is the older one, so skip the other cases to save time.
     if last.term <= other.term || last.index >= other.index || older.node.is_leader() {
         return Ok(());
     }

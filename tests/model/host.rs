@@ -1,16 +1,16 @@
-//! One member: the core, and a disk that keeps only what was synced. Entries have no payload except memberships: a term has one leader, so
-//! term and index name an entry. The host does exactly what the core's contract asks.
+//! One member: the core, and a disk that keeps only what was synced. Entries have no payload other than memberships: each term has one
+//! leader, so term and index identify an entry. The host does exactly what the core's contract requires.
 
 use apexkv::raft::{Config, Entries, EntryId, Envelope, EqualSizes, HardState, Message, Node, NodeId, Outline, Recovered, Settings};
 
 use super::bounds::Bounds;
 
-/// More ticks than any timer has.
+/// Enough ticks to fire any timer.
 pub(crate) const LONG: u32 = 10_000;
 const ELECTION_TICKS: u32 = 10;
 const HEARTBEAT_TICKS: u32 = 2;
 
-/// A write on its way: the log from index `from` on becomes these entries.
+/// A log write in flight: it replaces the log from index `from` on with `entries`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Write {
     from: u64,
@@ -25,7 +25,7 @@ pub(crate) struct Host {
     pub(crate) stored: HardState,
     /// The entries on the disk.
     pub(crate) log: Outline,
-    /// The write under way, if any.
+    /// The log write in flight, if any.
     write: Option<Write>,
     storing: Option<HardState>,
     /// First index that was not handed to the disk.
@@ -56,24 +56,26 @@ impl Host {
         Host { node: boot(id, stored, &log), stored, log, write: None, storing: None, unissued: 1 }
     }
 
-    /// The heartbeat timer runs out.
+    /// Fires the heartbeat timer.
     pub(crate) fn beat(&mut self) {
         self.node.tick(HEARTBEAT_TICKS);
     }
 
-    /// The leader no longer counts as alive, and a leader that needs others steps down. Nothing else changes.
+    /// Lets an election timeout pass in silence. A follower no longer considers its leader alive, and a leader that needs other voters
+    /// steps down. Nothing else changes.
     pub(crate) fn fall_silent(&mut self) {
         self.node.tick(ELECTION_TICKS);
     }
 
-    /// Hands a message to the core and does the returned work at once.
+    /// Passes a message to the core and notes any truncation that it requests.
     pub(crate) fn step(&mut self, envelope: Envelope) {
         if let Some(take) = self.node.step(envelope, true) {
             self.unissued = take.truncate_from.map_or(self.unissued, |first| self.unissued.min(first));
         }
     }
 
-    /// Does what is due after an input, with the disk as slow as the bounds say. Returns what leaves and the newest read round confirmed.
+    /// Handles the core's output after an input, completing disk writes unless the bounds make them slow. Returns the outgoing messages and
+    /// the latest confirmed ReadIndex round.
     pub(crate) fn flush(&mut self, bounds: &Bounds) -> (Vec<Envelope>, u64) {
         let mut sent = Vec::new();
         loop {
@@ -113,7 +115,7 @@ impl Host {
         }
     }
 
-    /// The disk reports the write under way; false if there is none.
+    /// Completes the log write in flight. Returns false if there is none.
     pub(crate) fn finish_write(&mut self) -> bool {
         let any = self.write.is_some();
         self.land_write();
@@ -124,7 +126,7 @@ impl Host {
         any
     }
 
-    /// The disk reports term and vote; false if none are under way.
+    /// Completes the hard state write in flight. Returns false if there is none.
     pub(crate) fn finish_hard_state(&mut self) -> bool {
         let Some(state) = self.storing.take() else { return false };
         self.stored = state;
@@ -133,12 +135,12 @@ impl Host {
         true
     }
 
-    /// Whether a write of entries, and one of term and vote, are under way.
+    /// Returns whether a log write is in flight, and whether a hard state write is.
     pub(crate) fn under_way(&self) -> (bool, bool) {
         (self.write.is_some(), self.storing.is_some())
     }
 
-    /// Stops and starts again from the disk, on which what was under way has arrived or not.
+    /// Crashes and restarts from the disk. `write` and `state` say whether the log write and the hard state write in flight survive.
     pub(crate) fn restart(&mut self, write: bool, state: bool) {
         if write {
             self.land_write();
@@ -150,7 +152,7 @@ impl Host {
         self.unissued = self.log.last().index + 1;
     }
 
-    /// Whether this member, hearing no leader, would grant a pre-vote to one whose log ends in `last`.
+    /// Returns whether this member, if it heard no leader, would grant a pre-vote to a candidate whose log ends in `last`.
     pub(crate) fn would_vote(&self, from: NodeId, last: EntryId) -> bool {
         let mut asked = self.clone();
         asked.fall_silent();
@@ -160,7 +162,7 @@ impl Host {
         answers.iter().any(|answer| answer.to == from && matches!(answer.message, Message::PreVoteReply { granted: true, .. }))
     }
 
-    /// The term of the entry at `index` in memory.
+    /// Returns the term of the entry at `index` in the in-memory log.
     pub(crate) fn term_at(&self, index: u64) -> Option<u64> {
         self.node.outline().term_of(index)
     }

@@ -1,22 +1,22 @@
-//! Exhaustive search over the shipping Raft core: every state that a few nodes can reach within given bounds, whatever the order of
-//! messages, losses, duplicates, timeouts, completions of disks, crashes and changes of the membership, is visited and checked.
+//! A model checker for the production Raft core. It visits and checks every state that a few nodes can reach within given bounds, for every
+//! interleaving of messages, losses, duplicates, timeouts, disk completions, crashes and membership changes.
 //!
-//! | module | what is in it |
+//! | module | contents |
 //! |---|---|
 //! | `host` | one member: the core, and a disk that keeps only what was synced |
-//! | `world` | members, messages under way, what may happen next |
-//! | `check` | what must hold in every state, and the little that must be remembered for it |
-//! | `search` | breadth first, on all processors, with a memory of the states visited |
-//! | `progress` | how far a long search is |
-//! | `bounds` | the sets of bounds, small for every test run and large for `make model` |
+//! | `world` | a state: members, messages in flight, and the possible moves |
+//! | `check` | the invariants, and the history that they need |
+//! | `search` | parallel breadth-first search with a set of visited states |
+//! | `progress` | progress output for long searches |
+//! | `bounds` | the sets of bounds: small for every test run, large for `make model` |
 //!
-//! The number of states is finite: terms, proposals, changes, crashes, duplicates, heartbeats and reads are limited, and a link holds few
-//! messages (one more, and the oldest is lost). Within the limits the search is complete. Two shortcuts keep it small. A pre-vote is asked
-//! and answered in one move, because it changes no durable state. A crashed member restarts at once, because a stopped member is like one
-//! that receives nothing.
+//! The state space is finite: terms, proposals, changes, crashes, duplicates, heartbeats and reads are limited, and a link holds only a few
+//! messages (one more drops the oldest). Within these limits the search is exhaustive. Two reductions keep it small. A pre-vote and its
+//! replies are one move, because they change no durable state. A crashed member restarts immediately, because a stopped member is
+//! equivalent to one that receives nothing.
 //!
-//! `APEXKV_MODEL=full` searches the large bounds, `APEXKV_MODEL_STATES=n` ends each search after so many states, `APEXKV_MODEL_SETS=a,b`
-//! searches only these sets of bounds. Without them and without `APEXKV_THOROUGH=1`, a random half of the small sets is searched.
+//! `APEXKV_MODEL=full` searches the large bounds, `APEXKV_MODEL_STATES=n` stops each search after n states, and `APEXKV_MODEL_SETS=a,b`
+//! searches only the named sets. By default a random half of the small sets is searched; `APEXKV_THOROUGH=1` searches all of them.
 
 mod bounds;
 mod check;
@@ -35,7 +35,7 @@ use std::time::Instant;
 
 fn setting<T: std::str::FromStr>(name: &str) -> Option<T> {
     let text = std::env::var(name).ok()?;
-    Some(text.parse().unwrap_or_else(|_| panic!("{name} is {text:?}, which cannot be")))
+    Some(text.parse().unwrap_or_else(|_| panic!("{name} has the invalid value {text:?}")))
 }
 
 /// Searches all sets of bounds and prints one line for each.
@@ -61,7 +61,7 @@ fn no_reachable_state_breaks_a_promise() {
         let end = if complete { "all of them" } else { "not all" };
         let (count, moves) = (grouped(states), grouped(transitions));
         let line = format!("{bounds}\n         {count} distinct states ({end}), {moves} transitions, depth {depth}, {took:.1?}");
-        // The test harness captures `eprintln!`, but not this: so a long search shows how far it is.
+        // The test harness captures `eprintln!` but not direct writes, so this shows the progress of a long search.
         let _ = writeln!(std::io::stderr(), "{line}");
         if let Some(violation) = violation {
             panic!("{line}\n{violation}");

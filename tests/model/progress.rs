@@ -4,10 +4,10 @@ use std::io::{IsTerminal, Write};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-/// Shows nothing within this time, so that short searches stay quiet.
+/// Nothing is shown for this long, so that short searches stay quiet.
 const QUIET: Duration = Duration::from_secs(5);
 
-/// When something was shown last.
+/// A rate-limited progress display.
 pub(crate) struct Progress {
     began: Instant,
     shown: Mutex<Instant>,
@@ -15,12 +15,12 @@ pub(crate) struct Progress {
 }
 
 impl Progress {
-    /// Of a search that begins now.
+    /// Creates the display for a search that starts now.
     pub(crate) fn new() -> Progress {
         Progress { began: Instant::now(), shown: Mutex::new(Instant::now()), terminal: std::io::stderr().is_terminal() }
     }
 
-    /// Shows the numbers if it is time to.
+    /// Shows the numbers, unless they were shown recently.
     pub(crate) fn show(&self, name: &str, depth: usize, states: u64) {
         let pause = if self.terminal { Duration::from_millis(500) } else { Duration::from_secs(30) };
         let Ok(mut shown) = self.shown.try_lock() else { return };
@@ -33,7 +33,7 @@ impl Progress {
         let _ = if self.terminal { write!(std::io::stderr(), "\r\x1b[K{line}") } else { writeln!(std::io::stderr(), "{line}") };
     }
 
-    /// Takes the line away again.
+    /// Clears the progress line.
     pub(crate) fn clear(&self) {
         if self.terminal {
             let _ = write!(std::io::stderr(), "\r\x1b[K");
@@ -41,7 +41,7 @@ impl Progress {
     }
 }
 
-/// A number with commas between thousands.
+/// Formats a number with thousands separators.
 pub(crate) fn grouped(number: u64) -> String {
     let digits = number.to_string();
     let mut out = String::new();
@@ -54,7 +54,7 @@ pub(crate) fn grouped(number: u64) -> String {
     out
 }
 
-/// The most memory that this process ever had, in MiB, where the system says so.
+/// Returns this process's peak resident memory in MiB, if the system reports it.
 pub(crate) fn peak_memory() -> Option<u64> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"))?;

@@ -1,5 +1,5 @@
-//! Breadth-first search over all states within bounds, on all processors. So the first violation that it finds has the fewest moves. It
-//! remembers a fingerprint of 128 bits for each state; two states with equal fingerprints do not occur in practice.
+//! Parallel breadth-first search over all states within the bounds. Breadth first means that the first violation found has the fewest
+//! moves. Visited states are stored as 128-bit fingerprints, which do not collide in practice.
 
 use super::bounds::Bounds;
 use super::host::Host;
@@ -12,12 +12,12 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-/// States that a thread takes at a time.
+/// Number of states that a thread takes at a time.
 const PART: usize = 128;
-/// Parts of the set of fingerprints, each behind a lock of its own.
+/// Number of shards of the fingerprint set, each with its own lock.
 const SHARDS: usize = 256;
 
-/// What a search has found.
+/// The result of a search.
 pub(crate) struct Found {
     pub(crate) states: u64,
     pub(crate) transitions: u64,
@@ -25,18 +25,18 @@ pub(crate) struct Found {
     /// Every state within the bounds was visited.
     pub(crate) complete: bool,
     pub(crate) took: Duration,
-    /// The promise that was broken, and the moves that led there.
+    /// The violated invariant, and the moves that led there.
     pub(crate) violation: Option<String>,
 }
 
-/// How a state was reached: from which one, by which of its moves.
+/// How a state was reached: the index of its predecessor, and of the predecessor's move.
 #[derive(Clone, Copy)]
 struct Step {
     from: u32,
     chosen: u32,
 }
 
-/// A state whose moves have not been looked at, and its place among the steps.
+/// A state that has yet to be expanded, and the index of its `ParentLink`.
 type Waiting = (World, u32);
 
 /// A thread's results from its share of a level.
@@ -53,13 +53,13 @@ struct Search<'a> {
     bounds: &'a Bounds,
     most: u64,
     visited: Vec<Mutex<HashSet<u128, BuildHasherDefault<Finished>>>>,
-    /// All members of all states: far fewer than states.
+    /// The interned members of all states. There are far fewer of them than states.
     hosts: Vec<Mutex<Hosts>>,
     states: AtomicU64,
     transitions: AtomicU64,
 }
 
-/// Visits up to about `most` states.
+/// Visits up to about `max_states` states.
 pub(crate) fn search(bounds: &Bounds, most: u64, progress: &Progress) -> Found {
     let started = Instant::now();
     let (visited, hosts) = (0..SHARDS).map(|_| (Mutex::default(), Mutex::default())).unzip();
@@ -107,7 +107,8 @@ impl Search<'_> {
         new
     }
 
-    /// Equal members of different states take memory once. Only those that the last move has changed can be new.
+    /// Interns the members of `reached`, so that equal members of different states share memory. Only those that the last move changed can
+    /// be new.
     fn share_hosts(&self, before: &World, reached: &mut World) {
         let both = reached.hosts.iter_mut().zip(&before.hosts);
         for (host, _) in both.filter(|(host, before)| !Arc::ptr_eq(host, before)) {
@@ -117,7 +118,7 @@ impl Search<'_> {
         }
     }
 
-    /// Makes every move of every state of a level.
+    /// Expands every state of one level.
     fn level(&self, level: Vec<Waiting>, show: impl Fn(u64) + Sync) -> Vec<Share> {
         let threads = std::thread::available_parallelism().map_or(1, usize::from).min(level.len().div_ceil(PART));
         let waiting = Mutex::new(level.into_iter());
@@ -145,7 +146,7 @@ impl Search<'_> {
         self.transitions.fetch_add(moves.len() as u64, Relaxed);
         for (chosen, one) in (0..).zip(&moves) {
             let step = Step { from: place, chosen };
-            // The core's own invariants panic.
+            // The core panics when one of its own invariants is violated.
             let result = catch_unwind(AssertUnwindSafe(|| world.after(one, self.bounds)));
             match result.unwrap_or_else(|panic| Err(text_of(&*panic))) {
                 Ok(mut reached) if self.is_new(&reached) => {
@@ -167,7 +168,7 @@ fn text_of(panic: &(dyn std::any::Any + Send)) -> String {
     text.or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned())).unwrap_or_else(|| "a panic without a text".to_owned())
 }
 
-/// The moves from the start to the one that breaks a promise, each with the state before it.
+/// Formats the counterexample: the moves from the start to the violation, each with the state before it.
 fn story(bounds: &Bounds, steps: &[Step], last: Step, broken: &str) -> String {
     let mut path = vec![last.chosen];
     let mut place = last.from;
@@ -194,7 +195,7 @@ fn fingerprint(state: &impl Hash) -> u128 {
     u128::from(hasher.high) << 64 | u128::from(hasher.low)
 }
 
-/// Two multiplicative hashes side by side.
+/// A 128-bit hasher made of two independent multiplicative hashes.
 struct Wide {
     low: u64,
     high: u64,
@@ -237,7 +238,7 @@ impl Hasher for Wide {
     }
 }
 
-/// A fingerprint is its own hash.
+/// The hasher for fingerprints, which are already hashes.
 #[derive(Default)]
 struct Finished(u64);
 

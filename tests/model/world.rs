@@ -1,4 +1,4 @@
-//! A state of the search: the members, the messages under way, and the possible moves.
+//! A state of the search: the members, the messages in flight, and the possible moves.
 
 use apexkv::raft::{Config, Envelope, Message, NodeId, Outline, quorum};
 
@@ -12,7 +12,7 @@ use std::sync::Arc;
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct World {
     pub(crate) hosts: Vec<Arc<Host>>,
-    /// Messages under way, by sender and receiver, the oldest first; they may be delivered in any order.
+    /// Messages in flight, sorted by sender and receiver, oldest first. They may be delivered in any order.
     messages: Vec<Arc<Envelope>>,
     memory: Memory,
     changes: u8,
@@ -23,15 +23,15 @@ pub(crate) struct World {
     reads: u8,
 }
 
-/// Something that may happen.
+/// A state transition.
 #[derive(Clone, Debug)]
 pub(crate) enum Move {
-    /// A message arrives. With `keep`, a copy of it stays under way.
+    /// A message is delivered. If `keep` is set, a duplicate stays in flight.
     Deliver {
         place: usize,
         keep: bool,
     },
-    /// An election timeout; the members of the mask answer the pre-vote.
+    /// An election timeout fires. The members in the bit mask `asks` reply to the pre-vote.
     TimeOut {
         node: usize,
         asks: u32,
@@ -57,7 +57,7 @@ pub(crate) enum Move {
     FinishWrite {
         node: usize,
     },
-    /// A crash and a restart; what was under way to the disk has arrived or not.
+    /// A crash and a restart. `write` and `state` say whether the log write and the hard state write in flight survive.
     Restart {
         node: usize,
         write: bool,
@@ -65,12 +65,12 @@ pub(crate) enum Move {
     },
 }
 
-/// The places in a mask.
+/// Returns the indexes of the bits that are set in a mask.
 fn places_in(mask: u32) -> impl Iterator<Item = usize> {
     (0..32).filter(move |place| mask >> place & 1 == 1)
 }
 
-/// The memberships that leave out members or let learners vote. Which of them are dangerous now is for the core to say.
+/// Returns every membership that removes voters or promotes learners. The core decides which of them are safe.
 fn next_configs(now: &Config) -> impl Iterator<Item = Config> {
     let members: Vec<NodeId> = now.voters.iter().chain(&now.learners).copied().collect();
     (1..1_u32 << members.len()).map(move |mask| {
@@ -82,7 +82,7 @@ fn next_configs(now: &Config) -> impl Iterator<Item = Config> {
 }
 
 impl World {
-    /// Members that were never started before, or that have just elected the first one.
+    /// Returns the initial state: fresh members or, if `bounds.led` is set, members that have just elected the first one.
     pub(crate) fn new(bounds: &Bounds) -> World {
         let mut ids = (1..=bounds.nodes as u32).map(NodeId);
         let founders = Config { voters: ids.by_ref().take(bounds.voters).collect(), learners: ids.collect() };
@@ -96,7 +96,7 @@ impl World {
         if bounds.led { world.with_leader(bounds).expect("a first election breaks nothing") } else { world }
     }
 
-    /// The first member leads, and all have its first entry.
+    /// Returns the state in which the first member is the leader and all members have its first entry.
     fn with_leader(&self, bounds: &Bounds) -> Result<World, String> {
         let bounds = Bounds { lost: None, duplicates: 0, ..*bounds };
         let mut world = self.clone();
@@ -110,7 +110,7 @@ impl World {
         Ok(world)
     }
 
-    /// What may happen in this state.
+    /// Returns the moves that are possible in this state.
     pub(crate) fn moves(&self, bounds: &Bounds) -> Vec<Move> {
         let mut moves = Vec::new();
         for place in 0..self.messages.len() {
@@ -146,7 +146,8 @@ impl World {
                 moves.extend(allowed.map(|config| Move::Change { node, config }));
             }
         } else if node < bounds.candidates && host.node.term() < bounds.terms && !state {
-            // The first voters are alike until one of them campaigns, so it is always the first one, and it asks those that follow.
+            // Symmetry reduction: the initial voters are interchangeable until one campaigns, so the first always does, and asks the next
+            // ones.
             let first = self.hosts.iter().all(|host| host.node.term() == 0);
             if !first || node == 0 {
                 let majorities = self.asked_by(node, bounds).into_iter().take(if first { 1 } else { usize::MAX });
@@ -162,7 +163,7 @@ impl World {
         }
     }
 
-    /// The smallest sets of other voters whose answers could let a member campaign.
+    /// Returns the minimal sets of other voters whose pre-votes would let a member campaign, as bit masks.
     fn asked_by(&self, node: usize, bounds: &Bounds) -> Vec<u32> {
         let host = &self.hosts[node].node;
         let voters = &host.config().voters;
@@ -175,7 +176,7 @@ impl World {
         (0..=others).filter(|mask| mask & !others == 0 && mask.count_ones() == needed).collect()
     }
 
-    /// The state after a move. An error names the promise that it breaks.
+    /// Returns the state after a move. The error names the invariant that the move violates.
     pub(crate) fn after(&self, chosen: &Move, bounds: &Bounds) -> Result<World, String> {
         let mut world = self.clone();
         match *chosen {
@@ -220,7 +221,7 @@ impl World {
         Ok(world)
     }
 
-    /// A member takes an input; what it says goes on its way, and everything is checked.
+    /// Gives a member an input, queues its outgoing messages and checks all invariants.
     fn input(&mut self, node: usize, bounds: &Bounds, input: impl FnOnce(&mut Host)) -> Result<(), String> {
         let host = Arc::make_mut(&mut self.hosts[node]);
         input(host);
@@ -229,7 +230,7 @@ impl World {
             self.memory.check_leaving(host, &envelope)?;
             let lost = match envelope.message {
                 Message::Heartbeat { .. } | Message::HeartbeatReply { .. } => !bounds.heartbeats,
-                // Asked and answered within one move.
+                // Pre-votes and their replies are handled within one move.
                 Message::PreVote { .. } | Message::PreVoteReply { .. } => true,
                 _ => false,
             };
@@ -248,14 +249,14 @@ impl World {
         self.memory.check(&self.hosts, node)
     }
 
-    /// The member's election timeout runs out. The members in the mask `asks` hear no leader, either, and answer its pre-vote.
+    /// Fires the member's election timeout. The members in the mask `asks` have not heard from a leader either, and reply to its pre-vote.
     fn time_out(&mut self, node: usize, asks: u32, bounds: &Bounds) -> Result<(), String> {
         let Host { node: core, stored, .. } = &*self.hosts[node];
         let (from, term, message) = (core.id(), stored.term, Message::PreVote { proposed_term: core.term() + 1, last: core.last() });
         let mut answers = Vec::new();
         for place in places_in(asks) {
             let asked = Arc::make_mut(&mut self.hosts[place]);
-            // Leaders step down only where the membership changes: of two voters, the other one could never lead otherwise.
+            // Let leaders step down only if the membership can change. With two voters, the other one could otherwise never become leader.
             if !asked.node.is_leader() || bounds.changes > 0 {
                 asked.fall_silent();
             }
@@ -269,8 +270,8 @@ impl World {
         })
     }
 
-    /// After a crash, messages under way to the member are lost. The other members learn of the restart at once, and ignore messages that
-    /// it sent before.
+    /// Crashes and restarts a member. Messages in flight to it are lost. The other members learn of the restart immediately, and ignore
+    /// messages that it sent before.
     fn restart(&mut self, node: usize, write: bool, state: bool, bounds: &Bounds) -> Result<(), String> {
         self.crashes += 1;
         let id = self.hosts[node].node.id();
@@ -282,12 +283,12 @@ impl World {
         Ok(())
     }
 
-    /// The move in words, as it would be made in this state.
+    /// Describes a move made in this state.
     pub(crate) fn describe(&self, chosen: &Move) -> String {
         match chosen {
             Move::Deliver { place, keep } => {
                 let Envelope { from, to, term, message } = &*self.messages[*place];
-                format!("{from} to {to}, term {term}: {message:?}{}", if *keep { ", to come again" } else { "" })
+                format!("{from} to {to}, term {term}: {message:?}{}", if *keep { ", duplicated" } else { "" })
             }
             other => format!("{other:?} (node 0 is n1)"),
         }

@@ -1,4 +1,4 @@
-//! Random inputs to one member. Numbers are small, so that inputs refer to each other, and sometimes far too large.
+//! Property test with arbitrary inputs to one member. Numbers are mostly small, so that inputs refer to each other, and occasionally huge.
 
 use apexkv::raft::{Config, Entries, EntryId, Message, NodeId, TermRun};
 use proptest::collection::vec;
@@ -6,7 +6,7 @@ use proptest::prelude::*;
 
 use super::inputs::{Input, run};
 
-/// A small number, or sometimes the greatest of all.
+/// Generates a small number, or occasionally `u64::MAX`.
 fn small(greatest: u64) -> impl Strategy<Value = u64> {
     prop_oneof![20 => 0..=greatest, 1 => Just(u64::MAX)]
 }
@@ -78,7 +78,7 @@ fn input() -> impl Strategy<Value = Input> {
     ]
 }
 
-/// No leader sends such an append, because it contradicts committed entries; still it must not end the process.
+/// No leader sends such an append, because it contradicts committed entries. It still must not crash the process.
 #[test]
 fn an_append_with_lower_terms_than_the_snapshot_is_not_taken() {
     let runs = vec![TermRun { term: 1, count: 3 }];

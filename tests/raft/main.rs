@@ -1,14 +1,14 @@
-//! The Raft core under test, without threads, sockets or files.
+//! Tests of the Raft core, without threads, sockets or files.
 //!
-//! | module | what is in it |
+//! | module | contents |
 //! |---|---|
-//! | `host` | one member: core, log in memory, disk that finishes when told |
-//! | `network` | packets under way, two links a pair and direction |
-//! | `oracle` | what must hold across all members, checked after every input |
-//! | `cluster` | the three together; every input goes through it |
-//! | `random` | seeded runs with all faults mixed |
-//! | `arbitrary`, `inputs` | arbitrary inputs to a single member; what an input is, shared with fuzzing |
-//! | `command`, `scripts` | the golden scripts' language and runner |
+//! | `host` | one member: the core, an in-memory log, and a disk that completes writes on demand |
+//! | `network` | packets in flight, on two links per pair and direction |
+//! | `oracle` | invariants across all members, checked after every input |
+//! | `cluster` | combines the three; every input goes through it |
+//! | `random` | seeded runs that mix all faults |
+//! | `arbitrary`, `inputs` | arbitrary inputs to a single member; the input type is shared with the fuzzer |
+//! | `command`, `scripts` | the parser and the runner of the golden scripts |
 
 mod arbitrary;
 mod cluster;

@@ -1,5 +1,5 @@
-//! The packets under way between members. Each ordered pair has two queues, control and bulk. A test takes packets out one by one, in any
-//! order; the network delivers nothing by itself.
+//! The packets in flight between members. Each ordered pair has two queues, control and bulk. The network delivers nothing by itself: a
+//! test takes packets out one by one, in any order.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -16,7 +16,7 @@ pub(crate) struct Link {
     pub(crate) bulk: bool,
 }
 
-/// The packets under way, and the links that lose all packets.
+/// The packets in flight, and the links that are partitioned.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Network {
     queues: BTreeMap<Link, VecDeque<Packet>>,
@@ -24,7 +24,7 @@ pub(crate) struct Network {
 }
 
 impl Network {
-    /// Puts a packet under way, or loses it if its link is cut. Returns whether it is under way.
+    /// Queues a packet, or drops it if its link is partitioned. Returns whether it was queued.
     pub(crate) fn send(&mut self, packet: Packet) -> bool {
         let (from, to) = (packet.envelope.from, packet.envelope.to);
         let link = Link { from, to, bulk: packet.envelope.message.is_bulk() };
@@ -35,12 +35,12 @@ impl Network {
         open
     }
 
-    /// The links with packets under way.
+    /// Returns the links with packets in flight.
     pub(crate) fn busy(&self) -> Vec<Link> {
         self.queues.iter().filter(|(_, queue)| !queue.is_empty()).map(|(link, _)| *link).collect()
     }
 
-    /// The packets under way on a link, oldest first.
+    /// Returns the packets in flight on a link, oldest first.
     pub(crate) fn queue(&self, link: Link) -> impl Iterator<Item = &Packet> {
         self.queues.get(&link).into_iter().flatten()
     }
@@ -50,34 +50,34 @@ impl Network {
         self.queues.get_mut(&link)?.remove(position)
     }
 
-    /// Loses all packets under way on a link.
+    /// Drops all packets in flight on a link.
     pub(crate) fn clear(&mut self, link: Link) {
         self.queues.remove(&link);
     }
 
-    /// Loses all packets on a link, also future ones, until it is joined again.
+    /// Drops all current and future packets on a link, until it is healed.
     pub(crate) fn cut(&mut self, link: Link) {
         self.cut.insert(link);
         self.clear(link);
     }
 
-    /// The link carries packets again.
+    /// Makes the link carry packets again.
     pub(crate) fn join(&mut self, link: Link) {
         self.cut.remove(&link);
     }
 
-    /// Whether the link loses all packets.
+    /// Returns whether the link drops all packets.
     pub(crate) fn is_cut(&self, link: Link) -> bool {
         self.cut.contains(&link)
     }
 
-    /// Every link carries packets again.
+    /// Makes every link carry packets again.
     pub(crate) fn join_all(&mut self) {
         self.cut.clear();
     }
 }
 
-/// The four links between two members.
+/// Returns the four links between two members.
 pub(crate) fn links_between(a: NodeId, b: NodeId) -> [Link; 4] {
     [(a, b, false), (a, b, true), (b, a, false), (b, a, true)].map(|(from, to, bulk)| Link { from, to, bulk })
 }

@@ -1,4 +1,4 @@
-//! The members of a local cluster: names, addresses, folders and command lines. Starts nothing.
+//! Configuration of the nodes of a local cluster: ids, addresses, data directories and command lines. Starts no node.
 
 use crate::arguments::{ADMIN_PORT_OFFSET, CLIENT_PORT_OFFSET};
 use crate::error::Error;
@@ -12,42 +12,42 @@ use std::process::Command;
 pub(crate) struct Member {
     /// Host of all its addresses.
     pub(crate) host: String,
-    /// Peer port. The client and admin ports follow from it.
+    /// Peer port. The client and admin ports are derived from it.
     pub(crate) port: u16,
-    /// The folder of its files.
+    /// Its data directory.
     pub(crate) data_dir: PathBuf,
     /// The ids of the other nodes.
     pub(crate) peers: Vec<String>,
-    /// The addresses under which it reaches other nodes, by their ids. A node that is not listed is reached under its id.
+    /// Addresses at which it dials other nodes, by node id. A node that is not listed is dialed at its id.
     pub(crate) dial: Vec<(String, SocketAddr)>,
-    /// The folder of its certificate, if it speaks TLS.
+    /// Directory with its certificate, if it uses TLS.
     pub(crate) tls_dir: Option<PathBuf>,
-    /// Further arguments.
+    /// Extra arguments for the server.
     pub(crate) flags: Vec<String>,
 }
 
 impl Member {
-    /// Name and peer address.
+    /// Returns the node id, which is also the peer address.
     pub(crate) fn id(&self) -> String {
         format!("{}:{}", self.host, self.port)
     }
 
-    /// Where it serves clients.
+    /// Returns the client address.
     pub(crate) fn client(&self) -> String {
         format!("{}:{}", self.host, self.port + CLIENT_PORT_OFFSET)
     }
 
-    /// Where it serves its status page.
+    /// Returns the address of the admin port, which serves the status page.
     pub(crate) fn admin(&self) -> String {
         format!("{}:{}", self.host, self.port + ADMIN_PORT_OFFSET)
     }
 
-    /// Its ports with their purposes.
+    /// Returns the node's three ports, each with its name.
     pub(crate) fn ports(&self) -> [(u16, &'static str); 3] {
         [(self.port, "peer"), (self.port + CLIENT_PORT_OFFSET, "client"), (self.port + ADMIN_PORT_OFFSET, "admin")]
     }
 
-    /// The server's arguments.
+    /// Returns the server's arguments.
     pub(crate) fn arguments(&self) -> Vec<OsString> {
         let mut arguments: Vec<OsString> = vec!["--id".into(), self.id().into()];
         if !self.peers.is_empty() {
@@ -60,7 +60,7 @@ impl Member {
         arguments
     }
 
-    /// The shell command that starts it.
+    /// Returns the shell command that starts the node.
     pub(crate) fn command_line(&self, server: &Path) -> String {
         let arguments = self.arguments();
         let words = std::iter::once(server.as_os_str()).chain(arguments.iter().map(OsString::as_os_str));
@@ -68,13 +68,13 @@ impl Member {
     }
 }
 
-/// A word quoted for a shell.
+/// Quotes an argument for a shell.
 pub(crate) fn quote(word: &str) -> String {
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./,:=+@%".contains(&byte);
     if !word.is_empty() && word.bytes().all(plain) { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
 }
 
-/// The members with these peer ports, their folders under `data_dir`.
+/// Returns one configuration per peer port, with data directories under `data_dir`.
 pub(crate) fn members(host: &str, ports: &[u16], data_dir: &Path) -> Vec<Member> {
     let id = |port: &u16| format!("{host}:{port}");
     let member = |port: &u16| Member {
@@ -89,14 +89,14 @@ pub(crate) fn members(host: &str, ports: &[u16], data_dir: &Path) -> Vec<Member>
     ports.iter().map(member).collect()
 }
 
-/// Makes certificates in `folder` with the server's own tool, and names to each node its files. Returns the folder for clients.
+/// Generates certificates in `folder` with `apexkv certs` and sets each node's `tls_dir`. Returns the TLS directory for clients.
 pub(crate) fn certify(server: &Path, members: &mut [Member], folder: &Path) -> Result<PathBuf, Error> {
     let certs = folder.join("certs");
     let ids = members.iter().map(Member::id);
     let made = Command::new(server).args(["certs", "nodes"]).args(ids).arg("--dir").arg(&certs).output();
-    let made = made.map_err(|error| Error::local("make certificates", error))?;
+    let made = made.map_err(|error| Error::local("generate certificates", error))?;
     if !made.status.success() {
-        return Err(Error::Failed(format!("no certificates: {}", String::from_utf8_lossy(&made.stderr).trim())));
+        return Err(Error::Failed(format!("cannot generate certificates: {}", String::from_utf8_lossy(&made.stderr).trim())));
     }
     for member in members {
         member.tls_dir = Some(certs.join(format!("{}-{}", member.host, member.port)));
@@ -104,11 +104,11 @@ pub(crate) fn certify(server: &Path, members: &mut [Member], folder: &Path) -> R
     Ok(certs)
 }
 
-/// The server's binary: `named`, or `apexkv` beside this program.
+/// Returns the path of the server binary: `named`, or else `apexkv` in the directory of this executable.
 pub(crate) fn server_binary(named: Option<&Path>) -> Result<PathBuf, Error> {
-    let own = std::env::current_exe().map_err(|error| Error::local("find this program's own file", error))?;
+    let own = std::env::current_exe().map_err(|error| Error::local("find the path of apexkv-chaos", error))?;
     let path = named.map_or_else(|| own.with_file_name("apexkv"), Path::to_owned);
-    // A node must not depend on the current folder of this process.
+    // A node's command line must not depend on the working directory of this process.
     let path = std::path::absolute(&path).map_err(|error| Error::local(format!("find {}", path.display()), error))?;
     match rustix::fs::access(&path, rustix::fs::Access::EXEC_OK) {
         Ok(()) if path.is_file() => Ok(path),
@@ -151,6 +151,6 @@ mod tests {
         let error = server_binary(Some(Path::new("/nonexistent/apexkv"))).expect_err("it is not there");
         assert!(error.to_string().contains("/nonexistent/apexkv") && error.to_string().contains("make build"), "{error}");
         assert_eq!(error.exit_code(), 2);
-        assert!(server_binary(Some(Path::new("/tmp"))).is_err(), "a folder is no binary");
+        assert!(server_binary(Some(Path::new("/tmp"))).is_err(), "a directory is not a binary");
     }
 }

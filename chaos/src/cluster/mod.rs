@@ -1,14 +1,13 @@
-//! Nodes as processes on this machine. A node is the real server binary with its ordinary command line; this folder knows nothing of its
-//! inside.
+//! Runs nodes as local processes. Each node is the real server binary with its ordinary command line, treated as a black box.
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `members` | names, addresses, folders and command lines |
+//! | `members` | ids, addresses, data directories and command lines |
 //! | `ports` | checks and finds free ports |
 //! | `process` | starts, signals and stops the processes of one cluster |
-//! | [`network`] | proxies between the nodes, which can hold up, slow down or break connections |
-//! | [`scratch`] | a cluster for one run, made of all of the above |
-//! | [`status`] | asks nodes for their STATUS and finds the leader |
+//! | [`network`] | proxies between the nodes, which can hold back data, delay it or break connections |
+//! | [`scratch`] | a temporary cluster for one run, built from all of the above |
+//! | [`status`] | queries the STATUS of nodes and finds the leader |
 
 mod members;
 pub(crate) mod network;

@@ -1,8 +1,8 @@
-//! The network between the nodes of a scratch cluster: one proxy for each pair of dialing and dialed node. A proxy can hold up, slow down
-//! or break the data of one direction. It knows bytes, not messages.
+//! The network between the nodes of a scratch cluster: one TCP proxy for each ordered pair of nodes. A proxy can hold back data, delay it
+//! or break the connection, separately for each direction. It forwards bytes and does not parse messages.
 //!
-//! Bytes and ends of connections that are held up are not lost: they arrive when the fault is over. A real network that loses packets for a
-//! while behaves in the same way, and it is harder on the nodes than a clean cut.
+//! Data and connection closes that are held back are delivered when the fault ends. TCP behaves the same way when a real network drops
+//! packets for a while, and this is harder on the nodes than a clean disconnect.
 
 use crate::error::Error;
 use parking_lot::{Condvar, Mutex};
@@ -13,33 +13,33 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// The most bytes that are forwarded at once.
+/// Maximum number of bytes forwarded in one chunk.
 const PIECE_BYTES: usize = 16 << 10;
-/// Time limit of the connection to the node, which is on this machine.
+/// Timeout for connecting to a node, which is always local.
 const CONNECT_MAX: Duration = Duration::from_secs(1);
 
-/// A direction: from which node to which, by position.
+/// One direction of a link: the indexes of the sending and the receiving node.
 pub(crate) type Way = (usize, usize);
 
-/// What happens to the data of one direction.
+/// A fault that affects one direction of a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Flow {
-    /// Bytes and ends of connections wait until the direction is open again, like lost packets that are sent again.
+    /// Data and connection closes wait until the fault ends, like lost packets that are retransmitted.
     Held,
-    /// Each piece is delayed by this time.
+    /// Each chunk is delayed by this duration.
     Slow(Duration),
-    /// A connection of this age breaks in the middle of the next piece.
+    /// Once a connection is this old, it is closed in the middle of the next chunk.
     Breaking(Duration),
 }
 
-/// The network. Dropping it breaks all connections.
+/// The proxies of one cluster. Dropping it closes all connections.
 pub(crate) struct Network {
     air: Arc<Air>,
     /// The proxies' addresses.
     addresses: BTreeMap<Way, SocketAddr>,
 }
 
-/// Shared by all connections.
+/// The state that all proxy threads share.
 #[derive(Default)]
 struct Air {
     state: Mutex<State>,
@@ -48,26 +48,26 @@ struct Air {
 
 #[derive(Default)]
 struct State {
-    /// Directions that are not open.
+    /// The directions that currently have a fault.
     flows: BTreeMap<Way, Flow>,
     ended: bool,
-    /// Open connections by number: the direction of the dialing, and both sockets.
+    /// Open connections by number: the direction in which each was dialed, and its two sockets.
     connections: BTreeMap<u64, (Way, [Arc<TcpStream>; 2])>,
     next_connection: u64,
 }
 
-/// How much of a piece may pass.
+/// How much of a chunk is forwarded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Passage {
     Whole,
-    /// Half of it, then the connection ends.
+    /// Half of it; then the connection is closed.
     Half,
-    /// The network has ended.
+    /// Nothing, because the `Network` was dropped.
     None,
 }
 
 impl Network {
-    /// Starts the proxies between nodes with these peer addresses. All directions are open.
+    /// Starts the proxies between the nodes with these peer addresses, without any faults.
     pub(crate) fn start(peers: &[String]) -> Result<Network, Error> {
         let mut network = Network { air: Arc::default(), addresses: BTreeMap::new() };
         let failed = |error| Error::local("start a proxy between two nodes", error);
@@ -84,18 +84,18 @@ impl Network {
         Ok(network)
     }
 
-    /// The address at which `from` reaches `to`.
+    /// Returns the address at which `from` reaches `to`.
     pub(crate) fn address(&self, from: usize, to: usize) -> SocketAddr {
         self.addresses[&(from, to)]
     }
 
-    /// Changes the given directions and opens all others.
+    /// Replaces the current faults with `faults`. Directions that are not listed work normally.
     pub(crate) fn set(&self, flows: &[(Way, Flow)]) {
         self.air.state.lock().flows = flows.iter().copied().collect();
         self.air.changed.notify_all();
     }
 
-    /// Breaks all connections that use one of these directions.
+    /// Closes every connection that uses one of these directions.
     pub(crate) fn break_off(&self, flows: &[(Way, Flow)]) {
         let uses = |(from, to): Way| flows.iter().any(|(way, _)| *way == (from, to) || *way == (to, from));
         let state = self.air.state.lock();
@@ -114,13 +114,13 @@ impl Drop for Network {
         self.air.changed.notify_all();
         connections.values().flat_map(|(_, streams)| streams).for_each(break_off);
         for address in self.addresses.values() {
-            // Wakes the accepting thread. Ignore errors: the thread may have ended.
+            // Wake the accepting thread. Ignore errors: the thread may have exited.
             let _ = TcpStream::connect_timeout(address, CONNECT_MAX);
         }
     }
 }
 
-/// Accepts connections until the network ends.
+/// Accepts connections until the `Network` is dropped.
 fn accept(air: &Arc<Air>, listener: &TcpListener, way: Way, target: SocketAddr) {
     for near in listener.incoming() {
         if air.state.lock().ended {
@@ -138,7 +138,7 @@ fn break_off(stream: &Arc<TcpStream>) {
 }
 
 impl Air {
-    /// Forwards one connection until it ends. Opening it needs both directions.
+    /// Forwards one connection until it closes. As with a TCP handshake, opening it requires both directions to pass data.
     fn carry(self: &Arc<Self>, near: TcpStream, way: Way, target: SocketAddr) {
         let back = (way.1, way.0);
         let opened = Instant::now();
@@ -158,7 +158,7 @@ impl Air {
         };
         if let Ok(pump) = pump {
             self.pump(&near, &far, way, opened);
-            pump.join().expect("a panic ends the process, so the other direction returns");
+            pump.join().expect("a panic aborts the process, so the other direction returns");
         }
         self.state.lock().connections.remove(&number);
     }
@@ -174,7 +174,7 @@ impl Air {
         Some(number)
     }
 
-    /// Forwards one direction. The end of the connection is delayed like the data.
+    /// Forwards one direction. Closing the connection is subject to the same faults as the data.
     fn pump(&self, from: &Arc<TcpStream>, to: &Arc<TcpStream>, way: Way, opened: Instant) {
         let mut piece = vec![0; PIECE_BYTES];
         while let Ok(count @ 1..) = from.as_ref().read(&mut piece) {
@@ -219,7 +219,7 @@ mod tests {
     const PATIENCE: Duration = Duration::from_secs(20);
     const MOMENT: Duration = Duration::from_millis(100);
 
-    /// Two nodes, of which the second listens, and a connection from the first to the second.
+    /// Returns a network of two nodes and a connection through it, from the first node to the second.
     fn connected() -> (Network, TcpStream, TcpStream, TcpListener) {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
         let peers = ["127.0.0.1:1".to_owned(), listener.local_addr().expect("bound").to_string()];

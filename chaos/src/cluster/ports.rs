@@ -1,4 +1,4 @@
-//! Ports of this machine: checks whether they are free, and finds free ones. A port is checked by binding it for a moment.
+//! Checks whether local ports are free, and finds free ones. A port is checked by binding it briefly.
 
 use super::members::Member;
 use crate::arguments::{ADMIN_PORT_OFFSET, CLIENT_PORT_OFFSET};
@@ -7,18 +7,18 @@ use rand::RngExt;
 use std::io;
 use std::net::{TcpListener, ToSocketAddrs};
 
-/// Peer ports of scratch clusters. The client and admin ports derived from them stay below the range of outgoing connections.
+/// Range of peer ports for scratch clusters. The client and admin ports derived from them stay below the ephemeral port range.
 const SCRATCH_PORTS: std::ops::Range<u16> = 20_000..28_000;
 const TRIES_MAX: u32 = 1_000;
 
-/// Why a port of `host` cannot be bound; `None` if it is free on every address of the host.
+/// Returns the error from binding `port`, or `None` if it is free on every address of `host`.
 fn obstacle(host: &str, port: u16) -> Result<Option<io::Error>, Error> {
     let bare = host.trim_start_matches('[').trim_end_matches(']');
     let addresses = (bare, port).to_socket_addrs().map_err(|error| Error::local(format!("resolve {host}"), error))?;
     for address in addresses {
         match TcpListener::bind(address) {
             Ok(_) => {}
-            // An address family that this machine lacks is no obstacle: the server does without it, too.
+            // Ignore an address family that the host does not support, as the server does.
             Err(error) if matches!(error.kind(), io::ErrorKind::AddrNotAvailable | io::ErrorKind::Unsupported) => {}
             Err(error) => return Ok(Some(error)),
         }
@@ -26,7 +26,7 @@ fn obstacle(host: &str, port: u16) -> Result<Option<io::Error>, Error> {
     Ok(None)
 }
 
-/// An error if a port of the cluster is not free. It names the first such port. `remedy` tells how to choose other ports.
+/// Fails if a port of the cluster is in use, naming the first one. `remedy` tells the user how to choose other ports.
 pub(crate) fn check_free(members: &[Member], remedy: &str) -> Result<(), Error> {
     for member in members {
         for (port, purpose) in member.ports() {
@@ -34,7 +34,7 @@ pub(crate) fn check_free(members: &[Member], remedy: &str) -> Result<(), Error> 
             let whose = format!("port {port}, the {purpose} port of node {}", member.id());
             return Err(Error::Usage(match error.kind() {
                 io::ErrorKind::AddrInUse => format!(
-                    "{whose}, is in use: stop the program that listens there (`ss -ltnp 'sport = :{port}'` names it; \
+                    "{whose}, is in use: stop the process that listens there (`ss -ltnp 'sport = :{port}'` names it; \
                      perhaps another cluster is still running), or {remedy}"
                 ),
                 _ => format!("{whose}, cannot be used: {error}; {remedy}"),
@@ -44,8 +44,7 @@ pub(crate) fn check_free(members: &[Member], remedy: &str) -> Result<(), Error> 
     Ok(())
 }
 
-/// Finds peer ports for a scratch cluster on 127.0.0.1 whose derived ports are free, too. Another program may still take one before the
-/// nodes start.
+/// Finds peer ports on 127.0.0.1 whose client and admin ports are also free. Another process may still take one before the nodes start.
 pub(crate) fn find_free(count: usize) -> Result<Vec<u16>, Error> {
     let mut chance = rand::rng();
     let mut ports = Vec::new();
@@ -65,7 +64,7 @@ pub(crate) fn find_free(count: usize) -> Result<Vec<u16>, Error> {
     }
     if ports.len() < count {
         let range = format!("{} to {}", SCRATCH_PORTS.start, SCRATCH_PORTS.end + ADMIN_PORT_OFFSET);
-        return Err(Error::Usage(format!("there are not enough free ports from {range} on 127.0.0.1: stop programs that listen there")));
+        return Err(Error::Usage(format!("there are not enough free ports from {range} on 127.0.0.1: stop processes that listen there")));
     }
     Ok(ports)
 }

@@ -1,8 +1,8 @@
-//! The nodes' processes. Each has its own process group, so that Ctrl-C in the terminal reaches only this program, which then shuts the
-//! nodes down cleanly. No node outlives this program: a node is started through this binary, which asks the system for a SIGKILL at the
-//! death of its parent and then executes the server.
+//! The node processes. Each has its own process group, so that Ctrl-C in the terminal reaches only the chaos tool, which then shuts the
+//! nodes down cleanly. No node outlives the tool: nodes are started through its hidden `leash` command, which sets SIGKILL as the
+//! parent-death signal and then executes the server.
 //!
-//! The system watches the parent *thread*, so only the main thread may start nodes.
+//! The kernel sends that signal when the parent *thread* exits, so only the main thread may start nodes.
 
 use super::members::Member;
 use crate::arguments::LeashArguments;
@@ -17,18 +17,18 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// Environment variables that configure a single node and must not reach all nodes.
+/// Environment variables that configure a single node, so the nodes must not inherit them.
 const OWN_SETTINGS: [&str; 6] =
     ["APEXKV_PEERS", "APEXKV_LISTEN_PEER", "APEXKV_LISTEN_CLIENT", "APEXKV_LISTEN_ADMIN", "APEXKV_ADVERTISE_CLIENT", "APEXKV_DIAL"];
-/// How often the end of a process is checked.
+/// How often to check whether a process has exited.
 const POLL: Duration = Duration::from_millis(10);
 
-/// A node that ended without being stopped.
+/// A node process that exited without being killed through [`LocalCluster::kill`].
 #[derive(Clone, Debug)]
 pub(crate) struct Death {
-    /// Its position.
+    /// The node's index.
     pub(crate) node: usize,
-    /// How it ended.
+    /// Its exit status.
     pub(crate) status: ExitStatus,
 }
 
@@ -40,7 +40,7 @@ impl Running {
     /// Kills all of them with SIGKILL.
     pub(crate) fn kill_all(&self) {
         for pid in self.0.lock().drain(..) {
-            // Ignore errors: the process may have ended.
+            // Ignore errors: the process may have exited.
             let _ = kill_process(pid, Signal::KILL);
         }
     }
@@ -55,33 +55,33 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// A cluster without running nodes.
+    /// Creates a cluster in which no node is running yet.
     pub(crate) fn new(server: PathBuf, members: Vec<Member>) -> Cluster {
         let children = members.iter().map(|_| None).collect();
         Cluster { server, members, children, running: Running::default() }
     }
 
-    /// The members, by position.
+    /// Returns the nodes' configurations, by index.
     pub(crate) fn members(&self) -> &[Member] {
         &self.members
     }
 
-    /// The server's binary.
+    /// Returns the path of the server binary.
     pub(crate) fn server(&self) -> &Path {
         &self.server
     }
 
-    /// Client addresses of all nodes.
+    /// Returns the client addresses of all nodes.
     pub(crate) fn endpoints(&self) -> Vec<String> {
         self.members.iter().map(Member::client).collect()
     }
 
-    /// The process ids of the running nodes, shared.
+    /// Returns a shared handle to the process ids of the running nodes.
     pub(crate) fn running(&self) -> Running {
         self.running.clone()
     }
 
-    /// The process id of a node; `None` if it does not run.
+    /// Returns a node's process id, or `None` if it is not running.
     pub(crate) fn pid(&self, node: usize) -> Option<u32> {
         self.children[node].as_ref().map(Child::id)
     }
@@ -102,14 +102,14 @@ impl Cluster {
             let (reader, writer) = io::pipe()?;
             Ok((reader, writer.try_clone()?, writer))
         };
-        let (reader, out, errors) = open().map_err(|error| Error::local("make a pipe", error))?;
+        let (reader, out, errors) = open().map_err(|error| Error::local("create a pipe", error))?;
         self.start(node, out.into(), errors.into())?;
         Ok(reader)
     }
 
     fn start(&mut self, node: usize, out: Stdio, errors: Stdio) -> Result<(), Error> {
-        assert!(self.children[node].is_none(), "node {node} runs already");
-        // The running binary, even if a build has replaced its file.
+        assert!(self.children[node].is_none(), "node {node} is already running");
+        // `/proc/self/exe` is the running binary, even if a build has since replaced the file.
         let mut command = Command::new("/proc/self/exe");
         command.arg("leash").arg(std::process::id().to_string()).arg("--").arg(&self.server).args(self.members[node].arguments());
         for name in OWN_SETTINGS {
@@ -123,15 +123,15 @@ impl Cluster {
         Ok(())
     }
 
-    /// Sends a signal to a node, if it runs.
+    /// Sends a signal to a node if it is running.
     pub(crate) fn signal(&self, node: usize, signal: Signal) {
         if let Some(child) = &self.children[node] {
-            // The child is not reaped yet, so the id is still its own. Ignore errors: it may have ended, which `deaths` reports.
+            // The child has not been reaped, so the pid is still its own. Ignore errors: it may have exited, which `reap_exited` reports.
             let _ = kill_process(Pid::from_child(child), signal);
         }
     }
 
-    /// Kills nodes with SIGKILL, then waits for their ends.
+    /// Kills nodes with SIGKILL and waits for them to exit.
     pub(crate) fn kill(&mut self, nodes: &[usize]) {
         nodes.iter().for_each(|node| self.signal(*node, Signal::KILL));
         for node in nodes {
@@ -143,7 +143,7 @@ impl Cluster {
         }
     }
 
-    /// The nodes that have ended by themselves since the last call.
+    /// Reaps and returns the nodes that have exited on their own since the last call.
     pub(crate) fn deaths(&mut self) -> Vec<Death> {
         let mut deaths = Vec::new();
         for (node, slot) in self.children.iter_mut().enumerate() {
@@ -160,16 +160,16 @@ impl Cluster {
         deaths
     }
 
-    /// Whether any node runs.
+    /// Returns whether any node is running.
     pub(crate) fn any_running(&self) -> bool {
         self.children.iter().any(Option::is_some)
     }
 
-    /// Sends SIGTERM to all nodes and kills the rest after `patience`. Returns the nodes that had to be killed, and those that did not end
-    /// with success.
+    /// Sends SIGTERM to all nodes and kills those still running after `timeout`. Returns the nodes that had to be killed, and those that
+    /// exited with an error.
     pub(crate) fn shut_down(&mut self, patience: Duration) -> (Vec<usize>, Vec<Death>) {
         for node in 0..self.children.len() {
-            // A paused process handles no SIGTERM.
+            // A stopped process does not handle SIGTERM until it is continued.
             self.signal(node, Signal::CONT);
             self.signal(node, Signal::TERM);
         }
@@ -192,7 +192,7 @@ impl Drop for Cluster {
     }
 }
 
-/// How a process ended, as text.
+/// Describes an exit status for messages.
 pub(crate) fn describe(status: ExitStatus) -> String {
     match (status.code(), status.signal()) {
         (Some(code), _) => format!("exit code {code}"),
@@ -216,18 +216,19 @@ fn signal_name(number: i32) -> Option<&'static str> {
     known.into_iter().find(|(signal, _)| signal.as_raw() == number).map(|(_, name)| name)
 }
 
-/// The hidden command `leash`: ties this process to the life of its parent, then executes the program. Returns only on failure.
+/// Implements the hidden `leash` command: arranges for this process to be killed when its parent dies, then executes the given command.
+/// Returns only on failure.
 pub(crate) fn leash(arguments: &LeashArguments) -> Error {
     #[cfg(target_os = "linux")]
     if let Err(error) = rustix::process::set_parent_process_death_signal(Some(Signal::KILL)) {
-        return Error::local("tie the process to its parent", error.into());
+        return Error::local("set the parent-death signal", error.into());
     }
     let parent = rustix::process::getppid().map(|pid| pid.as_raw_pid().unsigned_abs());
     if parent != Some(arguments.parent) {
-        return Error::local("tie the process to its parent", io::Error::other("the parent has died already"));
+        return Error::local("set the parent-death signal", io::Error::other("the parent has already exited"));
     }
     let [program, rest @ ..] = arguments.command.as_slice() else {
-        return Error::Usage("there is no program to start; name one after --".to_owned());
+        return Error::Usage("there is no command to start; name one after --".to_owned());
     };
     let error = Command::new(program).args(rest).exec();
     Error::local(format!("start {}", Path::new(program).display()), error)

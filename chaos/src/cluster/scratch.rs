@@ -1,5 +1,5 @@
-//! A scratch cluster for one run: free ports and a new folder. Both the processes and the folder are removed at the end, unless the run
-//! failed or the user wants to keep the folder.
+//! A scratch cluster: a temporary cluster for one run, on free ports and in a new directory. At the end the nodes are stopped and the
+//! directory is removed, unless the run failed or the user asked to keep it.
 
 use super::members::Member;
 use super::network::{Flow, Network, Way};
@@ -13,32 +13,32 @@ use rustix::process::Signal;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// Time limit until all nodes are up, agree on a leader and have caught up with it.
+/// Timeout for all nodes to start, agree on a leader and catch up with it.
 const READY_MAX: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(20);
-/// Time for an orderly end.
+/// Timeout for a graceful shutdown.
 const SHUT_DOWN_MAX: Duration = Duration::from_secs(4);
-/// Lines of a dead node's output that an error shows.
+/// How many lines of a dead node's output an error message includes.
 const LAST_LINES: usize = 8;
 
-/// A scratch cluster. Dropping it kills the nodes and removes the folder, unless the folder is to be kept.
+/// A temporary cluster. Dropping it kills the nodes and, unless `keep` is set, removes the directory.
 pub(crate) struct Scratch {
     cluster: Cluster,
     /// Present if the nodes reach each other through proxies.
     network: Option<Network>,
     folder: PathBuf,
     keep: bool,
-    /// This node may end by itself, because the cluster removes it.
+    /// The node that is allowed to exit because it is being removed from the cluster.
     leaving: Option<usize>,
 }
 
 impl Scratch {
-    /// Finds ports, creates the folder and starts all nodes. A second Ctrl-C kills them and removes the folder.
+    /// Finds ports, creates the directory and starts all nodes. A second Ctrl-C kills them and removes the directory.
     pub(crate) fn start(arguments: &ScratchArguments, stop: &Stop) -> Result<Scratch, Error> {
         Scratch::start_nodes(false, arguments, stop)
     }
 
-    /// The same, with proxies between the nodes, so that links can be broken.
+    /// Like [`Self::start`], but puts proxies between the nodes so that link faults can be injected.
     pub(crate) fn start_with_network(arguments: &ScratchArguments, stop: &Stop) -> Result<Scratch, Error> {
         Scratch::start_nodes(true, arguments, stop)
     }
@@ -54,7 +54,7 @@ impl Scratch {
             tls::speak(&certs)?;
             tls::log_in("root", read_secret(&certs.join("root.secret")).map_err(Error::Failed)?);
         }
-        // A test does not wait as long as operators should.
+        // Replace a node that lost its disk much sooner than a production cluster would.
         members.iter_mut().for_each(|member| member.flags.extend(["--replace-after", "1s"].map(str::to_owned)));
         let network = if with_network { Some(connect_through_network(&mut members)?) } else { None };
         let mut scratch = Scratch { cluster: Cluster::new(server, members), network, folder, keep, leaving: None };
@@ -71,37 +71,37 @@ impl Scratch {
         Ok(scratch)
     }
 
-    /// Number of nodes.
+    /// Returns the number of nodes.
     pub(crate) fn len(&self) -> usize {
         self.cluster.members().len()
     }
 
-    /// Client addresses of all nodes.
+    /// Returns the client addresses of all nodes.
     pub(crate) fn endpoints(&self) -> Vec<String> {
         self.cluster.endpoints()
     }
 
-    /// Name of a node.
+    /// Returns a node's id.
     pub(crate) fn id(&self, node: usize) -> String {
         self.cluster.members()[node].id()
     }
 
-    /// Client address of a node.
+    /// Returns a node's client address.
     pub(crate) fn client(&self, node: usize) -> String {
         self.cluster.members()[node].client()
     }
 
-    /// Process id of a node; 0 if it does not run.
+    /// Returns a node's process id, or 0 if it is not running.
     pub(crate) fn pid(&self, node: usize) -> u32 {
         self.cluster.pid(node).unwrap_or(0)
     }
 
-    /// The scratch folder.
+    /// Returns the scratch directory.
     pub(crate) fn folder(&self) -> &Path {
         &self.folder
     }
 
-    /// Keeps the folder for inspection.
+    /// Keeps the scratch directory for inspection.
     pub(crate) fn keep_folder(&mut self) {
         self.keep = true;
     }
@@ -118,22 +118,22 @@ impl Scratch {
         std::fs::remove_dir_all(dir).map_err(|error| Error::local(format!("remove {}", dir.display()), error))
     }
 
-    /// From now on only this node may end by itself.
+    /// Sets the only node that may exit on its own without failing the run.
     pub(crate) fn may_end(&mut self, node: Option<usize>) {
         self.leaving = node;
     }
 
-    /// Kills nodes with SIGKILL, all at once.
+    /// Kills nodes simultaneously with SIGKILL.
     pub(crate) fn kill(&mut self, nodes: &[usize]) {
         self.cluster.kill(nodes);
     }
 
-    /// Sends a signal to a node without waiting for the effect. After SIGKILL, call [`Scratch::kill`] before the node is started again.
+    /// Sends a signal to a node without waiting for its effect. After SIGKILL, call [`Self::kill`] before restarting the node.
     pub(crate) fn signal(&self, node: usize, signal: Signal) {
         self.cluster.signal(node, signal);
     }
 
-    /// Pauses nodes with SIGSTOP, until [`Scratch::resume`].
+    /// Pauses nodes with SIGSTOP, until [`Self::resume`].
     pub(crate) fn pause(&self, nodes: &[usize]) {
         nodes.iter().for_each(|node| self.cluster.signal(*node, Signal::STOP));
     }
@@ -143,12 +143,12 @@ impl Scratch {
         nodes.iter().for_each(|node| self.cluster.signal(*node, Signal::CONT));
     }
 
-    /// Changes the given directions of links and opens all others.
+    /// Replaces the current link faults with `faults`.
     pub(crate) fn set_links(&self, flows: &[(Way, Flow)]) {
         self.links().set(flows);
     }
 
-    /// Breaks the connections that use one of these directions.
+    /// Closes the connections that use one of these directions.
     pub(crate) fn break_links(&self, flows: &[(Way, Flow)]) {
         self.links().break_off(flows);
     }
@@ -157,7 +157,7 @@ impl Scratch {
         self.network.as_ref().expect("only a cluster that was started with a network has links to change")
     }
 
-    /// The current leader.
+    /// Returns the index of the current leader.
     pub(crate) fn leader(&self) -> Option<usize> {
         status::find_leader(&self.endpoints()).map(|(node, _)| node)
     }
@@ -166,7 +166,7 @@ impl Scratch {
         self.folder.join(format!("node-{}.log", node + 1))
     }
 
-    /// An error with the last output if a node has ended by itself since the last call.
+    /// Fails, quoting the end of its output, if a node has exited unexpectedly since the last call.
     pub(crate) fn check_alive(&mut self) -> Result<(), Error> {
         let expected = |death: &Death| self.leaving == Some(death.node) && death.status.success();
         match self.cluster.deaths().iter().find(|death| !expected(death)) {
@@ -183,13 +183,13 @@ impl Scratch {
         let last = lines[lines.len().saturating_sub(LAST_LINES)..].join("\n    ");
         let how = describe(death.status);
         Error::Failed(format!(
-            "node {} ended by itself with {how}; the end of its output in {}:\n    {last}",
+            "node {} exited unexpectedly with {how}; the end of its output in {}:\n    {last}",
             self.id(death.node),
             file.display()
         ))
     }
 
-    /// Waits until all nodes answer, agree on a leader, and have applied what it had then. Returns false if a stop is requested first.
+    /// Waits until all nodes respond, agree on a leader and have caught up with it. Returns false if a stop is requested first.
     pub(crate) fn wait_ready(&mut self, stop: &Stop) -> Result<bool, Error> {
         let (deadline, mut applied) = (Instant::now() + READY_MAX, None);
         while !self.is_ready(&mut applied) {
@@ -207,7 +207,7 @@ impl Scratch {
         Ok(true)
     }
 
-    /// `applied` is what the leader had applied when the nodes first agreed on one: later writes must not move the goal.
+    /// `applied` records the leader's applied index when the nodes first agreed on it, so that later writes do not move the target.
     fn is_ready(&self, applied: &mut Option<u64>) -> bool {
         let answers: Vec<_> = self.endpoints().iter().map_while(|endpoint| status::ask(endpoint).ok()).collect();
         let leader = answers.first().and_then(|status| status.leader.as_ref());
@@ -219,7 +219,8 @@ impl Scratch {
             && answers.iter().all(|status| status.applied_index >= *applied.get_or_insert(leads.applied_index))
     }
 
-    /// An error if a node has logged one that no fault explains. A node repairs damage by itself, but no fault damages files.
+    /// Fails if a node has logged an error that no injected fault explains. No fault corrupts files, so corruption fails the run even if
+    /// the node repaired it.
     pub(crate) fn check_logs(&self) -> Result<(), Error> {
         for node in 0..self.len() {
             let file = self.log_file(node);
@@ -231,7 +232,7 @@ impl Scratch {
         Ok(())
     }
 
-    /// Shuts all nodes down with SIGTERM. An error if one does not end with success.
+    /// Shuts all nodes down with SIGTERM. Fails unless every node exits successfully.
     pub(crate) fn shut_down(&mut self) -> Result<(), Error> {
         let (stubborn, failed) = self.cluster.shut_down(SHUT_DOWN_MAX);
         if let Some(death) = failed.first() {
@@ -240,7 +241,7 @@ impl Scratch {
         match stubborn.first() {
             None => Ok(()),
             Some(node) => {
-                Err(Error::Failed(format!("node {} did not end within {SHUT_DOWN_MAX:?} of SIGTERM and was killed", self.id(*node))))
+                Err(Error::Failed(format!("node {} did not exit within {SHUT_DOWN_MAX:?} of SIGTERM and was killed", self.id(*node))))
             }
         }
     }
@@ -267,23 +268,23 @@ fn connect_through_network(members: &mut [Member]) -> Result<Network, Error> {
     Ok(network)
 }
 
-/// The first error in a node's output that no fault explains. Delayed links and replaced disks explain a refused peer.
+/// Returns the first error in a node's output that no fault explains. Delayed links and replaced disks explain a refused peer.
 fn unexplained(output: &str) -> Option<&str> {
     output.lines().find(|line| line.contains(" ERROR] ") && !line.contains(" ERROR] a peer is refused: "))
 }
 
-/// Removes the scratch folder. Ignores errors: the result of the run is known, and the folder may stay.
+/// Removes the scratch directory. Ignores errors, because a leftover directory does not affect the result of the run.
 fn remove(folder: &Path) {
     let _ = std::fs::remove_dir_all(folder);
 }
 
 fn make_folder(arguments: &ScratchArguments) -> Result<PathBuf, Error> {
     if let Some(folder) = &arguments.keep {
-        let doing = || format!("create the folder {}", folder.display());
+        let doing = || format!("create the directory {}", folder.display());
         std::fs::create_dir_all(folder).map_err(|error| Error::local(doing(), error))?;
         let mut entries = std::fs::read_dir(folder).map_err(|error| Error::local(doing(), error))?;
         if entries.next().is_some() {
-            return Err(Error::Usage(format!("the folder {} of --keep is not empty: empty it, or name another one", folder.display())));
+            return Err(Error::Usage(format!("the --keep directory {} is not empty: empty it, or name another one", folder.display())));
         }
         return std::path::absolute(folder).map_err(|error| Error::local(doing(), error));
     }
@@ -292,7 +293,7 @@ fn make_folder(arguments: &ScratchArguments) -> Result<PathBuf, Error> {
         let folder = tempfile::Builder::new().prefix("apexkv-scratch-").tempdir_in(&parent)?;
         std::path::absolute(folder.keep())
     });
-    made.map_err(|error| Error::local(format!("create a scratch folder in {}", parent.display()), error))
+    made.map_err(|error| Error::local(format!("create a scratch directory in {}", parent.display()), error))
 }
 
 #[cfg(test)]
@@ -301,7 +302,7 @@ mod tests {
 
     #[test]
     fn damage_that_a_node_has_repaired_is_an_error_without_a_cause() {
-        let damage = "[2026-12-24T05:27:20.001Z ERROR] 00000001.log is damaged at offset 4096";
+        let damage = "[2026-12-24T05:27:20.001Z ERROR] 00000001.log is corrupt at offset 4096";
         let refused = "[2026-12-24T05:27:20.002Z ERROR] a peer is refused: its disk is another one";
         let repaired = "[2026-12-24T05:27:20.003Z INFO ] the log has been repaired with 3 entries from the other nodes";
         assert_eq!(unexplained(&[refused, damage, repaired].join("\n")), Some(damage));

@@ -1,14 +1,14 @@
-//! Asks nodes for their STATUS, and finds the leader. Accepts incomplete and unknown fields.
+//! Queries the STATUS of nodes and finds the leader. Tolerates missing optional fields and unknown ones.
 
 use crate::tls;
 use serde_json::Value;
 use std::thread;
 use std::time::Duration;
 
-/// Time limit of one node's answer.
+/// Timeout of one STATUS request.
 pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// The fields of STATUS that this program uses.
+/// The fields of STATUS that the chaos tool uses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Status {
     pub(crate) id: String,
@@ -23,16 +23,16 @@ pub(crate) struct Status {
     pub(crate) members: Vec<Listed>,
 }
 
-/// A member of the cluster.
+/// A cluster member as listed in STATUS.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Listed {
     pub(crate) id: String,
-    /// It belongs to one disk, and is never given again.
+    /// The member number. It is tied to one data directory and never reused.
     pub(crate) number: u32,
     pub(crate) votes: bool,
-    /// The node has heard it recently.
+    /// Whether the queried node has heard from it recently.
     pub(crate) live: bool,
-    /// `None` for the node itself, and for a member that it has never heard.
+    /// `None` for the queried node itself, and for a member that it has never heard from.
     pub(crate) client_address: Option<String>,
 }
 
@@ -48,7 +48,7 @@ fn listed(member: &Value, status: &Value) -> Option<Listed> {
 }
 
 impl Status {
-    /// Whether the node reports that it leads.
+    /// Returns whether the node reports being the leader.
     pub(crate) fn leads(&self) -> bool {
         self.role == "leader"
     }
@@ -73,20 +73,20 @@ impl Status {
     }
 }
 
-/// Asks one node. The error says why there is no answer.
+/// Queries one node. The error describes why there is no valid response.
 pub(crate) fn ask(endpoint: &str) -> Result<Status, String> {
     let builder = tls::client().endpoints([endpoint]).timeout(STATUS_TIMEOUT).connect_timeout(STATUS_TIMEOUT);
     let client = builder.build().map_err(|error| error.to_string())?;
     let text = client.status(endpoint).map_err(|error| error.to_string())?;
-    Status::parse(&text).ok_or_else(|| format!("{endpoint} answered with a STATUS that lacks id, role or term"))
+    Status::parse(&text).ok_or_else(|| format!("{endpoint} replied with a STATUS that lacks id, role or term"))
 }
 
-/// The leader, by position and status. If several nodes claim to lead, the highest term counts: the others do not know of it yet.
+/// Returns the leader's index and status. If several nodes claim leadership, the highest term wins; the others are stale.
 pub(crate) fn find_leader(endpoints: &[String]) -> Option<(usize, Status)> {
-    // Ask all nodes at once, so that several silent nodes cost the time limit only once.
+    // Query all nodes in parallel, so that several unresponsive nodes cost only one timeout.
     let answers: Vec<Option<Status>> = thread::scope(|scope| {
         let asked: Vec<_> = endpoints.iter().map(|endpoint| scope.spawn(|| ask(endpoint).ok())).collect();
-        asked.into_iter().map(|thread| thread.join().expect("a panic ends the process, so every question returns")).collect()
+        asked.into_iter().map(|thread| thread.join().expect("a panic aborts the process, so every thread returns")).collect()
     });
     newest_leader(answers.into_iter().enumerate().filter_map(|(node, status)| Some((node, status?))))
 }

@@ -1,5 +1,5 @@
-//! The default command: writes to a running cluster in a loop until its time is over or Ctrl-C. Then it reads everything back, prints the
-//! verdict and removes its keys.
+//! The default command: writes to a running cluster until `--duration` elapses or Ctrl-C. It then reads everything back, prints the verdict
+//! and deletes its keys.
 
 use super::conclude::{self, command_line};
 use crate::arguments::{AttachArguments, EndpointArguments};
@@ -15,9 +15,9 @@ use crate::tls;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// How often the progress line is updated and the end is checked.
+/// How often to update the progress line and check whether to stop.
 const TICK: Duration = Duration::from_millis(200);
-/// The longest wait for the first acknowledged write.
+/// Timeout for the first acknowledged write.
 const FIRST_WRITE_MAX: Duration = Duration::from_secs(10);
 
 /// Runs the command and returns the exit code. `seed` decides the order of the operations.
@@ -35,7 +35,7 @@ pub(crate) fn run(arguments: &AttachArguments, seed: u64) -> Result<u8, Error> {
     let reached = write(&mut load, &stop, arguments.duration, patience.min(FIRST_WRITE_MAX));
     let mut evidence = load.finish();
     if !reached {
-        let refusal = evidence.findings.last_refusal.as_deref().unwrap_or("no attempt has ended yet");
+        let refusal = evidence.findings.last_refusal.as_deref().unwrap_or("no attempt has finished yet");
         let remedy = "start a cluster (make cluster), or name its nodes with --endpoints";
         screen.line(format_args!("No write was acknowledged: {refusal}; {remedy}"));
         return Ok(EXIT_UNREACHABLE);

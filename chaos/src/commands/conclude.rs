@@ -1,4 +1,4 @@
-//! The common end of a run: reads everything back, judges, prints the timeline and the report, and writes the requested files.
+//! The final phase of a run: reads everything back, checks it, prints the timeline and the report, and writes the requested files.
 
 use crate::arguments::LoadArguments;
 use crate::cluster::quote;
@@ -14,10 +14,10 @@ use crate::timeline::{Timeline, availability_text, terminal};
 use std::fs::OpenOptions;
 use std::path::Path;
 
-/// Checks before the run that all its clients can connect, and that the files of its end can be written.
+/// Checks before a run that its clients support the connection settings and that its output files are writable.
 pub(crate) fn check(arguments: &LoadArguments, tls: bool) -> Result<(), Error> {
     if arguments.redis && tls {
-        return Err(Error::Usage("--redis: its clients neither speak TLS nor log in; leave out --redis, or TLS and the login".to_owned()));
+        return Err(Error::Usage("--redis: its clients support neither TLS nor login; omit --redis, or omit TLS and the login".to_owned()));
     }
     for path in [&arguments.history, &arguments.report].into_iter().flatten() {
         let opened = OpenOptions::new().create(true).append(true).open(path);
@@ -26,7 +26,7 @@ pub(crate) fn check(arguments: &LoadArguments, tls: bool) -> Result<(), Error> {
     Ok(())
 }
 
-/// Judges a run whose load has stopped. `strikes` are the faults that were carried out.
+/// Verifies and reports a run whose load has stopped. `injected` are the faults that were injected.
 pub(crate) fn conclude(
     screen: &Screen,
     arguments: &LoadArguments,
@@ -64,18 +64,18 @@ fn write_files(screen: &Screen, arguments: &LoadArguments, evidence: &Evidence, 
     Ok(())
 }
 
-/// The current time in UTC, for the report.
+/// Returns the current time in UTC, formatted for the report.
 pub(crate) fn now() -> String {
     humantime::format_rfc3339_seconds(std::time::SystemTime::now()).to_string().replace('T', " ").replace('Z', " UTC")
 }
 
-/// The number of clients as text.
+/// Describes the number of clients, for the report.
 pub(crate) fn clients(arguments: &LoadArguments) -> String {
     let count = |count: u16, what: &str| format!("{count} {what}{}", if count == 1 { "" } else { "s" });
     format!("{} and {}", count(arguments.writers, "writer"), count(arguments.mixed.unwrap_or(0), "mixed client"))
 }
 
-/// The command that repeats a run: the command line of this process, with the seed if it was drawn at random.
+/// Returns the command that repeats this run: the process's command line, plus `--seed` if the seed was random.
 pub(crate) fn command_line(seed: Option<u64>) -> String {
     repeat(std::env::args().collect(), seed)
 }

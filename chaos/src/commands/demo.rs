@@ -1,5 +1,5 @@
-//! The command `demo`, which needs no input: a scratch cluster, a few commands, a load, three killed leaders and the verdict, 80 columns
-//! wide.
+//! The `demo` command: starts a scratch cluster, runs a few commands, kills three leaders under load and prints the verdict. It needs no
+//! input, and its output fits 80 columns.
 
 use crate::arguments::{LoadArguments, ScratchArguments};
 use crate::cluster::scratch::Scratch;
@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 const KILLS: usize = 3;
 /// Time between two kills.
 const QUIET: Duration = Duration::from_millis(1_500);
-/// The longest wait for the next acknowledged write after a kill.
+/// Timeout for the next acknowledged write after a kill.
 const FAILOVER_MAX: Duration = Duration::from_secs(15);
 const TICK: Duration = Duration::from_millis(5);
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -42,7 +42,7 @@ fn show(scratch: &mut Scratch, stop: &Stop, screen: &Arc<Screen>, started: Insta
         return Ok(EXIT_INTERRUPTED);
     }
     let leader = scratch.leader().map_or_else(|| "a node".to_owned(), |node| short_endpoint(&scratch.client(node)).to_owned());
-    screen.line(format_args!("{} nodes are up after {}; {leader} leads", scratch.len(), short_time(started.elapsed())));
+    screen.line(format_args!("{} nodes are up after {}; {leader} is the leader", scratch.len(), short_time(started.elapsed())));
     show_commands(scratch, screen)?;
     let settings = settings(scratch.endpoints());
     screen.line(format_args!("{} writers loop over {} keys while leaders are killed:", settings.writers, settings.keys));
@@ -104,7 +104,7 @@ fn show_commands(scratch: &Scratch, screen: &Screen) -> Result<(), Error> {
     Ok(())
 }
 
-/// Kills the leader, prints after what time writes continue, and restarts the node.
+/// Kills the leader, prints how long it took for writes to resume, and restarts the node.
 fn kill_one_leader(kill: usize, scratch: &mut Scratch, load: &Load, screen: &Screen, stop: &Stop) -> Result<(), Error> {
     let Some(victim) = scratch.leader() else {
         return Err(Error::Failed("there is no leader, although no node was killed".to_owned()));

@@ -1,5 +1,5 @@
-//! The command `kill-leader`: finds the leader and kills its process with SIGKILL. A process id is valid on the node's own machine only. If
-//! the node runs in a container, the same id may belong to another process here, so the process is checked before it is killed.
+//! The `kill-leader` command: finds the leader and kills its process with SIGKILL. If the node runs in a container or on another host, its
+//! pid may belong to an unrelated local process, so the process is verified first.
 
 use crate::arguments::EndpointArguments;
 use crate::cluster::status::{self, Listed, STATUS_TIMEOUT, Status};
@@ -10,7 +10,7 @@ use std::io::Write;
 use std::net::{TcpListener, ToSocketAddrs};
 use std::time::{Duration, Instant};
 
-/// Time for an election to end.
+/// How long to look for a leader, so that an election in progress can finish.
 const SEARCH_MAX: Duration = Duration::from_secs(3);
 const POLL: Duration = Duration::from_millis(50);
 
@@ -28,9 +28,9 @@ pub(crate) fn run(arguments: &EndpointArguments) -> Result<u8, Error> {
     Ok(EXIT_OK)
 }
 
-/// The warning if too few voters are left without the leader, whose last status this is.
+/// Returns a warning if killing the leader left no majority of voters. `leader` is its last status.
 fn lost_majority(leader: &Status, endpoints: &[String]) -> Option<String> {
-    // A new leader counts a node that has just died as live for an election timeout.
+    // A new leader reports a node that just died as live for one election timeout, so query the node directly too.
     let is_gone = |address: &String| endpoints.contains(address) && status::ask(address).is_err();
     let is_down = |voter: &&Listed| voter.id == leader.id || !voter.live || voter.client_address.as_ref().is_some_and(is_gone);
     let voters = || leader.members.iter().filter(|member| member.votes);
@@ -38,8 +38,8 @@ fn lost_majority(leader: &Status, endpoints: &[String]) -> Option<String> {
     let (all, needed) = (voters().count(), voters().count() / 2 + 1);
     (all > 0 && all - down.len() < needed).then(|| {
         format!(
-            "this took the majority: {} of {all} voters left, {needed} needed. Nothing is lost, but the cluster has no leader until you \
-             start {} again; the terminal of `make cluster` shows the command",
+            "the cluster has lost its majority: {} of {all} voters left, {needed} needed. No data is lost, but there is no leader until \
+             you start {} again; the terminal of `make cluster` shows the command",
             all - down.len(),
             down.join(" or ")
         )
@@ -58,9 +58,9 @@ fn search(endpoints: &[String]) -> Result<(usize, Status), Error> {
             let all = endpoints.join(", ");
             let is_refused = |reason: &String| reason.contains("Connection refused");
             let text = match reasons.len() {
-                0 => format!("none of {all} leads: there is no leader"),
+                0 => format!("there is no leader among {all}"),
                 count if count == endpoints.len() && reasons.iter().all(is_refused) => format!("no cluster runs on {all}"),
-                _ => format!("none of {all} leads: {}", reasons.join("; ")),
+                _ => format!("no leader found among {all}: {}", reasons.join("; ")),
             };
             let remedy = "start a cluster (make cluster), or name its nodes with --endpoints";
             return Err(Error::Unreachable(format!("{text}; {remedy}")));
@@ -69,7 +69,7 @@ fn search(endpoints: &[String]) -> Result<(usize, Status), Error> {
     }
 }
 
-/// The leader's process id, if that process runs on this machine and is an ApexKV server.
+/// Returns the leader's pid after verifying that the process is local and is an ApexKV server.
 fn checked_pid(endpoint: &str, status: &Status) -> Result<Pid, Error> {
     if !is_local(endpoint) {
         return Err(Error::Usage(format!("the leader {endpoint} is on another machine: kill it there")));
@@ -90,7 +90,7 @@ fn checked_pid(endpoint: &str, status: &Status) -> Result<Pid, Error> {
     }
 }
 
-/// Whether every address of the endpoint belongs to this machine: only those can be bound.
+/// Returns whether every address of the endpoint is local. Only local addresses can be bound.
 fn is_local(endpoint: &str) -> bool {
     let addresses: Vec<_> = endpoint.to_socket_addrs().map(Iterator::collect).unwrap_or_default();
     !addresses.is_empty() && addresses.iter().all(|address| address.ip().is_loopback() || TcpListener::bind((address.ip(), 0)).is_ok())

@@ -1,5 +1,5 @@
-//! The command `cluster`: nodes on fixed ports in one terminal, with prefixed output, until Ctrl-C. It reports dead nodes and never
-//! restarts them: a killed node stays dead until the user starts it again.
+//! The `cluster` command: runs nodes on fixed ports in one terminal, with prefixed output, until Ctrl-C. It reports nodes that exit but
+//! never restarts them; the user does that.
 
 use crate::arguments::ClusterArguments;
 use crate::cluster::status::{self, Status};
@@ -16,7 +16,7 @@ use std::time::Duration;
 
 /// How often the nodes are checked.
 const TICK: Duration = Duration::from_millis(100);
-/// Time for an orderly end, before the remaining nodes are killed.
+/// Timeout for a graceful shutdown, after which the remaining nodes are killed.
 const SHUT_DOWN_MAX: Duration = Duration::from_secs(4);
 const NODE_COLOURS: [Colour; 5] = [Colour::Cyan, Colour::Yellow, Colour::Magenta, Colour::Blue, Colour::Green];
 
@@ -24,7 +24,7 @@ const NODE_COLOURS: [Colour; 5] = [Colour::Cyan, Colour::Yellow, Colour::Magenta
 pub(crate) fn run(arguments: &ClusterArguments) -> Result<u8, Error> {
     let server = server_binary(arguments.server.as_deref())?;
     let ports: Vec<u16> = (0..arguments.nodes).map(|node| arguments.base_port + node).collect();
-    // What this prints must also work in a terminal with another current folder.
+    // The printed commands must also work from another working directory.
     let data_dir = std::path::absolute(&arguments.data_dir);
     let data_dir = data_dir.map_err(|error| Error::local(format!("find {}", arguments.data_dir.display()), error))?;
     let members = members("localhost", &ports, &data_dir);
@@ -46,9 +46,9 @@ pub(crate) fn run(arguments: &ClusterArguments) -> Result<u8, Error> {
 /// The observed state of a node.
 #[derive(Clone, Debug, Default)]
 struct Watched {
-    /// It has answered.
+    /// The node has responded to STATUS.
     up: bool,
-    /// Its first process has ended by itself.
+    /// The process that the launcher started has exited.
     died: bool,
 }
 
@@ -56,7 +56,7 @@ struct Launcher {
     cluster: Cluster,
     screen: Arc<Screen>,
     watched: Vec<Watched>,
-    /// Position and term of the newest leader.
+    /// Index and term of the most recent leader.
     leader: Option<(usize, u64)>,
     greeted: bool,
 }
@@ -110,7 +110,7 @@ impl Launcher {
         EXIT_OK
     }
 
-    /// Whether any node answers, such as one that was started again in another terminal.
+    /// Returns whether any node responds, such as one that was restarted in another terminal.
     fn any_answers(&self) -> bool {
         self.cluster.endpoints().iter().any(|endpoint| status::ask(endpoint).is_ok())
     }
@@ -118,7 +118,7 @@ impl Launcher {
     fn report_death(&mut self, death: &Death) {
         self.watched[death.node] = Watched { up: false, died: true };
         let how = describe(death.status);
-        let text = format!("{} ended by itself: {how}; the others continue", self.id(death.node));
+        let text = format!("{} exited: {how}; the others continue", self.id(death.node));
         self.say(self.screen.paint(Colour::Red, text));
         let left = self.watched.iter().filter(|watched| !watched.died || watched.up).count();
         if 2 * left <= self.watched.len() {
@@ -127,7 +127,7 @@ impl Launcher {
         let member = &self.cluster.members()[death.node];
         if death.status.success() {
             let data = quote(&member.data_dir.to_string_lossy());
-            self.say(format_args!("if it says above that it was removed, begin with: rm -r {data}"));
+            self.say(format_args!("if its output above says that it was removed, first run: rm -r {data}"));
         }
         self.say(format_args!("start it again in another terminal with: {}", member.command_line(self.cluster.server())));
     }
@@ -142,7 +142,7 @@ impl Launcher {
         if status.leads() && self.leader.is_none_or(|(_, term)| term < status.term) {
             self.leader = Some((node, status.term));
             let pid = status.pid.map_or_else(String::new, |pid| format!(" (pid {pid})"));
-            let text = format!("{}{pid} leads in term {}; the others follow", self.id(node), status.term);
+            let text = format!("{}{pid} is the leader in term {}", self.id(node), status.term);
             self.say(self.screen.paint(Colour::Green, text));
         }
     }
@@ -170,10 +170,10 @@ impl Launcher {
         }
         let (stubborn, failed) = self.cluster.shut_down(SHUT_DOWN_MAX);
         for death in failed {
-            self.say(format_args!("{} did not end with success: {}", self.id(death.node), describe(death.status)));
+            self.say(format_args!("{} exited with an error: {}", self.id(death.node), describe(death.status)));
         }
         for node in stubborn {
-            self.say(format_args!("{} did not end within {SHUT_DOWN_MAX:?} and was killed", self.id(node)));
+            self.say(format_args!("{} did not exit within {SHUT_DOWN_MAX:?} and was killed", self.id(node)));
         }
         let mut others = "";
         for member in self.cluster.members() {
@@ -183,11 +183,11 @@ impl Launcher {
                 self.say(format_args!("{}{pid} was started in another terminal, and still runs: press Ctrl-C there", member.id()));
             }
         }
-        self.say(format_args!("all{others} nodes have ended; their data is kept in {}", data_dir.display()));
+        self.say(format_args!("all{others} nodes have stopped; their data is kept in {}", data_dir.display()));
     }
 }
 
-/// Copies a node's output to the screen, line by line, until it ends.
+/// Copies a node's output to the screen, line by line, until EOF.
 fn copy_lines(output: PipeReader, prefix: &str, screen: &Screen) {
     let mut lines = BufReader::new(output);
     let mut line = Vec::new();

@@ -1,5 +1,5 @@
-//! The command `run`: a scratch cluster under load, broken by a seeded schedule of faults, then repaired, read back and judged. With
-//! `--endpoints` it loads and judges a running cluster, without faults.
+//! The `run` command: injects a seeded schedule of faults into a scratch cluster under load, then heals the cluster, reads the keys back
+//! and checks them. With `--endpoints` it loads and checks a running cluster instead, without faults.
 
 use super::attach;
 use super::conclude::{self, command_line};
@@ -85,7 +85,7 @@ fn break_and_judge(plan: &Plan<'_>, scratch: &mut Scratch, stop: &Stop, screen: 
     let mut evidence = load.finish();
     evidence.faults = Some(strikes.len());
     let heading = plan.heading(strikes.len());
-    // If a node died by itself, that is the result of the run. Reading back still shows how much was lost.
+    // A node that exited unexpectedly fails the run. Reading back still shows how much was lost.
     let settled = struck.and_then(|()| scratch.wait_ready(stop).map(drop));
     let verdict = conclude::conclude(screen, &plan.load, &settings, &mut evidence, strikes, &heading)?;
     settled.and_then(|()| scratch.shut_down()).and_then(|()| scratch.check_logs())?;

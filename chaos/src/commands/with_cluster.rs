@@ -1,4 +1,4 @@
-//! The command `with-cluster`: runs another program against a scratch cluster, for benchmarks and tests.
+//! The `with-cluster` command: runs a child command against a scratch cluster, for benchmarks and tests.
 
 use crate::arguments::WithClusterArguments;
 use crate::cluster::scratch::Scratch;
@@ -11,7 +11,7 @@ use std::time::Duration;
 
 const POLL: Duration = Duration::from_millis(20);
 
-/// Runs the command and returns the exit code of the program.
+/// Runs the command and returns the child's exit code.
 pub(crate) fn run(arguments: &WithClusterArguments) -> Result<u8, Error> {
     let stop = Stop::install()?;
     let mut scratch = Scratch::start(&arguments.scratch, &stop)?;
@@ -20,13 +20,13 @@ pub(crate) fn run(arguments: &WithClusterArguments) -> Result<u8, Error> {
     }
     let status = run_command(arguments, &mut scratch).inspect_err(|_| scratch.keep_folder())?;
     scratch.shut_down().inspect_err(|_| scratch.keep_folder())?;
-    // The number that a shell would report.
+    // Report death by signal as 128 + signal, like a shell.
     Ok(status.code().or(status.signal().map(|signal| 128 + signal)).and_then(|code| u8::try_from(code).ok()).unwrap_or(1))
 }
 
 fn run_command(arguments: &WithClusterArguments, scratch: &mut Scratch) -> Result<ExitStatus, Error> {
     let [program, rest @ ..] = arguments.command.as_slice() else {
-        return Err(Error::Usage("there is no program to run; name one after --".to_owned()));
+        return Err(Error::Usage("there is no command to run; name one after --".to_owned()));
     };
     let doing = format!("run {}", Path::new(program).display());
     let endpoints = scratch.endpoints().join(",");
@@ -38,7 +38,7 @@ fn run_command(arguments: &WithClusterArguments, scratch: &mut Scratch) -> Resul
     wait(&mut child, scratch).map_err(|error| error.unwrap_or_else(|source| Error::local(doing, source)))
 }
 
-/// Waits for the program. The terminal sends Ctrl-C to it directly. If a node dies, the program is killed.
+/// Waits for the child, which receives Ctrl-C directly from the terminal. Kills the child if a node dies.
 fn wait(child: &mut Child, scratch: &mut Scratch) -> Result<ExitStatus, Result<Error, std::io::Error>> {
     loop {
         if let Some(status) = child.try_wait().map_err(Err)? {

@@ -1,10 +1,10 @@
-//! Translates a fault into the links that it holds up, slows down or breaks. A link has two directions, and most faults change both. Pure.
+//! Translates a fault into the link directions that it holds back, delays or breaks. Most faults affect both directions. No I/O.
 
 use super::schedule::Action;
 use crate::cluster::network::{Flow, Way};
 
-/// The directions that `action` changes in a cluster of `nodes`; all others stay open. `victim` is `None` for all nodes. Empty for actions
-/// on processes.
+/// Returns the directions that `action` affects in a cluster of `nodes` nodes. A `victim` of `None` means all nodes. The result is empty
+/// for faults that target processes.
 pub(crate) fn ways(action: Action, victim: Option<usize>, nodes: usize) -> Vec<(Way, Flow)> {
     let all = (0..nodes).flat_map(|from| (0..nodes).filter(move |to| *to != from).map(move |to| (from, to)));
     let touches = |(from, to): Way| victim.is_none_or(|victim| from == victim || to == victim);
@@ -22,17 +22,17 @@ pub(crate) fn ways(action: Action, victim: Option<usize>, nodes: usize) -> Vec<(
     all.filter_map(|way| flow(way).map(|flow| (way, flow))).collect()
 }
 
-/// The bridge is the node after `victim`, so that a leader as victim stands at one end and not in the middle.
+/// Returns the bridge node. It is the node after `victim`, so that a targeted leader is in one of the groups and is not the bridge.
 pub(crate) fn bridge(victim: usize, nodes: usize) -> usize {
     (victim + 1) % nodes
 }
 
-/// Whether `way` connects nodes of different groups. A node without a group reaches every node.
+/// Returns whether the direction connects nodes of different groups. A node without a group reaches every node.
 fn is_cut(groups: impl Fn(usize) -> Option<usize>, (from, to): Way) -> bool {
     matches!((groups(from), groups(to)), (Some(from), Some(to)) if from != to)
 }
 
-/// The victim and the nodes after it are one group, the rest another. Without a victim each node is a group of its own.
+/// Assigns the `size` nodes starting at the victim to one group and the rest to another. Without a victim, each node is its own group.
 fn group(victim: Option<usize>, size: usize, nodes: usize) -> impl Fn(usize) -> Option<usize> {
     move |node| Some(victim.map_or(node, |victim| usize::from((node + nodes - victim) % nodes < size)))
 }

@@ -1,5 +1,5 @@
-//! Changes the members of a cluster under load, one at a time: a node loses its disk and is replaced by an empty one, or it is removed and
-//! added again. That takes as long as the cluster needs, also while other faults hit the rest.
+//! Membership changes under load, one at a time. Either a node loses its disk and is replaced by an empty one, or it is removed and added
+//! again. A change takes as long as the cluster needs, and other faults continue meanwhile.
 
 use crate::cluster::scratch::Scratch;
 use crate::cluster::status;
@@ -8,31 +8,32 @@ use crate::tls;
 use apexkv_client::MemberOrder;
 use std::time::Duration;
 
-/// An order is repeated anyway, so it need not wait for a leader.
+/// Timeout of a membership request. It can be short because the request is retried.
 const ORDER_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// One change.
+/// A membership change in progress.
 pub(crate) struct Change {
-    /// The node, by position.
+    /// The node's index.
     pub(crate) node: usize,
     id: String,
-    /// Its number before the change; a new disk gets another one.
+    /// Its member number before the change. With a new disk it gets a new number.
     number: u32,
     stage: Stage,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
-    /// The cluster removes the node, whose process then ends by itself.
+    /// The cluster is removing the node, whose process then exits on its own.
     Leaves,
     /// The process was killed, and its disk is lost.
     Down,
-    /// It runs with an empty disk. Unless it takes its old place, it waits to be added.
+    /// The node is running with an empty disk. If `added` is set it was removed and must be added again; otherwise it replaces its old
+    /// self.
     Returns { added: bool },
 }
 
 impl Change {
-    /// Begins a change of a running node; `None` if no leader tells the node's number now.
+    /// Starts a change of a running node. Returns `None` if no leader currently lists the node as a voter.
     pub(crate) fn begin(scratch: &mut Scratch, node: usize, leaves: bool) -> Result<Option<Change>, Error> {
         let id = scratch.id(node);
         let members = status::find_leader(&scratch.endpoints()).map(|(_, status)| status.members).unwrap_or_default();
@@ -47,7 +48,7 @@ impl Change {
         Ok(Some(Change { node, id, number: member.number, stage }))
     }
 
-    /// The new machine starts, unless the old one still has to leave.
+    /// Restarts a node that lost its disk. Does nothing while the node is still being removed.
     pub(crate) fn start_again(&mut self, scratch: &mut Scratch) -> Result<(), Error> {
         if self.stage == Stage::Down {
             scratch.restart(self.node)?;
@@ -56,7 +57,7 @@ impl Change {
         Ok(())
     }
 
-    /// Does what is due. Returns whether the change is complete: the node votes with its new disk.
+    /// Advances the change. Returns true when it is complete: the node is a voter again, with its new disk.
     pub(crate) fn go_on(&mut self, scratch: &mut Scratch) -> Result<bool, Error> {
         match self.stage {
             Stage::Leaves => {
@@ -82,7 +83,7 @@ impl Change {
     }
 }
 
-/// Gives an order. Ignores the answer: the order is repeated until STATUS shows its effect.
+/// Sends a membership request and ignores the response: the request is retried until STATUS shows its effect.
 fn give(scratch: &Scratch, order: &MemberOrder) {
     let client = tls::client().endpoints(scratch.endpoints()).timeout(ORDER_TIMEOUT).build();
     let _ = client.and_then(|mut client| client.member(order));

@@ -1,12 +1,12 @@
-//! Faults on purpose. Data flows from top to bottom:
+//! Fault injection. Data flows from top to bottom:
 //!
 //! | file | what it does |
 //! |---|---|
-//! | [`schedule`] | derives from the seed which fault hits which node at which time; pure |
-//! | [`links`] | translates a fault into the links between nodes that it changes; pure |
+//! | [`schedule`] | derives from the seed which fault hits which node and when; no I/O |
+//! | [`links`] | translates a fault into the links that it affects; no I/O |
 //! | [`members`] | replaces, removes and adds a node |
-//! | [`nemesis`] | carries the schedule out on a scratch cluster under load |
-//! | [`strike`] | a fault as it was carried out, for the timeline; pure |
+//! | [`nemesis`] | executes the schedule on a scratch cluster under load |
+//! | [`injected`] | the record of an injected fault, for the timeline; no I/O |
 
 pub(crate) mod links;
 pub(crate) mod members;

@@ -1,4 +1,4 @@
-//! Carries out a schedule of faults on a scratch cluster under load, and records each fault.
+//! The nemesis, in Jepsen's sense: executes a fault schedule on a scratch cluster under load, and records each fault.
 
 use super::links;
 use super::members::Change;
@@ -14,13 +14,13 @@ use std::time::{Duration, Instant};
 /// How often the nodes are checked and the progress line is updated.
 const TICK: Duration = Duration::from_millis(100);
 
-/// Time for a node to become a member again, once nothing else is broken.
+/// Timeout for a node to become a member again once all other faults have ended.
 const CHANGE_MAX: Duration = Duration::from_secs(60);
 
-/// The name of all nodes together in messages.
+/// How messages refer to the whole cluster.
 const ALL: &str = "all nodes";
 
-/// Carries out one schedule.
+/// Executes one schedule.
 pub(crate) struct Nemesis<'a> {
     scratch: &'a mut Scratch,
     load: &'a mut Load,
@@ -28,13 +28,13 @@ pub(crate) struct Nemesis<'a> {
     screen: &'a Screen,
     started: Instant,
     strikes: Vec<Strike>,
-    /// Faults that are not over, each with its position in the schedule and in `strikes`.
+    /// The active faults, each as its index in the schedule and its index in `injected`.
     active: Vec<(usize, usize)>,
-    /// The change of the members under way, and its place in `strikes`.
+    /// The membership change in progress, and its index in `injected`.
     change: Option<(Change, usize)>,
 }
 
-/// The begin or end of the fault with this number. At the same time an end sorts before a begin.
+/// The start or end of the fault with this index in the schedule. At equal times, an end sorts before a start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Moment {
     Heal(usize),
@@ -42,14 +42,14 @@ enum Moment {
 }
 
 impl Nemesis<'_> {
-    /// For a cluster and a load that are running.
+    /// Creates a nemesis for a running cluster and load.
     pub(crate) fn new<'a>(scratch: &'a mut Scratch, load: &'a mut Load, stop: &'a Stop, screen: &'a Screen) -> Nemesis<'a> {
         let started = load.session().started;
         Nemesis { scratch, load, stop, screen, started, strikes: Vec::new(), active: Vec::new(), change: None }
     }
 
-    /// Carries out all faults and waits for the end of the run. Returns the faults that were carried out, also after an error. Every fault
-    /// is ended before it returns. The error is a node that died without a fault.
+    /// Executes the schedule and waits for the end of the run, then heals any active fault. Returns the faults that were injected, even on
+    /// failure. Fails if a node exits unexpectedly or a membership change times out.
     pub(crate) fn carry_out(mut self, faults: &[Fault], duration: Duration) -> (Vec<Strike>, Result<(), Error>) {
         let mut outcome = self.follow(faults, duration);
         while let Some((fault, _)) = self.active.first().copied() {
@@ -76,7 +76,7 @@ impl Nemesis<'_> {
         self.wait_until(self.started + duration).map(drop)
     }
 
-    /// Waits until `instant`. Returns whether the user has requested a stop. Fails if a node dies without a fault.
+    /// Waits until `instant`. Returns whether the user has requested a stop. Fails if a node exits unexpectedly.
     fn wait_until(&mut self, instant: Instant) -> Result<bool, Error> {
         loop {
             self.scratch.check_alive()?;
@@ -94,7 +94,7 @@ impl Nemesis<'_> {
         let nodes = self.scratch.len();
         let leader = self.scratch.leader();
         let aimed_at = match fault.victim {
-            // During an election no node leads; any node will do.
+            // During an election there is no leader; any node will do.
             Victim::Leader => Some(leader.unwrap_or(0)),
             Victim::Node(node) => Some(node),
             Victim::All => None,
@@ -106,7 +106,8 @@ impl Nemesis<'_> {
             (Some(node), _) => vec![node],
         };
         if !fault.action.kind().strikes_links() {
-            // A node whose disk is being replaced is down already, and one that is down cannot be removed.
+            // Skip nodes that are down, paused or in a membership change: a node whose disk is being replaced is already down, and one that
+            // is down cannot be removed.
             let changing = self.change.as_ref().map(|(change, _)| change.node);
             let paused = |node: &usize| {
                 self.active.iter().any(|(_, at)| self.strikes[*at].kind == Kind::Pause && self.strikes[*at].victims.contains(node))
@@ -142,7 +143,7 @@ impl Nemesis<'_> {
         Ok(())
     }
 
-    /// Ends the fault with this number if it has begun.
+    /// Heals the fault with this index, if it was injected.
     fn heal(&mut self, fault: &Fault, number: usize) -> Result<(), Error> {
         let Some(place) = self.active.iter().position(|(active, _)| *active == number) else { return Ok(()) };
         let (_, strike) = self.active.remove(place);
@@ -152,7 +153,7 @@ impl Nemesis<'_> {
             Action::Pause => "resume",
             Action::Members { leaves: true } => return Ok(()),
             Action::Members { leaves: false } => "start with an empty disk",
-            _ => "repair the links of",
+            _ => "heal the links of",
         };
         let to = self.started.elapsed();
         self.screen.line(format_args!("{:>5.1} s  {done} {}", to.as_secs_f64(), self.names(&victims, None)));
@@ -167,7 +168,7 @@ impl Nemesis<'_> {
                 Some((change, _)) => change.start_again(self.scratch),
                 None => Ok(()),
             },
-            // There is at most one fault of links at a time, so all links can be opened.
+            // At most one link fault is active at a time, so all links can be healed.
             _ => {
                 self.scratch.set_links(&[]);
                 Ok(())
@@ -187,7 +188,7 @@ impl Nemesis<'_> {
         Ok(())
     }
 
-    /// Waits for the end of a change that the run has begun.
+    /// Waits for the membership change in progress to complete.
     fn complete_change(&mut self) -> Result<(), Error> {
         let deadline = Instant::now() + CHANGE_MAX;
         while let Some((change, _)) = &self.change {
@@ -202,7 +203,7 @@ impl Nemesis<'_> {
         Ok(())
     }
 
-    /// Names of nodes for messages; the leader is marked.
+    /// Formats the names of nodes for messages, marking the leader.
     fn names(&self, nodes: &[usize], leader: Option<usize>) -> String {
         if nodes.len() == self.scratch.len() && nodes.len() > 1 {
             return ALL.to_owned();
@@ -215,7 +216,7 @@ impl Nemesis<'_> {
     }
 }
 
-/// The line that describes a fault.
+/// Describes a fault in one line.
 fn describe(action: Action, names: &str) -> String {
     match action {
         Action::Kill => format!("kill -9 {names}"),

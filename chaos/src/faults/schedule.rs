@@ -1,9 +1,9 @@
-//! The schedule: which fault hits which node, and when. Pure, and a function of the seed alone: the same seed, duration, number of nodes
-//! and kinds of faults give the same schedule on every machine.
+//! The fault schedule: which fault hits which node, and when. It is deterministic: the same seed, duration, number of nodes and kinds of
+//! fault give the same schedule on every machine.
 //!
-//! There are up to three sequences of faults: of processes, of links, and of members. Faults of one sequence never overlap. The sequences
-//! are independent, so a node may be killed while another is cut off. In the gaps of all nothing is broken: the run tests that no write is
-//! lost and that the cluster recovers, not how many failures stop it.
+//! There are up to three sequences: process faults, link faults and membership changes. Faults within a sequence never overlap. The
+//! sequences are independent, so a node may be killed while another is partitioned. Gaps between faults let the cluster recover: a run
+//! tests that no write is lost and that the cluster recovers, not how many failures it takes to stop it.
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -17,13 +17,13 @@ const LEAD_IN: Duration = Duration::from_millis(1_500);
 const LENGTH_MS: std::ops::Range<u64> = 300..2_000;
 /// Milliseconds from the end of a fault to the next of its sequence: time to catch up.
 const GAP_MS: std::ops::Range<u64> = 1_000..2_500;
-/// Milliseconds by which a slow link delays each piece: up to more than an election timeout.
+/// Delay per chunk on a slow link, in milliseconds. The maximum exceeds an election timeout.
 const DELAY_MS: std::ops::Range<u64> = 5..250;
 /// Age in milliseconds at which a connection breaks.
 const LIFE_MS: std::ops::Range<u64> = 20..300;
-/// The stream of random numbers for links; processes use stream 0.
+/// The RNG stream for link faults; process faults use stream 0.
 const LINKS_STREAM: u64 = 1;
-/// The stream for changes of the members.
+/// The RNG stream for membership changes.
 const MEMBERS_STREAM: u64 = 2;
 
 /// A kind of fault.
@@ -48,10 +48,10 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    /// All kinds but `members`: these leave the cluster as it was.
+    /// Every kind except `Members`. These leave the membership unchanged.
     pub(crate) const ALL: [Kind; 7] = [Kind::Kill, Kind::Pause, Kind::Partition, Kind::OneWay, Kind::Bridge, Kind::Slow, Kind::Break];
 
-    /// The name on the command line.
+    /// Returns the name used in `--faults`.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Kind::Kill => "kill",
@@ -65,12 +65,12 @@ impl Kind {
         }
     }
 
-    /// Whether it hits links between nodes and not processes.
+    /// Returns whether this kind targets links rather than processes.
     pub(crate) fn strikes_links(self) -> bool {
         !matches!(self, Kind::Kill | Kind::Pause | Kind::Members)
     }
 
-    /// The smallest cluster in which it is possible.
+    /// Returns the minimum cluster size for this kind.
     pub(crate) fn nodes_min(self) -> usize {
         match self {
             Kind::Kill | Kind::Pause => 1,
@@ -93,23 +93,23 @@ pub(crate) enum Action {
     Kill,
     /// See [`Kind::Pause`].
     Pause,
-    /// The victim and the nodes after it, `size` in all, are cut off from the others. Either their connections break, so that all nodes
-    /// notice at once (`abrupt`), or no data passes.
+    /// The `size` nodes starting at the victim are partitioned from the others. If `abrupt`, their connections are closed, so all nodes
+    /// notice immediately; otherwise data silently stops flowing.
     Partition { size: usize, abrupt: bool },
     /// The victim receives nothing (`deaf`), or the others receive nothing from it.
     OneWay { deaf: bool },
     /// The node after the victim is the bridge; the victim belongs to the first group.
     Bridge,
-    /// The victim's links delay each piece.
+    /// The victim's links delay each chunk.
     Slow { delay: Duration },
     /// The victim's connections break at this age.
     Break { life: Duration },
-    /// The victim is removed, and added again with an empty disk (`leaves`), or it loses its disk.
+    /// If `leaves`, the victim is removed and then added again with an empty disk. Otherwise it loses its disk.
     Members { leaves: bool },
 }
 
 impl Action {
-    /// Its kind.
+    /// Returns the action's kind.
     pub(crate) fn kind(self) -> Kind {
         match self {
             Action::Kill => Kind::Kill,
@@ -129,7 +129,7 @@ impl Action {
 pub(crate) enum Victim {
     /// The current leader.
     Leader,
-    /// The node at this position.
+    /// The node with this index.
     Node(usize),
     /// All nodes at once.
     All,
@@ -138,7 +138,7 @@ pub(crate) enum Victim {
 /// One fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Fault {
-    /// When it begins, from the start of the run.
+    /// When it starts, relative to the start of the run.
     pub(crate) at: Duration,
     /// How long it lasts.
     pub(crate) length: Duration,
@@ -149,14 +149,14 @@ pub(crate) struct Fault {
 }
 
 impl Fault {
-    /// When it ends.
+    /// Returns when it ends, relative to the start of the run.
     pub(crate) fn end(&self) -> Duration {
         self.at + self.length
     }
 }
 
-/// The faults of a run of `duration` on `nodes` nodes, ordered by begin; all end before the run does. `kinds` must not be empty, and the
-/// cluster must be large enough for each of them.
+/// Returns the faults for a run, ordered by start time. All of them end within `duration`. Panics if `kinds` is empty or the cluster is too
+/// small for one of them.
 pub(crate) fn schedule(seed: u64, nodes: usize, duration: Duration, kinds: &[Kind]) -> Vec<Fault> {
     let possible = kinds.iter().all(|kind| kind.nodes_min() <= nodes);
     assert!(possible && !kinds.is_empty(), "a schedule of {kinds:?} for {nodes} nodes");
@@ -172,7 +172,7 @@ pub(crate) fn schedule(seed: u64, nodes: usize, duration: Duration, kinds: &[Kin
     faults
 }
 
-/// One sequence of faults.
+/// Generates one sequence of non-overlapping faults.
 fn sequence(mut chance: ChaCha8Rng, nodes: usize, duration: Duration, kinds: &[Kind]) -> Vec<Fault> {
     let mut faults = Vec::new();
     let mut at = LEAD_IN;
@@ -290,7 +290,7 @@ mod tests {
         assert_eq!(schedule(1, 3, Duration::from_secs(1), &Kind::ALL), []);
     }
 
-    /// Seeds noted in bug reports repeat their schedule only as long as this holds.
+    /// If this test has to change, seeds in old bug reports no longer reproduce their schedules.
     #[test]
     fn a_known_seed_gives_a_known_schedule() {
         let first = schedule(42, 3, MINUTE, &[Kind::Kill, Kind::Pause])[0];

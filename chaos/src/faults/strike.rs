@@ -1,9 +1,9 @@
-//! A fault as it was carried out, for the timeline. Pure.
+//! The record of an injected fault, for the timeline. No I/O.
 
 use super::schedule::Kind;
 use std::time::Duration;
 
-/// A period, counted from the start of the run.
+/// A time interval, relative to the start of the run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Span {
     pub(crate) from: Duration,
@@ -11,23 +11,23 @@ pub(crate) struct Span {
 }
 
 impl Span {
-    /// How long it lasts.
+    /// Returns its duration.
     pub(crate) fn length(&self) -> Duration {
         self.to.saturating_sub(self.from)
     }
 
-    /// Whether the two have a moment in common.
+    /// Returns whether the two intervals overlap.
     pub(crate) fn overlaps(&self, other: &Span) -> bool {
         self.from < other.to && other.from < self.to
     }
 }
 
-/// A fault that was carried out.
+/// A fault that was injected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Strike {
     pub(crate) span: Span,
     pub(crate) kind: Kind,
-    /// The nodes that it hit, by position.
+    /// The indexes of the affected nodes.
     pub(crate) victims: Vec<usize>,
     /// The description that was printed.
     pub(crate) what: String,

@@ -1,4 +1,4 @@
-//! The types of recorded histories: calls with their times and answers. Judges nothing.
+//! The types of a recorded history: calls with their times and responses.
 
 use std::fmt;
 
@@ -23,7 +23,7 @@ pub enum Call {
     },
 }
 
-/// The answer to a call.
+/// The response to a call.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Answer {
     /// The put or compare-and-set took effect and created this version.
@@ -33,7 +33,7 @@ pub enum Answer {
     },
     /// The get found a value.
     Found {
-        /// Its version, if the answer contains it.
+        /// Its version, if the response includes it.
         version: Option<u64>,
         /// The value.
         value: Vec<u8>,
@@ -45,21 +45,21 @@ pub enum Answer {
         /// The version of the deletion.
         version: u64,
     },
-    /// The compare-and-set met another version and had no effect.
+    /// The compare-and-set found a different version and had no effect.
     Conflict {
         /// The key's version; 0: the key was absent.
         current: u64,
     },
-    /// The operation had no effect, and the answer does not depend on the state.
+    /// The operation had no effect, and the response does not depend on the state.
     Refused,
 }
 
-/// The end of an operation.
+/// The completion of an operation.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Returned {
-    /// When the answer arrived.
+    /// When the response arrived.
     pub at: u64,
-    /// The answer.
+    /// The response.
     pub answer: Answer,
 }
 
@@ -75,7 +75,7 @@ pub struct Operation {
     pub invoked: u64,
     /// The request.
     pub call: Call,
-    /// Its end. `None` if the outcome is unknown: it may take effect at any time after its call, or never.
+    /// Its completion, or `None` if the outcome is unknown: it may take effect at any time after its call, or never.
     pub returned: Option<Returned>,
 }
 
@@ -96,7 +96,7 @@ impl History {
         self.operations.append(&mut other.operations);
     }
 
-    /// All operations, in the order in which they were added.
+    /// Returns all operations, in the order in which they were added.
     pub fn operations(&self) -> &[Operation] {
         &self.operations
     }

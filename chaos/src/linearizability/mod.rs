@@ -1,17 +1,16 @@
-//! Checks whether a recorded history is linearizable: whether every operation can have taken effect at one moment between its call and its
-//! answer, so that all answers are explained.
+//! Checks whether a recorded history is linearizable: whether each operation can be assigned an instant between its call and its response
+//! such that executing them in that order produces the recorded responses.
 //!
 //! * **Per key.** Linearizability is local (Herlihy and Wing, 1990): a history is linearizable if the history of each key is.
 //! * **Search** (`search.rs`): the algorithm of Wing and Gong (1993) with Lowe's memoisation (2017). It applies any operation that may come
 //!   next to the model and continues from there. It backtracks when no operation fits, and never continues twice from the same state with
 //!   the same set of applied operations.
-//! * **Model** (`model.rs`): a register with a version that grows with every write. A write of unknown outcome may take effect at any time
-//!   after its call, or never. Its version is known only if an answer contains it.
-//! * **Smallest contradiction** (`shrink.rs`): a violation is shown as a few answers that contradict each other, whatever all other
-//!   operations did.
+//! * **Model** (`model.rs`): a register whose version grows with every write. A write of unknown outcome may take effect at any time after
+//!   its call, or never. Its version is known only if a response includes it.
+//! * **Shrinking** (`shrink.rs`): a violation is reported as a few responses that contradict each other, whatever the other operations did.
 //!
-//! The number of steps is limited. A history that is not decided within them is reported as undecided. Operations on several keys, such as
-//! a scan, are not checked.
+//! The number of steps is limited; a history that needs more is reported as undecided. Multi-key operations, such as scans, are not
+//! checked.
 //!
 //! ```
 //! use apexkv_chaos::linearizability::{Answer, Call, History, Operation, Returned, Verdict, check};
@@ -35,8 +34,7 @@ pub use history::{Answer, Call, History, Operation, Returned};
 use search::Outcome;
 use std::collections::BTreeMap;
 
-/// Limit of steps for one key in [`check`]. Histories of tens of thousands of operations by tens of processes need about one step per
-/// operation.
+/// Step limit per key in [`check`]. Histories of tens of thousands of operations by tens of processes need about one step per operation.
 pub const STEPS_MAX: u64 = 2_000_000;
 
 /// The result of a check.
@@ -44,14 +42,14 @@ pub const STEPS_MAX: u64 = 2_000_000;
 pub enum Verdict {
     /// Every key's history is linearizable.
     Linearizable,
-    /// This key's history is not.
+    /// This key's history is not linearizable.
     Violation {
         /// The first such key, in byte order.
         key: Vec<u8>,
-        /// A few operations, in the order of their calls, whose answers contradict each other whatever all others did.
+        /// The counterexample: a few operations, in call order, whose responses contradict each other whatever the others did.
         piece: Vec<Operation>,
     },
-    /// This key's history was not decided within the limit of steps, and no key has a known violation.
+    /// This key's history was not decided within the step limit, and no key has a known violation.
     Undecided {
         /// The first such key, in byte order.
         key: Vec<u8>,
@@ -83,11 +81,11 @@ pub fn check_within(history: &History, steps: u64) -> Verdict {
     undecided.unwrap_or(Verdict::Linearizable)
 }
 
-/// Checks one key. `operations` are in the order of their calls. A violation comes with its smallest contradiction.
+/// Checks one key's `operations`, which are in call order. For a violation, also returns the shrunk counterexample.
 fn judge(operations: &[&Operation], steps: u64) -> (Outcome, Vec<Operation>) {
     let compiled = model::compile(operations, |_| true);
     let shown = |trusted| shrink::smallest(operations, trusted).into_iter().cloned().collect();
-    // A linearizable history rarely needs more steps. If the search is stuck, the contradiction is usually near that place.
+    // A linearizable history rarely needs more steps than this. If the search gets stuck, the contradiction is usually near that point.
     let (mut outcome, stuck) = search::search(&compiled, steps.min(4 * operations.len() as u64 + 1_000));
     if outcome != Outcome::Linearizable {
         let behind = operations.partition_point(|operation| operation.invoked <= stuck);

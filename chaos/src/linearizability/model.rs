@@ -1,13 +1,12 @@
-//! The model of a key: a register whose version grows with every write, and the effect of each operation on it. Also converts recorded
-//! operations into steps of the model.
+//! The model of a key: a register whose version grows with every write. Also compiles recorded operations into steps of the model.
 //!
-//! A write of unknown outcome creates an unknown version. The register then stores the smallest possible version, and the first answer that
-//! contains the version settles it. Versions are whole numbers, so such writes need a gap between two known versions.
+//! A write of unknown outcome creates an unknown version. The register then stores the smallest possible version, until a response reveals
+//! the real one. Versions are integers, so such writes need a gap between two known versions.
 
 use super::history::{Answer, Call, Operation, Returned};
 use std::collections::HashMap;
 
-/// The number of a value among the values of the key.
+/// Identifies a value among the values of one key.
 type Value = u32;
 
 /// The state of a key.
@@ -19,22 +18,22 @@ pub(super) struct Register {
     exact: bool,
 }
 
-/// An operation together with its answer.
+/// An operation together with its response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Step {
-    /// A write. The version is `None` if no answer contains it.
+    /// A write. The version is `None` if no response includes it.
     Put { value: Value, version: Option<u64> },
     /// Removes the value.
     Delete { version: Option<u64> },
     /// Replaces the value of the expected version (0: creates the key).
     CompareAndSet { expected: u64, value: Value, version: Option<u64> },
-    /// Met another version than the expected one.
+    /// Found a version other than the expected one.
     Conflict { expected: u64, current: u64 },
     /// Read a value.
     Found { value: Value, version: Option<u64> },
     /// Found no value.
     Absent,
-    /// The answer does not fit the call.
+    /// The response does not match the call.
     Impossible,
 }
 
@@ -59,13 +58,13 @@ impl Register {
         }
     }
 
-    /// The state after an answer has shown that its version is `version`; `None` if that is impossible.
+    /// Returns the state after a response has revealed its version as `version`, or `None` if that is impossible.
     fn seen_as(self, version: u64) -> Option<Register> {
         let possible = self.value.is_some() && if self.exact { version == self.version } else { version >= self.version };
         possible.then_some(Register { version, exact: true, ..self })
     }
 
-    /// The state after a step; `None` if the step's answer is impossible in this state.
+    /// Returns the state after a step, or `None` if the step's response is impossible in this state.
     pub(super) fn after(self, step: Step) -> Option<Register> {
         match step {
             Step::Put { value, version } => Register::written(value, version, self.version),
@@ -94,7 +93,7 @@ impl Register {
         }
     }
 
-    /// Whether the step's answer is impossible in this and every later state, because its version has passed.
+    /// Returns whether the step's response is impossible in this and every later state, because the register has moved past its version.
     pub(super) fn has_missed(self, step: Step) -> bool {
         let seen = |version: u64| version < self.version || (self.exact && version == self.version && self.value.is_none());
         match step {
@@ -110,12 +109,12 @@ impl Register {
 }
 
 impl Step {
-    /// Whether the step's answer does not depend on the state.
+    /// Returns whether the step is a blind write, whose response does not depend on the state.
     pub(super) fn is_blind(self) -> bool {
         matches!(self, Step::Put { .. })
     }
 
-    /// The version that the step created, if it is known.
+    /// Returns the version that the step created, if it is known.
     pub(super) fn made(self) -> Option<u64> {
         match self {
             Step::Put { version, .. } | Step::Delete { version } | Step::CompareAndSet { version, .. } => version,
@@ -124,8 +123,8 @@ impl Step {
     }
 }
 
-/// Converts operations of one key, in the order of their calls, into steps. Where `trusted` (by position) is false, the outcome counts as
-/// unknown.
+/// Compiles one key's operations, in call order, into steps. An operation whose index is not `trusted` is treated as having an unknown
+/// outcome.
 pub(super) fn compile(operations: &[&Operation], trusted: impl Fn(usize) -> bool) -> Vec<Compiled> {
     let known = |position: usize| operations[position].returned.as_ref().filter(|_| trusted(position));
     let refused = |operation: &Operation| operation.returned.as_ref().is_some_and(|returned| returned.answer == Answer::Refused);
@@ -147,7 +146,7 @@ pub(super) fn compile(operations: &[&Operation], trusted: impl Fn(usize) -> bool
 #[derive(Default)]
 struct Known {
     writers: u32,
-    /// If the value was read: its number, the earliest return time of such a read, and its version if an answer contains it.
+    /// If the value was read: its number, the earliest return time of such a read, and its version if a response includes it.
     read: Option<(Value, u64, Option<u64>)>,
 }
 
@@ -179,7 +178,8 @@ impl<'a> Values<'a> {
         self.0.get(value).and_then(|known| known.read).map_or(NEVER_READ, |(number, ..)| number)
     }
 
-    /// If exactly one operation can have written the value, and it was read: the time by which it was written, and its version if known.
+    /// If the value was read and only one operation can have written it, returns the time by which it was written and its version, if
+    /// known.
     fn witness(&self, value: &[u8]) -> Option<(u64, Option<u64>)> {
         let known = self.0.get(value).filter(|known| known.writers == 1)?;
         known.read.map(|(_, first, version)| (first, version))
@@ -206,8 +206,8 @@ fn answered(call: &Call, answer: &Answer, values: &Values<'_>) -> Step {
     }
 }
 
-/// The step of an operation of unknown outcome, with the time by which it took effect, if a read shows that. A read of a value that only
-/// this operation can have written proves its outcome. `None` if the operation changes nothing.
+/// Returns the step for an operation of unknown outcome, or `None` if the operation changes nothing. If a read returned a value that only
+/// this operation can have written, the operation must have taken effect, and the time of that read is returned too.
 fn open(call: &Call, values: &Values<'_>) -> Option<(Step, Option<u64>)> {
     let witness = |value: &[u8]| values.witness(value).map_or((None, None), |(by, version)| (Some(by), version));
     match call {

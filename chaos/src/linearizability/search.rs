@@ -1,13 +1,14 @@
-//! Searches for an order of one key's operations that explains all answers: depth first, with memoisation.
+//! Searches for an order of one key's operations that explains all responses: depth first, with memoisation.
 //!
-//! These rules shorten the search without changing its result:
+//! An operation is *taken* when it is appended to the order. It is *open* if it is a write of unknown outcome. These rules prune the search
+//! without changing its result:
 //!
-//! * An operation that may come next and changes nothing is taken at once.
-//! * Writes with known versions are taken in the order of their versions.
-//! * An open operation (a write of unknown outcome) is taken only directly before an operation that observes it. If it were taken earlier,
-//!   and overwritten or not observed, it could as well be left out or taken later.
-//! * Of several open operations with the same effect, any one may be taken.
-//! * If a state was reached before with fewer open operations taken, it is not searched again.
+//! * An operation that may come next and changes nothing is taken immediately.
+//! * Writes with known versions are taken in version order.
+//! * An open operation is taken only directly before an operation that observes it. If it were taken earlier, and overwritten or not
+//!   observed, it could equally be left out or taken later.
+//! * Open operations with the same effect are interchangeable.
+//! * A state that was reached before with fewer open operations taken is not searched again.
 
 use super::model::{Compiled, Register, Step};
 use std::collections::{BTreeMap, HashMap};
@@ -20,14 +21,14 @@ pub(super) enum Outcome {
     Undecided,
 }
 
-/// Searches with at most `steps` steps. `operations` are in the order of their calls. Also returns how far the search came: the latest call
-/// time of the operations that it could try next.
+/// Searches for at most `steps` steps. `operations` are in call order. Also returns how far the search got: the latest call time of the
+/// operations that it could try next.
 pub(super) fn search(operations: &[Compiled], steps: u64) -> (Outcome, u64) {
     let mut search = Search::new(operations);
     (search.run(steps), search.furthest)
 }
 
-/// An operation that was taken or may be taken: one with an answer, or the next of a group of equal open ones.
+/// An operation that was or may be taken: one with a response, or the next of a group of equal open ones.
 #[derive(Clone, Copy)]
 enum Move {
     Answered(usize),
@@ -50,7 +51,7 @@ struct Answered {
     step: Step,
 }
 
-/// Open operations with the same effect, in the order of their calls. The first `taken` of them are taken.
+/// Open operations with the same effect, in call order. The first `taken` of them are taken.
 struct Open {
     step: Step,
     invoked: Vec<u64>,
@@ -58,34 +59,35 @@ struct Open {
 }
 
 impl Open {
-    /// Whether one that was called by then is not taken yet.
+    /// Returns whether an operation called at or before `called_by` is not taken yet.
     fn has_one(&self, called_by: u64) -> bool {
         self.invoked.get(self.taken).is_some_and(|invoked| *invoked <= called_by)
     }
 }
 
-/// The set of answered operations taken, the state, and the state before an open operation that must still be observed.
+/// The memoisation key: the set of answered operations taken, the register, and the register before an open operation that has yet to be
+/// observed.
 type Place = (u128, Register, Option<Register>);
 
 struct Search {
     answered: Vec<Answered>,
     open: Vec<Open>,
-    /// The answered operations that are not taken, as a doubly linked list in the order of their calls. Node n is operation n - 1; node 0
-    /// is both ends.
+    /// The answered operations not yet taken, as a circular doubly linked list in call order. Node n is operation n - 1; node 0 is the
+    /// sentinel.
     next: Vec<usize>,
     previous: Vec<usize>,
     /// The answered writes, ordered by version, and how many of them are taken.
     by_version: Vec<usize>,
     versions_taken: usize,
-    /// Identifies the set of answered operations taken: the exclusive or of a pseudo-random word for each. With 128 bits, collisions do not
+    /// A Zobrist hash of the set of answered operations taken: the XOR of a pseudo-random word for each. With 128 bits, collisions do not
     /// occur in practice.
     taken: u128,
     /// How many open operations of each group are taken; groups without any are left out.
     open_taken: BTreeMap<usize, usize>,
     register: Register,
-    /// If the last operation taken is an open one, which the next must observe: the state before it.
+    /// If the last operation taken is an open one, which the next must observe: the register before it.
     unseen: Option<Register>,
-    /// The places that were searched, each with the open operations taken.
+    /// The states already searched, each with the open operations that were taken.
     been: HashMap<Place, Vec<BTreeMap<usize, usize>>>,
     furthest: u64,
 }
@@ -157,7 +159,7 @@ impl Search {
         }
     }
 
-    /// Whether this place is new, which it is not if it was searched with the same or fewer open operations taken. Remembers it.
+    /// Records the current state. Returns false if it was already searched with the same or fewer open operations taken.
     fn is_new_here(&mut self) -> bool {
         let earlier = self.been.entry((self.taken, self.register, self.unseen)).or_default();
         let now = &self.open_taken;
@@ -179,7 +181,7 @@ impl Search {
     /// Takes an operation that [`Search::moves`] returned.
     fn take(&mut self, operation: Move) {
         let (step, before) = (self.step_of(operation), self.register);
-        self.register = before.after(step).expect("only steps that come out in this state are taken");
+        self.register = before.after(step).expect("only steps that are possible in this state are taken");
         match operation {
             Move::Answered(at) => {
                 self.taken ^= word(at);
@@ -216,8 +218,8 @@ impl Search {
         }
     }
 
-    /// The answered operations that may come next, because no other one precedes them. Also returns the latest call time with which an
-    /// operation may come next.
+    /// Returns the answered operations that may come next because no other one precedes them, and the latest call time that an operation
+    /// may have to come next.
     fn candidates(&self) -> (Vec<usize>, u64) {
         let (mut found, mut place, mut first_return) = (Vec::new(), self.next[0], u64::MAX);
         while place != 0 && self.answered[place - 1].invoked <= first_return {
@@ -243,7 +245,7 @@ impl Search {
         }
     }
 
-    /// The operations that may be taken now, the most likely first.
+    /// Returns the operations that may be taken now, the most likely first.
     fn moves(&mut self) -> Vec<Move> {
         let (mut candidates, called_by) = self.candidates();
         self.furthest = self.furthest.max(called_by);
@@ -262,7 +264,7 @@ impl Search {
         moves
     }
 
-    /// The open operations that another operation could observe directly.
+    /// Returns the open operations that another operation could observe directly.
     fn open_moves(&self, candidates: &[usize], called_by: u64) -> Vec<usize> {
         let may_be_taken = |at: &usize| {
             let Open { step, .. } = self.open[*at];
@@ -282,14 +284,14 @@ impl Search {
     }
 }
 
-/// Whether a step is possible in `register`. If an open operation led there from `before`, the step must also have another effect than
-/// without it.
+/// Returns whether a step is possible in `register`. If an open operation led there from `before`, the step must also observe it: its
+/// result must differ from its result in `before`.
 fn sees(step: Step, register: Register, before: Option<Register>) -> bool {
     let after = register.after(step);
     after.is_some() && before.is_none_or(|before| !step.is_blind() && before.after(step) != after)
 }
 
-/// A pseudo-random word for each operation (SplitMix64's finisher, twice).
+/// Returns the pseudo-random word of an operation (SplitMix64's finalizer, twice).
 fn word(at: usize) -> u128 {
     let mix = |salt: u64| {
         let mut word = (at as u64).wrapping_add(salt).wrapping_mul(0x9e37_79b9_7f4a_7c15);

@@ -1,24 +1,24 @@
-//! Reduces a history that is not linearizable to the few answers that show it. An answer is removed by treating its outcome as unknown: a
-//! read then says nothing, and a write may have taken effect or not. So the remaining answers contradict each other whatever the other
-//! operations did.
+//! Shrinks a non-linearizable history to the few responses that show the violation. A response is removed by treating its outcome as
+//! unknown: a read then says nothing, and a write may or may not have taken effect. The remaining responses therefore contradict each other
+//! whatever the other operations did.
 //!
-//! For the same reason, a contradiction among neighbouring operations proves that the whole history is wrong. It is also found much faster:
-//! in the whole history the search must try all possible effects of all earlier writes of unknown outcome.
+//! For the same reason, a contradiction among neighbouring operations proves the whole history wrong. It is also found much faster, because
+//! a search of the whole history must try every possible effect of every earlier write of unknown outcome.
 
 use super::history::{Answer, Call, Operation};
 use super::model::compile;
 use super::search::{Outcome, search};
 use std::collections::HashSet;
 
-/// Limit of searches. So the report of a long history comes soon, perhaps with more answers than necessary.
+/// Maximum number of searches, so that a long history is reported quickly, if with more responses than necessary.
 const SEARCHES_MAX: u32 = 2_000;
-/// Limit of steps of one search. Answers that are not decided by then are kept.
+/// Step limit of one search. If a search is undecided, the responses in question are kept.
 const STEPS_MAX: u64 = 5_000;
 /// The size of the first neighbourhood, in operations.
 const NEIGHBOURS_MIN: usize = 16;
 
-/// Looks for a contradiction near the place where a search was stuck, and returns which answers it needs. `operations` are of one key, in
-/// the order of their calls; those from `behind` on were called after that place.
+/// Looks for a contradiction among the operations just before index `end`, where a search got stuck. Returns which responses the
+/// contradiction uses. `operations` belong to one key and are in call order.
 pub(super) fn contradiction_before(operations: &[&Operation], behind: usize) -> Option<Vec<bool>> {
     let mut width = NEIGHBOURS_MIN;
     loop {
@@ -34,8 +34,8 @@ pub(super) fn contradiction_before(operations: &[&Operation], behind: usize) -> 
     }
 }
 
-/// Reduces `trusted`, whose answers contradict each other, to a small contradiction. Returns its operations and the writes that they refer
-/// to.
+/// Shrinks `trusted`, whose responses contradict each other, to a small contradiction. Returns its operations and the writes that they
+/// refer to.
 pub(super) fn smallest<'a>(operations: &[&'a Operation], trusted: Vec<bool>) -> Vec<&'a Operation> {
     let mut piece = Piece { operations, trusted, searches: SEARCHES_MAX };
     piece.drop_answers();
@@ -44,22 +44,22 @@ pub(super) fn smallest<'a>(operations: &[&'a Operation], trusted: Vec<bool>) -> 
 
 struct Piece<'a, 'b> {
     operations: &'b [&'a Operation],
-    /// The operations whose answers still count.
+    /// For each operation, whether its response is still part of the counterexample.
     trusted: Vec<bool>,
     searches: u32,
 }
 
-/// Whether the answers that count contradict each other.
+/// Returns whether the trusted responses contradict each other.
 fn is_bad(operations: &[&Operation], trusted: &[bool], steps: u64) -> bool {
     let answers = operations.iter().zip(trusted).filter(|(_, trusted)| **trusted).filter_map(|(operation, _)| operation.returned.as_ref());
     let end = answers.map(|returned| returned.at).max().unwrap_or(0);
-    // An operation that was called after the last counted answer cannot explain it.
+    // An operation called after the last trusted response cannot explain it.
     let called = operations.partition_point(|operation| operation.invoked <= end);
     search(&compile(&operations[..called], |at| trusted[at]), steps).0 == Outcome::Violation
 }
 
 impl<'a> Piece<'a, '_> {
-    /// Removes answers, at first many at a time, as long as the rest is still a contradiction.
+    /// Removes responses, many at a time at first, as long as the rest is still a contradiction.
     fn drop_answers(&mut self) {
         let mut chunk = self.trusted.len().div_ceil(2).max(1);
         loop {
@@ -87,7 +87,7 @@ impl<'a> Piece<'a, '_> {
         bad
     }
 
-    /// The counted operations, and the writes whose values or versions they contain.
+    /// Returns the trusted operations, plus the writes whose values or versions they mention.
     fn named(&self) -> Vec<&'a Operation> {
         let counted = || self.operations.iter().zip(&self.trusted).filter(|(_, trusted)| **trusted).map(|(operation, _)| *operation);
         let mut values: HashSet<&[u8]> = HashSet::new();

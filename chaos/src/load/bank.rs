@@ -1,6 +1,6 @@
-//! The bank: clients move money between a few accounts by transactions, and add to one counter. Each view of all accounts must have the
-//! same sum, and at the end every acknowledged addition counts once. Each client also sets values that end by themselves, which must not be
-//! gone before their time. Runs beside the mixed clients.
+//! The bank workload, which runs alongside the mixed clients. Clients transfer money between a few accounts in transactions and increment
+//! one counter. Every snapshot of the accounts must have the same sum, and at the end every acknowledged increment must have been applied
+//! exactly once. Each client also sets keys with a TTL, which must not expire early.
 
 use super::session::{Session, Settings};
 use apexkv_client::{Client, Error, KeyState, Transacted, Transaction};
@@ -10,36 +10,36 @@ use rand_chacha::rand_core::SeedableRng;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// The clients of the bank.
+/// Number of bank clients.
 pub(crate) const CLIENTS: usize = 2;
 const ACCOUNTS: u64 = 5;
-/// What each account begins with.
+/// Initial balance of each account.
 const MONEY: i64 = 100;
-/// How long the values live that end by themselves, in milliseconds: longer than most faults last.
+/// Range of TTLs in milliseconds: longer than most faults last.
 const LIFE: std::ops::Range<u64> = 500..5_000;
-/// Longest pause of a client between two operations.
+/// Maximum pause of a client between two operations.
 const PAUSE_MAX: Duration = Duration::from_millis(5);
 
-/// The key of a value that ends by itself, and when it may end.
+/// A key with a TTL, and the earliest time at which it may expire.
 type Mortal = (Vec<u8>, Instant);
 
-/// What the clients of the bank have seen.
+/// What the bank clients have observed.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Books {
     pub(crate) transfers: u64,
-    /// Views of all accounts.
+    /// Number of snapshots of all accounts that were checked.
     pub(crate) views: u64,
-    /// Additions that were acknowledged.
+    /// Acknowledged increments.
     pub(crate) added: u64,
-    /// What they were told: each addition has a sum of its own.
+    /// The counter values that the increments returned. They must all differ.
     pub(crate) sums: Vec<i64>,
-    /// Additions with an unknown outcome.
+    /// Increments with an unknown outcome.
     pub(crate) unknown: u64,
-    /// Values that ended by themselves after their time.
+    /// Keys that were seen to have expired.
     pub(crate) ended: u64,
-    /// The newest known version of each account: every later view has at least that.
+    /// The newest known version of each account. No later snapshot may have an older one.
     pub(crate) seen: [u64; ACCOUNTS as usize],
-    /// What cannot be true.
+    /// Descriptions of the violations found.
     pub(crate) faults: Vec<String>,
 }
 
@@ -55,7 +55,7 @@ impl Books {
         self.faults.extend(other.faults);
     }
 
-    /// Checks a view of all accounts. Returns the money in each; `None` if the bank has not opened.
+    /// Checks a snapshot of all accounts. Returns the balances, or `None` if the accounts have not been created yet.
     fn view(&mut self, keys: &[KeyState]) -> Option<Vec<i64>> {
         if self.transfers + self.views == 0 && keys.iter().all(|key| key.version == 0) {
             return None;
@@ -66,10 +66,10 @@ impl Books {
         if accounts.iter().sum::<i64>() != expected {
             self.faults.push(format!("the accounts have {texts:?}, together not {expected}"));
         }
-        // Every old state has the right sum, too.
+        // A stale snapshot has the right sum too, so also check the versions.
         for (account, (seen, key)) in self.seen.iter_mut().zip(keys).enumerate() {
             if key.version < *seen {
-                self.faults.push(format!("account {account} has version {} after a transfer or a view with version {seen}", key.version));
+                self.faults.push(format!("account {account} has version {} after a transfer or a read with version {seen}", key.version));
             }
             *seen = key.version;
         }
@@ -77,7 +77,7 @@ impl Books {
         Some(accounts)
     }
 
-    /// Sets a value that ends by itself, or looks whether the last one has ended too early. Returns its key, and when it may end.
+    /// If `last` is `None`, sets a new key with a TTL. Otherwise checks that `last` has not expired early. Returns the key to watch next.
     fn watch_end(&mut self, client: &mut Client, last: Option<Mortal>, settings: &Settings, chance: &mut ChaCha8Rng) -> Option<Mortal> {
         let Some((key, end)) = last else {
             // A new key each time: a write with an unknown outcome may take effect later.
@@ -92,12 +92,12 @@ impl Books {
         self.ended += 1;
         let early = end.saturating_duration_since(Instant::now());
         if !early.is_zero() {
-            self.faults.push(format!("the value of {} ended at least {early:?} too early", key.escape_ascii()));
+            self.faults.push(format!("the key {} expired at least {early:?} too early", key.escape_ascii()));
         }
         None
     }
 
-    /// Reads everything back after the clients have stopped.
+    /// Reads the accounts and the counter back and checks them, after the clients have stopped.
     pub(crate) fn close(&mut self, client: &mut Client, settings: &Settings) -> Result<(), Error> {
         if let Transacted::Done { keys, .. } = client.transact(&look_at_all(settings))? {
             self.view(&keys);
@@ -106,12 +106,12 @@ impl Books {
         let value = String::from_utf8_lossy(&value).into_owned();
         self.sums.sort_unstable();
         if let Some(twice) = self.sums.windows(2).find(|pair| pair[0] == pair[1]) {
-            self.faults.push(format!("two additions to the counter were both told {}", twice[0]));
+            self.faults.push(format!("two increments of the counter both returned {}", twice[0]));
         }
         let possible = self.added..=self.added + self.unknown;
         if !value.parse().is_ok_and(|value| possible.contains(&value)) {
             let (added, unknown) = (self.added, self.unknown);
-            self.faults.push(format!("the counter is {value} after {added} acknowledged additions and {unknown} unknown ones"));
+            self.faults.push(format!("the counter is {value} after {added} acknowledged increments and {unknown} unknown ones"));
         }
         Ok(())
     }
@@ -121,12 +121,12 @@ fn account(settings: &Settings, number: u64) -> Vec<u8> {
     format!("{}-account_{number}", settings.prefix).into_bytes()
 }
 
-/// The key of the counter.
+/// Returns the key of the counter.
 pub(super) fn counter(settings: &Settings) -> Vec<u8> {
     format!("{}-counter", settings.prefix).into_bytes()
 }
 
-/// All keys of the bank that do not end by themselves.
+/// Returns the bank's keys, except those with a TTL.
 pub(crate) fn keys(settings: &Settings) -> Vec<Vec<u8>> {
     (0..ACCOUNTS).map(|number| account(settings, number)).chain([counter(settings)]).collect()
 }
@@ -135,17 +135,17 @@ fn look_at_all(settings: &Settings) -> Transaction {
     (0..ACCOUNTS).fold(Transaction::new(), |view, number| view.read(&account(settings, number)))
 }
 
-/// Moves money and counts until the session ends.
+/// Runs one bank client until the session ends.
 pub(crate) fn trade(session: &Arc<Session>, number: usize) -> Books {
     let settings = &session.settings;
-    let mut client = session.client(|_| ()).expect("the command line has checked endpoints and time limits");
+    let mut client = session.client(|_| ()).expect("endpoints and timeouts were validated during argument parsing");
     let mut chance = ChaCha8Rng::seed_from_u64(settings.seed.wrapping_add(0x6261_6e6b_0000 + number as u64));
     let (mut books, mut last_sum, mut mortal) = (Books::default(), 0, None);
     while session.is_writing() {
         match client.add(&counter(settings), 1) {
             Ok(sum) => {
                 if sum <= last_sum {
-                    books.faults.push(format!("a client that was told {last_sum} adds 1 and is told {sum}"));
+                    books.faults.push(format!("a client's increment returned {sum} after its previous one returned {last_sum}"));
                 }
                 (books.added, last_sum) = (books.added + 1, sum);
                 books.sums.push(sum);
@@ -156,7 +156,7 @@ pub(crate) fn trade(session: &Arc<Session>, number: usize) -> Books {
         if let Ok(found) = client.get_recent(&counter(settings), Duration::from_secs(1)) {
             let sum = found.and_then(|(_, value)| String::from_utf8_lossy(&value).parse().ok()).unwrap_or(0);
             if sum < last_sum {
-                books.faults.push(format!("a client that was told {last_sum} reads {sum}, although old data must not be older than that"));
+                books.faults.push(format!("a client's stale read returned {sum} after its own increment returned {last_sum}"));
             }
         }
         mortal = books.watch_end(&mut client, mortal, settings, &mut chance);
@@ -182,7 +182,7 @@ fn open(settings: &Settings) -> Transaction {
     })
 }
 
-/// A transfer, and its two accounts.
+/// Returns a random transfer and the indexes of its two accounts.
 fn move_some(settings: &Settings, keys: &[KeyState], money: &[i64], chance: &mut ChaCha8Rng) -> (Transaction, Vec<usize>) {
     let from = chance.random_range(0..ACCOUNTS) as usize;
     let to = (from + chance.random_range(1..ACCOUNTS) as usize) % ACCOUNTS as usize;
@@ -225,10 +225,10 @@ mod tests {
             books.close(&mut client, &settings).expect("an answer");
             books.faults.len()
         };
-        assert_eq!(faults(Books::default()), 0, "the bank has not opened");
-        assert_eq!(faults(Books { unknown: 1, ..Books::default() }), 0, "the addition had no effect");
+        assert_eq!(faults(Books::default()), 0, "the accounts were never created");
+        assert_eq!(faults(Books { unknown: 1, ..Books::default() }), 0, "the increment had no effect");
         assert_eq!(faults(Books { transfers: 1, ..Books::default() }), 1, "all accounts have vanished");
-        assert_eq!(faults(Books { added: 1, ..Books::default() }), 1, "the addition is lost");
+        assert_eq!(faults(Books { added: 1, ..Books::default() }), 1, "the increment is lost");
         let mut client = Client::builder().endpoints([node.endpoint()]).build().expect("good settings");
         client.transact(&open(&settings)).expect("written");
         let mut books = Books::default();
@@ -252,7 +252,7 @@ mod tests {
         let mortal = (key.clone(), soon + Duration::from_secs(3600));
         client.delete(&key).expect("an answer");
         assert_eq!(books.watch_end(&mut client, Some((key, soon)), &settings, &mut chance), None);
-        assert_eq!((books.ended, books.faults.len()), (1, 0), "its time was over");
+        assert_eq!((books.ended, books.faults.len()), (1, 0), "its TTL had elapsed");
         books.watch_end(&mut client, Some(mortal), &settings, &mut chance);
         assert_eq!(books.faults.len(), 1);
     }

@@ -1,6 +1,6 @@
-//! A client that asks exactly the node that the caller names and follows no redirection. Clients that look for the leader leave a deposed
-//! leader at about the same time. This client still asks it, and asks the new leader before the others have found it. So it sees answers of
-//! a node that wrongly believes to lead.
+//! A client that sends each request to the node that the caller names and never follows redirects. Ordinary clients all abandon a deposed
+//! leader at about the same time. This one keeps querying it, and also reaches the new leader before the others do, so it can catch
+//! responses from a node that wrongly believes it is still the leader.
 
 use crate::tls;
 use apexkv_chaos::linearizability::{Answer, Call};
@@ -8,32 +8,32 @@ use apexkv_client::Connection;
 use apexkv_client::protocol::{Command, Status};
 use std::time::{Duration, Instant};
 
-/// Time limit of an answer. Short, because a deposed leader does not believe in its leadership for long.
+/// Response timeout. It is short because a deposed leader soon steps down.
 const ANSWER_MAX: Duration = Duration::from_millis(100);
-/// After a write without an answer, no write goes to that node for this long: its outcome would probably be unknown, too.
+/// After a node fails to respond, it gets no writes for this long: their outcomes would probably be unknown too.
 const SILENCE: Duration = Duration::from_millis(500);
 
 /// One connection to each node, opened on first use.
 pub(super) struct Direct {
     endpoints: Vec<String>,
     connections: Vec<Option<Connection>>,
-    /// When each node last failed to answer.
+    /// When each node last failed to respond.
     silent: Vec<Option<Instant>>,
 }
 
 impl Direct {
-    /// A client of the nodes with these client addresses.
+    /// Creates a client for the nodes with these client addresses.
     pub(super) fn new(endpoints: &[String]) -> Direct {
         let connections = endpoints.iter().map(|_| None).collect();
         Direct { endpoints: endpoints.to_vec(), connections, silent: vec![None; endpoints.len()] }
     }
 
-    /// Whether the node is likely to answer a write.
+    /// Returns whether the node is likely to respond to a write.
     pub(super) fn expects_answer(&self, node: usize) -> bool {
         self.silent[node].is_none_or(|since| since.elapsed() >= SILENCE)
     }
 
-    /// Performs one operation at one node. `None`: the outcome is unknown.
+    /// Performs one operation at one node. Returns `None` if the outcome is unknown.
     pub(super) fn perform(&mut self, node: usize, key: &[u8], call: &Call) -> Option<Answer> {
         let deadline = Instant::now() + ANSWER_MAX;
         let connection = match self.connections[node].take() {
@@ -41,7 +41,7 @@ impl Direct {
             None => tls::open(&self.endpoints[node], ANSWER_MAX, deadline),
         };
         let Ok(mut connection) = connection else { return Some(Answer::Refused) };
-        // A read has no effect, so a missing answer counts as a refusal.
+        // A read has no effect, so a missing response is recorded as a refusal.
         let open = if *call == Call::Get { Some(Answer::Refused) } else { None };
         match ask(&mut connection, key, call, deadline) {
             Ok((status, payload)) => {
@@ -57,7 +57,7 @@ impl Direct {
     }
 }
 
-/// Why an answer is missing.
+/// Why there is no response.
 enum Failure {
     /// No byte was sent.
     Unsent,
@@ -77,7 +77,7 @@ fn ask(connection: &mut Connection, key: &[u8], call: &Call, deadline: Instant) 
     Ok((response.status, response.payload.to_vec()))
 }
 
-/// Decodes an answer. Inner `None`: the outcome is unknown. Outer `None`: the answer violates the protocol.
+/// Decodes a response. Returns `Some(None)` if the outcome is unknown, and `None` if the response violates the protocol.
 fn decode(call: &Call, status: Status, payload: &[u8]) -> Option<Option<Answer>> {
     let number = || payload.split_first_chunk().map(|(version, rest)| (u64::from_le_bytes(*version), rest));
     let answer = match (status, call) {

@@ -1,29 +1,29 @@
-//! The history of one key, and the check of each new answer against it. Pure: no sockets, no clock.
+//! The history of one writer's key, against which each new response is checked. No I/O and no clock.
 //!
-//! A key belongs to one writer. The writer sends one write at a time and never the same value twice, so a value identifies its write. The
+//! A key belongs to one writer. The writer sends one write at a time and never repeats a value, so a value identifies its write. The
 //! history consists of the newest *certain* version (acknowledged, or returned by a read) and the *open* writes, whose outcome is unknown.
-//! Every later answer must fulfil:
+//! Every later response must satisfy these rules:
 //!
-//! * Versions never go back: an acknowledgement carries a higher version than the certain one, a read at least the certain one.
+//! * Versions never decrease: an acknowledgement carries a higher version than the certain one, and a read at least the certain one.
 //! * The certain version always has the same value.
-//! * A version above the certain one belongs to an open write. It is usually the newest open write. An older one may take effect late,
-//!   after writes that were acknowledged in between, when its bytes waited in a paused leader. That is permitted and counted, because the
-//!   cluster had promised nothing about it.
+//! * A version above the certain one belongs to an open write, usually the newest. An older open write may take effect late, after writes
+//!   that were acknowledged in the meantime, for example if it was buffered at a paused leader. That is allowed, because the cluster
+//!   promised nothing about it, and it is counted.
 //!
-//! Any other answer means that an acknowledged write was lost, or that a read was stale. A plain SET would hide a loss, so a write names
-//! the version that the key must have, and a conflict is an answer like the others.
+//! Any other response means that an acknowledged write was lost or that a read was stale. A plain SET would hide a loss, so writes are
+//! compare-and-sets on the expected version, and conflicts are checked like other responses.
 
 use std::fmt;
 
 /// Identifies a write of the run and its value.
 pub(crate) type WriteNumber = u64;
 
-/// A write in messages, and the value that it stores unless a length is asked for.
+/// Returns the name of a write in messages, which is also its value unless that is padded.
 pub(crate) fn name_of(number: WriteNumber) -> String {
     format!("data_{number}")
 }
 
-/// The value that a write stores. A `length` above 0 stands in the value, so that a value that was cut is noticed.
+/// Returns the value that a write stores. A nonzero `length` pads the value and is embedded in it, so that truncation is detected.
 pub(crate) fn value_of(number: WriteNumber, length: usize) -> String {
     let mut value = name_of(number);
     if length > 0 {
@@ -33,11 +33,11 @@ pub(crate) fn value_of(number: WriteNumber, length: usize) -> String {
     value
 }
 
-/// The write that stored this value; `None` if no writer can have written it.
+/// Returns the write that stored this value, or `None` if no writer can have written it.
 fn number_of(value: &[u8]) -> Option<WriteNumber> {
     let mut words = std::str::from_utf8(value).ok()?.strip_prefix("data_")?.split(' ');
     let (number, length) = (words.next()?.parse().ok()?, words.next().map_or(Ok(0), str::parse).ok()?);
-    // Accept only the spelling that writers use: "data_007" was never sent. No longer value than this one is built.
+    // Accept only the exact form that writers use: "data_007" was never sent. The length check bounds the allocation in `value_of`.
     (length <= value.len() && value_of(number, length).as_bytes() == value).then_some(number)
 }
 
@@ -48,7 +48,7 @@ struct Certain {
     number: WriteNumber,
 }
 
-/// An answer that contradicts the history.
+/// A response that contradicts the history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Violation {
     /// A write was acknowledged with a version that is not above the certain one.
@@ -61,7 +61,7 @@ pub(crate) enum Violation {
     OtherValue { version: u64, read: String, certain: String },
     /// A read returned a newer version whose value belongs to no open write.
     Impossible { version: u64, read: String, certain: u64 },
-    /// A write that named the certain version met another one, although no open write explains it.
+    /// A compare-and-set on the certain version found another version, and no open write explains it.
     Conflict { current: u64, certain: u64 },
 }
 
@@ -104,23 +104,23 @@ pub(crate) struct History {
 }
 
 impl History {
-    /// Whether any write of the key may have taken effect, so that the key must be read back.
+    /// Returns whether any write may have taken effect, in which case the key must be read back.
     pub(crate) fn is_touched(&self) -> bool {
         self.certain.is_some() || !self.open.is_empty()
     }
 
-    /// How many writes took effect after a later write was acknowledged.
+    /// Returns how many writes took effect after a later write was acknowledged.
     pub(crate) fn late(&self) -> u64 {
         self.late
     }
 
-    /// The version that the next write must name. `None` after a check: a plain SET hides nothing then.
+    /// Returns the version that the next write must expect. Returns `None` right after a check, when a plain SET cannot hide a loss.
     pub(crate) fn expected(&self) -> Option<u64> {
         (!self.checked).then(|| self.certain.map_or(0, |certain| certain.version))
     }
 
-    /// Adds the answer that the key has version `current` and not the expected one. It is good if an open write may have taken effect; a
-    /// read then shows which.
+    /// Records a conflict that reported version `current`. That is valid only if an open write may have taken effect; a read then shows
+    /// which.
     pub(crate) fn conflict(&mut self, current: u64) -> Result<(), Violation> {
         let certain = self.certain.map_or(0, |certain| certain.version);
         if current > certain && !self.open.is_empty() {
@@ -130,7 +130,7 @@ impl History {
         Err(Violation::Conflict { current, certain })
     }
 
-    /// Adds a write that was acknowledged with `version`.
+    /// Records a write that was acknowledged with `version`.
     pub(crate) fn acknowledged(&mut self, number: WriteNumber, version: u64) -> Result<(), Violation> {
         self.checked = false;
         if let Some(certain) = self.certain.filter(|certain| version <= certain.version) {
@@ -140,13 +140,13 @@ impl History {
         Ok(())
     }
 
-    /// Adds a write whose outcome is unknown.
+    /// Records a write whose outcome is unknown.
     pub(crate) fn unknown(&mut self, number: WriteNumber) {
         self.checked = false;
         self.open.push(number);
     }
 
-    /// Adds the answer of a linearizable read that began after all earlier answers.
+    /// Records the result of a linearizable read that started after all earlier responses.
     pub(crate) fn read(&mut self, found: Option<(u64, &[u8])>) -> Result<(), Violation> {
         self.checked = true;
         let Some((version, value)) = found else {
@@ -188,7 +188,7 @@ mod tests {
             let value = value_of(7, length);
             assert!(value.len() >= length && number_of(value.as_bytes()) == Some(7), "{length}");
         }
-        assert_eq!(number_of(&value_of(7, 100).as_bytes()[..99]), None, "it was cut");
+        assert_eq!(number_of(&value_of(7, 100).as_bytes()[..99]), None, "it was truncated");
     }
 
     /// Write 1 acknowledged as version 10, write 2 as version 20.

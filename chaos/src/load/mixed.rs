@@ -1,10 +1,10 @@
-//! Mixed clients: each sends SET, GET, DEL and CAS on a few shared keys, one operation at a time, and records every call with its answer.
-//! The history is judged at the end of the run, in a long run also before.
+//! Mixed clients: each sends SET, GET, DEL and CAS on a few shared keys, one operation at a time, and records every call and response. The
+//! history is checked for linearizability at the end of the run; in a long run, older parts are checked earlier.
 //!
-//! Half of the clients look for the leader, as applications do. The other half asks nodes at random. Half of those only read, so that no
-//! hanging write keeps them from seeing the answers of a deposed leader.
+//! Half of the clients follow the leader, as applications do. The other half send to random nodes. Half of those only read, so that a
+//! hanging write cannot make them miss the responses of a deposed leader.
 //!
-//! All clients move on to new keys from time to time, which keeps each key's history short enough to be judged quickly.
+//! All clients periodically move to a new set of keys, which keeps each key's history short enough to check quickly.
 
 use super::direct::Direct;
 use super::record::KEYS;
@@ -22,19 +22,19 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// Operations on one set of keys, of all clients together.
+/// Operations per set of keys, summed over all clients.
 const OPERATIONS_PER_KEYS: u64 = 8_000;
-/// Longest pause of a client between two operations.
+/// Maximum pause of a client between two operations.
 const PAUSE_MAX: Duration = Duration::from_millis(3);
-/// The same for a client that only reads: it must ask often to catch the short time in which a deposed leader still answers.
+/// Maximum pause of a read-only client. It must read often to catch the short window in which a deposed leader still responds.
 const READER_PAUSE_MAX: Duration = Duration::from_micros(300);
 /// Pause after an operation that no node accepted.
 const REFUSAL_PAUSE: Duration = Duration::from_millis(20);
 
-/// Judges an old set as the end of the run would, and keeps it only if it is not good.
+/// Reads back and checks the history of an old key set. Keeps it for the report unless it is linearizable.
 fn judge_old(session: &Session, client: &mut Client, mut history: History) {
     for key in keys(&history) {
-        // Without an answer, the set is judged as it is.
+        // If the read fails, the history is checked without it.
         let _ = read_at_the_end(&mut history, client, &key, session.started);
     }
     if linearizability::check(&history) != Verdict::Linearizable {
@@ -45,7 +45,7 @@ fn judge_old(session: &Session, client: &mut Client, mut history: History) {
 /// Sends operations until the session ends.
 pub(crate) fn mix(session: &Arc<Session>, number: usize) {
     let settings = &session.settings;
-    let client = session.client(|_| ()).expect("the command line has checked endpoints and time limits");
+    let client = session.client(|_| ()).expect("endpoints and timeouts were validated during argument parsing");
     let seed = settings.seed.wrapping_add(0x6d69_7865_6400 + number as u64);
     let chance = ChaCha8Rng::seed_from_u64(seed);
     let direct = (number % 2 == 1).then(|| Direct::new(&settings.endpoints));
@@ -58,13 +58,13 @@ pub(crate) fn mix(session: &Arc<Session>, number: usize) {
 struct Mixer<'a> {
     session: &'a Session,
     client: Client,
-    /// Present in a client that asks nodes at random.
+    /// Set if this client sends to random nodes.
     direct: Option<Direct>,
     number: usize,
     chance: ChaCha8Rng,
-    /// The newest version that this client has seen of each key in use, as expected version of the next CAS.
+    /// The newest version that this client has seen of each current key. The next CAS expects it.
     seen: [u64; KEYS as usize],
-    /// The number of the set of keys in use.
+    /// The number of the current key set.
     keys: u64,
 }
 
@@ -111,7 +111,7 @@ impl Mixer<'_> {
         std::thread::sleep(if refused && self.direct.is_none() { REFUSAL_PAUSE } else { pause });
     }
 
-    /// Performs one operation; at `node` if this client asks nodes at random. `None`: the outcome is unknown.
+    /// Performs one operation, at `node` if this client sends to random nodes. Returns `None` if the outcome is unknown.
     fn perform(&mut self, node: usize, key: &[u8], call: &Call) -> Option<Answer> {
         if let Some(direct) = &mut self.direct {
             return direct.perform(node, key, call);
@@ -137,23 +137,23 @@ fn found(found: Option<(u64, Vec<u8>)>) -> Answer {
     found.map_or(Answer::Absent, |(version, value)| Answer::Found { version: Some(version), value })
 }
 
-/// The key of a read by another client, with its set.
+/// Picks a current key for a read by a Redis client. Returns the number of its key set and its name.
 pub(super) fn next_key(session: &Session, chance: &mut ChaCha8Rng) -> (u64, Vec<u8>) {
     let set = session.next_mixed() / OPERATIONS_PER_KEYS;
     (set, name(&session.settings, set * KEYS + chance.random_range(0..KEYS)))
 }
 
-/// The name of the key with this number.
+/// Returns the name of the key with this number.
 pub(super) fn name(settings: &Settings, number: u64) -> Vec<u8> {
     format!("{}-mixed_{number}", settings.prefix).into_bytes()
 }
 
-/// The distinct keys of a history.
+/// Returns the distinct keys of a history.
 pub(crate) fn keys(history: &History) -> BTreeSet<Vec<u8>> {
     history.operations().iter().map(|operation| operation.key.clone()).collect()
 }
 
-/// Reads a key after the clients have stopped, and records the answer.
+/// Reads a key that the clients no longer use, and records the response.
 pub(crate) fn read_at_the_end(history: &mut History, client: &mut Client, key: &[u8], started: Instant) -> Result<(), Error> {
     let invoked = microseconds(started);
     let answer = found(client.get_versioned(key)?);

@@ -1,17 +1,17 @@
-//! The load on a running cluster, and its verdict. Starts and stops no nodes; imports only `screen`, `error` and `tls` of this program.
-//! Data flows from top to bottom:
+//! The workloads for a running cluster, and their verification. This module does not start or stop nodes, and from the rest of the crate it
+//! imports only `screen`, `error` and `tls`. Data flows from top to bottom:
 //!
 //! | file | what it does |
 //! |---|---|
-//! | `writer` | writes to its own keys in a loop; `history` checks each answer |
-//! | `mixed` | sends all operations on a few shared keys, through the client or through `direct`, and records them |
-//! | `record` | keeps what the mixed clients have done |
-//! | `bank` | moves money between accounts, counts, and sets values that end by themselves |
+//! | `writer` | writes to its own keys in a loop; `history` checks each response |
+//! | `mixed` | sends and records operations on a few shared keys, through the client library or `direct` |
+//! | `record` | stores the operations of the mixed clients |
+//! | `bank` | transfers money between accounts, increments a counter and sets keys with a TTL |
 //! | `redis` | Redis clients at every node: commands, transactions, scripts and subscriptions, with their checks |
-//! | `session` | is shared by these threads; `outage` derives outages, `throughput` counts answers |
-//! | `threads` | starts and stops the threads, and gathers what they have recorded as evidence |
+//! | `session` | state shared by these threads; `outage` derives outages, `throughput` counts responses |
+//! | `threads` | starts and stops the threads, and collects what they recorded as `Evidence` |
 //! | `verify` | reads all keys back |
-//! | `report` | judges the evidence; [`apexkv_chaos::linearizability`] judges the shared keys |
+//! | `report` | computes the verdict; [`apexkv_chaos::linearizability`] checks the shared keys |
 
 pub(crate) mod bank;
 mod direct;

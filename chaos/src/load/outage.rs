@@ -1,8 +1,8 @@
-//! Derives outages and changes of the leader from the answers that the writers get. Pure: the caller passes the time.
+//! Derives outages and leader changes from the responses that the writers get. No I/O: the caller passes the time.
 //!
-//! An outage begins with a failed attempt at the node that acknowledged last. It ends when a write is acknowledged whose attempt began
-//! after that failure. Failed attempts at other nodes belong to the search for the leader and begin no outage. An answer that was already
-//! on its way when the leader died ends no outage.
+//! An outage starts with a failed attempt at the node that acknowledged the last write. It ends with the acknowledgement of an attempt that
+//! started after that failure. Failed attempts at other nodes are part of leader discovery and do not start an outage. A response that was
+//! already in flight when the leader died does not end one.
 
 use std::time::{Duration, Instant};
 
@@ -20,13 +20,13 @@ pub(crate) struct Outage {
 }
 
 impl Outage {
-    /// How long it lasted.
+    /// Returns its duration.
     pub(crate) fn length(&self) -> Duration {
         self.until.saturating_duration_since(self.since)
     }
 }
 
-/// A change that is printed.
+/// An event that is printed during the run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Change {
     /// The first acknowledgement of the run.
@@ -42,7 +42,7 @@ pub(crate) enum Change {
 #[derive(Debug)]
 struct Leader {
     endpoint: String,
-    /// When it was found. Answers to earlier attempts are out of date.
+    /// When it was discovered. Responses to earlier attempts are stale.
     found: Instant,
     last_acknowledged: Instant,
 }
@@ -53,7 +53,7 @@ struct Down {
     noticed: Instant,
 }
 
-/// Tracks the leader and the outages as all writers together see them.
+/// Tracks the leader and the outages across all writers.
 #[derive(Debug, Default)]
 pub(crate) struct Tracker {
     leader: Option<Leader>,
@@ -64,32 +64,32 @@ pub(crate) struct Tracker {
 }
 
 impl Tracker {
-    /// Finished outages, oldest first.
+    /// Returns the finished outages, oldest first.
     pub(crate) fn outages(&self) -> &[Outage] {
         &self.outages
     }
 
-    /// Each node that acknowledged, with the time from which it did, oldest first.
+    /// Returns each leader with the time of its first acknowledgement, oldest first.
     pub(crate) fn leaders(&self) -> &[(Instant, String)] {
         &self.leaders
     }
 
-    /// How often the acknowledging node changed.
+    /// Returns how often the acknowledging node changed.
     pub(crate) fn failovers(&self) -> u64 {
         self.failovers
     }
 
-    /// The node that acknowledged last.
+    /// Returns the node that acknowledged the last write.
     pub(crate) fn leader(&self) -> Option<&str> {
         self.leader.as_ref().map(|leader| leader.endpoint.as_str())
     }
 
-    /// When the current outage began.
+    /// Returns when the current outage began.
     pub(crate) fn down_since(&self) -> Option<Instant> {
         self.down.as_ref().map(|down| down.since)
     }
 
-    /// Notes a write that `endpoint` acknowledged, on an attempt that began at `began`.
+    /// Records that `endpoint` acknowledged an attempt that started at `began`.
     pub(crate) fn acknowledged(&mut self, endpoint: &str, began: Instant, now: Instant) -> Option<Change> {
         let found = |now| Leader { endpoint: endpoint.to_owned(), found: now, last_acknowledged: now };
         let Some(leader) = &mut self.leader else {
@@ -118,7 +118,7 @@ impl Tracker {
         moved.then(|| Change::Moved { old_leader, new_leader: endpoint.to_owned() })
     }
 
-    /// Notes that an attempt at `endpoint`, begun at `began`, failed in a way that a working leader does not cause.
+    /// Records that an attempt at `endpoint`, started at `began`, failed in a way that a healthy leader would not cause.
     pub(crate) fn failed(&mut self, endpoint: &str, began: Instant, now: Instant) -> Option<Change> {
         let leader = self.leader.as_ref()?;
         if self.down.is_some() || leader.endpoint != endpoint || began < leader.found {
@@ -181,7 +181,7 @@ mod tests {
         tracker.acknowledged("b:1", clock.at(200), clock.at(210));
         assert_eq!(tracker.failed("a:1", clock.at(90), clock.at(1_000)), None, "it was sent before the failover");
         assert_eq!(tracker.failed("a:1", clock.at(300), clock.at(310)), None, "this writer did not know the new leader yet");
-        assert_eq!(tracker.acknowledged("a:1", clock.at(90), clock.at(1_000)), None, "a late answer does not move the leader back");
+        assert_eq!(tracker.acknowledged("a:1", clock.at(90), clock.at(1_000)), None, "a late response does not move the leader back");
         assert_eq!((tracker.leader(), tracker.failovers()), (Some("b:1"), 1));
     }
 

@@ -1,31 +1,31 @@
-//! What the mixed clients have done, by their sets of keys. Pure.
+//! The recorded operations of the mixed clients, grouped by key set. No I/O.
 
 use apexkv_chaos::linearizability::{Answer, History, Operation};
 use std::collections::BTreeMap;
 
-/// Keys of a set, which are in use together.
+/// Number of keys in a set. One set is in use at a time.
 pub(super) const KEYS: u64 = 4;
-/// The record holds the operations of this many sets of keys. It judges and drops older sets, so a long run stays below some 200 MiB.
+/// Maximum number of key sets whose operations are kept. Older sets are checked and dropped, so a long run stays below about 200 MiB.
 pub(super) const SETS_MAX: usize = 125;
 
 /// The operations of all clients.
 #[derive(Default)]
 pub(super) struct Record {
-    /// By the number of their set of keys.
+    /// The histories, by key set number.
     pub(super) sets: BTreeMap<u64, History>,
-    /// Older ones that are not linearizable or not decided, for the report.
+    /// Operations of older sets that were not linearizable or were undecided, kept for the report.
     pub(super) suspicious: History,
     counts: Counts,
 }
 
-/// Numbers of a whole run.
+/// Totals for a whole run.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Counts {
     pub(crate) operations: u64,
     /// The number of operations that the cluster answered and did not refuse.
     pub(crate) answered: u64,
     pub(crate) unknown: u64,
-    /// The keys have the numbers below this one.
+    /// Number of keys used. They are numbered from 0.
     pub(crate) keys: u64,
 }
 
@@ -42,12 +42,12 @@ impl Record {
         self.sets.entry(set).or_default().push(operation);
     }
 
-    /// Takes the oldest set out if there are too many. All clients have left it long ago.
+    /// Removes and returns the oldest set if there are too many. All clients stopped using it long ago.
     pub(super) fn take_oldest(&mut self) -> Option<History> {
         if self.sets.len() > SETS_MAX { self.sets.pop_first().map(|(_, history)| history) } else { None }
     }
 
-    /// All that is left to judge.
+    /// Returns the operations that remain to be checked, and the totals.
     pub(super) fn end(self) -> (History, Counts) {
         let mut history = self.suspicious;
         self.sets.into_values().for_each(|set| history.append(set));

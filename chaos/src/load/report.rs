@@ -1,5 +1,5 @@
-//! The report at the end of a run: numbers, outages and the verdict as text, at most 80 columns wide unless a violation needs more. The
-//! timeline is drawn by another module.
+//! The text report at the end of a run: statistics, outages and the verdict. It fits 80 columns unless a violation needs more.
+//! [`crate::timeline`] draws the timeline.
 
 use super::bank::Books;
 use super::record::Counts;
@@ -13,7 +13,7 @@ use apexkv_chaos::linearizability;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// Limit of outages and of violations that are listed one by one.
+/// Maximum number of outages, and of violations, that are listed individually.
 const LISTED_MAX: usize = 25;
 
 /// The result of a run.
@@ -23,22 +23,22 @@ pub(crate) enum Verdict {
     Kept,
     /// This many keys contradict their history.
     Violated { keys: usize },
-    /// The answers to the mixed clients contradict each other.
+    /// The history of the mixed clients is not linearizable.
     NotLinearizable,
-    /// A transaction, an addition or the life of a value went wrong.
+    /// The bank workload found a violation in a transaction, an increment or a TTL.
     OutOfBalance,
     /// A Redis client got a wrong reply, missed a message or lost its connection.
     RedisViolated,
     /// This many keys could not be read; all others match.
     Unproved { unread: u64 },
-    /// The search could not decide whether the answers to the mixed clients contradict each other.
+    /// The linearizability check of a shared key's history hit its limit.
     Undecided,
-    /// Some clients could do nothing, or there was no fault.
+    /// A workload never succeeded, or no fault was injected.
     Idle { what: &'static str },
 }
 
 impl Verdict {
-    /// Judges a run whose keys have been read back.
+    /// Computes the verdict of a run whose keys have been read back.
     pub(crate) fn of(settings: &Settings, evidence: &Evidence, read_back: &ReadBack, mixed: &linearizability::Verdict) -> Verdict {
         let wrong: BTreeSet<u64> = evidence.findings.violations.iter().map(|(key, _)| *key).collect();
         let redis = evidence.redis.as_ref();
@@ -54,17 +54,17 @@ impl Verdict {
         }
     }
 
-    /// Whether the run has proved that nothing was lost.
+    /// Returns whether the run proved that nothing was lost.
     pub(crate) fn is_good(self) -> bool {
         self.exit_code() == EXIT_OK
     }
 
-    /// Whether the run has found a violation.
+    /// Returns whether the run found a violation.
     pub(crate) fn is_violation(self) -> bool {
         self.exit_code() == EXIT_VIOLATION
     }
 
-    /// The exit code of the process.
+    /// Returns the exit code for this verdict.
     pub(crate) fn exit_code(self) -> u8 {
         match self {
             Verdict::Kept => EXIT_OK,
@@ -74,15 +74,15 @@ impl Verdict {
     }
 }
 
-/// What the run was to do and never did. Clients without an answer prove nothing about their operations.
+/// Describes something that the run should have done but never did. A client that got no response proves nothing.
 fn idle(settings: &Settings, evidence: &Evidence) -> Option<&'static str> {
     let (books, mixed) = (&evidence.books, settings.mixed > 0);
     let idle = [
         (evidence.findings.latencies.is_empty(), "no write was acknowledged"),
         (mixed && evidence.mixed.answered == 0, "no mixed operation was answered"),
         (mixed && books.transfers == 0, "no transfer of the bank was acknowledged"),
-        (settings.has_bank() && books.added == 0, "no addition of the bank was acknowledged"),
-        (evidence.faults == Some(0), "no fault was carried out"),
+        (settings.has_bank() && books.added == 0, "no increment of the bank's counter was acknowledged"),
+        (evidence.faults == Some(0), "no fault was injected"),
     ];
     idle.into_iter().find(|(is_idle, _)| *is_idle).map(|(_, what)| what).or_else(|| evidence.redis.as_ref()?.idle())
 }
@@ -109,12 +109,12 @@ pub(crate) struct Report {
     pub(crate) rows: Vec<Row>,
 }
 
-/// Judges a run and writes the report.
+/// Computes the verdict and builds the report.
 pub(crate) fn compose(settings: &Settings, evidence: &Evidence, read_back: &ReadBack) -> Report {
     let mixed = linearizability::check(&evidence.history);
     let verdict = Verdict::of(settings, evidence, read_back, &mixed);
     let mut rows = numbers(evidence);
-    rows.extend(evidence.faults.map(|faults| Row::new("Faults", format!("{faults} carried out"))));
+    rows.extend(evidence.faults.map(|faults| Row::new("Faults", format!("{faults} injected"))));
     rows.push(outages(evidence));
     let late: u64 = evidence.findings.histories.iter().map(|(_, history)| history.late()).sum();
     let late = if late > 0 { format!("; {late} unknown writes took effect late") } else { String::new() };
@@ -128,9 +128,9 @@ pub(crate) fn compose(settings: &Settings, evidence: &Evidence, read_back: &Read
         Verdict::Kept => "lost = 0: every acknowledged write is there".to_owned(),
         Verdict::Violated { keys } => format!("VIOLATED: lost = {keys} (keys that contradict their history)"),
         Verdict::Unproved { unread } => format!("UNPROVED: {} keys could not be read", grouped(unread)),
-        Verdict::NotLinearizable => "VIOLATED: the answers on a shared key contradict each other".to_owned(),
-        Verdict::OutOfBalance => "VIOLATED: a transaction, an addition or a life went wrong: see Bank".to_owned(),
-        Verdict::RedisViolated => "VIOLATED: a Redis client was served wrongly: see Redis".to_owned(),
+        Verdict::NotLinearizable => "VIOLATED: the responses on a shared key contradict each other".to_owned(),
+        Verdict::OutOfBalance => "VIOLATED: a transaction, an increment or a TTL went wrong: see Bank".to_owned(),
+        Verdict::RedisViolated => "VIOLATED: a Redis client got a wrong result: see Redis".to_owned(),
         Verdict::Undecided => "UNPROVED: a shared key's history could not be decided".to_owned(),
         Verdict::Idle { what } => format!("UNPROVED: {what}"),
     };
@@ -167,13 +167,13 @@ pub(crate) fn print_rows(screen: &Screen, rows: &[Row]) {
 }
 
 impl Row {
-    /// A row of one line that reports no violation.
+    /// Creates a single-line row that reports no violation.
     pub(crate) fn new(label: &'static str, text: String) -> Row {
         Row { label, lines: vec![text], is_bad: false }
     }
 }
 
-/// The result of the mixed clients. Times of operations are in microseconds.
+/// Builds the row for the mixed clients. Operation times are in microseconds.
 fn mixed_row(settings: &Settings, counts: &Counts, verdict: &linearizability::Verdict) -> Option<Row> {
     if settings.mixed == 0 {
         return None;
@@ -196,8 +196,8 @@ fn mixed_row(settings: &Settings, counts: &Counts, verdict: &linearizability::Ve
 
 fn bank_row(books: &Books) -> Row {
     let (transfers, views, added) = (grouped(books.transfers), grouped(books.views), grouped(books.added));
-    let mut row = Row::new("Bank", format!("{transfers} transfers, {views} sums, {added} additions, {} unknown", grouped(books.unknown)));
-    row.lines.push(format!("{} values ended by themselves after their time", grouped(books.ended)));
+    let mut row = Row::new("Bank", format!("{transfers} transfers, {views} sums, {added} increments, {} unknown", grouped(books.unknown)));
+    row.lines.push(format!("{} keys expired after their TTL", grouped(books.ended)));
     row.is_bad = !books.faults.is_empty();
     row.lines.extend(books.faults.iter().take(LISTED_MAX).cloned());
     row
@@ -223,7 +223,7 @@ fn numbers(evidence: &Evidence) -> Vec<Row> {
     let findings = &evidence.findings;
     let acknowledged = findings.latencies.len();
     let (unknown, refused) = (grouped(findings.unknown), grouped(findings.refused));
-    let writes = format!("{} acknowledged, {unknown} unknown, {refused} refused and repeated", grouped(acknowledged));
+    let writes = format!("{} acknowledged, {unknown} unknown, {refused} refused and retried", grouped(acknowledged));
     let mut rows = vec![Row::new("Writes", writes)];
     if acknowledged > 0 {
         let quantile = |quantile| short_time(Duration::from_micros(findings.latencies.value_at_quantile(quantile)));

@@ -1,4 +1,4 @@
-//! What the threads of one run share: its settings, the counters, and the tracker of outages. Starts no thread.
+//! The state that the threads of one run share: settings, counters and the outage tracker. Starts no threads.
 
 use super::history::{Violation, WriteNumber};
 use super::outage::{Change, Outage, Tracker};
@@ -12,31 +12,31 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-/// Time to connect to one address of a node.
+/// Timeout for connecting to one address of a node.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(200);
 
-/// What the load looks like.
+/// The parameters of the load.
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
     /// Client addresses of the nodes.
     pub(crate) endpoints: Vec<String>,
     /// Prefix of all keys of this run.
     pub(crate) prefix: String,
-    /// Writer threads, each with keys of its own.
+    /// Number of writer threads, each with its own keys.
     pub(crate) writers: usize,
-    /// Mixed clients: all operations on a few shared keys.
+    /// Number of mixed clients, which share a few keys.
     pub(crate) mixed: usize,
     /// Whether there are Redis clients at every node.
     pub(crate) redis: bool,
-    /// Keys of all writers together; at least one per writer.
+    /// Total number of the writers' keys; at least one per writer.
     pub(crate) keys: u64,
-    /// Limit of writes per second, of all writers together.
+    /// Maximum writes per second, summed over all writers.
     pub(crate) rate: Option<f64>,
-    /// How many keys a writer writes at once, through a pipeline.
+    /// Pipeline depth of a writer.
     pub(crate) depth: usize,
-    /// The longest value of the writers; 0 for values as short as possible.
+    /// Maximum size of the writers' values; 0 for the shortest possible values.
     pub(crate) value_bytes: usize,
-    /// After this time without an answer the outcome of a write is unknown, and the writer continues at another node.
+    /// Timeout of a write. After it the outcome is unknown and the writer tries another node.
     pub(crate) attempt_timeout: Duration,
     /// Seed of the order in which keys are written.
     pub(crate) seed: u64,
@@ -45,23 +45,23 @@ pub(crate) struct Settings {
 }
 
 impl Settings {
-    /// Whether there are clients of the bank.
+    /// Returns whether the bank workload runs.
     pub(crate) fn has_bank(&self) -> bool {
         self.mixed > 0 || self.redis
     }
 
-    /// The key without its prefix, for messages.
+    /// Returns the key without its prefix, for messages.
     pub(crate) fn short_key(number: u64) -> String {
         format!("user_{number}")
     }
 
-    /// The key as it is stored.
+    /// Returns the key as it is stored.
     pub(crate) fn key(&self, number: u64) -> String {
         format!("{}-{}", self.prefix, Settings::short_key(number))
     }
 }
 
-/// A prefix that no other run uses at the same time.
+/// Returns a random key prefix, so that concurrent runs do not collide.
 pub(crate) fn random_prefix() -> String {
     format!("chaos-{:06x}", rand::random::<u32>() & 0xff_ffff)
 }
@@ -75,16 +75,16 @@ pub(crate) struct Session {
     pub(super) writing: AtomicBool,
     numbers: AtomicU64,
     acknowledged: AtomicU64,
-    /// Whether the message that no node accepts a write was printed before the first acknowledgement.
+    /// Whether "Cluster Down" has been printed before the first acknowledgement.
     never_up: AtomicBool,
     mixed: AtomicU64,
-    /// What the mixed clients have done.
+    /// The operations of the mixed clients.
     pub(super) record: Mutex<Record>,
     pub(super) throughput: Mutex<Throughput>,
 }
 
 impl Session {
-    /// A session that starts now.
+    /// Creates a session that starts now.
     pub(super) fn new(settings: Settings, screen: &Arc<Screen>) -> Session {
         Session {
             settings,
@@ -105,37 +105,37 @@ impl Session {
         self.writing.load(Ordering::Relaxed)
     }
 
-    /// The number of the next write, unique within the run.
+    /// Allocates the number of the next write, unique within the run.
     pub(crate) fn next_number(&self) -> WriteNumber {
         self.numbers.fetch_add(1, Ordering::Relaxed) + 1
     }
 
-    /// The number of the next operation of the mixed clients, from 0.
+    /// Allocates the number of the next operation of the mixed clients, starting at 0.
     pub(crate) fn next_mixed(&self) -> u64 {
         self.mixed.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Time since the start of the session.
+    /// Returns the time since the start of the session.
     pub(crate) fn microseconds(&self) -> u64 {
         microseconds(self.started)
     }
 
-    /// Writes acknowledged so far.
+    /// Returns the number of writes acknowledged so far.
     pub(crate) fn acknowledged_so_far(&self) -> u64 {
         self.acknowledged.load(Ordering::Relaxed)
     }
 
-    /// A client for one thread. It calls `observer` after each failed attempt.
+    /// Builds a client for one thread. The client calls `observer` after each failed attempt.
     pub(crate) fn client(&self, observer: impl Fn(&FailedAttempt) + Send + Sync + 'static) -> Result<Client, apexkv_client::Error> {
         client(&self.settings.endpoints, self.settings.attempt_timeout).observer(observer).build()
     }
 
-    /// Counts an acknowledged write or an answered operation of a mixed client.
+    /// Counts an acknowledged write or a completed operation of a mixed client, for the throughput plot.
     pub(crate) fn count_answer(&self) {
         self.throughput.lock().count(self.started.elapsed());
     }
 
-    /// Notes that `endpoint` acknowledged a write on an attempt that began at `began`.
+    /// Records that `endpoint` acknowledged a write on an attempt that started at `began`.
     pub(crate) fn write_acknowledged(&self, key: u64, number: WriteNumber, endpoint: &str, began: Instant) {
         self.acknowledged.fetch_add(1, Ordering::Relaxed);
         self.count_answer();
@@ -147,9 +147,9 @@ impl Session {
         }
     }
 
-    /// Notes a failed attempt that began at `began`.
+    /// Records a failed attempt that started at `began`.
     pub(crate) fn attempt_failed(&self, attempt: &FailedAttempt, began: Instant) {
-        // A redirection comes from a working cluster. So does BUSY, as long as it is temporary.
+        // A redirect comes from a healthy cluster. So does BUSY, as long as it is temporary.
         let down = match &attempt.failure {
             Failure::NotLeader { leader } => leader.is_none(),
             Failure::Busy(_) => false,
@@ -160,19 +160,19 @@ impl Session {
         }
     }
 
-    /// Notes that `endpoint` did not answer a write.
+    /// Records that `endpoint` did not respond to a write.
     pub(crate) fn failed_at(&self, endpoint: &str, began: Instant) {
         let change = self.tracker.lock().failed(endpoint, began, Instant::now());
         self.announce(change);
     }
 
-    /// Notes that no node accepted a write in time.
+    /// Records that no node accepted a write in time.
     pub(crate) fn failed_everywhere(&self, began: Instant) {
         let mut tracker = self.tracker.lock();
         let leader = tracker.leader().map(str::to_owned);
         let change = match &leader {
             Some(leader) => tracker.failed(leader, began, Instant::now()),
-            // There was no leader yet that an outage could begin with. Print the message once.
+            // No leader has been seen yet, so there is no outage to start. Print the message only once.
             None if self.never_up.swap(true, Ordering::Relaxed) => None,
             None => Some(Change::Down { leader: String::new() }),
         };
@@ -190,7 +190,7 @@ impl Session {
                 self.screen.paint(Colour::Green, found)
             }
             Change::Moved { old_leader, new_leader } => {
-                format!("The leadership has moved from {} to {}", short_endpoint(&old_leader), short_endpoint(&new_leader))
+                format!("Leadership moved from {} to {}", short_endpoint(&old_leader), short_endpoint(&new_leader))
             }
         };
         self.screen.line(text);
@@ -201,13 +201,13 @@ impl Session {
         self.screen.line(self.screen.paint(Colour::Red, format!("VIOLATION {}: {violation}", Settings::short_key(key))));
     }
 
-    /// The first finished outage that ended after `instant`.
+    /// Returns the first outage that ended after `instant`.
     pub(crate) fn outage_ended_after(&self, instant: Instant) -> Option<Outage> {
         self.tracker.lock().outages().iter().find(|outage| outage.until > instant).cloned()
     }
 }
 
-/// The client settings that this program uses everywhere.
+/// Returns a client builder with the chaos tool's standard settings.
 pub(crate) fn client(endpoints: &[String], timeout: Duration) -> apexkv_client::Builder {
     let attempt = timeout.min(Duration::from_millis(500));
     tls::client().endpoints(endpoints).timeout(timeout).connect_timeout(CONNECT_TIMEOUT.min(timeout)).read_attempt_timeout(attempt)

@@ -1,4 +1,4 @@
-//! The load as threads: starts the writers and the mixed clients together, stops them together, and gathers their findings as evidence.
+//! Starts and stops all client threads, and collects what they recorded as [`Evidence`].
 
 use super::bank::{self, Books};
 use super::outage::Outage;
@@ -21,20 +21,20 @@ const RATE_OVER: Duration = Duration::from_secs(1);
 /// What a run has recorded, complete when its threads have stopped.
 pub(crate) struct Evidence {
     pub(crate) findings: Findings,
-    /// The operations of the mixed clients, of a long run the last ones; their times count from `started`.
+    /// The operations of the mixed clients; a long run keeps only the last ones. Their times are relative to `started`.
     pub(crate) history: linearizability::History,
     pub(crate) mixed: Counts,
-    /// What the clients of the bank have seen.
+    /// What the bank clients observed.
     pub(crate) books: Books,
     /// What the Redis clients have found; `None` if there were none.
     pub(crate) redis: Option<redis::findings::Findings>,
-    /// How many faults were carried out; `None` if there were to be none.
+    /// How many faults were injected; `None` if the command injects none.
     pub(crate) faults: Option<usize>,
     pub(crate) outages: Vec<Outage>,
     pub(crate) failovers: u64,
-    /// The node that acknowledged writes, with the time from which it did.
+    /// Each leader, with the time of its first acknowledgement.
     pub(crate) leaders: Vec<(Instant, String)>,
-    /// Answers over time.
+    /// Responses over time.
     pub(crate) throughput: Throughput,
     /// How long the cluster has been down, if it still is.
     pub(crate) down_for: Option<Duration>,
@@ -81,7 +81,7 @@ impl Load {
         Ok(load)
     }
 
-    /// What the threads share.
+    /// Returns the state that the threads share.
     pub(crate) fn session(&self) -> &Session {
         &self.session
     }
@@ -105,20 +105,20 @@ impl Load {
         });
     }
 
-    /// Stops all threads. Waits for their last attempts, which takes at most the time of one attempt.
+    /// Stops all threads. Waits for their requests in flight, which takes at most one attempt timeout.
     pub(crate) fn finish(self) -> Evidence {
         let ended = Instant::now();
         self.session.writing.store(false, Ordering::Relaxed);
         let mut findings = Findings::new();
         for writer in self.writers {
-            findings.add(writer.join().expect("a panic ends the process, so every writer returns"));
+            findings.add(writer.join().expect("a panic aborts the process, so every writer returns"));
         }
         for mixer in self.mixers {
-            mixer.join().expect("a panic ends the process, so every client returns");
+            mixer.join().expect("a panic aborts the process, so every client returns");
         }
         let mut books = Books::default();
         for banker in self.bankers {
-            books.add(banker.join().expect("a panic ends the process, so every client returns"));
+            books.add(banker.join().expect("a panic aborts the process, so every client returns"));
         }
         let (redis, increments) = self.redis.map(redis::clients::Clients::finish).unzip();
         books.add(increments.unwrap_or_default());

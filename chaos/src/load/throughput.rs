@@ -1,10 +1,10 @@
-//! Answers over time, counted in slices of a tenth of a second from the start of the session.
+//! Counts responses over time, in slices of 100 ms from the start of the session.
 
 use std::time::Duration;
 
 /// The length of a slice.
 pub(crate) const SLICE: Duration = Duration::from_millis(100);
-/// Limit of slices, which bounds the memory; enough for a month. Later answers are not counted.
+/// Maximum number of slices, which bounds memory use. It is enough for a month; later responses are not counted.
 const SLICES_MAX: usize = 30_000_000;
 
 /// One count per slice.
@@ -12,7 +12,7 @@ const SLICES_MAX: usize = 30_000_000;
 pub(crate) struct Throughput(Vec<u32>);
 
 impl Throughput {
-    /// Counts an answer that came `at` this time after the start.
+    /// Counts a response that arrived `at` after the start.
     pub(crate) fn count(&mut self, at: Duration) {
         let slice = usize::try_from(at.as_millis() / SLICE.as_millis()).unwrap_or(usize::MAX);
         if slice < SLICES_MAX {
@@ -23,7 +23,7 @@ impl Throughput {
         }
     }
 
-    /// The counts so far.
+    /// Returns the counts so far.
     pub(crate) fn slices(&self) -> &[u32] {
         &self.0
     }

@@ -9,11 +9,11 @@ use apexkv_client::protocol::{Command, Status};
 use apexkv_client::{Client, Pipeline};
 use std::time::{Duration, Instant};
 
-/// Time limit of one attempt to read a key. Attempts are repeated while [`Patience`] lasts.
+/// Timeout of one attempt to read a key. Attempts are retried until the [`RetryBudget`] runs out.
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
 /// Pause after an attempt that no node answered.
 const PAUSE: Duration = Duration::from_millis(50);
-/// Deletions sent before the first answer is read.
+/// Number of deletions sent before the first response is read.
 const DELETIONS_IN_FLIGHT: usize = 256;
 
 /// The result of reading back. Violations are added to the evidence.
@@ -24,11 +24,11 @@ pub(crate) struct ReadBack {
     pub(crate) unread: u64,
     /// The total time.
     pub(crate) took: Duration,
-    /// The client's text for the last failure.
+    /// The error message of the last failure.
     pub(crate) last_failure: Option<String>,
 }
 
-/// Reads every key that may have been written and checks it against its history. Gives up when no read has succeeded for `patience`.
+/// Reads every key that may have been written and checks it against its history. Gives up when no read has succeeded for `timeout`.
 pub(crate) fn read_back(evidence: &mut Evidence, settings: &Settings, patience: Duration) -> ReadBack {
     let started = Instant::now();
     let mut client = build(settings, READ_TIMEOUT);
@@ -51,14 +51,14 @@ pub(crate) fn read_back(evidence: &mut Evidence, settings: &Settings, patience: 
     result
 }
 
-/// The time limit for reading back without any success.
+/// Limits how long reading back continues without a successful read.
 struct Patience {
     last_success: Instant,
     time: Duration,
 }
 
 impl Patience {
-    /// Repeats one read until it succeeds. `None` if the time limit passes first; after that, no further key is tried.
+    /// Retries one read until it succeeds. Returns `None` on timeout; after that, no further key is tried.
     fn read<T>(&mut self, result: &mut ReadBack, mut read: impl FnMut() -> Result<T, apexkv_client::Error>) -> Option<T> {
         while result.unread == 0 {
             match read() {
@@ -83,7 +83,7 @@ fn build(settings: &Settings, timeout: Duration) -> Client {
     client(&settings.endpoints, timeout).build().expect("the writers worked with the same endpoints")
 }
 
-/// Removes the keys of the run within `time`. Returns how many may be left.
+/// Deletes the keys of the run within `timeout`. Returns how many may remain.
 pub(crate) fn remove_keys(evidence: &Evidence, settings: &Settings, time: Duration) -> usize {
     let deadline = Instant::now() + time;
     let touched = evidence.findings.histories.iter().filter(|(_, history)| history.is_touched());

@@ -1,6 +1,6 @@
-//! One writer: loops over its own keys, one write of a key at a time, and keeps their histories. A write is a CAS from the version that the
-//! key must have, so it finds out whether the one before was lost. Some writes are followed by a read of the key, which finds a stale read
-//! even if it does not last until the end of the run, and by a plain SET. With `--depth`, many keys are written at once.
+//! One writer: loops over its own keys, with at most one write in flight per key, and keeps their histories. Each write is a CAS on the
+//! expected version, so it detects whether the previous write was lost. Some writes are followed by a read, which catches transient stale
+//! reads, and then by a plain SET. With `--depth`, many keys are written in a pipeline.
 
 use super::history::{History, Violation, WriteNumber, value_of};
 use super::session::Session;
@@ -29,10 +29,10 @@ pub(crate) struct Findings {
     /// Microseconds from the first attempt of a write to its acknowledgement.
     pub(crate) latencies: Histogram<u64>,
     pub(crate) unknown: u64,
-    /// Attempts without effect, which were repeated.
+    /// Attempts that had no effect and were retried.
     pub(crate) refused: u64,
     pub(crate) violations: Vec<(u64, Violation)>,
-    /// The client's text for the last refusal.
+    /// The error message of the last refusal.
     pub(crate) last_refusal: Option<String>,
 }
 
@@ -75,7 +75,7 @@ pub(crate) fn write(session: &Arc<Session>, number: usize) -> Findings {
             session.attempt_failed(failed, attempt_began);
         }
     };
-    let client = session.client(observer).expect("the command line has checked endpoints and time limits");
+    let client = session.client(observer).expect("endpoints and timeouts were validated during argument parsing");
     let own = (number as u64..settings.keys).step_by(settings.writers);
     let mut findings = Findings::new();
     findings.histories = own.map(|key| (key, History::default())).collect();
@@ -108,7 +108,7 @@ impl Writer<'_> {
                 self.wait_until(next);
                 next += interval;
             }
-            // After a read, the same key gets a plain SET. Later, that could hide a loss.
+            // After a read, the same key gets a plain SET right away. Any later, a plain SET could hide a loss.
             let any = self.chance.random_range(0..self.findings.histories.len() as u64) as usize;
             let position = read.take().unwrap_or(any);
             let number = self.session.next_number();
@@ -133,7 +133,7 @@ impl Writer<'_> {
         }
     }
 
-    /// Repeats one write until it is acknowledged, its outcome is unknown, or the session ends.
+    /// Retries one write until it is acknowledged, its outcome is unknown, or the session ends.
     fn write_once(&mut self, position: usize, number: WriteNumber) {
         let key = self.findings.histories[position].0;
         let (name, value) = (self.session.settings.key(key), self.value(number));
@@ -168,12 +168,12 @@ impl Writer<'_> {
         }
     }
 
-    /// A value of random length.
+    /// Returns a value of random length.
     fn value(&mut self, number: WriteNumber) -> String {
         value_of(number, self.chance.random_range(0..=self.session.settings.value_bytes as u64) as usize)
     }
 
-    /// Writes several keys at once at the node that acknowledged the last write. Nothing is sent twice.
+    /// Writes several keys in a pipeline to the node that acknowledged the last write. Nothing is retried.
     fn write_together(&mut self, first: usize) {
         let (session, began) = (self.session, Instant::now());
         let (settings, deadline) = (&session.settings, began + session.settings.attempt_timeout);
@@ -222,7 +222,7 @@ impl Writer<'_> {
         self.session.write_acknowledged(key, number, self.client.endpoint().unwrap_or_default(), began);
     }
 
-    /// Judges the answer that the key has another version than the expected one.
+    /// Checks a conflict, in which the key had a version other than the expected one.
     fn conflict(&mut self, position: usize, current: u64) {
         let (key, history) = &mut self.findings.histories[position];
         let (key, judged) = (*key, history.conflict(current));
@@ -239,7 +239,7 @@ impl Writer<'_> {
         }
     }
 
-    /// Reads a key and checks the answer. A failed read proves nothing and is not repeated.
+    /// Reads a key and checks the result. A failed read proves nothing and is not retried.
     fn read_back(&mut self, position: usize) {
         *self.began.lock() = Instant::now();
         let key = self.findings.histories[position].0;

@@ -1,5 +1,5 @@
-//! The timeline of a finished run: throughput, leaders, faults and outages; and the availability that follows from them. Pure. [`terminal`]
-//! draws it as text, [`page`] writes the HTML report, and [`plot`] draws the SVG in it.
+//! The timeline of a finished run (throughput, leaders, faults and outages) and the availability derived from it. No I/O. [`terminal`]
+//! draws it as text, [`page`] renders the HTML report, and [`plot`] draws the report's SVG.
 
 pub(crate) mod page;
 pub(crate) mod plot;
@@ -15,17 +15,17 @@ use std::time::{Duration, Instant};
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Timeline {
     pub(crate) length: Duration,
-    /// Client addresses; a node's position is its index here.
+    /// Client addresses, by node index.
     pub(crate) nodes: Vec<String>,
-    /// Answers in each slice.
+    /// Number of responses in each slice.
     pub(crate) slices: Vec<u32>,
-    /// The node that acknowledged in each span, by position. Gaps are outages and the time before the first acknowledgement.
+    /// The index of the leader in each span. Gaps are outages and the time before the first acknowledgement.
     pub(crate) leaders: Vec<(Span, usize)>,
     pub(crate) faults: Vec<Strike>,
     pub(crate) outages: Vec<Span>,
 }
 
-/// The share of the time in which writes were acknowledged, from 0 to 1; `None` where there was no such time.
+/// The fraction of time in which writes were acknowledged, from 0 to 1. A field is `None` if the run had no such period.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Availability {
     /// While no fault was active.
@@ -35,7 +35,7 @@ pub(crate) struct Availability {
 }
 
 impl Timeline {
-    /// The timeline of a run; `nodes` are the client addresses by position.
+    /// Builds the timeline of a run. `nodes` are the client addresses, by node index.
     pub(crate) fn of(evidence: &Evidence, nodes: &[String], faults: Vec<Strike>) -> Timeline {
         let at = |instant: Instant| instant.saturating_duration_since(evidence.started);
         let length = at(evidence.ended).max(SLICE);
@@ -59,7 +59,7 @@ impl Timeline {
         Timeline { length, nodes, slices, leaders, faults, outages }
     }
 
-    /// Answers per second in each of `columns` equal parts of the run.
+    /// Returns the responses per second in each of `columns` equal parts of the run.
     pub(crate) fn rates(&self, columns: usize) -> Vec<f64> {
         let (slice, column) = (SLICE.as_secs_f64(), self.length.as_secs_f64() / columns as f64);
         let mut sums = vec![0.0; columns];
@@ -75,7 +75,7 @@ impl Timeline {
         sums.into_iter().map(|sum| sum / column).collect()
     }
 
-    /// The share of the time in which writes were acknowledged.
+    /// Returns the fraction of time in which writes were acknowledged.
     pub(crate) fn availability(&self) -> Availability {
         let whole = Span { from: Duration::ZERO, to: self.length };
         let faults: Vec<Span> = self.faults.iter().map(|fault| fault.span).collect();
@@ -94,13 +94,13 @@ impl Timeline {
         Availability { between: share(&quiet), during: share(&broken) }
     }
 
-    /// The distinct kinds of faults in the run.
+    /// Returns the distinct kinds of fault in the run.
     pub(crate) fn kinds(&self) -> Vec<Kind> {
         Kind::ALL.into_iter().chain([Kind::Members]).filter(|kind| self.faults.iter().any(|fault| fault.kind == *kind)).collect()
     }
 }
 
-/// The parts of a span that `others` do not cover.
+/// Returns the parts of a span that `others` do not cover.
 fn without(span: Span, others: &[Span]) -> impl Iterator<Item = Span> + use<> {
     let mut others: Vec<Span> = others.iter().filter(|other| other.overlaps(&span)).copied().collect();
     others.sort_by_key(|other| other.from);
@@ -114,13 +114,13 @@ fn without(span: Span, others: &[Span]) -> impl Iterator<Item = Span> + use<> {
     left.into_iter().filter(|span| span.from < span.to)
 }
 
-/// A share as a percentage, rounded down so that only a full share shows 100 %.
+/// Formats a fraction as a percentage, rounded down so that only exactly 1 shows as 100 %.
 pub(crate) fn percent(share: f64) -> String {
     let hundredths = (share * 10_000.0).floor() / 100.0;
     if hundredths == hundredths.trunc() { format!("{hundredths:.0} %") } else { format!("{hundredths:.2} %") }
 }
 
-/// The availability as a sentence.
+/// Formats the availability as a sentence.
 pub(crate) fn availability_text(availability: Availability) -> String {
     match (availability.between.map(percent), availability.during.map(percent)) {
         (Some(between), None) => format!("{between} of the time"),
@@ -138,7 +138,7 @@ pub(crate) mod tests {
         Span { from: Duration::from_secs_f64(from), to: Duration::from_secs_f64(to) }
     }
 
-    /// Ten seconds with 100 answers per second. Leader 0 is killed at 2 s, node 1 takes over at 3 s, and all links are slow from 6 to 8 s.
+    /// Ten seconds at 100 responses per second. Leader 0 is killed at 2 s, node 1 takes over at 3 s, and all links are slow from 6 to 8 s.
     pub(crate) fn example() -> Timeline {
         let slices = (0..100).map(|slice| if (20..30).contains(&slice) { 0 } else { 10 }).collect();
         let kill = Strike { span: seconds(2.0, 4.0), kind: Kind::Kill, victims: vec![0], what: "kill -9 :9001 (leader)".to_owned() };

@@ -1,5 +1,5 @@
-//! The report as one self-contained HTML page: no scripts, fonts or pictures from elsewhere. It is also well-formed XML, follows the
-//! reader's preference for light or dark, and fits a phone.
+//! Renders the report as one self-contained HTML page, without external scripts, fonts or images. The page is also well-formed XML, follows
+//! the reader's light or dark preference, and fits a phone.
 
 use super::plot::{self, NODE_COLOURS, escape};
 use super::{Timeline, availability_text};
@@ -13,7 +13,7 @@ const NARROW: f64 = 380.0;
 
 const STYLE: &str = include_str!("page.css");
 
-/// The head of the page.
+/// The heading of the page.
 pub(crate) struct Heading {
     /// The title.
     pub(crate) subject: String,
@@ -23,7 +23,7 @@ pub(crate) struct Heading {
     pub(crate) command: String,
 }
 
-/// Writes the page.
+/// Renders the page.
 pub(crate) fn render(heading: &Heading, report: &Report, timeline: &Timeline) -> String {
     let outcome = if report.verdict.is_good() {
         "good"
@@ -47,7 +47,7 @@ pub(crate) fn render(heading: &Heading, report: &Report, timeline: &Timeline) ->
         add(&format!("<pre>{}</pre>", escape(&report.details.join("\n"))));
     }
     add(&format!("<p><strong>Available</strong> {}</p>", escape(&availability_text(timeline.availability()))));
-    add("<figure>\n<figcaption>Answers per second, leaders, faults and outages</figcaption>");
+    add("<figure>\n<figcaption>Responses per second, leaders, faults and outages</figcaption>");
     add(&plot::draw(timeline, WIDE, "wide"));
     add(&plot::draw(timeline, NARROW, "narrow"));
     add(&format!("{}\n</figure>", legend(timeline)));

@@ -19,9 +19,9 @@ const BELOW: f64 = 26.0;
 /// Space for the names of lanes.
 const LEFT: f64 = 78.0;
 const RIGHT: f64 = 14.0;
-/// The least width of a bar.
+/// Minimum width of a bar.
 const BAR_MIN: f64 = 3.0;
-/// About the width of a character.
+/// Approximate width of a character.
 const CHARACTER: f64 = 7.5;
 /// Number of node colours in the style sheet; further nodes reuse them.
 pub(super) const NODE_COLOURS: usize = 6;
@@ -40,7 +40,7 @@ pub(super) fn draw(timeline: &Timeline, width: f64, class: &str) -> String {
     let height = ABOVE + BARS + lanes as f64 * LANE + BELOW;
     let mut plot = Plot { timeline, width, height, svg: String::new() };
     plot.add(format_args!(
-        r#"<svg class="{class}" viewBox="0 0 {width} {height}" role="img" aria-label="Answers, leaders, faults and outages over time">"#
+        r#"<svg class="{class}" viewBox="0 0 {width} {height}" role="img" aria-label="Responses, leaders, faults and outages over time">"#
     ));
     plot.times();
     plot.background();
@@ -55,12 +55,12 @@ impl Plot<'_> {
         writeln!(self.svg, "{text}").expect("writing to a string does not fail");
     }
 
-    /// The horizontal position of a time.
+    /// Returns the x coordinate of a time.
     fn x(&self, at: Duration) -> f64 {
         LEFT + at.as_secs_f64() / self.timeline.length.as_secs_f64() * (self.width - LEFT - RIGHT)
     }
 
-    /// A rectangle over a span, with a tooltip.
+    /// Draws a rectangle over a span, with a tooltip.
     fn block(&mut self, class: &str, span: Span, y: f64, height: f64, title: &str) {
         let x = self.x(span.from);
         // Short events stay visible.
@@ -71,7 +71,7 @@ impl Plot<'_> {
         ));
     }
 
-    /// Faults and outages behind the bars.
+    /// Shades faults and outages in the background of the bars.
     fn background(&mut self) {
         let timeline = self.timeline;
         for fault in &timeline.faults {
@@ -160,7 +160,7 @@ fn outage_title(outage: Span) -> String {
     format!("nothing acknowledged from {:.2} s for {}", outage.from.as_secs_f64(), short_time(outage.length()))
 }
 
-/// The next round number whose half is round, too.
+/// Rounds up to the next round number whose half is also round.
 fn round_up(number: f64) -> f64 {
     let power = 10f64.powf(number.log10().floor());
     let round = [1.0, 2.0, 4.0, 6.0, 8.0, 10.0].into_iter().map(|digit| digit * power);

@@ -1,4 +1,4 @@
-//! The timeline as text, 80 columns wide. Returns lines with their colours and writes nothing.
+//! Draws the timeline as text, 80 columns wide. Returns lines with their colours and prints nothing.
 
 use super::Timeline;
 use crate::faults::strike::Span;
@@ -16,7 +16,7 @@ const BAR_LINES: usize = 3;
 /// Characters of a bar from empty to full.
 const EIGHTHS: [char; 9] = [' ', '▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 const NOTHING: char = '·';
-/// The character of each node by position.
+/// The symbol of each node, by index.
 const MARKS: &[u8] = b"123456789abcdefghijklmnopqrstuvwxyz";
 
 /// A line and its colour.
@@ -41,7 +41,7 @@ pub(crate) fn draw(timeline: &Timeline) -> Vec<Line> {
     lines
 }
 
-/// One line: `character` maps the span of each column to its character.
+/// Draws one line. `character` maps the span of each column to its character.
 fn line(label: &str, timeline: &Timeline, character: impl Fn(Span) -> Option<char>) -> String {
     let part = timeline.length / COLUMNS as u32;
     let column = |number: u32| Span { from: part * number, to: part * (number + 1) };
@@ -49,7 +49,7 @@ fn line(label: &str, timeline: &Timeline, character: impl Fn(Span) -> Option<cha
     format!("{label:<LABEL$}{text}")
 }
 
-/// The node that led for most of the column.
+/// Returns the symbol of the node that was leader for the longest part of the column.
 fn leader_in(timeline: &Timeline, column: Span) -> Option<char> {
     let common = |span: &Span| span.to.min(column.to).saturating_sub(span.from.max(column.from));
     let inside = timeline.leaders.iter().filter(|(span, _)| span.overlaps(&column));
@@ -60,7 +60,7 @@ fn mark_of(node: usize) -> char {
     MARKS.get(node).map_or('?', |mark| char::from(*mark))
 }
 
-/// The line of times.
+/// Draws the time axis.
 fn axis(length: Duration) -> String {
     let mut text = format!("{:<LABEL$}", "Timeline");
     for (at, label) in ticks(length, 7) {
@@ -74,7 +74,7 @@ fn axis(length: Duration) -> String {
     text
 }
 
-/// The bars, with their scale as labels.
+/// Draws the throughput bars, with their scale in the label column.
 fn bars(rates: &[f64]) -> Vec<String> {
     let top = rates.iter().copied().fold(0.0, f64::max);
     // Every rate above zero shows at least the smallest bar. The subtraction tolerates rounding errors of sums.
@@ -88,7 +88,7 @@ fn bars(rates: &[f64]) -> Vec<String> {
     (0..BAR_LINES).map(line).collect()
 }
 
-/// The characters of the nodes and their addresses.
+/// Draws the legend, which maps symbols to node addresses.
 fn legend(timeline: &Timeline) -> Vec<String> {
     let mut entries: Vec<String> =
         timeline.nodes.iter().enumerate().map(|(node, endpoint)| format!("{} {}", mark_of(node), short_endpoint(endpoint))).collect();
@@ -108,7 +108,7 @@ fn legend(timeline: &Timeline) -> Vec<String> {
     lines
 }
 
-/// Round times with their labels for an axis: the start and at most `count` more.
+/// Returns round times and their labels for an axis: the start and at most `count` more.
 pub(super) fn ticks(length: Duration, count: u32) -> Vec<(Duration, String)> {
     let rounds = [1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1_800, 3_600, 7_200, 21_600, 86_400, 604_800];
     let step = rounds.into_iter().find(|step| length.as_secs() / step <= u64::from(count)).unwrap_or(length.as_secs().max(1));

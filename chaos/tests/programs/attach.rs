@@ -1,4 +1,4 @@
-//! The load on a running cluster, and its verdict.
+//! Tests of the load on a running cluster, and of its verdict.
 
 use crate::fake::Fake;
 use crate::program::{Program, eventually, run};
@@ -96,7 +96,7 @@ fn the_second_ctrl_c_ends_at_once() {
     let fake = Fake::start(1);
     let mut program = Program::start(&["--endpoints", &fake.endpoints(), "--patience", "10m"]);
     program.wait_for("Set user_");
-    // Without a leader, reading back continues until --patience is over.
+    // Without a leader, reading back continues until `--patience` elapses.
     fake.set_leader(None);
     program.signal("INT");
     eventually("the writers have stopped", || {

@@ -1,5 +1,5 @@
-//! A cluster without Raft: nodes in this process that share one map, one of them as leader. Tests can make it lose writes, return stale
-//! reads and cut connections. An in-memory node of the client library serves the commands that only the bank uses, with keys of its own.
+//! A fake cluster without Raft: in-process nodes that share one map, with one of them as the leader. Tests can make it lose writes, return
+//! stale reads and drop connections. Commands that only the bank uses go to the client library's in-memory node, which has its own keys.
 
 use apexkv_client::Connection;
 use apexkv_client::protocol::{Command, RequestHeader, Status, encode_response};
@@ -22,16 +22,16 @@ struct State {
     /// Reads return the value before the last write.
     stale_reads: bool,
     before: BTreeMap<Vec<u8>, (u64, Vec<u8>)>,
-    /// Every nth write takes effect, and the connection breaks instead of an answer.
+    /// Every nth write takes effect, but the connection is closed without a response.
     cut_every: Option<u64>,
     pid: u32,
-    /// The number of voters that the leader has not heard recently.
+    /// The number of voters that the leader has not heard from recently.
     silent: usize,
     connections: Vec<(usize, TcpStream)>,
     writes: u64,
 }
 
-/// The cluster; its threads end with the test process.
+/// The fake cluster. Its threads run until the test process exits.
 #[derive(Clone)]
 pub(crate) struct Fake {
     state: Arc<Mutex<State>>,
@@ -40,7 +40,7 @@ pub(crate) struct Fake {
 }
 
 impl Fake {
-    /// Starts nodes on free ports; the first one leads.
+    /// Starts nodes on free ports. The first one is the leader.
     pub(crate) fn start(nodes: usize) -> Fake {
         let listeners: Vec<TcpListener> = (0..nodes).map(|_| TcpListener::bind("127.0.0.1:0").expect("a free port")).collect();
         let addresses = listeners.iter().map(|listener| listener.local_addr().expect("bound").to_string()).collect();
@@ -77,14 +77,14 @@ impl Fake {
         self.state().forget_every = Some(count);
     }
 
-    /// Takes back the last write of each key, as a new leader would that lacks them.
+    /// Rolls back the last write of each key, as if a new leader lacked them.
     pub(crate) fn lose_last_writes(&self) {
         let mut state = self.state();
         let before = state.before.clone();
         state.map.extend(before);
     }
 
-    /// Makes every nth write take effect without an answer.
+    /// Makes every nth write take effect without a response.
     pub(crate) fn cut_every(&self, count: u64) {
         self.state().cut_every = Some(count);
     }
@@ -122,7 +122,7 @@ impl Fake {
         self.state().map.keys().map(|key| String::from_utf8_lossy(key).into_owned()).collect()
     }
 
-    /// Writes acknowledged or cut so far.
+    /// Returns the number of writes so far, whether acknowledged or not.
     pub(crate) fn writes(&self) -> u64 {
         self.state().writes
     }
@@ -144,7 +144,7 @@ impl Fake {
         }
     }
 
-    /// Status and payload; `None` breaks the connection.
+    /// Returns the status and payload of the response, or `None` to close the connection.
     fn answer(&self, node: usize, command: Command, key: Vec<u8>, value: &[u8]) -> Option<(Status, Vec<u8>)> {
         let mut state = self.state();
         if command == Command::Status {

@@ -1,4 +1,4 @@
-//! The command `kill-leader`: it kills only the leader, and only if the process is certainly a server on this machine.
+//! Tests of `kill-leader`: it kills only the leader, and only if the process is certainly a local server.
 
 use crate::fake::Fake;
 use crate::program::{is_alive, run};
@@ -72,7 +72,7 @@ fn a_kill_that_takes_the_majority_is_carried_out_with_a_warning() {
         fake.set_silent(silent);
         let output = run(&["kill-leader", "--endpoints", &format!("redis://{},", fake.endpoints())]).expect_code(0);
         let warning = format!("start {} or {} again", fake.address(0), fake.address(2));
-        assert_eq!((output.contains("this took the majority"), output.contains(&warning)), (warns, warns), "{output}");
+        assert_eq!((output.contains("has lost its majority"), output.contains(&warning)), (warns, warns), "{output}");
         assert!(!server.child.wait().expect("a child can be waited for").success());
     }
 }

@@ -1,5 +1,4 @@
-//! Nodes as processes: started, watched and stopped. A shell script replaces the server, because its answers over the network do not matter
-//! here.
+//! Tests of starting, watching and stopping node processes. A shell script stands in for the server, because only the process matters here.
 
 use crate::program::{Program, eventually, is_alive, run, signal};
 use std::net::TcpListener;
@@ -7,7 +6,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::sync::atomic::{AtomicU16, Ordering::Relaxed};
 
-/// A script that replaces the server, and a folder for the data. `$2` is the id; the pid goes into a file of that name.
+/// A stand-in server script and a directory for the data. The script writes its pid to `pid-$2`, where `$2` is the node id.
 struct Server {
     folder: tempfile::TempDir,
     base_port: u16,
@@ -52,7 +51,7 @@ impl Server {
     }
 }
 
-/// Three ports in a row that are free together with their client and admin ports. No two tests get the same ones.
+/// Finds three consecutive ports that are free, along with their client and admin ports. No two tests get the same ones.
 fn free_base_port() -> u16 {
     static GIVEN: AtomicU16 = AtomicU16::new(0);
     let all_free = |base: &u16| {
@@ -109,9 +108,9 @@ fn a_killed_node_is_reported_with_its_command_line_and_the_others_continue() {
     let server = Server::new(WAITS);
     let mut program = server.start_cluster();
     signal(server.pid(1), "KILL");
-    program.wait_for(&format!("{} ended by itself: signal 9 (SIGKILL); the others continue", server.id(1)));
+    program.wait_for(&format!("{} exited: signal 9 (SIGKILL); the others continue", server.id(1)));
     let again = program.wait_for("start it again");
-    // Absolute paths: another terminal has another current folder.
+    // The paths must be absolute, because another terminal has a different working directory.
     let data = format!("--data-dir {}/data/{}", server.folder.path().display(), server.id(1).replace(':', "-"));
     let command = format!("{} --id {} --peers {},{} {data}", server.path("server"), server.id(1), server.id(0), server.id(2));
     assert!(again.ends_with(&command), "{again}");
@@ -133,7 +132,7 @@ fn a_node_that_was_removed_gets_the_command_that_lets_its_machine_in_again() {
     let server = Server::new("exit 0");
     let output = server.start_cluster().wait().expect_code(1);
     assert!(
-        output.contains(&format!("begin with: rm -r {}", server.path(&format!("data/{}", server.id(0).replace(':', "-"))))),
+        output.contains(&format!("first run: rm -r {}", server.path(&format!("data/{}", server.id(0).replace(':', "-"))))),
         "{output}"
     );
 }

@@ -1,7 +1,8 @@
-//! Runs the built program as a user would. The cluster is a fake: nodes in this process that speak the client protocol and lose writes,
-//! return stale values or stop when a test tells them to. Where only processes matter, shell scripts replace the server.
+//! End-to-end tests of the `apexkv-chaos` binary. The cluster is a fake: in-process nodes that speak the client protocol and, on request,
+//! lose writes, return stale values or stop. Where only processes matter, shell scripts stand in for the server.
 //!
-//! `attach` tests the load and its verdict, `local_cluster` the processes, `kill_leader` that command, `usage` wrong command lines.
+//! `attach` tests the load and its verdict, `local_cluster` the node processes, `kill_leader` that command, `usage` invalid command lines,
+//! and `releases` compatibility of the command line.
 
 mod attach;
 mod fake;

@@ -1,4 +1,5 @@
-//! Runs the program under test: starts it, reads its output line by line, sends signals and waits for its end, always with a deadline.
+//! Runs the binary under test: starts it, reads its output line by line, sends it signals and waits for it to exit. Every wait has a
+//! timeout.
 
 use std::io::{BufRead, BufReader, Read};
 use std::path::Path;
@@ -6,24 +7,24 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
-/// Time limit of every wait.
+/// Timeout of every wait.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
 
-/// A running program, killed when dropped.
+/// A running chaos tool, killed when dropped.
 pub(crate) struct Program {
     child: Child,
     lines: Receiver<String>,
     seen: Vec<String>,
 }
 
-/// The exit status of a program and its whole output.
+/// The exit status of a process and its complete output.
 pub(crate) struct Ended {
     pub(crate) status: ExitStatus,
     pub(crate) output: String,
 }
 
 impl Ended {
-    /// Fails with the whole output unless the program ended with this code.
+    /// Returns the output. Panics, showing it, unless the process exited with this code.
     #[track_caller]
     pub(crate) fn expect_code(self, code: i32) -> String {
         assert_eq!(self.status.code(), Some(code), "{:?}; its output:\n{}", self.status, self.output);
@@ -32,12 +33,12 @@ impl Ended {
 }
 
 impl Program {
-    /// Starts the chaos tool with an environment of its own.
+    /// Starts the chaos tool, without inheriting `APEXKV_ENDPOINTS` and `APEXKV_SERVER`.
     pub(crate) fn start(arguments: &[&str]) -> Program {
         Program::start_in(".".as_ref(), arguments)
     }
 
-    /// The same with this current folder.
+    /// Like `start`, in this working directory.
     pub(crate) fn start_in(folder: &Path, arguments: &[&str]) -> Program {
         let mut command = Command::new(env!("CARGO_BIN_EXE_apexkv-chaos"));
         command.current_dir(folder).args(arguments).env_remove("APEXKV_ENDPOINTS").env_remove("APEXKV_SERVER").stdin(Stdio::null());
@@ -84,7 +85,7 @@ impl Program {
         signal(self.pid(), name);
     }
 
-    /// Waits for the end.
+    /// Waits for the process to exit.
     #[track_caller]
     pub(crate) fn wait(mut self) -> Ended {
         let deadline = Instant::now() + DEADLINE;
@@ -92,7 +93,7 @@ impl Program {
             if let Some(status) = self.child.try_wait().expect("a child can be waited for") {
                 break status;
             }
-            assert!(Instant::now() < deadline, "it does not end; its output:\n{}", self.seen.join("\n"));
+            assert!(Instant::now() < deadline, "it does not exit; its output:\n{}", self.seen.join("\n"));
             std::thread::sleep(Duration::from_millis(5));
         };
         self.seen.extend(self.lines.iter());
@@ -102,13 +103,13 @@ impl Program {
 
 impl Drop for Program {
     fn drop(&mut self) {
-        // Ignore errors: the program has usually ended.
+        // Ignore errors: the process has usually exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
-/// Runs the chaos tool to its end.
+/// Runs the chaos tool to completion.
 #[track_caller]
 pub(crate) fn run(arguments: &[&str]) -> Ended {
     Program::start(arguments).wait()
@@ -120,7 +121,7 @@ pub(crate) fn signal(pid: u32, name: &str) {
     assert!(status.success(), "kill -{name} {pid}");
 }
 
-/// Whether a process is there and is no zombie.
+/// Returns whether a process exists and is not a zombie.
 pub(crate) fn is_alive(pid: u32) -> bool {
     std::fs::read_to_string(format!("/proc/{pid}/stat")).is_ok_and(|stat| !stat.contains(") Z "))
 }

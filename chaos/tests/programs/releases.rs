@@ -1,4 +1,4 @@
-//! The program keeps the command line of 0.1.0.
+//! Checks that the command line stays compatible with release 0.1.0.
 
 #[path = "../../../tests/compatibility/interface.rs"]
 mod interface;

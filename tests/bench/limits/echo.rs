@@ -1,5 +1,5 @@
-//! TCP round trips without any work in between: a server process with a thread for each connection answers each request as soon as it is
-//! there, those that arrived together with one write.
+//! Measures bare TCP round trips. A server process with one thread per connection responds to each request immediately, and to requests
+//! that arrived together with a single write.
 
 use super::process::{Part, end_with_parent};
 use super::{ANSWER, LoadArguments, REQUEST, load, print};
@@ -22,14 +22,14 @@ pub(crate) fn run(arguments: &LoadArguments) -> io::Result<()> {
     print(&object)
 }
 
-/// The server's process.
+/// Runs the echo server process.
 pub(crate) fn serve() -> io::Result<()> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
     print(&listener.local_addr()?.port())?;
     end_with_parent();
     for socket in listener.incoming() {
         let socket = socket?;
-        // A connection that breaks concerns its client, which sees it.
+        // Ignore the thread's result: the client sees a broken connection itself.
         thread::Builder::new().stack_size(128 << 10).spawn(move || answer(socket))?;
     }
     Ok(())

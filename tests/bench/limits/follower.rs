@@ -1,4 +1,4 @@
-//! The follower of the bare write path: receives a batch, checks its bytes, makes it durable, says so.
+//! The follower of the minimal write path: receives a batch, checksums it, syncs it and acknowledges it.
 
 use super::log::Log;
 use super::print;
@@ -7,7 +7,7 @@ use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::Path;
 
-/// Before each batch: its length (4), the number of its last record (8); the latter comes back as the acknowledgement.
+/// Size of a batch header: the length (4 bytes) and the number of the last record (8 bytes), which the acknowledgement echoes.
 pub(crate) const HEADER: usize = 12;
 
 pub(crate) fn run(file: &Path) -> io::Result<()> {
@@ -21,11 +21,11 @@ pub(crate) fn run(file: &Path) -> io::Result<()> {
     loop {
         let mut header = [0; HEADER];
         if socket.read_exact(&mut header).is_err() {
-            // The leader has been ended: the measurement is over.
+            // The leader was killed, so the measurement is over.
             return Ok(());
         }
         let (length, last) = header.split_at(4);
-        // From the leader of this program's own making.
+        // The length is trusted: it comes from this benchmark's own leader.
         batch.resize(length.iter().rev().fold(0, |number, byte| number << 8 | usize::from(*byte)), 0);
         socket.read_exact(&mut batch)?;
         std::hint::black_box(crc32fast::hash(&batch));

@@ -1,4 +1,4 @@
-//! Group commit and nothing else: threads add records to a buffer and wait; one thread writes and syncs what has gathered, and wakes them.
+//! Measures bare group commit. Threads append records to a buffer and wait; one writer thread writes and syncs the buffer, then wakes them.
 
 use super::load::Measured;
 use super::log::Log;
@@ -9,7 +9,7 @@ use std::sync::{Condvar, Mutex, PoisonError};
 use std::thread;
 use std::time::Duration;
 
-/// How long the writer waits for records before it looks whether all is over.
+/// How long the writer waits for records before checking whether to stop.
 const LOOK: Duration = Duration::from_millis(20);
 
 #[derive(Default)]

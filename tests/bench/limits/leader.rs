@@ -1,6 +1,6 @@
-//! The leader of the bare write path. A thread for each connection adds records to a buffer; one thread writes and syncs what is new, one
-//! for each follower sends what is new and waits for its acknowledgement. A record is committed when two of the three logs hold it; the
-//! thread that finds this out answers the clients itself.
+//! The leader of the minimal write path. One thread per connection appends records to a buffer. One thread writes and syncs new records,
+//! and one thread per follower sends them and waits for the acknowledgement. A record is committed when two of the three logs hold it; the
+//! thread that notices this responds to the clients.
 
 use super::follower::HEADER;
 use super::log::Log;
@@ -13,14 +13,14 @@ use std::path::Path;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 
-/// Of a record: checksum, term, index.
+/// Size of a record header: checksum, term and index.
 const RECORD_HEADER: usize = 18;
 const RECORD: usize = REQUEST + RECORD_HEADER;
 const COPIES: usize = 3;
-/// Records that all copies hold are let go of when there are this many.
+/// Records that all replicas hold are dropped from memory once there are this many.
 const KEPT: u64 = 65_536;
 
-/// A request that has no answer yet.
+/// A request that is waiting for its response.
 struct Waiter {
     record: u64,
     socket: Arc<TcpStream>,
@@ -51,7 +51,7 @@ impl Leader {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes a request as a record.
+    /// Appends a request as a record.
     fn add(&self, record: &[u8], socket: &Arc<TcpStream>) {
         let mut state = self.lock();
         state.last += 1;
@@ -65,7 +65,7 @@ impl Leader {
         }
     }
 
-    /// Waits for records after number `from`, puts them behind what is in `batch`, and returns the last one's number.
+    /// Waits for records after number `from`, appends them to `batch`, and returns the number of the last one.
     fn take(&self, from: u64, batch: &mut Vec<u8>) -> u64 {
         let mut state = self.lock();
         while state.last == from {
@@ -77,7 +77,7 @@ impl Leader {
         state.last
     }
 
-    /// A copy holds all records up to number `last`: answers what that commits.
+    /// Records that replica `copy` has synced all records up to `last`, and responds to the requests that this commits.
     fn stored(&self, copy: usize, last: u64) {
         let mut state = self.lock();
         state.durable[copy] = last;
@@ -95,7 +95,7 @@ impl Leader {
         }
         drop(state);
         for waiter in ready {
-            // A client that has gone needs no answer.
+            // Ignore errors: a client that has disconnected needs no response.
             let _ = (&*waiter.socket).write_all(&[b'k'; ANSWER]);
         }
     }
@@ -127,16 +127,16 @@ pub(crate) fn run(file: &Path, followers: &[u16]) -> io::Result<()> {
     end_with_parent();
     for socket in listener.incoming() {
         let (leader, socket) = (Arc::clone(&leader), Arc::new(socket?));
-        // A connection that breaks concerns its client, which sees it.
+        // Ignore the thread's result: the client sees a broken connection itself.
         thread::Builder::new().stack_size(128 << 10).spawn(move || receive(&leader, &socket))?;
     }
     Ok(())
 }
 
-/// Ends the process: without the calling thread, its figures would be wrong.
+/// Exits the process, because the results would be wrong without the calling thread.
 fn end_process(result: &io::Result<()>) {
     if let Err(error) = result {
-        let _ = writeln!(io::stderr(), "limits: the bare write path broke: {error}");
+        let _ = writeln!(io::stderr(), "limits: the minimal write path failed: {error}");
     }
     std::process::exit(7);
 }

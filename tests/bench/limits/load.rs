@@ -1,4 +1,4 @@
-//! Clients in a closed loop, a thread each, and what they have seen.
+//! Closed-loop clients, one thread each, and their measurements.
 
 use super::{ANSWER, LoadArguments, REQUEST};
 use serde_json::{Value, json};
@@ -8,14 +8,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// Latencies of all rounds, in nanoseconds, and the time that they took together.
+/// The latency of every round in nanoseconds, and the total elapsed time.
 pub(crate) struct Measured {
     latencies: Vec<u64>,
     time: Duration,
 }
 
 impl Measured {
-    /// Lets `connections` threads run rounds until the time is over. `prepare` makes a thread's round.
+    /// Runs rounds on `connections` threads for `time`. `prepare` creates the closure that performs one round on a thread.
     pub(crate) fn run<R>(connections: u16, time: Duration, prepare: impl Fn() -> io::Result<R> + Sync) -> io::Result<Measured>
     where
         R: FnMut() -> io::Result<()> + Send,
@@ -40,7 +40,7 @@ impl Measured {
         self.latencies.len()
     }
 
-    /// What is printed; each round was `each` operations.
+    /// Returns the results as JSON. Each round consisted of `each` operations.
     pub(crate) fn object(&self, each: u16) -> Value {
         let operations = self.rounds() as u64 * u64::from(each);
         json!({
@@ -60,13 +60,13 @@ fn repeat(mut round: impl FnMut() -> io::Result<()>, over: &AtomicBool) -> io::R
     Ok(latencies)
 }
 
-/// Of sorted nanoseconds, in microseconds; 0 for none.
+/// Returns a quantile of sorted nanosecond values in microseconds, or 0 if there are none.
 pub(crate) fn quantile(sorted: &[u64], share: f64) -> f64 {
     let position = (sorted.len() as f64 * share) as usize;
     sorted.get(position.min(sorted.len().saturating_sub(1))).map_or(0.0, |nanoseconds| *nanoseconds as f64 / 1_000.0)
 }
 
-/// Clients of a server of this program: each writes `--depth` requests and reads as many answers.
+/// Measures a server started by this benchmark. In each round a client writes `--depth` requests and reads as many responses.
 pub(crate) fn over_tcp(arguments: &LoadArguments, port: u16) -> io::Result<Measured> {
     Measured::run(arguments.connections, arguments.time(), || {
         let mut socket = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;

@@ -1,5 +1,5 @@
-//! A file to append to that was filled and synced before, as overwriting needs no new metadata: here the fastest way to make bytes durable.
-//! It starts over at its end, so that it never grows.
+//! An append-only log in a preallocated, synced file. Overwriting changes no metadata, which makes it the fastest way to make bytes
+//! durable. The log wraps around at the end of the file, so the file never grows.
 
 use std::fs::File;
 use std::io;
@@ -8,7 +8,7 @@ use std::path::Path;
 
 const BYTES: u64 = 64 << 20;
 
-/// The file. It has no name any more once it is open, so however the process ends, nothing stays behind.
+/// The log file. It is unlinked once open, so nothing is left behind however the process exits.
 pub(crate) struct Log {
     file: File,
     end: u64,
@@ -26,7 +26,7 @@ impl Log {
         Ok(Log { file, end: 0 })
     }
 
-    /// Returns when the bytes are on the disk.
+    /// Appends the bytes and returns when they are durable.
     pub(crate) fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
         if self.end + bytes.len() as u64 > BYTES {
             self.end = 0;

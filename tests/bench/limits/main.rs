@@ -1,12 +1,12 @@
-//! What the machine itself can do, as seen by a durable store with a thread for each connection: programs with nothing else in them. Each
-//! command prints one JSON object. Nothing here is part of ApexKV, or imports anything of it: it is what ApexKV is measured against.
+//! Measures the hardware limits for a durable store with one thread per connection, using minimal implementations. Each command prints one
+//! JSON object. This code imports nothing from ApexKV: it is the baseline that ApexKV is compared with.
 //!
-//! | command | what it does |
+//! | command | what it measures |
 //! |---|---|
-//! | `sync` | writes of one record into a file that was filled before, an fdatasync after each, by one process or several at once |
-//! | `group` | threads that append to one log: what has gathered is written and synced in one go |
+//! | `sync` | single-record writes to a preallocated file, each followed by fdatasync, from one or several processes |
+//! | `group` | group commit: threads append to one log, which is written and synced in batches |
 //! | `raft-path` | a replicated write path of three processes without elections, terms, an index or recovery |
-//! | `echo` | requests and answers over TCP, without any work in between |
+//! | `echo` | bare request and response round trips over TCP |
 
 mod echo;
 mod follower;
@@ -24,12 +24,12 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
-/// Bytes of a request: about those of a SET with a key of 16 and a value of 256.
+/// Size of a request: about that of a SET with a 16-byte key and a 256-byte value.
 const REQUEST: usize = 281;
-/// Bytes of an answer: a status, a length, and a version.
+/// Size of a response: a status, a length and a version.
 const ANSWER: usize = 13;
 
-/// Measures what this machine can do: durable writes, group commit, a bare replicated write path, TCP round trips.
+/// Measures this machine's limits: durable writes, group commit, a minimal replicated write path, TCP round trips.
 #[derive(Debug, Parser)]
 #[command(name = "limits", max_term_width = 110)]
 struct Arguments {
@@ -39,44 +39,44 @@ struct Arguments {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// One record, one fdatasync
+    /// One fdatasync per record
     Sync(SyncArguments),
-    /// One log, many threads
+    /// Group commit: many threads append to one log
     Group(LoadArguments),
-    /// Three processes, group commit, an acknowledgement when two of them hold a record durably
+    /// Three processes with group commit; a record is acknowledged once two of them have synced it
     RaftPath(LoadArguments),
-    /// A server that answers at once
+    /// A server that responds immediately
     Echo(LoadArguments),
-    /// A part of one of the others, in a process of its own
+    /// A child process of one of the other commands
     #[command(hide = true, subcommand)]
     Part(Part),
 }
 
 #[derive(Clone, Debug, Args)]
 struct SyncArguments {
-    /// Where the file is made
+    /// Directory for the files
     #[arg(long, default_value = ".")]
     dir: PathBuf,
-    /// Processes that do so at once, each in a file of its own
+    /// Number of concurrent processes, each with its own file
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=16))]
     processes: u8,
-    /// How long is measured
+    /// Duration of the measurement
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u64).range(1..=60))]
     seconds: u64,
 }
 
 #[derive(Clone, Debug, Args)]
 struct LoadArguments {
-    /// Where the logs are made
+    /// Directory for the logs
     #[arg(long, default_value = ".")]
     dir: PathBuf,
-    /// Connections, or threads, each of which waits for its answer before it goes on
+    /// Number of connections or threads; each waits for its response before sending again
     #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u16).range(1..=4096))]
     connections: u16,
-    /// Requests that leave together; the next ones follow when all of them were answered
+    /// Pipeline depth: requests sent together, before waiting for all their responses
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=1024))]
     depth: u16,
-    /// How long is measured
+    /// Duration of the measurement
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u64).range(1..=60))]
     seconds: u64,
 }
@@ -89,13 +89,13 @@ impl LoadArguments {
 
 #[derive(Debug, Subcommand)]
 enum Part {
-    /// Of `sync`
+    /// A writer process of `sync`
     Sync { file: PathBuf, seconds: u64 },
-    /// Of `raft-path`
+    /// A follower of `raft-path`
     Follower { file: PathBuf },
-    /// Of `raft-path`
+    /// The leader of `raft-path`
     Leader { file: PathBuf, followers: Vec<u16> },
-    /// Of `echo`
+    /// The server of `echo`
     EchoServer,
 }
 
@@ -113,14 +113,14 @@ fn main() -> ExitCode {
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            // Standard error may be gone; the exit code says it too.
+            // Ignore errors: standard error may be closed, and the exit code reports the failure too.
             let _ = writeln!(io::stderr(), "limits: {error}");
             ExitCode::from(7)
         }
     }
 }
 
-/// One line on standard output.
+/// Prints one line to standard output and flushes it.
 fn print(line: &dyn std::fmt::Display) -> io::Result<()> {
     let mut out = io::stdout().lock();
     writeln!(out, "{line}")?;

@@ -1,18 +1,18 @@
-//! Parts that run as processes of their own, as the nodes of a cluster do: started, spoken to over their standard input and output, and
-//! ended with this process.
+//! Runs parts of a benchmark as child processes, like the nodes of a cluster. The parent talks to them over their standard input and
+//! output, and they exit with it.
 
 use std::ffi::OsStr;
 use std::io::{self, BufRead, BufReader, Write};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 
-/// The kernel counts processor time in ticks of this many a second, whatever its own clock is.
+/// Ticks per second of the CPU times in `/proc` (`USER_HZ`), regardless of the kernel's own tick rate.
 const TICKS: f64 = 100.0;
 
-/// A part that runs; it is killed when this is dropped. It ends by itself when its standard input does.
+/// A running child process. It is killed when dropped, and exits on its own when its standard input closes.
 pub(crate) struct Part {
     child: Child,
     output: BufReader<ChildStdout>,
-    /// Open for as long as the part is to run.
+    /// Kept open for as long as the child should run.
     input: ChildStdin,
 }
 
@@ -21,29 +21,29 @@ impl Part {
         let mut command = Command::new(std::env::current_exe()?);
         let mut child = command.arg("part").args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
         let (input, output) = (child.stdin.take(), child.stdout.take());
-        let missing = || io::Error::other("a part was started without its pipes");
+        let missing = || io::Error::other("a child process was started without its pipes");
         let output = BufReader::new(output.ok_or_else(missing)?);
         Ok(Part { child, output, input: input.ok_or_else(missing)? })
     }
 
-    /// Lets a part go on that waits for a line.
+    /// Sends the line that a child is waiting for before it starts.
     pub(crate) fn go(&mut self) -> io::Result<()> {
         self.input.write_all(b"\n")
     }
 
-    /// The numbers of the next line that it prints.
+    /// Parses the numbers in the child's next line of output.
     pub(crate) fn numbers<T: std::str::FromStr>(&mut self) -> io::Result<Vec<T>> {
         let mut line = String::new();
         self.output.read_line(&mut line)?;
         let numbers: Result<Vec<T>, _> = line.split_whitespace().map(str::parse).collect();
         let numbers = numbers.ok().filter(|numbers| !numbers.is_empty());
-        numbers.ok_or_else(|| io::Error::other(format!("a part said {line:?} where numbers belong")))
+        numbers.ok_or_else(|| io::Error::other(format!("a child process printed {line:?} instead of numbers")))
     }
 
-    /// Processor time that it has used, in seconds.
+    /// Returns the CPU time that the child has used, in seconds.
     pub(crate) fn processor_seconds(&self) -> io::Result<f64> {
         let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.child.id()))?;
-        // Behind the name, which may hold anything, also blanks and brackets.
+        // Skip the process name, which may contain anything, including spaces and parentheses.
         let fields: Vec<&str> = stat.rsplit(')').next().unwrap_or_default().split_whitespace().collect();
         let ticks = |field: usize| fields.get(field).and_then(|text| text.parse::<f64>().ok());
         let both = ticks(11).zip(ticks(12)).ok_or_else(|| io::Error::other("the process's stat file has no times"))?;
@@ -53,16 +53,16 @@ impl Part {
 
 impl Drop for Part {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // Ignore errors: it may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
-/// In a part: ends the process when the one that started it is gone.
+/// Called in a child: exits the process when its parent is gone.
 pub(crate) fn end_with_parent() {
     std::thread::spawn(|| {
-        // Nothing is ever sent.
+        // Nothing is ever sent, so this returns only at EOF.
         let _ = io::stdin().read_line(&mut String::new());
         std::process::exit(0);
     });

@@ -1,5 +1,5 @@
-//! The shape of a Raft write path with nothing else in it, in three processes: what a cluster with a thread for each connection and group
-//! commit can reach here at best. No terms, elections, index, recovery or limits.
+//! A minimal Raft write path in three processes, without terms, elections, index, recovery or limits. It gives an upper bound for a cluster
+//! with one thread per connection and group commit on the same hardware.
 
 use super::process::Part;
 use super::{LoadArguments, load, print};

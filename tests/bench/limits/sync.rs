@@ -1,4 +1,4 @@
-//! One record and one fdatasync after the other: the shortest time in which a single write can be made durable.
+//! Writes and fdatasyncs one record at a time, to measure the minimum latency of a durable write.
 
 use super::log::Log;
 use super::process::Part;
@@ -15,7 +15,7 @@ pub(crate) fn run(arguments: &SyncArguments) -> io::Result<()> {
         Part::start(&[OsString::from("sync"), file.into(), arguments.seconds.to_string().into()])
     };
     let mut parts: Vec<Part> = (0..arguments.processes).map(part).collect::<io::Result<_>>()?;
-    // All files are there before the first record is written.
+    // Wait until all files are created before the first record is written.
     parts.iter_mut().try_for_each(|part| part.numbers::<u8>().map(drop))?;
     parts.iter_mut().try_for_each(Part::go)?;
     let results: Vec<Vec<f64>> = parts.iter_mut().map(Part::numbers).collect::<io::Result<_>>()?;
@@ -26,7 +26,7 @@ pub(crate) fn run(arguments: &SyncArguments) -> io::Result<()> {
     }))
 }
 
-/// One of the processes.
+/// Runs one of the writer processes.
 pub(crate) fn part(file: &Path, time: Duration) -> io::Result<()> {
     let mut log = Log::create(file)?;
     print(&0)?;

@@ -1,4 +1,4 @@
-//! The load: requests in both protocols, sent by one thread that serves its connections in turn.
+//! The load generator: one thread that sends native or Redis requests, serving its connections round-robin.
 
 use apexkv_client::protocol::{self, Command, Status};
 use std::io::{BufRead, BufReader, Error, ErrorKind, Read, Result, Write};
@@ -25,12 +25,12 @@ pub(crate) enum Request {
     SetNxPx,
     Del,
     Incr,
-    /// INCR and GET of the same key, in turn.
+    /// Alternating INCR and GET of the same key.
     IncrGet,
     EvalSha,
 }
 
-/// What is sent, and how.
+/// The parameters of a load.
 #[derive(Clone, Copy)]
 pub(crate) struct Load {
     pub(crate) protocol: Protocol,
@@ -40,7 +40,7 @@ pub(crate) struct Load {
     pub(crate) depth: u64,
 }
 
-/// A script of 40 kB that does little, like those that libraries assemble from shared helpers.
+/// Returns a 40 kB script that does little, like those that libraries assemble from shared helper functions.
 fn script() -> String {
     let mut text = "local function helpers(name)\n".to_owned();
     while text.len() < 40_000 {
@@ -109,17 +109,17 @@ impl Connection {
         Ok(Connection { stream: BufReader::with_capacity(64 << 10, stream), reply: Vec::new() })
     }
 
-    /// Sends a Redis command that is answered with a text.
+    /// Sends a Redis command and returns its string reply.
     pub(crate) fn call(&mut self, args: &[&str]) -> Result<String> {
         let mut bytes = Vec::new();
         encode_redis(&mut bytes, &args.iter().map(|arg| arg.as_bytes()).collect::<Vec<_>>())?;
         self.stream.get_mut().write_all(&bytes)?;
         let succeeded = self.receive(Protocol::Redis)?;
         let text = String::from_utf8_lossy(&self.reply).trim_end().to_owned();
-        if succeeded { Ok(text) } else { Err(Error::other(format!("{} was answered {text}", args[0]))) }
+        if succeeded { Ok(text) } else { Err(Error::other(format!("{} failed with {text}", args[0]))) }
     }
 
-    /// Reads a reply. False for an error, a missing key and a failed condition.
+    /// Reads a reply. Returns false for an error, a missing key or a failed condition.
     fn receive(&mut self, protocol: Protocol) -> Result<bool> {
         let (succeeded, length) = if protocol == Protocol::Native {
             let mut header = [0; 5];
@@ -149,7 +149,7 @@ pub(crate) struct Clients {
     sha: String,
 }
 
-/// The replies of a run.
+/// The reply counts of a run.
 #[derive(Default)]
 pub(crate) struct Replies {
     pub(crate) succeeded: u64,

@@ -1,6 +1,6 @@
 //! Compares this build with a release, a follower with its leader, and ApexKV with Redis: `make bench-pairs`.
 //!
-//! The two sides of a row run in turn, so that a slow moment of the machine falls on both.
+//! The two sides of a row run alternately, so that a temporary slowdown of the machine affects both.
 
 #![allow(clippy::print_stdout, reason = "the table is the program's result")]
 
@@ -19,13 +19,13 @@ use std::time::{Duration, Instant};
 /// Measures throughput and the servers' CPU time per request in pairs, on scratch clusters of three nodes
 #[derive(Parser)]
 struct Options {
-    /// Folder with the programs apexkv and apexkv-chaos to measure
+    /// Directory with the apexkv and apexkv-chaos binaries to measure
     #[arg(long, value_name = "DIR")]
     new: PathBuf,
-    /// Folder with the apexkv of the release to compare with
+    /// Directory with the apexkv binary of the release to compare with
     #[arg(long, value_name = "DIR")]
     old: PathBuf,
-    /// Folder for the servers' data, on a real disk
+    /// Directory for the servers' data, on a real disk
     #[arg(long, value_name = "DIR", default_value = "target")]
     scratch_in: PathBuf,
     /// Pairs of runs for each row
@@ -58,7 +58,7 @@ struct Row {
     /// The new build is measured at a follower instead of the leader.
     at_follower: bool,
     base: System,
-    /// The ratio of throughputs to reach.
+    /// The target ratio of the two throughputs.
     target: f64,
 }
 
@@ -103,7 +103,8 @@ impl Run {
     }
 }
 
-/// Every request must find its key as it needs it. SET NX and DEL use their keys up, so they are prepared again, outside the measurement.
+/// Measures one side of a row. GET and DEL need existing keys and SET NX needs absent ones. DEL and SET NX use their keys up, so the keys
+/// are prepared again, outside the measured time.
 fn measure(servers: &Servers, at_leader: bool, load: Load, time: Duration) -> Result<Run> {
     let (preparation, count) = match load.request {
         Request::Get => (Some(Request::Set), u64::MAX),
@@ -129,7 +130,7 @@ fn measure(servers: &Servers, at_leader: bool, load: Load, time: Duration) -> Re
     Ok(run)
 }
 
-/// Minimum, median and maximum.
+/// Returns the minimum, median and maximum.
 fn spread(values: impl Iterator<Item = f64>) -> [f64; 3] {
     let mut values: Vec<f64> = values.collect();
     values.sort_by(f64::total_cmp);

@@ -18,14 +18,14 @@ pub(crate) struct Servers {
 }
 
 impl Servers {
-    /// Three nodes of the server in the folder `bin`, run by the chaos tool in the folder `tools`.
+    /// Starts three nodes of the server in directory `bin`, using the chaos tool in directory `tools`.
     pub(crate) fn cluster(tools: &Path, bin: &Path, scratch: &Path) -> Result<Servers> {
         let mut command = Command::new(tools.join("apexkv-chaos"));
         command.arg("with-cluster").arg("--server").arg(bin.join("apexkv")).arg("--scratch-in").arg(scratch);
         Servers::start(command.args(["--", "sh", "-c", "echo \"$APEXKV_ENDPOINTS\"; read -r _"]))
     }
 
-    /// A Redis that syncs every write.
+    /// Starts a Redis that syncs every write.
     pub(crate) fn redis(scratch: &Path) -> Result<Servers> {
         const SCRIPT: &str = r#"command -v redis-server >/dev/null || { echo 'install redis-server, or use --only' >&2; exit 1; }
             dir=$(mktemp -d "$1/redis-XXXXXX") || exit 1
@@ -50,20 +50,20 @@ impl Servers {
         Ok(servers)
     }
 
-    /// The address of the leader, or of a follower.
+    /// Returns the address of the leader, or of a follower.
     pub(crate) fn address(&self, of_leader: bool) -> Result<&str> {
         let fits = |address: &&String| info(address, "role").is_ok_and(|role| (role == "master") == of_leader);
         retry(|| self.addresses.iter().find(fits).map(String::as_str).ok_or_else(|| Error::other("no node has the wanted role")))
     }
 
-    /// Nanoseconds on a CPU, by thread. Unlike `stat`, `schedstat` is not rounded to clock ticks.
+    /// Returns each thread's CPU time in nanoseconds. Unlike `stat`, `schedstat` is not rounded to clock ticks.
     pub(crate) fn cpu_times(&self) -> HashMap<String, u64> {
         let threads = self.pids.iter().flat_map(|pid| std::fs::read_dir(format!("/proc/{pid}/task"))).flatten().flatten();
         let time = |thread: &Path| std::fs::read_to_string(thread.join("schedstat")).ok()?.split(' ').next()?.parse().ok();
         threads.filter_map(|thread| Some((thread.file_name().into_string().ok()?, time(&thread.path())?))).collect()
     }
 
-    /// The CPU time of all servers since `before`, without threads that have ended.
+    /// Returns the CPU time of all servers since `before`, excluding threads that have exited.
     pub(crate) fn cpu_since(&self, before: &HashMap<String, u64>) -> Duration {
         Duration::from_nanos(self.cpu_times().iter().map(|(thread, now)| now.saturating_sub(*before.get(thread).unwrap_or(&0))).sum())
     }
@@ -71,7 +71,7 @@ impl Servers {
 
 impl Drop for Servers {
     fn drop(&mut self) {
-        // Closes standard input first. An error leaves nothing to do.
+        // `wait` closes standard input first, which stops the servers. Nothing can be done about an error.
         let _ = self.child.wait();
     }
 }

@@ -1,6 +1,6 @@
-//! The command `failover`: measures how long writes stop when the leader is killed or paused. All rounds run on one scratch cluster: wait
-//! until all nodes are ready, kill or pause the leader, and measure from the signal to the first acknowledged write that was sent after it.
-//! [`probe`] writes and takes the times; [`summary`] computes the statistics and is pure; this file runs the rounds.
+//! The `failover` command: measures how long writes are unavailable after the leader is killed or paused. All rounds use one scratch
+//! cluster. Each round waits until all nodes are ready, signals the leader, and measures from the signal to the acknowledgement of the
+//! first write sent after it. [`probe`] sends the writes and takes the timestamps, and [`summary`] computes the statistics.
 
 mod probe;
 mod summary;
@@ -19,11 +19,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use summary::{Round, Summary};
 
-/// The longest wait for the next acknowledged write.
+/// Timeout for the next acknowledged write.
 const OUTAGE_MAX: Duration = Duration::from_secs(30);
-/// How often the probe is checked. The probe itself takes the times, so this does not limit the precision.
+/// How often the probe is polled. The probe takes its own timestamps, so this does not limit the precision.
 const TICK: Duration = Duration::from_millis(2);
-/// The signal is delayed by a random time up to this, so that rounds are not synchronous with the heartbeats.
+/// Maximum random delay before the signal, so that rounds do not synchronize with the heartbeats.
 const JITTER: Duration = Duration::from_millis(200);
 
 /// Runs the command and returns the exit code.
@@ -46,7 +46,7 @@ pub(crate) fn run(arguments: &FailoverArguments) -> Result<u8, Error> {
     Ok(if stop.is_requested() { EXIT_INTERRUPTED } else { EXIT_OK })
 }
 
-/// Runs all rounds. After Ctrl-C it returns the finished ones.
+/// Runs all rounds. After Ctrl-C, returns the rounds completed so far.
 fn measure(arguments: &FailoverArguments, scratch: &mut Scratch, stop: &Stop, screen: &Screen) -> Result<Vec<Round>, Error> {
     let mut rounds = Vec::new();
     if !scratch.wait_ready(stop)? {
@@ -73,7 +73,8 @@ fn measure(arguments: &FailoverArguments, scratch: &mut Scratch, stop: &Stop, sc
     Ok(rounds)
 }
 
-/// One round: kills or pauses the leader, waits for the next acknowledged write, and brings the node back. `None`: a stop was requested.
+/// Runs one round: kills or pauses the leader, waits for the next acknowledged write, and brings the node back. Returns `None` if a stop
+/// was requested.
 fn strike(how: How, scratch: &mut Scratch, probe: &Probe, stop: &Stop) -> Result<Option<Round>, Error> {
     let (leader, before) = leader(scratch)?;
     let old_leader = scratch.client(leader);
@@ -108,7 +109,7 @@ fn leader(scratch: &Scratch) -> Result<(usize, Status), Error> {
     found.ok_or_else(|| Error::Failed("there is no leader, although no node was killed".to_owned()))
 }
 
-/// The first acknowledgement that counts; `None` if a stop was requested.
+/// Waits for the acknowledgement of the first write sent after the signal. Returns `None` if a stop was requested.
 fn wait(scratch: &Scratch, paused: Option<usize>, probe: &Probe, struck: Instant, stop: &Stop) -> Result<Option<Acknowledged>, Error> {
     loop {
         if let Some(acknowledged) = probe.first() {

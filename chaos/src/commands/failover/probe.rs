@@ -1,5 +1,5 @@
-//! Writes to all nodes at once, without looking for the leader: one thread per endpoint, short attempts, a new key each time. So it notices
-//! the first node that accepts writes within about a millisecond, and the measurement includes no client's search for the leader.
+//! Writes to all nodes in parallel, with one thread per endpoint, a short timeout and a new key for each attempt. The probe detects the
+//! first node that accepts writes within about a millisecond, so the measurement excludes a client's leader discovery.
 
 use crate::error::Error;
 use crate::tls;
@@ -11,15 +11,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-/// Time limit of one attempt, including the connection.
+/// Timeout of one attempt, including connecting.
 const ATTEMPT: Duration = Duration::from_millis(50);
-/// Pause between two attempts, so that the probe leaves the processor to the nodes.
+/// Pause between attempts, so that the probe leaves CPU time to the nodes.
 const PAUSE: Duration = Duration::from_millis(1);
 
 /// An acknowledged write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Acknowledged {
-    /// When the answer arrived.
+    /// When the response arrived.
     pub(super) at: Instant,
     /// The node that acknowledged it.
     pub(super) endpoint: String,
@@ -30,7 +30,7 @@ pub(super) struct Acknowledged {
 struct Watch {
     /// That time; `None` until it is known.
     sent_from: Option<Instant>,
-    /// Acknowledged writes since the start of the round, with the time of sending. They are kept because `sent_from` may be set after they
+    /// Writes acknowledged since the start of the round, each with its send time. They are kept because `sent_from` may be set after they
     /// were sent.
     candidates: Vec<(Instant, Acknowledged)>,
     armed: bool,
@@ -39,7 +39,7 @@ struct Watch {
 impl Watch {
     fn acknowledge(&mut self, sent: Instant, acknowledged: Acknowledged) {
         let counts = self.sent_from.is_none_or(|from| sent >= from);
-        // Once the time is known, the first write that counts is enough.
+        // Once `sent_from` is known, the first qualifying write is enough.
         if self.armed && counts && (self.sent_from.is_none() || self.candidates.is_empty()) {
             self.candidates.push((sent, acknowledged));
         }
@@ -82,12 +82,12 @@ impl Probe {
         *self.watch.lock() = Watch { armed: true, ..Watch::default() };
     }
 
-    /// Only writes sent at or after `moment` count.
+    /// Ignores writes sent before `moment`.
     pub(super) fn count_from(&self, moment: Instant) {
         self.watch.lock().count_from(moment);
     }
 
-    /// The first acknowledgement that counts, if there is one.
+    /// Returns the earliest acknowledgement of a write sent at or after the time given to `count_from`.
     pub(super) fn first(&self) -> Option<Acknowledged> {
         self.watch.lock().first()
     }
@@ -97,7 +97,7 @@ impl Drop for Probe {
     fn drop(&mut self) {
         self.over.store(true, Ordering::Relaxed);
         for thread in self.threads.drain(..) {
-            // A panic ends the process, so the thread has returned.
+            // A panic aborts the process, so joining cannot fail.
             let _ = thread.join();
         }
     }
@@ -117,7 +117,7 @@ fn write(endpoint: &str, prefix: &str, watch: &Mutex<Watch>, over: &AtomicBool) 
     }
 }
 
-/// Whether the node acknowledged the write in time. The connection is kept only if the answer arrived.
+/// Sends one write and returns whether it was acknowledged in time. The connection is reused only if a response arrived.
 fn attempt(endpoint: &str, key: &[u8], kept: &mut Option<Connection>, deadline: Instant) -> bool {
     let opened = match kept.take() {
         Some(connection) => Ok(connection),
@@ -148,7 +148,8 @@ mod tests {
         let mut watch = Watch::default();
         watch.acknowledge(after(1), acknowledged(after(2)));
         watch.armed = true;
-        // The first write was sent before the signal and answered after it. The second was sent after it, before `count_from` was called.
+        // The first write was sent before the signal and acknowledged after it. The second was sent after the signal, but before
+        // `count_from` was called.
         watch.acknowledge(after(3), acknowledged(after(11)));
         watch.acknowledge(after(12), acknowledged(after(15)));
         assert_eq!(watch.first(), None, "the time of the signal is not known yet");

@@ -1,4 +1,4 @@
-//! The statistics of all rounds. Pure.
+//! Statistics over all failover rounds. No I/O.
 
 use crate::arguments::How;
 use crate::screen::short_time;
@@ -27,7 +27,7 @@ pub(super) struct Summary {
 }
 
 impl Summary {
-    /// `None` for no rounds.
+    /// Returns `None` if there are no rounds.
     pub(super) fn of(rounds: &[Round]) -> Option<Summary> {
         let in_order_of_rounds: Vec<Duration> = rounds.iter().map(|round| round.outage).collect();
         let mut outages = in_order_of_rounds.clone();
@@ -36,13 +36,13 @@ impl Summary {
         (!outages.is_empty()).then_some(Summary { outages, in_order_of_rounds, elections })
     }
 
-    /// The smallest outage that this share of the rounds did not exceed.
+    /// Returns the shortest outage that this fraction of the rounds did not exceed.
     fn quantile(&self, share: f64) -> Duration {
         let rank = (self.outages.len() as f64 * share).ceil() as usize;
         self.outages[rank.clamp(1, self.outages.len()) - 1]
     }
 
-    /// The summary as one line.
+    /// Formats the summary as one line.
     pub(super) fn text(&self, how: How) -> String {
         let [best, median, p90, worst] = [0.0, 0.5, 0.9, 1.0].map(|share| short_time(self.quantile(share)));
         let (rounds, elections) = (self.outages.len(), self.elections);
@@ -50,7 +50,7 @@ impl Summary {
         format!("{rounds} leaders {how}, to the next acknowledged write: {outages}; {elections} elections")
     }
 
-    /// The summary as a JSON object, with the outage of every round.
+    /// Formats the summary as a JSON object that includes the outage of every round.
     pub(super) fn json(&self, how: How, nodes: usize) -> Value {
         let milliseconds = |outage: Duration| (outage.as_secs_f64() * 1e6).round() / 1e3;
         let all: Vec<f64> = self.in_order_of_rounds.iter().copied().map(milliseconds).collect();

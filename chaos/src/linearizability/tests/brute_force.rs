@@ -1,9 +1,9 @@
-//! Tries all orders one by one: slow, but too simple to be wrong. Every operation is tried at every place that real time allows, and every
-//! write of unknown outcome with every version that could matter, or left out.
+//! A reference checker that tries every order: slow, but too simple to be wrong. Each operation is tried at every position that real time
+//! allows. Each write of unknown outcome is tried with every version that could matter, and also left out.
 
 use super::*;
 
-/// Whether some order of the operations explains all answers.
+/// Returns whether some order of the operations explains all responses.
 pub(super) fn is_linearizable(operations: &[Operation]) -> bool {
     let mentioned = operations.iter().map(newest_version).max().unwrap_or(0);
     let all: Vec<&Operation> =
@@ -48,7 +48,7 @@ fn extend<'a>(all: &[&'a Operation], taken: &mut Vec<bool>, state: State<'a>, ve
     false
 }
 
-/// The possible states after the operation, given its answer.
+/// Returns the possible states after the operation, given its response.
 fn results<'a>(operation: &'a Operation, (newest, value): State<'a>, versions: u64) -> Vec<State<'a>> {
     let answer = operation.returned.as_ref().map(|returned| &returned.answer);
     let current = if value.is_some() { newest } else { 0 };

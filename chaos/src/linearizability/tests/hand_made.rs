@@ -1,4 +1,4 @@
-//! Histories made by hand, with the expected verdict.
+//! Explicit example histories with their expected verdicts.
 
 use super::*;
 

@@ -1,5 +1,5 @@
-//! Tests of the linearizability check: histories known to be good or bad, small random histories compared with brute force, and good
-//! histories with exchanged answers.
+//! Tests of the linearizability checker: histories with known verdicts, small random histories compared with brute force, and valid
+//! histories with swapped responses.
 
 mod brute_force;
 mod hand_made;
@@ -8,7 +8,7 @@ mod simulated;
 
 use super::{Answer, Call, History, Operation, Returned, Verdict, check};
 
-/// An operation on the key `k`, called and answered at `time`.
+/// Returns an operation on the key `k`. `time` holds its call time and its return time.
 fn operation(process: u32, time: (u64, u64), call: Call, answer: Answer) -> Operation {
     Operation { process, key: b"k".to_vec(), invoked: time.0, call, returned: Some(Returned { at: time.1, answer }) }
 }

@@ -1,12 +1,12 @@
-//! Random histories: the check agrees with brute force on small ones, accepts every history of a real register, and notices most exchanged
-//! answers.
+//! Random histories. The checker must agree with brute force on small ones, accept every history of a real register, and detect most
+//! swapped responses.
 
 use super::simulated::{Shape, history};
 use super::*;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
-/// Small histories that are good at first. Random changes then make about half of them bad.
+/// The histories start out linearizable. Random mutations then break about half of them.
 #[test]
 fn small_histories_get_the_verdict_of_brute_force() {
     let (mut good, mut bad) = (0, 0);
@@ -37,7 +37,7 @@ fn small_histories_get_the_verdict_of_brute_force() {
         assert_eq!(verdict == Verdict::Linearizable, expected, "seed {seed}: {verdict:?}\n{operations:#?}");
         if let Verdict::Violation { piece, .. } = verdict {
             bad += 1;
-            assert!(!piece.is_empty(), "seed {seed}: a violation without a piece");
+            assert!(!piece.is_empty(), "seed {seed}: a violation without a counterexample");
         } else {
             good += 1;
         }
@@ -96,13 +96,13 @@ fn exchanged_answers_are_mostly_noticed_and_never_undecided() {
             }
         }
         assert!(tried > 40 && noticed * 10 >= tried * 8, "shape {number}: noticed {noticed} of {tried}");
-        // The rest are contradictions of many answers, such as more deletions than writes.
+        // The other contradictions involve many responses, such as more deletions than writes.
         let shown = shape.values > 0 || short * 10 >= noticed * 6;
         assert!(shown, "shape {number}: {short} of {noticed} are shown by few operations");
     }
 }
 
-/// Two reads, or two writes, far apart, with different answers.
+/// Picks two reads, or two writes, that are far apart and have different responses.
 fn two_of_a_kind(operations: &[Operation], seed: u64) -> Option<(usize, usize)> {
     let mut chance = ChaCha8Rng::seed_from_u64(seed ^ 0xe0);
     let answer = |at: usize| operations[at].returned.as_ref().map(|returned| &returned.answer);
@@ -115,7 +115,7 @@ fn two_of_a_kind(operations: &[Operation], seed: u64) -> Option<(usize, usize)> 
     })
 }
 
-/// The size of a history of a cluster under test: unique values, ten processes, some unknown outcomes.
+/// A history like one from a real run: unique values, ten processes, some unknown outcomes.
 #[test]
 fn ten_thousand_operations_of_ten_processes_are_judged_within_the_limit_of_steps() {
     let shape = Shape { operations: 10_000, processes: 10, values: 0, unknown_every: 50, bare_every: 1000 };

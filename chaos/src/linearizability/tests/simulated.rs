@@ -1,5 +1,5 @@
-//! Histories made by a real register: overlapping operations of several processes, each with its effect at one moment between its call and
-//! its answer. They are linearizable by construction.
+//! Generates histories from a real register. Operations of several processes overlap, and each takes effect at one instant between its call
+//! and its response, so the histories are linearizable by construction.
 
 use super::*;
 use rand_chacha::ChaCha8Rng;
@@ -45,7 +45,7 @@ impl Register {
     }
 }
 
-/// An operation under way.
+/// An operation in flight.
 struct Pending {
     operation: Operation,
     answer: Option<Answer>,
@@ -57,7 +57,7 @@ pub(super) fn history(seed: u64, shape: Shape) -> Vec<Operation> {
     let mut below = |bound: u32| chance.next_u32() % bound.max(1);
     let mut register = Register { index: 0, current: None };
     let mut pending: Vec<Option<Pending>> = (0..shape.processes).map(|_| None).collect();
-    // Operations that their process has given up and that may still take effect.
+    // Operations that their process has abandoned but that may still take effect.
     let mut adrift: Vec<Call> = Vec::new();
     let (mut finished, mut time, mut started) = (Vec::new(), 0, 0);
     while finished.len() < shape.operations {
@@ -99,7 +99,7 @@ pub(super) fn history(seed: u64, shape: Shape) -> Vec<Operation> {
             }
         }
     }
-    // Operations without an answer so far belong to the history, too.
+    // Operations still in flight also belong to the history.
     finished.extend(pending.into_iter().flatten().map(|pending| pending.operation));
     finished
 }

@@ -1,5 +1,5 @@
-//! Clients that move money between accounts: with SETs under WATCH, and with DECRBY and EVALSHA inside MULTI. Accounts start absent and may
-//! be overdrawn, so every view of all of them must add up to 0.
+//! Clients that transfer money between accounts: with SETs under WATCH, and with DECRBY and EVALSHA inside MULTI. Accounts are initially
+//! absent and may be overdrawn, so every snapshot of them must add up to 0.
 
 use super::connection::{Client, Connection};
 use super::reply::Reply;
@@ -10,7 +10,7 @@ use std::io::Result;
 const ACCOUNTS: usize = 5;
 const CREDIT: &str = "return redis.call('INCRBY', KEYS[1], ARGV[1])";
 
-/// The keys of the accounts.
+/// Returns the keys of the accounts.
 pub(crate) fn keys(settings: &Settings) -> Vec<String> {
     (0..ACCOUNTS).map(|number| format!("{}-redis_account_{number}", settings.prefix)).collect()
 }
@@ -35,7 +35,7 @@ pub(super) fn run(client: &mut Client<'_>) {
             kind => {
                 let reply = view(connection, &keys, kind == 2)?;
                 let Some(balances) = balances(&reply, ACCOUNTS) else {
-                    client.unexpected("a view of the accounts", &reply);
+                    client.unexpected("a read of all accounts", &reply);
                     return Ok(());
                 };
                 client.findings.lock().sums += 1;
@@ -92,7 +92,8 @@ fn with_watch(client: &Client<'_>, connection: &mut Connection, &Transfer { from
     Ok(())
 }
 
-/// Loads the script only if `sha` is unset, as a library does. Its text is unique, so that no other node knows it from its own client.
+/// Transfers with EVALSHA. Like a client library, it loads the script only if `sha` is unset. The script's text is unique, so that other
+/// nodes cannot have received it from their own clients.
 fn with_script(client: &mut Client<'_>, connection: &mut Connection, transfer: &Transfer<'_>, sha: &mut Option<String>) -> Result<()> {
     let Some(loaded) = sha.take() else {
         let text = format!("{CREDIT} -- {}", client.random.random::<u64>());
@@ -106,7 +107,7 @@ fn with_script(client: &mut Client<'_>, connection: &mut Connection, transfer: &
     match connection.call(&[&["MULTI"], &["DECRBY", from, &amount], &["EVALSHA", &loaded, "1", to, &amount], &["EXEC"]])? {
         Reply::List(replies) if matches!(replies[..], [Reply::Number(_), Reply::Number(_)]) => client.findings.lock().scripted += 1,
         Reply::Nil | Reply::Unknown => {}
-        // The script may be missing.
+        // The script may be missing. `sha` stays unset, so the next call loads it again.
         other => {
             client.unexpected("MULTI, DECRBY, EVALSHA, EXEC", &other);
             return Ok(());

@@ -1,4 +1,4 @@
-//! The threads of the Redis clients: starts one of each kind for each node, and gathers their findings.
+//! The Redis client threads: starts one per workload and node, and collects their findings.
 
 use super::accounts;
 use super::connection::Client;
@@ -70,9 +70,9 @@ impl Clients {
     /// Waits for the clients after the session has ended. Also returns their increments of the bank's counter.
     pub(crate) fn finish(self) -> (Findings, Books) {
         for thread in self.threads {
-            thread.join().expect("a panic ends the process, so every client returns");
+            thread.join().expect("a panic aborts the process, so every client returns");
         }
-        let shared = Arc::into_inner(self.shared).expect("all threads have ended");
+        let shared = Arc::into_inner(self.shared).expect("all threads have exited");
         shared.registers.finish(&shared.findings);
         let mut findings = shared.findings.into_inner();
         shared.channel.finish(&shared.session.settings, &mut findings);

@@ -11,13 +11,13 @@ use std::io::{BufReader, Error, ErrorKind, Result, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
-/// Longer than a pause of a node, which answers when it continues.
+/// Longer than a `pause` fault, so that a paused node can still reply when it resumes.
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// Pause before another attempt to reach a node.
 const CONNECT_PAUSE: Duration = Duration::from_millis(50);
 /// Maximum pause between two pipelines, in microseconds.
 const PAUSE_MAX: u64 = 6_000;
-/// Violations that one client reports, so that those of others stay visible.
+/// Maximum violations that one client reports, so that it does not drown out the others.
 const VIOLATIONS_MAX: u64 = 2;
 
 pub(super) struct Connection {
@@ -63,11 +63,11 @@ impl Connection {
     }
 }
 
-/// What a client thread works with.
+/// The context of one client thread.
 pub(super) struct Client<'a> {
     pub(super) session: &'a Session,
     pub(super) findings: &'a Mutex<Findings>,
-    /// The position of its node among the endpoints.
+    /// The index of its node among the endpoints.
     pub(super) node: usize,
     pub(super) random: ChaCha8Rng,
     /// How many violations it has found.
@@ -85,14 +85,14 @@ impl<'a> Client<'a> {
         }
     }
 
-    /// Reports a reply that the command cannot have, unless it is an error that an outage explains.
+    /// Reports an invalid reply to `command`, unless it is an error that an outage explains.
     pub(super) fn unexpected(&self, command: &str, reply: &Reply) {
         if !reply.is_outage() {
-            self.violation(format_args!("{command} was answered {reply:?}"));
+            self.violation(format_args!("{command} got the reply {reply:?}"));
         }
     }
 
-    /// Waits until the node accepts a connection. `None` when the session has ended.
+    /// Waits until the node accepts a connection. Returns `None` when the session has ended.
     pub(super) fn connect(&self) -> Option<Connection> {
         while self.session.is_writing() {
             match Connection::open(self.endpoint()) {
@@ -103,7 +103,7 @@ impl<'a> Client<'a> {
         None
     }
 
-    /// Reports the error of a connection if the node has sent something that is no reply.
+    /// Reports a violation if `error` means that the node sent a malformed reply.
     pub(super) fn check_error(&self, error: &Error) {
         if error.kind() == ErrorKind::InvalidData {
             self.violation(error);

@@ -1,5 +1,5 @@
 //! Redis clients that share keys with the native ones. One increments the bank's counter. The other reads the keys of the mixed clients
-//! with KEYS, which looks at all keys and must not see an older state than GET.
+//! with KEYS, which scans the whole keyspace and must not see an older state than GET.
 
 use super::connection::Client;
 use super::reply::Reply;
@@ -28,7 +28,7 @@ fn note(books: &mut Books, reply: &Reply) {
         }
         Reply::Unknown => books.unknown += 1,
         Reply::Refused(_) => {}
-        _ => books.faults.push(format!("an INCR was answered {reply:?}")),
+        _ => books.faults.push(format!("an INCR got the reply {reply:?}")),
     }
 }
 
@@ -47,7 +47,7 @@ pub(super) fn read(client: &mut Client<'_>) {
     });
 }
 
-/// What KEYS has found, with the value that GET has found in the same transaction. `None`: nothing was read.
+/// Combines the results of KEYS and GET in one transaction into the result of a read. Returns `None` if nothing was read.
 fn found(exec: &Reply) -> Option<Answer> {
     let Reply::List(replies) = exec else { return None };
     match &replies[..] {

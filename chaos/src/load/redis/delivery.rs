@@ -1,8 +1,9 @@
-//! Checks what a subscriber has received from a publisher of numbered messages. Pure.
+//! Checks what a subscriber received from a publisher of numbered messages. No I/O.
 //!
-//! * No message arrives twice, and none that was refused or never sent.
+//! * No message arrives twice, and none arrives that was refused or never sent.
 //! * Messages arrive in order. Only one with an unknown outcome may be late.
-//! * An acknowledged message that was sent after SUBSCRIBE was answered arrives, or the connection ends before a later one arrives.
+//! * An acknowledged message that was sent after the reply to SUBSCRIBE must arrive, or else the connection must close before a later
+//!   message arrives.
 
 use std::collections::{BTreeMap, HashSet};
 use std::ops::Range;
@@ -31,9 +32,9 @@ impl Published {
 /// What one subscription has received from one publisher.
 #[derive(Debug)]
 pub(super) struct Received {
-    /// The first message that was sent after SUBSCRIBE was answered.
+    /// The first message that was sent after the reply to SUBSCRIBE.
     first_due: u64,
-    /// The numbers in the order of their arrival, as runs.
+    /// The message numbers in arrival order, as ranges of consecutive numbers.
     runs: Vec<Range<u64>>,
 }
 
@@ -49,12 +50,12 @@ impl Received {
         }
     }
 
-    /// Whether the last acknowledged message has arrived, if it is due.
+    /// Returns whether the last acknowledged message has arrived, or was sent before the subscription started.
     pub(super) fn is_complete(&self, published: &Published) -> bool {
         published.last_acknowledged().is_none_or(|last| last < self.first_due || self.runs.iter().any(|run| run.end > last))
     }
 
-    /// The first violation. `ended`: the subscriber has seen its connection end.
+    /// Fails with the first violation. `ended` means that the subscriber saw its connection close.
     pub(super) fn check(&self, published: &Published, ended: bool) -> Result<(), String> {
         let (mut arrived, mut end) = (HashSet::new(), 0);
         for number in self.runs.iter().cloned().flatten() {

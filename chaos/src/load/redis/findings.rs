@@ -1,6 +1,6 @@
 //! What the Redis clients have counted, and the violations that they have found.
 
-/// Violations that are kept. One defect often causes thousands.
+/// Maximum number of violations kept. One bug often causes thousands.
 const VIOLATIONS_MAX: usize = 25;
 
 #[derive(Clone, Debug, Default)]
@@ -17,7 +17,7 @@ pub(crate) struct Findings {
     pub(crate) watched: u64,
     /// Acknowledged transfers with EVALSHA inside MULTI.
     pub(crate) scripted: u64,
-    /// Views of all accounts.
+    /// Snapshots of all accounts.
     pub(crate) sums: u64,
     /// Acknowledged messages.
     pub(crate) published: u64,
@@ -35,7 +35,7 @@ impl Findings {
         }
     }
 
-    /// Names a kind of client that never succeeded, and so proves nothing.
+    /// Describes a workload that never succeeded and therefore proves nothing, if there is one.
     pub(crate) fn idle(&self) -> Option<&'static str> {
         let counts = [
             (self.answered, "no Redis command on a shared key was answered"),

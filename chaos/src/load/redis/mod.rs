@@ -1,4 +1,4 @@
-//! Redis clients. Each node has one client of each kind, which stays with that node whoever leads.
+//! Redis clients. Each node has one client per workload, which stays connected to that node regardless of which node is the leader.
 //!
 //! | file | what it does |
 //! |---|---|

@@ -1,12 +1,12 @@
-//! Checks that a history of Redis commands on a few keys is linearizable, and that the commands of each client take effect in the order
-//! in which it sent them, also within a pipeline. Pure.
+//! Checks that a history of Redis commands on a few keys is linearizable, and that each client's commands take effect in the order in which
+//! it sent them, including within a pipeline. No I/O.
 //!
-//! The library's check does not fit: it needs versions, which Redis replies lack, and takes one key at a time, which hides a reordering of
-//! commands on different keys. This is the same depth-first search with memoisation, over all keys together.
+//! The library's checker cannot be used here. It needs versions, which Redis replies lack, and it checks one key at a time, which hides
+//! reordering across keys. This is the same depth-first search with memoisation, but over all keys together.
 //!
 //! A write of unknown outcome may take effect at any time after the answered commands that its client sent before it, or never. The search
-//! takes one only where an answered command needs it, because it could otherwise be delayed or left out. That requires that no two SETs
-//! write the same value, and that INCR has a key of its own.
+//! applies such a write only where an answered command needs it; anywhere else it could be delayed or left out. This requires that no two
+//! SETs write the same value, and that INCR has its own key.
 
 use std::collections::{BTreeSet, HashSet};
 use std::fmt;
@@ -68,7 +68,7 @@ pub(super) enum Verdict {
     Undecided,
 }
 
-/// A point of the search.
+/// A state of the search.
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct State {
     /// For each client, how many of its answered operations have taken effect.
@@ -137,14 +137,14 @@ pub(super) fn check(clients: &[Vec<Operation>], states_max: usize) -> Verdict {
 }
 
 impl Search<'_> {
-    /// The next answered operation of each client.
+    /// Returns the next answered operation of each client.
     fn heads(&self, state: &State) -> impl Iterator<Item = (usize, &Operation)> {
         state.done.iter().enumerate().filter_map(|(client, done)| Some((client, *self.answered[client].get(*done)?)))
     }
 
-    /// The states that can follow, the most likely first.
+    /// Returns the states that can follow, the most likely first.
     fn successors(&self, state: &State) -> Vec<State> {
-        // An operation that was sent later comes after the one that was answered then.
+        // Real-time order: an operation sent after the earliest pending reply cannot come next.
         let limit = self.heads(state).filter_map(|(_, operation)| operation.answered).min().unwrap_or(u64::MAX);
         let (mut ready, blocked): (Vec<_>, Vec<_>) =
             self.heads(state).filter(|(_, operation)| operation.sent <= limit).partition(|(_, operation)| state.allows(operation));
@@ -153,7 +153,7 @@ impl Search<'_> {
             next.done[client] += 1;
             next
         };
-        // Taking a possible read at once rules nothing out.
+        // Taking a possible read immediately rules out no valid order.
         if let Some(read) = ready.iter().find(|(_, operation)| operation.effect == Effect::None) {
             return vec![take(read)];
         }
@@ -166,7 +166,7 @@ impl Search<'_> {
         let mut tried = Vec::new();
         for &(number, write) in &available {
             let is_needed = blocked.iter().any(|(_, operation)| unblocks(write, operation, state, &available));
-            // Of equal writes, any one will do.
+            // Equal writes are interchangeable, so try only one.
             if is_needed && state.allows(write) && !tried.contains(&(write.key, write.effect)) {
                 tried.push((write.key, write.effect));
                 let mut after = state.after(write);
@@ -178,7 +178,7 @@ impl Search<'_> {
     }
 }
 
-/// Whether an unknown write is a step towards the value that `blocked` has found.
+/// Returns whether an unknown write is a step towards the value that `blocked` observed.
 fn unblocks(write: &Operation, blocked: &Operation, state: &State, available: &[(usize, &Operation)]) -> bool {
     let provides =
         |write: &Operation| write.key == blocked.key && matches!(write.effect, Effect::Set(value) if blocked.before.allows(value));

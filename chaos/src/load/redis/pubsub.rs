@@ -16,13 +16,13 @@ const PIPELINE_MAX: u64 = 4;
 const PAUSE: Duration = Duration::from_millis(20);
 /// How long a short subscription lasts.
 const SHORT: Duration = Duration::from_millis(300);
-/// After the publishers have stopped, a node that answers has this long to deliver their messages or to close the connection.
+/// After the publishers have stopped, a responsive node has this long to deliver their messages or close the connection.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// One connection of a subscriber.
 struct Subscription {
     node: usize,
-    /// From the publisher of each node.
+    /// The messages received, indexed by the publisher's node.
     received: Vec<Received>,
     ended: bool,
 }
@@ -30,7 +30,7 @@ struct Subscription {
 /// Shared by the publishers and subscribers of all nodes.
 pub(super) struct Channel {
     name: String,
-    /// By the publisher of each node.
+    /// The messages published, indexed by the publisher's node.
     published: Vec<Mutex<Published>>,
     publishers_running: AtomicUsize,
     subscriptions: Mutex<Vec<Subscription>>,
@@ -52,7 +52,7 @@ impl Channel {
         let published = &self.published[client.node];
         client.repeat(|client, connection| {
             let (count, in_multi) = (client.random.random_range(1..=PIPELINE_MAX), client.random.random_ratio(1, 4));
-            // Counted before they are sent: a subscriber that reads the count knows that all later messages are due.
+            // Count the messages before sending them, so that a subscriber that reads the count knows it must receive all later ones.
             let first = published.lock().count;
             published.lock().count += count;
             let texts: Vec<String> = (first..first + count).map(|number| format!("{} {number}", client.node)).collect();
@@ -77,8 +77,8 @@ impl Channel {
         self.publishers_running.fetch_sub(1, SeqCst);
     }
 
-    /// Subscribes until the session ends, again whenever the connection has ended. If `is_short`, the client soon ends it itself: that tests
-    /// the moment after SUBSCRIBE.
+    /// Subscribes until the session ends, resubscribing whenever the connection closes. If `is_short`, the client itself closes the
+    /// connection soon, which tests the moment right after SUBSCRIBE.
     pub(super) fn subscribe(&self, client: &mut Client<'_>, is_short: bool) {
         while let Some(mut connection) = client.connect() {
             let command = if client.random.random_ratio(1, 2) { "subscribe" } else { "psubscribe" };
@@ -130,7 +130,7 @@ impl Channel {
     }
 }
 
-/// Sends PING, and records the messages before its reply. A subscriber at a node that hangs thereby gets a timeout.
+/// Sends PING and records the messages that arrive before its reply. The PING makes a subscriber time out if its node hangs.
 fn receive_until_pong(client: &Client<'_>, connection: &mut Connection, received: &mut [Received]) -> Result<()> {
     connection.send(&[["PING"]])?;
     loop {

@@ -13,10 +13,10 @@ use std::io::Result;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 
-/// Commands of a round, of all clients together.
+/// Commands per round, summed over all clients.
 const ROUND_COMMANDS: usize = 300;
 const PIPELINE_MAX: usize = 6;
-/// Limit of the search. A round usually needs a few states for each command.
+/// State limit of the search. A round usually needs a few states per command.
 const STATES_MAX: usize = 500_000;
 /// The key of INCR. SET and DEL use the keys before it.
 const COUNTER: usize = KEYS.len() - 1;
@@ -28,7 +28,7 @@ enum Command {
     SetNx(i64),
     Del,
     Incr,
-    /// A SET inside MULTI, after WATCH and a GET that has found `read`.
+    /// A SET inside MULTI, after WATCH and a GET that returned `read`.
     Exec {
         read: i64,
         value: i64,
@@ -36,7 +36,7 @@ enum Command {
 }
 
 impl Command {
-    /// The commands to send. The reply to the last one counts.
+    /// Returns the commands to send. Only the reply to the last one matters.
     fn wire(self, key: &str) -> Vec<Vec<String>> {
         let args = |args: &[&str]| args.iter().map(|arg| (*arg).to_owned()).collect();
         match self {
@@ -49,7 +49,7 @@ impl Command {
         }
     }
 
-    /// What the reply says that the command has found and done. `None` if the command cannot have this reply.
+    /// Derives from the reply what the command observed and did. Returns `None` if the reply is invalid for this command.
     fn meaning(self, reply: &Reply) -> Option<(Before, Effect)> {
         let may_be_done = reply.only().is_ok() || *reply == Reply::Unknown;
         Some(match (self, reply) {
@@ -69,8 +69,8 @@ impl Command {
     }
 }
 
-/// Adds a command with its reply to a client's history, unless it has neither seen nor changed anything. False if the command cannot have
-/// this reply.
+/// Adds a command and its reply to a client's history, unless it neither observed nor changed anything. Returns false if the reply is
+/// invalid for the command.
 fn record(history: &mut Vec<Operation>, key: usize, command: Command, reply: &Reply, sent: u64, answered: u64) -> bool {
     let Some((before, effect)) = command.meaning(reply) else { return false };
     if (before, effect) != (Before::Any, Effect::None) {
@@ -80,12 +80,12 @@ fn record(history: &mut Vec<Operation>, key: usize, command: Command, reply: &Re
     true
 }
 
-/// The name of a key of a round.
+/// Returns the name of a key in a round.
 fn name(settings: &Settings, round: u64, key: &str) -> String {
     format!("{}-redis_{round}_{key}", settings.prefix)
 }
 
-/// The keys of all rounds.
+/// Returns the keys of all rounds.
 pub(crate) fn keys(settings: &Settings, rounds: u64) -> impl Iterator<Item = String> {
     (0..rounds).flat_map(move |round| KEYS.map(|key| name(settings, round, key)))
 }
@@ -101,7 +101,7 @@ impl Round {
         Arc::new(Round { number, histories: Mutex::new(vec![Vec::new(); nodes]) })
     }
 
-    /// Checks the round if nobody else can add to it.
+    /// Releases this reference to the round, and checks the round if it was the last.
     fn leave(self: Arc<Round>, findings: &Mutex<Findings>) {
         let Some(Round { number, histories }) = Arc::into_inner(self) else { return };
         let histories = histories.into_inner();

@@ -1,4 +1,4 @@
-//! Replies in RESP2, and what an error says about the effect of its command.
+//! Parses RESP2 replies, and classifies errors by whether the command may have taken effect.
 
 use std::io::{BufRead, Error, ErrorKind, Read, Result};
 
@@ -51,12 +51,12 @@ impl Reply {
         matches!(self, Reply::Text(text) if text == "OK")
     }
 
-    /// Whether this is an error that a fault of the cluster explains.
+    /// Returns whether this is an error that a cluster outage explains.
     pub(super) fn is_outage(&self) -> bool {
         matches!(self, Reply::Refused(_) | Reply::Unknown)
     }
 
-    /// A stored number; 0 for an absent key.
+    /// Parses the reply as a stored number. An absent key is 0.
     pub(super) fn stored(&self) -> Option<i64> {
         match self {
             Reply::Nil => Some(0),
@@ -65,7 +65,7 @@ impl Reply {
         }
     }
 
-    /// Of the reply to EXEC, the reply to the transaction's only command. Other replies stay as they are.
+    /// Unwraps the reply to an EXEC that ran a single command. Returns other replies unchanged.
     pub(super) fn only(&self) -> &Reply {
         match self {
             Reply::List(replies) if replies.len() == 1 => &replies[0],
