@@ -1,11 +1,10 @@
-//! The core's random numbers. The generator is plain state, so that a node can be cloned, compared and hashed with it.
+//! The core's random number generator. It is plain data, so that a node can be cloned, compared and hashed with it.
 
-/// SplitMix64 (Steele, Lea and Flood, 2014): one word of state, a full period, good enough to spread timeouts.
+/// SplitMix64 (Steele, Lea and Flood, 2014): one word of state and a full period, good enough to randomize timeouts.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Chance(u64);
 
 impl Chance {
-    /// Equal seeds give equal numbers.
     pub(super) fn new(seed: u64) -> Chance {
         Chance(seed)
     }
@@ -18,12 +17,12 @@ impl Chance {
         word ^ (word >> 31)
     }
 
-    /// A token that marks the answer to a question: never 0, the two highest bits clear.
+    /// Returns a token that matches a reply to its request. It is never 0, and its two highest bits are clear.
     pub(super) fn token(&mut self) -> u64 {
         (self.next() >> 2).max(1)
     }
 
-    /// A number from `from` to `to`, both included.
+    /// Returns a number in `from..=to`.
     pub(super) fn between(&mut self, from: u32, to: u32) -> u32 {
         let span = u64::from(to.max(from) - from) + 1;
         from + (self.next() % span) as u32

@@ -1,9 +1,9 @@
-//! The core's data types: positions in the log, membership, and the messages between nodes. None of them holds payload bytes; the host
-//! sends the records of an append beside its message.
+//! The core's data types: log positions, configurations, and the messages between nodes. None of them holds payload bytes; the host sends
+//! the records of an append together with the message.
 
 use std::fmt;
 
-/// A node as the core knows it: a small number, given by the membership and never reused.
+/// The core's identifier for a node: a small number that the membership assigns and never reuses.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NodeId(pub u32);
 
@@ -13,8 +13,8 @@ impl fmt::Display for NodeId {
     }
 }
 
-/// A position in the log together with the term of the leader that wrote it. The derived order (term first, then index)
-/// is the paper's "at least as up to date" (section 5.4.1). The zero value stands before the first entry.
+/// Identifies a log entry by term and index. The derived order (term first, then index) is the paper's "at least as up to date" (section
+/// 5.4.1). The zero value is the position before the first entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct EntryId {
     /// Term of the leader that created the entry; 0 only before the first entry.
@@ -29,16 +29,16 @@ impl fmt::Display for EntryId {
     }
 }
 
-/// What a node must remember after a crash besides its log: the newest term and its vote in that term (paper, figure 2).
+/// The state that a node persists in addition to its log: the current term and its vote in that term (paper, figure 2).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct HardState {
-    /// The newest term this node has taken part in.
+    /// The latest term that this node has taken part in.
     pub term: u64,
     /// The candidate it voted for in that term.
     pub vote: Option<NodeId>,
 }
 
-/// The members in force, each list sorted. Voters count for quorums; learners only receive.
+/// A cluster configuration. Both lists are sorted. Voters count for quorums; learners only receive the log.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Config {
     /// Members whose votes and acknowledgements count.
@@ -52,14 +52,14 @@ pub struct Config {
 pub struct TermRun {
     /// The entries' term.
     pub term: u64,
-    /// How many there are, at least 1.
+    /// The number of entries, at least 1.
     pub count: u64,
 }
 
-/// The outline of consecutive entries: their terms, and which of them change the membership.
+/// Describes consecutive entries without their payloads: their terms, and which of them are configuration entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Entries {
-    /// The terms, in log order; terms never fall.
+    /// The terms, in log order. They never decrease.
     pub runs: Vec<TermRun>,
     /// Configuration entries among them, as (index, members).
     pub configs: Vec<(u64, Config)>,
@@ -71,8 +71,8 @@ impl Entries {
         self.runs.iter().map(|run| run.count).sum()
     }
 
-    /// Whether a leader of `term` could have sent these entries after `prev`: terms never fall and never exceed the leader's,
-    /// configurations are entries of the message, in order, and no index overflows.
+    /// Whether a leader of `term` could have sent these entries after `prev`: terms never decrease and never exceed the leader's, the
+    /// configurations are ordered and lie within the entries, and no index overflows.
     pub fn may_follow(&self, prev: EntryId, term: u64) -> bool {
         let (mut end, mut newest) = (prev.index, prev.term);
         for run in &self.runs {
@@ -101,14 +101,14 @@ impl Entries {
     }
 }
 
-/// A message with its addresses and the sender's term, which was durable at the sender before the message left.
+/// A message with its sender, its receiver and the sender's term, which was durable before the message was sent.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Envelope {
     /// The sender.
     pub from: NodeId,
     /// The receiver.
     pub to: NodeId,
-    /// The sender's durable term (for a pre-vote: its current one; the proposed one stands in the message).
+    /// The sender's durable term. In a pre-vote this is its current term; the proposed term is in the message.
     pub term: u64,
     /// The message.
     pub message: Message,
@@ -117,103 +117,104 @@ pub struct Envelope {
 /// The messages between nodes; the table in [`crate::raft`] shows which node sends them.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Message {
-    /// Asks whether the receiver would vote for the sender in `proposed_term`. Changes neither term nor vote there (thesis, section 9.6).
+    /// Pre-vote: asks whether the receiver would vote for the sender in `proposed_term`. It changes neither the receiver's term nor its
+    /// vote (thesis, section 9.6).
     PreVote {
         /// The term the sender would campaign in.
         proposed_term: u64,
         /// The sender's last entry.
         last: EntryId,
     },
-    /// Answer to a pre-vote.
+    /// Reply to a pre-vote.
     PreVoteReply {
         /// Echo of the proposed term.
         proposed_term: u64,
-        /// Whether the vote would be given.
+        /// Whether the vote would be granted.
         granted: bool,
     },
     /// `RequestVote` of the paper.
     Vote {
         /// The candidate's last entry.
         last: EntryId,
-        /// The candidate campaigns on the leader's order. The receiver may vote although it hears a leader.
+        /// The election is part of a leadership transfer, so the receiver may vote even though it has a live leader.
         transfer: bool,
     },
-    /// Answer to a vote request.
+    /// Reply to a vote request.
     VoteReply {
-        /// Whether the vote was given.
+        /// Whether the vote was granted.
         granted: bool,
     },
-    /// `AppendEntries` with or without entries, on the bulk link. The records travel beside the message.
+    /// `AppendEntries`, with or without entries, on the bulk link. The host sends the records together with the message.
     Append {
         /// The entry right before the first one sent.
         prev: EntryId,
-        /// Outline of the entries sent.
+        /// The terms and configurations of the entries sent.
         entries: Entries,
         /// The leader's commit index.
         commit: u64,
-        /// The newest read round begun before this message left.
+        /// The latest ReadIndex round that started before this message was sent.
         round: u64,
     },
-    /// Answer to an append: all entries up to `matched` are durable here and equal to the leader's log.
+    /// Acknowledges an append: all entries up to `matched` are durable here and match the leader's log.
     Appended {
-        /// Highest index that is durable and equal to the leader's log; covers all entries before it.
+        /// The match index: up to here, the log is durable and matches the leader's.
         matched: u64,
-        /// Echo of the append's read round, or of the newest one answered.
+        /// Echo of the append's ReadIndex round, or of a later one that the follower has seen.
         round: u64,
     },
-    /// Answer to an append whose `prev` is not in this log, or for whose entries there is no room.
+    /// Rejects an append, because `prev` is not in this log or there is no space for the entries.
     AppendRejected {
-        /// The index of the refused `prev`; for lack of room, the index of the first entry that was not taken.
+        /// The index of the rejected `prev`. If space is lacking, the index of the first entry that was not accepted.
         prev_index: u64,
         /// The last entry of this log that may match: its index is at most `prev_index`.
         hint: EntryId,
-        /// Echo of the append's read round.
+        /// Echo of the append's ReadIndex round.
         round: u64,
     },
-    /// The leader is alive. The answers also confirm read rounds.
+    /// The leader's heartbeat. The replies also confirm ReadIndex rounds.
     Heartbeat {
-        /// min(commit, the index that this follower is known to match), so that the heartbeat may overtake appends.
+        /// The minimum of the leader's commit index and this follower's match index, so that the heartbeat can safely overtake appends.
         commit: u64,
-        /// The newest read round begun before this message left.
+        /// The latest ReadIndex round that started before this message was sent.
         round: u64,
     },
-    /// Answer to a heartbeat.
+    /// Reply to a heartbeat.
     HeartbeatReply {
-        /// Echo of the round.
+        /// Echo of the ReadIndex round.
         round: u64,
         /// Highest index verified against this leader in this term, durable or not.
         verified: u64,
-        /// Whether this node could take leadership over: it has room, a working disk and no damage.
+        /// Whether the sender could accept a leadership transfer: it has free space, a working disk and no corruption.
         able: bool,
-        /// Whether its disk has no room for a further log segment.
+        /// Whether the sender's disk is too full for another log segment.
         short: bool,
     },
-    /// The leader is about to send a snapshot up to `last`; the host sends its files.
+    /// Announces a snapshot up to `last` (`InstallSnapshot`). The host sends its files.
     Snapshot {
         /// Last entry that the snapshot includes.
         last: EntryId,
     },
-    /// Answer to a snapshot: all entries up to `matched` are durable and equal to the leader's log.
+    /// Reply to a snapshot: all entries up to `matched` are durable and match the leader's log.
     SnapshotReply {
         /// As in [`Message::Appended`].
         matched: u64,
     },
-    /// Orders the receiver to campaign at once (thesis, section 3.10).
+    /// Leadership transfer: tells the receiver to start an election immediately (thesis, section 3.10).
     TimeoutNow,
-    /// Asks the leader where its log ends. Sent by a node that lost its log and does not know how far it reached in the present term.
+    /// Asks the leader for its last index. Sent by a node that lost its log and does not know how far it reached in the current term.
     LastIndex {
-        /// Drawn at random after the asking node's start. An answer with this token is newer than the loss of the log.
+        /// Chosen at random after the sender started, so a reply with this token is newer than the loss of the log.
         token: u64,
     },
-    /// The leader's answer to [`Message::LastIndex`].
+    /// The leader's reply to [`Message::LastIndex`].
     LastIndexReply {
         /// Echo of the token.
         token: u64,
         /// The leader's last index. No log holds an entry of the leader's term beyond it yet.
         index: u64,
     },
-    /// A large append is arriving slowly from the leader. Sent repeatedly until the append is complete, so that the leader neither sends it
-    /// again nor hands leadership over.
+    /// Tells the leader that a large append is still arriving. Repeated until the append is complete, so that the leader neither resends it
+    /// nor transfers leadership.
     Arriving,
 }
 

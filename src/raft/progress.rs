@@ -1,65 +1,65 @@
-//! What a leader knows of one follower: how far its log matches, which appends are under way, when it was last heard. Decides what may be
-//! sent; never sends.
+//! Replication progress and flow control for one follower: its match index, the appends in flight, and when it was last heard from. Decides
+//! what may be sent, but sends nothing.
 
 use std::collections::VecDeque;
 
-/// Most bytes of entries in a probe, unless its first entry is larger. The follower may not be able to use them, or its disk may be full:
-/// then it has little room for clients' entries.
+/// Maximum bytes of entries in a probe, unless its first entry is larger. Probes are small because the follower may be unable to use the
+/// entries, or may have a full disk with little space for them.
 pub(super) const PROBE_BYTES: u64 = 16 << 10;
-/// Most appends under way to one follower. Later proposals go into fewer and larger appends, so that a queue of fixed length can hold them
-/// all, however slow the link is.
+/// Maximum number of appends in flight to one follower. Later proposals go into fewer, larger appends, so that a queue of fixed length can
+/// hold them all, however slow the link is.
 pub const APPENDS_UNDER_WAY_MAX: usize = 128;
 
-/// For this many ticks after an append, small appends wait for its answer. If answers take longer, waiting would delay them by a round
-/// trip.
+/// For this many ticks after an append, small appends are batched until its reply arrives. The limit keeps a slow reply from delaying them
+/// by a whole round trip.
 const GATHER_TICKS: u32 = 2;
 
 /// How the leader sends entries to a follower.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Mode {
-    /// The leader looks for the last matching entry: one append at a time, the next after an answer or a pause.
+    /// The leader searches for the match index, one append at a time. The next is sent after a reply or a pause.
     Probe,
-    /// The last matching entry is known: appends leave without waiting for answers, within a window of bytes.
+    /// The match index is known. Appends are pipelined, within a window of bytes.
     Replicate,
-    /// The follower needs entries that have left the log: it gets a snapshot.
+    /// The follower needs entries that were compacted, so it gets a snapshot.
     Snapshot,
 }
 
-/// What a leader knows of one follower.
+/// The leader's replication state for one follower.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Progress {
     pub(super) mode: Mode,
-    /// Highest index that is durable there and equal to the leader's log.
+    /// The match index: up to here, the follower's log is durable and matches the leader's.
     pub(super) matched: u64,
     /// The next index to send.
     pub(super) next: u64,
-    /// The newest read round it has answered.
+    /// The latest ReadIndex round that the follower has acknowledged.
     pub(super) round: u64,
-    /// Highest index that it reported as verified, durable or not.
+    /// Highest index that the follower reported as verified, durable or not.
     pub(super) verified: u64,
-    /// It reported that it could take leadership over.
+    /// The follower reported that it could accept a leadership transfer.
     pub(super) able: bool,
-    /// Ticks since its last message in this term.
+    /// Ticks since the follower's last message in this term.
     pub(super) silent: u32,
-    /// The highest `matched` of this term: a restart of the follower lowers `matched`, not this.
+    /// The highest `matched` in this term. Unlike `matched`, it is not reset when the follower restarts.
     reached: u64,
-    /// Ticks since the follower last took an entry, while it lacks some.
+    /// Ticks for which the follower has been behind without accepting an entry.
     pub(super) still: u32,
-    /// Ticks for which appends were under way and neither `matched` nor `verified` moved.
+    /// Ticks for which appends have been in flight and neither `matched` nor `verified` advanced.
     stuck: u32,
     /// Ticks to wait before the next probe.
     pause: u32,
-    /// It reported that entries are arriving slowly: this stays true for this many more ticks.
+    /// Ticks for which the follower's last `Arriving` message stays valid.
     arriving: u32,
-    /// Ticks for which small appends still wait for an answer.
+    /// Ticks for which small appends are still batched.
     gathering: u32,
-    /// Appends sent and not answered, as (last index, bytes).
+    /// Unacknowledged appends, as (last index, bytes).
     inflight: VecDeque<(u64, u64)>,
     inflight_bytes: u64,
 }
 
 impl Progress {
-    /// A follower that the leader knows nothing of; probing starts at `next`.
+    /// The state for a follower about which nothing is known. Probing starts at `next`.
     pub(super) fn new(next: u64) -> Progress {
         Progress {
             mode: Mode::Probe,
@@ -80,7 +80,7 @@ impl Progress {
         }
     }
 
-    /// Whether an append may leave now; the leader's log ends at `last`, and at most `window` bytes may be under way.
+    /// Whether an append may be sent now. `last` is the leader's last index, and `window` the maximum bytes in flight.
     pub(super) fn may_send(&self, last: u64, window: u64) -> bool {
         match self.mode {
             Mode::Probe | Mode::Snapshot => self.pause == 0 && self.arriving == 0,
@@ -88,17 +88,17 @@ impl Progress {
         }
     }
 
-    /// Whether a small append waits, so that later proposals leave with it: another append is under way, and its answer is expected soon.
+    /// Whether a small append should wait for later proposals, because another append is in flight and its reply is expected soon.
     pub(super) fn gathers(&self) -> bool {
         !self.inflight.is_empty() && self.gathering > 0
     }
 
-    /// Ticks until a waiting small append leaves even without an answer; the log ends at `last`.
+    /// Returns the ticks until a batched append is sent even without a reply. `last` is the leader's last index.
     pub(super) fn gathering_deadline(&self, last: u64) -> Option<u32> {
         (self.mode == Mode::Replicate && self.next <= last && self.gathering > 0).then_some(self.gathering)
     }
 
-    /// An append with `count` entries of about `bytes` has left. After a probe, the next one waits `pause` ticks.
+    /// Records that an append with `count` entries of about `bytes` was sent. After a probe, the next one waits `pause` ticks.
     pub(super) fn sent(&mut self, count: u64, bytes: u64, pause: u32) {
         match self.mode {
             Mode::Replicate => {
@@ -111,8 +111,10 @@ impl Progress {
         }
     }
 
-    /// The follower's entries up to `matched` are durable and equal to the leader's, whose log ends at `last`. Returns whether that is new.
-    /// If a probe's answer brings nothing new although there is more to send, the follower has no room: the next probe waits for its pause.
+    /// Records an acknowledgement up to `matched`, and returns whether the match index advanced. `last` is the leader's last index.
+    ///
+    /// If the reply to a probe advances nothing although there is more to send, the follower has no space, and the next probe waits for its
+    /// pause.
     pub(super) fn acknowledge(&mut self, matched: u64, last: u64) -> bool {
         let news = matched > self.matched;
         self.matched = self.matched.max(matched);
@@ -135,7 +137,7 @@ impl Progress {
         news
     }
 
-    /// The follower has verified the entries up to `verified`. If that is new, no append under way counts as lost yet.
+    /// Records that the follower has verified the entries up to `verified`. Any advance restarts the resend timer.
     pub(super) fn note_verified(&mut self, verified: u64) {
         if verified > self.verified {
             self.verified = verified;
@@ -143,7 +145,7 @@ impl Progress {
         }
     }
 
-    /// Entries are arriving at the follower slowly: for `ticks`, no append under way counts as lost.
+    /// Records that an append is still arriving at the follower. For `ticks`, no append in flight counts as lost.
     pub(super) fn note_arriving(&mut self, ticks: u32) {
         self.arriving = ticks;
         self.stuck = 0;
@@ -154,13 +156,13 @@ impl Progress {
         self.arriving > 0
     }
 
-    /// The follower had no room for the probe's entries: the next probe leaves after `pause` ticks at the latest.
+    /// Records that the follower had no space for the probe's entries. The next probe is sent within `pause` ticks.
     pub(super) fn note_refused(&mut self, pause: u32) {
         self.pause = self.pause.min(pause);
         self.arriving = 0;
     }
 
-    /// Goes back to probing from `next`; the first probe leaves after `pause` ticks.
+    /// Goes back to probing from `next`. The first probe is sent after `pause` ticks.
     pub(super) fn probe(&mut self, next: u64, pause: u32) {
         self.mode = Mode::Probe;
         self.next = next.max(self.matched + 1);
@@ -186,14 +188,14 @@ impl Progress {
         self.pause = if self.pause > 0 { heartbeat } else { 0 };
     }
 
-    /// A probe may leave at once.
+    /// Allows the next probe immediately.
     pub(super) fn resume(&mut self) {
         self.pause = 0;
         self.arriving = 0;
     }
 
-    /// Lets `ticks` pass. Appends that the follower does not verify within `resend` ticks count as lost and are sent again, unless entries
-    /// are arriving there: then the link is slow, and sending them again would slow it down further.
+    /// Advances the timers by `ticks`. Appends that the follower does not verify within `resend` ticks count as lost and are resent. The
+    /// exception is an append that is still arriving: the link is slow then, and resending would slow it down further.
     pub(super) fn tick(&mut self, ticks: u32, resend: u32) {
         self.silent = self.silent.saturating_add(ticks);
         self.pause = self.pause.saturating_sub(ticks);
@@ -221,12 +223,12 @@ mod tests {
         let (last, window) = (500, 1_000);
         assert!(progress.may_send(last, window));
         progress.sent(100, 900, 50);
-        // The follower matches up to 10 and has no room for more: no news.
+        // The follower matches up to 10 and has no space for more, so the match index does not advance.
         assert!(!progress.acknowledge(10, last));
-        assert!(progress.mode == Mode::Probe && !progress.may_send(last, window), "it would be sent a window with every answer");
+        assert!(progress.mode == Mode::Probe && !progress.may_send(last, window), "it would be sent a window with every reply");
         progress.tick(50, 600);
         assert!(progress.may_send(last, window));
-        assert!(progress.acknowledge(110, last) && progress.mode == Mode::Replicate, "it has room again");
+        assert!(progress.acknowledge(110, last) && progress.mode == Mode::Replicate, "it has space again");
     }
 
     #[test]
@@ -260,7 +262,7 @@ mod tests {
         assert!(!progress.may_send(15, 16 << 20), "a probe that still arrives is sent again");
         progress.note_refused(50);
         progress.tick(50, 600);
-        assert!(progress.may_send(15, 16 << 20), "a probe that found no room waits for more than its pause");
+        assert!(progress.may_send(15, 16 << 20), "a probe that found no space waits for more than its pause");
     }
 
     #[test]
@@ -273,6 +275,6 @@ mod tests {
             sent += 1;
         }
         assert_eq!(sent, APPENDS_UNDER_WAY_MAX);
-        assert!(progress.acknowledge(1, 10_000) && progress.may_send(10_000, u64::MAX), "an answer makes room for the next");
+        assert!(progress.acknowledge(1, 10_000) && progress.may_send(10_000, u64::MAX), "a reply allows the next append");
     }
 }

@@ -1,15 +1,17 @@
-//! Timeouts, windows and limits of the core. The host checks that the timeouts fit each other.
+//! Timeouts, windows and limits of the core. The host checks that the timeouts are consistent.
 
-/// A starting node accepts terms up to this far above its own. With a failed election every 5 s, a cluster needs 2.6 years for so many
+/// At startup, a node accepts terms up to this far above its own. With a failed election every 5 s, a cluster needs 2.6 years for that many
 /// terms.
 pub const TERM_LEAP_MAX: u64 = 1 << 24;
-/// Most terms that honest nodes begin in a second: each node waits 10 ms or more after an election that it has lost.
+/// Maximum number of terms that correct nodes start per second: each node waits at least 10 ms after losing an election.
 const TERMS_PER_SECOND: u64 = 1000;
 
-/// The greatest term that honest nodes can have reached, for a node that started in the durable term `at_start` and has run for `seconds`.
-/// The host closes a connection whose term is greater: the core would adopt it, and after some such leaps no greater term would be left for
-/// an election. The limit depends on the term at the start, not on the present one. So many small leaps get no further than a single one,
-/// and no peer can bring a node to a term that the others refuse.
+/// Returns the highest term that correct nodes can have reached, for a node that started in the durable term `at_start` and has run for
+/// `seconds`.
+///
+/// The host closes a connection with a higher term. The core would adopt that term, and a few such jumps would leave no higher term for an
+/// election. The limit depends on the term at startup, not on the current one. So many small jumps get no further than a single one, and no
+/// peer can push a node to a term that the others reject.
 pub fn highest_term(at_start: u64, seconds: u64) -> u64 {
     at_start.saturating_add(TERM_LEAP_MAX).saturating_add(TERMS_PER_SECOND.saturating_mul(seconds))
 }
@@ -17,28 +19,28 @@ pub fn highest_term(at_start: u64, seconds: u64) -> u64 {
 /// Timeouts and windows. The host decides how long a tick is; the server uses one millisecond.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Settings {
-    /// Shortest election timeout. Each timeout is drawn at random between this and twice this.
+    /// Minimum election timeout. Each timeout is chosen at random between this and twice this.
     pub election_ticks: u32,
     /// A leader sends heartbeats at least this often.
     pub heartbeat_ticks: u32,
-    /// Longest random delay before the pre-vote that follows a broken link to the leader.
+    /// Maximum random delay before the pre-vote that follows a broken link to the leader.
     pub suspicion_ticks: u32,
     /// The timeout doubles after each failed election, up to this.
     pub election_ticks_max: u32,
-    /// Appends that the follower has not verified for this long are sent again.
+    /// Appends that the follower has not verified for this long are resent.
     pub resend_ticks: u32,
-    /// A leader that cannot commit for this long hands leadership over.
+    /// A leader that cannot commit for this long transfers leadership.
     pub stall_ticks: u32,
-    /// A leader that stepped down because it could not work does not campaign for this long.
+    /// A leader that stepped down because it could not make progress does not campaign for this long.
     pub ban_ticks: u32,
-    /// Most bytes of records in one append (one record may be larger). The shortest usual segment of a follower must take them.
+    /// Maximum bytes of records in one append, unless a single record is larger. They must fit into a follower's smallest regular segment.
     pub append_bytes: u64,
-    /// Most bytes under way to one follower.
+    /// Maximum bytes in flight to one follower.
     pub window_bytes: u64,
 }
 
 impl Default for Settings {
-    /// What the server uses unless its flags say otherwise. A tick is a millisecond.
+    /// The server's defaults. A tick is a millisecond.
     fn default() -> Settings {
         Settings {
             election_ticks: 150,
@@ -56,7 +58,7 @@ impl Default for Settings {
 
 #[cfg(test)]
 impl Settings {
-    /// So few ticks that a test can count them.
+    /// Timeouts so short that a test can count the ticks.
     pub(crate) fn few_ticks() -> Settings {
         Settings {
             election_ticks: 10,

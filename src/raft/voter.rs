@@ -1,4 +1,4 @@
-//! How a node of any role answers a candidate: which pre-votes and votes it grants.
+//! The voting rules, for a node in any role: which pre-votes and votes it grants.
 
 use crate::raft::message::{EntryId, Message, NodeId};
 use crate::raft::node::{Node, Role};
@@ -7,22 +7,24 @@ use crate::raft::node::{Node, Role};
 const YIELD_TICKS: u32 = 20;
 
 impl Node {
-    /// Whether a leader other than this node counts as alive, or this node leads.
+    /// Whether this node is the leader, or has a leader that counts as alive.
     fn hears_leader(&self) -> bool {
         self.is_leader() || self.heard > 0
     }
 
-    /// Whether a log that ends at `last` is at least as up to date as this one (paper, section 5.4.1), and as this one was before it was
-    /// lost. With two voters that founded the cluster, and no change of the membership since, the floor does not matter: every commit
-    /// needed both, so the other voter has all committed entries, and it does not campaign if it has lost its own log.
+    /// The election restriction (paper, section 5.4.1): whether a log that ends at `last` is at least as up to date as this node's log and
+    /// its vote floor.
+    ///
+    /// The floor is ignored in a cluster of two initial voters whose membership never changed. There every commit needed both nodes, so the
+    /// other voter has all committed entries, and it does not campaign if it has lost its own log.
     fn is_current(&self, last: EntryId) -> bool {
         let pair = self.config().voters.len() == 2 && !self.fitness.changed;
         let floor = if pair { EntryId::default() } else { self.fitness.floor };
         last >= self.outline.last().max(floor)
     }
 
-    /// Answers whether this node would vote for the sender, which may be no voter by this node's membership: what made it one may not have
-    /// arrived yet (thesis, section 4.2.2). Changes neither term nor vote.
+    /// Replies whether this node would vote for the sender. Changes neither term nor vote. The sender need not be a voter in this node's
+    /// configuration: the entry that made it one may not have arrived yet (thesis, section 4.2.2).
     pub(super) fn on_pre_vote(&mut self, from: NodeId, proposed_term: u64, last: EntryId) {
         let granted = proposed_term > self.state.term && self.is_current(last) && !self.hears_leader();
         if granted {
@@ -31,8 +33,8 @@ impl Node {
         self.send_unbound(from, Message::PreVoteReply { proposed_term, granted });
     }
 
-    /// Delays this node's own attempt in favour of the sender's. If two nodes ask for pre-votes at once, the node with the more up-to-date
-    /// log goes on, or with equal logs the node with the greater number.
+    /// Delays this node's own pre-vote in favour of the sender's. If two nodes run a pre-vote at the same time, the one with the more
+    /// up-to-date log continues, or with equal logs the one with the higher id.
     fn yield_to(&mut self, other: NodeId, last: EntryId) {
         if self.suspicion.is_some() {
             self.suspicion = None;
@@ -47,7 +49,8 @@ impl Node {
         }
     }
 
-    /// `RequestVote` (paper, sections 5.2 and 5.4.1). A node that hears a live leader refuses and keeps its term (thesis, 4.2.3).
+    /// `RequestVote` (paper, sections 5.2 and 5.4.1). A node with a live leader rejects it and keeps its term (thesis, section 4.2.3),
+    /// except in a leadership transfer.
     pub(super) fn on_vote(&mut self, from: NodeId, term: u64, last: EntryId, transfer: bool) {
         if term < self.state.term || (self.hears_leader() && !transfer) {
             self.send(from, Message::VoteReply { granted: false });

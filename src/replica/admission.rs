@@ -1,8 +1,8 @@
 //! Admission control between the clients' threads and the Raft thread: how many bytes of requests are in flight, and whether more may
 //! enter.
 //!
-//! A sender first reserves its bytes and then reads the state. The Raft thread first publishes [`State::Closed`] and then reads the bytes.
-//! So either the sender sees the closed state, or the Raft thread sees the sender's reservation: a drain misses no request.
+//! A sender first reserves its bytes and then reads the state. The Raft thread first publishes [`AdmissionState::Closed`] and then reads
+//! the bytes. So either the sender sees the closed state, or the Raft thread sees the sender's reservation: a drain misses no request.
 
 use parking_lot::{Condvar, Mutex};
 use std::sync::atomic::Ordering::SeqCst;
@@ -14,9 +14,9 @@ use std::time::Instant;
 pub(crate) enum State {
     #[default]
     Open,
-    /// Backpressure: the replica holds writes that the log cannot take yet.
+    /// Backpressure: the replica holds writes that the log cannot accept yet.
     WritesPaused,
-    /// The leader drains before it hands leadership over.
+    /// The leader is draining before a leadership transfer.
     Closed,
 }
 
@@ -41,8 +41,8 @@ pub(crate) struct Admission {
 }
 
 impl Admission {
-    /// Admits requests while fewer than `limit` bytes are in flight. The last one may exceed the limit, so a request of any size gets its
-    /// turn.
+    /// Admits requests while fewer than `limit` bytes are in flight. The last one may exceed the limit, so a request of any size is
+    /// admitted eventually.
     pub(crate) fn new(limit: usize) -> Admission {
         Admission {
             limit,
@@ -55,13 +55,13 @@ impl Admission {
         }
     }
 
-    /// Reserves `bytes`, at least 1, until [`Admission::release`].
+    /// Reserves `bytes`, at least 1, until [`AdmissionControl::release`].
     pub(crate) fn try_enter(&self, bytes: usize, writes: bool) -> Result<(), Blocked> {
         let before = self.in_flight.fetch_add(bytes, SeqCst);
         self.check(before, writes).inspect_err(|_| self.release(bytes))
     }
 
-    /// Adds `bytes` for work that was admitted already, and outlasts its request.
+    /// Reserves `bytes` more for work that was already admitted and outlasts its request.
     pub(crate) fn extend(&self, bytes: usize) {
         self.in_flight.fetch_add(bytes, SeqCst);
     }
@@ -83,10 +83,10 @@ impl Admission {
         self.waiters.fetch_sub(1, SeqCst);
     }
 
-    /// The requests of these bytes are answered.
+    /// Releases the `bytes` of requests that have completed.
     pub(crate) fn release(&self, bytes: usize) {
         let before = self.in_flight.fetch_sub(bytes, SeqCst);
-        assert!(before >= bytes, "{bytes} bytes answered while {before} were in flight");
+        assert!(before >= bytes, "{bytes} bytes released while {before} were in flight");
         if before >= self.limit && before - bytes < self.limit {
             self.wake();
         }
@@ -106,13 +106,13 @@ impl Admission {
         }
     }
 
-    /// Whether a batch with so many bytes of records needs a segment of its own. The replica lets other batches overtake it while that is
-    /// being prepared, so its sender must have nothing else in flight until it is answered.
+    /// Whether a batch with this many bytes of records needs a segment of its own. The replica lets other batches overtake it while that
+    /// segment is being prepared, so its sender must have nothing else in flight until the reply.
     pub(crate) fn is_oversized(&self, record_bytes: usize) -> bool {
         record_bytes > self.oversized.load(SeqCst)
     }
 
-    /// Batches with up to this many bytes of records fit an empty segment of the usual size.
+    /// Sets the size up to which a batch's records fit into an empty regular segment.
     pub(crate) fn set_oversized(&self, record_bytes: usize) {
         self.oversized.store(record_bytes, SeqCst);
     }

@@ -1,4 +1,4 @@
-//! A replica with admission control: the hold queue, the drain, expiry on access, and records bound to an index or a term.
+//! Tests of a replica with admission control: the hold queue, the drain, expiry on access, and records bound to an index or a term.
 
 use crate::raft::{Envelope, Message, NodeId, Settings};
 use crate::replica::Replica;
@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 
 const SECOND: NodeId = NodeId(2);
 
-/// Node 1 as leader. The other voters answer at once.
+/// Node 1 as leader. The other voters reply immediately.
 struct Leader {
     node: Fixture,
     oversized: usize,
@@ -27,7 +27,7 @@ struct Leader {
     followers_lag: bool,
     /// The followers report full disks.
     followers_full: bool,
-    /// The nodes that were told to campaign.
+    /// The nodes that were sent `TimeoutNow`.
     successors: Vec<NodeId>,
 }
 
@@ -45,7 +45,7 @@ impl Leader {
         leader
     }
 
-    /// A leader of three whose log takes one write of 600 bytes at a time.
+    /// A leader of three nodes whose log accepts one write of 600 bytes at a time.
     fn narrow() -> Leader {
         Leader::new(3, Limits { uncommitted_bytes: 1_000, ..Limits::default() })
     }
@@ -126,7 +126,7 @@ impl Leader {
     fn version(&self, slot: u64) -> u64 {
         match self.answers.get(&slot) {
             Some(Outcome::Written { version }) => *version,
-            other => panic!("request {slot} has the answer {other:?}"),
+            other => panic!("request {slot} has the outcome {other:?}"),
         }
     }
 
@@ -134,7 +134,7 @@ impl Leader {
         matches!(self.answers.get(&slot), Some(Outcome::Busy(busy)) if busy.cause == cause)
     }
 
-    /// Request 1 is in the log, and request 2 is held.
+    /// Causes backpressure: afterwards request 1 is in the log, and request 2 is held.
     fn congest(&mut self) {
         self.followers_lag = true;
         self.send(set(1, 600));
@@ -145,10 +145,10 @@ impl Leader {
     fn order_transfer(&mut self) -> Verdict {
         let (answer, answers) = bounded(1);
         self.replica().handle(Event::Order(OrderRequest { order: Order::Transfer(SECOND), answer }));
-        answers.try_recv().expect("answered at once").expect("it leads")
+        answers.try_recv().expect("the reply is immediate").expect("it leads")
     }
 
-    /// The second node asks for votes. Returns the term that this ends.
+    /// Lets node 2 request a vote in the next term. Returns the term that this ends.
     fn lose_election(&mut self) -> u64 {
         let (term, last) = (self.replica().node().term(), self.replica().node().last());
         self.hear(SECOND, term + 1, Message::Vote { last, transfer: true });
@@ -353,10 +353,10 @@ fn an_entry_of_4000_operations_and_4_mib_is_committed_beside_others() {
     (1..=2).for_each(|slot| leader.send(writes(slot, std::slice::from_ref(&large))));
     leader.pass(30);
     let (found, mut read) = (leader.store().lookup(&keys[3_999]).expect("it was set"), Vec::new());
-    leader.store().read(&keys[3_999], &found, &mut read).expect("the disk is sound");
+    leader.store().read(&keys[3_999], &found, &mut read).expect("the disk works");
     assert_eq!((leader.store().keys(), found.version, read), (4_000, leader.version(1).max(leader.version(2)), value));
 
-    // A follower asks for the segment when it first sees the entry, and takes the entry when it comes again.
+    // A follower requests the segment when it first sees the entry, and accepts the entry when it is resent.
     let mut follower = Fixture::of_cluster(3, Vec::new(), Settings::default(), Limits::default());
     assert!(!follower.replica.has_room_for_leader(1, &large));
     (0..3).for_each(|_| drop(follower.turn()));
@@ -391,7 +391,7 @@ fn a_drain_ends_after_600_ms_however_often_the_order_is_repeated() {
     for _ in 0..6 {
         assert!(leader.successors.is_empty());
         leader.pass(100);
-        assert_eq!(leader.order_transfer(), Verdict::Busy("leadership is being handed over".to_owned()));
+        assert_eq!(leader.order_transfer(), Verdict::Busy("leadership is being transferred".to_owned()));
     }
     assert_eq!(leader.successors, [SECOND]);
     leader.lose_election();

@@ -1,18 +1,18 @@
-//! How old this node's state is: clients may read from a follower. A follower sends its clock to the leader, which returns it with its
-//! commit index. When that is applied, the state contains everything that was committed when the clock was sent.
+//! Tracks the staleness of this node's state, for follower reads. A follower sends a timestamp to the leader, which echoes it together with
+//! its commit index. Once that index is applied, the state contains everything that was committed when the timestamp was taken.
 
 use crate::raft::NodeId;
 use std::collections::BTreeMap;
 
-/// The result of [`Replica::fresh_at`](super::Replica::fresh_at) without a state that may be read.
+/// Returned by [`Replica::fresh_at`](super::Replica::fresh_at) if there is no readable state.
 pub const NO_STATE: u64 = 0;
-/// The result of [`Replica::fresh_at`](super::Replica::fresh_at) if the age of the state is not known.
+/// Returned by [`Replica::fresh_at`](super::Replica::fresh_at) if the age of the state is unknown.
 pub const UNKNOWN_AGE: u64 = 1;
-/// This bit marks the result of a leader. The other bits say until when the result is valid, because the Raft thread may stand still.
+/// Set in the value that a leader returns. The other bits are the time until which that value is valid, because the Raft thread may stall.
 pub const LEADS: u64 = 1 << 63;
 
-/// How many milliseconds old a state is at `now` for which [`Replica::fresh_at`](super::Replica::fresh_at) has returned `fresh_at`;
-/// `u64::MAX` if that is not known. `None` if there is no state that may be read.
+/// Returns the age in milliseconds, at `now`, of a state for which [`Replica::fresh_at`](super::Replica::fresh_at) returned `fresh_at`.
+/// Returns `u64::MAX` if the age is unknown, and `None` if there is no readable state.
 pub fn age_at(now: u64, fresh_at: u64) -> Option<u64> {
     match fresh_at {
         NO_STATE => None,
@@ -22,14 +22,14 @@ pub fn age_at(now: u64, fresh_at: u64) -> Option<u64> {
     }
 }
 
-/// What a node knows of the age of its state.
+/// What a node knows about the age of its state.
 #[derive(Debug, Default)]
 pub(crate) struct Age {
     /// This machine's clock.
     pub(crate) now: u64,
-    /// As leader: the newest clock of each follower.
+    /// On the leader: the latest timestamp of each follower.
     stamps: BTreeMap<NodeId, u64>,
-    /// As follower: a commit index with the clock that belongs to it, until it is applied.
+    /// On a follower: a commit index that is not applied yet, and the timestamp that the leader echoed with it.
     told: Option<(u64, u64)>,
     pub(super) fresh_at: u64,
 }
@@ -43,19 +43,19 @@ impl Age {
         self.stamps.insert(peer, stamp);
     }
 
-    /// This node has become leader.
+    /// Resets the tracking when this node becomes leader.
     pub(crate) fn lead(&mut self) {
         (self.stamps, self.told) = (BTreeMap::new(), None);
     }
 
-    /// Forgets the stamps of a peer that was restarted: if its machine was, too, its clock has begun anew.
+    /// Forgets the timestamp of a peer that restarted: if its machine rebooted, its clock was reset.
     pub(crate) fn forget(&mut self, peer: NodeId) {
         self.stamps.remove(&peer);
     }
 
     pub(crate) fn told(&mut self, (commit, stamp): (u64, u64)) {
-        // An older one that is not applied yet comes first: with newer ones in its place, none would ever be applied under load. A stamp
-        // from the future is one from before a restart of this machine.
+        // Keep a pending echo: if newer ones replaced it, none would ever be applied under load. A timestamp in the future is from before a
+        // reboot of this machine.
         if (1..=self.now).contains(&stamp) && self.told.is_none() {
             self.told = Some((commit, stamp));
         }

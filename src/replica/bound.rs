@@ -1,5 +1,6 @@
-//! Records that are bound to a log index, for WATCH. A condition "the key is absent" also holds if the key was set and removed again since
-//! the transaction ran, because an absent key has no version. The leader closes that gap before it proposes the record.
+//! Validates records that are bound to a log index, for WATCH. An absent key has no version, so the condition "the key is absent" also
+//! holds if the key was set and deleted again since the transaction ran (an ABA problem). The leader checks for that before it proposes the
+//! record.
 
 use crate::replica::event::{ClientBatch, Request};
 use crate::replica::outcome::{Outcome, Reply};
@@ -7,7 +8,7 @@ use crate::storage::files::record::{self, Change, Operation};
 use crate::storage::index::applier::Applier;
 use ahash::{HashMap, HashMapExt};
 
-/// Answers the bound writes that expect a key to be absent which may have been removed after their index, and takes them out of the batch.
+/// Refuses each bound write that expects an absent key which may have been deleted after the bound index, and removes it from the batch.
 pub(crate) fn refuse_stale<C: Clone>(batch: &mut ClientBatch<C>, applier: &Applier, replies: &mut Vec<Reply<C>>) {
     let failed = failed_operations(&batch.records, applier);
     if failed.iter().all(Option::is_none) {
@@ -25,14 +26,14 @@ pub(crate) fn refuse_stale<C: Clone>(batch: &mut ClientBatch<C>, applier: &Appli
     }
 }
 
-/// For each record, its first operation that fails. Empty if no bound record expects an absent key.
+/// Returns the first failing operation of each record. The result is empty if no bound record expects an absent key.
 fn failed_operations(records: &[u8], applier: &Applier) -> Vec<Option<u16>> {
     let bound = record::split(records).filter(|record| record::bound_index(record).is_some());
     let mut absent = bound.flat_map(operations).filter(expects_absent).peekable();
     if absent.peek().is_none() {
         return Vec::new();
     }
-    // For each of these keys, the last entry that is not applied yet and removes it; 0 for none.
+    // For each of these keys, the last unapplied entry that deletes it; 0 for none.
     let mut removed_at = HashMap::new();
     removed_at.extend(absent.map(|operation| (operation.key(), 0)));
     for (index, key) in applier.staged_removals() {

@@ -1,17 +1,17 @@
-//! The state of a planned handover, and of a shutdown. Plain data; `handlers/handover.rs` has the steps.
+//! The state of a planned handover (a drain, then a leadership transfer) and of a shutdown. The steps are in `handlers/handover.rs`.
 
 use crate::raft::NodeId;
 
-/// How far a planned handover has come. Times are milliseconds since the start.
+/// The phase of a planned handover. Times are milliseconds since startup.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Phase {
     #[default]
     Idle,
-    /// Admission is closed, and the leader waits for the requests in flight. `to` is the successor, `None` for the fittest one.
+    /// Admission is closed, and the leader waits for the requests in flight. `to` is the transfer target, `None` for the best voter.
     Draining { to: Option<NodeId>, until: u64 },
-    /// The core transfers leadership. `drained`: no request was in flight when that began.
+    /// The core is transferring leadership. `drained` means that no request was in flight when the transfer started.
     Transferring { drained: bool },
-    /// The node has stepped down in a transfer, and knows no successor yet.
+    /// The node has stepped down in a transfer, and does not know the next leader yet.
     AwaitingSuccessor { until: u64 },
 }
 
@@ -20,8 +20,8 @@ pub(crate) struct Handover {
     pub(crate) phase: Phase,
     /// The process was asked to stop.
     pub(crate) stopping: bool,
-    /// When a stopping node that still leads gives up; `None` until its drain has ended.
+    /// When a stopping node that is still the leader gives up; `None` until its drain has ended.
     pub(crate) give_up_at: Option<u64>,
-    /// The term that has ended after a complete drain, until the host has taken it.
+    /// The term that ended after a complete drain, until the host has taken it.
     pub(crate) completed: Option<u64>,
 }

@@ -1,4 +1,4 @@
-//! Backpressure: the batches of clients that wait for a passing shortage to end. Plain data; `handlers/clients.rs` retries them.
+//! Backpressure: the hold queue, in which client batches wait until a temporary shortage ends. `handlers/clients.rs` retries them.
 //!
 //! Batches wait in arrival order, and none overtakes another, so a client's requests keep their order. The exception is a batch that needs
 //! an oversized segment. Preparing that takes long, so the batch waits aside, and its sender has nothing else in flight.
@@ -11,14 +11,14 @@ use std::collections::VecDeque;
 /// Why writes cannot enter the log now.
 #[derive(Clone, Debug)]
 pub(crate) struct Refusal {
-    /// The answer, if the batch does not wait or its deadline passes.
+    /// The reply if the batch is not held, or if its deadline passes.
     pub(crate) busy: Busy,
-    /// Counts the batches that get this answer.
+    /// The metric that counts the batches with this reply.
     pub(crate) counter: Option<fn(&Metrics) -> &Counter>,
     pub(crate) reason: Reason,
 }
 
-/// Whether waiting helps.
+/// The kind of refusal, which determines whether waiting helps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Reason {
     /// Too many bytes wait for the disk or for a majority.
@@ -46,13 +46,13 @@ impl Refusal {
     }
 }
 
-/// A batch of which nothing was executed yet.
+/// A batch of which nothing has been executed yet.
 #[derive(Debug)]
 pub(crate) struct Held<C> {
     pub(crate) batch: ClientBatch<C>,
-    /// In milliseconds since the start.
+    /// In milliseconds since startup.
     pub(crate) deadline: u64,
-    /// What the batch, or the one before it, met last.
+    /// The latest refusal of this batch, or of the one before it.
     pub(crate) refusal: Refusal,
 }
 
@@ -73,7 +73,7 @@ impl<C> HoldQueue<C> {
         HoldQueue { queue: VecDeque::new(), aside: Vec::new(), overtaken: false, oversized }
     }
 
-    /// See [`Admission::set_oversized`](crate::replica::admission::Admission::set_oversized).
+    /// See [`AdmissionControl::set_oversized`](crate::replica::admission::AdmissionControl::set_oversized).
     pub(crate) fn oversized(&self) -> usize {
         self.oversized
     }
@@ -83,17 +83,17 @@ impl<C> HoldQueue<C> {
         self.queue.len() + self.aside.len()
     }
 
-    /// What the queue waits for, if it holds a batch. Then later batches must join it.
+    /// Returns the refusal that blocks the queue, if it holds a batch. Later batches must then join the queue.
     pub(crate) fn blocker(&self) -> Option<&Refusal> {
         self.queue.front().map(|held| &held.refusal)
     }
 
-    /// Holds a batch that arrived after all in the queue.
+    /// Holds a batch that arrived after all queued ones.
     pub(crate) fn push_back(&mut self, held: Held<C>) {
         self.queue.push_back(held);
     }
 
-    /// Holds a batch that has met a shortage itself, and that arrived before all in the queue. Returns whether it blocks the queue.
+    /// Holds a batch that was refused itself, and that arrived before all queued ones. Returns whether it blocks the queue.
     pub(crate) fn push_front(&mut self, held: Held<C>) -> bool {
         let blocks = held.refusal.reason != Reason::NoSegment || held.batch.records.len() <= self.oversized;
         if blocks {
@@ -129,12 +129,12 @@ impl<C> HoldQueue<C> {
         !self.overtaken
     }
 
-    /// The leader has proposed expiry records.
+    /// Records that the leader has proposed expiry records.
     pub(crate) fn note_overtaken(&mut self) {
         self.overtaken = !self.queue.is_empty();
     }
 
-    /// A batch has left the queue.
+    /// Records that a batch has left the queue.
     pub(crate) fn note_progress(&mut self) {
         self.overtaken = false;
     }

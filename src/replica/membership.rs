@@ -1,5 +1,5 @@
-//! The membership as this node knows it, and its changes. The newest membership in the log is in force, committed or not; the core counts
-//! by the numbers in it. Part of the replica: plain data and decisions.
+//! The membership as this node knows it, and proposals to change it. The latest membership in the log is in effect, committed or not. The
+//! core sees only the members' numbers.
 
 use crate::raft::{EntryId, Refused};
 use crate::replica::Replica;
@@ -10,23 +10,23 @@ use crate::storage::log::spare::Purpose;
 use std::sync::Arc;
 
 impl<C: Clone> Replica<C> {
-    /// The membership in force, and the entry that put it in force.
+    /// The current membership, and the entry that introduced it.
     pub fn membership_entry(&self) -> &MembershipEntry {
-        self.log.memberships().last().expect("one membership is always in force")
+        self.log.memberships().last().expect("one membership is always in effect")
     }
 
-    /// The membership in force.
+    /// The current membership, committed or not.
     pub fn membership(&self) -> &Arc<Membership> {
         &self.membership_entry().membership
     }
 
-    /// The newest membership that is committed.
+    /// The latest committed membership.
     pub fn committed_membership(&self) -> &MembershipEntry {
         self.log.membership_at(self.node.commit())
     }
 
-    /// Puts a membership into the log, which puts it in force at once. It may use the room that clients' records do not get: a change may
-    /// be the way out of a shortage.
+    /// Appends a membership to the log, where it takes effect immediately. It may use space that is denied to clients' records, because a
+    /// membership change may be the way out of a full disk.
     pub fn change_members(&mut self, membership: &Membership) -> Result<EntryId, Refused> {
         if membership.fault().is_some() {
             return Err(Refused::Malformed);
@@ -43,7 +43,7 @@ impl<C: Clone> Replica<C> {
         Ok(entry)
     }
 
-    /// Puts an entry without any effect into the log. A node that acknowledges it has a disk that works.
+    /// Appends a no-op. A node that acknowledges it has a working disk.
     pub(crate) fn propose_noop(&mut self) -> Result<EntryId, Refused> {
         let mut bytes = Vec::new();
         record::encode(&mut bytes, Kind::NoOp, &[]);
@@ -55,7 +55,7 @@ impl<C: Clone> Replica<C> {
         Ok(entry)
     }
 
-    /// Whether the log has room for so many bytes of a leader's own records.
+    /// Whether the log has space for this many bytes of a leader's own records.
     pub(crate) fn has_room_to_lead(&self, bytes: usize) -> bool {
         self.log.room(bytes) == Room::Yes || self.log.spare_takes(bytes, Purpose::Lead, false)
     }

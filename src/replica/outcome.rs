@@ -1,4 +1,4 @@
-//! Answers to clients: whether a request had an effect, and what the connection's thread needs for the response. Plain data.
+//! The outcomes of client requests: whether a request took effect, and what the connection's thread needs to build the response.
 
 use crate::raft::NodeId;
 use crate::replica::slot::Slot;
@@ -11,18 +11,18 @@ use std::sync::Arc;
 /// The outcome of a transaction, with the states of its keys.
 #[derive(Clone, Debug)]
 pub struct Transacted {
-    /// The version; or the number of the first failed condition, and the version of its key.
+    /// The new version, or else the index of the first failed condition and the version of its key.
     pub result: std::result::Result<u64, (u16, u64)>,
-    /// The locations of the values, in the order of `Looks`: `before` and `after`, or `otherwise`.
+    /// The locations of the values, in the order of `TransactionReads`: `before` and `after`, or `otherwise`.
     pub found: Vec<Option<Located>>,
 }
 
-/// The answer to one request.
+/// The reply to one request.
 #[derive(Debug)]
 pub struct Reply<C> {
     /// The connection.
     pub client: C,
-    /// The request.
+    /// The request's number on the connection.
     pub slot: Slot,
     /// Its outcome.
     pub outcome: Outcome,
@@ -38,21 +38,21 @@ pub enum Outcome {
     },
     /// The write had no effect, because the condition of an operation failed.
     Refused {
-        /// The first such operation of its record, from 0.
+        /// The index of the first such operation in the record.
         operation: u16,
         /// The version of its key; 0 if it is absent.
         current: u64,
     },
-    /// A computed value was written; only the evaluator answers so.
+    /// A computed value was written. Only the executor returns this.
     Computed {
         /// The log index of the write.
         version: u64,
         /// The result of the command.
         number: u64,
     },
-    /// A value cannot be computed, and the request had no effect. Only the evaluator answers so.
+    /// The value cannot be computed, and the request had no effect. Only the executor returns this.
     Impossible(Impossible),
-    /// The result of a program of the evaluator.
+    /// The result of a procedure that the executor ran.
     Told(Arc<Value>),
     /// The entry of a transaction was applied.
     Transacted(Box<Transacted>),
@@ -60,9 +60,9 @@ pub enum Outcome {
     NotFound,
     /// The location of the value, which the connection's thread reads.
     Found(Located),
-    /// The reads after a barrier may be looked up now, or the response of an early read may leave.
+    /// The reads after a barrier may be looked up now, or the response to an early read may be sent.
     Proceed,
-    /// This node does not lead, and the request had no effect.
+    /// This node is not the leader, and the request had no effect.
     NotLeader {
         /// The leader, if this node knows one.
         leader: Option<NodeId>,
@@ -74,7 +74,7 @@ pub enum Outcome {
 }
 
 impl Outcome {
-    /// Why the client gets no success, for the log of slow requests.
+    /// Returns the reason for a failure, for the slow request log.
     pub(crate) fn failure(&self) -> Option<&'static str> {
         match self {
             Outcome::Unknown(text) | Outcome::Busy(Busy { text: Text::Fixed(text), .. }) => Some(text),
@@ -89,29 +89,29 @@ impl Outcome {
 /// Why a request had no effect, and may succeed later.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Busy {
-    /// For programs.
+    /// The machine-readable cause.
     pub cause: Cause,
-    /// For users.
+    /// The message for users.
     pub text: Text,
 }
 
-/// The causes that some protocols tell apart.
+/// The causes of a [`Busy`] reply that some protocols distinguish.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cause {
-    /// Too much waits, or took too long.
+    /// The node is overloaded, or the request timed out.
     Load,
-    /// The leader cannot take the request yet, or not any more.
+    /// The leader cannot accept the request yet, or any more.
     Leader,
     /// The index of keys has reached its limit.
     Index,
-    /// The disk has no room.
+    /// The disk is full.
     Disk,
     /// Too few nodes can write.
     Majority,
 }
 
 impl Busy {
-    /// A constant text.
+    /// Creates a `Busy` with a static message.
     pub fn new(cause: Cause, text: &'static str) -> Busy {
         Busy { cause, text: text.into() }
     }
@@ -131,32 +131,32 @@ impl Deref for Busy {
     }
 }
 
-/// What a program of the evaluator tells its client: the types of the Redis protocol.
+/// The result of a procedure that the executor ran, in the types of the Redis protocol.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Value {
-    /// Nothing.
+    /// A null.
     Null,
     /// A null array.
     NoList,
-    /// A short text, like `OK`.
+    /// A simple string, such as `OK`.
     Text(Cow<'static, str>),
     /// An error, which begins with its code.
     Error(String),
-    /// A whole number.
+    /// An integer.
     Number(i64),
-    /// Another number.
+    /// A floating-point number.
     Double(f64),
-    /// True or false.
+    /// A boolean.
     Truth(bool),
-    /// Any bytes.
+    /// A bulk string.
     Bytes(Vec<u8>),
-    /// Several results.
+    /// An array.
     List(Vec<Value>),
-    /// Results with names.
+    /// A map.
     Map(Vec<(Value, Value)>),
-    /// A reply that was encoded before.
+    /// A reply that is already encoded.
     Encoded(Vec<u8>),
-    /// A result, and messages for channels that leave with it.
+    /// A result, and the Pub/Sub messages to publish with it.
     Publishing(Box<Value>, Vec<Message>),
 }
 
@@ -164,7 +164,7 @@ pub enum Value {
 pub type Message = (Vec<u8>, Vec<u8>);
 
 impl Value {
-    /// About how much memory it takes.
+    /// Approximate memory use in bytes.
     pub fn bytes(&self) -> usize {
         size_of::<Value>()
             + match self {
@@ -184,15 +184,15 @@ impl Value {
 /// Why a value cannot be computed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Impossible {
-    /// The present value is no whole number of 64 bits.
+    /// The current value is not a 64-bit integer.
     Number,
-    /// The sum of these numbers has more than 64 bits.
+    /// The sum of these numbers overflows 64 bits.
     Sum(i64, i64),
-    /// The number of bytes that the value would have, and the limit.
+    /// The value would be too long: its length in bytes, and the limit.
     Length(usize, usize),
-    /// This node cannot read the present value. The text is for the user.
+    /// This node cannot read the current value. The text is for the user.
     Unread(Arc<str>),
-    /// The client has no right to do this.
+    /// The client lacks the permission.
     Denied,
 }
 
@@ -205,17 +205,17 @@ impl fmt::Display for Impossible {
                 write!(f, "the value would have {bytes} bytes, and this server takes {limit} (--max-value-bytes)")
             }
             Impossible::Unread(text) => f.write_str(text),
-            Impossible::Denied => f.write_str("this user has no right to use one of the keys"),
+            Impossible::Denied => f.write_str("this user has no permission to access one of the keys"),
         }
     }
 }
 
-/// A text for clients. Its copies share one allocation, so that thousands of refusals cost no further memory.
+/// A message for clients. Clones share one allocation, so that thousands of refusals cost no extra memory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Text {
-    /// A constant text.
+    /// A static message.
     Fixed(&'static str),
-    /// A text that was put together.
+    /// A formatted message.
     Shared(Arc<str>),
 }
 

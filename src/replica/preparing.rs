@@ -1,8 +1,8 @@
-//! Decides which log segment the preparer makes next, and remembers why there is no room for one. Part of the replica: plain data.
+//! Decides which log segment the preparer preallocates next, and remembers why there is no space for one.
 //!
-//! A segment of the usual size is requested whenever none is left, so that the log never waits for its next segment. A record that fits no
-//! usual segment gets a segment of its own size. It is requested as long as such records arrive; if there is no room for it, requests for
-//! usual segments must not wait behind it.
+//! A regular segment is requested whenever none is ready, so that the log never waits for its next segment. A record that is too large for
+//! a regular segment gets an oversized one, which is requested as long as such records arrive. If there is no space for it, it must not
+//! block requests for regular segments.
 
 use crate::replica::outcome::{Busy, Cause, Text};
 use crate::storage::log::Room;
@@ -10,31 +10,31 @@ use crate::storage::log::preparer::SPARE;
 use crate::storage::log::spare::SPARES_READY;
 use std::sync::Arc;
 
-/// A shortage of room for an oversized segment is forgotten if it was not requested again for this long.
+/// A failure to create an oversized segment is forgotten if that segment is not requested again for this long.
 const FORGOTTEN_MS: u64 = 10_000;
 
-/// A disk that writes fewer bytes in a millisecond counts as hanging.
+/// A disk that writes fewer bytes per millisecond counts as stalled.
 const SLOWEST_PER_MS: u64 = 10_000;
 
-/// What a client is told if it removes too many keys at a time while the disk is full.
-pub(crate) const FEWER: &str = "a full disk takes few removals at a time: remove fewer keys at once, try again soon, or enlarge the disk";
+/// The error for a client that deletes too many keys at a time while the disk is full.
+pub(crate) const FEWER: &str =
+    "the disk is full and accepts only small deletes: delete fewer keys at a time, try again soon, or enlarge the disk";
 
-/// Space for a clock record before a batch, and for the frames around its records, is left in a segment: this many bytes, and one part in
-/// so many.
+/// The space left free in a segment for a batch's clock record and framing: a fixed number of bytes, and a divisor of the capacity.
 const FRAMING: (u64, u64) = (1024, 1024);
 
-/// The most bytes of records with which a batch certainly fits an empty segment of the usual size, which takes `capacity` bytes.
+/// Returns the maximum bytes of records with which a batch is certain to fit into an empty regular segment of `capacity` bytes.
 pub(crate) fn usual_batch_bytes(capacity: u64) -> usize {
     capacity.saturating_sub(FRAMING.0 + capacity / FRAMING.1) as usize
 }
 
-/// The requests to the preparer. Times are milliseconds since the start.
+/// The requests to the preparer. Times are milliseconds since startup.
 #[derive(Debug, Default)]
 pub(crate) struct Preparing {
-    /// The segment that the preparer is making: the record size that it must have room for; 0 is a usual segment.
+    /// The request that the preparer is working on: the record size that the segment must hold, or 0 for a regular segment.
     asked: Option<u64>,
     asked_at: u64,
-    /// Clients have been refused since then, because no usual segment is ready.
+    /// Clients have been refused since `requested_at`, because no regular segment is ready.
     missed: bool,
     usual: Attempt,
     oversized: Attempt,
@@ -43,7 +43,7 @@ pub(crate) struct Preparing {
     wanted: u64,
 }
 
-/// How the last attempt to make a segment of one kind ended.
+/// The result of the last attempt to create a segment of one kind.
 #[derive(Debug, Default)]
 struct Attempt {
     shortage: Option<Shortage>,
@@ -51,11 +51,11 @@ struct Attempt {
     retry_at: u64,
 }
 
-/// Why there is no segment.
+/// Why a segment could not be created.
 #[derive(Debug)]
 struct Shortage {
     reason: Arc<str>,
-    /// The answer to clients.
+    /// The error message for clients.
     refusal: Arc<str>,
 }
 
@@ -63,21 +63,21 @@ impl Attempt {
     fn fail(&mut self, reason: String, now: u64, retry_ms: u64) {
         (self.failed_at, self.retry_at) = (now, now + retry_ms);
         if self.shortage.as_ref().is_none_or(|shortage| *shortage.reason != *reason) {
-            let remedy = "remove keys or enlarge the disk, and writes go on by themselves";
-            let refusal = format!("no room for the next log segment: {reason}; {remedy}");
+            let remedy = "delete keys or enlarge the disk, and writes resume automatically";
+            let refusal = format!("no space for the next log segment: {reason}; {remedy}");
             self.shortage = Some(Shortage { reason: reason.into(), refusal: refusal.into() });
         }
     }
 }
 
 impl Preparing {
-    /// A record of this size fits no usual segment.
+    /// Records that a record of this size needs an oversized segment.
     pub(crate) fn want(&mut self, record_bytes: u64) {
         self.wanted = self.wanted.max(record_bytes);
     }
 
-    /// The request to the preparer, if one is due: the record size that the segment must have room for, 0 for a usual segment, or
-    /// [`SPARE`]. `prepared` is the number of usual segments that are ready, `spares` that of spare ones.
+    /// Returns the next request to the preparer, if one is due: the record size that the segment must hold, 0 for a regular segment, or
+    /// [`SPARE`]. `prepared` and `spares` are the numbers of regular and spare segments that are ready.
     pub(crate) fn ask(&mut self, now: u64, prepared: usize, spares: usize) -> Option<u64> {
         if self.asked.is_some() {
             return None;
@@ -93,13 +93,13 @@ impl Preparing {
         self.asked
     }
 
-    /// Whether the preparer has not answered for `stall_ms`, and clients are refused because of that. A slow disk is no reason to hand
-    /// leadership over, because others may be as slow: so the preparer has more time for a segment of many bytes.
+    /// Whether the preparer has not responded for `stall_ms`, and clients are refused because of that. Large segments get more time: a disk
+    /// that is merely slow is no reason to transfer leadership, because the others may be just as slow.
     pub(crate) fn is_stalled(&self, now: u64, stall_ms: u64, segment_bytes: u64) -> bool {
         self.missed && self.asked.is_some() && now >= self.asked_at + stall_ms + segment_bytes / SLOWEST_PER_MS
     }
 
-    /// The requested segment is ready.
+    /// Records that the requested segment is ready.
     pub(crate) fn made(&mut self) {
         let asked = self.asked.take().unwrap_or(0);
         if asked == SPARE {
@@ -114,7 +114,7 @@ impl Preparing {
         self.usual = Attempt::default();
     }
 
-    /// The requested segment could not be made. It is requested again after `retry_ms` if it is still needed then.
+    /// Records that the requested segment could not be created. It is requested again after `retry_ms` if it is still needed.
     pub(crate) fn failed(&mut self, reason: String, now: u64, retry_ms: u64) {
         match self.asked.take().unwrap_or(0) {
             0 => self.usual.fail(reason, now, retry_ms),
@@ -127,24 +127,24 @@ impl Preparing {
         }
     }
 
-    /// Whether there is no room for a usual segment, so that the log can grow only to the end of its last segment.
+    /// Whether there is no space for a regular segment, so that the log can grow only to the end of its last segment.
     pub(crate) fn is_short(&self) -> bool {
         self.usual.shortage.is_some()
     }
 
-    /// Whether the segment that `room` asks for cannot be made, so that waiting for it does not help. An oversized segment is only made on
+    /// Whether the segment that `space` calls for cannot be created, so that waiting does not help. An oversized segment is created only on
     /// demand, so an old failure says nothing about it.
     pub(crate) fn has_failed(&self, room: Room, now: u64) -> bool {
         self.is_short() || matches!(room, Room::Oversized(_)) && self.oversized.shortage.is_some() && now < self.oversized.retry_at
     }
 
-    /// Why there is no room for the next segment; `None` if there is no known shortage.
+    /// Returns why there is no space for the next segment, or `None` if no shortage is known.
     pub(crate) fn reason(&self, now: u64) -> Option<Arc<str>> {
         let oversized = self.oversized.shortage.as_ref().filter(|_| now < self.oversized.failed_at + FORGOTTEN_MS);
         self.usual.shortage.as_ref().or(oversized).map(|shortage| Arc::clone(&shortage.reason))
     }
 
-    /// The answer to a client whose write has no room in the log, for the reason `room`.
+    /// Returns the error for a client whose write does not fit into the log, for the reason `space`.
     pub(crate) fn refuse(&mut self, room: Room) -> Busy {
         self.missed |= room == Room::NoSegment;
         let (attempt, unknown) = match room {
@@ -169,13 +169,13 @@ mod tests {
         assert_eq!(preparing.ask(0, 1, SPARES_READY), Some(70));
         preparing.failed("too large".to_owned(), 0, RETRY);
         preparing.want(70);
-        assert_eq!(preparing.ask(1, 0, SPARES_READY), Some(0), "no usual segment is left");
+        assert_eq!(preparing.ask(1, 0, SPARES_READY), Some(0), "no regular segment is left");
         assert_eq!(preparing.ask(1, 0, SPARES_READY), None, "one request at a time");
         preparing.made();
         assert!(!preparing.is_short());
         assert_eq!(
             &*preparing.refuse(Room::Oversized(70)),
-            "no room for the next log segment: too large; remove keys or enlarge the disk, and writes go on by themselves"
+            "no space for the next log segment: too large; delete keys or enlarge the disk, and writes resume automatically"
         );
         assert_eq!(preparing.ask(RETRY - 1, 1, SPARES_READY), None);
         assert_eq!(preparing.ask(RETRY, 1, SPARES_READY), Some(70), "it was asked for again");
@@ -202,7 +202,7 @@ mod tests {
         preparing.failed("full".to_owned(), 0, RETRY);
         assert_eq!((preparing.ask(0, 0, SPARES_READY), preparing.ask(0, 0, 1)), (None, Some(SPARE)));
         preparing.made();
-        assert!(preparing.is_short() && preparing.refuse(Room::NoSegment).contains("full"), "a spare segment is for no client");
+        assert!(preparing.is_short() && preparing.refuse(Room::NoSegment).contains("full"), "a spare segment is not for clients");
         assert_eq!(preparing.ask(RETRY, 0, SPARES_READY), Some(0));
         preparing.failed("full still".to_owned(), RETRY, RETRY);
         assert!(preparing.is_short() && preparing.refuse(Room::Yes).contains("full still"));

@@ -1,4 +1,4 @@
-//! Housekeeping of a node that gets few writes or none, or that restarts often: disk space, scrubbing and TTLs.
+//! Tests of maintenance on a node that gets few or no writes, or that restarts often: disk space, scrubbing and TTLs.
 
 use crate::raft::Settings;
 use crate::replica::event::{ClientBatch, Event, Request};
@@ -14,7 +14,7 @@ const SEGMENT: u64 = 1 << 20;
 const TICK: u64 = 10;
 static VALUE: [u8; 20_000] = [7; 20_000];
 
-/// A cluster of one.
+/// A single-node cluster.
 struct Single {
     node: Fixture,
     /// The scrub jobs so far. None is carried out.
@@ -225,7 +225,7 @@ fn the_scrub_reaches_every_file_of_a_node_that_restarts_after_each_file() {
     assert_eq!(first, all);
 }
 
-/// How long a node that restarts after each `uptime` leads until a key with this TTL has expired.
+/// Returns how long a node that restarts after each `uptime` must lead until a key with this TTL has expired.
 fn time_to_expire(ttl: u64, uptime: u64, stops_cleanly: bool) -> u64 {
     let mut single = Single::new();
     single.set_with_ttl(b"lock", b"1", ttl);

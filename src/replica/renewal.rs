@@ -1,22 +1,22 @@
-//! Decides when a node with damage *begins anew*, that is, restarts itself. Only a start can repair files from the other nodes. So the
-//! replica asks the other nodes for the state of their data every few seconds. Once they can help, the process starts again in place. No
-//! person is needed. The replica also answers such questions of its peers. Part of the replica: plain data and decisions.
+//! Decides when a node with corruption restarts itself (re-exec), because files are repaired from other nodes only at startup. The replica
+//! asks the other nodes for their data status every few seconds, and restarts as soon as they can help. No operator is needed. It also
+//! replies to the same query from its peers.
 //!
-//! * A damaged leader first hands leadership to a node that can help.
-//! * A node that the cluster needs stays: a majority of other nodes must run and be able to take entries. Nodes with damage ask one after
-//!   another. In a cluster of two, the cluster always needs both, so a person must restart the damaged one.
-//! * A process runs for some seconds at least: a failing disk must not keep its node from taking part.
+//! * A leader with corruption first transfers leadership to a node that can help.
+//! * A node does not restart while the cluster needs it: the other nodes must form a majority that is running and can accept entries. Nodes
+//!   with corruption ask one after another. A cluster of two always needs both nodes, so an operator must restart the affected one.
+//! * A process runs for at least a few seconds, so that a failing disk cannot keep its node out of the cluster with a restart loop.
 
 use crate::raft::{EntryId, quorum};
 use crate::replica::event::Standing;
 
-/// The state of the decision. Times are milliseconds since the start.
+/// The state of the decision to restart. Times are milliseconds since startup.
 #[derive(Debug, Default)]
 pub(crate) struct Renewal {
-    /// When the damage was found.
+    /// When the corruption was found.
     pub(super) since: Option<u64>,
     pub(super) ask_at: u64,
-    /// The last start could not repair the damage with entries from other nodes: it takes a node that has all data.
+    /// The last startup could not repair the corruption with entries from other nodes, so a node with all data is needed.
     pub(crate) needs_whole: bool,
 }
 
@@ -26,11 +26,12 @@ impl Renewal {
     }
 }
 
-/// Whether the other voters, whose logs end with `lasts`, have all that was committed. Then a cluster of `voters` can go on without the log
-/// of this node, which ends with `own`. `founders`: there has been no other membership.
+/// Whether the other voters, whose logs end at `lasts`, have everything that was committed. A cluster of `voters` can then continue without
+/// this node's log, which ends at `own`. `is_initial` means that the membership has never changed.
 pub fn suffice(voters: usize, founders: bool, lasts: &[EntryId], own: Option<EntryId>) -> bool {
     let majority = quorum::majority(voters);
-    // Each commit of two founders needed both. Of two other voters, one may lack what this node acknowledged with a former member.
+    // With two initial voters, every commit needed both. After a membership change, the other voter may lack entries that this node
+    // committed together with a former member.
     let has_all = founders && voters == 2 || own.is_some_and(|own| lasts.iter().any(|last| *last >= own));
     lasts.len() >= majority || lasts.len() + 1 >= majority && has_all
 }

@@ -1,4 +1,4 @@
-//! A replica on a simulated disk, for tests that do the work of its threads.
+//! A replica on a simulated disk, for tests. The fixture does the work of the disk threads.
 
 use crate::raft::{Config, EntryId, Node, NodeId, Outline, Settings};
 use crate::replica::Replica;
@@ -21,7 +21,7 @@ pub(super) struct Fixture {
     pub(super) replica: Replica<()>,
     pub(super) workers: Workers,
     pub(super) snapshots: SnapshotMaker,
-    /// The preparer does not answer.
+    /// The preparer does not respond.
     pub(super) preparer_hangs: bool,
 }
 
@@ -29,20 +29,20 @@ impl Fixture {
     /// Node 1 of a new cluster.
     pub(super) fn of_cluster(voters: u32, learners: Vec<NodeId>, settings: Settings, limits: Limits) -> Fixture {
         let disk = SimulatedDisk::new(1);
-        let mut directory = Directory::open(disk.boot(), "n1:1").expect("the disk is sound");
+        let mut directory = Directory::open(disk.boot(), "n1:1").expect("the disk works");
         let own = directory.identity().uuid;
         let member = |number: u32| FoundingMember { id: format!("n{number}:1"), uuid: if number == 1 { own } else { number.into() } };
-        directory.found(&Founding { cluster: 1, members: (1..=voters).map(member).collect() }).expect("the disk is sound");
+        directory.found(&Founding { cluster: 1, members: (1..=voters).map(member).collect() }).expect("the disk works");
         drop(directory);
         disk.kill();
         Fixture::start(disk, learners, settings, limits)
     }
 
-    /// The node on this disk, after its process has ended.
+    /// Starts the node on this disk, after its previous process has exited.
     pub(super) fn start(disk: Arc<SimulatedDisk>, learners: Vec<NodeId>, settings: Settings, limits: Limits) -> Fixture {
-        let directory = Directory::open(disk.boot(), "n1:1").expect("the disk is sound");
+        let directory = Directory::open(disk.boot(), "n1:1").expect("the disk works");
         let options = Options { segment_bytes: 1 << 20, reserve_bytes: 1 << 20 };
-        let opened = directory.open_log(&options).and_then(Attempt::or_quarantine).expect("the disk is sound");
+        let opened = directory.open_log(&options).and_then(Attempt::or_quarantine).expect("the disk works");
         let mut recovered = recovered(opened.hard_state, &opened.log, opened.commit);
         if !learners.is_empty() {
             recovered.outline = Outline::new(EntryId::default(), Config { voters: recovered.outline.config().voters.clone(), learners });
@@ -52,22 +52,22 @@ impl Fixture {
         Fixture { disk, replica, workers: opened.workers, snapshots: opened.snapshots, preparer_hangs: false }
     }
 
-    /// Does a job of the log writer.
+    /// Runs a job of the log writer.
     pub(super) fn write(&mut self, job: Job) {
-        let completion = self.workers.writer.run(job).expect("the disk is sound");
+        let completion = self.workers.writer.run(job).expect("the disk works");
         self.replica.handle(Event::Disk(completion));
     }
 
-    /// Passes on what another disk thread has made, or that it had no room.
+    /// Delivers the result of another disk thread: its job for the log writer, or the event for a full disk.
     pub(super) fn made(&mut self, outcome: Result<Job, PrepareError>, not_made: impl Fn(String) -> Event<()>) {
         match outcome {
             Ok(job) => self.write(job),
             Err(PrepareError::Full(reason)) => self.replica.handle(not_made(reason)),
-            Err(PrepareError::Fatal(error)) => panic!("the disk is sound: {error}"),
+            Err(PrepareError::Fatal(error)) => panic!("the disk works: {error}"),
         }
     }
 
-    /// Flushes once, and does the work of the disk threads, but for scrubbing.
+    /// Flushes once, and does the work of the disk threads, except scrubbing.
     pub(super) fn turn(&mut self) -> Actions<()> {
         let mut actions = self.replica.flush();
         actions.jobs.drain(..).for_each(|job| self.write(job));
@@ -76,7 +76,7 @@ impl Fixture {
             self.made(prepared, Event::NotPrepared);
             // A spare segment may have taken the space of the reserve.
             let kept = self.workers.preparer.keep_reserve();
-            assert!(!matches!(kept, Err(PrepareError::Fatal(_))), "the disk is sound: {kept:?}");
+            assert!(!matches!(kept, Err(PrepareError::Fatal(_))), "the disk works: {kept:?}");
         }
         if let Some(job) = actions.hint.take() {
             let hinted = self.workers.hinter.make(&job).map(Job::Hint);
@@ -87,18 +87,18 @@ impl Fixture {
             drop(job);
             self.made(merged, |_| Event::NotMerged { damaged: None });
         }
-        let removed = self.workers.merger.discard(std::mem::take(&mut actions.discard)).expect("the disk is sound");
-        self.workers.writer.run(Job::Forget(removed)).expect("the disk is sound");
+        let removed = self.workers.merger.discard(std::mem::take(&mut actions.discard)).expect("the disk works");
+        self.workers.writer.run(Job::Forget(removed)).expect("the disk works");
         actions
     }
 
-    /// Requests of root, which wait for a second.
+    /// Submits requests as root, with a timeout of one second.
     pub(super) fn request(&mut self, requests: Vec<Request>, records: Vec<u8>) {
         self.replica.handle(Event::Client(batch(requests, records)));
     }
 }
 
-/// A batch of root, with a time limit of a second.
+/// A batch from root, with a timeout of one second.
 pub(super) fn batch(requests: Vec<Request>, records: Vec<u8>) -> ClientBatch<()> {
     ClientBatch { client: (), requests, records, barrier: None, deadline_ms: 1_000, timed: 0, rights: Rights::Root }
 }

@@ -1,41 +1,43 @@
-//! What a client may do, and the record that says so. The thread of its connection judges a request by the applied state. The request then
-//! carries the client's rights along: a write enters the log only if no entry in front of it has changed them, and a read is answered only
-//! if they still hold when its value has been taken. So no request that begins after a revocation was acknowledged is served, also not by
-//! the next leader, which may hold the revocation in its log without having applied it.
+//! A client's permissions, and the user record that they come from.
+//!
+//! The connection's thread checks a request against the applied state, and the request then carries these permissions with it. A write
+//! enters the log only if no earlier entry has changed them. A read gets its reply only if they are still valid after its value was
+//! fetched. So no request that starts after a revocation was acknowledged is served, not even by the next leader, which may have the
+//! revocation in its log without having applied it.
 
 use crate::storage::index::store::Store;
 use apexkv_client::user::{Need, User};
 use std::sync::Arc;
 
-/// See the top of this file.
+/// What a client may do.
 #[derive(Clone, Debug, Default)]
 pub enum Rights {
-    /// Everything, whatever the records say: the client is root, or the node itself.
+    /// Everything, regardless of the user records: the client is root, or the node itself.
     #[default]
     Root,
-    /// Everything, as long as there is no user.
+    /// Everything, as long as no user exists.
     Open,
     /// Nothing: the client logged in as root with a wrong secret.
     Stranger,
-    /// What a record says.
+    /// What the user's record allows.
     User(Arc<Record>),
 }
 
 /// The record of a client's user.
 #[derive(Debug)]
 pub struct Record {
-    /// Its key.
+    /// The record's key.
     pub key: Box<[u8]>,
-    /// Its version; 0 if there is none.
+    /// The record's version; 0 if it does not exist.
     pub version: u64,
-    /// The last change of any user when the record was looked up. Until there is another one, nothing needs to be looked up.
+    /// The index of the last change to any user when the record was looked up. Until the next change, no new lookup is needed.
     pub users: u64,
-    /// `None` if the client may do nothing: there is no such user any more, or its secret was replaced.
+    /// `None` if the client may do nothing, because the user was deleted or its secret was replaced.
     pub user: Option<User>,
 }
 
 impl Rights {
-    /// Whether they include what a request needs.
+    /// Whether these permissions cover what a request needs.
     pub fn include(&self, need: Need<'_>) -> bool {
         match self {
             Rights::Root | Rights::Open => true,
@@ -44,8 +46,8 @@ impl Rights {
         }
     }
 
-    /// Whether the rights are still the same in a state in which the entry `users` was the last to change any user. `version_of` tells the
-    /// version of a user's record, if that is certain.
+    /// Whether these permissions are unchanged in a state whose last change to any user was entry `users`. `version_of` returns the version
+    /// of a user's record, if it is known for certain.
     pub fn hold(&self, users: u64, version_of: impl Fn(&[u8]) -> Option<u64>) -> bool {
         match self {
             Rights::Root | Rights::Stranger => true,
@@ -54,7 +56,7 @@ impl Rights {
         }
     }
 
-    /// Whether they are the same in the applied state.
+    /// Whether these permissions are unchanged in the applied state.
     pub fn hold_in(&self, store: &Store) -> bool {
         self.hold(store.users(), |key| Some(store.lookup(key).map_or(0, |found| found.version)))
     }

@@ -1,4 +1,4 @@
-//! How a request and its answer find each other.
+//! The number that matches a reply to its request.
 
-/// The number of a request on its connection; numbers rise.
+/// The sequence number of a request on its connection.
 pub type Slot = u64;

@@ -1,16 +1,15 @@
-//! Snapshots: which follower gets one, how long the log is kept for that follower, and when a received one is installed. Part of the
-//! replica: plain data and decisions.
+//! The state of snapshots: which follower gets one, how long the log is kept for that follower, and when a received one is installed.
 //!
-//! While a received snapshot waits to be installed, no work on files begins and nothing is appended: a single change of the manifest
-//! replaces all files, and it must find them as they were when it was made. Then the process restarts itself, because memory has no room
-//! for the old index and the new one.
+//! While a received snapshot waits to be installed, no file maintenance starts and nothing is appended. A single manifest edit replaces all
+//! files, so they must not change after that edit is prepared. The process then restarts itself, because memory cannot hold both the old
+//! index and the new one.
 
 use crate::raft::NodeId;
 use crate::runtime::mailbox::Sender;
 use crate::storage::compaction::snapshot::Received;
 use std::collections::BTreeMap;
 
-/// The log is not kept any longer for a follower that has installed a snapshot and then taken no entry for this long.
+/// The log is no longer kept for a follower that has installed a snapshot and then accepted no entry for this long.
 const PINNED_MS: u64 = 60_000;
 
 /// A snapshot for a follower, from the start of sending until the follower has caught up with the log.
@@ -29,14 +28,14 @@ pub(super) struct Transfer {
 }
 
 impl Transfer {
-    /// The log is kept from this entry on.
+    /// Returns the first entry that must be kept in the log.
     pub(super) fn needed(&self) -> u64 {
         // While the snapshot is being sent, the follower needs the log after it.
         if self.ended.is_some() { self.reached + 1 } else { self.last + 1 }
     }
 
-    /// Whether the log is still kept for this follower, which has the entries up to `matched`. `leaving` is the last entry that would leave
-    /// the log otherwise.
+    /// Whether the log is still kept for this follower, whose match index is `matched`. `compactable` is the last entry that would
+    /// otherwise be compacted.
     pub(super) fn is_pinning(&mut self, matched: Option<u64>, leaving: u64, now: u64) -> bool {
         if let Some(matched) = matched.filter(|matched| *matched > self.reached) {
             (self.reached, self.moved) = (matched, now);
@@ -47,27 +46,27 @@ impl Transfer {
     }
 }
 
-/// The snapshots that are under way.
+/// The snapshots in progress.
 #[derive(Debug, Default)]
 pub(crate) struct Snapshots {
     pub(super) transfers: BTreeMap<NodeId, Transfer>,
-    /// A snapshot that waits until all other work has ended, and the term of the leader that sent it.
+    /// A snapshot that waits until all other work has finished, and the term of the leader that sent it.
     pub(super) received: Option<(Received, u64)>,
-    /// A snapshot is replacing all files, or has replaced them: only the next start goes on.
+    /// A snapshot is replacing all files, or has replaced them. The node continues only after a restart.
     pub(super) installing: bool,
-    /// The threads that received a snapshot wait for a message that it is not wanted. Without one, the process ends.
+    /// The threads that received a snapshot. Each waits until it is told that its snapshot is not needed, or until the process restarts.
     pub(super) unwanted: Vec<Sender<()>>,
 }
 
 impl Snapshots {
-    /// A snapshot was sent, or sending it has failed.
+    /// Records that a snapshot was sent, or that sending it failed.
     pub(crate) fn ended(&mut self, peer: NodeId, now: u64) {
         if let Some(transfer) = self.transfers.get_mut(&peer) {
             (transfer.ended, transfer.moved) = (Some(now), now);
         }
     }
 
-    /// Tells the threads that wait that their snapshots are not wanted.
+    /// Tells the waiting threads that their snapshots are not needed.
     pub(super) fn release_senders(&mut self) {
         for unwanted in self.unwanted.drain(..) {
             // Ignore errors: the thread may have given up.

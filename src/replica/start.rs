@@ -1,4 +1,4 @@
-//! What a replica starts with: its limits, and the core's state as storage recovered it. Pure: the server and the simulator both use it.
+//! What a replica starts with: its limits, and the core's state as storage recovered it. The server and the simulator both use this.
 
 use crate::raft::{HardState, Outline, Recovered};
 use crate::storage::log::Log;
@@ -8,17 +8,17 @@ use crate::storage::log::Log;
 pub struct Limits {
     /// Clients' writes are refused while this much is staged and not yet written.
     pub stage_clients_bytes: u64,
-    /// Clients' writes are refused while this much of the log waits for a quorum. If nothing waits, one record of any size is taken.
+    /// Clients' writes are refused while this much of the log is uncommitted. If nothing is, one record of any size is accepted.
     pub uncommitted_bytes: u64,
     /// A leader's entries are refused while this much is staged and not yet written.
     pub stage_bytes: u64,
-    /// A disk that has not answered for this long is stalled.
+    /// A disk that has not responded for this long is stalled.
     pub disk_stall_ms: u64,
-    /// A node whose disk has not answered for this long does not begin to lead.
+    /// A node whose disk has not responded for this long does not become leader.
     pub disk_slow_ms: u64,
     /// After this much idle time, the log writer writes an empty batch, which proves that the last acknowledged one is durable.
     pub idle_close_ms: u64,
-    /// A segment that could not be made is requested again after this long.
+    /// A segment that could not be created is requested again after this long.
     pub prepare_retry_ms: u64,
     /// About how many operations are applied under one lock of the index. Reads wait for the lock.
     pub apply_slice: u64,
@@ -26,16 +26,16 @@ pub struct Limits {
     pub apply_turn: u64,
     /// Clients' writes that may add keys are refused while the index takes this much memory.
     pub index_bytes: u64,
-    /// This much log is kept for followers that were away; older entries leave it.
+    /// This much log is kept for followers that fall behind. Older entries are compacted.
     pub retain_log_bytes: u64,
     /// While a snapshot is being sent, the log after it is kept up to `retain_log_bytes` times this, plus the snapshot's size. The bound
     /// keeps a very slow snapshot from filling the disk.
     pub pinned_log_factor: u64,
     /// How often the replica looks for files to merge.
     pub merge_look_ms: u64,
-    /// The scrubber begins a round at most this often.
+    /// Minimum interval between the starts of two scrub rounds.
     pub scrub_round_ms: u64,
-    /// A member that was silent for this long is replaced without an order; `None` for never.
+    /// A member that was silent for this long is replaced automatically; `None` for never.
     pub replace_after_ms: Option<u64>,
 }
 
@@ -61,10 +61,10 @@ impl Default for Limits {
     }
 }
 
-/// The core's state after a start: term and vote, the outline of the recovered log, and the last entry that is known to be committed.
+/// Returns the core's state after recovery: term and vote, the terms of the log's entries, and the last index known to be committed.
 pub fn recovered(hard_state: HardState, log: &Log, commit: u64) -> Recovered {
     let (base, runs) = log.outline();
-    let (first, later) = log.memberships().split_first().expect("one membership is always in force");
+    let (first, later) = log.memberships().split_first().expect("one membership is always in effect");
     let mut outline = Outline::new(base, first.membership.config());
     runs.iter().for_each(|run| outline.extend(run.term, run.count));
     later.iter().for_each(|entry| outline.push_config(entry.id.index, entry.membership.config()));

@@ -1,5 +1,5 @@
-//! Leader time in a plain model of Raft: five nodes, elections, restarts, late and lost messages, times that arrive without entries. No
-//! value ends before its life is over in real time, and no restart adds more than the age of a clock record.
+//! Tests leader time in a simple model of Raft: five nodes, elections, restarts, late and lost messages, and times that arrive without
+//! entries. No key expires before its TTL has passed in real time, and no restart delays an expiry by more than the age of a clock record.
 
 use super::*;
 use rand::{RngExt, SeedableRng};
@@ -9,7 +9,7 @@ use rand_chacha::ChaCha8Rng;
 enum Kind {
     NoOp,
     Record(u64),
-    /// Deadline, the real time of the write, and its life.
+    /// The expiry time, the real time of the write, and the TTL.
     Value(u64, u64, u64),
 }
 
@@ -20,7 +20,7 @@ struct Member {
     term: u64,
     log: Vec<Entry>,
     time: LeaderTime,
-    /// As leader: its no-op's position, and how many entries are committed.
+    /// On a leader: the position of its no-op, and the number of committed entries.
     leads: Option<(usize, usize)>,
     recorded: u64,
 }
@@ -76,7 +76,7 @@ impl World {
         leader.log.push((term, Kind::NoOp));
     }
 
-    /// A leader counts the copies of its entries, and its state becomes known.
+    /// Lets a leader advance its commit index and learn the time, and checks the committed TTLs.
     fn commit(&mut self, at: usize) {
         let Some((noop, mut committed)) = self.members[at].leads else { return };
         let (term, log) = (self.members[at].term, self.members[at].log.clone());
@@ -93,9 +93,9 @@ impl World {
             let now = self.members[at].time.now();
             for (_, kind) in &log[..committed] {
                 let Kind::Value(deadline, written, life) = *kind else { continue };
-                assert!(now < deadline || self.real >= written + life, "a value of {life} ms ends after {} ms", self.real - written);
+                assert!(now < deadline || self.real >= written + life, "a TTL of {life} ms expires after {} ms", self.real - written);
                 let late = knew == 0 && now + life + 2 * RECORD_EVERY < deadline;
-                assert!(!late, "a leader begins at {now}, and a value of {life} ms ends at {deadline}");
+                assert!(!late, "a leader starts at {now}, and a TTL of {life} ms expires at {deadline}");
             }
         }
     }
@@ -164,7 +164,7 @@ impl World {
             3..10 => {
                 let ms = *[1, 50, 300, 20_000].get(self.random.random_range(0..4)).expect("one of four");
                 self.real += ms;
-                // Time passes in ticks of at most a second, unless the machine stands still.
+                // Time passes in ticks of at most a second, unless the machine is paused.
                 let still = self.random.random_bool(0.1);
                 for member in self.members.iter_mut().filter(|member| member.leads.is_some()) {
                     (0..ms.div_ceil(1000))

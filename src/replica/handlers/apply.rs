@@ -1,10 +1,10 @@
-//! Applies committed entries, and answers the requests that wait for them.
+//! Applies committed entries, and replies to the requests that wait for them.
 
 use crate::replica::Replica;
 use crate::replica::waiting::WaitingWrite;
 
 impl<C: Clone> Replica<C> {
-    /// Applies the entries up to `commit`, but not more than `Limits::apply_turn`, and answers their writes and lookups.
+    /// Applies the entries up to `commit`, at most about `Limits::apply_turn` operations, and replies to their writes and lookups.
     pub(crate) fn apply(&mut self, commit: u64) {
         let mut left = self.limits.apply_turn;
         while self.applier.applied() < commit && left > 0 {
@@ -12,8 +12,8 @@ impl<C: Clone> Replica<C> {
         }
     }
 
-    /// Applies entries up to `commit` until they have `enough` operations. Returns how many they had. An entry without any counts as one,
-    /// and so does each key that is looked up for an answer.
+    /// Applies entries up to `commit` until `budget` operations are done, and returns the number done. An entry without operations counts
+    /// as one, and so does each key that is looked up for a reply.
     fn apply_slice(&mut self, commit: u64, enough: u64) -> u64 {
         let mut slice = self.applier.slice();
         let mut done = 0;

@@ -1,4 +1,4 @@
-//! The way of a client's batch into the log: the checks of a proposal, and waiting in the hold queue while a shortage passes.
+//! The path of a client's batch into the log: the checks before a proposal, and the hold queue during a temporary shortage.
 
 use crate::raft::EntryId;
 use crate::replica::event::ClientBatch;
@@ -27,7 +27,7 @@ impl<C: Clone> Replica<C> {
         }
     }
 
-    /// Tries the held batches again, the oldest first.
+    /// Retries the held batches, oldest first.
     pub(crate) fn retry_held(&mut self) {
         for Held { batch, deadline, .. } in self.held.take_aside() {
             self.submit(batch, deadline);
@@ -47,14 +47,14 @@ impl<C: Clone> Replica<C> {
         }
     }
 
-    /// Returns all held batches not executed: this node stops, or no longer leads.
+    /// Fails all held batches without executing them, because this node is stopping or is no longer the leader.
     pub(crate) fn return_held(&mut self, outcome: &Outcome) {
         for held in self.held.take_expired(u64::MAX) {
             Waiting::refuse(&held.batch, outcome, true, &mut self.actions.replies);
         }
     }
 
-    /// Proposes, refuses or holds a batch before which none is held. Returns whether later batches may go on.
+    /// Proposes, refuses or holds a batch that has no held batch before it. Returns whether later batches may proceed.
     fn submit(&mut self, mut batch: ClientBatch<C>, deadline: u64) -> bool {
         match self.write(&mut batch, deadline) {
             Ok(()) => {}
@@ -82,7 +82,7 @@ impl<C: Clone> Replica<C> {
         Waiting::refuse(batch, &Outcome::Busy(refusal.busy), with_barrier, &mut self.actions.replies);
     }
 
-    /// Puts the writes of a batch into the log. After a passing shortage, the batch is unchanged.
+    /// Proposes the writes of a batch. If that fails because of a temporary shortage, the batch is unchanged.
     fn write(&mut self, batch: &mut ClientBatch<C>, deadline: u64) -> Result<(), Refusal> {
         if batch.records.is_empty() {
             return Ok(());
@@ -113,7 +113,7 @@ impl<C: Clone> Replica<C> {
         Ok(())
     }
 
-    /// Whether these records of clients may be staged now. With a clock record before them, they have `bytes`.
+    /// Checks whether these client records may be staged now. `bytes` is their size, including any clock record before them.
     fn admit(&mut self, records: &[u8], bytes: usize) -> Result<(), Refusal> {
         // Earlier writes may still add or delete the key, so every write that could add a key counts as if it did.
         if self.applier.index_bytes() >= self.limits.index_bytes && record::may_add_values(records) {
@@ -121,23 +121,23 @@ impl<C: Clone> Replica<C> {
             return Err(Refusal::new(Reason::Lasting, Busy::new(Cause::Index, text)).counted(|all| &all.busy_index));
         }
         let backlog = self.check_backlog(bytes);
-        // A batch must not wait for the backlog if it fails afterwards.
+        // Check the space even if there is a backlog: a batch must not be held only to fail afterwards.
         if backlog.is_ok() || self.admission_control {
             self.check_space(records, bytes, || !record::may_add_values(records))?;
         }
         backlog
     }
 
-    /// Whether the leader's clock records or expiry records may be staged now. They get the space that clients get for removals.
+    /// Checks whether the leader's clock or expiry records may be staged now. They may use the same space as clients' deletes.
     pub(crate) fn admit_own(&mut self, records: &[u8]) -> Result<(), Refusal> {
-        // Held batches keep the backlog at its limit. The leader has at most one portion of its own records in flight.
+        // Held batches keep the backlog at its limit, so skip that check. The leader has at most one group of its own records in flight.
         if !self.admission_control {
             self.check_backlog(records.len())?;
         }
         self.check_space(records, records.len(), || true)
     }
 
-    /// Whether so many bytes more may wait for the disk and for a majority.
+    /// Checks whether `bytes` more may wait for the disk and for a majority.
     fn check_backlog(&self, bytes: usize) -> Result<(), Refusal> {
         let staged = self.log.staged_bytes();
         if staged > 0 && staged + bytes as u64 > self.limits.stage_clients_bytes {
@@ -146,7 +146,7 @@ impl<C: Clone> Replica<C> {
         }
         // The disk is often faster than the network: a long uncommitted log could grow, and the next leader would inherit it.
         let (commit, last) = (self.node.commit(), self.node.last().index);
-        // Small operations take more memory than bytes of the log.
+        // Small operations take more bytes in memory than in the log.
         let waiting = || self.log.bytes(commit + 1, last - commit).max(self.applier.pending_bytes());
         if last > commit && waiting() + bytes as u64 > self.limits.uncommitted_bytes {
             let text = "too much data waits for a majority: the disks or links of the other nodes are too slow; try again";
@@ -155,8 +155,8 @@ impl<C: Clone> Replica<C> {
         Ok(())
     }
 
-    /// Whether this log and enough others have space for `bytes`. `removes` tells whether the records only remove keys: a full disk takes
-    /// these.
+    /// Checks whether this log and enough others have space for `bytes`. `removes` tells whether the records only delete keys, which is
+    /// allowed on a full disk.
     fn check_space(&mut self, records: &[u8], bytes: usize, removes: impl Fn() -> bool) -> Result<(), Refusal> {
         self.nodes_take(records, &removes).map_err(|busy| Refusal::new(Reason::Lasting, busy).counted(|all| &all.busy_nodes))?;
         let room = self.log.room(bytes);

@@ -8,12 +8,12 @@ use crate::replica::event::Note;
 use crate::storage::files::state_hash::{Checkpoint, StateHash};
 use std::collections::BTreeMap;
 
-/// A node repeats its newest checkpoint after this long: there may be another leader, or the message may have been lost. A node that has
-/// applied nothing for this long is at rest.
+/// Interval at which a node resends its latest checkpoint, in case the leader has changed or the message was lost. A node that has applied
+/// nothing for this long counts as idle.
 const TELL_AGAIN_MS: u64 = 1_000;
 
 impl<C: Clone> Replica<C> {
-    /// As leader, compares the checkpoints since the last time; otherwise tells them to the leader.
+    /// On the leader, compares the new checkpoints. On any other node, reports them to the leader.
     pub(crate) fn compare(&mut self) {
         let newest = self.applier.checkpoints().newest();
         if !self.node.is_leader() {
@@ -28,7 +28,7 @@ impl<C: Clone> Replica<C> {
         fresh.iter().for_each(|checkpoint| self.compare_at(checkpoint.index));
     }
 
-    /// Tells the leader the new checkpoints, and regularly repeats the newest.
+    /// Reports new checkpoints to the leader, and periodically resends the latest.
     fn tell(&mut self, newest: Option<Checkpoint>) {
         let Some(leader) = self.node.leader() else { return };
         let again = self.now >= self.comparison.tell_again_at;
@@ -54,7 +54,7 @@ impl<C: Clone> Replica<C> {
         present.or_else(|| self.applier.checkpoints().at(index))
     }
 
-    /// Takes in a peer's note.
+    /// Handles a peer's message about state hashes or leader time.
     pub(crate) fn on_note(&mut self, from: NodeId, note: Note) {
         match note {
             Note::StateHash(checkpoint) if self.node.is_leader() => {
@@ -73,10 +73,10 @@ impl<C: Clone> Replica<C> {
         }
     }
 
-    /// As leader: compares the known hashes after an entry.
+    /// On the leader: compares the known hashes after an entry.
     fn compare_at(&mut self, index: u64) {
         let own = (self.node.id(), self.hash_at(index));
-        // What a removed node has told says nothing about the members.
+        // Ignore the hashes of removed nodes.
         let config = self.node.config();
         let is_member = |peer: &NodeId| config.voters.contains(peer) || config.learners.contains(peer);
         self.comparison.told.retain(|peer, _| is_member(peer));
@@ -105,9 +105,9 @@ impl<C: Clone> Replica<C> {
         }
         log::error!(
             target: "state_differs",
-            "node {node} is told to end: its state after entry {index} has the hash {found}, a majority has {expected}"
+            "node {node} is told to exit: its state after entry {index} has the hash {found}, a majority has {expected}"
         );
-        // If the node goes on, it will tell the same hash again. After a restart its state may be right.
+        // If the node keeps running, it will report the same hash again. After a restart its state may be correct.
         self.comparison.told.remove(&node);
         self.actions.notes.push((node, Note::Diverged { index, expected, found }));
     }

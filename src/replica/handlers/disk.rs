@@ -1,9 +1,9 @@
-//! Gives out the log's disk work, takes in its results, and tells the core whether the disk works.
+//! Issues the log writer's jobs, handles their completions, and reports the disk's health to the core.
 
 use crate::replica::Replica;
 use crate::storage::log::jobs::Completion;
 
-/// A node leads only if its log has room for this many bytes of records: its no-op and a few more.
+/// A node may lead only if its log has space for this many bytes of records: its no-op and a few more.
 const ROOM_TO_LEAD: usize = 4096;
 
 impl<C: Clone> Replica<C> {
@@ -60,7 +60,7 @@ impl<C: Clone> Replica<C> {
         let stalled = waited >= stall || self.preparing.is_stalled(self.now, stall, self.log.usual_bytes());
         let able = room && !self.snapshots.is_installing() && waited < self.limits.disk_slow_ms && !stalled;
         self.node.set_disk(able, full || stalled);
-        // A follower without room for one long value cannot take what follows it either. The leader must know that.
+        // A follower without space for one large value cannot accept the entries after it either. The leader must know that.
         let refuses = !self.node.is_leader() && self.preparing.reason(self.now).is_some();
         self.node.set_short(self.preparing.is_short() || refuses);
     }

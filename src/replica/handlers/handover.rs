@@ -1,14 +1,14 @@
-//! Planned handovers and shutdown. The leader closes admission, waits until no request is in flight (the *drain*), and then transfers
-//! leadership. So no request fails: each was answered by this leader, or has not begun and goes to the next one.
+//! Planned handovers and shutdown. In a handover the leader closes admission, waits until no request is in flight (the *drain*), and then
+//! starts a leadership transfer. So no request fails: each one either completes on this leader, or has not started and goes to the next.
 
 use crate::raft::{NodeId, Refused};
 use crate::replica::Replica;
 use crate::replica::admission::State;
 use crate::replica::handover::Phase;
 
-/// The longest drain, in milliseconds: enough for the longest script.
+/// Maximum duration of a drain in milliseconds, enough for the longest script.
 const DRAIN_MS: u64 = 600;
-/// How long a stopping leader waits for its transfer, and then for the name of its successor.
+/// How long a stopping leader waits for its leadership transfer, and then to learn who the next leader is.
 const STOP_WAIT_MS: u64 = 1_000;
 
 impl<C: Clone> Replica<C> {
@@ -23,7 +23,7 @@ impl<C: Clone> Replica<C> {
         }
     }
 
-    /// Whether a drain or the transfer after it is under way.
+    /// Whether a drain, or the leadership transfer after it, is in progress.
     pub(crate) fn is_handing_over(&self) -> bool {
         matches!(self.handover.phase, Phase::Draining { .. } | Phase::Transferring { .. })
     }
@@ -33,8 +33,8 @@ impl<C: Clone> Replica<C> {
         matches!(self.handover.phase, Phase::Draining { .. })
     }
 
-    /// Takes the bytes in flight, as read *after* [`State::Closed`] was published. Returns whether that ends a drain, so that a flush is
-    /// due.
+    /// Reports the bytes in flight, as read *after* [`AdmissionState::Closed`] was published. Returns true if that completes a drain, so
+    /// that a flush is due.
     pub(crate) fn note_in_flight(&mut self, bytes: usize) -> bool {
         let Phase::Draining { to, .. } = self.handover.phase else { return false };
         let drained = bytes == 0;
@@ -44,12 +44,12 @@ impl<C: Clone> Replica<C> {
         drained
     }
 
-    /// The term that this node has just left after a complete drain. Returned once.
+    /// Returns, once, the term in which this node has just stepped down after a complete drain.
     pub(crate) fn take_handover(&mut self) -> Option<u64> {
         self.handover.completed.take()
     }
 
-    /// Hands leadership to `to`, or to the fittest voter. A handover that is under way goes on unchanged.
+    /// Starts a handover to `to`, or else to the best voter. A handover that is already in progress continues unchanged.
     pub(crate) fn begin_handover(&mut self, to: Option<NodeId>) {
         if !self.admission_control {
             self.node.transfer(to);
@@ -74,11 +74,11 @@ impl<C: Clone> Replica<C> {
         self.handover.phase = Phase::Transferring { drained };
     }
 
-    /// Ends the phases whose time is over.
+    /// Advances the handover when a phase has finished or timed out.
     pub(crate) fn tick_handover(&mut self) {
         match self.handover.phase {
             Phase::Draining { to, until } if self.now >= until => self.begin_transfer(to, false),
-            // A stopping node does not reopen: it could not answer the requests that it admitted.
+            // A stopping node does not reopen admission: it could not complete the requests.
             Phase::Transferring { .. } if self.handover.stopping => {
                 self.handover.give_up_at.get_or_insert(self.now + STOP_WAIT_MS);
                 if !self.is_transferring() {
@@ -91,16 +91,16 @@ impl<C: Clone> Replica<C> {
         }
     }
 
-    /// Whether the core of this leader takes no proposals.
+    /// Whether this leader's core rejects proposals, as it does during a leadership transfer.
     fn is_transferring(&self) -> bool {
         self.node.may_change() == Err(Refused::NotLeading)
     }
 
-    /// This node no longer leads `term`.
+    /// Called when this node is no longer the leader of `term`.
     pub(crate) fn end_handover(&mut self, term: u64) {
         let Phase::Transferring { drained } = std::mem::take(&mut self.handover.phase) else { return };
         self.handover.completed = drained.then_some(term);
-        // In the same term, it has stepped down for lack of a majority, and there is no successor to wait for.
+        // If the term is unchanged, the node stepped down for lack of a majority, and there is no next leader to wait for.
         if self.node.term() > term {
             self.handover.phase = Phase::AwaitingSuccessor { until: self.now + STOP_WAIT_MS };
         }

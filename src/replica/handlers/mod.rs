@@ -1,17 +1,17 @@
-//! The methods of [`Replica`](crate::replica::Replica), by topic. Most files work on the data of the same name in the folder above, whose
-//! documentation has the rules.
+//! The methods of [`Replica`](crate::replica::Replica), by topic. Most files work on the data of the module with the same name in the
+//! parent folder, which documents the rules.
 //!
 //! | file | what |
 //! |---|---|
 //! | `clients.rs`, `reads.rs` | writes enter the log or the hold queue; reads are confirmed |
 //! | `peers.rs` | messages and links of other nodes |
-//! | `disk.rs`, `preparing.rs` | jobs of the log writer; whether the log has space |
-//! | `apply.rs` | committed entries are applied and answered |
+//! | `disk.rs`, `preparing.rs` | log writer jobs; whether the log has space |
+//! | `apply.rs` | applying committed entries, and replying |
 //! | `handover.rs` | the drain before a planned handover, and shutdown |
-//! | `time.rs`, `age.rs` | leader time and expiry; the age of the state |
-//! | `upkeep.rs`, `snapshots.rs`, `renewal.rs` | maintenance of files, snapshots, restarts after damage |
+//! | `time.rs`, `age.rs` | leader time and expiry; the staleness of the state |
+//! | `maintenance.rs`, `snapshots.rs`, `restart.rs` | file maintenance, snapshots, restarts after corruption |
 //! | `comparison.rs` | the nodes' state hashes |
-//! | `steward.rs` | changes of the membership |
+//! | `controller.rs` | membership changes |
 
 mod age;
 mod apply;

@@ -1,4 +1,4 @@
-//! Takes in the messages of peers, and changes of the links to them.
+//! Handles Raft messages from peers, and changes of the links to them.
 
 use crate::raft::{Message, NodeId};
 use crate::replica::Replica;

@@ -8,11 +8,11 @@ use crate::storage::files::record::longest;
 use crate::storage::log::Room;
 use crate::storage::log::spare::{Purpose, REMOVAL_MAX};
 
-/// A follower that lacks entries and has taken none for this many ticks does not hold up removals on full disks any more.
+/// A follower that is behind and has accepted no entry for this many ticks no longer holds up deletes on full disks.
 const GIVEN_UP_TICKS: u32 = 5_000;
 
 impl<C: Clone> Replica<C> {
-    /// Whether enough nodes have room for these records of clients. `removes` tells whether they only remove keys.
+    /// Checks whether enough nodes have space for these client records. `removes` tells whether they only delete keys.
     pub(crate) fn nodes_take(&mut self, records: &[u8], removes: impl Fn() -> bool) -> Result<(), Busy> {
         if !self.node.is_obstructed(false) {
             return Ok(());
@@ -20,12 +20,12 @@ impl<C: Clone> Replica<C> {
         if removes() && !self.node.is_obstructed(true) {
             return if self.followers_take(records) { Ok(()) } else { Err(Busy::new(Cause::Disk, FEWER)) };
         }
-        let text = "too few nodes have room and a working disk; see no_room in the STATUS of each node, and try again later";
+        let text = "too few nodes have free space and a working disk; see no_room in the STATUS of each node, and try again later";
         Err(if self.preparing.is_short() { self.preparing.refuse(Room::Yes) } else { Busy::new(Cause::Majority, text) })
     }
 
-    /// Whether clients may remove keys with these records although too few nodes have room. Followers make room while they take removals,
-    /// which takes a moment. Meanwhile none should lack more than it has room for, because another leader may need its copy to commit.
+    /// Whether these deletes may be proposed although too few nodes have free space. Followers free space as they process deletes, which
+    /// takes a moment. Meanwhile none should fall further behind than its space allows, because another leader may need its copy to commit.
     fn followers_take(&self, records: &[u8]) -> bool {
         if self.node.config().voters.len() > 1 && longest(records) > REMOVAL_MAX {
             return false;
@@ -33,15 +33,15 @@ impl<C: Clone> Replica<C> {
         let (node, last, first) = (&self.node, self.node.last().index, self.log.first());
         let contacts = node.config().voters.iter().filter_map(|peer| node.contact(*peer));
         let takes = |contact: &Contact| u64::from(contact.silent) < node.patience() && contact.still < GIVEN_UP_TICKS;
-        // A follower that lacks entries outside the log needs a snapshot.
+        // A follower that lacks compacted entries needs a snapshot instead.
         let lagging = contacts.filter(|contact| takes(contact) && (first..=last).contains(&(contact.matched + 1)));
         let lacks = |contact: Contact| self.log.bytes(contact.matched + 1, last - contact.matched);
         lagging.map(lacks).max().is_none_or(|lacks| lacks + records.len() as u64 <= self.log.half_spare())
     }
 
-    /// Whether there is room for a leader's records. Records that begin before the log's end may conflict with it, and then need the next
-    /// segment. Records that continue the log do not: if they were refused while the next segment is being made, the cluster would stop at
-    /// every rotation.
+    /// Whether the log has space for records from the leader. Records that start before the end of the log may conflict with it, and then
+    /// need the next segment. Records that continue the log do not: refusing them while the next segment is being prepared would stall the
+    /// cluster at every segment rotation.
     pub(crate) fn has_room_for_leader(&mut self, first: u64, records: &[u8]) -> bool {
         let (staged, bytes) = (self.log.staged_bytes(), records.len());
         let continues = first > self.node.last().index;
@@ -51,7 +51,7 @@ impl<C: Clone> Replica<C> {
         }
         let fits = room == Room::Yes && !self.preparing.is_short() || {
             let purpose = Purpose::of(records);
-            // Removals leave some room for new leaders.
+            // Deletes leave some space for the records of new leaders.
             room == Room::Yes && purpose != Purpose::Remove || self.log.spare_takes(bytes, purpose, !continues)
         };
         fits && (staged == 0 || staged + bytes as u64 <= self.limits.stage_bytes)

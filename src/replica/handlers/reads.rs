@@ -1,4 +1,4 @@
-//! Takes early reads and backups in, and has them confirmed by a ReadIndex round.
+//! Confirms early reads and backup requests with a ReadIndex round.
 
 use crate::raft::ReadTicket;
 use crate::replica::Replica;
@@ -7,9 +7,8 @@ use crate::replica::outcome::{Busy, Cause, Outcome, Reply};
 use crate::replica::reads::EarlyRead;
 
 impl<C: Clone> Replica<C> {
-    /// Takes the reads out of the gate, unless a round is under way, which cannot serve them: then they wait in the gate until it has
-    /// ended, and do not wake the Raft thread. With `anyway` they are taken out during a round, too, so that their time limits hold if it
-    /// does not end.
+    /// Dequeues the reads from the ReadIndex queue. A round that is already in progress cannot confirm them, so during one they stay queued
+    /// and do not wake the Raft thread. `force` dequeues them even then, so that they time out if the round never completes.
     pub(crate) fn gather_reads(&mut self, anyway: bool) {
         let confirming = self.node.is_confirming();
         if confirming && !anyway {
@@ -24,13 +23,13 @@ impl<C: Clone> Replica<C> {
         }
     }
 
-    /// Whether there may be reads in the gate that will not wake the Raft thread.
+    /// Whether the ReadIndex queue may hold reads that will not wake the Raft thread.
     pub(crate) fn has_reads_to_gather(&self) -> bool {
         self.gate.is_some() && !self.node.is_confirming()
     }
 
-    /// Admits early reads; they share one read round. A read whose value was looked up in another term is refused: the value may have been
-    /// old.
+    /// Registers early reads, which share one ReadIndex round. A read whose value was looked up in another term is refused, because the
+    /// value may be stale.
     fn on_reads(&mut self, reads: Vec<EarlyRead<C>>) {
         if let Some(outcome) = self.refusal() {
             return self.refuse_reads(reads, &outcome);
@@ -49,14 +48,14 @@ impl<C: Clone> Replica<C> {
         self.actions.replies.extend(refused);
     }
 
-    /// The result of [`ReadGate::serving`](crate::replica::reads::ReadGate::serving): the present term if this node leads and its state
-    /// includes all writes acknowledged before the term, otherwise 0.
+    /// Returns the value for [`ReadIndexQueue::serving`](crate::replica::reads::ReadIndexQueue::serving): the current term if this node is
+    /// the leader and its state includes all writes acknowledged in earlier terms, otherwise 0.
     pub fn serving(&self) -> u64 {
         let current = self.node.leads_from().is_some_and(|first| self.applier.applied() >= first);
         if current && !self.is_without_state() { self.node.term() } else { 0 }
     }
 
-    /// Admits a backup, which waits like a read: for a read round, and for all writes acknowledged before it to be applied.
+    /// Registers a backup. Like a read, it waits for a ReadIndex round, and until all writes acknowledged before it are applied.
     pub(crate) fn on_backup(&mut self, request: BackupRequest<C>) {
         let BackupRequest { client, slot, deadline_ms, state } = request;
         if let Some(outcome) = self.refusal() {

@@ -1,4 +1,4 @@
-//! Decides when a damaged node restarts itself, and answers peers that repair their logs.
+//! Decides when a node with corruption restarts itself, and replies to peers that are repairing their logs.
 
 use crate::raft::{EntryId, NodeId, quorum};
 use crate::replica::Replica;
@@ -6,15 +6,15 @@ use crate::replica::event::{Holding, RepairAnswer, RepairQuestion, Standing};
 use crate::replica::renewal::suffice;
 use crate::storage::repair::{Missing, Wanted};
 
-/// A process runs at least this long, in milliseconds. It also waits this long before it asks again.
+/// Minimum uptime before a restart, in milliseconds. Also the interval between requests for the peers' data status.
 const PAUSE_MS: u64 = 4_000;
-/// Each voter asks this much later than the one before it in the membership.
+/// Each voter asks this much later than the previous one in the membership.
 const TURN_MS: u64 = 500;
-/// About the size of the records in one answer.
+/// Approximate size of the records in one reply.
 const ANSWER_BYTES: u64 = 1 << 20;
 
 impl<C: Clone> Replica<C> {
-    /// Asks the other nodes for the state of their data, if this node has damage and it is time.
+    /// Asks the other nodes for their data status, if this node has corruption and a request is due.
     pub(crate) fn ask_for_help(&mut self) {
         if self.upkeep.damage.is_none() || self.membership().is_sole_voter(self.node.id()) {
             return;
@@ -22,7 +22,7 @@ impl<C: Clone> Replica<C> {
         let since = *self.renewal.since.get_or_insert(self.now);
         let voters = &self.node.config().voters;
         let turn = TURN_MS * (1 + voters.iter().take_while(|voter| **voter != self.node.id()).count() as u64);
-        // A leader only looks for a successor.
+        // The minimum uptime does not apply to a leader, which only looks for a transfer target.
         let lived = if self.node.is_leader() { 0 } else { PAUSE_MS + turn };
         if self.now >= self.renewal.ask_at.max(since + turn).max(lived) {
             self.renewal.ask_at = self.now + PAUSE_MS;
@@ -30,17 +30,17 @@ impl<C: Clone> Replica<C> {
         }
     }
 
-    /// The other nodes have told the state of their data.
+    /// Handles the other nodes' data status: a leader transfers leadership, and any other node restarts, if that helps.
     pub(crate) fn on_standings(&mut self, standings: &[(NodeId, Standing)]) {
         if self.renewal.since.is_none() {
             return;
         }
-        // Learners have data, but the cluster cannot go on with them.
+        // Learners have data too, but count for no quorum.
         let voters = &self.node.config().voters;
         let standings: Vec<&(NodeId, Standing)> = standings.iter().filter(|(peer, _)| voters.contains(peer)).collect();
         if self.node.is_leader() {
-            // A damaged node with its state serves clients better than a leader without. Two damaged nodes with their state must not hand
-            // leadership to each other again and again.
+            // A node with corruption that has its state serves clients better than a leader without a state. Two such nodes must not keep
+            // transferring leadership to each other.
             let lacks_state = self.is_without_state();
             let better =
                 standings.iter().filter(|(_, other)| other.running && (other.whole || lacks_state && other.filled && other.has_state));
@@ -52,24 +52,24 @@ impl<C: Clone> Replica<C> {
         let helpers = standings.iter().filter(|(_, other)| self.renewal.helps(other));
         let lasts: Vec<EntryId> = helpers.map(|(_, other)| other.last).collect();
         let is_needed = standings.iter().filter(|(_, other)| other.running && other.filled).count() < quorum::majority(voters.len());
-        // To repair the log, a start needs only the reserve's space. For other damage it fetches all data again beside the old files, and a
-        // full disk has no room for both.
+        // Repairing the log at startup needs only the reserve. For other corruption the node fetches all data again while it keeps the old
+        // files, and a full disk cannot hold both.
         let has_room = !self.preparing.is_short() || self.upkeep.lacks_hints();
         let founders = self.membership_entry().is_first();
         if suffice(voters.len(), founders, &lasts, Some(self.node.last().max(self.node.floor()))) && !is_needed && has_room {
-            log::warn!(target: "begins_anew", "the other nodes can repair the damage to this node's files: it begins anew");
+            log::warn!(target: "begins_anew", "restarting to repair this node's corrupt files from the other nodes");
             self.actions.begin_anew = true;
         }
     }
 
-    /// Answers a peer that repairs its log. The answer names pieces of the log. The thread that sends it reads them, because the Raft
-    /// thread never reads a file.
+    /// Replies to a peer that is repairing its log. The reply only refers to slices of the log. The sending thread reads them, because the
+    /// Raft thread never reads a file.
     pub(crate) fn on_repair(&mut self, question: &RepairQuestion) {
         if question.wanted.is_some() {
             self.note_mending();
         }
         let floor = self.node.floor();
-        // Damage found while this node runs is repaired at its next start, maybe from the peer that asks now.
+        // Corruption found at run time is repaired at this node's next startup, maybe from the peer that is asking now.
         let whole = floor.term == 0 && self.upkeep.damage.is_none();
         let (filled, has_state) = (floor.term == 0, !self.is_without_state());
         let standing = Standing { running: true, whole, filled, has_state, last: self.node.last().max(floor) };
@@ -78,7 +78,7 @@ impl<C: Clone> Replica<C> {
         let _ = question.answer.try_send(RepairAnswer { standing, holding });
     }
 
-    /// The first of the wanted entries that this log has, or why it lacks them.
+    /// Returns the prefix of the wanted entries that this log has, or the reason why it lacks them.
     fn hold(&mut self, wanted: &Wanted) -> Holding {
         let (first, last) = (wanted.first, wanted.last);
         if first < self.log.first() {
@@ -88,7 +88,7 @@ impl<C: Clone> Replica<C> {
         // Committed entries are the same in all logs.
         let proved = by_term.max(wanted.commit.min(self.node.commit())).min(last).min(self.node.last().index);
         if first > proved {
-            // The wanted entries may be among those that this node has lost to damage.
+            // The wanted entries may be among those that this node lost to corruption.
             let why = if self.node.floor().term > 0 { Missing::Damaged } else { Missing::Other };
             return Holding::Missing { through: last, why };
         }

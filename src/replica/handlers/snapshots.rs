@@ -12,8 +12,8 @@ use crate::storage::log::jobs::Job;
 const RETRY_MS: u64 = 500;
 
 impl<C: Clone> Replica<C> {
-    /// The first entry that followers with a snapshot need. Without these entries, a follower would need the next snapshot as soon as it
-    /// has installed one, for ever.
+    /// Returns the first entry that followers need after their snapshots. If it were compacted, a follower would need another snapshot as
+    /// soon as it had installed one, and would never catch up.
     pub(crate) fn pinned_log(&mut self) -> u64 {
         let (now, node, retain) = (self.now, &self.node, self.limits.retain_log_bytes);
         let leaving = self.log.next_retirement(retain, u64::MAX).map_or(0, |retirement| retirement.last());
@@ -21,13 +21,13 @@ impl<C: Clone> Replica<C> {
         if self.preparing.is_short() {
             return u64::MAX;
         }
-        // A few segments are never too much, even if the limit of the log is lower.
+        // Always allow a few segments, even if the log's retention limit is lower.
         let (log_bytes, most) = (self.log.log_bytes(), retain.max(self.log.usual_bytes()).saturating_mul(self.limits.pinned_log_factor));
         let kept = self.snapshots.transfers.values().filter(|transfer| log_bytes <= most.saturating_add(transfer.bytes));
         kept.map(Transfer::needed).min().unwrap_or(u64::MAX)
     }
 
-    // ---- snapshots of this node ----
+    // ---- sending ----
 
     pub(crate) fn send_snapshots(&mut self, lagging: Vec<NodeId>) {
         for peer in lagging {
@@ -35,22 +35,22 @@ impl<C: Clone> Replica<C> {
                 None => true,
                 Some(ended) => self.now < ended + RETRY_MS,
             });
-            // A snapshot names every file, so it is made only when it is sent.
+            // A snapshot lists every file, so it is created only when it is sent.
             let Some(snapshot) = (!waits).then(|| self.log.snapshot()).flatten() else { continue };
             let (from, term, last) = (self.node.id(), self.node.term(), snapshot.last);
             let (reached, bytes) = (last.index, snapshot.bytes());
             self.snapshots.transfers.insert(peer, Transfer { last: last.index, reached, moved: self.now, bytes, ended: None });
-            // If the follower already has the snapshot's last entry, it answers this message. It would not answer the files, because it
-            // throws them away.
+            // A follower that already has the snapshot's last entry replies to this message. It would not reply to the files, because it
+            // discards them.
             let message = Message::Snapshot { last };
             self.actions.send.push(Outgoing { envelope: Envelope { from, to: peer, term, message }, records: Vec::new() });
             self.actions.snapshots.push(OutgoingSnapshot { to: peer, term, snapshot });
         }
     }
 
-    // ---- snapshots of others ----
+    // ---- receiving ----
 
-    /// A snapshot has arrived whole.
+    /// Handles a snapshot that has been received completely.
     pub(crate) fn on_received(&mut self, received: Received, term: u64, unwanted: Sender<()>) {
         if !self.snapshots.is_installing() && self.wants(&received, term) {
             self.snapshots.received = Some((received, term));
@@ -58,19 +58,19 @@ impl<C: Clone> Replica<C> {
             self.actions.discard.add(received.discard());
         }
         self.snapshots.unwanted.push(unwanted);
-        // A sender that does not wait would send another snapshot at once. So it waits while this node installs a snapshot, even another
-        // one, and while this node can use none because it must restart itself first.
+        // A released sender would send another snapshot immediately. So keep it waiting while this node installs any snapshot, and while
+        // this node cannot use one because it must restart first.
         if !self.snapshots.is_installing() && !self.is_without_state() {
             self.snapshots.release_senders();
         }
     }
 
-    /// Whether this node needs a snapshot: it comes from the leader of the present term, it ends after this node's commit index, and the
-    /// log lacks its last entry, so that appends could not continue the log.
+    /// Whether this node needs the snapshot: it comes from the current term's leader, it ends after this node's commit index, and the log
+    /// lacks its last entry, so that appends could not continue the log.
     fn wants(&self, received: &Received, term: u64) -> bool {
         let last = received.last;
         let held = self.node.outline().contains(last) || last.index <= self.node.commit();
-        // The log does not know the damaged files, so a snapshot could not replace them. The next start puts them in quarantine.
+        // The log does not know the corrupt files, so a snapshot could not replace them. They are quarantined at the next startup.
         let may_install = !self.node.is_leader() && !self.is_without_state();
         self.node.term() == term && may_install && !held
     }
@@ -91,9 +91,9 @@ impl<C: Clone> Replica<C> {
         self.snapshots.installing = true;
     }
 
-    /// The snapshot has replaced all files of this node.
+    /// Called when the snapshot has replaced all files of this node.
     pub(crate) fn installed(&mut self) {
-        log::info!(target: "begins_anew", "a snapshot has replaced the data of this node: it begins anew, to load it");
+        log::info!(target: "begins_anew", "a snapshot has replaced the data of this node: restarting to load it");
         self.actions.begin_anew = true;
     }
 }

@@ -1,4 +1,4 @@
-//! Observes the members while this node leads, and carries out the steward's rules and the orders of operators.
+//! Runs the membership controller on the leader: observes the members, applies its rules, and executes operators' commands.
 
 use crate::raft::{NodeId, Refused, quorum};
 use crate::replica::Replica;
@@ -13,27 +13,27 @@ use crate::storage::files::membership::Membership;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Milliseconds between two looks at the members.
+/// Interval between two observations of the members, in milliseconds.
 const LOOK_MS: u64 = 100;
-/// A member that was not heard for this many milliseconds is silent. If heartbeats are rare, the limit is higher.
+/// A member counts as silent after this many milliseconds without a message. The limit is higher if heartbeats are rare.
 const SILENT_MS: u64 = 3_000;
-/// Time between two attempts to hand leadership over.
+/// Minimum interval between two leadership transfers.
 const HANDOVER_PAUSE_MS: u64 = 5_000;
-/// A node that mends its log asks for entries again within this time.
+/// A node that is repairing its log repeats its request for entries within this time.
 const MENDING_MS: u64 = 30_000;
 
 impl<C: Clone> Replica<C> {
-    /// A node that repairs its log asks for entries that it lacks.
+    /// Records that a node which is repairing its log has requested entries.
     pub(crate) fn note_mending(&mut self) {
         self.steward.mending_until = self.now + MENDING_MS;
     }
 
-    /// From now on only these applicants become members without an order.
+    /// From now on, only the nodes on this list become members without an operator's command.
     pub(crate) fn restrict_admission(&mut self, eligible: Arc<Eligible>) {
         self.steward.eligible = Some(eligible);
     }
 
-    /// Looks at the members from time to time, and changes the membership if that helps.
+    /// Periodically observes the members, and proposes a membership change if the rules call for one.
     pub(crate) fn keep_members(&mut self) {
         if !self.node.is_leader() {
             if self.steward.leads_since.is_some() {
@@ -64,7 +64,7 @@ impl<C: Clone> Replica<C> {
         let applicants: Vec<Applicant> = self.steward.outlook.applicants.iter().filter(is_eligible).cloned().collect();
         match next_step(&View { applicants: &applicants, ..self.view() }) {
             Some(Step::Change(next)) => {
-                // If there is no room for the entry now, the next look proposes it again.
+                // If there is no space for the entry now, the next observation proposes it again.
                 let _ = self.propose(&next);
             }
             Some(Step::HandOver) => self.hand_over(None),
@@ -72,7 +72,7 @@ impl<C: Clone> Replica<C> {
         }
     }
 
-    /// Begins to change the members. A change of learners alone waits for nothing.
+    /// Starts a membership change. A change that affects only learners is proposed immediately.
     fn propose(&mut self, next: &Membership) -> Result<(), Refused> {
         if next.config().voters == self.membership().config().voters {
             return self.change_members(next).map(drop);
@@ -82,7 +82,7 @@ impl<C: Clone> Replica<C> {
         Ok(())
     }
 
-    /// Whether enough of the future voters have the proposal's entry. If so, the change is in the log now, unless there is no room for it.
+    /// Whether a majority of the future voters has the change's no-op. If so, this proposes the change, unless there is no space for it.
     fn is_confirmed(&mut self, proposal: &Proposal) -> bool {
         let voters = proposal.next.config().voters;
         let durable = |voter: NodeId| self.node.contact(voter).map_or(self.node.durable(), |contact| contact.matched);
@@ -93,13 +93,13 @@ impl<C: Clone> Replica<C> {
         decides
     }
 
-    /// Hands leadership over. If no node takes it within an election timeout, this one goes on.
+    /// Starts a handover. If no node takes over within an election timeout, this one remains the leader.
     fn hand_over(&mut self, to: Option<NodeId>) {
         self.steward.handover_due = self.now + HANDOVER_PAUSE_MS;
         self.begin_handover(to);
     }
 
-    /// Notes how far each member is, and when it was heard.
+    /// Records each member's progress and liveness.
     fn observe(&mut self) {
         let (own, now, last, patience) = (self.node.id(), self.now, self.node.last().index, self.node.patience());
         let mut contacts = BTreeMap::new();
@@ -111,14 +111,14 @@ impl<C: Clone> Replica<C> {
                 continue;
             };
             let pace = paces.entry(member.number).or_insert_with(|| Pace::new(last, now));
-            // A round ends with a look, so it seems longer than it was.
+            // The end of a catch-up round is noticed only at the next observation, so the round seems longer than it was.
             pace.note(progress.matched, last, now, patience + LOOK_MS);
             let silent_ms = u64::from(progress.silent);
             contacts.insert(
                 member.number,
                 Contact {
                     silent_ms,
-                    // A node that could not lead, because its disk is full or a value is damaged, still counts if it keeps up.
+                    // A node that cannot lead, because of a full disk or a corrupt value, still counts as live if it keeps up.
                     live: silent_ms < patience && (progress.able || progress.matched >= self.steward.committed),
                     able: progress.able,
                     caught_up: pace.has_caught_up(),
@@ -131,12 +131,12 @@ impl<C: Clone> Replica<C> {
         self.steward.paces = paces;
         let membership = Arc::clone(self.membership());
         let outlook = Arc::make_mut(&mut self.steward.outlook);
-        // A node that is a member now is no applicant any more. If it is removed before the next list arrives, it must not come back.
+        // Drop the join requests of nodes that are members now. If one is removed before the next list arrives, it must not rejoin.
         outlook.applicants.retain(|applicant| membership.with_uuid(applicant.uuid).is_none());
         (outlook.contacts, outlook.replace_after_ms) = (contacts, self.limits.replace_after_ms);
     }
 
-    /// Whether a change may be proposed now. A new leader takes all members for live until it could have heard them.
+    /// Checks whether a change may be proposed now. A new leader must wait, because at first all members seem live to it.
     fn may_judge(&self) -> Result<(), Refused> {
         self.node.may_change()?;
         if self.is_handing_over() {
@@ -164,7 +164,7 @@ impl<C: Clone> Replica<C> {
         }
     }
 
-    /// Judges an order, and begins to carry it out.
+    /// Evaluates an operator's command, and starts to execute it.
     pub(crate) fn on_order(&mut self, request: &OrderRequest) {
         let verdict = if self.node.is_leader() { Ok(self.carry_out(&request.order)) } else { Err(self.node.leader()) };
         // Ignore errors: the client has disconnected.
@@ -189,14 +189,14 @@ impl<C: Clone> Replica<C> {
         verdict
     }
 
-    /// Why an order has to wait.
+    /// Explains why a command has to wait.
     fn explain(&self, refused: Refused) -> String {
         match refused {
-            Refused::NotLeading => "leadership is being handed over".to_owned(),
-            Refused::NotSettled => "this leader has only begun".to_owned(),
-            Refused::UnderWay => "another change is under way".to_owned(),
-            Refused::Malformed => "the cluster can have no such members".to_owned(),
-            Refused::NoRoom => "the leader's log has no room at the moment".to_owned(),
+            Refused::NotLeading => "leadership is being transferred".to_owned(),
+            Refused::NotSettled => "the leader was elected only a moment ago".to_owned(),
+            Refused::UnderWay => "another membership change is in progress".to_owned(),
+            Refused::Malformed => "the resulting membership would be invalid".to_owned(),
+            Refused::NoRoom => "the leader's log has no space at the moment".to_owned(),
             Refused::TooMuch | Refused::Leader | Refused::Demotion => {
                 let membership: &Membership = self.membership();
                 panic!("a change of {membership:?} breaks a rule: {refused:?}")

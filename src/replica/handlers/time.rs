@@ -1,4 +1,4 @@
-//! Keeps the leader time, and proposes clock records and the expiry of keys.
+//! Maintains the leader time, and proposes clock records and the expiry of keys.
 
 use crate::raft::{EntryId, NodeId};
 use crate::replica::Replica;
@@ -8,26 +8,26 @@ use crate::replica::time::{Clock, HANDOVER, TIME_UNKNOWN};
 use crate::storage::files::record::{Operation, encode_operation};
 use crate::storage::files::reserved::CLOCK;
 
-/// The leader tells the others its time this often, in milliseconds.
+/// Interval at which the leader broadcasts its time, in milliseconds.
 const TELL_EVERY: u64 = 50;
-/// The leader writes the ends of values in portions of at most this many keys, with at most this many bytes of keys. The next portion waits
-/// for the last one: with smaller portions, clients could write values faster than they end.
+/// Maximum number of keys, and of key bytes, that the leader expires in one group. Each group waits for the previous one, so with smaller
+/// groups clients could write keys faster than they expire.
 const ENDS_MAX: (usize, usize) = (4096, 1 << 20);
-/// The same on full disks, where the log goes on in small segments. Values with longer keys end when there is room again.
+/// The limit on full disks, where the log continues in small segments. Longer keys expire once there is space again.
 const ENDS_MAX_FULL: (usize, usize) = (64, 16 << 10);
-/// Clock records and ends that the log had no room for are tried again after this long, in milliseconds.
+/// Delay before clock and expiry records are retried if the log had no space for them, in milliseconds.
 const RETRY_AFTER: u64 = 100;
 /// While a key is overdue, the time for expiry on access is refreshed this often, in milliseconds.
 const OVERDUE_EVERY: u64 = 2;
 
 impl<C: Clone> Replica<C> {
-    /// The term in which this node leads, and the leader time, as far as it is known.
+    /// Returns the term and the leader time, if this node is the leader and knows the time.
     pub fn leader_time(&self) -> Option<(u64, u64)> {
         let time = self.clock.time.now();
         (time > 0 && self.refusal().is_none()).then(|| (self.node.term(), time))
     }
 
-    /// Leadership was lost in the term `before`, or won.
+    /// Updates the clock when this node wins or loses leadership. `before` is the term that it led until now, if any.
     pub(crate) fn change_clock(&mut self, before: Option<u64>) {
         if let Some(term) = before {
             self.clock.time.step_down(term, self.node.last().term);
@@ -40,14 +40,14 @@ impl<C: Clone> Replica<C> {
         }
     }
 
-    /// The leader time while this node serves and any key is overdue, otherwise 0. The host publishes it after each flush, with
-    /// [`ReadGate::set_overdue`](crate::replica::reads::ReadGate::set_overdue).
+    /// Returns the leader time while this node serves reads and any key is past its expiry time, otherwise 0. The host publishes it after
+    /// each flush, with [`ReadIndexQueue::set_overdue`](crate::replica::reads::ReadIndexQueue::set_overdue).
     pub(crate) fn overdue(&self) -> u64 {
         let time = self.clock.time.now();
         if self.applier.store().next_end().is_some_and(|end| end <= time) && self.serving() > 0 { time } else { 0 }
     }
 
-    /// Milliseconds until a value ends, or [`Replica::overdue`] must be refreshed.
+    /// Returns the milliseconds until a key expires, or until [`Replica::overdue`] must be refreshed.
     pub(crate) fn ms_to_end(&self) -> u64 {
         let (time, clock) = (self.clock.time.now(), &self.clock);
         let Some(end) = self.applier.store().next_end().filter(|_| time > 0) else { return u64::MAX };
@@ -59,14 +59,14 @@ impl<C: Clone> Replica<C> {
         }
     }
 
-    /// Learns the leader time as soon as this node serves clients: answers tell how long values have left.
+    /// Initializes the leader time as soon as this node serves clients, because replies report remaining TTLs.
     pub(crate) fn learn_time(&mut self) {
         if self.clock.time.now() == 0 && self.serving() > 0 {
             self.clock.time.learn(self.applier.store().lookup(CLOCK).map_or(0, |clock| clock.life));
         }
     }
 
-    /// As leader: tells the others the time, keeps the clock record young, and ends the values whose life is over.
+    /// On the leader: broadcasts the time, refreshes the clock record, and expires the keys that are due.
     pub(crate) fn keep_time(&mut self) {
         if self.refusal().is_some() {
             return;
@@ -76,7 +76,7 @@ impl<C: Clone> Replica<C> {
             self.clock.tell_at = self.now + TELL_EVERY;
             let peers = self.node.config().voters.iter().chain(&self.node.config().learners).filter(|peer| **peer != self.node.id());
             let (commit, age) = (self.node.commit(), &self.age);
-            // Before its own first entry is applied, a leader may not know of all that was committed.
+            // Until its no-op is applied, a leader's commit index may not cover everything that was committed.
             let stamp = |peer| if time > 0 { age.stamp_of(peer) } else { 0 };
             self.actions.notes.extend(peers.map(|peer| (*peer, Note::LeaderTime { term, time, commit, stamp: stamp(*peer) })));
         }
@@ -86,7 +86,7 @@ impl<C: Clone> Replica<C> {
         }
     }
 
-    /// Proposes to end the first values whose life is over, unless earlier ends are not applied yet.
+    /// Proposes the expiry of the next group of keys that are due, unless the previous group is not applied yet.
     fn end_values(&mut self, time: u64) -> Result<(), Busy> {
         if self.clock.ending > self.applier.applied() || !self.held.may_overtake() {
             return Ok(());
@@ -104,12 +104,12 @@ impl<C: Clone> Replica<C> {
         Ok(())
     }
 
-    /// A new clock record if the newest one is too old.
+    /// Returns a new clock record if the latest one is too old.
     fn clock_record(&self) -> Option<Vec<u8>> {
         self.clock.is_due().then(|| self.clock.record())
     }
 
-    /// Proposes a new clock record if the newest one is too old.
+    /// Proposes a new clock record if the latest one is too old.
     fn record_clock(&mut self) -> Result<(), Busy> {
         let Some(record) = self.clock_record() else { return Ok(()) };
         self.propose_own(record, 1)?;
@@ -117,7 +117,7 @@ impl<C: Clone> Replica<C> {
         Ok(())
     }
 
-    /// The process is stopping: as leader, proposes a clock record if any key has a TTL. If the log refuses it, keys only expire later.
+    /// At shutdown, the leader proposes a clock record if any key has a TTL. If the log refuses it, keys merely expire later.
     pub(crate) fn save_clock(&mut self) {
         let has_news = self.leader_time().is_some_and(|(_, time)| time > self.clock.recorded);
         if has_news
@@ -134,7 +134,7 @@ impl<C: Clone> Replica<C> {
         self.node.durable() >= self.clock.last_record
     }
 
-    /// Proposes `count` records of the leader itself, if the log would take as many bytes from a client that removes keys.
+    /// Proposes `count` of the leader's own records, if the log would accept as many bytes from a client that deletes keys.
     fn propose_own(&mut self, records: Vec<u8>, count: u64) -> Result<EntryId, Busy> {
         self.admit_own(&records).map_err(|refusal| refusal.busy)?;
         let first = self.node.propose(count).ok_or_else(|| Busy::new(Cause::Leader, HANDOVER))?;
@@ -151,7 +151,7 @@ impl<C: Clone> Replica<C> {
         }
     }
 
-    /// The leader has told its term and time, and its commit index with a stamp of this node.
+    /// Handles the leader's broadcast: its term and time, and its commit index with the echo of this node's timestamp.
     pub(crate) fn on_leader_time(&mut self, from: NodeId, (term, time): (u64, u64), known: (u64, u64)) {
         if self.node.is_leader() {
             return;

@@ -1,27 +1,27 @@
-//! Starts the maintenance of files when it is due, and takes in its results.
+//! Starts file maintenance tasks when they are due, and handles their results.
 
 use crate::raft::{Contact, EntryId, NodeId};
 use crate::replica::Replica;
 use crate::storage::log::Log;
 use crate::storage::log::jobs::{Completion, Discarded, Job, MergeJob};
 
-/// If the log is longer than its limit by this factor, entries leave it even if a follower lacks them.
+/// If the log exceeds its retention limit by this factor, it is compacted even if a follower lacks the entries.
 const LAGGING_FACTOR: u64 = 4;
-/// On a full disk, a hint is worth the end of a segment if it lets merges free this part of a usual segment.
+/// On a full disk, the last segment is sealed early if its hint lets merges free `1 / FULL_DISK_GAIN_DIVISOR` of a regular segment.
 const WORTH_A_HINT: u64 = 4;
-/// The log is quiet once no segment has got a hint for this many times `Limits::merge_look_ms`.
+/// The log counts as quiet once no hint has been written for this many times `Limits::merge_look_ms`.
 const QUIET_LOOKS: u64 = 10;
-/// The last segment of a quiet log is sealed early if its hint lets merges free this part of a segment. That costs a new segment, and
-/// shortens the history that is kept for followers.
+/// The last segment of a quiet log is sealed early if its hint lets merges free `1 / QUIET_GAIN_DIVISOR` of a segment. That costs a new
+/// segment, and shortens the history that is kept for followers.
 const WORTH_A_SEGMENT: u64 = 2;
-/// On a full disk with many spare segments, the leader keeps entries for a member that lacks them only until that member has taken none for
-/// this many ticks. The member may be restarting or making room, and has no room for a snapshot.
+/// On a full disk with many spare segments, the leader keeps entries for a lagging member only until it has accepted none for this many
+/// ticks. The member may be restarting or freeing space, and has no space for a snapshot.
 const RESTART_TICKS: u32 = 60_000;
 
 impl<C: Clone> Replica<C> {
-    /// Begins all work that is due. `lagging` are the followers that need a snapshot.
+    /// Starts all maintenance that is due. `lagging` lists the followers that need a snapshot.
     pub(crate) fn keep_up(&mut self, lagging: Vec<NodeId>) {
-        // Without the state there is nothing to send, to note in hints, or to merge.
+        // Without the state there are no snapshots to send, hints to write or files to merge.
         if self.is_without_state() {
             return;
         }
@@ -34,7 +34,7 @@ impl<C: Clone> Replica<C> {
         self.look_at_files();
     }
 
-    /// The log writer has finished a part of this work.
+    /// Handles the completion of a maintenance job by the log writer.
     pub(crate) fn kept_up(&mut self, completion: Completion) {
         match completion {
             Completion::Hinted(_) => {
@@ -63,14 +63,14 @@ impl<C: Clone> Replica<C> {
                 self.node.set_floor(EntryId::default());
                 log::info!(
                     target: "repaired",
-                    "this node has its whole log again: the entries lost to damage were fetched from the other nodes"
+                    "this node's log is complete again: the entries lost to corruption were fetched from the other nodes"
                 );
             }
             _ => {}
         }
     }
 
-    /// A merge has failed, because of a damaged file or for lack of room.
+    /// Handles a merge that failed because of a corrupt file or a full disk.
     pub(crate) fn not_merged(&mut self, damaged: Option<&str>) {
         let retry = match damaged {
             Some(file) => self.log.leave_unmerged(file),
@@ -82,7 +82,7 @@ impl<C: Clone> Replica<C> {
         self.upkeep.merge.failed(retry, self.now + self.limits.prepare_retry_ms);
     }
 
-    /// Damage was found on this node. A leader must be able to read its whole log, so this node hands leadership over.
+    /// Handles corruption found on this node. A leader must be able to read its whole log, so this node transfers leadership.
     pub(crate) fn on_damaged(&mut self, text: String) {
         if self.membership().is_sole_voter(self.node.id()) {
             self.upkeep.spoilt = self.upkeep.spoilt.max(self.log.end_of_file_in(&text));
@@ -91,7 +91,7 @@ impl<C: Clone> Replica<C> {
         self.node.set_damaged(true);
     }
 
-    /// Requests the hint of the next segment. Hints are made one at a time, in log order.
+    /// Requests the hint of the next segment. Hints are written one at a time, in log order.
     fn ask_for_hint(&mut self) {
         if !self.upkeep.hint.may_begin(self.now) {
             return;
@@ -103,7 +103,7 @@ impl<C: Clone> Replica<C> {
         }
     }
 
-    /// Looks at all files from time to time: requests scrubbing and merges, and lets old segments leave the log.
+    /// Periodically checks all files: requests scrubs and merges, and retires old segments from the log.
     fn look_at_files(&mut self) {
         if self.now < self.upkeep.look_at {
             return;
@@ -136,8 +136,8 @@ impl<C: Clone> Replica<C> {
         self.now >= self.upkeep.quiet_at && !self.preparing.is_short()
     }
 
-    /// Seals the last segment of a quiet log if much garbage waits for its hint. That garbage goes with the hint, so an idle node does this
-    /// once. Each node decides for itself: segments are local.
+    /// Seals the last segment of a quiet log if much garbage can be collected only after its hint. The hint removes that garbage, so an
+    /// idle node does this once. Each node decides for itself, because segments are local.
     fn seal_if_quiet(&mut self) {
         let is_worth_it = |log: &Log| log.garbage_awaiting_hint() >= log.usual_bytes() / WORTH_A_SEGMENT;
         if self.is_quiet() && self.log.prepared() > 0 && is_worth_it(&self.log) && self.log.end_early() {
@@ -151,16 +151,17 @@ impl<C: Clone> Replica<C> {
         self.is_quiet().then(|| self.log.next_tombstone_merge(&mut self.upkeep.tombstones)).flatten()
     }
 
-    /// Whether the disk is full, and hints would let merges free a good part of a segment: merges keep removed values until then.
+    /// Whether the disk is full, and hints would let merges free a good part of a segment. Merges keep deleted values until the deletes are
+    /// hinted.
     fn may_gain_room(&self) -> bool {
         (self.preparing.is_short() || self.log.merges_lack_room())
             && self.applier.store().deleted_bytes() >= self.log.usual_bytes() / WORTH_A_HINT
     }
 
-    /// On a full disk, the last segment ends early if its hint is worth it.
+    /// On a full disk, seals the last segment early if its hint frees enough space.
     fn make_room(&mut self) {
         if self.may_gain_room() && self.log.end_early() {
-            // Merges wait for the hint: without it they copy the removed values.
+            // Delay merges until the hint is written: without it they would copy the deleted values.
             self.upkeep.merge.retry_at = self.now + self.limits.merge_look_ms;
         }
         self.upkeep.makes_room = self.preparing.is_short() && (self.upkeep.makes_room || self.log.has_many_spares());
@@ -181,7 +182,7 @@ impl<C: Clone> Replica<C> {
         if scrub.after == 0 {
             scrub.next_round = self.now + self.limits.scrub_round_ms;
         }
-        // The start has checked the segments without a hint.
+        // Recovery has just checked the segments without a hint, so the first round skips them.
         let applied = if self.now >= self.limits.scrub_round_ms { self.applier.applied() } else { 0 };
         match self.log.next_scrub_up_to(scrub.after, applied) {
             Some((id, job)) => {
@@ -192,8 +193,9 @@ impl<C: Clone> Replica<C> {
         }
     }
 
-    /// The log is kept from this entry on although it exceeds its limit. The reason is a follower that is getting a snapshot or has just
-    /// got one, as long as there is room; or any follower that can still catch up, as long as the log is not much too long.
+    /// Returns the first entry that must be kept even if the log exceeds its retention limit. Entries are kept for a follower that is
+    /// receiving or has just received a snapshot, while there is space, and for any follower that can still catch up, unless the log is far
+    /// too long.
     fn needed_log(&mut self) -> u64 {
         let (node, first) = (&self.node, self.log.first());
         let peers = node.config().voters.iter().chain(&node.config().learners);
@@ -201,7 +203,7 @@ impl<C: Clone> Replica<C> {
         let crowded = self.upkeep.makes_room && self.log.has_many_spares();
         let is_waited_for = |contact: &Contact| {
             let is_recent = contact.still < RESTART_TICKS;
-            // Of a node that has just been restarted, the leader does not know yet what it has.
+            // The match index of a node that has just restarted is not known yet.
             let can_catch_up = contact.matched + 1 >= first || contact.matched == 0 && is_recent;
             !much_too_long && can_catch_up && (!crowded || is_recent)
         };
@@ -210,8 +212,8 @@ impl<C: Clone> Replica<C> {
         self.pinned_log().min(lacking)
     }
 
-    /// Lifts the floor once the durable log has reached it: then the node has all entries again that it ever acknowledged. Until then,
-    /// stores a lowered floor.
+    /// Clears the vote floor once the durable log has reached it: the node then has all entries again that it ever acknowledged. Until
+    /// then, persists the floor whenever it is lowered.
     fn heal(&mut self) {
         let (floor, durable) = (self.node.floor(), self.node.durable());
         let position = self.node.outline().term_of(durable).map(|term| EntryId { term, index: durable });
@@ -219,7 +221,7 @@ impl<C: Clone> Replica<C> {
             self.upkeep.healing = true;
             self.actions.jobs.push(Job::Heal);
         }
-        // The floor may have been a guess, which no log can reach. After a restart no leader of its term may be left to correct it again.
+        // The old floor may be an estimate that no log can reach. After a restart, no leader of its term may be left to correct it again.
         if floor.term > 0 && floor < *self.upkeep.stored_floor.get_or_insert(floor) {
             self.upkeep.stored_floor = Some(floor);
             self.actions.jobs.push(Job::LowerFloor(floor));

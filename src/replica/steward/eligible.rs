@@ -1,9 +1,9 @@
-//! The applicants that may join, or replace a silent member, without an admin's order. The peer port decides that by their certificates.
+//! The nodes that may join, or replace a silent member, without an operator's command. The peer port decides that from their certificates.
 
 use crate::replica::steward::view::Applicant;
 use parking_lot::Mutex;
 
-/// Shared between the peer port and the steward. It lists who may, so an applicant that has not been judged yet waits.
+/// Shared between the peer port and the membership controller. It is an allowlist, so a node that has not been checked yet waits.
 #[derive(Debug, Default)]
 pub(crate) struct Eligible(Mutex<Vec<Applicant>>);
 

@@ -1,4 +1,4 @@
-//! The steward of a leader with three voters: the second answers at once, the third when the test says so.
+//! Tests of the membership controller on a leader of three voters. Node 2 replies immediately, node 3 only when the test says so.
 
 use crate::raft::{Message, Settings};
 use crate::replica::event::{Event, OrderRequest};
@@ -14,7 +14,7 @@ fn a_node_that_answers_at_once_has_caught_up_however_short_the_election_timeout_
     assert!(outlook.contacts[&SECOND].caught_up, "{outlook:?}");
 }
 
-/// Lets the third node have everything up to `matched` for a while.
+/// Lets node 3 acknowledge the entries up to `matched` for `ms` milliseconds.
 fn follow(leading: &mut Leading, matched: u64, ms: u64) {
     for _ in 0..ms {
         leading.say(THIRD, Message::Appended { matched, round: 0 });
@@ -25,10 +25,10 @@ fn follow(leading: &mut Leading, matched: u64, ms: u64) {
 fn give(leading: &mut Leading, order: Order) -> Verdict {
     let (answer, answers) = bounded(1);
     leading.node.replica.handle(Event::Order(OrderRequest { order, answer }));
-    answers.try_recv().expect("answered at once").expect("it leads")
+    answers.try_recv().expect("the reply is immediate").expect("it leads")
 }
 
-/// Orders that the third node leads.
+/// Requests a leadership transfer to node 3.
 fn transfer(leading: &mut Leading) -> Verdict {
     give(leading, Order::Transfer(THIRD))
 }
@@ -38,7 +38,7 @@ fn a_voter_that_has_died_a_moment_ago_is_not_needed_by_a_change() {
     let mut leading = Leading::with(Settings::default());
     let voters = |leading: &Leading| leading.node.replica.membership().config().voters.len();
     for (leaver, left) in [(SECOND, 3), (THIRD, 2)] {
-        // The third node dies when the order comes, before the leader can miss it.
+        // Node 3 dies just as the command arrives, before the leader can notice.
         let last = leading.node.replica.node().last().index;
         follow(&mut leading, last, 500);
         let verdict = give(&mut leading, Order::Remove { member: leaver, accepts_less: true });
@@ -80,7 +80,7 @@ fn clients_write_while_a_successor_catches_up_and_after_it_has_failed() {
     follow(&mut leading, last, 500);
     assert!(matches!(transfer(&mut leading), Verdict::HandOver(Some(THIRD), _)));
     follow(&mut leading, last, 500);
-    assert_eq!(leading.successors, [THIRD], "it does not take leadership over");
+    assert_eq!(leading.successors, [THIRD], "node 3 was sent TimeoutNow, but does not take over");
     let verdict = transfer(&mut leading);
     assert!(matches!(&verdict, Verdict::Waits(text) if text.contains("tries again")), "{verdict:?}");
     assert!(writes(&mut leading));
@@ -90,7 +90,7 @@ fn clients_write_while_a_successor_catches_up_and_after_it_has_failed() {
     assert!(matches!(transfer(&mut leading), Verdict::HandOver(Some(THIRD), _)));
 }
 
-/// The third node is dead, and a new leader has not noticed that yet. Without the second one, nothing could be decided any more.
+/// Node 3 is dead, and a new leader has not noticed that yet. Removing node 2 would leave the cluster without a quorum.
 #[test]
 fn a_node_that_leads_again_judges_no_member_by_what_it_knew_before() {
     let mut leading = Leading::with(Settings::default());
@@ -101,5 +101,5 @@ fn a_node_that_leads_again_judges_no_member_by_what_it_knew_before() {
         leading.pass(1);
     }
     let verdict = give(&mut leading, Order::Remove { member: SECOND, accepts_less: true });
-    assert_eq!(verdict, Verdict::Busy("this leader has only begun".to_owned()));
+    assert_eq!(verdict, Verdict::Busy("the leader was elected only a moment ago".to_owned()));
 }

@@ -1,16 +1,16 @@
-//! The steward changes the membership while this node leads: it puts new machines in the place of dead ones, and lets learners vote. It
-//! and the orders of operators are the only source of changes, one at a time.
+//! The membership controller runs on the leader: it replaces dead members with new machines, and promotes learners to voters. Its rules and
+//! operators' commands are the only sources of membership changes, which happen one at a time.
 //!
 //! | file | what |
 //! |---|---|
-//! | `mod.rs` | what the leader observes; `handlers/steward.rs` proposes the changes |
-//! | `view.rs` | what the steward sees, and the arithmetic of quorums |
-//! | `rules.rs` | which change comes next without an order |
-//! | `orders.rs` | the orders of operators |
-//! | `eligible.rs` | which applicants need no order |
-//! | `pace.rs` | whether a learner is fast enough to vote |
+//! | `mod.rs` | what the leader observes; `handlers/controller.rs` proposes the changes |
+//! | `view.rs` | the controller's view of the cluster, and its fault tolerance |
+//! | `rules.rs` | which automatic change comes next |
+//! | `commands.rs` | operators' commands |
+//! | `auto_join.rs` | which nodes may join without a command |
+//! | `catch_up.rs` | whether a learner has caught up enough to be promoted |
 //!
-//! Rules and orders are pure functions of the [`View`]. Nothing but the membership itself is remembered from one leader to the next.
+//! Rules and commands are pure functions of the [`ClusterView`]. Only the membership itself carries over from one leader to the next.
 
 mod eligible;
 pub mod orders;
@@ -27,58 +27,60 @@ use crate::storage::files::membership::Membership;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// What the leader observes of the members, published for STATUS. Empty on all other nodes.
+/// What the leader observes about the members, published for STATUS. Empty on all other nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Outlook {
-    /// All members.
+    /// The health of every member.
     pub contacts: BTreeMap<NodeId, Contact>,
-    /// Nodes without a place in the cluster.
+    /// The join requests of nodes that are not members.
     pub applicants: Vec<Applicant>,
-    /// A member that was silent for so many milliseconds is replaced without an order.
+    /// A member that was silent for this many milliseconds is replaced automatically.
     pub replace_after_ms: Option<u64>,
 }
 
-/// What the leader knows beside the membership.
+/// The controller's state: what the leader knows in addition to the membership.
 #[derive(Debug, Default)]
 pub(crate) struct Steward {
     pub(super) outlook: Arc<Outlook>,
     pub(super) paces: BTreeMap<NodeId, Pace>,
-    /// The commit index at the last look.
+    /// The commit index at the last observation.
     pub(super) committed: u64,
-    /// Since when this node leads.
+    /// When this node became leader.
     pub(super) leads_since: Option<u64>,
-    /// When to look again.
+    /// When the next observation is due.
     pub(super) due: u64,
-    /// A change that waits until the voters have confirmed it.
+    /// A change of the voters that waits for the future voters to confirm that they are live.
     pub(super) proposal: Option<Proposal>,
-    /// Before this, leadership is not handed over again.
+    /// No further leadership transfer starts before this time.
     pub(super) handover_due: u64,
-    /// Members that can be reached elsewhere than the membership says, and where.
+    /// Members whose address differs from the one in the membership, with their new addresses.
     pub(crate) addresses: Vec<(NodeId, String)>,
-    /// Until this time, a node that repairs its log may need entries that only a silent member has.
+    /// Until this time, a node that is repairing its log may need entries that only a silent member has.
     pub(super) mending_until: u64,
-    /// The applicants that need no order; `None` for all.
+    /// The nodes that may join without a command; `None` for all.
     pub(super) eligible: Option<Arc<Eligible>>,
 }
 
-/// A change of the voters. It counts as soon as it is in the log. If it then needs a voter that has died a moment ago, or whose disk hangs,
-/// the cluster stands still, and for good if that disk is lost. So a majority of the future voters must first make one more entry durable.
+/// A change of the voters that is not in the log yet.
+///
+/// A change takes effect as soon as it is in the log. If the new quorum then needs a voter that has just died, or whose disk hangs, the
+/// cluster stalls, permanently if that disk is lost. So a majority of the future voters must first make a no-op durable.
 #[derive(Debug)]
 pub(super) struct Proposal {
     pub(super) next: Membership,
-    /// The index of that entry.
+    /// The index of that no-op.
     pub(super) entry: u64,
-    /// After this time, the next look or the repeated order decides anew.
+    /// After this time the change is dropped, and the next observation or the repeated command decides again.
     pub(super) until: u64,
 }
 
 impl Steward {
-    /// See [`Outlook`].
+    /// See [`MembershipStatus`].
     pub(crate) fn outlook(&self) -> Arc<Outlook> {
         Arc::clone(&self.outlook)
     }
 
-    /// The newest list of applicants has arrived.
+    /// Replaces the list of join requests.
     pub(crate) fn note_applicants(&mut self, applicants: Vec<Applicant>) {
         Arc::make_mut(&mut self.outlook).applicants = applicants;
     }

@@ -1,62 +1,62 @@
-//! The orders of operators. An order is judged once, when it arrives, and leaves nothing behind but what stands in the membership. So it
-//! can be repeated: the client does that until the answer is [`Verdict::Done`], at whichever node leads by then. Orders name members by
-//! their numbers: the name may belong to another machine by the time an order is repeated.
+//! Operators' membership commands. A command is evaluated once, when it arrives, and leaves no state except in the membership. So it is
+//! idempotent: the client repeats it, at whichever node is the leader by then, until the reply is [`CommandVerdict::Done`]. Commands
+//! identify members by number, because the name may belong to another machine by the time a command is repeated.
 
 use crate::raft::NodeId;
 use crate::replica::steward::rules::{in_place_of, with_learner, without};
 use crate::replica::steward::view::{Applicant, Quorum, View};
 use crate::storage::files::membership::{Member, Membership, Plan, Role, VOTERS_MAX};
 
-/// What an operator wants.
+/// An operator's membership command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Order {
-    /// Make a node a member.
+    /// Add a node as a member.
     Add {
         /// Its `--id`.
         id: String,
-        /// It stays a learner.
+        /// Keep it as a learner.
         learns: bool,
     },
-    /// Take a member out.
+    /// Remove a member.
     Remove {
         /// The member.
         member: NodeId,
-        /// Also if the cluster tolerates less afterwards.
+        /// Proceed even if that lowers the cluster's fault tolerance.
         accepts_less: bool,
     },
-    /// Let a learner vote as soon as it can.
+    /// Promote a learner to voter as soon as it has caught up.
     Promote(NodeId),
-    /// Put a node in the place of a member.
+    /// Replace a member with a new node.
     Replace {
-        /// The member that leaves.
+        /// The member to remove.
         member: NodeId,
-        /// The `--id` of the new one; empty for the same as before.
+        /// The `--id` of the new node; empty if it is the same as the old member's.
         id: String,
     },
-    /// Hand leadership over.
+    /// Transfer leadership to this member.
     Transfer(NodeId),
 }
 
-/// What becomes of an order.
+/// The result of evaluating a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// It is carried out.
+    /// The command is complete.
     Done(String),
-    /// It is being carried out, or waits for something. Repeat it.
+    /// The command is in progress, or waits for something. Repeat it.
     Waits(String),
-    /// It cannot be judged for a moment. Repeat it soon.
+    /// The command cannot be evaluated right now. Repeat it soon.
     Busy(String),
-    /// The cluster would tolerate less. Repeat the order with consent.
+    /// The command would lower the fault tolerance. Repeat it with confirmation.
     Asks(String),
-    /// It cannot be carried out; the text has the remedy.
+    /// The command cannot be executed; the text names the remedy.
     Refused(String),
-    /// Propose this membership, and answer [`Verdict::Waits`].
+    /// Propose this membership, and reply with [`CommandVerdict::Waits`].
     Change(Membership, String),
-    /// Hand leadership to this member or the fittest one, and answer [`Verdict::Waits`].
+    /// Transfer leadership to this member, or else to the best voter, and reply with [`CommandVerdict::Waits`].
     HandOver(Option<NodeId>, String),
 }
 
-/// Judges an order while no change is under way.
+/// Evaluates a command. No membership change may be in progress.
 pub fn judge(view: &View<'_>, order: &Order) -> Verdict {
     match order {
         Order::Add { id, learns } => add(view, id, *learns),
@@ -73,7 +73,7 @@ pub fn judge(view: &View<'_>, order: &Order) -> Verdict {
 fn with_member(view: &View<'_>, number: NodeId, judge: impl FnOnce(&Member) -> Verdict) -> Verdict {
     match view.membership.member(number) {
         Some(member) => judge(member),
-        None if number.0 <= view.membership.last_number => Verdict::Done(format!("member {} has left: {}", number.0, view.describe())),
+        None if number.0 <= view.membership.last_number => Verdict::Done(format!("member {} has been removed: {}", number.0, view.describe())),
         None => Verdict::Refused(format!("there is no member {}; see apexkv-client member list", number.0)),
     }
 }
@@ -94,9 +94,9 @@ fn admit(next: Option<Membership>, applicant: &Applicant) -> Verdict {
     match next {
         Some(next) => {
             let number = next.last_number;
-            Verdict::Change(next, format!("{}: learns (member {number})", applicant.id))
+            Verdict::Change(next, format!("{}: joins as a learner (member {number})", applicant.id))
         }
-        None => Verdict::Refused(format!("there is no place for {}: remove a member first", applicant.id)),
+        None => Verdict::Refused(format!("the membership has no capacity for {}: remove a member first", applicant.id)),
     }
 }
 
@@ -106,23 +106,23 @@ fn absent(view: &View<'_>, id: &str) -> Verdict {
         return Verdict::Waits(format!("several machines are called {id}: stop all but one"));
     }
     let peers: Vec<&str> = view.membership.members.iter().take(3).map(|member| &*member.address).collect();
-    Verdict::Waits(format!("waits for {id}: start it with an empty directory, and with --id {id} --peers {}", peers.join(",")))
+    Verdict::Waits(format!("waiting for {id}: start it with an empty data directory and --id {id} --peers {}", peers.join(",")))
 }
 
-/// A machine has the name of a member, and another data directory.
+/// Refuses a node that has the name of a member, but a different data directory.
 fn other_disk(view: &View<'_>, old: &Member) -> Verdict {
     let (id, number) = (&old.id, old.number.0);
     let silent = view.contact(old.number).silent_ms / 1000;
     Verdict::Refused(if view.is_silent(old.number) {
-        format!("{id} is a member and was not heard for {silent} s. To replace it: apexkv-client member replace {id}")
+        format!("{id} is a member and has been silent for {silent} s. To replace it: apexkv-client member replace {id}")
     } else {
-        format!("{id} is a member and lives (member {number}): two machines have this name, stop one")
+        format!("{id} is already a live member (member {number}): two machines have this name, stop one")
     })
 }
 
 fn remove(view: &View<'_>, member: &Member, accepts_less: bool) -> Verdict {
     let next = without(view.membership, member.number);
-    let leaves = format!("{} leaves", member.id);
+    let leaves = format!("removing {}", member.id);
     if member.role == Role::Learner {
         return Verdict::Change(next, leaves);
     }
@@ -137,15 +137,17 @@ fn remove(view: &View<'_>, member: &Member, accepts_less: bool) -> Verdict {
         let (voters, left, live) = (before.voters, after.voters, after.live);
         let then = if after.may_fail() == 0 { "none".to_owned() } else { after.may_fail().to_string() };
         let now = before.may_fail();
-        return Verdict::Asks(format!("{voters} voters become {left}, of which {live} live: {then} may fail afterwards instead of {now}"));
+        return Verdict::Asks(format!(
+            "{voters} voters become {left}, with {live} live: afterwards {then} may fail, instead of {now}"
+        ));
     }
     if member.number == view.own {
-        return hand_over(view, None, format!("{} hands leadership over before it leaves", member.id));
+        return hand_over(view, None, format!("{} transfers leadership before it is removed", member.id));
     }
     Verdict::Change(next, leaves)
 }
 
-/// Hands leadership to this member, or to the fittest one.
+/// Transfers leadership to `to`, or else to the best voter.
 fn hand_over(view: &View<'_>, to: Option<&Member>, what: String) -> Verdict {
     let number = to.map(|to| to.number);
     if view.has_successor(number) {
@@ -154,11 +156,11 @@ fn hand_over(view: &View<'_>, to: Option<&Member>, what: String) -> Verdict {
     Verdict::Waits(if view.may_hand_over {
         format!("{what}, as soon as {} can lead", to.map_or("another voter", |_| "it"))
     } else {
-        "no node has taken leadership over; the leader tries again in some seconds".to_owned()
+        "no node has taken over as leader; the leader tries again in a few seconds".to_owned()
     })
 }
 
-/// Why the membership `next` could not decide, and the remedy.
+/// Explains why the membership `next` would have no quorum, and names the remedy.
 fn missing(view: &View<'_>, next: &Membership) -> String {
     let quorum = view.quorum_of(next);
     let names = |live: bool| {
@@ -180,7 +182,7 @@ fn promote(view: &View<'_>, member: &Member) -> Verdict {
     }
     let mut next = view.membership.clone();
     next.members.iter_mut().filter(|other| other.number == member.number).for_each(|learner| learner.plan = Plan::Vote);
-    Verdict::Change(next, format!("{}: votes as soon as it has caught up", member.id))
+    Verdict::Change(next, format!("{}: becomes a voter as soon as it has caught up", member.id))
 }
 
 fn replace(view: &View<'_>, old: &Member, id: &str) -> Verdict {
@@ -202,15 +204,15 @@ fn replace(view: &View<'_>, old: &Member, id: &str) -> Verdict {
         return other_disk(view, old);
     }
     if !view.is_silent(old.number) {
-        return Verdict::Waits(format!("waits until the old disk of {id} was silent for {} s", view.silent_after_ms / 1000));
+        return Verdict::Waits(format!("waiting until the old disk of {id} has been silent for {} s", view.silent_after_ms / 1000));
     }
     admit(in_place_of(view.membership, applicant, old.number), applicant)
 }
 
-/// `new` replaces `old`, or has done so.
+/// Reports the progress of a replacement: `new` is replacing `old`, or has replaced it.
 fn succeed(view: &View<'_>, new: &Member, old: Option<&Member>) -> Verdict {
     match old {
-        Some(old) if new.role == Role::Voter => Verdict::Waits(format!("{} votes; {} leaves", new.id, old.id)),
+        Some(old) if new.role == Role::Voter => Verdict::Waits(format!("{} is a voter; removing {}", new.id, old.id)),
         Some(old) if old.id == new.id && !view.is_silent(old.number) => {
             Verdict::Refused(format!("two machines are called {}: stop one, or apexkv-client member remove {}", new.id, new.number.0))
         }
@@ -221,32 +223,33 @@ fn succeed(view: &View<'_>, new: &Member, old: Option<&Member>) -> Verdict {
 fn transfer(view: &View<'_>, member: &Member) -> Verdict {
     let contact = view.contact(member.number);
     match member.role {
-        _ if member.number == view.own => Verdict::Done(format!("{} leads", member.id)),
-        Role::Learner => Verdict::Refused(format!("{} has no vote, so it cannot lead", member.id)),
-        Role::Voter if !(contact.live && contact.able) => Verdict::Refused(format!("{} does not answer or cannot lead now", member.id)),
-        Role::Voter => hand_over(view, Some(member), format!("leadership goes to {}", member.id)),
+        _ if member.number == view.own => Verdict::Done(format!("{} is the leader", member.id)),
+        Role::Learner => Verdict::Refused(format!("{} is a learner, so it cannot lead", member.id)),
+        Role::Voter if !(contact.live && contact.able) => Verdict::Refused(format!("{} does not respond or cannot lead now", member.id)),
+        Role::Voter => hand_over(view, Some(member), format!("transferring leadership to {}", member.id)),
     }
 }
 
-/// How far a member has come that was added, promoted, or put in another's place.
+/// Reports the progress of a member that was added, promoted, or is replacing another.
 fn progress(view: &View<'_>, member: &Member) -> Verdict {
     let (id, contact) = (&member.id, view.contact(member.number));
     if member.role == Role::Voter {
-        return Verdict::Done(format!("{id} votes: {}", view.describe()));
+        return Verdict::Done(format!("{id} is a voter: {}", view.describe()));
     }
     let voters = view.membership.config().voters.len();
     let ready = view.is_fit(member.number);
-    // With another learner on its way, both will vote.
+    // If a second learner is waiting for promotion, both will become voters.
     let others = view.membership.members.iter().filter(|other| other.role == Role::Learner && other.plan != Plan::Stay).count() > 1;
     match member.plan {
-        _ if view.is_silent(member.number) => Verdict::Waits(format!("{id} was not heard for {} s", contact.silent_ms / 1000)),
+        _ if view.is_silent(member.number) => Verdict::Waits(format!("{id} has been silent for {} s", contact.silent_ms / 1000)),
         _ if contact.live && contact.caught_up && !ready => {
-            Verdict::Waits(format!("{id}: caught up, but its disk is full or damaged; see apexkv-client status"))
+            Verdict::Waits(format!("{id}: caught up, but its disk is full or has corrupt data; see apexkv-client status"))
         }
-        _ if !ready => Verdict::Waits(format!("{id}: learns (member {}); {} %", member.number.0, contact.percent)),
+        _ if !ready => Verdict::Waits(format!("{id}: learner, catching up (member {}); {} %", member.number.0, contact.percent)),
         Plan::Stay => Verdict::Done(format!("{id} has caught up, and stays a learner")),
         _ if let Some(old) = view.replaced_by(member).filter(|old| view.mending && view.is_silent(old.number)) => Verdict::Waits(format!(
-            "{id}: caught up; another node repairs its log, and may need the old disk. To give that up: apexkv-client member remove {}",
+            "{id}: caught up; another node is repairing its log and may need the old disk. \
+             To give that disk up: apexkv-client member remove {}",
             old.number.0
         )),
         _ if voters == VOTERS_MAX => Verdict::Done(format!("{id} has caught up, and stays a learner: there are {VOTERS_MAX} voters")),
@@ -254,15 +257,16 @@ fn progress(view: &View<'_>, member: &Member) -> Verdict {
             let (more, fail) = (voters + 1, Quorum { voters, live: voters }.may_fail());
             let why = format!("{more} voters would tolerate no more failures than {voters}, which is {fail}");
             Verdict::Done(format!(
-                "{id} has caught up, and votes when another learner has, too: {why}. To insist: apexkv-client member promote {id}"
+                "{id} has caught up, and stays a learner until a second learner has, too: {why}. \
+                 To promote it anyway: apexkv-client member promote {id}"
             ))
         }
-        _ => Verdict::Waits(format!("{id}: caught up; gets its vote")),
+        _ => Verdict::Waits(format!("{id}: caught up; being promoted to voter")),
     }
 }
 
 impl View<'_> {
-    /// The voters, and how many may fail.
+    /// Describes the number of voters, and how many may fail.
     pub fn describe(&self) -> String {
         let quorum = self.quorum_of(self.membership);
         let voters = if quorum.voters == 1 { "voter" } else { "voters" };

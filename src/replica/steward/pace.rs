@@ -1,25 +1,26 @@
-//! Whether a learner follows the log fast enough to vote (section 4.2.1 of Ongaro's thesis). A round begins with the end of the leader's
-//! log and ends when the learner has that entry. After two short rounds in a row, no commit will have to wait for the learner for long.
+//! Decides whether a learner has caught up enough to be promoted (Ongaro's thesis, section 4.2.1). Each catch-up round targets the leader's
+//! last index at its start, and ends when the learner has that entry. After two short rounds in a row, no commit will have to wait long for
+//! the learner.
 
 const ROUNDS: u8 = 2;
 
-/// The rounds of one learner.
+/// The catch-up rounds of one learner.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Pace {
-    /// The entry with which the present round ends.
+    /// The index at which the current round ends.
     goal: u64,
     since_ms: u64,
-    /// Short rounds in a row.
+    /// The number of consecutive short rounds.
     short: u8,
 }
 
 impl Pace {
-    /// The first round.
+    /// Starts the first round.
     pub(crate) fn new(last: u64, now_ms: u64) -> Pace {
         Pace { goal: last, since_ms: now_ms, short: 0 }
     }
 
-    /// The learner has the entries up to `matched`, and the leader's log ends at `last`. Rounds below `limit_ms` are short.
+    /// Records the learner's match index and the leader's `last` index. A round counts as short if it takes less than `limit_ms`.
     pub(crate) fn note(&mut self, matched: u64, last: u64, now_ms: u64, limit_ms: u64) {
         let is_short = now_ms - self.since_ms < limit_ms;
         if matched >= self.goal {
@@ -29,12 +30,12 @@ impl Pace {
         }
     }
 
-    /// How much of the log the learner has.
+    /// Returns the percentage of the log that the learner has.
     pub(crate) fn percent(&self, matched: u64) -> u8 {
         (matched.min(self.goal) * 100 / self.goal.max(1)) as u8
     }
 
-    /// Whether it may vote.
+    /// Whether the learner may be promoted.
     pub(crate) fn has_caught_up(&self) -> bool {
         self.short >= ROUNDS
     }

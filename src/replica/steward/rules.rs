@@ -1,98 +1,99 @@
-//! Which change of the membership comes next without an order: the rules of the steward as a pure function. All plans stand in the
-//! membership, so the next leader goes on where the last one stopped.
+//! The controller's rules, as a pure function: which automatic membership change comes next. All plans are stored in the membership, so the
+//! next leader continues where the last one stopped.
 //!
-//! A dead member leaves *before* its replacement votes: so the new machine may die at any moment. A live one leaves *after* it. Between
-//! the two changes the cluster then never tolerates less than before.
+//! A dead member is removed *before* its replacement is promoted, so that the new machine may safely die at any moment. A live member is
+//! removed *after* the promotion. Either way, fault tolerance between the two changes is never lower than before.
 
 use crate::raft::NodeId;
 use crate::replica::steward::view::{Applicant, View, Wish};
 use crate::storage::files::membership::{Member, Membership, Plan, Role, VOTERS_MAX};
 
-/// A replacement that was silent for so long is given up if the old member is back.
+/// A replacement that has been silent for this long is removed if the old member is back.
 const GIVE_UP_MS: u64 = 30_000;
 
 /// What the leader does next.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// It proposes this membership.
+    /// Propose this membership.
     Change(Membership),
-    /// It hands leadership over, because it is to leave.
+    /// Transfer leadership, because the leader itself is to be removed.
     HandOver,
 }
 
-/// A rule names all changes that would help.
+/// A rule returns all the changes that would help.
 type Rule = fn(&View<'_>) -> Vec<Membership>;
 
-/// The first change that the cluster can afford.
+/// Returns the first change that the cluster can afford.
 pub fn next_step(view: &View<'_>) -> Option<Step> {
-    // Operators order these two. They may lower the tolerance, because the second half of a move only takes back what the first half gave.
+    // These two complete operators' commands. They may lower the fault tolerance, because the second half of a move only takes back what
+    // the first half added.
     let ordered: [Rule; 2] = [finish_move, make_room];
     let own: [Rule; 6] = [replace, promote, give_up, take_place, admit, readdress];
     let ordered = ordered.iter().flat_map(|rule| rule(view)).filter(|next| is_affordable(view, next, true));
     let own = own.iter().flat_map(|rule| rule(view)).filter(|next| is_affordable(view, next, false) && !endangers_data(view, next));
     let mut steps = ordered.chain(own).map(|next| if next.member(view.own).is_none() { Step::HandOver } else { Step::Change(next) });
-    // Until a leader that is to leave has a successor, it makes the other changes.
+    // A leader that is to be removed makes the other changes until it has a transfer target.
     steps.find(|step| *step != Step::HandOver || view.has_successor(None))
 }
 
-/// Whether the cluster goes on after the change, and tolerates no less than before unless it may.
+/// Whether the cluster keeps a quorum after the change and, unless `may_tolerate_less`, its fault tolerance.
 fn is_affordable(view: &View<'_>, next: &Membership, may_tolerate_less: bool) -> bool {
     let (before, after) = (view.quorum_of(view.membership), view.quorum_of(next));
-    // Learners do not touch the quorum.
+    // Learners do not affect the quorum.
     let same = next.config().voters == view.membership.config().voters;
     next.fault().is_none() && (same || after.decides() && (may_tolerate_less || after.may_fail() >= before.may_fail()))
 }
 
-/// Whether the change gives a disk up for good while another node looks for entries that only this disk may have.
+/// Whether the change permanently gives up a disk while another node is looking for entries that only this disk may have.
 fn endangers_data(view: &View<'_>, next: &Membership) -> bool {
     view.mending && view.membership.members.iter().any(|member| next.member(member.number).is_none())
 }
 
-/// A planned move: the new member votes, so the old one leaves.
+/// A planned move: the new member is a voter, so remove the old one.
 fn finish_move(view: &View<'_>) -> Vec<Membership> {
     let moved = view.membership.members.iter().filter(|member| member.role == Role::Voter && view.contact(member.number).live);
     moved.filter_map(|member| Some(without(view.membership, view.replaced_by(member)?.number))).collect()
 }
 
-/// A planned move while there are as many voters as possible: the old member has to leave first.
+/// A planned move at the maximum number of voters: remove the old member first.
 fn make_room(view: &View<'_>) -> Vec<Membership> {
     let is_full = view.membership.config().voters.len() == VOTERS_MAX;
     let moves = ready(view).filter(|learner| learner.plan == Plan::Vote && is_full);
     moves.filter_map(|learner| Some(without(view.membership, view.replaced_by(learner)?.number))).collect()
 }
 
-/// A learner can take the place of another member.
+/// A learner is ready to replace another member.
 fn replace(view: &View<'_>) -> Vec<Membership> {
     let change = |learner: &Member| {
         let old = view.replaced_by(learner)?;
         if old.role == Role::Learner || view.is_silent(old.number) {
             return Some(without(view.membership, old.number));
         }
-        // Else two machines have the same name, and a person must stop one of them.
+        // Unless this is a planned move, two machines have the same name, and an operator must stop one of them.
         (learner.plan == Plan::Vote).then(|| voting(view.membership, learner.number))
     };
     ready(view).filter_map(change).collect()
 }
 
-/// A learner votes as soon as that helps.
+/// Promotes a learner as soon as that helps.
 fn promote(view: &View<'_>) -> Vec<Membership> {
     let voters = view.membership.config().voters.len();
     let free = || ready(view).filter(|learner| view.replaced_by(learner).is_none());
     let helps = voters.is_multiple_of(2) || free().nth(1).is_some() && voters + 2 <= VOTERS_MAX;
     let mut useful: Vec<&Member> = free().filter(|learner| helps || learner.plan == Plan::Vote || learner.replaces.is_some()).collect();
-    // A place that has become free belongs to the member that was to take it.
+    // A vacancy goes to the learner that was meant to fill it.
     useful.sort_by_key(|learner| learner.replaces.is_none());
     useful.into_iter().map(|learner| voting(view.membership, learner.number)).collect()
 }
 
-/// Learners that are to vote and could.
+/// Returns the learners that are meant to become voters, and are ready for it.
 fn ready<'a>(view: &View<'a>) -> impl Iterator<Item = &'a Member> {
     let view = *view;
     let learners = view.membership.members.iter().filter(|member| member.role == Role::Learner && member.plan != Plan::Stay);
     learners.filter(move |learner| view.is_fit(learner.number))
 }
 
-/// A replacement is not needed any more, and is gone.
+/// Removes a replacement that has gone silent and is no longer needed.
 fn give_up(view: &View<'_>) -> Vec<Membership> {
     let is_needless = |learner: &&Member| {
         let is_back = view.replaced_by(learner).is_some_and(|old| !view.is_silent(old.number));
@@ -102,7 +103,7 @@ fn give_up(view: &View<'_>) -> Vec<Membership> {
     view.membership.members.iter().filter(is_needless).map(|learner| without(view.membership, learner.number)).collect()
 }
 
-/// An empty machine answers at the address of a member that is silent: it learns, to take that member's place.
+/// An empty machine responds at the address of a silent member: add it as a learner that replaces that member.
 fn take_place(view: &View<'_>) -> Vec<Membership> {
     let Some(patience) = view.replace_after_ms else { return Vec::new() };
     let change = |applicant: &Applicant| {
@@ -115,7 +116,7 @@ fn take_place(view: &View<'_>) -> Vec<Membership> {
     view.applicants.iter().filter_map(change).collect()
 }
 
-/// A member has told another address. Members that know only the old one could not find it after a restart.
+/// Stores a member's new address. Otherwise, members that know only the old one could not find it after a restart.
 fn readdress(view: &View<'_>) -> Vec<Membership> {
     let mut next = view.membership.clone();
     for member in &mut next.members {
@@ -125,7 +126,7 @@ fn readdress(view: &View<'_>) -> Vec<Membership> {
     if next == *view.membership { Vec::new() } else { vec![next] }
 }
 
-/// Nodes that join by themselves.
+/// Adds the nodes that ask to join automatically.
 fn admit(view: &View<'_>) -> Vec<Membership> {
     let change = |applicant: &Applicant| {
         let plan = match applicant.wish {
@@ -139,7 +140,7 @@ fn admit(view: &View<'_>) -> Vec<Membership> {
     if view.replace_after_ms.is_none() { Vec::new() } else { view.applicants.iter().filter_map(change).collect() }
 }
 
-/// The membership with a learner more; `None` if it is full, or a member has this data directory already.
+/// Returns the membership with one more learner, or `None` if it is full or a member already has this data directory.
 pub(super) fn with_learner(membership: &Membership, applicant: &Applicant, plan: Plan, replaces: Option<NodeId>) -> Option<Membership> {
     let mut next = membership.clone();
     next.last_number += 1;
@@ -155,7 +156,7 @@ pub(super) fn with_learner(membership: &Membership, applicant: &Applicant, plan:
     next.fault().is_none().then_some(next)
 }
 
-/// The membership in which an applicant is to replace a member. A learner's place is taken at once.
+/// Returns the membership in which a joining node is to replace `old`. If `old` is a learner, it is replaced immediately.
 pub(super) fn in_place_of(membership: &Membership, applicant: &Applicant, old: NodeId) -> Option<Membership> {
     let member = membership.member(old)?;
     if member.role == Role::Learner {
@@ -171,7 +172,7 @@ pub(super) fn without(membership: &Membership, number: NodeId) -> Membership {
     next
 }
 
-/// The membership in which a learner votes.
+/// The membership with a learner promoted to voter.
 fn voting(membership: &Membership, number: NodeId) -> Membership {
     let mut next = membership.clone();
     for member in next.members.iter_mut().filter(|member| member.number == number) {

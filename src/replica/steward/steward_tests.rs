@@ -1,4 +1,4 @@
-//! The rules of the steward: each sentence of the design as a case, and every combination of dead, live and ready members.
+//! Tests of the controller's rules and commands: a table of cases, and every combination of dead, live and ready members.
 
 use super::orders::{Order, Verdict, judge};
 use super::rules::{Step, next_step};
@@ -80,7 +80,7 @@ impl Scene {
         voters.into_iter().rev().find(|voter| *voter != self.own && self.contacts[voter].live).expect("a successor")
     }
 
-    /// The steps that follow until there is nothing more to do, such as `-3 4` for: member 3 leaves, member 4 votes.
+    /// Runs the controller until it is done, and returns its steps. For example, `-3 4` means: remove member 3, promote member 4.
     fn steps(&self) -> String {
         let (mut scene, mut steps) = (self.clone(), Vec::new());
         while let Some(step) = next_step(&scene.view()) {
@@ -116,12 +116,12 @@ impl Scene {
 }
 
 fn member(number: u32, role: Role, plan: Plan, replaces: Option<u32>) -> Member {
-    // A member that replaces another has its name, unless that is to be another machine.
+    // A replacement has the name of the old member, except in a planned move to another machine.
     let id = format!("n{}:8001", replaces.filter(|_| plan != Plan::Vote).unwrap_or(number));
     Member { number: NodeId(number), role, plan, replaces: replaces.map(NodeId), uuid: number.into(), address: id.clone(), id }
 }
 
-/// Such as `-3` for a member that left, `+4` for a new learner, `+4/3` for one in the place of 3, and `4` for a new voter.
+/// Describes a change: `-3` for a removed member, `+4` for a new learner, `+4/3` for one that replaces 3, and `4` for a promotion.
 fn difference(before: &Membership, after: &Membership) -> String {
     let left = before.members.iter().filter(|old| after.member(old.number).is_none()).map(|old| format!("-{}", old.number.0));
     let changed = after.members.iter().filter_map(|new| match before.member(new.number) {
@@ -141,12 +141,12 @@ fn the_table_of_cases() {
         ("nothing to do", Scene::new(3), ""),
         ("a dead member stays without a replacement", Scene::new(3).with(3, DEAD), ""),
         ("five machines stop in turn", Scene::new(5).with(3, DEAD).with(4, DEAD), ""),
-        // Replacement without an order.
+        // Automatic replacement.
         ("dead, and an empty machine in its place", Scene::new(3).with(3, DEAD).applicant(3, Wish::Wait), "+4/3 -3 4"),
         ("the old disk is heard", Scene::new(3).applicant(3, Wish::Wait), ""),
         ("it is not silent for long", Scene::new(3).with(3, Contact { silent_ms: 29_000, ..DEAD }).applicant(3, Wish::Wait), ""),
-        ("two machines apply", Scene::new(3).with(3, DEAD).applicant(3, Wish::Wait).applicant(3, Wish::Wait), ""),
-        ("… while a log is being mended", Scene { mending: true, ..Scene::new(3).with(3, DEAD).applicant(3, Wish::Wait) }, "+4/3"),
+        ("two machines ask to join", Scene::new(3).with(3, DEAD).applicant(3, Wish::Wait).applicant(3, Wish::Wait), ""),
+        ("… while a log is being repaired", Scene { mending: true, ..Scene::new(3).with(3, DEAD).applicant(3, Wish::Wait) }, "+4/3"),
         (
             "… which a learner may have",
             Scene { mending: true, ..Scene::new(3).learner(4, VoteIfUseful, None).with(4, DEAD).applicant(4, Wish::Wait) },
@@ -175,7 +175,7 @@ fn the_table_of_cases() {
         ("a live member moves", Scene::new(3).learner(4, Vote, Some(3)), "4 -3"),
         ("the leader moves", Scene::new(3).learner(4, Vote, Some(1)), "4 lead=4 -1"),
         (
-            "… and no node takes leadership over: all else goes on",
+            "… and no node takes over as leader: the other changes continue",
             Scene { may_hand_over: false, ..Scene::new(3).learner(4, Vote, Some(1)).applicant(5, Wish::Join) },
             "4 +5 5",
         ),
@@ -185,7 +185,7 @@ fn the_table_of_cases() {
         ("the leader of nine moves", Scene::new(9).learner(10, Vote, Some(1)), "lead=9 -1 10"),
         ("a move while another is dead", Scene::new(3).with(2, DEAD).learner(4, Vote, Some(3)), "4 -3"),
         ("the moved member dies on the way", Scene::new(3).with(3, DEAD).learner(4, Vote, Some(3)), "-3 4"),
-        ("a learner comes although nothing can be decided", Scene::new(3).with(2, DEAD).with(3, DEAD).applicant(3, Wish::Wait), "+4/3"),
+        ("a learner is added even without a quorum", Scene::new(3).with(2, DEAD).with(3, DEAD).applicant(3, Wish::Wait), "+4/3"),
         // Growing.
         ("1 to 2", Scene::new(1).learner(2, VoteIfUseful, None), ""),
         ("1 to 3", Scene::new(1).learner(2, VoteIfUseful, None).learner(3, VoteIfUseful, None), "2 3"),
@@ -203,7 +203,7 @@ fn the_table_of_cases() {
     }
 }
 
-/// All combinations of dead and live voters and ready learners: the cluster always goes on, and tolerates no less after a step than before.
+/// For all combinations of dead and live voters and ready learners, the cluster keeps its quorum and no step lowers its fault tolerance.
 #[test]
 fn no_step_of_any_cluster_costs_tolerance() {
     let mut steps = 0;
@@ -258,23 +258,23 @@ fn orders_are_carried_out_or_refused_with_a_remedy() {
         (
             Scene::new(3),
             add(4),
-            "waits: waits for n4:8001: start it with an empty directory, and with --id n4:8001 --peers n1:8001,n2:8001,n3:8001",
+            "waits: waiting for n4:8001: start it with an empty data directory and --id n4:8001 --peers n1:8001,n2:8001,n3:8001",
         ),
         (Scene::new(3).applicant(4, Wish::Wait), add(4), "+4"),
-        (Scene::new(3), add(3), "done: n3:8001 votes: 3 voters, 1 may fail"),
+        (Scene::new(3), add(3), "done: n3:8001 is a voter: 3 voters, 1 may fail"),
         (
             Scene::new(3).applicant(3, Wish::Wait),
             add(3),
-            "refused: n3:8001 is a member and lives (member 3): two machines have this name, stop one",
+            "refused: n3:8001 is already a live member (member 3): two machines have this name, stop one",
         ),
         (
             Scene::new(1).learner(2, Plan::VoteIfUseful, None),
             add(2),
-            "done: n2:8001 has caught up, and votes when another learner has, too: 2 voters would tolerate no more failures than 1, \
-             which is 0. To insist: apexkv-client member promote n2:8001",
+            "done: n2:8001 has caught up, and stays a learner until a second learner has, too: 2 voters would tolerate no more failures \
+             than 1, which is 0. To promote it anyway: apexkv-client member promote n2:8001",
         ),
         (Scene::new(1).learner(2, Plan::VoteIfUseful, None), Order::Promote(NodeId(2)), "2!"),
-        (Scene::new(3), remove(3), "asks: 3 voters become 2, of which 2 live: none may fail afterwards instead of 1"),
+        (Scene::new(3), remove(3), "asks: 3 voters become 2, with 2 live: afterwards none may fail, instead of 1"),
         (Scene::new(3), Order::Remove { member: NodeId(3), accepts_less: true }, "-3"),
         (Scene::new(4), remove(1), "lead=0"),
         (Scene::new(3).with(3, DEAD), remove(3), "-3"),
@@ -288,33 +288,33 @@ fn orders_are_carried_out_or_refused_with_a_remedy() {
         (
             Scene { membership: Membership { last_number: 7, ..Scene::new(3).membership }, ..Scene::new(3) },
             remove(7),
-            "done: member 7 has left: 3 voters, 1 may fail",
+            "done: member 7 has been removed: 3 voters, 1 may fail",
         ),
-        // Its answer was lost, and meanwhile another machine has the name.
-        (Scene::new(2).learner(4, Plan::VoteIfUseful, Some(3)), remove(3), "done: member 3 has left: 2 voters, none may fail"),
+        // The reply was lost, and meanwhile another machine has taken the name.
+        (Scene::new(2).learner(4, Plan::VoteIfUseful, Some(3)), remove(3), "done: member 3 has been removed: 2 voters, none may fail"),
         (Scene::new(3), remove(7), "refused: there is no member 7; see apexkv-client member list"),
         (Scene::new(3).with(3, Contact { silent_ms: 4000, ..DEAD }).applicant(3, Wish::Wait), replace(3, ""), "+4/3"),
         (
             Scene::new(3).applicant(3, Wish::Wait),
             replace(3, ""),
-            "refused: n3:8001 is a member and lives (member 3): two machines have this name, stop one",
+            "refused: n3:8001 is already a live member (member 3): two machines have this name, stop one",
         ),
         (
             Scene::new(3).with(3, Contact { silent_ms: 400, ..DEAD }).applicant(3, Wish::Wait),
             replace(3, ""),
-            "waits: waits until the old disk of n3:8001 was silent for 3 s",
+            "waits: waiting until the old disk of n3:8001 has been silent for 3 s",
         ),
         (Scene::new(3).applicant(5, Wish::Wait), replace(3, "n5:8001"), "+4/3"),
         (Scene::new(3), replace(3, "n2:8001"), "refused: n2:8001 is a member already (member 2): remove it first"),
         (Scene::new(3), Order::Transfer(NodeId(2)), "lead=2"),
-        (Scene::new(3), Order::Transfer(NodeId(1)), "done: n1:8001 leads"),
-        (Scene::new(3).with(2, DEAD), Order::Transfer(NodeId(2)), "refused: n2:8001 does not answer or cannot lead now"),
-        (Scene::new(3).with(2, BEHIND), Order::Transfer(NodeId(2)), "waits: leadership goes to n2:8001, as soon as it can lead"),
+        (Scene::new(3), Order::Transfer(NodeId(1)), "done: n1:8001 is the leader"),
+        (Scene::new(3).with(2, DEAD), Order::Transfer(NodeId(2)), "refused: n2:8001 does not respond or cannot lead now"),
+        (Scene::new(3).with(2, BEHIND), Order::Transfer(NodeId(2)), "waits: transferring leadership to n2:8001, as soon as it can lead"),
         (
             Scene { mending: true, ..Scene::new(3).with(3, DEAD).learner(4, Plan::VoteIfUseful, Some(3)) },
             replace(3, ""),
-            "waits: n3:8001: caught up; another node repairs its log, and may need the old disk. \
-             To give that up: apexkv-client member remove 3",
+            "waits: n3:8001: caught up; another node is repairing its log and may need the old disk. \
+             To give that disk up: apexkv-client member remove 3",
         ),
     ];
     for (scene, order, expected) in cases {

@@ -1,71 +1,71 @@
-//! What the steward sees: the membership, what the leader knows of each member, and who wants to become one. And the arithmetic of quorums,
-//! which every change must pass.
+//! The controller's view of the cluster: the membership, the health of each member, and the join requests. Also computes the fault
+//! tolerance, against which every change is checked.
 
 use crate::raft::{NodeId, quorum};
 use crate::storage::files::membership::{Member, Membership, Role};
 use std::collections::BTreeMap;
 
-/// What a node without a place in the cluster wants.
+/// How a node that is not a member wants to join.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Wish {
     /// It waits until an operator adds it.
     Wait,
-    /// It joins by itself, to vote when that helps.
+    /// It joins automatically, and becomes a voter when that helps.
     Join,
-    /// It joins by itself and stays a learner.
+    /// It joins automatically, and stays a learner.
     Learn,
 }
 
-/// A node that has no place in the cluster. It has proved that it can be reached at its address.
+/// A request from a node that is not a member. The node has proved that it is reachable at its address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Applicant {
-    /// Of its data directory. A secret of the members.
+    /// The uuid of its data directory. Members keep it secret.
     pub uuid: u128,
     /// Its `--id`.
     pub id: String,
     /// The address at which other nodes reach it.
     pub address: String,
-    /// What it wants.
+    /// How it wants to join.
     pub wish: Wish,
 }
 
-/// What the leader knows of a member.
+/// The health of a member, as the leader sees it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Contact {
-    /// Milliseconds since the member was last heard in this term.
+    /// Milliseconds since the member's last message in this term.
     pub silent_ms: u64,
-    /// It was heard within an election timeout, and takes part in commits.
+    /// It was heard from within an election timeout, and takes part in commits.
     pub live: bool,
-    /// It could also lead: its disk works and has room, and its log is whole.
+    /// It could also lead: its disk works and has space, and its log is intact.
     pub able: bool,
-    /// Of a learner: it follows the log as fast as a voter.
+    /// For a learner: it follows the log as fast as a voter.
     pub caught_up: bool,
-    /// How much of the log the member has.
+    /// The percentage of the log that the member has.
     pub percent: u8,
 }
 
-/// See the top of this file.
+/// The input of the controller's rules and of operators' commands.
 #[derive(Clone, Copy, Debug)]
 pub struct View<'a> {
-    /// The membership in force, which is committed.
+    /// The current membership, which is committed.
     pub membership: &'a Membership,
-    /// The leader, which looks.
+    /// This node, the leader.
     pub own: NodeId,
-    /// Of each member, the leader included.
+    /// The health of each member, including the leader.
     pub contacts: &'a BTreeMap<NodeId, Contact>,
-    /// Nodes without a place in the cluster.
+    /// The join requests of nodes that are not members.
     pub applicants: &'a [Applicant],
-    /// A member that was not heard for so many milliseconds is silent. Its place may be taken if an operator orders it, or if a
-    /// replacement has caught up.
+    /// A member counts as silent after this many milliseconds without a message. It may then be replaced on an operator's command, or once
+    /// a replacement has caught up.
     pub silent_after_ms: u64,
-    /// A member that was silent for so many milliseconds may be replaced without an order, and nodes may join by themselves. `None`: only
-    /// operators decide.
+    /// A member that was silent for this many milliseconds may be replaced automatically, and nodes may join automatically. With `None`,
+    /// only operators change the membership.
     pub replace_after_ms: Option<u64>,
-    /// Members that can be reached elsewhere than the membership says, and where.
+    /// Members whose address differs from the one in the membership, with their new addresses.
     pub addresses: &'a [(NodeId, String)],
-    /// A node lacks entries of its log and looks for them at all others, so no disk may be given up without an order.
+    /// A node is searching all others for entries that its log lacks, so no disk may be given up without a command.
     pub mending: bool,
-    /// The last attempt to hand leadership over is a while ago. Each one that fails has stopped all writes for an election timeout.
+    /// Enough time has passed since the last leadership transfer. Each one that fails stalls all writes for an election timeout.
     pub may_hand_over: bool,
 }
 
@@ -78,25 +78,25 @@ impl<'a> View<'a> {
         self.contact(number).silent_ms >= self.silent_after_ms
     }
 
-    /// Whether the member could vote or lead at once without making the others wait.
+    /// Whether the member could vote or lead immediately, without making the others wait.
     pub(super) fn is_fit(&self, number: NodeId) -> bool {
         let contact = self.contact(number);
         contact.live && contact.able && contact.caught_up
     }
 
-    /// Whether leadership may go to this member, or to any. The leader takes no writes until its successor has the whole log, so a
-    /// successor that is behind has to catch up first.
+    /// Whether leadership may be transferred to `to`, or with `None` to any voter. The leader accepts no writes until the target has the
+    /// whole log, so a target that is behind must catch up first.
     pub(super) fn has_successor(&self, to: Option<NodeId>) -> bool {
         let mut others = self.membership.members.iter().filter(|member| member.role == Role::Voter && member.number != self.own);
         self.may_hand_over && others.any(|voter| to.is_none_or(|to| to == voter.number) && self.is_fit(voter.number))
     }
 
-    /// The newest member with this id. Only while one member replaces another do two have the same.
+    /// Returns the newest member with this id. Two members share an id only while one is replacing the other.
     pub(super) fn named(&self, id: &str) -> Option<&'a Member> {
         self.membership.members.iter().rev().find(|member| member.id == id)
     }
 
-    /// The only applicant with this id. If there are several, a person must find out which one is meant.
+    /// Returns the join request with this id, if there is exactly one. If there are several, an operator must find out which one is meant.
     pub(super) fn applicant(&self, id: &str) -> Option<&'a Applicant> {
         // The list may be older than the membership.
         let is_new = |applicant: &&Applicant| self.membership.with_uuid(applicant.uuid).is_none();
@@ -104,12 +104,12 @@ impl<'a> View<'a> {
         named.next().filter(|_| named.next().is_none())
     }
 
-    /// The member whose place `member` takes, as long as it is there.
+    /// Returns the member that `member` replaces, as long as it has not been removed.
     pub(super) fn replaced_by(&self, member: &Member) -> Option<&'a Member> {
         self.membership.member(member.replaces?)
     }
 
-    /// The member that replaces `number`, or has done so.
+    /// Returns the member that is replacing `number`, or has replaced it.
     pub(super) fn successor(&self, number: NodeId) -> Option<&'a Member> {
         self.membership.members.iter().rev().find(|member| member.replaces == Some(number))
     }
@@ -122,12 +122,12 @@ impl<'a> View<'a> {
     }
 }
 
-/// How many voters there are, and how many of them live.
+/// The number of voters, and how many of them are live.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Quorum {
-    /// All of them.
+    /// The number of voters.
     pub voters: usize,
-    /// Those that could take part in a decision now.
+    /// The number of voters that could take part in a commit now.
     pub live: usize,
 }
 
@@ -137,7 +137,7 @@ impl Quorum {
         quorum::majority(self.voters)
     }
 
-    /// Whether the cluster can go on.
+    /// Whether a majority of the voters is live.
     pub fn decides(self) -> bool {
         self.live >= self.needed()
     }
