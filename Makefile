@@ -17,7 +17,7 @@ RELEASED := 5d66a8e
 .DEFAULT_GOAL := help
 .PHONY: help cargo build test check proof bless sim cluster kill-leader demo chaos faults bench bench-peers bench-redis growth
 .PHONY: failover model bugbank fuzz fulldisk redis-tests install uninstall deb clean
-.PHONY: doc package upgrade-test bench-build bench-pairs btrfs-test alerts-test lua-test
+.PHONY: doc package upgrade-test bench-build bench-pairs btrfs-test alerts-test lua-test manual-test
 
 help:
 	@echo 'make build        build the server, the client and the chaos tool (release)'
@@ -26,14 +26,14 @@ help:
 	@echo 'make proof        as make test, but the long tests try all their cases instead of a sample'
 	@echo 'make doc          build the documentation of the code; warnings are errors'
 	@echo 'make upgrade-test build the last release, then upgrade a loaded cluster node by node, and back'
-	@echo 'make bless        record the transcripts of the Raft scripts and the sound inputs of fuzzing anew; read the diff before you commit'
+	@echo 'make bless        record the transcripts of the Raft scripts and the valid fuzz inputs again; read the diff before you commit'
 	@echo 'make sim          simulate SEEDS=$(SEEDS) clusters with faults of all kinds, from seed FIRST=$(FIRST) on;'
 	@echo '                  with CHANGES=1 machines also come, go and are replaced'
 	@echo 'make cluster      three nodes in this terminal, clients at localhost:9001 to 9003'
 	@echo 'make kill-leader  kill -9 the leader of the running cluster'
 	@echo 'make demo         unattended: a cluster, three killed leaders, the verdict'
 	@echo 'make chaos        loop writes on the running cluster until Ctrl-C, then verify'
-	@echo 'make faults       break a cluster of its own in every way for 30 s, then judge; report in target/faults.html'
+	@echo 'make faults       break a cluster of its own in every way for 30 s, then check the history; report in target/faults.html'
 	@echo 'make bench        the standard table on a scratch cluster, beside the limits of this machine: RUNS=$(RUNS), some minutes;'
 	@echo '                  with ARGS one measurement: make bench ARGS="--workload get --connections 16"'
 	@echo 'make bench-peers  the same load on ApexKV, Redis, ZooKeeper and etcd, as far as they are installed'
@@ -48,11 +48,12 @@ help:
 	@echo 'make model        visit every state of the Raft core within the large bounds, up to STATES=$(STATES) of each set'
 	@echo 'make fuzz         fuzz TARGET=$(TARGET) for SECONDS=$(or $(SECONDS),60), guided by coverage; TARGET=all takes one after another'
 	@echo 'make redis-tests  run the tests of the Redis library redis-py against a node; downloads them with pip'
+	@echo 'make manual-test  run all examples of the README and of getting started; needs redis-cli, and downloads redis-py with pip'
 	@echo 'make fulldisk     fill the disks of three nodes, on small file systems of their own: as root, or where user namespaces are allowed'
-	@echo 'make lua-test     compare the recorded Lua replies with redis-server 7.0.15; ARGS=--write records them anew'
+	@echo 'make lua-test     compare the recorded Lua replies with redis-server 7.0.15; ARGS=--write records them again'
 	@echo 'make alerts-test  test the alert rules; needs promtool'
 	@echo 'make btrfs-test   fill a btrfs disk under a node; needs root and btrfs-progs'
-	@echo 'make bugbank      plant known mistakes one by one and show which test notices each'
+	@echo 'make bugbank      inject known bugs one by one and show which test catches each'
 	@echo 'make clean        remove what was built; the data of make cluster stays in data/'
 	@echo
 	@echo 'ARGS passes flags on: make chaos ARGS="--duration 30s --writers 4"'
@@ -173,7 +174,7 @@ fuzz: cargo
 	$$([ $$target = commands ] && echo -malloc_limit_mb=384 -detect_leaks=0 || echo -malloc_limit_mb=64) \
 	-artifact_prefix=$(FUZZ_DIR)/found/$$target/ $(ARGS) || exit 1; done
 
-# In a namespace of its own even as root, so that no mount can stay behind.
+# In a namespace of its own even as root, so that no mount outlives it.
 fulldisk: cargo
 	@APEXKV_SMALL_DISKS=mounted unshare $(if $(filter 0,$(shell id -u)),,--map-root-user) --mount \
 	$(CARGO) test -p apexkv --test cluster full_disk $(ARGS)
@@ -190,6 +191,10 @@ btrfs-test: build
 
 redis-tests: build
 	@tests/redis-py.sh $(abspath $(BIN))/apexkv $(abspath $(BIN)/..)/redis-py $(ARGS)
+
+manual-test: build
+	python3 -m venv $(BUILD)/manual && $(BUILD)/manual/bin/pip install --quiet --disable-pip-version-check redis
+	$(BUILD)/manual/bin/python tests/manual.py --redis-clients $(BIN)
 
 bugbank: cargo
 	@APEXKV_THOROUGH=1 CARGO='$(CARGO)' tests/bugbank.sh $(ARGS)
