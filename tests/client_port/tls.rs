@@ -87,7 +87,7 @@ fn certificates_of_strangers_and_expired_ones_open_no_session() {
     let (ours, theirs) = (Arc::new(Certificates::new()), Certificates::new());
     let server = Server::with_tls(ClientLimits::default(), &ours, Mode::Require);
     let reason = failure(hasty_client(&server, &theirs).set(b"key", b""));
-    assert!(reason.contains("an authority that is not in ca.pem"), "{reason}");
+    assert!(reason.contains("a CA that is not in ca.pem"), "{reason}");
     assert!(client(&server, &ours).get(b"key").is_ok());
     let before = SystemTime::now() - Duration::from_secs(60);
     ours.node_until(before);
@@ -236,7 +236,7 @@ fn new_files_count_for_new_sessions_unless_they_are_wrong() {
     let key = certificates.folder().join("node.key");
     let own = std::fs::read(&key).expect("the key is there");
     std::fs::copy(Certificates::new().folder().join("node.key"), &key).expect("the folders are there");
-    refused("do not fit together");
+    refused("do not match");
     std::fs::write(&key, own).expect("the folder is there");
     assert!(tls.reload().expect("valid files"));
     assert!(shown() != first);

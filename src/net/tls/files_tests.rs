@@ -98,7 +98,7 @@ fn a_file_of_another_format_is_named() {
     let chain = Chain::new();
     for (file, text) in chain.files() {
         chain.refuses(file, "", "is empty");
-        chain.refuses(file, &text[..100], "is cut off");
+        chain.refuses(file, &text[..100], "is truncated");
         chain.refuses(file, text.replace('\n', "\\n"), "has lost its line breaks");
         chain.refuses(file, text.lines().map(|line| format!("  {line}\n")).collect::<String>(), "is indented");
         chain.refuses(file, base64(text.as_bytes()), "base64 -d");
@@ -142,7 +142,7 @@ fn a_certificate_that_nodes_would_refuse_is_explained() {
     let leaf = chain.leaf(|_| ());
     chain.refuses("node.pem", leaf.pem(), "an intermediate certificate is missing");
     chain.refuses("node.pem", chain.intermediate.pem() + &leaf.pem(), "wrong order");
-    chain.refuses("node.pem", Chain::new().pem(|_| ()), "do not fit together");
+    chain.refuses("node.pem", Chain::new().pem(|_| ()), "do not match");
     let mut old = leaf.der().to_vec();
     let version = old.windows(5).position(|bytes| bytes == [0xa0, 3, 2, 1, 2]).expect("version 3");
     old[version + 4] = 0;

@@ -143,7 +143,7 @@ fn a_cluster_without_room_anywhere_serves_reads_and_goes_on_when_there_is_room()
         Err(apexkv_client::Error::Unknown { .. }) => None,
         Err(error) => panic!("a write to full disks ended with {error}"),
     });
-    let named = refusal.contains(&format!("needs {MIB} bytes")) || refusal.contains("too few nodes have room");
+    let named = refusal.contains(&format!("needs {MIB} bytes")) || refusal.contains("too few nodes have free space");
     assert!(named, "{refusal}");
     let counted = |node: &Node| {
         ["busy_room", "busy_nodes"].map(|name| node.status().map_or(0, |status| status.0["counters"][name].as_u64().unwrap_or(0)))

@@ -216,12 +216,12 @@ fn a_node_whose_log_has_no_end_waits_until_the_others_can_do_without_it() {
     let segments = cluster.nodes[1].segments();
     segments.iter().for_each(|segment| std::fs::remove_file(segment).expect("the file is ours"));
     cluster.nodes[1].start();
-    cluster.nodes[1].wait_says("it waits until they can go on without it");
+    cluster.nodes[1].wait_says("it waits until they can do without it");
     let status = cluster.nodes[1].wait_status("answers", |_| true);
     assert!(status.number("applied_index") == 0 && !status.leads() && status.text("damage").contains(".log"), "{}", status.0);
     cluster.nodes[0].start();
     cluster.nodes[2].start();
-    cluster.nodes[1].wait_says("all of the log is put aside");
+    cluster.nodes[1].wait_says("the whole log is quarantined");
     wait_repaired(&cluster, 1);
     assert_all_there(&cluster);
     // A node that waits for a repair can be stopped.

@@ -164,7 +164,7 @@ fn a_follower_that_was_away_for_long_gets_files_though_its_connection_breaks() {
         wait_middle(&cluster.nodes[behind], "a snapshot arrives");
         let link = &links[&(leader, behind)];
         link.set_cut(true);
-        cluster.nodes[behind].wait_says("breaks off");
+        cluster.nodes[behind].wait_says("was interrupted");
         links.values().for_each(|link| link.set_rate(0));
         // Meanwhile the snapshot's files are merged and removed.
         let merges = counter(&cluster.nodes[leader], "merges");
@@ -174,7 +174,7 @@ fn a_follower_that_was_away_for_long_gets_files_though_its_connection_breaks() {
         link.set_cut(false);
         wait_equal(&cluster, behind);
         eprintln!("round {round}: {:?} from the break on", began.elapsed());
-        assert!(cluster.nodes[behind].count_said("goes on with the snapshot") > 0, "what had arrived was sent again");
+        assert!(cluster.nodes[behind].count_said("resuming the snapshot") > 0, "what had arrived was sent again");
         assert_eq!(cluster.nodes[leader].count_said("cannot be read"), 0, "the snapshot's files were deleted during the transfer");
         compare(&mut cluster, &expected);
     }

@@ -104,7 +104,7 @@ fn a_certificate_without_the_uri_joins_only_by_an_order() {
     cluster.nodes[other].flags.push("--join=learner".to_owned());
     cluster.nodes[other].start();
     cluster.nodes[other].wait_says(&format!("tls.crt lacks the URI apexkv://node/{id}"));
-    cluster.nodes[other].wait_says(&format!("so an admin must order it: apexkv-client member add {id} --learner"));
+    cluster.nodes[other].wait_says(&format!("so an admin must approve it: apexkv-client member add {id} --learner"));
     let mut doctor = Command::new(&cluster.nodes[other].program);
     doctor.arg("doctor").args(cluster.nodes[other].arguments()).env_clear().envs(cluster.nodes[other].environment.clone());
     let report = String::from_utf8(doctor.output().expect("the binary can be started").stdout).expect("text");
@@ -141,7 +141,7 @@ fn a_certificate_without_the_uri_replaces_a_dead_member_only_by_an_order() {
     }
     lose_disk(&mut cluster.nodes[dead]);
     cluster.nodes[dead].start();
-    cluster.nodes[dead].wait_says("so an admin must order it: apexkv-client member replace");
+    cluster.nodes[dead].wait_says("so an admin must approve it: apexkv-client member replace");
     wait_for("the old disk is overdue", PATIENCE, || wait_applies(&cluster, leader, dead).contains("member replace").then_some(()));
     join_with_uri(&mut cluster, &company);
     assert!(wait_applies(&cluster, leader, dead).contains("member replace"));

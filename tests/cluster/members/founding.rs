@@ -38,7 +38,7 @@ fn start_in_order(order: &[usize]) -> Cluster {
             order[..at].iter().for_each(|waiting| cluster.nodes[*waiting].wait_says(&id));
         }
         for waiting in &order[..at] {
-            cluster.nodes[*waiting].wait_says("not founded yet, waiting for");
+            cluster.nodes[*waiting].wait_says("not bootstrapped yet, waiting for");
             assert!(is_empty(&cluster.nodes[*waiting].wait_status("answers", |_| true)), "two nodes of three do not bootstrap");
         }
         cluster.nodes[*number].start();
@@ -140,10 +140,10 @@ fn an_empty_node_that_a_running_cluster_knows_founds_no_other() {
     node.peers.clear();
     node.environment.push(("APEXKV_TEST_LISTEN_MS".to_owned(), "10000".into()));
     node.start();
-    node.wait_says("founds no cluster, because");
+    node.wait_says("not bootstrapping, because");
     node.wait_says("name one of its members with --peers");
     assert!(is_empty(&node.wait_status("answers", |_| true)));
-    assert_eq!(node.count_said("founds no cluster"), 1, "{}", node.output());
+    assert_eq!(node.count_said("not bootstrapping"), 1, "{}", node.output());
 }
 
 #[test]

@@ -54,7 +54,7 @@ fn neither_a_founding_nor_a_running_node_notices() {
     let mut cluster = Cluster::new(3).with_flags(&STEADY);
     let ids: Vec<String> = cluster.nodes.iter().map(|node| format!("] {} answers in ", node.id)).collect();
     cluster.nodes[..2].iter_mut().for_each(Node::start);
-    cluster.nodes[..2].iter().for_each(|node| node.wait_says("not founded yet"));
+    cluster.nodes[..2].iter().for_each(|node| node.wait_says("not bootstrapped yet"));
     assert_says(&examine(&cluster.nodes[2]), &[&ids[0], &ids[1]]);
     cluster.nodes[2].start();
     let (leader, status) = cluster.wait_leader();

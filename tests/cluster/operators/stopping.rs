@@ -39,7 +39,7 @@ fn sighup_stops_nothing() {
 fn a_node_that_waits_for_its_cluster_stops_at_once() {
     let mut cluster = Cluster::new(3);
     cluster.nodes[0].start();
-    cluster.nodes[0].wait_says("not founded yet");
+    cluster.nodes[0].wait_says("not bootstrapped yet");
     cluster.nodes[0].stop();
 }
 
