@@ -1,8 +1,8 @@
 //! Flags and help texts. Values that can be validated without I/O are validated here; an invalid one exits with code 2.
 
 use crate::error::{Error, warn};
-use crate::faults::schedule::Kind;
-use crate::load::session::{Settings, random_prefix};
+use crate::faults::schedule::FaultType;
+use crate::load::session::{LoadSettings, random_prefix};
 use apexkv_client::input;
 use clap::error::ErrorKind;
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
@@ -154,8 +154,8 @@ pub(crate) struct LoadArguments {
 
 impl LoadArguments {
     /// Returns the workload settings. Each writer gets at least one key.
-    pub(crate) fn settings(&self, endpoints: Vec<String>, seed: u64) -> Settings {
-        Settings {
+    pub(crate) fn settings(&self, endpoints: Vec<String>, seed: u64) -> LoadSettings {
+        LoadSettings {
             endpoints,
             prefix: random_prefix(),
             writers: usize::from(self.writers),
@@ -233,21 +233,21 @@ pub(crate) enum FaultChoice {
     /// Every kind in `FaultType::ALL` that the cluster is large enough for.
     All,
     /// A single kind.
-    One(Kind),
+    One(FaultType),
 }
 
 impl RunArguments {
     /// Returns the kinds of fault to inject. Fails if the cluster is too small for a kind that was named explicitly.
-    pub(crate) fn kinds(&self) -> Result<Vec<Kind>, Error> {
+    pub(crate) fn kinds(&self) -> Result<Vec<FaultType>, Error> {
         let nodes = usize::from(self.scratch.nodes);
         if self.faults.contains(&FaultChoice::All) {
-            let members = self.faults.contains(&FaultChoice::One(Kind::Members)).then_some(Kind::Members);
-            return Ok(Kind::ALL.into_iter().chain(members).filter(|kind| kind.nodes_min() <= nodes).collect());
+            let members = self.faults.contains(&FaultChoice::One(FaultType::Members)).then_some(FaultType::Members);
+            return Ok(FaultType::ALL.into_iter().chain(members).filter(|kind| kind.nodes_min() <= nodes).collect());
         }
         let kind = |choice: &FaultChoice| match choice {
             FaultChoice::One(kind) if kind.nodes_min() > nodes => {
-                let least = kind.nodes_min();
-                Err(Error::Usage(format!("--faults {kind} needs at least {least} nodes: use --nodes {least} or more, or leave it out")))
+                let minimum = kind.nodes_min();
+                Err(Error::Usage(format!("--faults {kind} needs at least {minimum} nodes: use --nodes {minimum} or more, or leave it out")))
             }
             FaultChoice::One(kind) => Ok(Some(*kind)),
             FaultChoice::All => Ok(None),
@@ -290,46 +290,46 @@ pub(crate) struct FailoverArguments {
     pub(crate) rounds: u32,
     /// How each leader fails
     #[arg(long, value_enum, default_value = "kill")]
-    pub(crate) how: How,
+    pub(crate) how: FailureMode,
     /// Pause between rounds, after all nodes are up and agree on a leader
     #[arg(long, value_name = "DURATION", default_value = "500ms", value_parser = duration)]
     pub(crate) settle: Duration,
     /// Output format
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value = "text")]
-    pub(crate) output: Format,
+    pub(crate) output: OutputFormat,
 }
 
 /// How the `failover` command makes a leader fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum How {
+pub(crate) enum FailureMode {
     /// SIGKILL: its connections close immediately
     Kill,
     /// SIGSTOP, then SIGCONT once writes resume: its connections stay open but silent
     Pause,
 }
 
-impl How {
+impl FailureMode {
     /// Returns the value of `--how` for this mode.
     pub(crate) fn name(self) -> &'static str {
         match self {
-            How::Kill => "kill",
-            How::Pause => "pause",
+            FailureMode::Kill => "kill",
+            FailureMode::Pause => "pause",
         }
     }
 }
 
-impl std::fmt::Display for How {
+impl std::fmt::Display for FailureMode {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
-            How::Kill => "killed",
-            How::Pause => "paused",
+            FailureMode::Kill => "killed",
+            FailureMode::Pause => "paused",
         })
     }
 }
 
 /// How results are printed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Format {
+pub(crate) enum OutputFormat {
     /// One line per round and a summary
     Text,
     /// One JSON object
@@ -369,8 +369,8 @@ fn fault(text: &str) -> Result<FaultChoice, String> {
     if text == "all" {
         return Ok(FaultChoice::All);
     }
-    let found = Kind::ALL.into_iter().chain([Kind::Members]).find(|kind| kind.name() == text);
-    let names = || Kind::ALL.map(Kind::name).join(", ");
+    let found = FaultType::ALL.into_iter().chain([FaultType::Members]).find(|kind| kind.name() == text);
+    let names = || FaultType::ALL.map(FaultType::name).join(", ");
     found.map(FaultChoice::One).ok_or_else(|| format!("the kinds are {}, all, and members; separate several with a comma", names()))
 }
 
@@ -389,9 +389,9 @@ mod tests {
         assert_eq!(arguments.attach.load.settings(vec!["localhost:1".to_owned()], 1).keys, 8);
     }
 
-    fn kinds(arguments: &[&str]) -> Result<Vec<Kind>, Error> {
-        let words = ["apexkv-chaos", "run"].iter().chain(arguments);
-        match Arguments::try_parse_from(words).expect("good flags").command {
+    fn kinds(arguments: &[&str]) -> Result<Vec<FaultType>, Error> {
+        let argv = ["apexkv-chaos", "run"].iter().chain(arguments);
+        match Arguments::try_parse_from(argv).expect("good flags").command {
             Some(Command::Run(run)) => run.kinds(),
             other => panic!("{other:?} is not the command `run`"),
         }
@@ -399,15 +399,15 @@ mod tests {
 
     #[test]
     fn faults_are_the_named_ones_that_the_cluster_allows() {
-        assert_eq!(kinds(&[]).expect("the default"), [Kind::Kill]);
-        assert_eq!(kinds(&["--faults", "one-way,kill"]).expect("good kinds"), [Kind::OneWay, Kind::Kill]);
-        assert_eq!(kinds(&["--faults", "all"]).expect("good kinds"), Kind::ALL);
-        assert_eq!(kinds(&["--faults", "all,members"]).expect("good kinds").len(), Kind::ALL.len() + 1);
-        assert_eq!(kinds(&["--faults", "all", "--nodes", "1"]).expect("good kinds"), [Kind::Kill, Kind::Pause]);
-        assert!(!kinds(&["--faults", "kill,all", "--nodes", "2"]).expect("good kinds").contains(&Kind::Bridge));
-        for (fault, nodes, least) in [("bridge", "2", "at least 3"), ("slow", "1", "at least 2")] {
+        assert_eq!(kinds(&[]).expect("the default"), [FaultType::Kill]);
+        assert_eq!(kinds(&["--faults", "one-way,kill"]).expect("good kinds"), [FaultType::OneWay, FaultType::Kill]);
+        assert_eq!(kinds(&["--faults", "all"]).expect("good kinds"), FaultType::ALL);
+        assert_eq!(kinds(&["--faults", "all,members"]).expect("good kinds").len(), FaultType::ALL.len() + 1);
+        assert_eq!(kinds(&["--faults", "all", "--nodes", "1"]).expect("good kinds"), [FaultType::Kill, FaultType::Pause]);
+        assert!(!kinds(&["--faults", "kill,all", "--nodes", "2"]).expect("good kinds").contains(&FaultType::Bridge));
+        for (fault, nodes, minimum) in [("bridge", "2", "at least 3"), ("slow", "1", "at least 2")] {
             let error = kinds(&["--faults", fault, "--nodes", nodes]).expect_err("too few nodes");
-            assert!(error.exit_code() == 2 && error.to_string().contains(least), "{error}");
+            assert!(error.exit_code() == 2 && error.to_string().contains(minimum), "{error}");
         }
     }
 }

@@ -16,14 +16,14 @@ static INSECURE: AtomicBool = AtomicBool::new(false);
 
 /// Configures all later connections to use TLS with the files in `dir` and to log in as `user`. The secret comes from `secret_file` or the
 /// environment. If `insecure`, it may be sent to remote nodes without TLS.
-pub(crate) fn attach(
+pub(crate) fn configure(
     endpoints: &[String],
     dir: Option<&Path>,
     user: Option<&str>,
     secret_file: Option<&Path>,
     insecure: bool,
 ) -> Result<(), Error> {
-    dir.map_or(Ok(()), speak)?;
+    dir.map_or(Ok(()), enable)?;
     INSECURE.store(insecure, Relaxed);
     let Some(user) = user else { return Ok(()) };
     let read = |path: &Path| read_secret(path).map_err(|error| Error::Usage(format!("--secret-file {error}")));
@@ -41,7 +41,7 @@ pub(crate) fn log_in(user: &str, secret: Vec<u8>) {
 }
 
 /// Makes all later connections use TLS, with the files in this directory.
-pub(crate) fn speak(dir: &Path) -> Result<(), Error> {
+pub(crate) fn enable(dir: &Path) -> Result<(), Error> {
     let tls = Tls::from_dir(dir).map_err(|error| Error::Usage(format!("--tls-dir {error}")))?;
     // Ignore errors: a second scratch cluster of the same process would need other files, and no command starts two.
     let _ = TLS.set(tls);

@@ -18,12 +18,12 @@ const KEY: &[u8] = b"example/config";
 
 /// Watches one key.
 #[derive(Default)]
-pub struct Watch {
+pub struct ConfigWatcher {
     /// The last version seen; 0 while the key is absent.
     version: u64,
 }
 
-impl Watch {
+impl ConfigWatcher {
     /// Returns the configuration if it has changed since the last call. A deleted key yields an empty configuration.
     pub fn poll(&mut self, client: &mut Client, key: &[u8]) -> Result<Option<Vec<u8>>, Error> {
         let (version, text) = client.get_versioned(key)?.unwrap_or_default();
@@ -60,7 +60,7 @@ pub fn main() -> Result<(), Error> {
         println!("Stored as version {}", replace(&mut client, KEY, seen, text.as_bytes())?);
         return Ok(());
     }
-    let mut watch = Watch::default();
+    let mut watch = ConfigWatcher::default();
     loop {
         match watch.poll(&mut client, KEY) {
             Ok(Some(text)) => println!("Version {}: {}", watch.version, String::from_utf8_lossy(&text)),

@@ -15,13 +15,13 @@ use std::collections::BTreeMap;
 use std::thread;
 
 /// The number of increments, by client name.
-type Raises = BTreeMap<String, u64>;
+type Increments = BTreeMap<String, u64>;
 
 /// Reads the counter with its version, which is 0 if the key is absent.
-pub fn read(client: &mut Client, key: &[u8]) -> Result<(u64, Raises), Error> {
+pub fn read(client: &mut Client, key: &[u8]) -> Result<(u64, Increments), Error> {
     let (version, text) = client.get_versioned(key)?.unwrap_or_default();
     let text = String::from_utf8_lossy(&text);
-    let line = |line: &str| line.split_once(' ').and_then(|(name, raises)| Some((name.to_owned(), raises.parse().ok()?)));
+    let line = |line: &str| line.split_once(' ').and_then(|(name, count)| Some((name.to_owned(), count.parse().ok()?)));
     Ok((version, text.lines().filter_map(line).collect()))
 }
 
@@ -29,10 +29,10 @@ pub fn read(client: &mut Client, key: &[u8]) -> Result<(u64, Raises), Error> {
 /// it again with the same number: an increment that already took effect is not repeated.
 pub fn raise(client: &mut Client, key: &[u8], name: &str, number: u64) -> Result<u64, Error> {
     loop {
-        let (version, mut raises) = read(client, key)?;
-        if raises.get(name).is_none_or(|done| *done < number) {
-            raises.insert(name.to_owned(), number);
-            let text: String = raises.iter().map(|(name, raises)| format!("{name} {raises}\n")).collect();
+        let (version, mut increments) = read(client, key)?;
+        if increments.get(name).is_none_or(|done| *done < number) {
+            increments.insert(name.to_owned(), number);
+            let text: String = increments.iter().map(|(name, raises)| format!("{name} {raises}\n")).collect();
             match client.compare_and_set(key, version, text.as_bytes()) {
                 Ok(_) => {}
                 // Conflict: another client wrote first, so read the new value and retry. Unknown: the response was lost. If the write took
@@ -41,7 +41,7 @@ pub fn raise(client: &mut Client, key: &[u8], name: &str, number: u64) -> Result
                 Err(error) => return Err(error),
             }
         }
-        return Ok(raises.values().sum());
+        return Ok(increments.values().sum());
     }
 }
 
@@ -58,7 +58,7 @@ pub fn main() -> Result<(), Error> {
         let threads: Vec<_> = (0..4).map(|thread| scope.spawn(move || work(thread))).collect();
         threads.into_iter().try_for_each(|thread| thread.join().expect("no thread panics"))
     })?;
-    let (_, raises) = read(&mut Client::builder().endpoints(endpoints.split(',')).build()?, b"example/counter")?;
-    println!("The counter is {}: {} clients have incremented it", raises.values().sum::<u64>(), raises.len());
+    let (_, increments) = read(&mut Client::builder().endpoints(endpoints.split(',')).build()?, b"example/counter")?;
+    println!("The counter is {}: {} clients have incremented it", increments.values().sum::<u64>(), increments.len());
     Ok(())
 }

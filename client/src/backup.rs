@@ -131,33 +131,33 @@ impl Trailer {
 
 /// The leader's response to a request to open a backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Opened {
+pub(crate) struct OpenedBackup {
     id: u64,
     header: Header,
     bytes: u64,
 }
 
-pub(crate) fn decode_opened(status: Status, payload: &[u8]) -> Result<Opened, String> {
+pub(crate) fn decode_opened(status: Status, payload: &[u8]) -> Result<OpenedBackup, String> {
     if status != Status::Ok || payload.len() != 48 {
         return Err(format!("{} with {} bytes instead of the 48 of an opened backup", status.name(), payload.len()));
     }
     let header = Header { cluster: LE::read_u128(&payload[8..]), term: LE::read_u64(&payload[24..]), index: LE::read_u64(&payload[32..]) };
-    Ok(Opened { id: LE::read_u64(payload), header, bytes: LE::read_u64(&payload[40..]) })
+    Ok(OpenedBackup { id: LE::read_u64(payload), header, bytes: LE::read_u64(&payload[40..]) })
 }
 
 /// A backup stream; see [`crate::Client::backup`]. The node keeps the snapshot until the connection closes.
 #[derive(Debug)]
 pub struct Backup {
     connection: Connection,
-    opened: Opened,
+    opened: OpenedBackup,
     timeout: Duration,
     position: u64,
-    ended: bool,
+    finished: bool,
 }
 
 impl Backup {
-    pub(crate) fn new(connection: Connection, opened: Opened, timeout: Duration) -> Backup {
-        Backup { connection, opened, timeout, position: 0, ended: false }
+    pub(crate) fn new(connection: Connection, opened: OpenedBackup, timeout: Duration) -> Backup {
+        Backup { connection, opened, timeout, position: 0, finished: false }
     }
 
     /// Returns the header that identifies the snapshot.
@@ -174,12 +174,12 @@ impl Backup {
     /// separately. A backup cannot be resumed after an error. [`Error::Unavailable`] means that the node is unreachable or has closed the
     /// backup: start a new one.
     pub fn next_records(&mut self) -> Result<Option<(u64, &[u8])>, Error> {
-        if self.ended {
+        if self.finished {
             return Ok(None);
         }
         let started = Instant::now();
         let endpoint = self.connection.endpoint().to_owned();
-        let gone = |failure: Failure| Error::Unavailable {
+        let unavailable = |failure: Failure| Error::Unavailable {
             waited: started.elapsed(),
             attempts: vec![FailedAttempt { endpoint: endpoint.clone(), failure }],
         };
@@ -187,24 +187,24 @@ impl Backup {
         let value: [&[u8]; 3] = [&[BACKUP_NEXT], &self.opened.id.to_le_bytes(), &self.position.to_le_bytes()];
         encode_request(&mut frame, Command::Backup, &[], &value);
         let deadline = started + self.timeout;
-        self.connection.send(&frame, deadline).map_err(|error| gone(Failure::NoAnswer(error.to_string())))?;
-        let response = self.connection.receive(deadline).map_err(|error| gone(Failure::NoAnswer(error.to_string())))?;
+        self.connection.send(&frame, deadline).map_err(|error| unavailable(Failure::NoAnswer(error.to_string())))?;
+        let response = self.connection.receive(deadline).map_err(|error| unavailable(Failure::NoAnswer(error.to_string())))?;
         let text = || String::from_utf8_lossy(response.payload).into_owned();
         match response.status {
             Status::Ok => {}
-            Status::BadRequest | Status::Busy => return Err(gone(Failure::Busy(text()))),
+            Status::BadRequest | Status::Busy => return Err(unavailable(Failure::Busy(text()))),
             status => return Err(Error::Refused { status, endpoint, message: text() }),
         }
-        let malformed = || gone(Failure::Malformed(format!("an invalid backup chunk of {} bytes", response.payload.len())));
-        let (front, records) = response.payload.split_at_checked(13).ok_or_else(malformed)?;
-        let next = decode_u64(&front[1..9]).ok_or_else(malformed)?;
-        let count = u64::from(LE::read_u32(&front[9..]));
-        let sound = front[0] <= 1 && next == self.position + 1 && (count == 0) == records.is_empty() && (front[0] == 0 || count > 0);
-        if !sound {
+        let malformed = || unavailable(Failure::Malformed(format!("an invalid backup chunk of {} bytes", response.payload.len())));
+        let (header, records) = response.payload.split_at_checked(13).ok_or_else(malformed)?;
+        let next = decode_u64(&header[1..9]).ok_or_else(malformed)?;
+        let count = u64::from(LE::read_u32(&header[9..]));
+        let valid = header[0] <= 1 && next == self.position + 1 && (count == 0) == records.is_empty() && (header[0] == 0 || count > 0);
+        if !valid {
             return Err(malformed());
         }
         self.position = next;
-        self.ended = front[0] == 0;
+        self.finished = header[0] == 0;
         Ok((count > 0).then_some((count, records)))
     }
 }
@@ -214,7 +214,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_header_reads_back_and_a_changed_one_is_refused() {
+    fn a_header_round_trips_and_a_corrupt_one_is_rejected() {
         let header = Header { cluster: 7 << 100, term: 8, index: 9 };
         let bytes = header.encode();
         assert_eq!(Header::decode(&bytes), Ok(header));

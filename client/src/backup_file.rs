@@ -18,13 +18,13 @@ pub struct BackupFile {
     temporary: PathBuf,
     replace: bool,
     file: BufWriter<File>,
-    sum: Sha256,
+    sha256: Sha256,
     trailer: Trailer,
 }
 
 /// Describes a complete, durable backup file.
 #[derive(Clone, Debug)]
-pub struct Written {
+pub struct BackupSummary {
     /// The number of records.
     pub records: u64,
     /// The size of the file.
@@ -53,17 +53,17 @@ impl BackupFile {
         let mut temporary = OsString::from(target);
         temporary.push(".tmp");
         let temporary = PathBuf::from(temporary);
-        let file = create(&temporary).map_err(|error| named(&temporary, error))?;
-        let front = header.encode();
-        let (file, trailer) = (BufWriter::with_capacity(1 << 20, file), Trailer::behind(&front));
-        let mut file = BackupFile { target: target.to_owned(), temporary, replace, file, sum: Sha256::new(), trailer };
-        file.write(&front)?;
+        let file = create(&temporary).map_err(|error| with_path(&temporary, error))?;
+        let header_bytes = header.encode();
+        let (file, trailer) = (BufWriter::with_capacity(1 << 20, file), Trailer::behind(&header_bytes));
+        let mut file = BackupFile { target: target.to_owned(), temporary, replace, file, sha256: Sha256::new(), trailer };
+        file.write(&header_bytes)?;
         Ok(file)
     }
 
     fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
-        self.sum.update(bytes);
-        self.file.write_all(bytes).map_err(|error| named(&self.temporary, error))
+        self.sha256.update(bytes);
+        self.file.write_all(bytes).map_err(|error| with_path(&self.temporary, error))
     }
 
     /// Appends `count` encoded records.
@@ -78,16 +78,16 @@ impl BackupFile {
     }
 
     /// Writes the trailer, syncs the file, and durably renames it to its target.
-    pub fn finish(mut self) -> io::Result<Written> {
+    pub fn finish(mut self) -> io::Result<BackupSummary> {
         self.write(&self.trailer.encode())?;
         let synced = self.file.flush().and_then(|()| self.file.get_ref().sync_all()).and_then(|()| self.file.get_ref().metadata());
-        let bytes = synced.map_err(|error| named(&self.temporary, error))?.len();
+        let bytes = synced.map_err(|error| with_path(&self.temporary, error))?.len();
         BackupFile::check(&self.target, self.replace).map_err(|reason| io::Error::new(io::ErrorKind::AlreadyExists, reason))?;
         fs::rename(&self.temporary, &self.target)
             .and_then(|()| sync_directory(&self.target))
-            .map_err(|error| named(&self.target, error))?;
+            .map_err(|error| with_path(&self.target, error))?;
         self.temporary = PathBuf::new();
-        Ok(Written { records: self.trailer.records, bytes, sha256: hex(&self.sum.finalize_reset()) })
+        Ok(BackupSummary { records: self.trailer.records, bytes, sha256: hex(&self.sha256.finalize_reset()) })
     }
 }
 
@@ -100,18 +100,18 @@ impl Drop for BackupFile {
     }
 }
 
-fn named(path: &Path, error: io::Error) -> io::Error {
+fn with_path(path: &Path, error: io::Error) -> io::Error {
     io::Error::new(error.kind(), format!("{}: {error}", path.display()))
 }
 
 /// Replaces a small file atomically, so that either the old or the new version survives a power failure. The file gets mode 0600.
 #[doc(hidden)]
 pub fn replace_file(path: &Path, text: &str) -> io::Result<()> {
-    let beside = path.with_extension("new");
-    let mut file = create(&beside)?;
+    let temporary = path.with_extension("new");
+    let mut file = create(&temporary)?;
     file.write_all(text.as_bytes())?;
     file.sync_all()?;
-    fs::rename(&beside, path)?;
+    fs::rename(&temporary, path)?;
     sync_directory(path)
 }
 
@@ -140,3 +140,7 @@ fn sync_directory(path: &Path) -> io::Result<()> {
     let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
     File::open(parent)?.sync_all()
 }
+
+// The name in release 0.1.0.
+#[doc(hidden)]
+pub use self::BackupSummary as Written;

@@ -1,12 +1,12 @@
 //! The client: sends each operation to the leader and retries until its timeout. `route.rs` picks the node for each attempt, and
 //! `attempt.rs` classifies the result. Starts no threads.
 
-use crate::attempt::{Decode, Ending, Request, attempt, decode_version, optional};
+use crate::attempt::{AttemptOutcome, DecodeResponse, EncodedRequest, attempt, decode_version, optional};
 use crate::backup::{self, Backup};
 use crate::connection::Connection;
 use crate::error::{Error, FailedAttempt, Failure};
 use crate::protocol::{AUTH_LOGIN, AUTH_PUT, BACKUP_OPEN, Command, LARGEST_KEY, LARGEST_VALUE, MAX_PING, encode_request};
-use crate::route::Route;
+use crate::route::Router;
 use crate::tls::Tls;
 use crate::transaction::{Transacted, Transaction, decode_transacted};
 use std::sync::Arc;
@@ -95,9 +95,9 @@ impl Builder {
     /// Opens a connection to one node and logs in, for load generators and bulk loading. The node need not be the leader.
     pub fn connect(&self, endpoint: &str, deadline: Instant) -> Result<Connection, Error> {
         match self.open(endpoint, false, deadline) {
-            Ending::Done(connection) => Ok(connection),
-            Ending::Over(error) => Err(error),
-            Ending::Again(failure) => {
+            AttemptOutcome::Done(connection) => Ok(connection),
+            AttemptOutcome::Fail(error) => Err(error),
+            AttemptOutcome::Retry(failure) => {
                 let attempts = vec![FailedAttempt { endpoint: endpoint.to_owned(), failure }];
                 Err(Error::Unavailable { waited: self.connect_timeout, attempts })
             }
@@ -108,29 +108,29 @@ impl Builder {
     ///
     /// Without a login, a write is preceded by a PING. The kernel accepts connections for a hung process, and a node rejects a client
     /// certificate only after the client has started sending. Either would otherwise leave the write with an unknown outcome.
-    fn open(&self, endpoint: &str, writes: bool, deadline: Instant) -> Ending<Connection> {
+    fn open(&self, endpoint: &str, is_write: bool, deadline: Instant) -> AttemptOutcome<Connection> {
         // Limit the handshake, so that a hung node leaves time to try the others.
-        let shaken = deadline.min(Instant::now() + self.timeout / (self.endpoints.len() as u32 + 1));
-        let mut connection = match Connection::open_with(self.tls.as_ref(), endpoint, self.connect_timeout, shaken) {
+        let handshake_deadline = deadline.min(Instant::now() + self.timeout / (self.endpoints.len() as u32 + 1));
+        let mut connection = match Connection::open_with(self.tls.as_ref(), endpoint, self.connect_timeout, handshake_deadline) {
             Ok(connection) => connection,
-            Err(error) => return Ending::Again(Failure::NotConnected(error.to_string())),
+            Err(error) => return AttemptOutcome::Retry(Failure::NotConnected(error.to_string())),
         };
-        if self.login.is_some() && self.tls.is_none() && !self.insecure && !connection.is_near() {
+        if self.login.is_some() && self.tls.is_none() && !self.insecure && !connection.is_loopback() {
             let reason = "without TLS, the secret would be sent in plain text: use TLS, or `insecure` on a network that you trust";
-            return Ending::Over(Error::Usage(format!("{endpoint} is not on this machine; {reason}")));
+            return AttemptOutcome::Fail(Error::Usage(format!("{endpoint} is not on this machine; {reason}")));
         }
         let mut ping = Vec::new();
         encode_request(&mut ping, Command::Ping, &[], &[]);
         let (command, frame) = match &self.login {
             Some(login) => (Command::Auth, &**login),
-            None if writes || self.tls.as_ref().is_some_and(Tls::shows_certificate) => (Command::Ping, &*ping),
-            None => return Ending::Done(connection),
+            None if is_write || self.tls.as_ref().is_some_and(Tls::has_client_certificate) => (Command::Ping, &*ping),
+            None => return AttemptOutcome::Done(connection),
         };
-        let request = Request { command, writes: false, frame, deadline, silence: self.read_attempt };
+        let request = EncodedRequest { command, is_write: false, frame, deadline, idle_timeout: self.read_attempt };
         match attempt(&mut connection, &request, |_, _| Ok(())).0 {
-            Ending::Done(()) => Ending::Done(connection),
-            Ending::Over(error) => Ending::Over(error),
-            Ending::Again(failure) => Ending::Again(failure),
+            AttemptOutcome::Done(()) => AttemptOutcome::Done(connection),
+            AttemptOutcome::Fail(error) => AttemptOutcome::Fail(error),
+            AttemptOutcome::Retry(failure) => AttemptOutcome::Retry(failure),
         }
     }
 
@@ -161,8 +161,8 @@ impl Builder {
             return Err(Error::Usage("a timeout is zero; give at least 1ms".to_owned()));
         }
         self.timeout = self.timeout.min(TIMEOUT_MAX);
-        let route = Route::new(self.endpoints.clone());
-        Ok(Client { settings: self, route, connection: None, frame: Vec::new(), last_endpoint: None, seen: 0 })
+        let route = Router::new(self.endpoints.clone());
+        Ok(Client { settings: self, route, connection: None, frame: Vec::new(), last_endpoint: None, highest_version: 0 })
     }
 }
 
@@ -170,13 +170,13 @@ impl Builder {
 #[derive(Debug)]
 pub struct Client {
     settings: Builder,
-    route: Route,
+    route: Router,
     /// The idle connection to the node that responded last.
     connection: Option<Connection>,
     frame: Vec<u8>,
     last_endpoint: Option<String>,
     /// The highest version seen in a response. Stale reads require at least this version, so they never go back in time.
-    pub(crate) seen: u64,
+    pub(crate) highest_version: u64,
 }
 
 impl Client {
@@ -201,7 +201,7 @@ impl Client {
 
     /// Stores a value and returns its version. The write is then committed and durable on a majority.
     pub fn set(&mut self, key: &[u8], value: &[u8]) -> Result<u64, Error> {
-        self.perform(Command::Set, key, &[value], decode_version).inspect(|version| self.saw(*version))
+        self.perform(Command::Set, key, &[value], decode_version).inspect(|version| self.observe_version(*version))
     }
 
     /// Reads a value; `None` if the key is absent. Linearizable: the result reflects every write that completed before the call.
@@ -215,25 +215,26 @@ impl Client {
             Some((version, value)) => Ok((u64::from_le_bytes(*version), value.to_vec())),
             None => Err(format!("a GETV response of {} bytes, too short for a version", payload.len())),
         };
-        self.perform(Command::Getv, key, &[], optional(decode)).inspect(|found| self.saw(found.as_ref().map_or(0, |(version, _)| *version)))
+        self.perform(Command::Getv, key, &[], optional(decode))
+            .inspect(|found| self.observe_version(found.as_ref().map_or(0, |(version, _)| *version)))
     }
 
     /// Deletes a key and returns the version of the deletion; `None` if the key was absent.
     pub fn delete(&mut self, key: &[u8]) -> Result<Option<u64>, Error> {
-        self.perform(Command::Del, key, &[], optional(decode_version)).inspect(|version| self.saw(version.unwrap_or(0)))
+        self.perform(Command::Del, key, &[], optional(decode_version)).inspect(|version| self.observe_version(version.unwrap_or(0)))
     }
 
     /// Stores a value if the key's version is `expected` (0: if the key is absent). Returns the new version, or [`Error::Conflict`] with
     /// the current one.
     pub fn compare_and_set(&mut self, key: &[u8], expected: u64, value: &[u8]) -> Result<u64, Error> {
-        self.perform(Command::Cas, key, &[&expected.to_le_bytes(), value], decode_version).inspect(|version| self.saw(*version))
+        self.perform(Command::Cas, key, &[&expected.to_le_bytes(), value], decode_version).inspect(|version| self.observe_version(*version))
     }
 
     /// Checks, writes and reads several keys atomically. A failed condition is not an error: it returns [`Transacted::Refused`].
     pub fn transact(&mut self, transaction: &Transaction) -> Result<Transacted, Error> {
         self.perform(Command::Txn, &[], &[&transaction.encode()], decode_transacted).inspect(|done| {
             let (Transacted::Done { version, keys } | Transacted::Refused { current: version, keys, .. }) = done;
-            self.saw(keys.iter().map(|key| key.version).fold(*version, u64::max));
+            self.observe_version(keys.iter().map(|key| key.version).fold(*version, u64::max));
         })
     }
 
@@ -248,7 +249,7 @@ impl Client {
     /// Returns the STATUS of one node as JSON. The node need not be the leader. Does not retry.
     pub fn status(&self, endpoint: &str) -> Result<String, Error> {
         let decode = |_, payload: &[u8]| String::from_utf8(payload.to_vec()).map_err(|_| "a STATUS that is not UTF-8".to_owned());
-        self.ask(endpoint, Command::Status, &[], decode).map(|(_, status)| status)
+        self.query_node(endpoint, Command::Status, &[], decode).map(|(_, status)| status)
     }
 
     /// Returns the STATUS of each configured endpoint, in order; see [`Client::status`].
@@ -263,7 +264,7 @@ impl Client {
             return Err(Error::Usage(format!("a ping has {} bytes; send at most {MAX_PING}", payload.len())));
         }
         let decode = |_, echo: &[u8]| if echo == payload { Ok(()) } else { Err("a PING that returns other bytes".to_owned()) };
-        self.ask(endpoint, Command::Ping, &[payload], decode).map(|(round_trip, ())| round_trip)
+        self.query_node(endpoint, Command::Ping, &[payload], decode).map(|(round_trip, ())| round_trip)
     }
 
     /// Returns the configured endpoints.
@@ -277,7 +278,7 @@ impl Client {
     }
 
     /// Runs one operation: tries one node after another until an attempt succeeds, fails permanently, or the timeout expires.
-    pub(crate) fn perform<T>(&mut self, command: Command, key: &[u8], value: &[&[u8]], decode: impl Decode<T>) -> Result<T, Error> {
+    pub(crate) fn perform<T>(&mut self, command: Command, key: &[u8], value: &[&[u8]], decode: impl DecodeResponse<T>) -> Result<T, Error> {
         check_sizes(command, key, value)?;
         let mut frame = std::mem::take(&mut self.frame);
         frame.clear();
@@ -285,28 +286,28 @@ impl Client {
         let started = Instant::now();
         let deadline = started + self.settings.timeout;
         // A TXN is a write if its second count (the writes) is not 0. Among AUTH requests, only `AUTH_PUT` is.
-        let writes = match command {
+        let is_write = match command {
             Command::Txn => value[0][2..4] != [0, 0],
             Command::Auth => value[0] == [AUTH_PUT],
             other => other.is_write(),
         };
-        let request = Request { command, writes, frame: &frame, deadline, silence: self.settings.read_attempt };
+        let request = EncodedRequest { command, is_write, frame: &frame, deadline, idle_timeout: self.settings.read_attempt };
         let reserve = (self.settings.timeout / 10).min(RESERVE_MAX);
         let mut attempts = Vec::new();
         self.route.begin();
         let result = loop {
             let endpoint = self.route.target().to_owned();
             let failure = match self.attempt_at(&endpoint, &request, &decode) {
-                Ending::Done(result) => break Ok(result),
-                Ending::Over(error) => break Err(error),
-                Ending::Again(failure) => failure,
+                AttemptOutcome::Done(result) => break Ok(result),
+                AttemptOutcome::Fail(error) => break Err(error),
+                AttemptOutcome::Retry(failure) => failure,
             };
             let pause = match &failure {
                 Failure::NotLeader { leader } => self.route.redirected(leader.as_deref()),
                 Failure::Busy(_) => self.route.busy(),
                 Failure::NotConnected(_) | Failure::NoAnswer(_) | Failure::Malformed(_) => self.route.failed(),
             };
-            self.note(&mut attempts, FailedAttempt { endpoint, failure });
+            self.record_failure(&mut attempts, FailedAttempt { endpoint, failure });
             if Instant::now() + pause + reserve >= deadline {
                 break Err(Error::Unavailable { waited: started.elapsed(), attempts });
             }
@@ -319,7 +320,7 @@ impl Client {
     }
 
     /// Calls the observer, and keeps the last failure of each node.
-    fn note(&self, attempts: &mut Vec<FailedAttempt>, attempt: FailedAttempt) {
+    fn record_failure(&self, attempts: &mut Vec<FailedAttempt>, attempt: FailedAttempt) {
         if let Some(observer) = &self.settings.observer {
             observer(&attempt);
         }
@@ -328,69 +329,76 @@ impl Client {
     }
 
     /// Makes one attempt, reusing the open connection if it goes to `endpoint`.
-    fn attempt_at<T>(&mut self, endpoint: &str, request: &Request<'_>, decode: &impl Decode<T>) -> Ending<T> {
-        let kept = self.connection.take().filter(|connection| connection.endpoint() == endpoint && connection.is_fresh());
-        let mut connection = match kept.map_or_else(|| self.settings.open(endpoint, request.writes, request.deadline), Ending::Done) {
-            Ending::Done(connection) => connection,
-            Ending::Over(error) => return Ending::Over(error),
-            Ending::Again(failure) => return Ending::Again(failure),
-        };
-        let (ending, in_step) = attempt(&mut connection, request, decode);
-        if in_step {
+    fn attempt_at<T>(&mut self, endpoint: &str, request: &EncodedRequest<'_>, decode: &impl DecodeResponse<T>) -> AttemptOutcome<T> {
+        let reused = self.connection.take().filter(|connection| connection.endpoint() == endpoint && connection.is_reusable());
+        let mut connection =
+            match reused.map_or_else(|| self.settings.open(endpoint, request.is_write, request.deadline), AttemptOutcome::Done) {
+                AttemptOutcome::Done(connection) => connection,
+                AttemptOutcome::Fail(error) => return AttemptOutcome::Fail(error),
+                AttemptOutcome::Retry(failure) => return AttemptOutcome::Retry(failure),
+            };
+        let (outcome, reusable) = attempt(&mut connection, request, decode);
+        if reusable {
             self.connection = Some(connection);
         }
-        if let Ending::Done(_) | Ending::Over(_) = &ending {
+        if let AttemptOutcome::Done(_) | AttemptOutcome::Fail(_) = &outcome {
             self.last_endpoint = Some(endpoint.to_owned());
         }
-        match &ending {
+        match &outcome {
             // The next operation starts at this node. After a PEEK that may be a follower, which will redirect to the leader.
-            Ending::Done(_) => self.route.answered(),
-            Ending::Over(Error::Conflict { current }) => {
-                self.route.answered();
-                self.saw(*current);
+            AttemptOutcome::Done(_) => self.route.succeeded(),
+            AttemptOutcome::Fail(Error::Conflict { current }) => {
+                self.route.succeeded();
+                self.observe_version(*current);
             }
             // The node may have lost leadership, so the next operation starts at another one.
-            Ending::Over(Error::Unknown { .. }) => {
+            AttemptOutcome::Fail(Error::Unknown { .. }) => {
                 self.route.failed();
             }
-            Ending::Over(_) | Ending::Again(_) => {}
+            AttemptOutcome::Fail(_) | AttemptOutcome::Retry(_) => {}
         }
-        ending
+        outcome
     }
 
     /// Records a version seen in a response.
-    pub(crate) fn saw(&mut self, version: u64) {
-        self.seen = self.seen.max(version);
+    pub(crate) fn observe_version(&mut self, version: u64) {
+        self.highest_version = self.highest_version.max(version);
     }
 
     /// Makes one attempt on a new connection to one node, which need not be the leader. Also returns the round-trip time.
-    fn ask<T>(&self, endpoint: &str, command: Command, value: &[&[u8]], decode: impl Decode<T>) -> Result<(Duration, T), Error> {
+    fn query_node<T>(
+        &self,
+        endpoint: &str,
+        command: Command,
+        value: &[&[u8]],
+        decode: impl DecodeResponse<T>,
+    ) -> Result<(Duration, T), Error> {
         crate::check_endpoint(endpoint).map_err(Error::Usage)?;
         let mut frame = Vec::new();
         encode_request(&mut frame, command, &[], value);
         let started = Instant::now();
-        let (deadline, silence) = (started + self.settings.timeout, self.settings.read_attempt);
-        let request = Request { command, writes: false, frame: &frame, deadline, silence };
+        let (deadline, idle_timeout) = (started + self.settings.timeout, self.settings.read_attempt);
+        let request = EncodedRequest { command, is_write: false, frame: &frame, deadline, idle_timeout };
         let mut sent = started;
         // A node without a leader may reject the login, but it serves PING and STATUS without one.
         let opened = match self.settings.open(endpoint, false, request.deadline) {
-            Ending::Again(Failure::NotLeader { .. } | Failure::Busy(_)) => {
+            AttemptOutcome::Retry(Failure::NotLeader { .. } | Failure::Busy(_)) => {
                 Builder { login: None, ..self.settings() }.open(endpoint, false, deadline)
             }
             opened => opened,
         };
-        let ending = match opened {
-            Ending::Again(failure) => Ending::Again(failure),
-            Ending::Over(error) => Ending::Over(error),
-            Ending::Done(mut connection) => {
+        let outcome = match opened {
+            AttemptOutcome::Retry(failure) => AttemptOutcome::Retry(failure),
+            AttemptOutcome::Fail(error) => AttemptOutcome::Fail(error),
+            AttemptOutcome::Done(mut connection) => {
                 sent = Instant::now();
                 attempt(&mut connection, &request, decode).0
             }
         };
-        match ending {
-            Ending::Done(result) => Ok((sent.elapsed(), result)),
-            Ending::Over(error) => Err(error),
-            Ending::Again(failure) => {
+        match outcome {
+            AttemptOutcome::Done(result) => Ok((sent.elapsed(), result)),
+            AttemptOutcome::Fail(error) => Err(error),
+            AttemptOutcome::Retry(failure) => {
                 let attempts = vec![FailedAttempt { endpoint: endpoint.to_owned(), failure }];
                 Err(Error::Unavailable { waited: started.elapsed(), attempts })
             }

@@ -3,7 +3,7 @@
 
 use crate::endpoint;
 use crate::protocol::{Command, EXTENDED, EXTENDED_RESPONSE_HEADER, ResponseHeader, Status, encode_request, response_crc};
-use crate::tls::{Session, Tls};
+use crate::tls::{ClientSession, Tls};
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
 use std::os::fd::{AsFd, BorrowedFd};
@@ -18,14 +18,14 @@ const INPUT_BYTES: usize = 64 << 10;
 /// A larger input buffer is freed when it is empty.
 const INPUT_BYTES_KEPT: usize = 1 << 20;
 /// After this long without progress, a blocked send reads the responses that have arrived.
-const SEND_SLICE: Duration = Duration::from_millis(20);
+const SEND_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A connection to one node. No method blocks past its deadline.
 #[derive(Debug)]
 pub struct Connection {
     stream: TcpStream,
     /// `None` on a plain connection.
-    session: Option<Session>,
+    session: Option<ClientSession>,
     endpoint: String,
     input: Vec<u8>,
     /// `input[start..end]` holds the bytes that are received but not yet consumed.
@@ -33,7 +33,7 @@ pub struct Connection {
     end: usize,
     read_timeout: Duration,
     /// No response has arrived yet, so the endpoint may not be an ApexKV client port at all.
-    is_unproven: bool,
+    awaits_first_response: bool,
 }
 
 /// The response to one request. The payload borrows the connection's buffer.
@@ -91,8 +91,8 @@ fn explain_handshake(endpoint: &str, error: io::Error) -> io::Error {
 
 /// Returns the socket timeout for a wait of `remaining`, rounded down to a power of two in milliseconds, so that consecutive operations
 /// rarely need a system call to change it. The caller loops until `remaining` has passed.
-fn wait_slice(left: Duration) -> Duration {
-    let milliseconds = left.as_millis().clamp(1, 1 << 16);
+fn wait_slice(remaining: Duration) -> Duration {
+    let milliseconds = remaining.as_millis().clamp(1, 1 << 16);
     Duration::from_millis(1 << milliseconds.ilog2())
 }
 
@@ -105,17 +105,17 @@ impl Connection {
     /// Like [`Connection::open`], but over TLS if `tls` is given. The node's certificate must be valid for the host of `endpoint`.
     pub(crate) fn open_with(tls: Option<&Tls>, endpoint: &str, per_address: Duration, deadline: Instant) -> io::Result<Connection> {
         let stream = endpoint::connect(endpoint, per_address, deadline)?;
-        let session = tls.map(|tls| Session::begin(tls, endpoint, &stream, deadline)).transpose();
+        let session = tls.map(|tls| ClientSession::handshake(tls, endpoint, &stream, deadline)).transpose();
         let session = session.map_err(|error| explain_handshake(endpoint, error))?;
-        stream.set_write_timeout(Some(SEND_SLICE))?;
+        stream.set_write_timeout(Some(SEND_POLL_INTERVAL))?;
         let read_timeout = Duration::from_millis(1);
         stream.set_read_timeout(Some(read_timeout))?;
         let (endpoint, input) = (endpoint.to_owned(), vec![0; INPUT_BYTES]);
-        Ok(Connection { stream, session, endpoint, input, start: 0, end: 0, read_timeout, is_unproven: true })
+        Ok(Connection { stream, session, endpoint, input, start: 0, end: 0, read_timeout, awaits_first_response: true })
     }
 
     /// Whether the node's address is a loopback address.
-    pub(crate) fn is_near(&self) -> bool {
+    pub(crate) fn is_loopback(&self) -> bool {
         self.stream.peer_addr().is_ok_and(|address| address.ip().to_canonical().is_loopback())
     }
 
@@ -147,7 +147,7 @@ impl Connection {
                     continue;
                 }
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
-                Err(error) if is_timeout(&error) && Instant::now() < deadline => match self.collect() {
+                Err(error) if is_timeout(&error) && Instant::now() < deadline => match self.read_available() {
                     Ok(()) => continue,
                     Err(error) => error,
                 },
@@ -160,12 +160,12 @@ impl Connection {
     }
 
     /// Buffers the bytes that have arrived, without blocking. End of stream is left for [`Connection::receive`] to report.
-    fn collect(&mut self) -> io::Result<()> {
-        self.make_room()?;
+    fn read_available(&mut self) -> io::Result<()> {
+        self.reserve_input()?;
         self.stream.set_nonblocking(true)?;
-        let taken = self.read();
+        let result = self.read();
         self.stream.set_nonblocking(false)?;
-        match taken {
+        match result {
             Ok(count) => self.end += count,
             Err(error) if is_timeout(&error) || error.kind() == io::ErrorKind::Interrupted => {}
             Err(error) => return Err(error),
@@ -188,14 +188,14 @@ impl Connection {
     }
 
     /// Like [`Connection::receive`], but also fails if no byte arrives for `idle_timeout`.
-    pub fn receive_while_alive(&mut self, deadline: Instant, silence: Duration) -> io::Result<Response<'_>> {
+    pub fn receive_while_alive(&mut self, deadline: Instant, idle_timeout: Duration) -> io::Result<Response<'_>> {
         let header = loop {
             match self.complete_response().map_err(|error| self.explain(error))? {
                 Some(header) => break header,
-                None => self.fill(deadline, silence).map_err(|error| self.explain(error))?,
+                None => self.fill(deadline, idle_timeout).map_err(|error| self.explain(error))?,
             }
         };
-        self.is_unproven = false;
+        self.awaits_first_response = false;
         let payload_start = self.start + header.header_bytes();
         let frame_end = payload_start + header.payload_length as usize;
         let frame = &self.input[self.start..frame_end];
@@ -211,7 +211,7 @@ impl Connection {
     /// If the very first response fails, adds a hint about what kind of port the endpoint seems to be.
     #[cold]
     fn explain(&self, error: io::Error) -> io::Error {
-        if !self.is_unproven {
+        if !self.awaits_first_response {
             return error;
         }
         let hint = |offset| endpoint::client_port_hint(&self.endpoint, offset);
@@ -249,15 +249,15 @@ impl Connection {
     }
 
     /// Waits for at least one more byte.
-    fn fill(&mut self, deadline: Instant, silence: Duration) -> io::Result<()> {
-        self.make_room()?;
-        let began = Instant::now();
+    fn fill(&mut self, deadline: Instant, idle_timeout: Duration) -> io::Result<()> {
+        self.reserve_input()?;
+        let started = Instant::now();
         loop {
-            let left = deadline.saturating_duration_since(Instant::now()).min(silence.saturating_sub(began.elapsed()));
-            if left.is_zero() {
-                return Err(io::Error::new(io::ErrorKind::TimedOut, format!("nothing arrived for {} ms", began.elapsed().as_millis())));
+            let remaining = deadline.saturating_duration_since(Instant::now()).min(idle_timeout.saturating_sub(started.elapsed()));
+            if remaining.is_zero() {
+                return Err(io::Error::new(io::ErrorKind::TimedOut, format!("nothing arrived for {} ms", started.elapsed().as_millis())));
             }
-            let slice = wait_slice(left);
+            let slice = wait_slice(remaining);
             if slice != self.read_timeout {
                 self.stream.set_read_timeout(Some(slice))?;
                 self.read_timeout = slice;
@@ -275,15 +275,15 @@ impl Connection {
     }
 
     /// Ensures free space after `end` for one read, by moving the buffered bytes to the front or doubling the buffer.
-    fn make_room(&mut self) -> io::Result<()> {
+    fn reserve_input(&mut self) -> io::Result<()> {
         if self.start == self.end {
             (self.start, self.end) = (0, 0);
             if self.input.len() > INPUT_BYTES_KEPT {
                 self.input = vec![0; INPUT_BYTES];
             }
         }
-        let least = if self.session.is_some() { Session::READ_MIN } else { 1 };
-        if self.input.len() - self.end >= least {
+        let min_free = if self.session.is_some() { ClientSession::READ_MIN } else { 1 };
+        if self.input.len() - self.end >= min_free {
             return Ok(());
         }
         if self.start > 0 {
@@ -291,8 +291,8 @@ impl Connection {
             (self.start, self.end) = (0, self.end - self.start);
         }
         let size_max = 2 * (MAX_RESPONSE_PAYLOAD + EXTENDED_RESPONSE_HEADER);
-        if self.end > self.input.len() / 2 || self.input.len() - self.end < least {
-            if self.end + least > size_max {
+        if self.end > self.input.len() / 2 || self.input.len() - self.end < min_free {
+            if self.end + min_free > size_max {
                 return Err(invalid(format!("{} bytes of responses are unread; read them before sending more", self.end)));
             }
             self.input.resize((2 * self.input.len()).min(size_max), 0);
@@ -302,7 +302,7 @@ impl Connection {
 
     /// Whether the connection can take a new request: it has no leftover bytes, and the node has not closed it. The node may still die
     /// right after this check.
-    pub(crate) fn is_fresh(&self) -> bool {
+    pub(crate) fn is_reusable(&self) -> bool {
         if self.start != self.end || self.stream.set_nonblocking(true).is_err() {
             return false;
         }

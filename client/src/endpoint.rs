@@ -68,11 +68,11 @@ pub(crate) fn connect(endpoint: &str, per_address: Duration, deadline: Instant) 
     let (host, port) = split(endpoint).map_err(|reason| io::Error::new(io::ErrorKind::InvalidInput, reason))?;
     let mut last = io::Error::new(io::ErrorKind::NotFound, "the name resolves to no address");
     for address in (host, port).to_socket_addrs()? {
-        let left = deadline.saturating_duration_since(Instant::now()).min(per_address);
-        if left.is_zero() {
+        let timeout = deadline.saturating_duration_since(Instant::now()).min(per_address);
+        if timeout.is_zero() {
             return Err(io::Error::new(io::ErrorKind::TimedOut, "timed out while connecting"));
         }
-        match connect_address(address, left) {
+        match connect_address(address, timeout) {
             Ok(stream) => return Ok(stream),
             Err(error) => last = error,
         }
@@ -80,8 +80,8 @@ pub(crate) fn connect(endpoint: &str, per_address: Duration, deadline: Instant) 
     Err(last)
 }
 
-fn connect_address(address: SocketAddr, limit: Duration) -> io::Result<TcpStream> {
-    let stream = TcpStream::connect_timeout(&address, limit)?;
+fn connect_address(address: SocketAddr, timeout: Duration) -> io::Result<TcpStream> {
+    let stream = TcpStream::connect_timeout(&address, timeout)?;
     // TCP self-connect: dialing an unused local port in the ephemeral range can connect the socket to itself.
     if stream.local_addr()? == address {
         return Err(io::Error::new(io::ErrorKind::ConnectionRefused, "nothing is listening on that port"));

@@ -44,10 +44,14 @@ pub use client::{Builder, Client};
 pub use connection::{Connection, MAX_RESPONSE_PAYLOAD, Response, SendError};
 pub use endpoint::check_endpoint;
 pub use error::{Error, FailedAttempt, Failure};
-pub use member::{MemberOrder, MemberProgress};
+pub use member::{MemberProgress, MemberRequest};
 pub use pipeline::Pipeline;
 pub use scan::{Pair, Scan, ScanOptions, ScanPage};
 pub use transaction::{KeyState, Transacted, Transaction};
 pub use update::When;
 #[doc(hidden)]
 pub use {scan::decode_page, transaction::decode_transacted};
+
+// The name in release 0.1.0.
+#[doc(hidden)]
+pub use self::MemberRequest as MemberOrder;

@@ -1,6 +1,6 @@
 //! Membership changes and leadership transfer. [`crate::protocol`] specifies the wire format.
 
-use crate::attempt::Decode;
+use crate::attempt::DecodeResponse;
 use crate::client::Client;
 use crate::error::Error;
 use crate::protocol::{Command, Status};
@@ -8,7 +8,7 @@ use crate::protocol::{Command, Status};
 /// A membership change or leadership transfer. Members are identified by their number in STATUS, because an id can be reused by another
 /// machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum MemberOrder {
+pub enum MemberRequest {
     /// Adds a node to the cluster.
     Add {
         /// The node's `--id`.
@@ -47,15 +47,15 @@ pub enum MemberProgress {
     NeedsConsent(String),
 }
 
-impl MemberOrder {
+impl MemberRequest {
     /// Encodes the value field of the MEMBER request.
     fn encode(&self) -> Vec<u8> {
         let (action, flags, number, id) = match self {
-            MemberOrder::Add { id, learner } => (1, 2 * u8::from(*learner), 0, &**id),
-            MemberOrder::Remove { number, consent } => (2, u8::from(*consent), *number, ""),
-            MemberOrder::Promote(number) => (3, 0, *number, ""),
-            MemberOrder::Replace { number, id } => (4, 0, *number, &**id),
-            MemberOrder::Transfer(number) => (5, 0, *number, ""),
+            MemberRequest::Add { id, learner } => (1, 2 * u8::from(*learner), 0, &**id),
+            MemberRequest::Remove { number, consent } => (2, u8::from(*consent), *number, ""),
+            MemberRequest::Promote(number) => (3, 0, *number, ""),
+            MemberRequest::Replace { number, id } => (4, 0, *number, &**id),
+            MemberRequest::Transfer(number) => (5, 0, *number, ""),
         };
         [&[action, flags][..], &number.to_le_bytes(), id.as_bytes()].concat()
     }
@@ -67,12 +67,12 @@ impl Client {
     ///
     /// # Errors
     /// [`Error::Refused`], with the reason and the remedy, if the change is not possible.
-    pub fn member(&mut self, order: &MemberOrder) -> Result<MemberProgress, Error> {
-        self.perform(Command::Member, &[], &[&order.encode()], decode())
+    pub fn member(&mut self, request: &MemberRequest) -> Result<MemberProgress, Error> {
+        self.perform(Command::Member, &[], &[&request.encode()], decode())
     }
 }
 
-fn decode() -> impl Decode<MemberProgress> {
+fn decode() -> impl DecodeResponse<MemberProgress> {
     |status: Status, payload: &[u8]| {
         let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
         match (status, payload) {
@@ -90,9 +90,9 @@ mod tests {
 
     /// These bytes are part of the protocol and must never change.
     #[test]
-    fn an_order_names_a_member_by_its_number() {
-        assert_eq!(MemberOrder::Add { id: "n4:1".to_owned(), learner: true }.encode(), b"\x01\x02\0\0\0\0n4:1");
-        assert_eq!(MemberOrder::Remove { number: 300, consent: true }.encode(), b"\x02\x01\x2c\x01\0\0");
-        assert_eq!(MemberOrder::Replace { number: 3, id: "n5:1".to_owned() }.encode(), b"\x04\0\x03\0\0\0n5:1");
+    fn a_request_names_a_member_by_its_number() {
+        assert_eq!(MemberRequest::Add { id: "n4:1".to_owned(), learner: true }.encode(), b"\x01\x02\0\0\0\0n4:1");
+        assert_eq!(MemberRequest::Remove { number: 300, consent: true }.encode(), b"\x02\x01\x2c\x01\0\0");
+        assert_eq!(MemberRequest::Replace { number: 3, id: "n5:1".to_owned() }.encode(), b"\x04\0\x03\0\0\0n5:1");
     }
 }

@@ -13,22 +13,22 @@ const PAUSE_MAX: Duration = Duration::from_millis(50);
 const BUSY_IN_A_ROW_MAX: u32 = 3;
 
 #[derive(Debug)]
-pub(crate) struct Route {
+pub(crate) struct Router {
     endpoints: Vec<String>,
     /// The index of the endpoint to try if no leader is known.
     turn: usize,
     leader: Option<String>,
     /// The nodes already tried in this round.
-    asked: Vec<String>,
+    tried: Vec<String>,
     pause: Duration,
     busy_in_a_row: u32,
 }
 
-impl Route {
+impl Router {
     /// `endpoints` must not be empty.
-    pub(crate) fn new(endpoints: Vec<String>) -> Route {
+    pub(crate) fn new(endpoints: Vec<String>) -> Router {
         assert!(!endpoints.is_empty(), "the builder refuses an empty list of endpoints");
-        Route { endpoints, turn: 0, leader: None, asked: Vec::new(), pause: PAUSE_MIN, busy_in_a_row: 0 }
+        Router { endpoints, turn: 0, leader: None, tried: Vec::new(), pause: PAUSE_MIN, busy_in_a_row: 0 }
     }
 
     pub(crate) fn endpoints(&self) -> &[String] {
@@ -37,7 +37,7 @@ impl Route {
 
     /// Starts the first round of a new operation. Keeps the known leader.
     pub(crate) fn begin(&mut self) {
-        self.asked.clear();
+        self.tried.clear();
         self.pause = PAUSE_MIN;
         self.busy_in_a_row = 0;
     }
@@ -48,16 +48,17 @@ impl Route {
     }
 
     /// Records that the target handled the request, so the next operation starts there.
-    pub(crate) fn answered(&mut self) {
+    pub(crate) fn succeeded(&mut self) {
         self.leader = Some(self.target().to_owned());
     }
 
     /// Records that the target is not the leader, and which node it redirects to. Returns the pause before the next attempt.
     pub(crate) fn redirected(&mut self, leader: Option<&str>) -> Duration {
-        let fresh = leader.filter(|leader| *leader != self.target() && !self.asked.iter().any(|asked| asked == leader)).map(str::to_owned);
-        match fresh {
+        let untried =
+            leader.filter(|leader| *leader != self.target() && !self.tried.iter().any(|asked| asked == leader)).map(str::to_owned);
+        match untried {
             Some(leader) => {
-                self.asked.push(self.target().to_owned());
+                self.tried.push(self.target().to_owned());
                 self.leader = Some(leader);
                 self.busy_in_a_row = 0;
                 Duration::ZERO
@@ -69,10 +70,10 @@ impl Route {
     /// Records that the target failed. Returns the pause before the next attempt.
     pub(crate) fn failed(&mut self) -> Duration {
         self.busy_in_a_row = 0;
-        self.asked.push(self.target().to_owned());
+        self.tried.push(self.target().to_owned());
         self.leader = None;
         let count = self.endpoints.len();
-        let next = (1..=count).map(|step| (self.turn + step) % count).find(|turn| !self.asked.contains(&self.endpoints[*turn]));
+        let next = (1..=count).map(|step| (self.turn + step) % count).find(|turn| !self.tried.contains(&self.endpoints[*turn]));
         match next {
             Some(turn) => {
                 self.turn = turn;
@@ -91,12 +92,12 @@ impl Route {
         if self.busy_in_a_row < BUSY_IN_A_ROW_MAX {
             return self.end_round();
         }
-        self.asked.clear();
+        self.tried.clear();
         self.failed().max(self.pause)
     }
 
     fn end_round(&mut self) -> Duration {
-        self.asked.clear();
+        self.tried.clear();
         let pause = self.pause;
         self.pause = (2 * pause).min(PAUSE_MAX);
         pause
@@ -107,22 +108,22 @@ impl Route {
 mod tests {
     use super::*;
 
-    fn route(endpoints: &[&str]) -> Route {
-        Route::new(endpoints.iter().map(|endpoint| (*endpoint).to_owned()).collect())
+    fn route(endpoints: &[&str]) -> Router {
+        Router::new(endpoints.iter().map(|endpoint| (*endpoint).to_owned()).collect())
     }
 
     #[test]
-    fn a_named_leader_is_asked_at_once_and_kept() {
+    fn a_redirect_is_followed_immediately_and_remembered() {
         let mut route = route(&["a:1", "b:1", "c:1"]);
         assert_eq!(route.redirected(Some("c:1")), Duration::ZERO);
         assert_eq!(route.target(), "c:1");
-        route.answered();
+        route.succeeded();
         route.begin();
         assert_eq!(route.target(), "c:1");
     }
 
     #[test]
-    fn nodes_that_name_each_other_cause_a_pause() {
+    fn a_redirect_loop_causes_a_pause() {
         let mut route = route(&["a:1", "b:1"]);
         assert_eq!(route.redirected(Some("b:1")), Duration::ZERO);
         assert_eq!(route.redirected(Some("a:1")), PAUSE_MIN);
@@ -154,7 +155,7 @@ mod tests {
     fn a_dead_leader_outside_the_endpoints_is_forgotten() {
         let mut route = route(&["a:1", "b:1"]);
         route.redirected(Some("elsewhere:1"));
-        route.answered();
+        route.succeeded();
         route.begin();
         assert_eq!(route.target(), "elsewhere:1");
         assert_eq!(route.failed(), Duration::ZERO);

@@ -59,7 +59,7 @@ impl Client {
             Some(max_age) => self.peek(prefix, max_age, &value, decode),
             None => self.perform(Command::Scan, prefix, &[&value], decode),
         }
-        .inspect(|page| self.saw(page.pairs.iter().map(|pair| pair.version).max().unwrap_or(0)))
+        .inspect(|page| self.observe_version(page.pairs.iter().map(|pair| pair.version).max().unwrap_or(0)))
     }
 
     /// Iterates over all keys that start with `prefix`. Pages are fetched on demand, and the timeout applies to each page separately.
@@ -164,9 +164,9 @@ mod tests {
 
     #[test]
     fn a_wrong_page_is_refused() {
-        let cut_anywhere = page(0, &[(b"key", b"value")]);
-        for length in 2..cut_anywhere.len() {
-            assert!(decode_page(&cut_anywhere[..length], b"", b"").is_err(), "truncated to {length} bytes");
+        let whole = page(0, &[(b"key", b"value")]);
+        for length in 2..whole.len() {
+            assert!(decode_page(&whole[..length], b"", b"").is_err(), "truncated to {length} bytes");
         }
         assert!(decode_page(&[], b"", b"").is_err(), "empty");
         assert!(decode_page(&[2], b"", b"").is_err(), "an invalid `more` byte");

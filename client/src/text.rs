@@ -3,8 +3,8 @@
 /// Appends `bytes` to `line`, escaped: `\\`, `\t`, `\n`, `\r`, and `\xNN` for other control characters and for bytes that are not UTF-8.
 pub fn escape_into(line: &mut String, bytes: &[u8]) {
     for chunk in bytes.utf8_chunks() {
-        for letter in chunk.valid().chars() {
-            match letter {
+        for ch in chunk.valid().chars() {
+            match ch {
                 '\\' => line.push_str("\\\\"),
                 '\t' => line.push_str("\\t"),
                 '\n' => line.push_str("\\n"),

@@ -90,8 +90,8 @@ impl Transaction {
     }
 
     /// Stores a value that expires after `ttl`, never earlier. The resolution is one millisecond.
-    pub fn set_for(self, key: &[u8], value: &[u8], life: Duration) -> Transaction {
-        self.write(1, key, value, millis(life))
+    pub fn set_for(self, key: &[u8], value: &[u8], ttl: Duration) -> Transaction {
+        self.write(1, key, value, ttl_millis(ttl))
     }
 
     /// Deletes the key if it exists.
@@ -109,8 +109,8 @@ impl Transaction {
         self.write(2 | TXN_RETURNS, key, b"", 0)
     }
 
-    fn write(mut self, kind: u8, key: &[u8], value: &[u8], life: u64) -> Transaction {
-        self.writes.push(&[&[kind], &length(key), &length(value), &life.to_le_bytes(), key, value]);
+    fn write(mut self, kind: u8, key: &[u8], value: &[u8], ttl_ms: u64) -> Transaction {
+        self.writes.push(&[&[kind], &length(key), &length(value), &ttl_ms.to_le_bytes(), key, value]);
         self
     }
 
@@ -148,8 +148,8 @@ fn length(bytes: &[u8]) -> [u8; 4] {
 }
 
 /// Converts a TTL to milliseconds. The result is at least 1, because 0 means no expiry.
-pub(crate) fn millis(life: Duration) -> u64 {
-    u64::try_from(life.as_millis()).unwrap_or(u64::MAX).clamp(1, TXN_LIFE_MAX)
+pub(crate) fn ttl_millis(ttl: Duration) -> u64 {
+    u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX).clamp(1, TXN_LIFE_MAX)
 }
 
 /// Decodes the payload of an `OK` or `CONFLICT` response to a TXN. Fails if it is malformed.
@@ -173,14 +173,14 @@ pub fn decode_transacted(status: Status, payload: &[u8]) -> Result<Transacted, S
 fn key_states(mut bytes: &[u8]) -> Option<Vec<KeyState>> {
     let mut keys = Vec::new();
     while !bytes.is_empty() {
-        let (front, rest) = bytes.split_at_checked(20)?;
-        let (version, life, length) = (LE::read_u64(front), LE::read_u64(&front[8..]), LE::read_u32(&front[16..]));
+        let (header, rest) = bytes.split_at_checked(20)?;
+        let (version, ttl_ms, length) = (LE::read_u64(header), LE::read_u64(&header[8..]), LE::read_u32(&header[16..]));
         let (value, rest) = if length == NOT_SENT {
             (None, rest)
         } else {
             rest.split_at_checked(length as usize).map(|(value, rest)| (Some(value), rest))?
         };
-        keys.push(KeyState { version, life: (life > 0).then(|| Duration::from_millis(life)), value: value.map(<[u8]>::to_vec) });
+        keys.push(KeyState { version, life: (ttl_ms > 0).then(|| Duration::from_millis(ttl_ms)), value: value.map(<[u8]>::to_vec) });
         bytes = rest;
     }
     Some(keys)

@@ -1,10 +1,10 @@
 //! Counters, append, TTLs and stale reads. Encodes and decodes them; `client.rs` sends them.
 
-use crate::attempt::{Decode, decode_version, optional};
+use crate::attempt::{DecodeResponse, decode_version, optional};
 use crate::client::Client;
 use crate::error::Error;
 use crate::protocol::{Command, Status};
-use crate::transaction::{KeyState, Transacted, Transaction, millis};
+use crate::transaction::{KeyState, Transacted, Transaction, ttl_millis};
 use std::time::Duration;
 
 /// The condition under which [`Client::expire_if`] changes a key's TTL.
@@ -46,26 +46,26 @@ impl Client {
     }
 
     /// Sets the key's TTL, or removes it (`None`). The key never expires early. Returns whether the key exists.
-    pub fn expire(&mut self, key: &[u8], life: Option<Duration>) -> Result<bool, Error> {
-        self.expire_if(key, life, When::Always)
+    pub fn expire(&mut self, key: &[u8], ttl: Option<Duration>) -> Result<bool, Error> {
+        self.expire_if(key, ttl, When::Always)
     }
 
     /// Like [`Client::expire`], but fails with [`Error::Conflict`] unless `when` holds.
-    pub fn expire_if(&mut self, key: &[u8], life: Option<Duration>, when: When) -> Result<bool, Error> {
-        let life = life.map_or(0, millis).to_le_bytes();
-        let version = self.perform(Command::Update, key, &[&[3], &life, &[when as u8]], optional(decode_version))?;
-        self.saw(version.unwrap_or(0));
+    pub fn expire_if(&mut self, key: &[u8], ttl: Option<Duration>, when: When) -> Result<bool, Error> {
+        let ttl_bytes = ttl.map_or(0, ttl_millis).to_le_bytes();
+        let version = self.perform(Command::Update, key, &[&[3], &ttl_bytes, &[when as u8]], optional(decode_version))?;
+        self.observe_version(version.unwrap_or(0));
         Ok(version.is_some())
     }
 
     /// Stores a value and keeps the key's expiry time, like Redis's `KEEPTTL`. A new key gets no TTL.
     pub fn set_keeping_life(&mut self, key: &[u8], value: &[u8]) -> Result<(), Error> {
-        self.perform(Command::Update, key, &[&[4], value], decode_version).map(|version| self.saw(version))
+        self.perform(Command::Update, key, &[&[4], value], decode_version).map(|version| self.observe_version(version))
     }
 
     /// Stores a value that expires after `ttl`, never earlier, and returns its version. The resolution is one millisecond.
-    pub fn set_for(&mut self, key: &[u8], value: &[u8], life: Duration) -> Result<u64, Error> {
-        match self.transact(&Transaction::new().set_for(key, value, life))? {
+    pub fn set_for(&mut self, key: &[u8], value: &[u8], ttl: Duration) -> Result<u64, Error> {
+        match self.transact(&Transaction::new().set_for(key, value, ttl))? {
             Transacted::Done { version, .. } => Ok(version),
             Transacted::Refused { current, .. } => Err(Error::Conflict { current }),
         }
@@ -91,21 +91,21 @@ impl Client {
     }
 
     /// Sends a PEEK. `decode` receives the payload after the index and the age.
-    pub(crate) fn peek<T>(&mut self, key: &[u8], max_age: Duration, options: &[u8], decode: impl Decode<T>) -> Result<T, Error> {
+    pub(crate) fn peek<T>(&mut self, key: &[u8], max_age: Duration, options: &[u8], decode: impl DecodeResponse<T>) -> Result<T, Error> {
         let age = u32::try_from(max_age.as_millis()).unwrap_or(u32::MAX).to_le_bytes();
-        let seen = self.seen.to_le_bytes();
-        let behind_front = |status, payload: &[u8]| match payload.split_first_chunk::<12>() {
+        let min_index = self.highest_version.to_le_bytes();
+        let decode_with_index = |status, payload: &[u8]| match payload.split_first_chunk::<12>() {
             Some((&[index @ .., _, _, _, _], rest)) => Ok((u64::from_le_bytes(index), decode(status, rest)?)),
             None => Err(format!("a PEEK response of {} bytes, too short for index and age", payload.len())),
         };
-        let (index, found) = self.perform(Command::Peek, key, &[&age, &seen, options], behind_front)?;
-        self.saw(index);
+        let (index, found) = self.perform(Command::Peek, key, &[&age, &min_index, options], decode_with_index)?;
+        self.observe_version(index);
         Ok(found)
     }
 
     fn compute(&mut self, key: &[u8], value: &[&[u8]]) -> Result<u64, Error> {
         let (version, number) = self.perform(Command::Update, key, value, decode_computed)?;
-        self.saw(version);
+        self.observe_version(version);
         Ok(number)
     }
 }

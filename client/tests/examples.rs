@@ -13,15 +13,15 @@ mod lock;
 
 use apexkv_client::testing::MemoryNode;
 use apexkv_client::{Client, Connection, Error};
-use fake::{Act, Node, response};
+use fake::{Act, FakeNode, response};
 use std::time::{Duration, Instant};
 
 /// A node that executes every request, but closes the connection instead of sending every third response.
-fn lossy_node() -> (MemoryNode, Node) {
+fn lossy_node() -> (MemoryNode, FakeNode) {
     let store = MemoryNode::start().expect("a free port");
     let deadline = Instant::now() + Duration::from_secs(60);
     let mut connection = Connection::open(&store.endpoint(), Duration::from_secs(1), deadline).expect("the node listens");
-    let node = Node::start(move |frame, before| {
+    let node = FakeNode::start(move |frame, before| {
         connection.send(frame, deadline).expect("the node reads");
         let answer = connection.receive(deadline).expect("the node answers");
         if before % 3 == 2 { Act::Close } else { Act::Send(response(answer.status, answer.payload)) }
@@ -29,12 +29,12 @@ fn lossy_node() -> (MemoryNode, Node) {
     (store, node)
 }
 
-fn client(node: &Node) -> Client {
+fn client(node: &FakeNode) -> Client {
     Client::builder().endpoints([&node.endpoint]).build().expect("good settings")
 }
 
 #[test]
-fn the_counter_counts_every_raise_once() {
+fn the_counter_counts_every_increment_once() {
     let (_store, node) = lossy_node();
     std::thread::scope(|scope| {
         for name in ["ada", "grace", "edsger"] {
@@ -46,14 +46,14 @@ fn the_counter_counts_every_raise_once() {
             });
         }
     });
-    let (_, raises) = counter::read(&mut client(&node), b"k").expect("a leader");
-    assert_eq!(raises.into_values().collect::<Vec<_>>(), [20, 20, 20]);
+    let (_, increments) = counter::read(&mut client(&node), b"k").expect("a leader");
+    assert_eq!(increments.into_values().collect::<Vec<_>>(), [20, 20, 20]);
 }
 
 #[test]
 fn a_watch_returns_each_new_configuration_once() {
     let (_store, node) = lossy_node();
-    let (mut client, mut watch, mut version) = (client(&node), config_watch::Watch::default(), 0);
+    let (mut client, mut watch, mut version) = (client(&node), config_watch::ConfigWatcher::default(), 0);
     assert_eq!(watch.poll(&mut client, b"k"), Ok(None));
     for text in [b"workers=1", b"workers=2", b"workers=3", b"workers=4"] {
         let seen = version;

@@ -6,7 +6,7 @@ use apexkv_client::protocol::{Command, Status};
 use apexkv_client::testing::MemoryNode;
 use apexkv_client::user::{Hash, User};
 use apexkv_client::{Client, Connection, Error, Failure, Pair, Pipeline, ScanOptions, Transaction};
-use fake::{Act, Node, dead_endpoint, eventually, response, version};
+use fake::{Act, FakeNode, dead_endpoint, eventually, response, version};
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener};
 use std::sync::{Arc, Mutex};
@@ -40,7 +40,7 @@ fn each_command_sends_its_bytes_and_reads_its_answer() {
         response(Status::Ok, &page),
     ]
     .into_iter();
-    let node = Node::start(move |_, _| Act::Send(answers.next().expect("as many answers as requests")));
+    let node = FakeNode::start(move |_, _| Act::Send(answers.next().expect("as many answers as requests")));
     let mut client = client([&node.endpoint]);
 
     assert_eq!(client.set(b"key", b"value"), Ok(5));
@@ -72,7 +72,7 @@ fn each_command_sends_its_bytes_and_reads_its_answer() {
 
 #[test]
 fn ping_and_status_go_to_the_node_that_is_named() {
-    let node = Node::start(|frame, _| match frame[0] {
+    let node = FakeNode::start(|frame, _| match frame[0] {
         0x07 => Act::Send(response(Status::Ok, &frame[9..])),
         _ => Act::Send(response(Status::Ok, br#"{"role":"follower"}"#)),
     });
@@ -90,7 +90,7 @@ fn ping_and_status_go_to_the_node_that_is_named() {
 fn a_node_that_hangs_delays_the_first_write_and_does_not_lose_it() {
     // The kernel accepts the connection, but no process responds.
     let hung = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
-    let node = Node::always(version(7));
+    let node = FakeNode::always(version(7));
     let mut client = client([&hung.local_addr().expect("bound").to_string(), &node.endpoint]);
     assert_eq!(client.set(b"k", b"v"), Ok(7));
     assert_eq!(node.frames().len(), 1);
@@ -98,8 +98,8 @@ fn a_node_that_hangs_delays_the_first_write_and_does_not_lose_it() {
 
 #[test]
 fn a_redirection_is_followed_and_remembered() {
-    let leader = Node::always(version(1));
-    let follower = Node::always(not_leader(&leader.endpoint));
+    let leader = FakeNode::always(version(1));
+    let follower = FakeNode::always(not_leader(&leader.endpoint));
     let mut client = client([&follower.endpoint]);
     for _ in 0..3 {
         assert_eq!(client.set(b"k", b"v"), Ok(1));
@@ -110,17 +110,17 @@ fn a_redirection_is_followed_and_remembered() {
 
 #[test]
 fn a_transaction_without_writes_leaves_a_silent_node_like_any_read() {
-    let silent = Node::start(|_, _| Act::Silence);
+    let silent = FakeNode::start(|_, _| Act::Silence);
     let answer = response(Status::Ok, &[&[7, 0, 0, 0, 0, 0, 0, 0][..], &[0; 16], &[0xff; 4]].concat());
-    let other = Node::always(answer);
+    let other = FakeNode::always(answer);
     assert_eq!(client([&silent.endpoint, &other.endpoint]).state(b"k").map(|state| state.version), Ok(0));
     let write = client_with_timeout([&silent.endpoint, &other.endpoint], Duration::from_millis(700)).set_for(b"k", b"v", Duration::MAX);
     assert!(matches!(write, Err(Error::Unknown { .. })), "a write is never sent twice: {write:?}");
 }
 
 #[test]
-fn reads_of_old_data_are_not_older_than_any_version_that_the_client_was_told() {
-    let node = Node::start(|frame, _| {
+fn stale_reads_require_the_highest_version_the_client_has_seen() {
+    let node = FakeNode::start(|frame, _| {
         Act::Send(match frame[0] {
             4 => response(Status::Conflict, &9_u64.to_le_bytes()),
             5 => response(Status::Ok, b"\x08\0\0\0\0\0\0\0value"),
@@ -153,9 +153,9 @@ fn the_in_memory_node_refuses_the_transactions_that_a_node_refuses() {
 
 #[test]
 fn an_unreachable_leader_does_not_stop_the_search() {
-    let leader = Node::always(version(1));
+    let leader = FakeNode::always(version(1));
     let (gone, found) = (dead_endpoint(), leader.endpoint.clone());
-    let follower = Node::start(move |_, before| Act::Send(not_leader(if before < 3 { &gone } else { &found })));
+    let follower = FakeNode::start(move |_, before| Act::Send(not_leader(if before < 3 { &gone } else { &found })));
     let mut client = client([&follower.endpoint]);
     assert_eq!(client.set(b"k", b"v"), Ok(1));
     assert_eq!(follower.frames().len(), 4);
@@ -163,33 +163,33 @@ fn an_unreachable_leader_does_not_stop_the_search() {
 
 #[test]
 fn an_invalid_leader_address_is_ignored() {
-    let leader = Node::always(version(1));
-    let follower = Node::always(response(Status::NotLeader, b"\xff\xfe not an address"));
+    let leader = FakeNode::always(version(1));
+    let follower = FakeNode::always(response(Status::NotLeader, b"\xff\xfe not an address"));
     assert_eq!(client([&follower.endpoint, &leader.endpoint]).set(b"k", b"v"), Ok(1));
 }
 
 #[test]
 fn a_write_whose_answer_is_lost_is_unknown_and_never_sent_again() {
-    let other = Node::always(version(1));
-    let cutter = Node::start(|_, _| Act::Close);
-    type Write = fn(&mut Client) -> Result<u64, Error>;
-    let writes: [Write; 3] = [
+    let other = FakeNode::always(version(1));
+    let closing = FakeNode::start(|_, _| Act::Close);
+    type WriteFn = fn(&mut Client) -> Result<u64, Error>;
+    let writes: [WriteFn; 3] = [
         |client| client.set(b"k", b"v"),
         |client| client.compare_and_set(b"k", 1, b"v"),
         |client| client.delete(b"k").map(|version| version.unwrap_or(0)),
     ];
     for (number, write) in writes.into_iter().enumerate() {
-        let mut client = client([&cutter.endpoint, &other.endpoint]);
+        let mut client = client([&closing.endpoint, &other.endpoint]);
         let outcome = write(&mut client);
-        assert!(matches!(&outcome, Err(Error::Unknown { endpoint, .. }) if *endpoint == cutter.endpoint), "{outcome:?}");
-        assert_eq!((cutter.frames().len(), other.frames().len()), (number + 1, number), "sent once, nowhere else");
+        assert!(matches!(&outcome, Err(Error::Unknown { endpoint, .. }) if *endpoint == closing.endpoint), "{outcome:?}");
+        assert_eq!((closing.frames().len(), other.frames().len()), (number + 1, number), "sent once, nowhere else");
         assert_eq!(write(&mut client), Ok(1), "the next operation starts at another node");
     }
 }
 
 /// Unlike other writes, `put_user` is retried after a lost response: the retry is harmless and reveals the outcome of the first attempt.
 #[test]
-fn a_user_whose_answer_is_lost_is_stored_once_and_for_certain() {
+fn put_user_resolves_a_lost_response_by_retrying() {
     let user = User { secrets: vec![Hash::of(b"a secret")], ..User::default() };
     let list = |record: &[u8]| {
         let lengths = [4_u32.to_le_bytes(), (record.len() as u32).to_le_bytes()].concat();
@@ -197,7 +197,7 @@ fn a_user_whose_answer_is_lost_is_stored_once_and_for_certain() {
     };
     for (present, certain) in [(user.encode(), true), (User::default().encode(), false)] {
         let mut acts = vec![Act::Close, Act::Send(response(Status::Conflict, &8_u64.to_le_bytes())), Act::Send(list(&present))].into_iter();
-        let node = Node::start(move |_, _| acts.next().expect("three requests"));
+        let node = FakeNode::start(move |_, _| acts.next().expect("three requests"));
         let stored = client([&node.endpoint]).put_user("shop", 7, &user);
         assert!(if certain { stored == Ok(8) } else { matches!(stored, Err(Error::Unknown { .. })) }, "{stored:?}");
         assert_eq!(node.frames()[0], node.frames()[1]);
@@ -206,8 +206,8 @@ fn a_user_whose_answer_is_lost_is_stored_once_and_for_certain() {
 
 #[test]
 fn a_write_that_meets_a_closed_connection_was_not_sent_and_goes_elsewhere() {
-    let second = Node::always(version(2));
-    let first = Node::start(|_, _| Act::SendAndClose(version(1)));
+    let second = FakeNode::always(version(2));
+    let first = FakeNode::start(|_, _| Act::SendAndClose(version(1)));
     let mut client = client([&first.endpoint, &second.endpoint]);
     assert_eq!(client.set(b"k", b"v"), Ok(1));
     let gone = first.endpoint.clone();
@@ -219,16 +219,16 @@ fn a_write_that_meets_a_closed_connection_was_not_sent_and_goes_elsewhere() {
 
 #[test]
 fn a_read_whose_answer_is_lost_is_tried_elsewhere() {
-    let good = Node::always(response(Status::Ok, b"value"));
-    let cutter = Node::start(|_, _| Act::Close);
-    assert_eq!(client([&cutter.endpoint, &good.endpoint]).get(b"k"), Ok(Some(b"value".to_vec())));
-    assert_eq!(cutter.frames().len(), 1);
+    let good = FakeNode::always(response(Status::Ok, b"value"));
+    let closing = FakeNode::start(|_, _| Act::Close);
+    assert_eq!(client([&closing.endpoint, &good.endpoint]).get(b"k"), Ok(Some(b"value".to_vec())));
+    assert_eq!(closing.frames().len(), 1);
 }
 
 #[test]
-fn a_silent_node_delays_a_read_for_half_a_second_and_a_write_until_its_time_limit() {
-    let good = Node::always(response(Status::Ok, b"value"));
-    let silent = Node::start(|_, _| Act::Silence);
+fn a_silent_node_delays_a_read_for_half_a_second_and_a_write_until_its_timeout() {
+    let good = FakeNode::always(response(Status::Ok, b"value"));
+    let silent = FakeNode::start(|_, _| Act::Silence);
     let began = Instant::now();
     assert_eq!(client([&silent.endpoint, &good.endpoint]).get(b"k"), Ok(Some(b"value".to_vec())));
     assert!(began.elapsed() >= Duration::from_millis(500), "{:?}", began.elapsed());
@@ -260,11 +260,11 @@ fn a_slow_answer_is_read_to_its_end() {
 
 #[test]
 fn busy_is_tried_again_until_the_deadline() {
-    let node = Node::start(|_, before| Act::Send(if before < 4 { response(Status::Busy, b"full") } else { version(1) }));
+    let node = FakeNode::start(|_, before| Act::Send(if before < 4 { response(Status::Busy, b"full") } else { version(1) }));
     assert_eq!(client([&node.endpoint]).set(b"k", b"v"), Ok(1));
     assert_eq!(node.frames().len(), 5);
 
-    let busy = Node::always(response(Status::Busy, b"disk reserve reached"));
+    let busy = FakeNode::always(response(Status::Busy, b"disk reserve reached"));
     match client_with_timeout([&busy.endpoint], Duration::from_secs(1)).set(b"k", b"v") {
         Err(Error::Unavailable { attempts, .. }) => assert_eq!(attempts[0].failure, Failure::Busy("disk reserve reached".to_owned())),
         other => panic!("expected that no node accepts it, got {other:?}"),
@@ -273,7 +273,7 @@ fn busy_is_tried_again_until_the_deadline() {
 
 #[test]
 fn without_a_leader_every_endpoint_is_named_with_its_reason() {
-    let nodes = [Node::always(not_leader("")), Node::always(not_leader(""))];
+    let nodes = [FakeNode::always(not_leader("")), FakeNode::always(not_leader(""))];
     let dead = dead_endpoint();
     let seen = Arc::new(Mutex::new(0));
     let counter = seen.clone();
@@ -297,14 +297,14 @@ fn without_a_leader_every_endpoint_is_named_with_its_reason() {
 #[test]
 fn refusals_are_final_and_unknown_answers_are_unknown() {
     for (status, text) in [(Status::Error, "no"), (Status::BadRequest, "value too large")] {
-        let node = Node::always(response(status, text.as_bytes()));
+        let node = FakeNode::always(response(status, text.as_bytes()));
         let refused = Error::Refused { status, endpoint: node.endpoint.clone(), message: text.to_owned() };
         assert_eq!(client([&node.endpoint]).set(b"k", b"v"), Err(refused));
         assert_eq!(node.frames().len(), 1);
     }
     for bytes in [response(Status::Unknown, b"leadership lost"), b"\x2a\0\0\0\0".to_vec(), version(1)[..9].to_vec(), b"\0\0\0\0\0".to_vec()]
     {
-        let node = Node::start(move |_, _| Act::SendAndClose(bytes.clone()));
+        let node = FakeNode::start(move |_, _| Act::SendAndClose(bytes.clone()));
         let outcome = client([&node.endpoint]).set(b"k", b"v");
         assert!(matches!(outcome, Err(Error::Unknown { .. })), "{outcome:?}");
         assert_eq!(node.frames().len(), 1);
@@ -315,7 +315,7 @@ fn refusals_are_final_and_unknown_answers_are_unknown() {
 #[test]
 fn nothing_is_sent_on_a_connection_that_is_about_to_close() {
     let refusal = response(Status::BadRequest, b"value too large");
-    let node = Node::start(move |_, before| if before == 0 { Act::SendAndDiscard(refusal.clone()) } else { Act::Send(version(9)) });
+    let node = FakeNode::start(move |_, before| if before == 0 { Act::SendAndDiscard(refusal.clone()) } else { Act::Send(version(9)) });
     let mut client = client([&node.endpoint]);
     assert!(matches!(client.set(b"k", b"large"), Err(Error::Refused { status: Status::BadRequest, .. })));
     assert_eq!(client.set(b"k", b"small").expect("a connection of its own"), 9);
@@ -347,7 +347,7 @@ fn an_early_refusal_of_a_large_value_is_reported() {
 
 #[test]
 fn an_answer_above_the_size_limit_is_refused() {
-    let node = Node::always(b"\0\xff\xff\xff\xff".to_vec());
+    let node = FakeNode::always(b"\0\xff\xff\xff\xff".to_vec());
     let outcome = client_with_timeout([&node.endpoint], Duration::from_secs(1)).get(b"k");
     assert!(matches!(&outcome, Err(error) if error.to_string().contains("4294967295 bytes")), "{outcome:?}");
 }
@@ -356,7 +356,7 @@ fn an_answer_above_the_size_limit_is_refused() {
 fn extended_answers_are_checked_and_belong_to_extended_requests() {
     let mut extended = Vec::new();
     apexkv_client::protocol::encode_response(&mut extended, Status::Ok, &[&1u64.to_le_bytes()], Some(77));
-    let good = Node::always(extended.clone());
+    let good = FakeNode::always(extended.clone());
     let deadline = Instant::now() + Duration::from_secs(10);
     let mut connection = Connection::open(&good.endpoint, Duration::from_secs(1), deadline).expect("the node listens");
     connection.request(Command::Set, b"k", &[b"v"], deadline).expect("the node reads");
@@ -365,9 +365,9 @@ fn extended_answers_are_checked_and_belong_to_extended_requests() {
     assert!(matches!(client([&good.endpoint]).set(b"k", b"v"), Err(Error::Unknown { .. })));
 
     for byte in 0..extended.len() {
-        let mut damaged = extended.clone();
-        damaged[byte] ^= 1;
-        let node = Node::start(move |_, _| Act::SendAndClose(damaged.clone()));
+        let mut corrupt = extended.clone();
+        corrupt[byte] ^= 1;
+        let node = FakeNode::start(move |_, _| Act::SendAndClose(corrupt.clone()));
         let mut connection = Connection::open(&node.endpoint, Duration::from_secs(1), deadline).expect("the node listens");
         connection.request(Command::Set, b"k", &[b"v"], deadline).expect("the node reads");
         assert!(connection.receive(deadline).is_err(), "a flipped bit in byte {byte}");
@@ -386,7 +386,7 @@ fn a_scan_goes_on_page_by_page() {
         response(Status::Ok, &bytes)
     };
     let (first, second) = (page(1, &["p1", "p2"]), page(0, &["p3"]));
-    let node = Node::start(move |frame, _| Act::Send(if frame.ends_with(b"p2") { second.clone() } else { first.clone() }));
+    let node = FakeNode::start(move |frame, _| Act::Send(if frame.ends_with(b"p2") { second.clone() } else { first.clone() }));
     let mut client = client([&node.endpoint]);
     let keys: Result<Vec<Vec<u8>>, Error> =
         client.scan(b"p", ScanOptions { page_limit: 2, keys_only: true, max_age: None }).map(|pair| pair.map(|pair| pair.key)).collect();
@@ -397,7 +397,7 @@ fn a_scan_goes_on_page_by_page() {
 #[test]
 fn a_pipeline_larger_than_all_socket_buffers_does_not_block() {
     // The node reads no further request before its response is sent, so both directions fill.
-    let node = Node::start(|frame, _| Act::Send(response(Status::Ok, &frame[9..])));
+    let node = FakeNode::start(|frame, _| Act::Send(response(Status::Ok, &frame[9..])));
     let deadline = Instant::now() + Duration::from_secs(60);
     let connection = Connection::open(&node.endpoint, Duration::from_secs(1), deadline).expect("the node listens");
     let mut pipeline = Pipeline::new(connection);

@@ -42,15 +42,16 @@ fn read(mut stream: &TcpStream) -> String {
     }
 }
 
-fn ask(address: SocketAddr, request: &str) -> String {
+fn exchange(address: SocketAddr, request: &str) -> String {
     read(&send(address, request))
 }
 
 #[test]
-fn a_cluster_with_users_tells_strangers_only_whether_it_is_healthy() {
+fn unauthenticated_clients_get_only_health_checks() {
     let users = Arc::new(Users::new(Some(Hash::of(b"secret")), false));
     let (address, _) = started_with(&users);
-    let get = |path: &str, login: &str| ask(address, &format!("GET {path} HTTP/1.1\r\nHost: localhost\r\n{login}\r\n"))[9..12].to_owned();
+    let get =
+        |path: &str, login: &str| exchange(address, &format!("GET {path} HTTP/1.1\r\nHost: localhost\r\n{login}\r\n"))[9..12].to_owned();
     for path in ["/", "/status", "/cluster", "/metrics", "/slow", "/none"] {
         assert_eq!(get(path, ""), "401", "{path}");
         assert_eq!(get(path, "Authorization: Basic cm9vdDp3cm9uZw==\r\n"), "401", "{path}, with a wrong secret");
@@ -89,12 +90,12 @@ fn is_pending(stream: &TcpStream) -> bool {
 }
 
 /// A test case: name, action, expected start of the response, and minimum duration in seconds.
-type Row = (&'static str, fn(SocketAddr) -> String, &'static str, f32);
+type Case = (&'static str, fn(SocketAddr) -> String, &'static str, f32);
 
-const ROWS: [Row; 20] = [
-    ("GET", |at| ask(at, LIVE), "HTTP/1.1 200 OK\r\n", 0.0),
-    ("another method", |at| ask(at, "POST /livez HTTP/1.1\r\nContent-Length: 3\r\n\r\nabc"), "HTTP/1.1 405 ", 0.0),
-    ("no HTTP", |at| ask(at, "\r\nhello\r\n"), "HTTP/1.1 400 ", 0.0),
+const ROWS: [Case; 20] = [
+    ("GET", |at| exchange(at, LIVE), "HTTP/1.1 200 OK\r\n", 0.0),
+    ("another method", |at| exchange(at, "POST /livez HTTP/1.1\r\nContent-Length: 3\r\n\r\nabc"), "HTTP/1.1 405 ", 0.0),
+    ("no HTTP", |at| exchange(at, "\r\nhello\r\n"), "HTTP/1.1 400 ", 0.0),
     (
         "half a head",
         |at| {
@@ -105,21 +106,16 @@ const ROWS: [Row; 20] = [
         "HTTP/1.1 400 ",
         0.0,
     ),
-    ("two hosts", |at| ask(at, "GET /status HTTP/1.1\r\nHost: localhost\r\nHost: evil\r\n\r\n"), "HTTP/1.1 400 ", 0.0),
-    ("no host", |at| ask(at, "GET /status HTTP/1.1\r\n\r\n"), "HTTP/1.1 400 ", 0.0),
-    ("a long head", |at| ask(at, &format!("GET / HTTP/1.1\r\nlong: {}\r\n\r\n", "a".repeat(500_000))), "HTTP/1.1 431 ", 0.0),
-    ("65 headers", |at| ask(at, &format!("GET / HTTP/1.1\r\n{}\r\n", "a: b\r\n".repeat(65))), "HTTP/1.1 431 ", 0.0),
-    ("a foreign host", |at| ask(at, "GET /status HTTP/1.1\r\nHost: evil.example:1\r\n\r\n"), "HTTP/1.1 403 ", 0.0),
-    ("a foreign host and an unknown path", |at| ask(at, "GET /else HTTP/1.1\r\nHost: evil\r\n\r\n"), "HTTP/1.1 403 ", 0.0),
-    ("an unknown path", |at| ask(at, "GET /else HTTP/1.1\r\nHost: [::1]\r\n\r\n"), "HTTP/1.1 404 ", 0.0),
-    ("an unknown check", |at| ask(at, "GET /readyz?exclude=log,moon HTTP/1.1\r\n\r\n"), "HTTP/1.1 400 ", 0.0),
-    ("a wait that is too long", |at| ask(at, "GET /readyz?wait=6m HTTP/1.1\r\n\r\n"), "HTTP/1.1 400 ", 0.0),
-    (
-        "a wait that overflows",
-        |at| ask(at, "GET /readyz?wait=18446744073709551615s1000ms HTTP/1.1\r\n\r\n"),
-        "HTTP/1.1 400 ",
-        0.0,
-    ),
+    ("two hosts", |at| exchange(at, "GET /status HTTP/1.1\r\nHost: localhost\r\nHost: evil\r\n\r\n"), "HTTP/1.1 400 ", 0.0),
+    ("no host", |at| exchange(at, "GET /status HTTP/1.1\r\n\r\n"), "HTTP/1.1 400 ", 0.0),
+    ("a long head", |at| exchange(at, &format!("GET / HTTP/1.1\r\nlong: {}\r\n\r\n", "a".repeat(500_000))), "HTTP/1.1 431 ", 0.0),
+    ("65 headers", |at| exchange(at, &format!("GET / HTTP/1.1\r\n{}\r\n", "a: b\r\n".repeat(65))), "HTTP/1.1 431 ", 0.0),
+    ("a foreign host", |at| exchange(at, "GET /status HTTP/1.1\r\nHost: evil.example:1\r\n\r\n"), "HTTP/1.1 403 ", 0.0),
+    ("a foreign host and an unknown path", |at| exchange(at, "GET /else HTTP/1.1\r\nHost: evil\r\n\r\n"), "HTTP/1.1 403 ", 0.0),
+    ("an unknown path", |at| exchange(at, "GET /else HTTP/1.1\r\nHost: [::1]\r\n\r\n"), "HTTP/1.1 404 ", 0.0),
+    ("an unknown check", |at| exchange(at, "GET /readyz?exclude=log,moon HTTP/1.1\r\n\r\n"), "HTTP/1.1 400 ", 0.0),
+    ("a wait that is too long", |at| exchange(at, "GET /readyz?wait=6m HTTP/1.1\r\n\r\n"), "HTTP/1.1 400 ", 0.0),
+    ("a wait that overflows", |at| exchange(at, "GET /readyz?wait=18446744073709551615s1000ms HTTP/1.1\r\n\r\n"), "HTTP/1.1 400 ", 0.0),
     ("a head that does not end", |at| read(&send(at, "GET /livez")), "", 0.9),
     (
         "a client that does not close",
@@ -135,7 +131,7 @@ const ROWS: [Row; 20] = [
     ),
     (
         "a request that waits longer than all others may take",
-        |at| ask(at, "GET /readyz?wait=5300ms HTTP/1.1\r\n\r\n"),
+        |at| exchange(at, "GET /readyz?wait=5300ms HTTP/1.1\r\n\r\n"),
         "HTTP/1.1 503 ",
         5.2,
     ),
@@ -146,7 +142,7 @@ const ROWS: [Row; 20] = [
             drop(waiting(at));
             eventually("a request waits again", || {
                 let began = Instant::now();
-                Some(ask(at, "GET /readyz?wait=2s HTTP/1.1\r\n\r\n")).filter(|_| began.elapsed() >= Duration::from_secs(2))
+                Some(exchange(at, "GET /readyz?wait=2s HTTP/1.1\r\n\r\n")).filter(|_| began.elapsed() >= Duration::from_secs(2))
             })
         },
         "HTTP/1.1 503 ",
@@ -157,7 +153,7 @@ const ROWS: [Row; 20] = [
         |at| {
             let (waiting, opened) = (waiting(at).0, Instant::now());
             let silent: Vec<TcpStream> = (0..12).map(|_| send(at, "")).collect();
-            let answer = ask(at, LIVE);
+            let answer = exchange(at, LIVE);
             assert_eq!(read(&silent[0]), "", "the oldest silent one is closed");
             assert!(is_pending(&silent[1]) || opened.elapsed() >= HEAD_TIMEOUT, "only one is evicted");
             assert!(waiting.iter().all(is_pending), "a request that waits was evicted");
@@ -169,15 +165,15 @@ const ROWS: [Row; 20] = [
 ];
 
 #[test]
-fn each_request_has_its_answer_in_its_time() {
+fn each_request_gets_its_response_in_time() {
     std::thread::scope(|threads| {
-        for (what, act, expected, least) in ROWS {
+        for (what, act, expected, min_seconds) in ROWS {
             threads.spawn(move || {
                 let (address, began) = (started().0, Instant::now());
                 let answer = act(address);
                 let took = began.elapsed().as_secs_f32();
                 let right = if expected.is_empty() { answer.is_empty() } else { answer.starts_with(expected) };
-                assert!(right && took >= least, "{what}: after {took} s {answer:?}");
+                assert!(right && took >= min_seconds, "{what}: after {took} s {answer:?}");
                 if answer.starts_with("HTTP") {
                     let always =
                         ["Date: ", "Content-Length: ", "Cache-Control: no-store", "X-Content-Type-Options: nosniff", "Connection: close"];
@@ -204,7 +200,7 @@ fn refusals_name_the_remedy() {
         ),
     ];
     for (request, part) in cases {
-        let answer = ask(address, request);
+        let answer = exchange(address, request);
         assert!(answer.contains(part), "{request}: {answer}");
     }
 }
@@ -229,7 +225,7 @@ fn parameters_are_decoded_and_bad_values_are_refused_with_their_cause() {
         ("wait=%C3%A9", "400", "`wait=é` is not a duration of at most 300 s, such as wait=60s"),
     ];
     for (query, code, text) in cases {
-        let answer = ask(address, &format!("GET /readyz?{query} HTTP/1.1\r\n\r\n"));
+        let answer = exchange(address, &format!("GET /readyz?{query} HTTP/1.1\r\n\r\n"));
         assert!(&answer[9..12] == code && answer.ends_with(&format!("\r\n\r\n{text}\n")), "{query}: {answer}");
     }
 }
@@ -237,13 +233,13 @@ fn parameters_are_decoded_and_bad_values_are_refused_with_their_cause() {
 #[test]
 fn a_node_is_ready_when_all_checks_hold_that_are_asked_for() {
     let (address, status) = started();
-    let get = |path: &str| ask(address, &format!("GET {path} HTTP/1.1\r\nHost: evil.example\r\n\r\n"));
+    let get = |path: &str| exchange(address, &format!("GET {path} HTTP/1.1\r\nHost: evil.example\r\n\r\n"));
     let all = get("/readyz");
     let list = "\r\n\r\n[-] leader: none is known\n[-] member: this node is not a member yet; see its log\n[-] log: is not open yet\n\
                 [-] applied: no leader has reported its commit index yet\n[+] forward\n[+] running\n";
     assert!(all.starts_with("HTTP/1.1 503 ") && all.ends_with(list), "{all}");
     assert!(get("/health").ends_with(list));
-    let waiting = std::thread::spawn(move || ask(address, "GET /readyz?exclude=log,member&wait=60s HTTP/1.1\r\n\r\n"));
+    let waiting = std::thread::spawn(move || exchange(address, "GET /readyz?exclude=log,member&wait=60s HTTP/1.1\r\n\r\n"));
     let position = |applied| Position { leader: Some(crate::raft::NodeId(1)), to_apply: Some(7), applied, ..Position::default() };
     status.position.publish(Arc::new(position(6)));
     assert!(get("/readyz?exclude=log,member").contains("[-] applied: 6 of 7 entries\n"));
@@ -251,7 +247,7 @@ fn a_node_is_ready_when_all_checks_hold_that_are_asked_for() {
     let answer = waiting.join().expect("it is answered");
     assert!(answer.starts_with("HTTP/1.1 200 ") && answer.ends_with("\r\n\r\nok\n"), "{answer}");
     assert!(get("/readyz?exclude=log,member&verbose").ends_with("\r\n\r\n[+] leader\n[+] applied\n[+] forward\n[+] running\n"));
-    let head = ask(address, "HEAD /readyz?exclude=log,member HTTP/1.1\r\n\r\n");
+    let head = exchange(address, "HEAD /readyz?exclude=log,member HTTP/1.1\r\n\r\n");
     assert!(head.starts_with("HTTP/1.1 200 ") && head.contains("Content-Length: 3\r\n") && head.ends_with("\r\n\r\n"), "{head}");
     status.stop.store(true, std::sync::atomic::Ordering::SeqCst);
     assert!(get("/readyz?exclude=log,member").contains("[-] running: this node is stopping\n"));
@@ -263,7 +259,7 @@ fn a_node_is_not_ready_while_its_log_is_repaired() {
     let leader = Some(crate::raft::NodeId(1));
     let position = Position { leader, to_apply: Some(7), applied: 7, damage: Some("a lost sector".into()), ..Position::default() };
     status.position.publish(Arc::new(position));
-    let answer = ask(address, "GET /readyz HTTP/1.1\r\n\r\n");
+    let answer = exchange(address, "GET /readyz HTTP/1.1\r\n\r\n");
     assert!(answer.starts_with("HTTP/1.1 503 ") && answer.contains("[-] log: is being repaired from the other nodes\n"), "{answer}");
 }
 
@@ -271,18 +267,18 @@ fn a_node_is_not_ready_while_its_log_is_repaired() {
 fn a_health_check_does_not_wait_for_requests_that_wait() {
     let (address, _) = started();
     let (waiting, _) = waiting(address);
-    assert!(ask(address, LIVE).starts_with("HTTP/1.1 200 "));
+    assert!(exchange(address, LIVE).starts_with("HTTP/1.1 200 "));
     assert!(waiting.iter().all(is_pending), "they wait still");
 }
 
 #[test]
-fn a_node_lives_unless_its_raft_thread_is_stuck() {
-    let is_live = |turn: Option<u64>| health::live(turn.map(Duration::from_secs)) == Answer::text("200 OK", "ok");
+fn a_node_is_live_unless_its_raft_thread_is_stuck() {
+    let is_live = |turn: Option<u64>| health::live(turn.map(Duration::from_secs)) == HttpResponse::text("200 OK", "ok");
     assert!(is_live(None) && is_live(Some(9)) && !is_live(Some(11)));
 }
 
 #[test]
-fn addresses_and_names_of_this_node_are_told_from_foreign_names() {
+fn only_addresses_and_own_names_are_accepted_as_host() {
     let names = ["n1.example".to_owned(), "[::2]".to_owned()];
     for host in ["localhost", "LOCALHOST:1", "127.0.0.1:10001", "192.0.2.1", "[::1]", "[2001:db8::1]:80", "N1.example:10001"] {
         assert!(means_this_node(host, &names), "{host}");
@@ -293,10 +289,10 @@ fn addresses_and_names_of_this_node_are_told_from_foreign_names() {
 }
 
 #[test]
-fn health_answers_behind_a_hundred_silent_connections() {
+fn health_checks_succeed_despite_a_hundred_silent_connections() {
     let (address, _) = started();
     let _silent: Vec<TcpStream> = (0..100).map(|_| send(address, "")).collect();
-    assert!(ask(address, LIVE).starts_with("HTTP/1.1 200 "));
+    assert!(exchange(address, LIVE).starts_with("HTTP/1.1 200 "));
 }
 
 /// Without eviction no connection is ever closed before its timeout. A slow machine only needs more rounds.

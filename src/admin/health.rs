@@ -2,17 +2,17 @@
 //! `failure-tolerance`, whether a node can be stopped safely. Quorum loss, a full disk or a missing leader never fail `/livez`, because a
 //! restart would not help.
 
-use crate::admin::http::{Answer, Connection, Request};
+use crate::admin::http::{HttpConnection, HttpRequest, HttpResponse};
 use crate::admin::query::Query;
 use crate::admin::status::StatusView;
-use crate::admin::tolerance::{Finding, SURVEY_TIME, Survey};
-use crate::peers::wire::vitals::Vitals;
+use crate::admin::tolerance::{SURVEY_TIMEOUT, Survey, ToleranceVerdict};
+use crate::peers::wire::node_stats::NodeStats;
 use crate::raft::RoleName;
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::{Duration, Instant};
 
 /// The Raft thread's loop runs at least ten times per second. After a pause this long, `/livez` reports it as stuck.
-const TURN_TIME_MAX: Duration = Duration::from_secs(10);
+const LIVENESS_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum value of the `wait` parameter.
 const WAIT_MAX: Duration = Duration::from_secs(300);
 /// A node whose Raft thread has not run for this long does not count towards the quorum.
@@ -22,18 +22,18 @@ const TOLERANCE: &str = "failure-tolerance";
 
 /// Handles `/livez`. `since_tick` is the time since the Raft thread's loop last ran. It is `None` until that thread starts, because
 /// recovering or repairing the log may take a long time.
-pub(super) fn live(turn: Option<Duration>) -> Answer {
-    match turn.filter(|elapsed| *elapsed > TURN_TIME_MAX) {
-        None => Answer::text("200 OK", "ok"),
+pub(super) fn live(since_tick: Option<Duration>) -> HttpResponse {
+    match since_tick.filter(|elapsed| *elapsed > LIVENESS_TIMEOUT) {
+        None => HttpResponse::text("200 OK", "ok"),
         Some(elapsed) => {
             let text = format!("the Raft thread has been stuck for {} s; restart this node", elapsed.as_secs());
-            Answer::text("503 Service Unavailable", text)
+            HttpResponse::text("503 Service Unavailable", text)
         }
     }
 }
 
 /// The query parameters of `/readyz`.
-struct Options<'a> {
+struct ReadyOptions<'a> {
     excluded: Vec<&'a str>,
     wait: Duration,
     /// Number of voter failures that the cluster must be able to survive.
@@ -41,10 +41,10 @@ struct Options<'a> {
     verbose: bool,
 }
 
-impl Options<'_> {
+impl ReadyOptions<'_> {
     /// Ignores unknown parameters, because load balancers add their own. A misspelt `failure-tolerance` is an error: a 200 without that
     /// check would tell the operator that a restart is safe.
-    fn parse(query: &Query) -> Result<Options<'_>, String> {
+    fn parse(query: &Query) -> Result<ReadyOptions<'_>, String> {
         let excluded: Vec<&str> = query.values("exclude").flat_map(|names| names.split(',')).collect();
         if let Some(unknown) = excluded.iter().find(|name| !CHECKS.iter().any(|(check, _)| check == *name)) {
             return Err(format!("unknown check `{}`; the checks are {}", unknown.escape_debug(), CHECKS.map(|(name, _)| name).join(", ")));
@@ -56,15 +56,15 @@ impl Options<'_> {
             return Err(format!("`{TOLERANCE}` is given more than once"));
         }
         let tolerance = |text: &str| {
-            let wrong = |_| format!("`{TOLERANCE}={}` is not a number of nodes, such as {TOLERANCE}=1", text.escape_debug());
-            text.parse().map_err(wrong)
+            let invalid = |_| format!("`{TOLERANCE}={}` is not a number of nodes, such as {TOLERANCE}=1", text.escape_debug());
+            text.parse().map_err(invalid)
         };
         // `humantime` panics on some inputs longer than 20 characters.
         let wait = |text: &str| match Some(text).filter(|text| text.len() <= 12).map(humantime::parse_duration) {
             Some(Ok(wait)) if wait <= WAIT_MAX => Ok(wait),
             _ => Err(format!("`wait={}` is not a duration of at most {} s, such as wait=60s", text.escape_debug(), WAIT_MAX.as_secs())),
         };
-        Ok(Options {
+        Ok(ReadyOptions {
             excluded,
             wait: query.values("wait").next().map(wait).transpose()?.unwrap_or_default(),
             tolerance: query.values(TOLERANCE).next().map(tolerance).transpose()?,
@@ -75,26 +75,26 @@ impl Options<'_> {
 
 /// The results of one run of the readiness checks.
 #[derive(Default)]
-struct Report {
+struct ReadyReport {
     lines: Vec<String>,
     has_failed: bool,
     /// The only reason for the failure is that some node stats have not arrived yet.
     is_undecided: bool,
 }
 
-impl Report {
-    fn take(status: &StatusView, options: &Options<'_>, survey: &mut Survey) -> Report {
-        let mut report = Report::default();
+impl ReadyReport {
+    fn collect(status: &StatusView, options: &ReadyOptions<'_>, survey: &mut Survey) -> ReadyReport {
+        let mut report = ReadyReport::default();
         for (name, check) in CHECKS.iter().filter(|(name, _)| !options.excluded.contains(name)) {
             let failure = check(status);
             report.has_failed |= failure.is_some();
             report.lines.push(failure.map_or_else(|| format!("[+] {name}"), |failure| format!("[-] {name}: {failure}")));
         }
-        match options.tolerance.map(|failures| survey.look(status, &own_health(status), failures)) {
+        match options.tolerance.map(|failures| survey.evaluate(status, &own_health(status), failures)) {
             None => {}
-            Some(Finding::Tolerated(text)) => report.lines.push(format!("[+] {TOLERANCE}: {text}")),
-            Some(ref finding @ (Finding::NotTolerated(ref text) | Finding::Undecided(ref text))) => {
-                report.is_undecided = !report.has_failed && matches!(finding, Finding::Undecided(_));
+            Some(ToleranceVerdict::Tolerated(text)) => report.lines.push(format!("[+] {TOLERANCE}: {text}")),
+            Some(ref finding @ (ToleranceVerdict::NotTolerated(ref text) | ToleranceVerdict::Undecided(ref text))) => {
+                report.is_undecided = !report.has_failed && matches!(finding, ToleranceVerdict::Undecided(_));
                 report.has_failed = true;
                 report.lines.push(format!("[-] {TOLERANCE}: {text}"));
             }
@@ -104,54 +104,54 @@ impl Report {
 }
 
 /// Handles `/readyz` with its parameters `verbose`, `exclude`, `wait` and `failure-tolerance`.
-pub(super) fn ready(status: &StatusView, request: &Request, connection: &Connection) -> Answer {
-    let options = match Options::parse(&request.query) {
+pub(super) fn ready(status: &StatusView, request: &HttpRequest, connection: &HttpConnection) -> HttpResponse {
+    let options = match ReadyOptions::parse(&request.query) {
         Ok(options) => options,
-        Err(reason) => return Answer::text("400 Bad Request", reason),
+        Err(reason) => return HttpResponse::text("400 Bad Request", reason),
     };
     let (began, mut survey) = (Instant::now(), Survey::begin());
-    let mut report = Report::take(status, &options, &mut survey);
-    let is_final = |report: &Report| !report.has_failed || !report.is_undecided && began.elapsed() >= options.wait;
+    let mut report = ReadyReport::collect(status, &options, &mut survey);
+    let is_final = |report: &ReadyReport| !report.has_failed || !report.is_undecided && began.elapsed() >= options.wait;
     if !is_final(&report) {
         // A survey gets its full time even without `wait`.
-        let limit = if options.tolerance.is_some() { options.wait.max(SURVEY_TIME) } else { options.wait };
+        let limit = if options.tolerance.is_some() { options.wait.max(SURVEY_TIMEOUT) } else { options.wait };
         let has_waited = connection.wait_until(limit, || {
             // Start a new survey, so that voters are compared with a recent commit index. Near the deadline, keep the current one: an
             // unfinished survey would blame every voter.
-            if survey.is_over() && began.elapsed() + SURVEY_TIME <= limit {
+            if survey.is_over() && began.elapsed() + SURVEY_TIMEOUT <= limit {
                 survey = Survey::begin();
             }
-            report = Report::take(status, &options, &mut survey);
+            report = ReadyReport::collect(status, &options, &mut survey);
             is_final(&report)
         });
         if !has_waited && report.is_undecided {
-            return Answer::text("503 Service Unavailable", "too many requests are waiting; try again");
+            return HttpResponse::text("503 Service Unavailable", "too many requests are waiting; try again");
         }
     }
     match report.has_failed {
-        true => Answer::text("503 Service Unavailable", report.lines.join("\n")),
-        false if options.verbose => Answer::text("200 OK", report.lines.join("\n")),
-        false => Answer::text("200 OK", "ok"),
+        true => HttpResponse::text("503 Service Unavailable", report.lines.join("\n")),
+        false if options.verbose => HttpResponse::text("200 OK", report.lines.join("\n")),
+        false => HttpResponse::text("200 OK", "ok"),
     }
 }
 
 /// Returns the node stats that determine whether this node counts towards the quorum.
-pub(super) fn own_health(status: &StatusView) -> Vitals {
+pub(super) fn own_health(status: &StatusView) -> NodeStats {
     let (position, turn) = (status.position.latest(), status.metrics.raft_turn.elapsed());
-    Vitals {
+    NodeStats {
         live: position.able && position.role != Some(RoleName::Learner) && turn.is_some_and(|turn| turn < STUCK_AFTER),
         ready: CHECKS.iter().all(|(_, check)| check(status).is_none()),
         short_of_room: position.no_room.is_some(),
         applied: position.applied,
         term: position.term,
-        ..Vitals::default()
+        ..NodeStats::default()
     }
 }
 
 /// Returns the reason if the check fails.
-type Check = fn(&StatusView) -> Option<String>;
+type ReadinessCheck = fn(&StatusView) -> Option<String>;
 
-const CHECKS: [(&str, Check); 6] = [
+const CHECKS: [(&str, ReadinessCheck); 6] = [
     ("leader", leader),
     ("member", member),
     ("log", log),
@@ -169,8 +169,8 @@ fn member(status: &StatusView) -> Option<String> {
         return Some("this node is not a member yet; see its log".to_owned());
     }
     let position = status.position.latest();
-    let learns = position.role == Some(RoleName::Learner) && !status.is_learner_by_plan(&position);
-    learns.then(|| "this node is not a voter yet".to_owned())
+    let awaits_promotion = position.role == Some(RoleName::Learner) && !status.is_permanent_learner(&position);
+    awaits_promotion.then(|| "this node is not a voter yet".to_owned())
 }
 
 fn log(status: &StatusView) -> Option<String> {

@@ -4,8 +4,8 @@
 use crate::admin::query::Query;
 use crate::error::Result;
 use crate::net::accept::{Acceptor, Connections};
-use crate::net::places::gives_way;
-use crate::net::sockets::Limited;
+use crate::net::connection_limit::eviction_victim;
+use crate::net::sockets::WithDeadline;
 use crate::net::stream::Stream;
 use crate::net::tls::{Callers, TLS_ONLY, Tls};
 use crate::runtime::threads::{CONNECTION_STACK, spawn_with_stack};
@@ -23,15 +23,15 @@ use std::time::{Duration, Instant, SystemTime};
 /// Maximum number of open connections. At the limit, a new connection evicts an existing one.
 const CONNECTIONS_MAX: usize = 16;
 /// How long a new connection waits for the evicted connection's thread to exit.
-const GIVE_WAY_TIME: Duration = Duration::from_millis(100);
+const EVICTION_TIMEOUT: Duration = Duration::from_millis(100);
 /// Timeout for receiving the request head.
-const HEAD_TIME: Duration = Duration::from_secs(1);
+const HEAD_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout for the whole exchange, excluding time spent in `wait_until`.
-const CONNECTION_TIME: Duration = Duration::from_secs(5);
+const CONNECTION_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of requests that wait concurrently.
 const WAITING_MAX: usize = 4;
 /// How often a waiting request checks its condition.
-const LOOK_AGAIN: Timespec = Timespec { tv_sec: 0, tv_nsec: 20_000_000 };
+const POLL_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 20_000_000 };
 const HEAD_BYTES_MAX: usize = 16 << 10;
 const HEADERS_MAX: usize = 64;
 /// Up to this many bytes after the head are read and discarded, so that a client that is still sending receives the response.
@@ -39,7 +39,7 @@ const DISCARDED_BYTES_MAX: u64 = 1 << 20;
 
 /// A parsed `GET` or `HEAD` request.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Request {
+pub(super) struct HttpRequest {
     /// The path, without the query string.
     pub(super) path: String,
     pub(super) query: Query,
@@ -52,32 +52,32 @@ pub(super) struct Request {
 
 /// A response, without the headers common to all responses.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Answer {
+pub(super) struct HttpResponse {
     status: &'static str,
-    kind: &'static str,
+    content_type: &'static str,
     /// Additional header lines, each ending in CRLF.
     headers: &'static str,
     body: String,
 }
 
-impl Answer {
+impl HttpResponse {
     /// A plain-text response. `status` is the code with its reason phrase, such as `200 OK`.
-    pub(super) fn text(status: &'static str, text: impl Into<String>) -> Answer {
-        Answer { status, kind: "text/plain; charset=utf-8", headers: "", body: text.into() + "\n" }
+    pub(super) fn text(status: &'static str, text: impl Into<String>) -> HttpResponse {
+        HttpResponse { status, content_type: "text/plain; charset=utf-8", headers: "", body: text.into() + "\n" }
     }
 
     /// A `200 OK` response with the given content type.
-    pub(super) fn page(kind: &'static str, body: String) -> Answer {
-        Answer { status: "200 OK", kind, headers: "", body }
+    pub(super) fn page(content_type: &'static str, body: String) -> HttpResponse {
+        HttpResponse { status: "200 OK", content_type, headers: "", body }
     }
 
     /// Replaces the additional header lines. Each must end in CRLF.
-    pub(super) fn with_headers(self, headers: &'static str) -> Answer {
-        Answer { headers, ..self }
+    pub(super) fn with_headers(self, headers: &'static str) -> HttpResponse {
+        HttpResponse { headers, ..self }
     }
 
     fn encode(&self, with_body: bool) -> String {
-        let Answer { status, kind, headers, body } = self;
+        let HttpResponse { status, content_type: kind, headers, body } = self;
         let (length, date) = (body.len(), httpdate::fmt_http_date(SystemTime::now()));
         format!(
             "HTTP/1.1 {status}\r\nContent-Type: {kind}\r\nContent-Length: {length}\r\nDate: {date}\r\nCache-Control: no-store\r\n\
@@ -91,49 +91,49 @@ impl Answer {
 pub(super) fn start(
     listeners: &[TcpListener],
     tls: Option<&Arc<Tls>>,
-    answer: impl Fn(&Request, &Connection) -> Answer + Send + Sync + 'static,
+    handler: impl Fn(&HttpRequest, &HttpConnection) -> HttpResponse + Send + Sync + 'static,
 ) -> Result<()> {
     let tls = tls.cloned();
-    let (connections, answer, waiting) = (Connections::new(), Arc::new(answer), Arc::<AtomicUsize>::default());
-    let take = move |socket| {
+    let (connections, answer, waiting) = (Connections::new(), Arc::new(handler), Arc::<AtomicUsize>::default());
+    let accept = move |socket| {
         let stream = Stream::new(socket, tls.clone());
-        make_room(&connections);
-        let opened = |_| Connection { stream, served: AtomicBool::new(false), waiting: Arc::clone(&waiting) };
+        evict_if_full(&connections);
+        let opened = |_| HttpConnection { stream, is_serving: AtomicBool::new(false), waiting: Arc::clone(&waiting) };
         let (connection, answer) = (connections.open(opened), Arc::clone(&answer));
         spawn_with_stack(CONNECTION_STACK, "admin", move || connection.serve(&*answer)).map(drop)
     };
-    Acceptor::start("admin", listeners, take).map(drop)
+    Acceptor::start("admin", listeners, accept).map(drop)
 }
 
 /// A connection, which carries one request.
-pub(super) struct Connection {
+pub(super) struct HttpConnection {
     stream: Stream,
     /// Set from the end of the request head until the response is sent.
-    served: AtomicBool,
+    is_serving: AtomicBool,
     /// Number of waiting requests, shared by all connections.
     waiting: Arc<AtomicUsize>,
 }
 
 /// At the connection limit, evicts one connection, preferably one that is not being served.
-fn make_room(connections: &Connections<Connection>) {
+fn evict_if_full(connections: &Connections<HttpConnection>) {
     let open = connections.all();
     if open.len() < CONNECTIONS_MAX {
         return;
     }
-    let silent: Vec<_> = open.iter().filter(|connection| !connection.served.load(Relaxed)).collect();
-    let may_go = if silent.is_empty() { open.iter().collect() } else { silent };
-    let addresses: Vec<_> = may_go.iter().map(|connection| connection.stream.peer_addr().map(|address| address.ip()).ok()).collect();
+    let idle: Vec<_> = open.iter().filter(|connection| !connection.is_serving.load(Relaxed)).collect();
+    let candidates = if idle.is_empty() { open.iter().collect() } else { idle };
+    let addresses: Vec<_> = candidates.iter().map(|connection| connection.stream.peer_addr().map(|address| address.ip()).ok()).collect();
     // Interrupts any read or write in its thread. Ignore errors: the client may have disconnected.
-    let _ = may_go[gives_way(&addresses)].stream.shutdown(Shutdown::Both);
-    connections.wait_until_at_most(CONNECTIONS_MAX - 1, GIVE_WAY_TIME);
+    let _ = candidates[eviction_victim(&addresses)].stream.shutdown(Shutdown::Both);
+    connections.wait_until_at_most(CONNECTIONS_MAX - 1, EVICTION_TIMEOUT);
 }
 
-impl Connection {
+impl HttpConnection {
     /// Identifies the client by its address and its TLS certificate, if any.
     pub(super) fn caller(&self, users: &Arc<Users>) -> Caller {
         let address = self.stream.peer_addr().map_or(Ipv4Addr::UNSPECIFIED.into(), |address| address.ip());
-        let (caller, (user, is_sealed)) = (Caller::new(Arc::clone(users), address), self.stream.user());
-        if is_sealed {
+        let (caller, (user, is_encrypted)) = (Caller::new(Arc::clone(users), address), self.stream.user());
+        if is_encrypted {
             caller.encrypt(user, false);
         }
         caller
@@ -141,11 +141,11 @@ impl Connection {
 
     /// Blocks until `done` returns true, `timeout` elapses, or the client closes its side of the connection. Returns false immediately if
     /// too many requests are already waiting.
-    pub(super) fn wait_until(&self, limit: Duration, mut done: impl FnMut() -> bool) -> bool {
+    pub(super) fn wait_until(&self, timeout: Duration, mut done: impl FnMut() -> bool) -> bool {
         let began = Instant::now();
         let others = self.waiting.fetch_add(1, Relaxed);
-        while others < WAITING_MAX && began.elapsed() < limit && !done() {
-            match poll(&mut [PollFd::new(&self.stream, PollFlags::RDHUP)], Some(&LOOK_AGAIN)) {
+        while others < WAITING_MAX && began.elapsed() < timeout && !done() {
+            match poll(&mut [PollFd::new(&self.stream, PollFlags::RDHUP)], Some(&POLL_INTERVAL)) {
                 Ok(0) | Err(Errno::INTR) => {}
                 Ok(_) | Err(_) => break,
             }
@@ -154,23 +154,23 @@ impl Connection {
         others < WAITING_MAX
     }
 
-    fn serve(&self, answer: &dyn Fn(&Request, &Connection) -> Answer) {
+    fn serve(&self, handler: &dyn Fn(&HttpRequest, &HttpConnection) -> HttpResponse) {
         let began = Instant::now();
-        let Ok(accepted) = self.stream.accept(Callers::Admins, HEAD_TIME) else { return };
-        let Some(mut request) = read_head(&mut Limited::new(&self.stream, HEAD_TIME)) else { return };
+        let Ok(accepted) = self.stream.accept(Callers::Admins, HEAD_TIMEOUT) else { return };
+        let Some(mut request) = read_head(&mut WithDeadline::new(&self.stream, HEAD_TIMEOUT)) else { return };
         if !accepted {
-            let page = |request: Request| Some(format!("this port speaks TLS only: open https://{}{}", request.host?, request.path));
-            request = Err(Answer::text("400 Bad Request", request.ok().and_then(page).unwrap_or_else(|| TLS_ONLY.to_owned())));
+            let page = |request: HttpRequest| Some(format!("this port speaks TLS only: open https://{}{}", request.host?, request.path));
+            request = Err(HttpResponse::text("400 Bad Request", request.ok().and_then(page).unwrap_or_else(|| TLS_ONLY.to_owned())));
         }
-        self.served.store(true, Relaxed);
-        let left = CONNECTION_TIME.saturating_sub(began.elapsed());
+        self.is_serving.store(true, Relaxed);
+        let left = CONNECTION_TIMEOUT.saturating_sub(began.elapsed());
         let response = match &request {
-            Ok(request) => answer(request, self).encode(request.wants_body),
+            Ok(request) => handler(request, self).encode(request.wants_body),
             Err(refusal) => refusal.encode(true),
         };
-        let mut stream = Limited::new(&self.stream, left);
+        let mut stream = WithDeadline::new(&self.stream, left);
         let sent = stream.write_all(response.as_bytes()).and_then(|()| self.stream.shutdown(Shutdown::Write));
-        self.served.store(false, Relaxed);
+        self.is_serving.store(false, Relaxed);
         if sent.is_ok() {
             // Closing with unread bytes would send a reset, and the client might lose the response.
             let _ = io::copy(&mut stream.take(DISCARDED_BYTES_MAX), &mut io::sink());
@@ -179,12 +179,12 @@ impl Connection {
 }
 
 /// Reads a request head. Returns the error response if the request is invalid, and `None` if the client sends nothing or is too slow.
-fn read_head(stream: &mut impl Read) -> Option<std::result::Result<Request, Answer>> {
+fn read_head(stream: &mut impl Read) -> Option<std::result::Result<HttpRequest, HttpResponse>> {
     let (mut head, mut filled) = (vec![0; HEAD_BYTES_MAX], 0);
     loop {
         match stream.read(&mut head[filled..]) {
             Ok(0) if filled == 0 => return None,
-            Ok(0) => return Some(Err(Answer::text("400 Bad Request", "the request head is incomplete"))),
+            Ok(0) => return Some(Err(HttpResponse::text("400 Bad Request", "the request head is incomplete"))),
             Ok(more) => filled += more,
             Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
             Err(_) => return None,
@@ -196,7 +196,7 @@ fn read_head(stream: &mut impl Read) -> Option<std::result::Result<Request, Answ
 }
 
 /// Returns `Ok(None)` if more bytes are needed.
-fn parse(bytes: &[u8]) -> std::result::Result<Option<Request>, Answer> {
+fn parse(bytes: &[u8]) -> std::result::Result<Option<HttpRequest>, HttpResponse> {
     let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
     let mut head = httparse::Request::new(&mut headers);
     match head.parse(bytes) {
@@ -204,15 +204,15 @@ fn parse(bytes: &[u8]) -> std::result::Result<Option<Request>, Answer> {
         Ok(httparse::Status::Partial) if bytes.len() < HEAD_BYTES_MAX => return Ok(None),
         Ok(httparse::Status::Partial) | Err(httparse::Error::TooManyHeaders) => {
             let limits = format!("a request head may have at most {HEAD_BYTES_MAX} bytes and {HEADERS_MAX} headers");
-            return Err(Answer::text("431 Request Header Fields Too Large", limits));
+            return Err(HttpResponse::text("431 Request Header Fields Too Large", limits));
         }
-        Err(error) => return Err(Answer::text("400 Bad Request", format!("invalid HTTP request: {error}"))),
+        Err(error) => return Err(HttpResponse::text("400 Bad Request", format!("invalid HTTP request: {error}"))),
     }
     let wants_body = match head.method {
         Some("GET") => true,
         Some("HEAD") => false,
         _ => {
-            let refusal = Answer::text("405 Method Not Allowed", "only GET and HEAD are allowed: this port is read-only");
+            let refusal = HttpResponse::text("405 Method Not Allowed", "only GET and HEAD are allowed: this port is read-only");
             return Err(refusal.with_headers("Allow: GET, HEAD\r\n"));
         }
     };
@@ -226,14 +226,14 @@ fn parse(bytes: &[u8]) -> std::result::Result<Option<Request>, Answer> {
         let colon = login.iter().position(|byte| *byte == b':')?;
         Some((String::from_utf8_lossy(&login[..colon]).into_owned(), login[colon + 1..].to_vec()))
     });
-    Ok(Some(Request { path: path.to_owned(), query: Query::parse(query), host, login, wants_body }))
+    Ok(Some(HttpRequest { path: path.to_owned(), query: Query::parse(query), host, login, wants_body }))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn parsed(head: &str) -> Option<std::result::Result<Request, &'static str>> {
+    fn parsed(head: &str) -> Option<std::result::Result<HttpRequest, &'static str>> {
         read_head(&mut head.as_bytes()).map(|request| request.map_err(|refusal| refusal.status))
     }
 
@@ -241,7 +241,7 @@ mod tests {
     fn only_a_complete_head_of_a_get_or_head_is_a_request() {
         let request = |path: &str, query: &str, host: Option<&str>, wants_body| {
             let (path, query, host) = (path.to_owned(), Query::parse(query), host.map(str::to_owned));
-            Request { path, query, host, login: None, wants_body }
+            HttpRequest { path, query, host, login: None, wants_body }
         };
         let whole = "GET /status?x=1&y HTTP/1.1\r\nAccept: */*\r\nhOST: n1:80\r\n\r\n";
         assert_eq!(parsed(whole), Some(Ok(request("/status", "x=1&y", Some("n1:80"), true))));

@@ -3,8 +3,8 @@
 
 use crate::peers::Peers;
 use crate::raft::{NodeId, RoleName};
+use crate::replica::controller::{AutoJoinList, JoinMode, JoinRequest, MemberHealth, Quorum};
 use crate::replica::position::Position;
-use crate::replica::steward::{Applicant, Contact, Eligible, Quorum, Wish};
 use crate::storage::files::membership::{Member, Membership, Plan, Role};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -12,14 +12,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// A member not heard from for this long is reported as silent.
-const SILENT: Duration = Duration::from_secs(3);
+const SILENT_AFTER: Duration = Duration::from_secs(3);
 
 /// The membership, and this node's contact with each member.
 pub(super) struct Members<'a> {
-    eligible: Arc<Eligible>,
+    eligible: Arc<AutoJoinList>,
     position: &'a Position,
     membership: &'a Membership,
-    contacts: BTreeMap<NodeId, Contact>,
+    contacts: BTreeMap<NodeId, MemberHealth>,
 }
 
 impl<'a> Members<'a> {
@@ -31,24 +31,24 @@ impl<'a> Members<'a> {
         let is_connected = |number| number == peers.own() || peers.alive(number);
         let contacts = if leads {
             let observed = position.outlook.contacts.iter();
-            observed.map(|(number, contact)| (*number, Contact { live: contact.live && is_connected(*number), ..*contact })).collect()
+            observed.map(|(number, contact)| (*number, MemberHealth { live: contact.live && is_connected(*number), ..*contact })).collect()
         } else {
             let contact = |number| {
                 if number == peers.own() {
                     // Only the leader knows whether a learner has caught up.
-                    return Contact { live: position.able, able: position.able, ..Contact::default() };
+                    return MemberHealth { live: position.able, able: position.able, ..MemberHealth::default() };
                 }
-                let heard = peers.heard(number);
+                let heard = peers.stats_of(number);
                 let age = heard.as_ref().map_or(uptime, |heard| heard.at.elapsed());
-                let live = is_connected(number) && age < SILENT && heard.is_some_and(|heard| heard.vitals.live);
-                Contact { silent_ms: age.as_millis() as u64, live, ..Contact::default() }
+                let live = is_connected(number) && age < SILENT_AFTER && heard.is_some_and(|heard| heard.stats.live);
+                MemberHealth { silent_ms: age.as_millis() as u64, live, ..MemberHealth::default() }
             };
             membership.members.iter().map(|member| (member.number, contact(member.number))).collect()
         };
         Some(Members { eligible: peers.eligible(), position, membership, contacts })
     }
 
-    fn contact(&self, number: NodeId) -> Contact {
+    fn contact(&self, number: NodeId) -> MemberHealth {
         self.contacts.get(&number).copied().unwrap_or_default()
     }
 
@@ -76,8 +76,8 @@ impl<'a> Members<'a> {
     pub(super) fn json(&self) -> Value {
         let members = self.membership.members.iter().map(|member| self.member(member));
         // The list of join requests may be older than the membership, so skip nodes that have been admitted since.
-        let applicants = self.position.outlook.applicants.iter().filter(|one| self.membership.with_uuid(one.uuid).is_none());
-        members.chain(applicants.map(|applicant| self.applicant(applicant))).collect()
+        let join_requests = self.position.outlook.applicants.iter().filter(|one| self.membership.with_uuid(one.uuid).is_none());
+        members.chain(join_requests.map(|applicant| self.join_request(applicant))).collect()
     }
 
     fn member(&self, member: &Member) -> Value {
@@ -100,19 +100,19 @@ impl<'a> Members<'a> {
         })
     }
 
-    fn describe(&self, member: &Member, contact: Contact) -> String {
+    fn describe(&self, member: &Member, contact: MemberHealth) -> String {
         let replaced = member.replaces.filter(|old| self.membership.member(*old).is_some());
-        let place = replaced.map_or(String::new(), |old| format!(" replacing {}", old.0));
+        let replacing = replaced.map_or(String::new(), |old| format!(" replacing {}", old.0));
         let mut text = match (member.role, member.plan) {
             (Role::Voter, _) => "voter".to_owned(),
             (Role::Learner, Plan::Stay) => "permanent learner".to_owned(),
-            (Role::Learner, _) if contact.caught_up => format!("learner{place}, caught up"),
-            (Role::Learner, _) if self.position.role == Some(RoleName::Leader) => format!("learner{place} ({} %)", contact.percent),
-            (Role::Learner, _) => format!("learner{place}"),
+            (Role::Learner, _) if contact.caught_up => format!("learner{replacing}, caught up"),
+            (Role::Learner, _) if self.position.role == Some(RoleName::Leader) => format!("learner{replacing} ({} %)", contact.percent),
+            (Role::Learner, _) => format!("learner{replacing}"),
         };
         if self.position.leader == Some(member.number) {
             text.push_str(", leader");
-        } else if contact.silent_ms >= SILENT.as_millis() as u64 {
+        } else if contact.silent_ms >= SILENT_AFTER.as_millis() as u64 {
             text.push_str(&format!(", silent for {} s", contact.silent_ms / 1000));
         } else if !contact.live && member.role == Role::Voter {
             text.push_str(", unavailable");
@@ -120,18 +120,18 @@ impl<'a> Members<'a> {
         text
     }
 
-    fn applicant(&self, applicant: &Applicant) -> Value {
-        let (id, patience) = (&applicant.id, self.position.outlook.replace_after_ms);
+    fn join_request(&self, applicant: &JoinRequest) -> Value {
+        let (id, replace_after_ms) = (&applicant.id, self.position.outlook.replace_after_ms);
         let old = self.membership.members.iter().rev().find(|member| member.id == *id);
         let silent = old.map_or(0, |old| self.contact(old.number).silent_ms);
-        let reason = match (old, patience) {
-            (None, Some(_)) if applicant.wish != Wish::Wait => "joining".to_owned(),
+        let reason = match (old, replace_after_ms) {
+            (None, Some(_)) if applicant.wish != JoinMode::Wait => "joining".to_owned(),
             (None, _) => format!("asks to join: apexkv-client member add {id}"),
-            (Some(old), _) if silent < SILENT.as_millis() as u64 => {
+            (Some(old), _) if silent < SILENT_AFTER.as_millis() as u64 => {
                 format!("has the id of member {}, which is alive: stop one of the two machines", old.number.0)
             }
-            (Some(old), Some(patience)) if silent < patience && self.eligible.contains(applicant) => {
-                format!("replaces member {} after {} s of silence", old.number.0, patience / 1000)
+            (Some(old), Some(replace_after_ms)) if silent < replace_after_ms && self.eligible.contains(applicant) => {
+                format!("replaces member {} after {} s of silence", old.number.0, replace_after_ms / 1000)
             }
             (Some(old), _) => format!("asks to replace member {}: apexkv-client member replace {id}", old.number.0),
         };

@@ -1,14 +1,14 @@
 //! The Prometheus text exposition format, version 0.0.4. A family is one metric name with all its label sets. The format requires a
 //! family's samples to be contiguous.
 
-use crate::runtime::metrics::{Counts, Figure, Value};
+use crate::runtime::metrics::{HistogramSnapshot, MetricSample, MetricValue};
 use std::fmt::Write;
 
 pub(super) const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 /// Collects metric families, in the order of their first samples.
 #[derive(Default)]
-pub(super) struct Text {
+pub(super) struct MetricsText {
     families: Vec<Family>,
 }
 
@@ -19,7 +19,7 @@ struct Family {
     samples: String,
 }
 
-impl Text {
+impl MetricsText {
     /// Adds a counter. `metric` is a name with its labels. It gets the prefix `apexkv_` unless it starts with `process_`.
     pub(super) fn counter(&mut self, metric: &str, help: &'static str, number: f64) {
         self.number("counter", metric, help, number);
@@ -30,13 +30,13 @@ impl Text {
     }
 
     /// Adds a metric, unless it appears only in STATUS.
-    pub(super) fn figure(&mut self, figure: &Figure) {
+    pub(super) fn metric(&mut self, figure: &MetricSample) {
         let Some(metric) = figure.metric else { return };
         match &figure.value {
-            Value::Total(number) => self.counter(metric, figure.help, *number as f64),
-            Value::Level(number) => self.gauge(metric, figure.help, *number as f64),
-            Value::Seconds(number) => self.gauge(metric, figure.help, *number),
-            Value::Times(counts) => self.histogram(metric, figure.help, counts),
+            MetricValue::Total(number) => self.counter(metric, figure.help, *number as f64),
+            MetricValue::Level(number) => self.gauge(metric, figure.help, *number as f64),
+            MetricValue::Seconds(number) => self.gauge(metric, figure.help, *number),
+            MetricValue::Times(counts) => self.histogram(metric, figure.help, counts),
         }
     }
 
@@ -45,7 +45,7 @@ impl Text {
         family.sample("", labels, number);
     }
 
-    fn histogram(&mut self, metric: &str, help: &'static str, counts: &Counts) {
+    fn histogram(&mut self, metric: &str, help: &'static str, counts: &HistogramSnapshot) {
         let (family, labels) = self.family("histogram", metric, help);
         let comma = if labels.is_empty() { "" } else { "," };
         for (bound, count) in counts.cumulative() {
@@ -97,13 +97,13 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn samples_of_a_family_stand_together_and_buckets_are_cumulative() {
+    fn samples_of_a_family_are_contiguous_and_buckets_are_cumulative() {
         let metrics = Metrics::default();
         metrics.write_duration.observe(Duration::from_micros(3));
         metrics.write_duration.observe(Duration::from_secs(20));
-        let mut text = Text::default();
+        let mut text = MetricsText::default();
         text.gauge(&format!("up{{peer=\"{}\"}}", label("a\\b\"c\n")), " Whether it is up.", 1.0);
-        metrics.each(&mut |figure| text.figure(&figure));
+        metrics.each(&mut |figure| text.metric(&figure));
         text.gauge("up{peer=\"d\"}", "", 0.5);
         let text = text.finish();
         let up =

@@ -7,20 +7,20 @@
 //! A node sees only its own links, so the operator must query a voter that stays up, not the one that is to be stopped.
 
 use crate::admin::status::StatusView;
-use crate::peers::wire::vitals::Vitals;
+use crate::peers::wire::node_stats::NodeStats;
 use crate::raft::{NodeId, RoleName, quorum};
 use crate::replica::position::Position;
 use crate::storage::files::membership::{MembershipEntry, Role};
 use std::time::{Duration, Instant};
 
 /// Maximum duration of a survey. A follower needs the leader's next stats and, under load, two further reports from the other voters.
-pub(super) const SURVEY_TIME: Duration = Duration::from_millis(3200);
+pub(super) const SURVEY_TIMEOUT: Duration = Duration::from_millis(3200);
 /// Node stats arrive once per second. If a node's latest stats are older than this, it has missed a report.
 const OVERDUE: Duration = Duration::from_millis(1500);
 
 /// The result of a survey so far.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Finding {
+pub(super) enum ToleranceVerdict {
     /// Enough voters are healthy. The text gives the counts.
     Tolerated(String),
     /// Too few voters are healthy. The text also names the unhealthy ones, with the reasons.
@@ -30,7 +30,7 @@ pub(super) enum Finding {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-enum Health {
+enum VoterHealth {
     Healthy,
     Unhealthy(String),
     /// Not known to be healthy, but its next stats may show that it is.
@@ -41,39 +41,39 @@ enum Health {
 pub(super) struct Survey {
     began: Instant,
     /// An index that the leader had committed at some time after `began`. A voter has caught up once it has applied this index.
-    goal: Option<u64>,
+    target_index: Option<u64>,
 }
 
 impl Survey {
     pub(super) fn begin() -> Survey {
-        Survey { began: Instant::now(), goal: None }
+        Survey { began: Instant::now(), target_index: None }
     }
 
     pub(super) fn is_over(&self) -> bool {
-        self.began.elapsed() >= SURVEY_TIME
+        self.began.elapsed() >= SURVEY_TIMEOUT
     }
 
     /// Checks whether the cluster would survive `failures` voter failures. `own` holds this node's current stats.
-    pub(super) fn look(&mut self, status: &StatusView, own: &Vitals, failures: usize) -> Finding {
+    pub(super) fn evaluate(&mut self, status: &StatusView, own: &NodeStats, failures: usize) -> ToleranceVerdict {
         let position = status.current();
         let Some(member) = status.member.get().filter(|_| position.members.is_some()) else {
-            return Finding::NotTolerated("this node does not know the members yet".to_owned());
+            return ToleranceVerdict::NotTolerated("this node does not know the members yet".to_owned());
         };
-        let Some(leader) = position.leader else { return Finding::NotTolerated("no leader is known".to_owned()) };
+        let Some(leader) = position.leader else { return ToleranceVerdict::NotTolerated("no leader is known".to_owned()) };
         if voters(position.members.as_ref()) != voters(position.committed_members.as_ref()) {
-            return Finding::NotTolerated("a change of the voters is not committed yet".to_owned());
+            return ToleranceVerdict::NotTolerated("a change of the voters is not committed yet".to_owned());
         }
         let (peers, began) = (&member.peers, self.began);
-        let fresh = |node| peers.heard(node).filter(|heard| heard.sent_after(began) && heard.at.elapsed() < OVERDUE);
-        self.goal = self.goal.or_else(|| match leader == peers.own() {
+        let fresh = |node| peers.stats_of(node).filter(|heard| heard.sent_after(began) && heard.at.elapsed() < OVERDUE);
+        self.target_index = self.target_index.or_else(|| match leader == peers.own() {
             true => Some(position.commit),
-            false => fresh(leader).map(|heard| heard.vitals.applied.max(position.commit)),
+            false => fresh(leader).map(|heard| heard.stats.applied.max(position.commit)),
         });
         let health = |node| match fresh(node) {
-            _ if node == peers.own() => judge(own, position.term, self.goal),
-            _ if !peers.alive(node) => Health::Unhealthy("is not connected".to_owned()),
-            Some(heard) if !is_silent(&position, node) => judge(&heard.vitals, position.term, self.goal),
-            _ => Health::Unconfirmed("has not responded".to_owned()),
+            _ if node == peers.own() => voter_health(own, position.term, self.target_index),
+            _ if !peers.alive(node) => VoterHealth::Unhealthy("is not connected".to_owned()),
+            Some(heard) if !is_silent(&position, node) => voter_health(&heard.stats, position.term, self.target_index),
+            _ => VoterHealth::Unconfirmed("has not responded".to_owned()),
         };
         let all: Vec<_> = voters(position.members.as_ref()).into_iter().map(|node| (peers.id_of(node), health(node))).collect();
         count(&all, failures)
@@ -91,43 +91,43 @@ fn is_silent(position: &Position, node: NodeId) -> bool {
 }
 
 /// Determines whether a voter with these stats can be relied on for the quorum.
-fn judge(vitals: &Vitals, term: u64, goal: Option<u64>) -> Health {
-    match goal {
-        _ if vitals.short_of_room => Health::Unhealthy("has a full disk".to_owned()),
-        _ if !vitals.ready => Health::Unhealthy("is not ready; its /readyz says why".to_owned()),
+fn voter_health(stats: &NodeStats, term: u64, target_index: Option<u64>) -> VoterHealth {
+    match target_index {
+        _ if stats.short_of_room => VoterHealth::Unhealthy("has a full disk".to_owned()),
+        _ if !stats.ready => VoterHealth::Unhealthy("is not ready; its /readyz says why".to_owned()),
         // Only unconfirmed, because a single slow sync can cause this.
-        _ if !vitals.live => Health::Unconfirmed("has a stalled disk, or is stuck".to_owned()),
-        _ if vitals.term != term => Health::Unconfirmed(format!("is in term {}, not {term}", vitals.term)),
-        None => Health::Unconfirmed("cannot be compared with the leader".to_owned()),
-        Some(goal) if vitals.applied < goal => Health::Unconfirmed(format!("has applied {} of {goal} entries", vitals.applied)),
-        Some(_) => Health::Healthy,
+        _ if !stats.live => VoterHealth::Unconfirmed("has a stalled disk, or is stuck".to_owned()),
+        _ if stats.term != term => VoterHealth::Unconfirmed(format!("is in term {}, not {term}", stats.term)),
+        None => VoterHealth::Unconfirmed("cannot be compared with the leader".to_owned()),
+        Some(goal) if stats.applied < goal => VoterHealth::Unconfirmed(format!("has applied {} of {goal} entries", stats.applied)),
+        Some(_) => VoterHealth::Healthy,
     }
 }
 
-fn count(voters: &[(String, Health)], failures: usize) -> Finding {
+fn count(voters: &[(String, VoterHealth)], failures: usize) -> ToleranceVerdict {
     let (all, majority) = (voters.len(), quorum::majority(voters.len()));
     let (needed, spare) = (majority.saturating_add(failures), all.saturating_sub(majority));
     if needed > all {
         let s = if all == 1 { "" } else { "s" };
-        return Finding::NotTolerated(format!("with {all} voter{s} at most {spare} may fail, not {failures}"));
+        return ToleranceVerdict::NotTolerated(format!("with {all} voter{s} at most {spare} may fail, not {failures}"));
     }
-    let healthy = voters.iter().filter(|(_, health)| *health == Health::Healthy).count();
-    let lost = voters.iter().filter(|(_, health)| matches!(health, Health::Unhealthy(_))).count();
+    let healthy = voters.iter().filter(|(_, health)| *health == VoterHealth::Healthy).count();
+    let lost = voters.iter().filter(|(_, health)| matches!(health, VoterHealth::Unhealthy(_))).count();
     let text = format!("{healthy} of {all} voters are healthy, {needed} needed");
     if healthy >= needed {
-        return Finding::Tolerated(text);
+        return ToleranceVerdict::Tolerated(text);
     }
     // If the result is already certain, do not blame voters that have not had time to report.
     let is_certain = all - lost < needed;
     let reasons = voters.iter().filter_map(|(id, health)| match health {
-        Health::Unhealthy(reason) => Some(format!("{id} {reason}")),
-        Health::Unconfirmed(reason) if !is_certain => Some(format!("{id} {reason}")),
+        VoterHealth::Unhealthy(reason) => Some(format!("{id} {reason}")),
+        VoterHealth::Unconfirmed(reason) if !is_certain => Some(format!("{id} {reason}")),
         _ => None,
     });
     let reasons = reasons.collect::<Vec<_>>().join("; ");
     match is_certain {
-        true => Finding::NotTolerated(format!("at most {} of {all} voters are healthy, {needed} needed: {reasons}", all - lost)),
-        false => Finding::Undecided(format!("{text}: {reasons}")),
+        true => ToleranceVerdict::NotTolerated(format!("at most {} of {all} voters are healthy, {needed} needed: {reasons}", all - lost)),
+        false => ToleranceVerdict::Undecided(format!("{text}: {reasons}")),
     }
 }
 
@@ -137,14 +137,14 @@ mod tests {
 
     #[test]
     fn a_voter_counts_only_if_it_is_ready_has_disk_space_and_has_caught_up() {
-        let good = Vitals { live: true, ready: true, term: 4, applied: 100, ..Vitals::default() };
-        assert_eq!(judge(&good, 4, Some(100)), Health::Healthy);
-        assert_eq!(judge(&good, 4, Some(101)), Health::Unconfirmed("has applied 100 of 101 entries".to_owned()));
-        assert_eq!(judge(&good, 5, Some(100)), Health::Unconfirmed("is in term 4, not 5".to_owned()));
-        assert!(matches!(judge(&good, 4, None), Health::Unconfirmed(_)));
-        assert!(matches!(judge(&Vitals { live: false, ..good.clone() }, 4, Some(100)), Health::Unconfirmed(_)));
-        assert!(matches!(judge(&Vitals { ready: false, ..good.clone() }, 4, Some(100)), Health::Unhealthy(_)));
-        assert!(matches!(judge(&Vitals { short_of_room: true, ..good }, 4, Some(100)), Health::Unhealthy(_)));
+        let good = NodeStats { live: true, ready: true, term: 4, applied: 100, ..NodeStats::default() };
+        assert_eq!(voter_health(&good, 4, Some(100)), VoterHealth::Healthy);
+        assert_eq!(voter_health(&good, 4, Some(101)), VoterHealth::Unconfirmed("has applied 100 of 101 entries".to_owned()));
+        assert_eq!(voter_health(&good, 5, Some(100)), VoterHealth::Unconfirmed("is in term 4, not 5".to_owned()));
+        assert!(matches!(voter_health(&good, 4, None), VoterHealth::Unconfirmed(_)));
+        assert!(matches!(voter_health(&NodeStats { live: false, ..good.clone() }, 4, Some(100)), VoterHealth::Unconfirmed(_)));
+        assert!(matches!(voter_health(&NodeStats { ready: false, ..good.clone() }, 4, Some(100)), VoterHealth::Unhealthy(_)));
+        assert!(matches!(voter_health(&NodeStats { short_of_room: true, ..good }, 4, Some(100)), VoterHealth::Unhealthy(_)));
     }
 
     #[test]
@@ -152,19 +152,19 @@ mod tests {
         // One letter for each voter: healthy, dead, or silent.
         let count = |letters: &str, failures| {
             let health = |letter| match letter {
-                'h' => Health::Healthy,
-                'd' => Health::Unhealthy("is dead".to_owned()),
-                _ => Health::Unconfirmed("is silent".to_owned()),
+                'h' => VoterHealth::Healthy,
+                'd' => VoterHealth::Unhealthy("is dead".to_owned()),
+                _ => VoterHealth::Unconfirmed("is silent".to_owned()),
             };
             count(&letters.chars().enumerate().map(|(at, letter)| (format!("n{at}"), health(letter))).collect::<Vec<_>>(), failures)
         };
-        for (letters, most) in [("h", 0), ("hh", 0), ("hhh", 1), ("hhd", 0), ("hhhh", 1), ("hhhd", 0), ("hhhhh", 2), ("hhhhd", 1)] {
-            assert!(matches!(count(letters, most), Finding::Tolerated(_)), "{letters}");
-            assert!(matches!(count(letters, most + 1), Finding::NotTolerated(_)), "{letters}");
+        for (letters, tolerated) in [("h", 0), ("hh", 0), ("hhh", 1), ("hhd", 0), ("hhhh", 1), ("hhhd", 0), ("hhhhh", 2), ("hhhhd", 1)] {
+            assert!(matches!(count(letters, tolerated), ToleranceVerdict::Tolerated(_)), "{letters}");
+            assert!(matches!(count(letters, tolerated + 1), ToleranceVerdict::NotTolerated(_)), "{letters}");
         }
-        assert_eq!(count("hhs", 1), Finding::Undecided("2 of 3 voters are healthy, 3 needed: n2 is silent".to_owned()));
-        assert_eq!(count("hsd", 1), Finding::NotTolerated("at most 2 of 3 voters are healthy, 3 needed: n2 is dead".to_owned()));
-        assert_eq!(count("hhh", 2), Finding::NotTolerated("with 3 voters at most 1 may fail, not 2".to_owned()));
-        assert!(matches!(count("hhh", usize::MAX), Finding::NotTolerated(_)));
+        assert_eq!(count("hhs", 1), ToleranceVerdict::Undecided("2 of 3 voters are healthy, 3 needed: n2 is silent".to_owned()));
+        assert_eq!(count("hsd", 1), ToleranceVerdict::NotTolerated("at most 2 of 3 voters are healthy, 3 needed: n2 is dead".to_owned()));
+        assert_eq!(count("hhh", 2), ToleranceVerdict::NotTolerated("with 3 voters at most 1 may fail, not 2".to_owned()));
+        assert!(matches!(count("hhh", usize::MAX), ToleranceVerdict::NotTolerated(_)));
     }
 }

@@ -3,9 +3,9 @@
 use crate::commands::numbers::integer;
 use crate::keyspace::args::Args;
 use crate::keyspace::command::flags::{DIRECT, LOGIN, READ};
-use crate::keyspace::command::{Command, Keys};
-use crate::keyspace::txn::{Answer, Txn};
-use crate::replica::rights::Rights;
+use crate::keyspace::command::{Command, KeySpec};
+use crate::keyspace::txn::{CommandResult, Txn};
+use crate::replica::permissions::Permissions;
 use crate::service::fault::Fault;
 use crate::service::reply::Reply;
 use apexkv_client::protocol::Command as Metric;
@@ -13,15 +13,16 @@ use apexkv_client::user::Need;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 /// Replies with the log index of the state in which it read the keys.
-pub(crate) static WATCH: Command =
-    Command::new("watch", -2, Keys::All, READ | DIRECT, |txn, args| Ok(Reply::Version(txn.get_all(&args.from(1).collect::<Vec<_>>())?.0)));
+pub(crate) static WATCH: Command = Command::new("watch", -2, KeySpec::All, READ | DIRECT, |txn, args| {
+    Ok(Reply::Version(txn.get_all(&args.from(1).collect::<Vec<_>>())?.0))
+});
 
 /// `AUTH [name]`, without the secret. It runs as the principal that the client wants to become, and replies nothing on success.
-pub(crate) static CHECK_LOGIN: Command = Command::new("auth", -1, Keys::None, LOGIN, check_login).counted_as(Metric::Auth);
+pub(crate) static CHECK_LOGIN: Command = Command::new("auth", -1, KeySpec::None, LOGIN, check_login).counted_as(Metric::Auth);
 
-fn check_login<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
+fn check_login<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     match txn.permissions {
-        Rights::Open => login_without_users(args.get(1))?,
+        Permissions::Open => login_without_users(args.get(1))?,
         permissions if permissions.include(Need::User) => {}
         _ => return Err(Fault::WRONG_SECRET.into()),
     }

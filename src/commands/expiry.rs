@@ -3,7 +3,7 @@
 use crate::commands::errors::SYNTAX;
 use crate::commands::numbers::integer;
 use crate::keyspace::args::Args;
-use crate::keyspace::txn::{Answer, Entry, Stop, Txn};
+use crate::keyspace::txn::{CommandResult, KeyEntry, Stop, Txn};
 use crate::service::fault::Fault;
 use crate::service::reply::Reply;
 use apexkv_client::protocol::TXN_LIFE_MAX;
@@ -36,7 +36,7 @@ impl Expiry {
     }
 
     /// Returns the expiry time in leader time, 0 for no TTL, or `None` if the time has passed.
-    pub(super) fn resolve(self, current: Option<&Entry>, txn: &mut Txn<'_>) -> Option<u64> {
+    pub(super) fn resolve(self, current: Option<&KeyEntry>, txn: &mut Txn<'_>) -> Option<u64> {
         match self {
             Expiry::Keep => Some(current.map_or(0, |entry| entry.expires_at)),
             Expiry::Never => Some(0),
@@ -46,7 +46,7 @@ impl Expiry {
     }
 
     /// Sets the expiry of an existing key. The expiry time is part of the record, so the value is rewritten.
-    pub(super) fn apply(self, txn: &mut Txn<'_>, key: &[u8], entry: &Entry) -> Result<(), Stop> {
+    pub(super) fn apply(self, txn: &mut Txn<'_>, key: &[u8], entry: &KeyEntry) -> Result<(), Stop> {
         match self.resolve(Some(entry), txn) {
             Some(expires_at) => txn.put(key, txn.value(key, entry)?, expires_at),
             None => txn.remove(key),
@@ -102,7 +102,7 @@ impl Condition {
     }
 }
 
-fn change(txn: &mut Txn<'_>, key: &[u8], expiry: Expiry, condition: Condition) -> Answer<'static> {
+fn change(txn: &mut Txn<'_>, key: &[u8], expiry: Expiry, condition: Condition) -> CommandResult<'static> {
     txn.require(apexkv_client::user::Need::Write(key))?;
     // A time in the past is earlier than every expiry.
     let new = expiry.resolve(None, txn).unwrap_or(0);
@@ -112,7 +112,7 @@ fn change(txn: &mut Txn<'_>, key: &[u8], expiry: Expiry, condition: Condition) -
 }
 
 /// EXPIRE and PEXPIRE; `unit_ms` is 1000 for seconds.
-pub(super) fn expire<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>, unit_ms: i64) -> Answer<'a> {
+pub(super) fn expire<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>, unit_ms: i64) -> CommandResult<'a> {
     let condition = Condition::parse(args)?;
     let is_past = scaled(args, 2, unit_ms, i64::MIN..=i64::MAX)? <= 0;
     let expiry = if is_past { Expiry::At(0) } else { Expiry::In(relative_ms(args, 2, unit_ms)?) };
@@ -120,31 +120,31 @@ pub(super) fn expire<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>, unit_ms: i64) ->
 }
 
 /// EXPIREAT and PEXPIREAT.
-pub(super) fn expireat<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>, unit_ms: i64) -> Answer<'a> {
+pub(super) fn expireat<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>, unit_ms: i64) -> CommandResult<'a> {
     let condition = Condition::parse(args)?;
     change(txn, &args[1], Expiry::At(scaled(args, 2, unit_ms, i64::MIN..=i64::MAX)?), condition)
 }
 
-pub(super) fn persist<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
+pub(super) fn persist<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     change(txn, &args[1], Expiry::Never, Condition { xx: true, ..Condition::default() })
 }
 
 /// Replies -2 for an absent key, -1 for a key without a TTL, and otherwise `ms(expires_at)` rounded to the unit.
-fn report(entry: Option<Entry>, unit_ms: i64, ms: impl FnOnce(u64) -> i64) -> Answer<'static> {
+fn report(entry: Option<KeyEntry>, unit_ms: i64, ms: impl FnOnce(u64) -> i64) -> CommandResult<'static> {
     Ok(Reply::Int(match entry {
         None => -2,
-        Some(Entry { expires_at: 0, .. }) => -1,
+        Some(KeyEntry { expires_at: 0, .. }) => -1,
         Some(entry) => ms(entry.expires_at).saturating_add(unit_ms / 2) / unit_ms,
     }))
 }
 
 /// TTL and PTTL.
-pub(super) fn ttl<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>, unit_ms: i64) -> Answer<'a> {
+pub(super) fn ttl<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>, unit_ms: i64) -> CommandResult<'a> {
     // Subtract the millisecond that was added to the expiry time so that the key never expires early.
     report(txn.get(&args[1])?, unit_ms, |expires_at| txn.now().left(expires_at) as i64 - 1)
 }
 
 /// EXPIRETIME and PEXPIRETIME.
-pub(super) fn expiretime<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>, unit_ms: i64) -> Answer<'a> {
+pub(super) fn expiretime<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>, unit_ms: i64) -> CommandResult<'a> {
     report(txn.get(&args[1])?, unit_ms, |expires_at| txn.shared.time.unix_ms_at(expires_at))
 }

@@ -5,11 +5,11 @@ use crate::commands::numbers::integer;
 use crate::commands::strings::{distinct, one_or_zero};
 use crate::keyspace::args::Args;
 use crate::keyspace::cpu_budget::CpuBudget;
-use crate::keyspace::txn::{Answer, Txn};
+use crate::keyspace::txn::{CommandResult, Txn};
 use crate::service::fault::Fault;
-use crate::service::glob::{Glob, literal};
+use crate::service::glob::{Glob, literal_prefix};
 use crate::service::limits::{CPU_TIME_MAX, KEY_PATTERN_BYTES_MAX, NAMES_BYTES_MAX, READ_KEYS_MAX};
-use crate::service::reply::{Decided, Reply};
+use crate::service::reply::{Reply, WriteResult};
 use crate::storage::files::record::Operation;
 
 const NO_SUCH_KEY: &str = "no such key";
@@ -20,25 +20,25 @@ const FLUSH_BYTES: usize = 16 << 10;
 /// RANDOMKEY chooses among this many consecutive keys.
 const RANDOM_AMONG: usize = 1_000;
 
-pub(super) fn del<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
+pub(super) fn del<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     if args.len() == 2 {
         return txn.write(&[Operation::Delete { key: &args[1] }], one_or_zero);
     }
     let operations: Vec<_> = distinct(args, 1)?.into_keys().map(|key| Operation::Remove { key }).collect();
-    txn.write_and_count(&operations, |decided| Reply::count(if let Decided::Written { existed, .. } = decided { existed } else { 0 }))
+    txn.write_and_count(&operations, |decided| Reply::count(if let WriteResult::Written { existed, .. } = decided { existed } else { 0 }))
 }
 
-pub(super) fn exists<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
+pub(super) fn exists<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let (_, entries) = txn.get_all(&args.from(1).collect::<Vec<_>>())?;
     Ok(Reply::count(entries.iter().flatten().count()))
 }
 
 /// TYPE.
-pub(super) fn type_of<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
+pub(super) fn type_of<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     Ok(Reply::simple(if txn.get(&args[1])?.is_some() { "string" } else { "none" }))
 }
 
-pub(super) fn rename<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
+pub(super) fn rename<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let entry = txn.get(&args[1])?.ok_or(NO_SUCH_KEY)?;
     let value = txn.value(&args[1], &entry)?;
     txn.remove(&args[1])?;
@@ -46,7 +46,7 @@ pub(super) fn rename<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
     Ok(Reply::OK)
 }
 
-pub(super) fn renamenx<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
+pub(super) fn renamenx<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let entry = txn.get(&args[1])?.ok_or(NO_SUCH_KEY)?;
     if txn.get(&args[2])?.is_some() {
         return Ok(Reply::Int(0));
@@ -57,7 +57,7 @@ pub(super) fn renamenx<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> 
     Ok(Reply::Int(1))
 }
 
-pub(super) fn copy<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
+pub(super) fn copy<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let (mut replaces, mut at) = (false, 3);
     while at < args.len() {
         match (&*args.option(at), args.get(at + 1)) {
@@ -79,7 +79,7 @@ pub(super) fn copy<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
     Ok(Reply::Int(1))
 }
 
-pub(super) fn dbsize<'a>(txn: &mut Txn<'_>, _: &'a Args<'a>) -> Answer<'a> {
+pub(super) fn dbsize<'a>(txn: &mut Txn<'_>, _: &'a Args<'a>) -> CommandResult<'a> {
     Ok(Reply::Int(txn.count()? as i64))
 }
 
@@ -92,18 +92,18 @@ fn names_reply(names: impl IntoIterator<Item = Box<[u8]>>) -> Reply<'static> {
     Reply::Array(names.into_iter().map(|name| Reply::Bytes(name.into_vec().into())).collect())
 }
 
-fn all_matching(txn: &mut Txn<'_>, pattern: &[u8]) -> Answer<'static> {
+fn all_matching(txn: &mut Txn<'_>, pattern: &[u8]) -> CommandResult<'static> {
     let (glob, budget) = (Glob::new(pattern), CpuBudget::new(CPU_TIME_MAX));
-    let names = txn.all_names(literal(pattern), |name| glob.matches(name), || budget.is_used_up())?;
+    let names = txn.all_names(literal_prefix(pattern), |name| glob.matches(name), || budget.is_used_up())?;
     let too_many = || format!("the names have more than {} MiB, or take too long to compare; use SCAN", NAMES_BYTES_MAX >> 20);
     Ok(names_reply(names.ok_or_else(too_many)?))
 }
 
-pub(super) fn keys<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
+pub(super) fn keys<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     all_matching(txn, key_pattern(&args[1])?)
 }
 
-pub(super) fn scan<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
+pub(super) fn scan<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let cursor: u64 = args.text(1).parse().map_err(|_| "invalid cursor")?;
     let (mut pattern, mut count, mut wants_strings) = (&b"*"[..], 10, true);
     for at in (2..args.len()).step_by(2) {
@@ -123,12 +123,12 @@ pub(super) fn scan<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
         return page(0, all_matching(txn, pattern)?);
     }
     let after = if cursor == 0 { Box::default() } else { txn.shared.cursors.key(cursor).ok_or("invalid cursor")? };
-    let ((names, more), glob) = (txn.names(literal(pattern), &after, count.min(READ_KEYS_MAX))?, Glob::new(pattern));
+    let ((names, more), glob) = (txn.names(literal_prefix(pattern), &after, count.min(READ_KEYS_MAX))?, Glob::new(pattern));
     let next = names.last().filter(|_| more).map_or(0, |last| txn.shared.cursors.add(last));
     page(next, names_reply(names.into_iter().filter(|name| glob.matches(name))))
 }
 
-pub(super) fn randomkey<'a>(txn: &mut Txn<'_>, _: &'a Args<'a>) -> Answer<'a> {
+pub(super) fn randomkey<'a>(txn: &mut Txn<'_>, _: &'a Args<'a>) -> CommandResult<'a> {
     let (mut names, _) = txn.names(&[], &rand::random::<[u8; 2]>(), RANDOM_AMONG)?;
     if names.is_empty() {
         (names, _) = txn.names(&[], &[], RANDOM_AMONG)?;
@@ -137,7 +137,7 @@ pub(super) fn randomkey<'a>(txn: &mut Txn<'_>, _: &'a Args<'a>) -> Answer<'a> {
 }
 
 /// FLUSHDB and FLUSHALL. Outside a transaction, each run removes some keys, until none is left. In a transaction it removes all or none.
-pub(super) fn flush<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
+pub(super) fn flush<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     if args.len() > 2 || args.len() == 2 && !args.is(1, "SYNC") && !args.is(1, "ASYNC") {
         return Err(SYNTAX.into());
     }

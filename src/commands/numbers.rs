@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn integers_are_those_that_the_server_writes() {
+    fn only_canonical_integers_are_parsed() {
         assert_eq!(["0", "7", "-1", "-9223372036854775808"].map(|text| parse_integer(text.as_bytes())), [0, 7, -1, i64::MIN].map(Some));
         for wrong in ["", "-", "-0", "+1", "01", " 1", "1 ", "1.0", "9223372036854775808", "x"] {
             assert_eq!(parse_integer(wrong.as_bytes()), None, "{wrong:?}");

@@ -1,7 +1,7 @@
 //! PUBLISH and PUBSUB. Subscribing belongs to the connection: see `protocols/resp/subscribe.rs`.
 
 use crate::keyspace::args::Args;
-use crate::keyspace::txn::{Answer, Txn};
+use crate::keyspace::txn::{CommandResult, Txn};
 use crate::service::fault::Fault;
 use crate::service::limits::{CHANNEL_BYTES_MAX, NAMES_BYTES_MAX};
 use crate::service::reply::Reply;
@@ -15,12 +15,12 @@ fn check_name(name: &[u8]) -> Result<(), Fault> {
 }
 
 /// PUBLISH runs after all earlier writes of its client are answered, so a subscriber that receives "unlocked" finds the lock gone.
-pub(super) fn publish<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
+pub(super) fn publish<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     check_name(&args[1])?;
     Ok(Reply::count(txn.publish(&args[1], &args[2])?))
 }
 
-pub(super) fn pubsub<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
+pub(super) fn pubsub<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     args.from(1).try_for_each(check_name)?;
     txn.require(Need::ReadAll(&[]))?;
     let channels = &txn.shared.channels;

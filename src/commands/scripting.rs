@@ -5,7 +5,7 @@ use crate::commands::lua::{self, Invocation};
 use crate::commands::numbers::integer;
 use crate::keyspace::args::Args;
 use crate::keyspace::command::{Call, Command, flags, has_arity, wrong_arity};
-use crate::keyspace::txn::{Answer, Stop, Txn};
+use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::fault::Fault;
 use crate::service::limits::{CPU_TIME_MAX, SCRIPT_BYTES_MAX};
 use crate::service::reply::Reply;
@@ -82,7 +82,7 @@ fn key_count(args: &Args<'_>) -> Result<usize, Fault> {
 }
 
 /// EVAL, EVALSHA, and their forms that are `read_only`.
-pub(super) fn eval<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>, read_only: bool, find: Find) -> Answer<'a> {
+pub(super) fn eval<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>, read_only: bool, find: Find) -> CommandResult<'a> {
     let rest: Vec<&[u8]> = args.from(3).collect();
     let (keys, arguments) = rest.split_at(key_count(args)?);
     let missing = || Fault::coded("NOSCRIPT No matching script. Please use EVAL.");
@@ -104,7 +104,7 @@ pub(super) fn eval<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>, read_only: bool, f
 }
 
 /// `redis.call`.
-fn call(txn: &mut Txn<'_>, args: &Args<'_>, read_only: bool, find: Find) -> Answer<'static> {
+fn call(txn: &mut Txn<'_>, args: &Args<'_>, read_only: bool, find: Find) -> CommandResult<'static> {
     let Some(command) = find(&args[0]) else { return Ok(call_without_keys(args)?) };
     if !has_arity(args.len(), command.arity) {
         return Err(WRONG_ARITY.into());
@@ -141,7 +141,7 @@ pub(crate) fn call_without_keys(args: &Args<'_>) -> Result<Reply<'static>, Fault
 }
 
 /// SCRIPT, on the leader. [`resolve`] has validated the subcommand. For FLUSH, the client's node clears its own cache separately.
-pub(super) fn script<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
+pub(super) fn script<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let cache = &txn.shared.scripts;
     if let Some(script) = &args.script {
         prepare(script, cache)?;

@@ -5,25 +5,25 @@ use crate::commands::expiry::{Expiry, relative_ms};
 use crate::commands::numbers::{INFINITE, decimal, digits, integer};
 use crate::keyspace::args::Args;
 use crate::keyspace::blind::too_many_keys;
-use crate::keyspace::txn::{Answer, Entry, Stop, Txn};
+use crate::keyspace::txn::{CommandResult, KeyEntry, Stop, Txn};
 use crate::service::limits::{OPERATIONS_MAX, REPLY_BYTES_MAX};
-use crate::service::reply::{Decided, Reply};
+use crate::service::reply::{Reply, WriteResult};
 use crate::storage::files::record::Operation;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
 const TOO_LONG: &str = "string exceeds maximum allowed size (proto-max-bulk-len)";
 
-fn value_or_nil(key: &[u8], entry: Option<Entry>) -> Reply<'_> {
+fn value_or_nil(key: &[u8], entry: Option<KeyEntry>) -> Reply<'_> {
     entry.map_or(Reply::Nil, |entry| entry.reply(key))
 }
 
-fn ok_or_nil(decided: Decided) -> Reply<'static> {
-    if let Decided::Written { .. } = decided { Reply::OK } else { Reply::Nil }
+fn ok_or_nil(decided: WriteResult) -> Reply<'static> {
+    if let WriteResult::Written { .. } = decided { Reply::OK } else { Reply::Nil }
 }
 
-pub(super) fn one_or_zero(decided: Decided) -> Reply<'static> {
-    Reply::Int(matches!(decided, Decided::Written { .. }).into())
+pub(super) fn one_or_zero(decided: WriteResult) -> Reply<'static> {
+    Reply::Int(matches!(decided, WriteResult::Written { .. }).into())
 }
 
 /// Returns a copy of a key's value, and its expiry time.
@@ -31,25 +31,25 @@ fn value_and_expiry(txn: &mut Txn<'_>, key: &[u8]) -> Result<Option<(Vec<u8>, u6
     txn.get(key)?.map(|entry| Ok((txn.value(key, &entry)?, entry.expires_at))).transpose()
 }
 
-pub(super) fn get<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
+pub(super) fn get<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     Ok(value_or_nil(&args[1], txn.get(&args[1])?))
 }
 
-pub(super) fn mget<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
+pub(super) fn mget<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let keys: Vec<&[u8]> = args.from(1).collect();
     let (_, entries) = txn.get_all(&keys)?;
-    let bytes: usize = entries.iter().flatten().map(Entry::len).sum();
+    let bytes: usize = entries.iter().flatten().map(KeyEntry::len).sum();
     if keys.len() > 1 && bytes > REPLY_BYTES_MAX {
         return Err(format!("the values have {bytes} bytes, and a reply holds {REPLY_BYTES_MAX}; ask for fewer keys at a time").into());
     }
     Ok(Reply::Array(keys.into_iter().zip(entries).map(|(key, entry)| value_or_nil(key, entry)).collect()))
 }
 
-pub(super) fn strlen<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
+pub(super) fn strlen<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     Ok(Reply::count(txn.get(&args[1])?.map_or(0, |entry| entry.len())))
 }
 
-pub(super) fn getrange<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
+pub(super) fn getrange<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let (from, to) = (integer(&args[2])?, integer(&args[3])?);
     let Some(entry) = txn.get(&args[1])? else { return Ok(Reply::bytes("")) };
     let range = inclusive_range(entry.len() as i64, from, to);
@@ -75,7 +75,7 @@ fn set_operation<'a>(key: &'a [u8], value: &'a [u8], expires_at: Option<u64>) ->
     }
 }
 
-pub(super) fn set<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
+pub(super) fn set<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let (key, value) = (&args[1], &args[2]);
     let (mut must_exist, mut returns_old, mut expiry, mut at) = (None, false, None, 3);
     while at < args.len() {
@@ -103,12 +103,12 @@ pub(super) fn set<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
     Ok(if returns_old { value_or_nil(key, old) } else { reply })
 }
 
-pub(super) fn setnx<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
+pub(super) fn setnx<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     txn.write(&[Operation::CompareAndSet { key: &args[1], expected: 0, value: &args[2] }], one_or_zero)
 }
 
 /// SETEX and PSETEX; `unit_ms` is 1000 for seconds.
-pub(super) fn setex<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>, unit_ms: i64) -> Answer<'a> {
+pub(super) fn setex<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>, unit_ms: i64) -> CommandResult<'a> {
     let expires_at = txn.now().deadline(relative_ms(args, 2, unit_ms)?);
     txn.write(&[set_operation(&args[1], &args[3], Some(expires_at))], ok_or_nil)
 }
@@ -126,30 +126,30 @@ pub(super) fn distinct<'a>(args: &'a Args<'a>, step: usize) -> Result<BTreeMap<&
     Ok(keys)
 }
 
-pub(super) fn mset<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
+pub(super) fn mset<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let operations: Vec<_> = distinct(args, 2)?.into_iter().map(|(key, value)| Operation::Set { key, value }).collect();
     txn.write(&operations, ok_or_nil)
 }
 
-pub(super) fn msetnx<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
+pub(super) fn msetnx<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let operations: Vec<_> =
         distinct(args, 2)?.into_iter().map(|(key, value)| Operation::CompareAndSet { key, expected: 0, value }).collect();
     txn.write(&operations, one_or_zero)
 }
 
-pub(super) fn getset<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
+pub(super) fn getset<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let old = txn.get(&args[1])?;
     txn.put(&args[1], args[2].to_vec(), 0)?;
     Ok(value_or_nil(&args[1], old))
 }
 
-pub(super) fn getdel<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
+pub(super) fn getdel<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let old = txn.get(&args[1])?;
     txn.remove(&args[1])?;
     Ok(value_or_nil(&args[1], old))
 }
 
-pub(super) fn getex<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
+pub(super) fn getex<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let expiry = match args.len() {
         2 => Expiry::Keep,
         3 if args.is(2, "PERSIST") => Expiry::Never,
@@ -163,7 +163,7 @@ pub(super) fn getex<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
     Ok(entry.reply(&args[1]))
 }
 
-pub(super) fn append<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
+pub(super) fn append<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let (mut value, expires_at) = value_and_expiry(txn, &args[1])?.unwrap_or_default();
     let length = value.len() + args[2].len();
     if length > txn.value_bytes_max(&args[1]) {
@@ -174,7 +174,7 @@ pub(super) fn append<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
     Ok(Reply::count(length))
 }
 
-pub(super) fn setrange<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
+pub(super) fn setrange<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let offset = usize::try_from(integer(&args[2])?).map_err(|_| "offset is out of range")?;
     let (key, part) = (&args[1], &args[3]);
     if part.is_empty() {
@@ -193,7 +193,7 @@ pub(super) fn setrange<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> 
 }
 
 /// INCR and DECR.
-pub(super) fn add(txn: &mut Txn<'_>, key: &[u8], by: i64) -> Answer<'static> {
+pub(super) fn add(txn: &mut Txn<'_>, key: &[u8], by: i64) -> CommandResult<'static> {
     let (number, expires_at) = match value_and_expiry(txn, key)? {
         Some((value, expires_at)) => (integer(&value)?, expires_at),
         None => (0, 0),
@@ -203,15 +203,15 @@ pub(super) fn add(txn: &mut Txn<'_>, key: &[u8], by: i64) -> Answer<'static> {
     Ok(Reply::Int(sum))
 }
 
-pub(super) fn incrby<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
+pub(super) fn incrby<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     add(txn, &args[1], integer(&args[2])?)
 }
 
-pub(super) fn decrby<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
+pub(super) fn decrby<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     add(txn, &args[1], integer(&args[2])?.checked_neg().ok_or("decrement would overflow")?)
 }
 
-pub(super) fn incrbyfloat<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
+pub(super) fn incrbyfloat<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let by = decimal(&args[2])?;
     let (value, expires_at) = value_and_expiry(txn, &args[1])?.unwrap_or_else(|| (b"0".to_vec(), 0));
     let sum = digits(decimal(&value)?.checked_add(by).ok_or(INFINITE)?);

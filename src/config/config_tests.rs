@@ -27,7 +27,7 @@ fn the_documented_command_line_gives_the_documented_ports() {
 }
 
 #[test]
-fn a_silent_member_is_replaced_by_itself_only_where_no_stranger_can_take_its_place() {
+fn automatic_replacement_is_the_default_only_where_unknown_peers_cannot_join() {
     let after = |arguments: &[&str]| config(arguments).expect("valid").replace_after.map(|after| after.as_secs());
     for local in ["localhost:8001", "127.0.0.1:8001", "[::1]:8001"] {
         assert_eq!(after(&["--id", local]), Some(30));
@@ -109,7 +109,7 @@ fn addresses_may_be_urls_and_lists_may_have_blanks_and_a_trailing_comma() {
 }
 
 #[test]
-fn a_data_directory_that_belongs_to_the_id_of_all_addresses_keeps_it() {
+fn an_existing_data_directory_keeps_its_wildcard_id() {
     use crate::storage::disk::real::RealDisk;
     use crate::storage::recovery::directory::Directory;
     let scratch = tempfile::tempdir().expect("a scratch directory");

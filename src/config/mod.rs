@@ -107,7 +107,7 @@ pub struct Flags {
     /// The leader's setting applies. The default is 30s with --tls-dir (unless --tls-mode is allow), or if only this machine can reach the
     /// node. Otherwise it is 0, because any process on the network could pose as the replacement. `apexkv-client member replace` always
     /// works.
-    #[arg(long, value_name = "DURATION", value_parser = parse_limit, env = "APEXKV_REPLACE_AFTER")]
+    #[arg(long, value_name = "DURATION", value_parser = parse_optional_duration, env = "APEXKV_REPLACE_AFTER")]
     pub replace_after: Option<Duration>,
     /// Connect to the peer ID at another address (proxy, NAT); may be repeated
     #[arg(long, value_name = "ID=HOST:PORT", value_delimiter = ',', env = "APEXKV_DIAL")]
@@ -188,7 +188,7 @@ pub struct Flags {
     #[arg(long, value_name = "FORMAT", value_enum, default_value = "text", env = "APEXKV_LOG_FORMAT")]
     pub log_format: log_output::Format,
     /// Log requests that take longer than this, at most one per second; 0 to disable
-    #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = parse_limit, env = "APEXKV_SLOW")]
+    #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = parse_optional_duration, env = "APEXKV_SLOW")]
     pub slow: Duration,
     /// Config file in TOML; its keys are the names of these flags without the leading dashes
     ///
@@ -317,8 +317,8 @@ impl Config {
         let advertise_client = address("--advertise-client", flags.advertise_client.as_deref(), host, client)?;
         let advertise_peer = flags.advertise_peer.clone().unwrap_or_else(|| id.clone());
         split_address("--advertise-peer", &advertise_peer)?;
-        let is_near = is_loopback(host) && is_loopback(split_address("--listen-peer", &listen_peer)?.0);
-        let is_safe = is_near || flags.tls_dir.is_some() && flags.tls_mode != Some(Mode::Allow);
+        let is_local_only = is_loopback(host) && is_loopback(split_address("--listen-peer", &listen_peer)?.0);
+        let is_safe = is_local_only || flags.tls_dir.is_some() && flags.tls_mode != Some(Mode::Allow);
         let replace_after = flags.replace_after.unwrap_or(if is_safe { REPLACE_AFTER } else { Duration::ZERO });
         check_durations(&flags)?;
         check_sizes(&flags)?;
@@ -349,8 +349,8 @@ impl Config {
     }
 
     /// Returns the storage sizes. `default_segment_bytes` is the segment size chosen when the data directory was created.
-    pub fn sizes(&self, suitable: u64) -> Sizes {
-        let segment_bytes = self.flags.segment_bytes.unwrap_or(suitable);
+    pub fn sizes(&self, default_segment_bytes: u64) -> Sizes {
+        let segment_bytes = self.flags.segment_bytes.unwrap_or(default_segment_bytes);
         Sizes {
             segment_bytes,
             retain_log_bytes: self.flags.retain_log_bytes.unwrap_or((4 * segment_bytes).min(256 << 20)),
@@ -375,7 +375,7 @@ pub(crate) const NO_ID: &str = "this node needs an id: --id HOST:PORT, for insta
 
 /// Returns `id` and `peers` (which may include `id`), sorted as text. Fails on duplicates, on nodes whose ports would overlap, and on more
 /// than `max_members` nodes.
-pub fn members(id: &str, peers: &[String], most: usize) -> Result<Vec<String>> {
+pub fn members(id: &str, peers: &[String], max_members: usize) -> Result<Vec<String>> {
     let mut members = BTreeSet::new();
     if let Some(twice) = peers.iter().find(|peer| !members.insert(peer.as_str())) {
         return Err(Error::Config(format!("--peers names {twice} twice; name each node once")));
@@ -399,8 +399,8 @@ pub fn members(id: &str, peers: &[String], most: usize) -> Result<Vec<String>> {
             }
         }
     }
-    if members.len() > most {
-        return Err(Error::Config(format!("--id and --peers name {} nodes; name at most {most}, usually 3 or 5", members.len())));
+    if members.len() > max_members {
+        return Err(Error::Config(format!("--id and --peers name {} nodes; name at most {max_members}, usually 3 or 5", members.len())));
     }
     Ok(members.into_iter().map(str::to_owned).collect())
 }
@@ -427,9 +427,9 @@ fn check_durations(flags: &Flags) -> Result<()> {
         ("--request-timeout", flags.request_timeout, Duration::from_millis(10), Duration::from_secs(600)),
         ("--redis-timeout", flags.redis_timeout, Duration::from_millis(200), Duration::from_secs(600)),
     ];
-    for (name, value, least, most) in named {
-        if value < least || value > most {
-            return Err(Error::Config(format!("{name} {value:?} is out of range; use {least:?} to {most:?}")));
+    for (name, value, min, max) in named {
+        if value < min || value > max {
+            return Err(Error::Config(format!("{name} {value:?} is out of range; use {min:?} to {max:?}")));
         }
     }
     if flags.election_timeout < flags.heartbeat_interval * 2 {
@@ -449,10 +449,10 @@ fn check_sizes(flags: &Flags) -> Result<()> {
         ("--max-value-bytes", Some(flags.max_value_bytes), 1, record::MAX_VALUE as u64),
         ("--max-connections", Some(flags.max_connections as u64), 1, 1_000_000),
     ];
-    for (name, value, least, most) in given {
-        if let Some(value) = value.filter(|value| !(least..=most).contains(value)) {
+    for (name, value, min, max) in given {
+        if let Some(value) = value.filter(|value| !(min..=max).contains(value)) {
             let hint = "sizes may have a unit, for instance 64MiB";
-            return Err(Error::Config(format!("{name} {value} is out of range; use {least} to {most}; {hint}")));
+            return Err(Error::Config(format!("{name} {value} is out of range; use {min} to {max}; {hint}")));
         }
     }
     Ok(())
@@ -512,19 +512,19 @@ fn offset_port(id: &str, port: u16, offset: u16) -> Result<u16> {
 /// Splits `host:port`; the host may be a bracketed IPv6 address.
 fn split_address<'a>(flag: &str, address: &'a str) -> Result<(&'a str, u16)> {
     let shown = if address.is_empty() { "\"\"" } else { address };
-    let wrong = |why: &str| Error::Config(format!("{flag} {shown}: {why}; expected HOST:PORT, for instance localhost:8001"));
-    let (host, port) = address.rsplit_once(':').ok_or_else(|| wrong("no port"))?;
+    let invalid = |why: &str| Error::Config(format!("{flag} {shown}: {why}; expected HOST:PORT, for instance localhost:8001"));
+    let (host, port) = address.rsplit_once(':').ok_or_else(|| invalid("no port"))?;
     let bracketed = host.starts_with('[') && host.ends_with(']');
     if address.len() > ADDRESS_MAX {
-        return Err(wrong("too long"));
+        return Err(invalid("too long"));
     }
     if host.is_empty() || host.contains(char::is_whitespace) || (host.contains(':') && !bracketed) {
-        return Err(wrong("not a host name or address"));
+        return Err(invalid("not a host name or address"));
     }
     match port.parse::<u16>() {
-        Ok(0) => Err(wrong("port 0 is not a fixed port")),
+        Ok(0) => Err(invalid("port 0 is not a fixed port")),
         Ok(port) => Ok((host, port)),
-        Err(_) => Err(wrong("the port is not a number from 1 to 65535")),
+        Err(_) => Err(invalid("the port is not a number from 1 to 65535")),
     }
 }
 
@@ -540,7 +540,7 @@ fn parse_duration(text: &str) -> std::result::Result<Duration, String> {
 }
 
 /// Parses a duration. `0` and `none` mean disabled, and yield zero.
-fn parse_limit(text: &str) -> std::result::Result<Duration, String> {
+fn parse_optional_duration(text: &str) -> std::result::Result<Duration, String> {
     if ["0", "none"].contains(&text) { Ok(Duration::ZERO) } else { parse_duration(text) }
 }
 

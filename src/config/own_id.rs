@@ -52,8 +52,9 @@ fn is_local(mut address: SocketAddr) -> bool {
 /// maps a machine's own name to 127.0.1.1. `own` holds this node's addresses, and `members` those of all members.
 pub fn unreachable(id: &str, own: &[IpAddr], members: &[IpAddr]) -> Option<String> {
     let (first, host) = (own.first()?, id.rsplit_once(':')?.0);
-    let cut_off = own.iter().all(IpAddr::is_loopback) && members.iter().any(|member| !member.is_loopback());
-    cut_off.then(|| format!("{host} resolves to {first} here, where no other node can connect: use --listen 0.0.0.0, or correct /etc/hosts"))
+    let is_unreachable = own.iter().all(IpAddr::is_loopback) && members.iter().any(|member| !member.is_loopback());
+    is_unreachable
+        .then(|| format!("{host} resolves to {first} here, where no other node can connect: use --listen 0.0.0.0, or correct /etc/hosts"))
 }
 
 #[cfg(test)]

@@ -12,8 +12,9 @@ pub fn open_address(config: &Config) -> Option<&str> {
     }
     let more = config.flags.listen_redis.iter().chain(&config.flags.listen_sentinel);
     let mut all = [&config.listen_peer, &config.listen_client, &config.listen_admin].into_iter().chain(more);
-    let is_near = |name: &str| name.to_socket_addrs().is_ok_and(|mut found| found.all(|address| address.ip().to_canonical().is_loopback()));
-    all.find(|name| !is_near(name)).map(String::as_str)
+    let is_loopback =
+        |name: &str| name.to_socket_addrs().is_ok_and(|mut found| found.all(|address| address.ip().to_canonical().is_loopback()));
+    all.find(|name| !is_loopback(name)).map(String::as_str)
 }
 
 /// Fails if there is an [`open_address`] and `--insecure` is not set. The error lists the commands that fix it. Touches none of the node's

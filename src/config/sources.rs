@@ -26,21 +26,21 @@ const EXAMPLE: &str = "a setting looks like this: data-dir = \"/var/lib/apexkv\"
 pub struct Settings {
     arguments: Vec<OsString>,
     matches: ArgMatches,
-    file: Option<File>,
+    file: Option<ConfigFile>,
     /// Warnings about values that are valid but probably unintended.
     warnings: Vec<String>,
 }
 
 /// A parsed config file.
 #[derive(Clone, Debug)]
-struct File {
+struct ConfigFile {
     path: PathBuf,
     /// The file's settings, by name.
-    settings: BTreeMap<String, Setting>,
+    settings: BTreeMap<String, FileSetting>,
 }
 
 #[derive(Clone, Debug)]
-struct Setting {
+struct FileSetting {
     line: usize,
     values: Vec<String>,
 }
@@ -62,7 +62,7 @@ impl Settings {
             let remedy = "`apexkv deploy config` prints a sample file";
             Error::Config(format!("--config {}: {error}; {remedy}", path.display()))
         })?;
-        let file = File::parse(path, &text)?;
+        let file = ConfigFile::parse(path, &text)?;
         let command = file.settings.iter().fold(command.clone(), |command, (name, setting)| {
             command.mut_arg(name.replace('-', "_"), |arg| arg.default_values(setting.values.clone()))
         });
@@ -182,32 +182,32 @@ impl Settings {
         let Error::Config(text) = error else { return error };
         let command = server_command();
         let named = text.strip_prefix("--").and_then(|rest| rest.split([' ', ':']).next());
-        let place = settings(&command).find(|arg| Some(name(arg)) == named).and_then(|arg| match self.source(arg) {
-            "file" => self.file.as_ref().map(|file| file.place(file.settings[name(arg)].line)),
+        let location = settings(&command).find(|arg| Some(name(arg)) == named).and_then(|arg| match self.source(arg) {
+            "file" => self.file.as_ref().map(|file| file.location(file.settings[name(arg)].line)),
             "environment" => arg.get_env().map(|variable| format!("{} in the environment", variable.display())),
             _ => None,
         });
-        Error::Config(place.map_or(text.clone(), |place| format!("{place}: {text}")))
+        Error::Config(location.map_or(text.clone(), |place| format!("{place}: {text}")))
     }
 }
 
-impl File {
-    fn parse(path: &Path, text: &str) -> Result<File> {
-        let mut file = File { path: path.to_owned(), settings: BTreeMap::new() };
+impl ConfigFile {
+    fn parse(path: &Path, text: &str) -> Result<ConfigFile> {
+        let mut file = ConfigFile { path: path.to_owned(), settings: BTreeMap::new() };
         let line = |offset: usize| text[..offset].matches('\n').count() + 1;
         let table = DeTable::parse(text).map_err(|error| {
             let line = line(error.span().map_or(0, |span| span.start));
-            let place = file.place(line);
+            let location = file.location(line);
             // Web pages and word processors substitute these for plain spaces and quotes.
             let is_typographic = |letter: &char| "\u{a0}\u{202f}\u{200b}\u{feff}‘’“”„".contains(*letter);
             if let Some(letter) = text.lines().nth(line - 1).and_then(|line| line.chars().find(is_typographic)) {
                 let code = u32::from(letter);
-                return Error::Config(format!("{place}: it has a typographic space or quote (U+{code:04X}); type a plain one"));
+                return Error::Config(format!("{location}: it has a typographic space or quote (U+{code:04X}); type a plain one"));
             }
             // Drop the rest of the message, which lists the parser's internal token names.
             Error::Config(match error.message().split(", expected ").next().unwrap_or_default() {
-                "duplicate key" => format!("{place}: this setting appears in the file twice; remove one of the two lines"),
-                reason => format!("{place}: {reason}; {EXAMPLE}"),
+                "duplicate key" => format!("{location}: this setting appears in the file twice; remove one of the two lines"),
+                reason => format!("{location}: {reason}; {EXAMPLE}"),
             })
         })?;
         let mut command = server_command();
@@ -216,13 +216,13 @@ impl File {
         for (name, value) in table.get_ref() {
             let line = line(name.span().start);
             let values = check(&command, name.get_ref(), value.get_ref());
-            let values = values.map_err(|reason| Error::Config(format!("{}: {reason}", file.place(line))))?;
-            file.settings.insert(name.get_ref().to_string(), Setting { line, values });
+            let values = values.map_err(|reason| Error::Config(format!("{}: {reason}", file.location(line))))?;
+            file.settings.insert(name.get_ref().to_string(), FileSetting { line, values });
         }
         Ok(file)
     }
 
-    fn place(&self, line: usize) -> String {
+    fn location(&self, line: usize) -> String {
         format!("{} line {line}", self.path.display())
     }
 }
@@ -339,7 +339,7 @@ mod tests {
             ("segment-bytes = \"big\"", 1, "'big' is not a size such as 64MiB"),
         ];
         for (text, line, expected) in wrong {
-            let error = File::parse(Path::new("x.toml"), text).expect_err("must be refused").to_string();
+            let error = ConfigFile::parse(Path::new("x.toml"), text).expect_err("must be refused").to_string();
             assert!(error.starts_with(&format!("x.toml line {line}: ")) && error.contains(expected), "{text:?}: {error}");
         }
     }
@@ -350,8 +350,8 @@ mod tests {
         let path = scratch.path().join("x.toml");
         std::fs::write(&path, "redis-role = \"master\"\n").expect("the scratch directory is writable");
         let file = path.to_str().expect("a path in UTF-8");
-        let read = |words: &[&str]| {
-            let arguments = ["apexkv"].iter().chain(words).map(OsString::from).collect();
+        let read = |args: &[&str]| {
+            let arguments = ["apexkv"].iter().chain(args).map(OsString::from).collect();
             Settings::read_with(&<Flags as clap::CommandFactory>::command(), arguments).expect("valid")
         };
         assert!(!read(&[]).redis_role_is_master());

@@ -1,18 +1,18 @@
 //! Runs the requests of one client, locally or on the leader, and keeps their order across leader changes.
 
-use crate::dispatch::node::Node;
+use crate::dispatch::node::NodeContext;
 use crate::dispatch::pipeline::{Interrupt, Pipeline, Scope};
 use crate::dispatch::request::Request;
 use crate::dispatch::route::dispatch;
-use crate::forward::batch::{Batch, History};
+use crate::forward::batch::{BatchHistory, ForwardedBatch};
 use crate::forward::forwarder::{Forwarder, Route};
 use crate::service::fault::Fault;
-use crate::service::format::{Format, Summary};
+use crate::service::format::{ReplyFormat, ReplySummary};
 use crate::service::limits::BULK_BYTES;
 use crate::service::pubsub::{Leader, Subscriptions};
 use crate::service::reply::Reply;
 use crate::service::reply_queue::Closed;
-use crate::service::session::Session;
+use crate::service::session::ClientSession;
 use crate::service::users::caller::Principal;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
@@ -34,14 +34,14 @@ pub(crate) trait Forwarding {
     fn encode(&self, _request: &Request<'_>, _with_scripts: bool, _out: &mut Vec<u8>) {}
 
     /// Makes one attempt to relay the first requests to a leader without forwarding links. Returns how many were answered.
-    fn relay(&mut self, _: &mut Pipeline, _: &Session, _: &[Request<'_>], _: &Arc<Principal>) -> Result<usize, Closed> {
+    fn relay(&mut self, _: &mut Pipeline, _: &ClientSession, _: &[Request<'_>], _: &Arc<Principal>) -> Result<usize, Closed> {
         Ok(0)
     }
 }
 
 /// A node, and its links to the others once it has any.
 pub(crate) struct Host {
-    pub(crate) node: Arc<Node>,
+    pub(crate) node: Arc<NodeContext>,
     pub(crate) forwarder: OnceLock<Arc<Forwarder>>,
 }
 
@@ -64,23 +64,23 @@ impl Host {
 }
 
 /// A client, on the node to which it is connected.
-pub(crate) struct Client {
+pub(crate) struct ConnectedClient {
     pub(crate) host: Arc<Host>,
-    pub(crate) session: Session,
+    pub(crate) session: ClientSession,
     pub(crate) pipeline: Pipeline,
     /// The batch in flight, and the principal under which it was sent.
-    forwarded: Option<(Batch, Arc<Principal>)>,
-    history: History,
+    forwarded: Option<(ForwardedBatch, Arc<Principal>)>,
+    history: BatchHistory,
     backoff: Duration,
 }
 
-impl Client {
-    pub(crate) fn new(host: Arc<Host>, session: Session) -> Client {
+impl ConnectedClient {
+    pub(crate) fn new(host: Arc<Host>, session: ClientSession) -> ConnectedClient {
         let pipeline = Pipeline::new(Arc::clone(&host.node), Arc::clone(&session.replies), Scope::Redirected);
-        Client { host, session, pipeline, forwarded: None, history: History::default(), backoff: BACKOFF.0 }
+        ConnectedClient { host, session, pipeline, forwarded: None, history: BatchHistory::default(), backoff: BACKOFF.0 }
     }
 
-    pub(crate) fn node(&self) -> &Node {
+    pub(crate) fn node(&self) -> &NodeContext {
         &self.host.node
     }
 
@@ -150,7 +150,7 @@ impl Client {
     fn step(&mut self, protocol: &mut dyn Forwarding, requests: &[Request<'_>], principal: &Arc<Principal>) -> Result<usize, Closed> {
         let first = &requests[0];
         // With less time, a write would end as UNKNOWN.
-        let least_time = Duration::from_millis(first.timeout_ms.into()).min(8 * FORWARD_TIME_MIN) / 8;
+        let min_time = Duration::from_millis(first.timeout_ms.into()).min(8 * FORWARD_TIME_MIN) / 8;
         loop {
             let is_forwardable = self.pipeline.scope == Scope::Forwardable && first.done().is_none();
             match if is_forwardable { self.host.route() } else { Route::Local(0) } {
@@ -160,7 +160,7 @@ impl Client {
                     Err(Interrupt::NotLeading) if is_forwardable => continue,
                     Err(Interrupt::NotLeading) => break,
                 },
-                _ if self.pipeline.wait_for_replies().map(|()| self.pipeline.time_left(first.timeout_ms))? <= least_time => break,
+                _ if self.pipeline.wait_for_replies().map(|()| self.pipeline.time_left(first.timeout_ms))? <= min_time => break,
                 Route::Link(link, term) => {
                     if !first.writes()
                         && let Err(fault) = self.pipeline.wait_for_memory(first.timeout_ms)?
@@ -168,7 +168,9 @@ impl Client {
                         return Ok(self.pipeline.answer(&requests[..1], fault));
                     }
                     let encode = |request: &Request<'_>, with_scripts, out: &mut Vec<u8>| protocol.encode(request, with_scripts, out);
-                    if let Some(batch) = Batch::send((link, term), &mut self.pipeline, (requests, principal), self.history, &encode) {
+                    if let Some(batch) =
+                        ForwardedBatch::send((link, term), &mut self.pipeline, (requests, principal), self.history, &encode)
+                    {
                         return Ok(self.forwarded.insert((batch, Arc::clone(principal))).0.len());
                     }
                 }
@@ -196,7 +198,7 @@ impl Client {
         protocol: &mut dyn Forwarding,
         request: Request<'_>,
         principal: &Arc<Principal>,
-    ) -> Result<Summary, Closed> {
+    ) -> Result<ReplySummary, Closed> {
         self.run(protocol, &[request], principal)?;
         self.settle(protocol)?;
         self.pipeline.wait_for_replies()?;
@@ -204,7 +206,7 @@ impl Client {
     }
 
     /// Queues the reply to a local request.
-    pub(crate) fn reply(&mut self, format: Format, reply: impl Into<Reply<'static>>) {
+    pub(crate) fn reply(&mut self, format: ReplyFormat, reply: impl Into<Reply<'static>>) {
         self.session.replies.push_reply(format, &reply.into());
         self.pipeline.note_output();
     }

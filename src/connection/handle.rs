@@ -1,12 +1,12 @@
 //! A connection as other threads see it.
 
 use crate::connection::socket::ClientSocket;
-use crate::dispatch::node::Node;
-use crate::net::sockets::NeverWaits;
+use crate::dispatch::node::NodeContext;
+use crate::net::sockets::NonBlocking;
 use crate::runtime::metrics::Metrics;
-use crate::service::reply_queue::{ReplyQueue, Sink};
+use crate::service::reply_queue::{ReplyQueue, ReplySink};
 use crate::service::users::caller::Caller;
-use apexkv_client::tls::seal::Seal;
+use apexkv_client::tls::session::TlsSession;
 use parking_lot::Mutex;
 use std::io;
 use std::net::Shutdown;
@@ -25,7 +25,7 @@ const ENCRYPTED_BYTES: usize = 64 << 10;
 pub(crate) struct Transport {
     pub(crate) socket: ClientSocket,
     /// Locked only under the lock of the reply queue, which the Raft thread merely tries.
-    pub(super) tls: OnceLock<Mutex<Seal>>,
+    pub(super) tls: OnceLock<Mutex<TlsSession>>,
     pub(crate) caller: Arc<Caller>,
     metrics: Arc<Metrics>,
 }
@@ -40,16 +40,16 @@ impl Transport {
         if let Some(mut tls) = self.tls.get().map(Mutex::lock) {
             tls.end();
             // Ignore errors: the client may have disconnected.
-            let _ = tls.offer(&[], &mut NeverWaits(&self.socket));
+            let _ = tls.offer(&[], &mut NonBlocking(&self.socket));
         }
     }
 }
 
-impl Sink for Transport {
+impl ReplySink for Transport {
     fn offer(&self, bytes: &[u8]) -> io::Result<(usize, bool)> {
         let (taken, sent) = match self.tls.get() {
             None => self.socket.send(bytes).map(|taken| (taken, taken))?,
-            Some(tls) => tls.lock().offer(bytes, &mut NeverWaits(&self.socket))?,
+            Some(tls) => tls.lock().offer(bytes, &mut NonBlocking(&self.socket))?,
         };
         self.metrics.client_bytes_out.add(sent as u64);
         Ok((taken, sent > 0))
@@ -88,10 +88,10 @@ pub(crate) struct Connection {
 
 impl Connection {
     /// Creates the connection. `id` must be unique within the process.
-    pub(crate) fn new(id: u64, socket: ClientSocket, node: &Node) -> Connection {
+    pub(crate) fn new(id: u64, socket: ClientSocket, node: &NodeContext) -> Connection {
         let caller = Arc::new(Caller::new(Arc::clone(&node.users), socket.address()));
         let transport = Arc::new(Transport::new(socket, caller, Arc::clone(&node.outlet.metrics)));
-        let replies = Arc::new(ReplyQueue::new(id, Arc::clone(&transport) as Arc<dyn Sink>, Arc::clone(&node.outlet)));
+        let replies = Arc::new(ReplyQueue::new(id, Arc::clone(&transport) as Arc<dyn ReplySink>, Arc::clone(&node.outlet)));
         Connection { transport, replies, opened: Instant::now(), idle_since: Mutex::new(None) }
     }
 
@@ -101,10 +101,10 @@ impl Connection {
 
     /// Returns how long the client has been idle, if it is. Unauthenticated clients must not be able to keep users out, whatever they send.
     /// So they always count as idle for at least `minimum`, and after [`LOGIN_TIME`] for longer than any user.
-    pub(crate) fn idle(&self, least: Duration) -> Option<Duration> {
+    pub(crate) fn idle(&self, minimum: Duration) -> Option<Duration> {
         if self.transport.caller.is_unauthenticated() {
             let age = self.opened.elapsed();
-            return Some(age + if age > LOGIN_TIME { UNAUTHENTICATED_IDLE } else { least });
+            return Some(age + if age > LOGIN_TIME { UNAUTHENTICATED_IDLE } else { minimum });
         }
         self.idle_since.lock().map(|since| since.elapsed())
     }

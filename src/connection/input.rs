@@ -16,7 +16,7 @@ const PIPELINE_BYTES: usize = 256 << 10;
 const KEEP_BYTES: usize = 1 << 20;
 
 /// A buffer of received bytes, of which a prefix has been consumed.
-pub(crate) struct Input {
+pub(crate) struct ReceiveBuffer {
     transport: Arc<Transport>,
     bytes: Vec<u8>,
     used: usize,
@@ -24,14 +24,14 @@ pub(crate) struct Input {
     /// The part of the budget that this buffer holds.
     held: usize,
     /// The id of the first frame, if it had to queue for memory because the budget was scarce.
-    short: Option<FrameId>,
+    queued_frame: Option<FrameId>,
     /// Set if the connection uses TLS.
     decryptor: Option<Decryptor>,
 }
 
-impl Input {
-    pub(crate) fn new(transport: Arc<Transport>, budget: Arc<InputBudget>) -> Input {
-        Input { transport, bytes: Vec::new(), used: 0, budget, held: 0, short: None, decryptor: None }
+impl ReceiveBuffer {
+    pub(crate) fn new(transport: Arc<Transport>, budget: Arc<InputBudget>) -> ReceiveBuffer {
+        ReceiveBuffer { transport, bytes: Vec::new(), used: 0, budget, held: 0, queued_frame: None, decryptor: None }
     }
 
     pub(crate) fn socket(&self) -> &ClientSocket {
@@ -77,7 +77,7 @@ impl Input {
     ///
     /// The frame moves to the front and stays there until it is complete, so each byte is moved a bounded number of times. A full buffer is
     /// doubled, up to the size that pipelining or this frame can use.
-    pub(crate) fn make_room(&mut self, frame_bytes: usize, deadline: Instant) -> bool {
+    pub(crate) fn reserve(&mut self, frame_bytes: usize, deadline: Instant) -> bool {
         let capacity = self.bytes.capacity();
         // If the last receive has filled the buffer, more bytes probably wait, and a larger batch costs no more syncs.
         let was_full = self.bytes.len() == capacity && capacity < PIPELINE_BYTES;
@@ -89,17 +89,17 @@ impl Input {
         if !was_full && capacity - received >= IDLE_BYTES / 4 {
             return true;
         }
-        let counts = |target: usize| target > capacity.max(FREE_BYTES);
+        let needs_budget = |target: usize| target > capacity.max(FREE_BYTES);
         let mut target =
             (if was_full { capacity } else { received } * 2).clamp(IDLE_BYTES, frame_bytes.max(PIPELINE_BYTES)).max(received + 1);
-        if counts(target) && !self.budget.grow_at_once(self.held, target) {
+        if needs_budget(target) && !self.budget.try_grow(self.held, target) {
             // The budget is scarce: the buffer gets only what the frame needs, in its turn.
             target = target.min(frame_bytes.max(FREE_BYTES));
-            if counts(target) && !self.budget.grow(&mut self.short, self.held, target, deadline) {
+            if needs_budget(target) && !self.budget.grow(&mut self.queued_frame, self.held, target, deadline) {
                 return false;
             }
         }
-        if counts(target) {
+        if needs_budget(target) {
             self.held = target;
         }
         self.bytes.reserve_exact(target.saturating_sub(received));
@@ -107,8 +107,8 @@ impl Input {
     }
 
     /// Whether the first frame had to queue for memory because the budget was scarce.
-    pub(crate) fn is_short(&self) -> bool {
-        self.short.is_some()
+    pub(crate) fn has_queued_for_memory(&self) -> bool {
+        self.queued_frame.is_some()
     }
 
     /// Whether the buffer holds more memory than an idle connection should.
@@ -134,13 +134,13 @@ impl Input {
     }
 
     fn end_frame(&mut self) {
-        if let Some(frame) = self.short.take() {
+        if let Some(frame) = self.queued_frame.take() {
             self.budget.complete(frame);
         }
     }
 }
 
-impl Drop for Input {
+impl Drop for ReceiveBuffer {
     fn drop(&mut self) {
         self.end_frame();
         self.free();
@@ -153,11 +153,11 @@ mod tests {
     use std::io::Write;
     use std::net::{TcpListener, TcpStream};
 
-    fn pair(budget: usize) -> (TcpStream, Input) {
+    fn pair(budget: usize) -> (TcpStream, ReceiveBuffer) {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
         let near = TcpStream::connect(listener.local_addr().expect("bound")).expect("connect");
         let far = ClientSocket::new(listener.accept().expect("accept").0).expect("options");
-        (near, Input::new(Arc::new(Transport::new(far, Arc::default(), Arc::default())), Arc::new(InputBudget::new(budget))))
+        (near, ReceiveBuffer::new(Arc::new(Transport::new(far, Arc::default(), Arc::default())), Arc::new(InputBudget::new(budget))))
     }
 
     #[test]
@@ -166,7 +166,7 @@ mod tests {
         near.write_all(&[7; 100]).expect("write");
         assert_eq!(input.receive().expect("receive"), 100);
         let now = Instant::now();
-        assert!(input.make_room(1 << 30, now));
+        assert!(input.reserve(1 << 30, now));
         assert!(input.bytes.capacity() <= 2 * IDLE_BYTES, "{} bytes reserved for 100 received", input.bytes.capacity());
     }
 
@@ -178,7 +178,7 @@ mod tests {
             input.receive().expect("receive");
             assert_eq!(input.bytes.capacity(), size * IDLE_BYTES);
             input.consume(input.bytes().len() - 1);
-            assert!(input.make_room(10, Instant::now()));
+            assert!(input.reserve(10, Instant::now()));
         }
     }
 
@@ -189,7 +189,7 @@ mod tests {
         let writer = std::thread::spawn(move || near.write_all(&vec![9; size]).map(|()| near));
         let now = Instant::now();
         while input.bytes().len() < size {
-            assert!(input.make_room(size, now) && input.receive().expect("receive") > 0);
+            assert!(input.reserve(size, now) && input.receive().expect("receive") > 0);
             assert!(input.bytes.capacity() <= (2 * input.bytes().len()).max(2 * IDLE_BYTES));
         }
         assert!(input.bytes().iter().all(|byte| *byte == 9));

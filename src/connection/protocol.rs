@@ -1,17 +1,17 @@
 //! The trait that a protocol implements. **A protocol only decodes and encodes**: it turns bytes into requests, each with the
 //! [`ReplyFormat`] of its reply, and keeps the state of its connection. It decides neither where a request runs nor when its reply is sent.
 
-use crate::connection::client::{Client, Forwarding};
-use crate::connection::input::Input;
+use crate::connection::client::{ConnectedClient, Forwarding};
+use crate::connection::input::ReceiveBuffer;
 use crate::dispatch::pipeline::Scope;
 use crate::dispatch::request::Request;
 use crate::runtime::metrics::Metrics;
 use crate::service::cluster::NodeView;
-use crate::service::format::Format;
+use crate::service::format::ReplyFormat;
 use crate::service::memory::Share;
 use crate::service::reply::Reply;
 use crate::service::reply_queue::Closed;
-use crate::service::session::Shared;
+use crate::service::session::SharedState;
 use crate::service::users::Users;
 use crate::service::users::caller::Caller;
 use std::time::Duration;
@@ -32,13 +32,13 @@ pub(crate) enum Decoded<'a> {
         is_oversized: bool,
     },
     /// The last reply: the connection is closed after it.
-    Last(Format, Reply<'static>, usize),
+    Last(ReplyFormat, Reply<'static>, usize),
 }
 
 /// What a protocol may access while it decodes.
 #[derive(Clone, Copy)]
 pub(crate) struct Context<'a> {
-    pub(crate) shared: &'a Shared,
+    pub(crate) shared: &'a SharedState,
     pub(crate) cluster: &'a dyn NodeView,
     pub(crate) metrics: &'a Metrics,
     pub(crate) users: &'a Users,
@@ -61,10 +61,10 @@ pub(crate) trait Protocol {
     fn decode<'a>(&mut self, input: &'a [u8], context: &Context<'_>) -> Decoded<'a>;
 
     /// Carries out the request for which `decode` has returned [`Decoded::Local`]. `input` has the bytes after it.
-    fn run_local(&mut self, client: &mut Client, input: &mut Input) -> Result<Flow, Closed>;
+    fn run_local(&mut self, client: &mut ConnectedClient, input: &mut ReceiveBuffer) -> Result<Flow, Closed>;
 
     /// Returns the format for an error reply to the incomplete request at the start of `input`.
-    fn format_of(&self, input: &[u8]) -> Format;
+    fn format_of(&self, input: &[u8]) -> ReplyFormat;
 
     /// Returns the initial scope of the connection.
     fn scope(&self) -> Scope;
@@ -76,13 +76,13 @@ pub(crate) trait Protocol {
         None
     }
 
-    fn poll(&mut self, _client: &Client) {}
+    fn poll(&mut self, _client: &ConnectedClient) {}
 
     /// Frees what can be recreated. Called when the client has been idle for a while.
     fn shrink(&mut self) {}
 
     /// Returns the bytes to send after the last reply when the connection is closed gracefully.
-    fn farewell(&self) -> &'static [u8] {
+    fn trailer(&self) -> &'static [u8] {
         &[]
     }
 }

@@ -1,22 +1,22 @@
 //! The thread of one client connection. It owns the receive buffer, and sends only through the reply queue. Whenever it sleeps, some event
 //! is certain to wake it: input, a timeout, a reply, or the connection closing.
 
-use crate::connection::client::{Client, Host};
+use crate::connection::client::{ConnectedClient, Host};
 use crate::connection::handle::Connection;
-use crate::connection::input::Input;
+use crate::connection::input::ReceiveBuffer;
 use crate::connection::protocol::{Context, Decoded, Flow, Protocol};
 use crate::connection::tls::{self, Opening};
 use crate::dispatch::pipeline::Scope;
 use crate::dispatch::request::Request;
 use crate::net::tls::TLS_ONLY;
 use crate::service::fault::Fault;
-use crate::service::format::{Encoded, Format};
+use crate::service::format::{Encoded, ReplyFormat};
 use crate::service::input_budget::FREE_BYTES;
 use crate::service::limits::{BULK_BYTES, timeout_ms};
 use crate::service::reply::Reply;
 use crate::service::reply_queue::Closed;
-use crate::service::session::Session;
-use crate::service::slots::{Slot, Wait};
+use crate::service::session::ClientSession;
+use crate::service::slots::{ReplySlot, Wait};
 use rustix::io::Errno;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
@@ -34,16 +34,16 @@ const NO_MEMORY: &str =
 
 /// Chooses the protocol from the first byte of a connection, which is `None` before any has arrived. Returns `None` to close the
 /// connection.
-pub(crate) type Choose<'a> = &'a dyn Fn(Option<u8>, &Session) -> Option<Box<dyn Protocol>>;
+pub(crate) type Choose<'a> = &'a dyn Fn(Option<u8>, &ClientSession) -> Option<Box<dyn Protocol>>;
 
 /// Serves a connection until it ends.
 pub(crate) fn serve(connection: &Arc<Connection>, host: &Arc<Host>, choose: Choose<'_>) {
     let (caller, replies) = (Arc::clone(&connection.transport.caller), Arc::clone(&connection.replies));
-    let session = Session { caller, replies, addresses: connection.socket().ends().ok() };
+    let session = ClientSession { caller, replies, addresses: connection.socket().addresses().ok() };
     if let Some(protocol) = choose(None, &session) {
-        let input = Input::new(Arc::clone(&connection.transport), Arc::clone(&host.node.outlet.memory.input));
-        let (client, (frame_began, timeout, received)) = (Client::new(Arc::clone(host), session), Default::default());
-        let mut receiver = Receiver { connection, client, protocol, input, frame_began, timeout, received, receives: 0, is_idle: false };
+        let input = ReceiveBuffer::new(Arc::clone(&connection.transport), Arc::clone(&host.node.outlet.memory.input));
+        let (client, (frame_began, timeout, received)) = (ConnectedClient::new(Arc::clone(host), session), Default::default());
+        let mut receiver = ReceiveLoop { connection, client, protocol, input, frame_began, timeout, received, receives: 0, is_idle: false };
         // Ignore errors: the connection has ended either way.
         let _ = receiver.run(choose);
     }
@@ -59,7 +59,7 @@ pub(crate) enum Pause {
         bytes: usize,
         is_oversized: bool,
     },
-    Last(Format, Reply<'static>),
+    Last(ReplyFormat, Reply<'static>),
 }
 
 /// Decodes the next requests. Returns them, the number of bytes consumed, and why decoding stopped.
@@ -94,7 +94,7 @@ pub(crate) fn decode<'a>(protocol: &mut dyn Protocol, input: &'a [u8], context: 
 
 /// The result of a receive.
 #[derive(Debug, PartialEq, Eq)]
-enum Received {
+enum ReceiveResult {
     Bytes,
     /// The client has closed its sending side, or the server is stopping.
     End,
@@ -104,11 +104,11 @@ enum Received {
     Unauthenticated,
 }
 
-struct Receiver<'a> {
+struct ReceiveLoop<'a> {
     connection: &'a Arc<Connection>,
-    client: Client,
+    client: ConnectedClient,
     protocol: Box<dyn Protocol>,
-    input: Input,
+    input: ReceiveBuffer,
     /// When the first byte of the incomplete request arrived.
     frame_began: Option<Instant>,
     /// The current timeout of the socket's receives.
@@ -119,7 +119,7 @@ struct Receiver<'a> {
     is_idle: bool,
 }
 
-impl Receiver<'_> {
+impl ReceiveLoop<'_> {
     fn run(&mut self, choose: Choose<'_>) -> Result<(), Closed> {
         let is_refused = match tls::open(self.connection, self.client.node()) {
             Opening::Plain => false,
@@ -127,7 +127,7 @@ impl Receiver<'_> {
             Opening::Encrypted(decryptor) => self.input.decrypt_with(decryptor).map(|()| false).map_err(|_| Closed)?,
             Opening::Closed => return Err(Closed),
         };
-        if self.input.bytes().is_empty() && self.receive(0, false)? != Received::Bytes {
+        if self.input.bytes().is_empty() && self.receive(0, false)? != ReceiveResult::Bytes {
             return Ok(());
         }
         self.protocol = choose(self.input.bytes().first().copied(), &self.client.session).ok_or(Closed)?;
@@ -142,17 +142,17 @@ impl Receiver<'_> {
                 Pause::Local => {
                     self.client.settle(self.protocol.forwarding())?;
                     if self.protocol.run_local(&mut self.client, &mut self.input)? == Flow::Close {
-                        return self.close_in_order();
+                        return self.close_gracefully();
                     }
                     self.client.pipeline.wait_for_capacity()?;
                 }
                 Pause::Last(format, reply) => return self.close_with(format, reply),
                 Pause::Incomplete { bytes, is_oversized } => match self.receive(bytes, is_oversized)? {
-                    Received::Bytes => {}
-                    Received::Unauthenticated => return self.refuse(Fault::UNAUTHENTICATED),
-                    Received::End | Received::Late if is_oversized => return self.refuse(OVERSIZED.into()),
-                    Received::Late if self.input.is_short() => return self.refuse(Fault::overload(NO_MEMORY)),
-                    ended => return self.finish(ended == Received::Late),
+                    ReceiveResult::Bytes => {}
+                    ReceiveResult::Unauthenticated => return self.refuse(Fault::UNAUTHENTICATED),
+                    ReceiveResult::End | ReceiveResult::Late if is_oversized => return self.refuse(OVERSIZED.into()),
+                    ReceiveResult::Late if self.input.has_queued_for_memory() => return self.refuse(Fault::overload(NO_MEMORY)),
+                    ended => return self.finish(ended == ReceiveResult::Late),
                 },
             }
         }
@@ -197,7 +197,7 @@ impl Receiver<'_> {
     }
 
     /// Receives once. Costs one system call while the timeout stays the same.
-    fn receive(&mut self, frame_bytes: usize, is_oversized: bool) -> Result<Received, Closed> {
+    fn receive(&mut self, frame_bytes: usize, is_oversized: bool) -> Result<ReceiveResult, Closed> {
         loop {
             let poll_interval = self.protocol.poll_interval();
             if poll_interval.is_some() {
@@ -220,21 +220,21 @@ impl Receiver<'_> {
                 self.connection.socket().processor().into_iter().for_each(|processor| self.connection.replies.set_processor(processor));
             }
             if self.client.node().is_stopping.load(SeqCst) {
-                return Ok(Received::End);
+                return Ok(ReceiveResult::End);
             }
             if self.is_idle && received != Err(Errno::AGAIN) {
                 self.is_idle = false;
                 self.connection.set_idle_since(None);
             }
             match received {
-                Ok(0) => return Ok(Received::End),
+                Ok(0) => return Ok(ReceiveResult::End),
                 Ok(bytes) => {
                     self.client.node().outlet.metrics.client_bytes_in.add(bytes as u64);
                     self.note_arrival();
-                    return Ok(Received::Bytes);
+                    return Ok(ReceiveResult::Bytes);
                 }
                 Err(Errno::AGAIN) if self.client.has_forwarded() => self.client.settle(self.protocol.forwarding())?,
-                Err(Errno::AGAIN) if self.input.bytes().is_empty() => self.rest()?,
+                Err(Errno::AGAIN) if self.input.bytes().is_empty() => self.enter_idle()?,
                 Err(Errno::AGAIN | Errno::INTR) => {}
                 Err(error) => {
                     log::debug!("{:?}: {error}", self.connection.replies);
@@ -246,20 +246,23 @@ impl Receiver<'_> {
 
     /// Makes space for the incomplete request, and sets the receive timeout to the time that it has left. That time counts from its first
     /// byte, so a client gains nothing by trickling bytes. Returns the reason if the request cannot be completed.
-    fn prepare_frame(&mut self, frame_bytes: usize, is_oversized: bool) -> Result<Option<Received>, Closed> {
+    fn prepare_frame(&mut self, frame_bytes: usize, is_oversized: bool) -> Result<Option<ReceiveResult>, Closed> {
         self.client.settle(self.protocol.forwarding())?;
         let node = self.client.node();
         // A follower that has no user records yet cannot tell whether the client is a user.
-        if frame_bytes > FREE_BYTES && self.client.session.caller.is_unauthenticated() && (node.serving() > 0 || node.users.changes() > 0) {
-            return Ok(Some(Received::Unauthenticated));
+        if frame_bytes > FREE_BYTES
+            && self.client.session.caller.is_unauthenticated()
+            && (node.serving() > 0 || node.users.last_change() > 0)
+        {
+            return Ok(Some(ReceiveResult::Unauthenticated));
         }
         let limits = &node.shared.limits;
-        let allowed = if is_oversized { limits.oversized_time } else { limits.time_of_frame(self.input.bytes().len()) };
+        let allowed = if is_oversized { limits.oversized_time } else { limits.frame_timeout(self.input.bytes().len()) };
         let began = *self.frame_began.get_or_insert_with(Instant::now);
-        let has_space = self.input.make_room(frame_bytes, began + allowed);
+        let has_space = self.input.reserve(frame_bytes, began + allowed);
         let left = allowed.saturating_sub(began.elapsed());
         if left.is_zero() || !has_space {
-            return Ok(Some(if node.is_stopping.load(SeqCst) { Received::End } else { Received::Late }));
+            return Ok(Some(if node.is_stopping.load(SeqCst) { ReceiveResult::End } else { ReceiveResult::Late }));
         }
         // Tolerate a timeout between 1/2 and 9/8 of the time left: a large request takes many receives, and each change is a system call.
         if self.timeout.is_none_or(|set| set > left + left / 8 || set < left / 2) {
@@ -271,12 +274,12 @@ impl Receiver<'_> {
     fn set_timeout(&mut self, timeout: Option<Duration>) -> Result<(), Closed> {
         // The socket timeout is in microseconds, and zero disables it.
         self.timeout = timeout.map(|timeout| timeout.max(Duration::from_millis(1)));
-        self.connection.socket().limit_receive(self.timeout).map_err(|_| Closed)
+        self.connection.socket().set_receive_timeout(self.timeout).map_err(|_| Closed)
     }
 
     /// Frees the memory of a connection that has been idle for a while. Unless it has pending replies or is polled, the connection then
     /// receives without a timeout, and may be evicted for another client.
-    fn rest(&mut self) -> Result<(), Closed> {
+    fn enter_idle(&mut self) -> Result<(), Closed> {
         self.input.shrink();
         self.protocol.shrink();
         let is_drained = self.connection.replies.with(|slots| {
@@ -295,15 +298,15 @@ impl Receiver<'_> {
     fn finish(&mut self, is_late: bool) -> Result<(), Closed> {
         if is_late {
             let (node, received) = (self.client.node(), self.input.bytes().len());
-            let allowed = node.shared.limits.time_of_frame(received);
+            let allowed = node.shared.limits.frame_timeout(received);
             log::info!(target: "client_cut", "{:?}: closed, only {received} bytes of a frame came in {allowed:?}", self.connection.replies);
             node.outlet.metrics.connections_cut.increment();
         }
         // An incomplete request must not hold memory while the client reads its replies.
         self.input.consume(self.input.bytes().len());
         self.client.settle(self.protocol.forwarding())?;
-        let farewell = Encoded { bytes: self.protocol.farewell().to_vec(), ..Encoded::default() };
-        self.connection.replies.push([Slot::Ready(Box::new(farewell))], |_| ());
+        let trailer = Encoded { bytes: self.protocol.trailer().to_vec(), ..Encoded::default() };
+        self.connection.replies.push([ReplySlot::Ready(Box::new(trailer))], |_| ());
         self.connection.replies.wait(Wait::Drained)
     }
 
@@ -313,15 +316,15 @@ impl Receiver<'_> {
         self.close_with(self.protocol.format_of(self.input.bytes()), fault.into())
     }
 
-    fn close_with(&mut self, format: Format, reply: Reply<'static>) -> Result<(), Closed> {
+    fn close_with(&mut self, format: ReplyFormat, reply: Reply<'static>) -> Result<(), Closed> {
         self.client.settle(self.protocol.forwarding())?;
         self.client.reply(format, reply);
-        self.close_in_order()
+        self.close_gracefully()
     }
 
     /// Sends all replies, shuts down the sending side, and discards input for a bounded time. Closing a socket with unread input would
     /// reset the connection and destroy replies in transit, and most clients read an error only after they have sent the whole request.
-    fn close_in_order(&mut self) -> Result<(), Closed> {
+    fn close_gracefully(&mut self) -> Result<(), Closed> {
         // The client may be slow, and the refused request must not hold memory meanwhile.
         self.input.consume(self.input.bytes().len());
         self.connection.replies.wait(Wait::Drained)?;

@@ -31,7 +31,7 @@ impl ClientSocket {
     }
 
     /// Returns the addresses of the client and of this server. Fails if the client has disconnected.
-    pub(crate) fn ends(&self) -> io::Result<(SocketAddr, SocketAddr)> {
+    pub(crate) fn addresses(&self) -> io::Result<(SocketAddr, SocketAddr)> {
         Ok((self.stream.peer_addr()?, self.stream.local_addr()?))
     }
 
@@ -73,8 +73,8 @@ impl ClientSocket {
     }
 
     /// Sets the timeout of each receive.
-    pub(crate) fn limit_receive(&self, limit: Option<Duration>) -> io::Result<()> {
-        self.stream.set_read_timeout(limit)
+    pub(crate) fn set_receive_timeout(&self, timeout: Option<Duration>) -> io::Result<()> {
+        self.stream.set_read_timeout(timeout)
     }
 
     /// Sends once without blocking, and returns how many bytes were accepted.

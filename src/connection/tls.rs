@@ -2,10 +2,10 @@
 //! the first decrypted byte then selects the protocol.
 
 use crate::connection::handle::Connection;
-use crate::dispatch::node::Node;
-use crate::net::sockets::Limited;
+use crate::dispatch::node::NodeContext;
+use crate::net::sockets::WithDeadline;
 use crate::net::tls::{Callers, HANDSHAKE_BYTE, names};
-use apexkv_client::tls::seal::RECORD_BYTES;
+use apexkv_client::tls::session::RECORD_BYTES;
 use parking_lot::Mutex;
 use rustix::io::Errno;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ pub(super) enum Opening {
 
 /// Waits for the first byte, and performs the TLS handshake if that byte starts one. Until it arrives, the client counts as idle. The whole
 /// handshake has the same timeout as a request, however slowly its bytes arrive.
-pub(super) fn open(connection: &Arc<Connection>, node: &Node) -> Opening {
+pub(super) fn open(connection: &Arc<Connection>, node: &NodeContext) -> Opening {
     let Some(tls) = &node.tls else { return Opening::Plain };
     let socket = connection.socket();
     connection.set_idle_since(Some(Instant::now()));
@@ -36,8 +36,8 @@ pub(super) fn open(connection: &Arc<Connection>, node: &Node) -> Opening {
     }
     // Get the address now: it is unavailable after the client resets the connection.
     let from = socket.stream().peer_addr();
-    let shaken = tls.shake_hands(Callers::Clients, &mut Limited::new(socket.stream(), node.shared.limits.frame_time));
-    match shaken.and_then(|session| socket.limit_receive(None).map(|()| session)) {
+    let handshake = tls.shake_hands(Callers::Clients, &mut WithDeadline::new(socket.stream(), node.shared.limits.frame_time));
+    match handshake.and_then(|session| socket.set_receive_timeout(None).map(|()| session)) {
         Ok(session) => {
             let certificate = session.certificate();
             connection.transport.caller.encrypt(certificate.and_then(names::user_of), certificate.is_some_and(|shown| tls.is_node(shown)));

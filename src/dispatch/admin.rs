@@ -1,16 +1,16 @@
 //! Admin requests that the Raft thread answers directly. They hold no in-flight memory, so a drain does not wait for them. Otherwise a
 //! request for a leadership transfer would wait for itself.
 
-use crate::dispatch::node::Node;
+use crate::dispatch::node::NodeContext;
 use crate::dispatch::pipeline::Pipeline;
-use crate::replica::event::{BackupRequest, Event, OrderRequest};
+use crate::replica::controller::commands::{CommandVerdict, MembershipCommand};
+use crate::replica::event::{BackupRequest, Event, MembershipRequest};
 use crate::replica::outcome::Outcome;
-use crate::replica::steward::orders::{Order, Verdict};
 use crate::runtime::mailbox::bounded;
 use crate::service::fault::Fault;
 use crate::service::format::Encoded;
 use crate::service::reply_queue::Closed;
-use crate::service::slots::{Slot, Wait, fault};
+use crate::service::slots::{ReplySlot, Wait, fault};
 use crate::storage::compaction::backup::StateAt;
 use std::time::Duration;
 
@@ -18,13 +18,13 @@ use std::time::Duration;
 const ORDER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Submits a membership request, and returns the leader's verdict. These requests are idempotent, so one that timed out can be repeated.
-pub(crate) fn give_order(node: &Node, order: Order) -> Result<Verdict, Fault> {
+pub(crate) fn request_membership_change(node: &NodeContext, order: MembershipCommand) -> Result<CommandVerdict, Fault> {
     let attached = node.attached.get().ok_or(Fault::overload("this node has no data yet; try again, or ask another node"))?;
-    let (answer, answers) = bounded(1);
+    let (reply_to, replies) = bounded(1);
     // Ignore errors: the process is stopping, and no answer comes.
-    let _ = attached.raft.events.send(Event::Order(OrderRequest { order, answer }));
+    let _ = attached.raft.events.send(Event::Order(MembershipRequest { order, answer: reply_to }));
     let verdict =
-        answers.recv_timeout(ORDER_TIMEOUT).map_err(|_| Fault::overload("this node is too busy to handle the request; try again"))?;
+        replies.recv_timeout(ORDER_TIMEOUT).map_err(|_| Fault::overload("this node is too busy to handle the request; try again"))?;
     verdict.map_err(|leader| fault(&Outcome::NotLeader { leader }, false, node.outlet.cluster.as_ref()))
 }
 
@@ -34,8 +34,8 @@ pub(crate) fn pin_state(pipeline: &mut Pipeline, deadline_ms: u32) -> Result<Res
     let (node, replies) = (&pipeline.node, &pipeline.replies);
     let Some(attached) = node.attached.get() else { return Ok(Err(Fault::NO_LEADER)) };
     let (slot, (state, pinned)) = (replies.next_slot(), bounded(1));
-    replies.push([Slot::Awaited { cost: 0 }], |_| ());
-    if attached.raft.events.send(Event::Backup(BackupRequest { client: pipeline.asker(), slot, deadline_ms, state })).is_err() {
+    replies.push([ReplySlot::Awaited { cost: 0 }], |_| ());
+    if attached.raft.events.send(Event::Backup(BackupRequest { client: pipeline.reply_to(), slot, deadline_ms, state })).is_err() {
         // The process is stopping.
         replies.complete([(slot, Outcome::NotLeader { leader: None })]);
     }

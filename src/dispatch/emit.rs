@@ -2,14 +2,14 @@
 
 use crate::dispatch::pipeline::Pipeline;
 use crate::replica::event::Slot as SlotId;
-use crate::service::format::{Encoded, Format, Streamed};
+use crate::service::format::{Encoded, ReplyFormat, Streamed};
 use crate::service::reply::Reply;
 use crate::service::reply_queue::Closed;
 use crate::service::slots::Wait;
 use crate::service::values::Values;
 
 /// Replies are passed to the queue once they reach this size. Larger replies are passed in chunks of this size.
-const PIECE_BYTES: usize = 64 << 10;
+const CHUNK_BYTES: usize = 64 << 10;
 
 /// Fills reserved slots, in order.
 pub(super) struct Emitter<'a> {
@@ -27,8 +27,8 @@ impl<'a> Emitter<'a> {
     }
 
     /// Adds a reply to a slot.
-    pub(super) fn reply(&mut self, slot: SlotId, format: Format, reply: &Reply<'_>) -> Result<(), Closed> {
-        if self.bytes + self.current.bytes.len() >= PIECE_BYTES {
+    pub(super) fn reply(&mut self, slot: SlotId, format: ReplyFormat, reply: &Reply<'_>) -> Result<(), Closed> {
+        if self.bytes + self.current.bytes.len() >= CHUNK_BYTES {
             self.flush(slot)?;
         }
         match self.current.push_stored(format, reply, self.values) {
@@ -63,7 +63,7 @@ impl<'a> Emitter<'a> {
         memory.resize(streamed.memory());
         loop {
             self.flush(slot)?;
-            match streamed.next_piece(&mut self.current.bytes, PIECE_BYTES) {
+            match streamed.next_chunk(&mut self.current.bytes, CHUNK_BYTES) {
                 Ok(true) => {}
                 Ok(false) => return Ok(()),
                 Err(error) => {

@@ -2,63 +2,68 @@
 //! because each change of path would cost a commit.
 
 use crate::dispatch::node::Attached;
-use crate::dispatch::pipeline::{EXECUTOR_WINDOW_BYTES, Interrupt, Path, Pipeline, Scope, Sender, push_done};
+use crate::dispatch::pipeline::{EXECUTOR_WINDOW_BYTES, Interrupt, Pipeline, Requester, Scope, WritePath, push_done};
 use crate::dispatch::request::Request;
-use crate::executor::inbox::{ClientJob, Commands, Message, Origin};
+use crate::executor::inbox::{ClientJob, Commands, JobOrigin, Message};
 use crate::keyspace::command::flags::{BLIND, DIRECT, READ};
-use crate::runtime::slow::KeyStart;
+use crate::runtime::slow::KeyPrefix;
 use crate::service::fault::Fault;
-use crate::service::slots::{Pending, REQUEST_OVERHEAD, Slot, Wait};
+use crate::service::slots::{PendingRequest, REQUEST_OVERHEAD, ReplySlot, Wait};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// After this many piggybacked commands or bytes in a row, the client waits once and returns to the direct path.
-const FOLLOWERS_MAX: usize = 1_024;
-const FOLLOWER_BYTES_MAX: usize = 256 << 10;
+const PIGGYBACK_COUNT_MAX: usize = 1_024;
+const PIGGYBACK_BYTES_MAX: usize = 256 << 10;
 /// A larger command never piggybacks: it would need its own entry anyway, and the direct path has higher limits.
-const FOLLOWER_ARGS_MAX: usize = 64;
-const FOLLOWER_SIZE_MAX: usize = 4 << 10;
+const PIGGYBACK_ARGS_MAX: usize = 64;
+const PIGGYBACK_SIZE_MAX: usize = 4 << 10;
 
 fn needs_executor(request: &Request<'_>) -> bool {
     !request.has(READ) && !request.has(BLIND)
 }
 
-fn may_follow(request: &Request<'_>, (count, bytes): (usize, usize)) -> bool {
-    let is_small = request.call().is_some_and(|call| call.args.len() <= FOLLOWER_ARGS_MAX && call.args.wire().len() <= FOLLOWER_SIZE_MAX);
-    is_small && !request.has(DIRECT) && count < FOLLOWERS_MAX && bytes < FOLLOWER_BYTES_MAX
+fn may_piggyback(request: &Request<'_>, (count, bytes): (usize, usize)) -> bool {
+    let is_small = request.call().is_some_and(|call| call.args.len() <= PIGGYBACK_ARGS_MAX && call.args.wire().len() <= PIGGYBACK_SIZE_MAX);
+    is_small && !request.has(DIRECT) && count < PIGGYBACK_COUNT_MAX && bytes < PIGGYBACK_BYTES_MAX
 }
 
 /// Whether the client's next request goes to the executor.
 pub(super) fn takes(pipeline: &Pipeline, request: &Request<'_>) -> bool {
     let is_busy = || !pipeline.replies.with(|slots| slots.satisfies(Wait::Writes));
-    needs_executor(request) || pipeline.path == Path::Executor && may_follow(request, pipeline.followers) && is_busy()
+    needs_executor(request) || pipeline.path == WritePath::Executor && may_piggyback(request, pipeline.piggybacked) && is_busy()
 }
 
 /// Submits the first request to the executor, with the following ones that can join it. Returns their number.
-pub(super) fn run(pipeline: &mut Pipeline, attached: &Attached, requests: &[Request<'_>], sender: &Sender<'_>) -> Result<usize, Interrupt> {
-    let mut followers = if pipeline.path == Path::Executor { pipeline.followers } else { (0, 0) };
+pub(super) fn run(
+    pipeline: &mut Pipeline,
+    attached: &Attached,
+    requests: &[Request<'_>],
+    sender: &Requester<'_>,
+) -> Result<usize, Interrupt> {
+    let mut piggybacked = if pipeline.path == WritePath::Executor { pipeline.piggybacked } else { (0, 0) };
     let (mut slots, mut works, mut cost, arrived) = (Vec::new(), Vec::new(), 0, Instant::now());
     let mut count = 0;
     for request in requests {
         if let Some(reply) = request.done() {
             push_done(&mut slots, request, reply);
-        } else if count == 0 || cost < EXECUTOR_WINDOW_BYTES && (needs_executor(request) || may_follow(request, followers)) {
+        } else if count == 0 || cost < EXECUTOR_WINDOW_BYTES && (needs_executor(request) || may_piggyback(request, piggybacked)) {
             let bytes = request.memory();
             // A write that turns out to read, like SET with GET, gets here even if it may not piggyback.
-            let is_follower = !needs_executor(request) && may_follow(request, followers);
-            followers = if is_follower { (followers.0 + 1, followers.1 + bytes) } else { (0, 0) };
+            let is_piggybacked = !needs_executor(request) && may_piggyback(request, piggybacked);
+            piggybacked = if is_piggybacked { (piggybacked.0 + 1, piggybacked.1 + bytes) } else { (0, 0) };
             // Charge the bytes twice: for the command and for its entry.
-            let pending = Pending { cost: (REQUEST_OVERHEAD + 2 * bytes) as u32, arrived, key: KeyStart::of(request.subject()) };
+            let pending = PendingRequest { cost: (REQUEST_OVERHEAD + 2 * bytes) as u32, arrived, key: KeyPrefix::of(request.subject()) };
             cost += pending.cost as usize;
             works.extend(request.work().map(|work| (slots.len() as u64, work)));
-            slots.push(Slot::Executed(pending, request.format));
+            slots.push(ReplySlot::Executed(pending, request.format));
         } else {
             break;
         }
         count += 1;
     }
     let (requests, timeout_ms) = (&requests[..count], requests[0].timeout_ms);
-    pipeline.switch_to(Path::Executor)?;
+    pipeline.switch_to(WritePath::Executor)?;
     let admitted = match pipeline.wait_for_memory(timeout_ms)? {
         Ok(()) => pipeline.admit(cost, requests.iter().any(Request::writes), timeout_ms)?,
         Err(fault) => Err(fault),
@@ -68,12 +73,12 @@ pub(super) fn run(pipeline: &mut Pipeline, attached: &Attached, requests: &[Requ
         Err(fault) => return Ok(pipeline.answer(requests, fault)),
     };
     let term = if pipeline.scope == Scope::Redirected { 0 } else { ticket.term };
-    let origin = Arc::new(Origin { replies: Arc::clone(&pipeline.replies), principal: Arc::clone(sender.principal), term });
+    let origin = Arc::new(JobOrigin { replies: Arc::clone(&pipeline.replies), principal: Arc::clone(sender.principal), term });
     let first = pipeline.replies.next_slot();
     let jobs = works.into_iter().map(|(slot, work)| ClientJob { origin: Arc::clone(&origin), slot: first + slot, work }).collect();
     let deadline = Instant::now() + Duration::from_millis(ticket.timeout_ms.into());
     let commands = Commands { jobs, deadline, timeout_ms: if pipeline.since.is_some() { timeout_ms } else { 0 } };
-    pipeline.followers = followers;
+    pipeline.piggybacked = piggybacked;
     pipeline.push(slots);
     if let Err(unsent) = attached.executor.send(Message::Commands(commands))
         && let Message::Commands(Commands { jobs, .. }) = unsent.0

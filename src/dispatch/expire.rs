@@ -6,15 +6,15 @@
 //! The executor does the same within its own entries. SCAN, KEYS, DBSIZE and PEEK may show overdue keys.
 
 use crate::dispatch::node::Attached;
-use crate::dispatch::pipeline::{Interrupt, Path, Pipeline};
+use crate::dispatch::pipeline::{Interrupt, Pipeline, WritePath};
 use crate::dispatch::request::Request;
 use crate::keyspace::command::flags::{BLIND, READ, STALE};
 use crate::replica::event::{self, ClientBatch};
-use crate::replica::rights::Rights;
-use crate::runtime::slow::KeyStart;
-use crate::service::format::Format;
+use crate::replica::permissions::Permissions;
+use crate::runtime::slow::KeyPrefix;
+use crate::service::format::ReplyFormat;
 use crate::service::reply::Reply;
-use crate::service::slots::{Pending, REQUEST_OVERHEAD, Slot};
+use crate::service::slots::{PendingRequest, REQUEST_OVERHEAD, ReplySlot};
 use crate::storage::files::record::{HEADER_BYTES, Operation, encode_operation};
 use crate::storage::files::reserved::is_reserved;
 use apexkv_client::protocol::Status;
@@ -22,12 +22,12 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 /// The client gets no reply for these writes.
-const UNANSWERED: Format = Format::new(|_, _, _| Status::Ok, 0);
+const UNANSWERED: ReplyFormat = ReplyFormat::new(|_, _, _| Status::Ok, 0);
 
 /// Proposes the removal of the overdue keys that newly arrived requests name. Costs one atomic load while no key is overdue.
 pub(super) fn remove_overdue(pipeline: &mut Pipeline, attached: &Attached, requests: &[Request<'_>]) -> Result<(), Interrupt> {
-    let Some((term, time)) = attached.raft.gate.overdue() else { return Ok(()) };
-    if std::mem::replace(&mut pipeline.has_expired, true) {
+    let Some((term, time)) = attached.raft.read_index.overdue() else { return Ok(()) };
+    if std::mem::replace(&mut pipeline.has_checked_expiry, true) {
         return Ok(());
     }
     let mut overdue: BTreeMap<Box<[u8]>, u64> = BTreeMap::new();
@@ -44,21 +44,21 @@ pub(super) fn remove_overdue(pipeline: &mut Pipeline, attached: &Attached, reque
     for (key, version) in &overdue {
         let end = Operation::End { key, version: *version };
         encode_operation(&mut records, &end);
-        let pending = Pending { cost: (REQUEST_OVERHEAD + HEADER_BYTES + end.bytes()) as u32, arrived, key: KeyStart::of(key) };
+        let pending = PendingRequest { cost: (REQUEST_OVERHEAD + HEADER_BYTES + end.bytes()) as u32, arrived, key: KeyPrefix::of(key) };
         cost += pending.cost as usize;
-        slots.push(Slot::Write(pending, UNANSWERED, |_| Reply::Silent));
+        slots.push(ReplySlot::Write(pending, UNANSWERED, |_| Reply::Silent));
     }
     // Leave half of the timeout for the requests themselves.
     let Ok(ticket) = pipeline.admit(cost, true, requests[0].timeout_ms.div_ceil(2))? else { return Ok(()) };
     let first = pipeline.replies.next_slot();
     let requests = (first..).take(slots.len()).map(|slot| event::Request::Write { slot }).collect();
     // The removals are conditional, so they need not be ordered with the commands in the executor.
-    if pipeline.path == Path::None {
-        pipeline.path = Path::Direct;
+    if pipeline.path == WritePath::None {
+        pipeline.path = WritePath::Direct;
     }
     pipeline.push(slots);
     // Leader time may go backwards between terms, so the removals are valid only in the term of `time`.
-    let (client, deadline_ms) = (pipeline.asker(), ticket.timeout_ms);
-    attached.raft.submit(ClientBatch { client, requests, records, barrier: None, deadline_ms, timed: term, rights: Rights::Root });
+    let (client, deadline_ms) = (pipeline.reply_to(), ticket.timeout_ms);
+    attached.raft.submit(ClientBatch { client, requests, records, barrier: None, deadline_ms, timed: term, rights: Permissions::Root });
     Ok(())
 }

@@ -5,15 +5,15 @@ use crate::executor::inbox::{Message, RaftInbox};
 use crate::net::tls::Tls;
 use crate::runtime::mailbox::Sender;
 use crate::service::reply_queue::Outlet;
-use crate::service::session::Shared;
+use crate::service::session::SharedState;
 use crate::service::users::Users;
 use crate::service::values::Values;
 use crate::storage::compaction::snapshot::SnapshotMaker;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::sync::{Arc, OnceLock};
 
-pub(crate) struct Node {
-    pub(crate) shared: Arc<Shared>,
+pub(crate) struct NodeContext {
+    pub(crate) shared: Arc<SharedState>,
     pub(crate) outlet: Arc<Outlet>,
     pub(crate) users: Arc<Users>,
     /// `None` if the client port has no TLS.
@@ -41,9 +41,9 @@ pub(crate) struct Backups {
     pub(crate) maker: OnceLock<SnapshotMaker>,
 }
 
-impl Node {
+impl NodeContext {
     /// Returns the term in which this node leads and serves clients, or 0.
     pub(crate) fn serving(&self) -> u64 {
-        self.attached.get().map_or(0, |attached| attached.raft.gate.serving())
+        self.attached.get().map_or(0, |attached| attached.raft.read_index.serving())
     }
 }

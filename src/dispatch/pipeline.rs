@@ -1,16 +1,16 @@
 //! One client's requests in flight on this node: their admission, their timeouts, and the backpressure that stops the client.
 
-use crate::dispatch::node::Node;
+use crate::dispatch::node::NodeContext;
 use crate::dispatch::request::Request;
-use crate::executor::inbox::Asker;
+use crate::executor::inbox::ReplyTo;
 use crate::replica::admission::Blocked;
 use crate::replica::event::Slot as SlotId;
-use crate::replica::rights::Rights;
+use crate::replica::permissions::Permissions;
 use crate::service::fault::Fault;
 use crate::service::format::Encoded;
 use crate::service::reply::Reply;
 use crate::service::reply_queue::{Closed, ReplyQueue};
-use crate::service::slots::{Slot, Wait};
+use crate::service::slots::{ReplySlot, Wait};
 use crate::service::users::caller::Principal;
 use apexkv_client::protocol::Status;
 use std::sync::Arc;
@@ -19,13 +19,13 @@ use std::time::{Duration, Instant};
 /// Bytes of one client's commands that may wait for the executor.
 pub(super) const EXECUTOR_WINDOW_BYTES: usize = 1 << 20;
 /// How many batches in a row may be pushed without checking the queue's limits because another thread holds its lock.
-const UNSEEN_MAX: u32 = 2;
+const UNCHECKED_PUSHES_MAX: u32 = 2;
 /// How often a waiting request checks whether earlier ones were answered or memory is free.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 pub(super) const LATE: &str = "the request timed out while waiting for earlier requests; nothing was done";
 const CROWDED: &str = "too many requests are waiting on this node; try again later";
-const UNTAKEN: &str = "too many replies are waiting for clients that do not read them; try again later";
+const UNREAD_REPLIES: &str = "too many replies are waiting for clients that do not read them; try again later";
 
 /// Under which conditions a client's requests run on this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,9 +53,9 @@ impl From<Closed> for Interrupt {
 }
 
 /// The principal that sent some requests, and the permissions with which they run.
-pub(super) struct Sender<'a> {
+pub(super) struct Requester<'a> {
     pub(super) principal: &'a Arc<Principal>,
-    pub(super) permissions: Rights,
+    pub(super) permissions: Permissions,
 }
 
 /// An admitted batch. Its slots release its bytes when they are answered.
@@ -68,7 +68,7 @@ pub(super) struct Ticket {
 
 /// The path on which a client may have writes in flight. The two paths are not ordered with each other, so a client uses one at a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Path {
+pub(super) enum WritePath {
     None,
     Direct,
     Executor,
@@ -76,33 +76,44 @@ pub(super) enum Path {
 
 /// The requests of one client. Only one thread at a time uses it.
 pub(crate) struct Pipeline {
-    pub(crate) node: Arc<Node>,
+    pub(crate) node: Arc<NodeContext>,
     pub(crate) replies: Arc<ReplyQueue>,
     pub(crate) scope: Scope,
     /// The start of the current requests' timeouts: their arrival, moved forward by each earlier reply. `None` if each timeout starts when
     /// its request is dispatched.
     pub(super) since: Option<Instant>,
-    pub(super) path: Path,
+    pub(super) path: WritePath,
     /// The commands and bytes in a row that went to the executor without needing it.
-    pub(super) followers: (usize, usize),
+    pub(super) piggybacked: (usize, usize),
     /// The first slot that was pushed after the current requests had arrived.
     pub(super) arrival: SlotId,
     /// Whether the current requests have been checked for overdue keys.
-    pub(super) has_expired: bool,
-    unseen: u32,
+    pub(super) has_checked_expiry: bool,
+    unchecked_pushes: u32,
     in_flight_bytes: usize,
 }
 
 impl Pipeline {
-    pub(crate) fn new(node: Arc<Node>, replies: Arc<ReplyQueue>, scope: Scope) -> Pipeline {
-        let (since, path, followers) = (None, Path::None, (0, 0));
-        Pipeline { node, replies, scope, since, path, followers, arrival: 0, has_expired: false, unseen: 0, in_flight_bytes: 0 }
+    pub(crate) fn new(node: Arc<NodeContext>, replies: Arc<ReplyQueue>, scope: Scope) -> Pipeline {
+        let (since, path, followers) = (None, WritePath::None, (0, 0));
+        Pipeline {
+            node,
+            replies,
+            scope,
+            since,
+            path,
+            piggybacked: followers,
+            arrival: 0,
+            has_checked_expiry: false,
+            unchecked_pushes: 0,
+            in_flight_bytes: 0,
+        }
     }
 
     /// Starts on newly arrived requests. `received` is their arrival time, if their timeouts count from it.
     pub(crate) fn begin(&mut self, received: Option<Instant>) {
         self.since = received.map(|received| self.since.map_or(received, |since| since.max(received)));
-        (self.arrival, self.has_expired) = (self.replies.next_slot(), false);
+        (self.arrival, self.has_checked_expiry) = (self.replies.next_slot(), false);
     }
 
     /// Restarts the timeouts of later requests, because an earlier one got its reply at `time`.
@@ -135,12 +146,12 @@ impl Pipeline {
 
     /// Waits until the client has read most of its replies.
     pub(crate) fn wait_for_client(&mut self) -> Result<(), Closed> {
-        self.pause(Wait::Taken(self.node.shared.limits.unsent_bytes))
+        self.pause(Wait::UnsentBelow(self.node.shared.limits.unsent_bytes))
     }
 
     /// Switches to the path `next`. If the client has writes on the other path, first waits until they are answered.
-    pub(super) fn switch_to(&mut self, next: Path) -> Result<(), Closed> {
-        if ![Path::None, next].contains(&self.path) {
+    pub(super) fn switch_to(&mut self, next: WritePath) -> Result<(), Closed> {
+        if ![WritePath::None, next].contains(&self.path) {
             self.replies.wait(Wait::Writes)?;
             // A long pipeline has no overall timeout while it succeeds. An unresponsive leader costs one timeout, not one per command.
             if self.since.is_some() && !self.has_failed() {
@@ -158,7 +169,7 @@ impl Pipeline {
 
     /// Waits until all requests have their replies, so that the next ones may run on another node.
     pub(crate) fn wait_for_replies(&mut self) -> Result<(), Closed> {
-        self.switch_to(Path::None)?;
+        self.switch_to(WritePath::None)?;
         self.in_flight_bytes = 0;
         self.replies.wait_for_replies()
     }
@@ -195,7 +206,7 @@ impl Pipeline {
                 }
                 Err(blocked) => {
                     let (_, front) = waits.get_or_insert_with(|| (Instant::now(), self.replies.with(|slots| slots.front())));
-                    admission.wait(blocked, writes, Instant::now() + left.min(5 * LOOK_EVERY));
+                    admission.wait(blocked, writes, Instant::now() + left.min(5 * POLL_INTERVAL));
                     let now = self.replies.with(|slots| (!slots.is_closed()).then(|| slots.front())).ok_or(Closed)?;
                     if std::mem::replace(front, now) < now {
                         self.note_progress(Instant::now());
@@ -212,44 +223,44 @@ impl Pipeline {
             let left =
                 deadline.get_or_insert_with(|| Instant::now() + self.time_left(timeout_ms)).saturating_duration_since(Instant::now());
             if left.is_zero() {
-                return Ok(Err(Fault::overload(UNTAKEN)));
+                return Ok(Err(Fault::overload(UNREAD_REPLIES)));
             }
             self.replies.with(|slots| (!slots.is_closed()).then_some(())).ok_or(Closed)?;
-            std::thread::sleep(left.min(LOOK_EVERY));
+            std::thread::sleep(left.min(POLL_INTERVAL));
         }
         Ok(Ok(()))
     }
 
     /// Adds the slots of a batch. If another thread holds the queue's lock, that thread is sending replies, so a few batches may be added
     /// without checking the limits.
-    pub(super) fn push(&mut self, slots: impl IntoIterator<Item = Slot>) {
+    pub(super) fn push(&mut self, slots: impl IntoIterator<Item = ReplySlot>) {
         let capacity = self.capacity();
-        self.unseen = match self.replies.push(slots, |slots| (!slots.is_closed() && slots.satisfies(capacity), slots.cost())) {
+        self.unchecked_pushes = match self.replies.push(slots, |slots| (!slots.is_closed() && slots.satisfies(capacity), slots.cost())) {
             Some((has_capacity, cost)) => {
                 self.in_flight_bytes = cost;
-                if has_capacity { 0 } else { UNSEEN_MAX + 1 }
+                if has_capacity { 0 } else { UNCHECKED_PUSHES_MAX + 1 }
             }
-            None => self.unseen + 1,
+            None => self.unchecked_pushes + 1,
         };
     }
 
     /// Notes that replies were added outside [`Pipeline::push`], so the limits must be checked again.
     pub(crate) fn note_output(&mut self) {
-        self.unseen = UNSEEN_MAX + 1;
+        self.unchecked_pushes = UNCHECKED_PUSHES_MAX + 1;
     }
 
     /// Backpressure: waits until the client may have more requests open.
     pub(crate) fn wait_for_capacity(&mut self) -> Result<(), Closed> {
-        if self.unseen <= UNSEEN_MAX {
+        if self.unchecked_pushes <= UNCHECKED_PUSHES_MAX {
             return Ok(());
         }
-        self.unseen = 0;
+        self.unchecked_pushes = 0;
         self.pause(self.capacity())
     }
 
     fn capacity(&self) -> Wait {
         let limits = &self.node.shared.limits;
-        let cost = if self.path == Path::Executor { EXECUTOR_WINDOW_BYTES } else { limits.unanswered_bytes };
+        let cost = if self.path == WritePath::Executor { EXECUTOR_WINDOW_BYTES } else { limits.unanswered_bytes };
         Wait::Capacity { unsent: limits.unsent_bytes, slots: limits.unanswered_requests, cost }
     }
 
@@ -258,21 +269,21 @@ impl Pipeline {
     pub(crate) fn answer(&mut self, requests: &[Request<'_>], reply: impl Into<Reply<'static>>) -> usize {
         let (mut encoded, reply) = (Encoded::default(), reply.into());
         requests.iter().for_each(|request| request.answer(&reply, &mut encoded));
-        self.push([Slot::Ready(Box::new(encoded))]);
+        self.push([ReplySlot::Ready(Box::new(encoded))]);
         requests.len()
     }
 
-    pub(super) fn asker(&self) -> Asker {
-        Asker::Client(Arc::clone(&self.replies))
+    pub(super) fn reply_to(&self) -> ReplyTo {
+        ReplyTo::Client(Arc::clone(&self.replies))
     }
 }
 
 /// Appends a reply that the protocol has made to the slots of a batch. Consecutive replies share a slot.
-pub(super) fn push_done(slots: &mut Vec<Slot>, request: &Request<'_>, reply: &Reply<'_>) {
-    if !matches!(slots.last(), Some(Slot::Ready(_))) {
-        slots.push(Slot::Ready(Box::default()));
+pub(super) fn push_done(slots: &mut Vec<ReplySlot>, request: &Request<'_>, reply: &Reply<'_>) {
+    if !matches!(slots.last(), Some(ReplySlot::Ready(_))) {
+        slots.push(ReplySlot::Ready(Box::default()));
     }
-    if let Some(Slot::Ready(replies)) = slots.last_mut() {
+    if let Some(ReplySlot::Ready(replies)) = slots.last_mut() {
         replies.push(request.format, reply);
     }
 }

@@ -6,23 +6,23 @@
 
 use crate::dispatch::emit::Emitter;
 use crate::dispatch::node::Attached;
-use crate::dispatch::pipeline::{Interrupt, Path, Pipeline, Sender, Ticket};
+use crate::dispatch::pipeline::{Interrupt, Pipeline, Requester, Ticket, WritePath};
 use crate::dispatch::request::Request;
-use crate::keyspace::command::Keys;
+use crate::keyspace::command::KeySpec;
 use crate::keyspace::command::flags::{LOGIN, PUBLISH, READ, STALE, WRITE};
-use crate::keyspace::snapshot::Snapshot;
+use crate::keyspace::snapshot::SnapshotView;
 use crate::keyspace::txn::{Stop, Txn};
-use crate::replica::RIGHTS_CHANGED;
-use crate::replica::admission::Admission;
+use crate::replica::PERMISSIONS_CHANGED;
+use crate::replica::admission::AdmissionControl;
 use crate::replica::event::{ClientBatch, Slot as SlotId};
 use crate::replica::outcome::Outcome;
 use crate::replica::reads::EarlyRead;
-use crate::runtime::slow::KeyStart;
+use crate::runtime::slow::KeyPrefix;
 use crate::service::fault::{Fault, FaultKind};
 use crate::service::reply::Reply;
 use crate::service::reply_queue::Closed;
-use crate::service::session::Shared;
-use crate::service::slots::{Pending, REQUEST_OVERHEAD, Slot, Unconfirmed, Wait, fault};
+use crate::service::session::SharedState;
+use crate::service::slots::{PendingRequest, REQUEST_OVERHEAD, ReplySlot, Unconfirmed, Wait, fault};
 use crate::service::values::Values;
 use apexkv_client::user::Need;
 use std::sync::Arc;
@@ -34,31 +34,31 @@ const EARLY_BYTES_MAX: usize = 32 << 10;
 
 /// What a read runs against.
 #[derive(Clone, Copy)]
-pub(super) struct Reader<'a> {
-    pub(super) shared: &'a Shared,
+pub(super) struct ReadContext<'a> {
+    pub(super) shared: &'a SharedState,
     pub(super) values: &'a Values,
-    pub(super) sender: &'a Sender<'a>,
+    pub(super) sender: &'a Requester<'a>,
     pub(super) term: u64,
 }
 
-impl Reader<'_> {
+impl ReadContext<'_> {
     /// Runs a request against the applied state, or against what the Raft thread has `supplied`. A request other than a read gets here only
     /// to be denied.
     pub(super) fn evaluate<'r>(self, request: &'r Request<'_>, supplied: Option<Outcome>) -> Reply<'r> {
         let permissions = &self.sender.permissions;
         // The Raft thread has already checked the permissions for what it supplies. PUBLISH cannot be undone, so it is checked first. Other
         // reads are checked after the lookup, because the value may have been written after the client lost its permission.
-        let (is_checked, acts) = (supplied.is_some(), request.has(PUBLISH));
+        let (is_checked, has_side_effect) = (supplied.is_some(), request.has(PUBLISH));
         let have_changed = || !is_checked && !permissions.hold_in(&self.values.store);
-        if acts && have_changed() {
-            return Fault::overload(RIGHTS_CHANGED).into();
+        if has_side_effect && have_changed() {
+            return Fault::overload(PERMISSIONS_CHANGED).into();
         }
         let answer = match request.call().filter(|call| permissions.include(Need::User) || call.command.has(LOGIN)) {
-            Some(call) => call.run(&mut Txn::new(&mut Snapshot::new(self.values, self.term, supplied), permissions, self.shared)),
+            Some(call) => call.run(&mut Txn::new(&mut SnapshotView::new(self.values, self.term, supplied), permissions, self.shared)),
             None => Err(Stop::Abort(Fault::FORBIDDEN)),
         };
         match answer {
-            _ if !acts && have_changed() => Fault::overload(RIGHTS_CHANGED).into(),
+            _ if !has_side_effect && have_changed() => Fault::overload(PERMISSIONS_CHANGED).into(),
             Ok(reply) => reply,
             Err(Stop::Abort(Fault { kind: FaultKind::Forbidden, .. })) => self.sender.principal.denial().into(),
             Err(Stop::Error(fault) | Stop::Abort(fault)) => fault.into(),
@@ -68,29 +68,34 @@ impl Reader<'_> {
 }
 
 /// Answers the first request and the following reads of the same kind. Returns their number.
-pub(super) fn run(pipeline: &mut Pipeline, attached: &Attached, requests: &[Request<'_>], sender: &Sender<'_>) -> Result<usize, Interrupt> {
+pub(super) fn run(
+    pipeline: &mut Pipeline,
+    attached: &Attached,
+    requests: &[Request<'_>],
+    sender: &Requester<'_>,
+) -> Result<usize, Interrupt> {
     let first = &requests[0];
     let is_alike = |request: &&Request<'_>| request.has(READ) && !request.has(STALE) && request.has(WRITE) == first.has(WRITE);
     let reads = &requests[..if is_alike(&first) { requests.iter().take_while(is_alike).count() } else { 1 }];
     let node = Arc::clone(&pipeline.node);
-    let reader = Reader { shared: &node.shared, values: &attached.values, sender, term: 0 };
-    let pending = Pending { cost: REQUEST_OVERHEAD as u32, arrived: Instant::now(), key: KeyStart::of(first.subject()) };
-    let follows_writes = pipeline.path != Path::None;
-    pipeline.switch_to(Path::None)?;
+    let reader = ReadContext { shared: &node.shared, values: &attached.values, sender, term: 0 };
+    let pending = PendingRequest { cost: REQUEST_OVERHEAD as u32, arrived: Instant::now(), key: KeyPrefix::of(first.subject()) };
+    let follows_writes = pipeline.path != WritePath::None;
+    pipeline.switch_to(WritePath::None)?;
     if let Err(fault) = pipeline.wait_for_memory(first.timeout_ms)? {
         return Ok(pipeline.answer(reads, fault));
     }
     if first.has(STALE) {
         let reply = reader.evaluate(first, None);
         if !matches!(reply, Reply::Error(Fault { kind: FaultKind::Forbidden | FaultKind::Unauthenticated, .. })) {
-            let slot = pipeline.replies.push_owed();
+            let slot = pipeline.replies.reserve_slot();
             return emit(pipeline, slot, reader, pending, [(first, reply)]);
         }
     }
     let arrival = pipeline.arrival;
     let has_committed = arrival < pipeline.replies.next_slot() && pipeline.replies.with(|slots| slots.has_applied_since(arrival));
     if has_committed && !first.has(PUBLISH) {
-        let slot = pipeline.replies.push_owed();
+        let slot = pipeline.replies.reserve_slot();
         return emit(pipeline, slot, reader, pending, reads.iter().map(|read| (read, reader.evaluate(read, None))));
     }
     // An unresponsive majority costs a write and the reads after it only one timeout, even if each request has its own.
@@ -102,14 +107,14 @@ pub(super) fn run(pipeline: &mut Pipeline, attached: &Attached, requests: &[Requ
         Ok(ticket) => ticket,
         Err(fault) => return Ok(pipeline.answer(reads, fault)),
     };
-    let (_kept, reader) = (Release(&node.outlet.memory.in_flight, kept), Reader { term: ticket.term, ..reader });
+    let (_kept, reader) = (Release(&node.outlet.memory.in_flight, kept), ReadContext { term: ticket.term, ..reader });
     let slot = pipeline.replies.next_slot();
     if let Some(early) = look_up_early(reader, reads) {
-        pipeline.push([Slot::Reads(pending, early)]);
+        pipeline.push([ReplySlot::Reads(pending, early)]);
         confirm(pipeline, attached, slot, &ticket);
         return Ok(reads.len());
     }
-    pipeline.push([Slot::Awaited { cost: pending.cost }]);
+    pipeline.push([ReplySlot::Awaited { cost: pending.cost }]);
     confirm(pipeline, attached, slot, &ticket);
     pipeline.replies.wait(Wait::Writes)?;
     match pipeline.replies.with(|slots| slots.take_outcomes()).pop().expect("the slot is answered") {
@@ -123,7 +128,7 @@ pub(super) fn run(pipeline: &mut Pipeline, attached: &Attached, requests: &[Requ
 }
 
 /// Releases bytes of the in-flight share when it is dropped.
-struct Release<'a>(&'a Admission, usize);
+struct Release<'a>(&'a AdmissionControl, usize);
 
 impl Drop for Release<'_> {
     fn drop(&mut self) {
@@ -134,8 +139,8 @@ impl Drop for Release<'_> {
 }
 
 /// Runs a few small reads of named keys before their confirmation. Returns `None` if the reads must be confirmed first.
-fn look_up_early(reader: Reader<'_>, reads: &[Request<'_>]) -> Option<Box<Unconfirmed>> {
-    let names_keys = |read: &Request<'_>| read.call().is_some_and(|call| !matches!(call.command.keys, Keys::None));
+fn look_up_early(reader: ReadContext<'_>, reads: &[Request<'_>]) -> Option<Box<Unconfirmed>> {
+    let names_keys = |read: &Request<'_>| read.call().is_some_and(|call| !matches!(call.command.keys, KeySpec::None));
     // Without a term, this node's state may lack writes that were acknowledged.
     if reader.term == 0 || reads.len() > EARLY_READS_MAX || !reads.iter().all(names_keys) {
         return None;
@@ -161,7 +166,7 @@ fn look_up_early(reader: Reader<'_>, reads: &[Request<'_>]) -> Option<Box<Unconf
 
 /// Asks the Raft thread to answer a slot once ReadIndex has confirmed this node as leader.
 fn confirm(pipeline: &Pipeline, attached: &Attached, slot: SlotId, &Ticket { term, timeout_ms: deadline_ms }: &Ticket) {
-    let client = pipeline.asker();
+    let client = pipeline.reply_to();
     if term > 0 {
         return attached.raft.confirm(EarlyRead { client, slot, term, deadline_ms });
     }
@@ -173,8 +178,8 @@ fn confirm(pipeline: &Pipeline, attached: &Attached, slot: SlotId, &Ticket { ter
 fn emit<'r>(
     pipeline: &mut Pipeline,
     slot: SlotId,
-    reader: Reader<'_>,
-    pending: Pending,
+    reader: ReadContext<'_>,
+    pending: PendingRequest,
     replies: impl IntoIterator<Item = (&'r Request<'r>, Reply<'r>), IntoIter: ExactSizeIterator>,
 ) -> Result<usize, Interrupt> {
     let replies = replies.into_iter();
@@ -185,7 +190,7 @@ fn emit<'r>(
 fn fill<'r>(
     pipeline: &mut Pipeline,
     slot: SlotId,
-    reader: Reader<'_>,
+    reader: ReadContext<'_>,
     mut replies: impl ExactSizeIterator<Item = (&'r Request<'r>, Reply<'r>)>,
 ) -> Result<usize, Interrupt> {
     let (count, mut emitter) = (replies.len(), Emitter::new(pipeline, reader.values));

@@ -1,9 +1,9 @@
 //! A decoded request, independent of its protocol.
 
-use crate::executor::inbox::Work;
+use crate::executor::inbox::ClientWork;
 use crate::keyspace::command::{Call, flags};
-use crate::keyspace::multi::{Multi, Queued};
-use crate::service::format::{Encoded, Format};
+use crate::keyspace::multi::{Multi, QueuedCommand};
+use crate::service::format::{Encoded, ReplyFormat};
 use crate::service::reply::Reply;
 use apexkv_client::protocol::Command as Metric;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ pub(crate) enum Action<'a> {
 #[derive(Clone, Debug)]
 pub(crate) struct Request<'a> {
     pub(crate) action: Action<'a>,
-    pub(crate) format: Format,
+    pub(crate) format: ReplyFormat,
     pub(crate) timeout_ms: u32,
 }
 
@@ -43,7 +43,7 @@ impl<'a> Request<'a> {
     pub(crate) fn writes(&self) -> bool {
         match &self.action {
             Action::Multi(multi) => {
-                multi.commands.iter().any(|queued| matches!(queued, Queued::Call(call) if call.command.has(flags::WRITE)))
+                multi.commands.iter().any(|queued| matches!(queued, QueuedCommand::Call(call) if call.command.has(flags::WRITE)))
             }
             _ => self.has(flags::WRITE),
         }
@@ -90,10 +90,10 @@ impl<'a> Request<'a> {
     }
 
     /// Returns a copy for the executor.
-    pub(super) fn work(&self) -> Option<Work> {
+    pub(super) fn work(&self) -> Option<ClientWork> {
         match &self.action {
-            Action::Call(call) => Some(Work::Call(call.to_static())),
-            Action::Multi(multi) => Some(Work::Multi(Arc::clone(multi))),
+            Action::Call(call) => Some(ClientWork::Call(call.to_static())),
+            Action::Multi(multi) => Some(ClientWork::Multi(Arc::clone(multi))),
             Action::Done(_) => None,
         }
     }

@@ -1,12 +1,12 @@
 //! Chooses the path of the next requests of a client.
 
-use crate::dispatch::pipeline::{Interrupt, Pipeline, Sender};
+use crate::dispatch::pipeline::{Interrupt, Pipeline, Requester};
 use crate::dispatch::request::Request;
-use crate::dispatch::write::Batch;
+use crate::dispatch::write::WriteBatch;
 use crate::dispatch::{execute, expire, read};
 use crate::keyspace::command::flags::{BLIND, LOGIN, POINT, READ, STALE};
 use crate::keyspace::txn::Stop;
-use crate::replica::rights::Rights;
+use crate::replica::permissions::Permissions;
 use crate::service::fault::{Fault, FaultKind};
 use crate::service::reply::Reply;
 use crate::service::users::caller::Principal;
@@ -23,10 +23,10 @@ pub(crate) fn dispatch(pipeline: &mut Pipeline, requests: &[Request<'_>], princi
     // A batch has one timeout.
     let alike = requests.iter().take_while(|request| request.timeout_ms == first.timeout_ms || request.done().is_some()).count();
     let (arrived, requests, node) = (requests, &requests[..alike], Arc::clone(&pipeline.node));
-    let sender = &Sender { principal, permissions: principal.permissions() };
+    let sender = &Requester { principal, permissions: principal.permissions() };
     let is_user = sender.permissions.include(Need::User);
     // The root secret is a file on this node, so this denial is final. Any other depends on a user record, which may be stale here.
-    if let Rights::Stranger = sender.permissions {
+    if let Permissions::Stranger = sender.permissions {
         return Ok(pipeline.answer(&requests[..1], if first.has(LOGIN) { Fault::WRONG_SECRET } else { principal.denial() }));
     }
     let Some(attached) = node.attached.get() else {
@@ -42,7 +42,7 @@ pub(crate) fn dispatch(pipeline: &mut Pipeline, requests: &[Request<'_>], princi
         return execute::run(pipeline, attached, requests, sender);
     }
     if requests.iter().find(|request| !request.has(POINT) && request.done().is_none()).is_some_and(|request| request.has(BLIND)) {
-        match Batch::build(&node.shared, requests, &sender.permissions) {
+        match WriteBatch::build(&node.shared, requests, &sender.permissions) {
             Ok(batch) => return batch.submit(pipeline, attached, sender),
             Err(_) if first.has(READ) => {}
             Err(Stop::Error(fault) | Stop::Abort(fault)) if fault.kind != FaultKind::Forbidden => {

@@ -4,27 +4,27 @@
 
 use crate::dispatch::emit::Emitter;
 use crate::dispatch::node::Attached;
-use crate::dispatch::pipeline::{Interrupt, LATE, Path, Pipeline, Scope, Sender, push_done};
-use crate::dispatch::read::Reader;
+use crate::dispatch::pipeline::{Interrupt, LATE, Pipeline, Requester, Scope, WritePath, push_done};
+use crate::dispatch::read::ReadContext;
 use crate::dispatch::request::Request;
-use crate::keyspace::blind::{Blind, Proposal};
+use crate::keyspace::blind::{BlindProposal, BlindView};
 use crate::keyspace::command::flags::{BLIND, POINT};
 use crate::keyspace::txn::{Stop, Txn};
 use crate::replica::event::{self, ClientBatch};
 use crate::replica::outcome::Outcome;
-use crate::replica::rights::Rights;
-use crate::runtime::slow::KeyStart;
+use crate::replica::permissions::Permissions;
+use crate::runtime::slow::KeyPrefix;
 use crate::service::fault::Fault;
-use crate::service::session::Shared;
-use crate::service::slots::{Pending, REQUEST_OVERHEAD, Slot, Wait, fault};
+use crate::service::session::SharedState;
+use crate::service::slots::{PendingRequest, REQUEST_OVERHEAD, ReplySlot, Wait, fault};
 use crate::storage::files::record::bind_term;
 use std::sync::Arc;
 use std::time::Instant;
 
 /// Consecutive requests that end with a write, prepared for the Raft thread.
-pub(crate) struct Batch<'a> {
+pub(crate) struct WriteBatch<'a> {
     pub(crate) requests: &'a [Request<'a>],
-    slots: Vec<Slot>,
+    slots: Vec<ReplySlot>,
     /// Their slot ids are relative to the batch until it is submitted.
     events: Vec<event::Request>,
     /// The requests that the client's thread answers from the Raft thread's outcomes.
@@ -35,13 +35,13 @@ pub(crate) struct Batch<'a> {
     arrived: Instant,
 }
 
-impl<'a> Batch<'a> {
+impl<'a> WriteBatch<'a> {
     /// Builds a batch from as many requests as possible. Fails with the reason if not even the first write can be included.
-    pub(crate) fn build(shared: &Shared, requests: &'a [Request<'a>], permissions: &Rights) -> Result<Batch<'a>, Stop> {
+    pub(crate) fn build(shared: &SharedState, requests: &'a [Request<'a>], permissions: &Permissions) -> Result<WriteBatch<'a>, Stop> {
         let (slots, events) = (Vec::with_capacity(requests.len()), Vec::with_capacity(requests.len()));
         let (awaited, records, arrived) = (Vec::new(), Vec::new(), Instant::now());
-        let mut batch = Batch { requests: &[], slots, events, awaited, records, timed: 0, cost: 0, arrived };
-        let mut blind = Blind::new(&shared.time);
+        let mut batch = WriteBatch { requests: &[], slots, events, awaited, records, timed: 0, cost: 0, arrived };
+        let mut blind = BlindView::new(&shared.time);
         let is_batched = |request: &&Request<'_>| request.has(BLIND) || request.has(POINT) || request.done().is_some();
         let writes = || requests.iter().take_while(is_batched).enumerate().filter_map(|(at, request)| Some((at, request.call()?)));
         let writes = || writes().filter(|(_, call)| call.command.has(BLIND));
@@ -59,7 +59,7 @@ impl<'a> Batch<'a> {
             batch.add_write(&requests[at], proposal, blind.records.len() - start);
             batch.requests = &requests[..=at];
         }
-        Ok(Batch { records: blind.records, timed: blind.timed, ..batch })
+        Ok(WriteBatch { records: blind.records, timed: blind.timed, ..batch })
     }
 
     fn add_before_write(&mut self, request: &'a Request<'a>) {
@@ -71,34 +71,34 @@ impl<'a> Batch<'a> {
         self.add_awaited(request, REQUEST_OVERHEAD + key.len());
     }
 
-    fn add_write(&mut self, request: &'a Request<'a>, Proposal { reply, looks }: Proposal, record_bytes: usize) {
+    fn add_write(&mut self, request: &'a Request<'a>, BlindProposal { reply, looks }: BlindProposal, record_bytes: usize) {
         let (slot, cost) = (self.slots.len() as u64, REQUEST_OVERHEAD + record_bytes + looks.as_ref().map_or(0, |looks| looks.bytes()));
         self.events.push(match looks {
             Some(looks) => event::Request::Transaction { slot, looks },
             None => event::Request::Write { slot },
         });
         let Some(reply) = reply else { return self.add_awaited(request, cost) };
-        let pending = Pending { cost: cost as u32, arrived: self.arrived, key: KeyStart::of(request.subject()) };
-        self.slots.push(Slot::Write(pending, request.format, reply));
+        let pending = PendingRequest { cost: cost as u32, arrived: self.arrived, key: KeyPrefix::of(request.subject()) };
+        self.slots.push(ReplySlot::Write(pending, request.format, reply));
         self.cost += cost;
     }
 
     fn add_awaited(&mut self, request: &'a Request<'a>, cost: usize) {
-        self.slots.push(Slot::Awaited { cost: cost as u32 });
+        self.slots.push(ReplySlot::Awaited { cost: cost as u32 });
         self.awaited.push(request);
         self.cost += cost;
     }
 
     /// Submits the batch to the Raft thread, and returns the number of its requests.
-    pub(super) fn submit(self, pipeline: &mut Pipeline, attached: &Attached, sender: &Sender<'_>) -> Result<usize, Interrupt> {
-        let Batch { requests, slots, mut events, awaited, mut records, timed, cost, arrived } = self;
+    pub(super) fn submit(self, pipeline: &mut Pipeline, attached: &Attached, sender: &Requester<'_>) -> Result<usize, Interrupt> {
+        let WriteBatch { requests, slots, mut events, awaited, mut records, timed, cost, arrived } = self;
         let admission = Arc::clone(&pipeline.node.outlet.memory.in_flight);
         // Later batches could overtake one that waits for a segment of its own, so nothing else may be in flight with it.
         let is_oversized = admission.is_oversized(records.len());
         if is_oversized {
-            pipeline.switch_to(Path::None)?;
+            pipeline.switch_to(WritePath::None)?;
         }
-        pipeline.switch_to(Path::Direct)?;
+        pipeline.switch_to(WritePath::Direct)?;
         let ticket = match pipeline.admit(cost, true, requests[0].timeout_ms)? {
             Ok(ticket) => ticket,
             Err(fault) => return Ok(pipeline.answer(requests, fault)),
@@ -115,10 +115,10 @@ impl<'a> Batch<'a> {
             *slot += first;
         }
         pipeline.push(slots);
-        let (client, rights) = (pipeline.asker(), sender.permissions.clone());
+        let (client, rights) = (pipeline.reply_to(), sender.permissions.clone());
         attached.raft.submit(ClientBatch { client, requests: events, records, barrier: None, deadline_ms, timed, rights });
         if is_oversized {
-            pipeline.switch_to(Path::None)?;
+            pipeline.switch_to(WritePath::None)?;
         }
         if !awaited.is_empty() {
             answer_awaited(pipeline, attached, sender, &awaited, arrived)?;
@@ -131,17 +131,17 @@ impl<'a> Batch<'a> {
 fn answer_awaited(
     pipeline: &mut Pipeline,
     attached: &Attached,
-    sender: &Sender<'_>,
+    sender: &Requester<'_>,
     awaited: &[&Request<'_>],
     arrived: Instant,
 ) -> Result<(), Interrupt> {
     pipeline.replies.wait(Wait::Writes)?;
     let (node, outcomes, now) = (Arc::clone(&pipeline.node), pipeline.replies.with(|slots| slots.take_outcomes()), Instant::now());
-    let (reader, metrics) = (Reader { shared: &node.shared, values: &attached.values, sender, term: 0 }, &node.outlet.metrics);
+    let (reader, metrics) = (ReadContext { shared: &node.shared, values: &attached.values, sender, term: 0 }, &node.outlet.metrics);
     let has_succeeded = outcomes.iter().all(|(_, outcome)| outcome.failure().is_none());
     let mut emitter = Emitter::new(pipeline, &attached.values);
     for (request, (slot, outcome)) in awaited.iter().zip(outcomes) {
-        let pending = Pending { cost: 0, arrived, key: KeyStart::of(request.subject()) };
+        let pending = PendingRequest { cost: 0, arrived, key: KeyPrefix::of(request.subject()) };
         match request.writes() {
             true => pending.record_write(now, None, outcome.failure(), metrics),
             false => pending.record_reads(now, 1, outcome.failure(), metrics),

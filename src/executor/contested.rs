@@ -36,14 +36,14 @@ impl Contested {
 
     /// Waits while any of the unsealed `records` changes a contested key. Returns what is left of `timeout_ms`, or `None` if it has run
     /// out; the writes must not be submitted then.
-    pub(crate) fn wait(&self, records: &[u8], limit_ms: u32) -> Option<u32> {
+    pub(crate) fn wait(&self, records: &[u8], timeout_ms: u32) -> Option<u32> {
         if self.count.load(Relaxed) == 0 {
-            return Some(limit_ms);
+            return Some(timeout_ms);
         }
         let before = Instant::now();
-        let (deadline, mut keys) = (before + WAIT_MAX.min(Duration::from_millis(limit_ms.into())), self.keys.lock());
+        let (deadline, mut keys) = (before + WAIT_MAX.min(Duration::from_millis(timeout_ms.into())), self.keys.lock());
         while changes_any(records, &keys) && !self.changed.wait_until(&mut keys, deadline).timed_out() {}
-        Some(limit_ms.saturating_sub(before.elapsed().as_millis() as u32)).filter(|left| *left > 0)
+        Some(timeout_ms.saturating_sub(before.elapsed().as_millis() as u32)).filter(|left| *left > 0)
     }
 }
 

@@ -2,14 +2,14 @@
 
 use crate::keyspace::cells::{Cell, Key};
 use crate::replica::event::{Request, Slot};
-use crate::replica::rights::Rights;
+use crate::replica::permissions::Permissions;
 use crate::storage::files::record::{Operation, bind_index, encode_if_sound};
 use crate::storage::files::reserved::NEVER;
 use std::collections::BTreeMap;
 
 /// What a batch submits to the Raft thread.
 #[derive(Debug, Default)]
-pub(crate) struct Entries {
+pub(crate) struct BatchEntries {
     /// One write for each record.
     pub(crate) requests: Vec<Request>,
     pub(crate) records: Vec<u8>,
@@ -20,7 +20,7 @@ pub(crate) struct Entries {
     /// Milliseconds until the last deadline of a command.
     pub(crate) timeout_ms: u32,
     /// `Open` if a command relies on there being no users, otherwise `Root`. Permissions of users are checked by conditions in the entries.
-    pub(crate) permissions: Rights,
+    pub(crate) permissions: Permissions,
 }
 
 /// The read set and write set of one group.
@@ -34,11 +34,11 @@ pub(super) struct Footprint<'a> {
 
 impl Footprint<'_> {
     /// Records that a command of the group ran with these permissions.
-    pub(super) fn rely_on(&mut self, permissions: &Rights) {
+    pub(super) fn rely_on(&mut self, permissions: &Permissions) {
         match permissions {
             // Keep the oldest version: if the record has changed since, the first commands ran with outdated permissions.
-            Rights::User(record) if !self.users.contains_key(&record.key) => _ = self.users.insert(record.key.clone(), record.version),
-            Rights::Open => self.is_open = true,
+            Permissions::User(record) if !self.users.contains_key(&record.key) => _ = self.users.insert(record.key.clone(), record.version),
+            Permissions::Open => self.is_open = true,
             _ => {}
         }
     }

@@ -1,13 +1,13 @@
 //! The messages to the executor thread, and the recipients of the Raft thread's outcomes.
 
 use crate::executor::job::Job;
-use crate::keyspace::command::{Call, Keys};
+use crate::keyspace::command::{Call, KeySpec};
 use crate::keyspace::multi::Multi;
 use crate::keyspace::txn::{Stop, Txn};
 use crate::replica::event::{ClientBatch, Event, Request, Slot};
 use crate::replica::outcome::{self, Outcome};
-use crate::replica::reads::{EarlyRead, ReadGate};
-use crate::replica::rights::Rights;
+use crate::replica::permissions::Permissions;
+use crate::replica::reads::{EarlyRead, ReadIndexQueue};
 use crate::runtime::mailbox::Sender;
 use crate::service::fault::Fault;
 use crate::service::reply::Reply;
@@ -22,14 +22,14 @@ const UNSENT_BYTES_MAX: usize = 4 << 20;
 
 /// What the executor runs for a client.
 #[derive(Debug)]
-pub(crate) enum Work {
+pub(crate) enum ClientWork {
     Call(Call<'static>),
     Multi(Arc<Multi>),
 }
 
 /// What the commands that a client submits together have in common.
 #[derive(Debug)]
-pub(crate) struct Origin {
+pub(crate) struct JobOrigin {
     pub(crate) replies: Arc<ReplyQueue>,
     /// The client's principal at the time they arrived.
     pub(crate) principal: Arc<Principal>,
@@ -40,9 +40,9 @@ pub(crate) struct Origin {
 /// A command of a client.
 #[derive(Debug)]
 pub(crate) struct ClientJob {
-    pub(crate) origin: Arc<Origin>,
+    pub(crate) origin: Arc<JobOrigin>,
     pub(crate) slot: Slot,
-    pub(crate) work: Work,
+    pub(crate) work: ClientWork,
 }
 
 impl Job for ClientJob {
@@ -53,19 +53,19 @@ impl Job for ClientJob {
             return Err(Stop::Abort(Fault::NO_LEADER));
         }
         match &self.work {
-            Work::Call(call) => call.run(txn).and_then(|reply| txn.detach(reply)),
-            Work::Multi(multi) => multi.run(txn),
+            ClientWork::Call(call) => call.run(txn).and_then(|reply| txn.detach(reply)),
+            ClientWork::Multi(multi) => multi.run(txn),
         }
     }
 
-    fn permissions(&self) -> Rights {
+    fn permissions(&self) -> Permissions {
         self.origin.principal.permissions()
     }
 
     fn likely_key(&self) -> Option<&[u8]> {
-        let Work::Call(Call { command, args }) = &self.work else { return None };
+        let ClientWork::Call(Call { command, args }) = &self.work else { return None };
         // The first key of a script follows its text and the number of keys.
-        args.get(if args.script.is_some() { 3 } else { 1 }).filter(|_| args.script.is_some() || !matches!(command.keys, Keys::None))
+        args.get(if args.script.is_some() { 3 } else { 1 }).filter(|_| args.script.is_some() || !matches!(command.keys, KeySpec::None))
     }
 
     fn memory(reply: &Reply<'static>) -> usize {
@@ -73,7 +73,7 @@ impl Job for ClientJob {
     }
 
     fn may_run(&self) -> bool {
-        self.origin.replies.with(|slots| slots.satisfies(Wait::Taken(UNSENT_BYTES_MAX)))
+        self.origin.replies.with(|slots| slots.satisfies(Wait::UnsentBelow(UNSENT_BYTES_MAX)))
     }
 }
 
@@ -99,46 +99,46 @@ pub enum Message {
 
 /// The recipient of the Raft thread's outcomes.
 #[derive(Clone, Debug)]
-pub enum Asker {
+pub enum ReplyTo {
     /// A client.
     Client(Arc<ReplyQueue>),
     /// The executor.
     Evaluator(Sender<Message>),
 }
 
-impl Asker {
+impl ReplyTo {
     /// Answers some slots, in any order; each slot exactly once. Never blocks.
     pub fn complete(&self, replies: impl IntoIterator<Item = (Slot, Outcome)>) {
         match self {
-            Asker::Client(queue) => queue.complete(replies),
+            ReplyTo::Client(queue) => queue.complete(replies),
             // Ignore errors: the executor stops when no client waits any more.
-            Asker::Evaluator(inbox) => drop(inbox.send(Message::Answered(replies.into_iter().collect()))),
+            ReplyTo::Evaluator(inbox) => drop(inbox.send(Message::Answered(replies.into_iter().collect()))),
         }
     }
 
     /// Returns a number that identifies the recipient.
-    pub(crate) fn number(&self) -> usize {
+    pub(crate) fn id(&self) -> usize {
         match self {
-            Asker::Client(queue) => Arc::as_ptr(queue) as usize,
-            Asker::Evaluator(_) => 0,
+            ReplyTo::Client(queue) => Arc::as_ptr(queue) as usize,
+            ReplyTo::Evaluator(_) => 0,
         }
     }
 
     /// Returns the CPU on which the client's packets last arrived, or 0.
     pub(crate) fn processor(&self) -> usize {
         match self {
-            Asker::Client(queue) => queue.processor(),
-            Asker::Evaluator(_) => 0,
+            ReplyTo::Client(queue) => queue.processor(),
+            ReplyTo::Evaluator(_) => 0,
         }
     }
 }
 
 /// Gives each recipient all its outcomes together, so that a client's replies need only one send.
-pub fn respond(mut replies: Vec<outcome::Reply<Asker>>) {
-    replies.sort_by_key(|reply| reply.client.number());
+pub fn respond(mut replies: Vec<outcome::Reply<ReplyTo>>) {
+    replies.sort_by_key(|reply| reply.client.id());
     let mut replies = replies.into_iter().peekable();
     while let Some(outcome::Reply { client, slot, outcome }) = replies.next() {
-        let more = std::iter::from_fn(|| replies.next_if(|next| next.client.number() == client.number()));
+        let more = std::iter::from_fn(|| replies.next_if(|next| next.client.id() == client.id()));
         client.complete(std::iter::once((slot, outcome)).chain(more.map(|reply| (reply.slot, reply.outcome))));
     }
 }
@@ -146,14 +146,14 @@ pub fn respond(mut replies: Vec<outcome::Reply<Asker>>) {
 /// The queues to the Raft thread. After that thread has exited, every request is answered with `NotLeader`.
 #[derive(Clone)]
 pub(crate) struct RaftInbox {
-    pub(crate) events: Sender<Event<Asker>>,
+    pub(crate) events: Sender<Event<ReplyTo>>,
     /// Notifies the Raft thread of reads in the ReadIndex queue. It has priority over `events`.
-    pub(crate) reads: Sender<Event<Asker>>,
-    pub(crate) gate: Arc<ReadGate<Asker>>,
+    pub(crate) reads: Sender<Event<ReplyTo>>,
+    pub(crate) read_index: Arc<ReadIndexQueue<ReplyTo>>,
 }
 
 impl RaftInbox {
-    pub(crate) fn submit(&self, batch: ClientBatch<Asker>) {
+    pub(crate) fn submit(&self, batch: ClientBatch<ReplyTo>) {
         if let Err(unsent) = self.events.send(Event::Client(batch))
             && let Event::Client(batch) = unsent.0
         {
@@ -163,9 +163,9 @@ impl RaftInbox {
     }
 
     /// Requests a ReadIndex confirmation.
-    pub(crate) fn confirm(&self, read: EarlyRead<Asker>) {
-        if self.gate.enter(read) && self.reads.send(Event::Reads(Arc::clone(&self.gate))).is_err() {
-            for read in self.gate.take() {
+    pub(crate) fn confirm(&self, read: EarlyRead<ReplyTo>) {
+        if self.read_index.enter(read) && self.reads.send(Event::Reads(Arc::clone(&self.read_index))).is_err() {
+            for read in self.read_index.take() {
                 read.client.complete([(read.slot, Outcome::NotLeader { leader: None })]);
             }
         }

@@ -3,7 +3,7 @@
 use crate::keyspace::overlay::OwnedMessage;
 use crate::keyspace::txn::{Stop, Txn};
 use crate::replica::outcome::Outcome;
-use crate::replica::rights::Rights;
+use crate::replica::permissions::Permissions;
 use crate::service::fault::Fault;
 
 /// A command, transaction or script. It may run several times, and must keep no state between runs.
@@ -14,7 +14,7 @@ pub(crate) trait Job {
     fn run(&self, txn: &mut Txn<'_>, term: u64) -> Result<Self::Output, Stop>;
 
     /// Returns the current permissions of its client. They may change while the job waits.
-    fn permissions(&self) -> Rights;
+    fn permissions(&self) -> Permissions;
 
     /// Returns a key that the job will probably use. There is no point in running it while that key is busy.
     fn likely_key(&self) -> Option<&[u8]>;
@@ -30,7 +30,7 @@ pub(crate) trait Job {
 
 /// A job that waits for its turn. Times are milliseconds on the clock of the scheduler's caller.
 #[derive(Debug)]
-pub(crate) struct Task<J> {
+pub(crate) struct ScheduledJob<J> {
     pub(crate) job: J,
     pub(crate) deadline: u64,
     /// If not 0, the deadline is extended to this long after each reply to an earlier command of its client.
@@ -40,9 +40,9 @@ pub(crate) struct Task<J> {
     pub(super) retry: Retry,
 }
 
-impl<J> Task<J> {
-    pub(crate) fn new(job: J, deadline: u64, timeout: u64) -> Task<J> {
-        Task { job, deadline, timeout, has_begun: false, retry: Retry::Together }
+impl<J> ScheduledJob<J> {
+    pub(crate) fn new(job: J, deadline: u64, timeout: u64) -> ScheduledJob<J> {
+        ScheduledJob { job, deadline, timeout, has_begun: false, retry: Retry::Together }
     }
 
     /// Returns its deadline, given that its client last got a reply at `progress`.
@@ -62,7 +62,7 @@ pub(super) enum Retry {
 
 /// The final outcome of a job.
 #[derive(Debug)]
-pub(crate) enum Verdict<O> {
+pub(crate) enum JobOutcome<O> {
     /// The job took effect. The messages must be published, in the given term, before its client is answered.
     Done { output: O, version: u64, term: u64, messages: Vec<OwnedMessage> },
     /// The job returned an error, and had no effect.
@@ -72,4 +72,4 @@ pub(crate) enum Verdict<O> {
 }
 
 /// Finished jobs, in order.
-pub(crate) type Finished<J> = Vec<(J, Verdict<<J as Job>::Output>)>;
+pub(crate) type Finished<J> = Vec<(J, JobOutcome<<J as Job>::Output>)>;

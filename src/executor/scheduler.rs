@@ -1,17 +1,17 @@
 //! Decides which commands run together, and what happens when their entries are answered. It uses no threads, sockets or clocks.
 
-use crate::executor::entries::{Entries, Footprint};
-use crate::executor::job::{Finished, Job, Retry, Task, Verdict};
+use crate::executor::entries::{BatchEntries, Footprint};
+use crate::executor::job::{Finished, Job, JobOutcome, Retry, ScheduledJob};
 use crate::keyspace::cells::{Cells, Key};
-use crate::keyspace::overlay::{Base, Effects, Overlay, OwnedMessage, Source};
+use crate::keyspace::overlay::{Base, KeySource, Overlay, OwnedMessage, RunEffects};
 use crate::keyspace::txn::{Stop, Txn};
 use crate::replica::event::{Request, Slot};
 use crate::replica::outcome::{Cause, Outcome};
-use crate::replica::rights::Rights;
-use crate::replica::time::Moment;
+use crate::replica::permissions::Permissions;
+use crate::replica::time::LeaderTimeSample;
 use crate::service::fault::Fault;
 use crate::service::limits::USERS_PER_ENTRY_MAX;
-use crate::service::session::Shared;
+use crate::service::session::SharedState;
 use ahash::RandomState;
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
@@ -31,7 +31,7 @@ const UNKNOWN: &str = "the timeout expired after the result had entered the log;
 const PARTLY: &str = "a part of the command has taken effect";
 
 /// The store as one batch sees it.
-pub(crate) trait Node: Source {
+pub(crate) trait BatchSource: KeySource {
     /// Whether the batch has used up its time.
     fn is_late(&self) -> bool;
 
@@ -42,11 +42,11 @@ pub(crate) trait Node: Source {
 
 /// The node's state before the first lookup of a batch.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Start {
+pub(crate) struct BatchStart {
     /// The term in which this node serves. With 0 there is no ReadIndex, so a group without writes needs an entry of conditions only.
     pub(crate) term: u64,
     pub(crate) applied: u64,
-    pub(crate) time: Moment,
+    pub(crate) time: LeaderTimeSample,
     /// See [`Base::expired_at`].
     pub(crate) expired_at: u64,
 }
@@ -55,18 +55,18 @@ pub(crate) struct Start {
 pub(crate) type LateMessages = (usize, u64, Vec<OwnedMessage>);
 
 /// A job that has run. Its result is valid if its group commits.
-struct Ran<J: Job> {
+struct RanCommand<J: Job> {
     client: u64,
     /// `None` once its client was told that the deadline has passed.
-    task: Option<Task<J>>,
+    task: Option<ScheduledJob<J>>,
     result: Result<J::Output, Fault>,
-    effects: Effects,
+    effects: RunEffects,
 }
 
 /// Commands that wait for their entry, or for ReadIndex.
-struct Group<J: Job> {
+struct CommandGroup<J: Job> {
     /// In the order in which they take effect.
-    commands: Vec<Ran<J>>,
+    commands: Vec<RanCommand<J>>,
     keys: Arc<[Key]>,
     /// Whether it has a log entry. If so, its keys are busy.
     has_entry: bool,
@@ -77,8 +77,8 @@ struct Group<J: Job> {
 }
 
 /// The commands of one client.
-struct Line<J> {
-    waiting: VecDeque<Task<J>>,
+struct ClientQueue<J> {
+    waiting: VecDeque<ScheduledJob<J>>,
     in_flight: bool,
     /// How many times in a row its first commands have failed with a conflict.
     conflicts: u32,
@@ -89,9 +89,9 @@ struct Line<J> {
 }
 
 /// The state of one batch while its commands run.
-struct Batch<J: Job> {
+struct BatchState<J: Job> {
     cells: Cells,
-    ran: Vec<(Ran<J>, Rights)>,
+    ran: Vec<(RanCommand<J>, Permissions)>,
     /// Clients whose next command waits for a key.
     blocked: Vec<(Key, u64)>,
     users: BTreeSet<Box<[u8]>>,
@@ -100,8 +100,8 @@ struct Batch<J: Job> {
     is_closed: bool,
 }
 
-impl<J: Job> Batch<J> {
-    fn is_full(&self, node: &dyn Node) -> bool {
+impl<J: Job> BatchState<J> {
+    fn is_full(&self, node: &dyn BatchSource) -> bool {
         let is_large = self.cells.bytes >= BATCH_BYTES_MAX || self.reply_bytes >= BATCH_REPLY_BYTES_MAX;
         self.is_closed || is_large || self.users.len() >= USERS_PER_ENTRY_MAX || self.has_run && node.is_late()
     }
@@ -109,13 +109,13 @@ impl<J: Job> Batch<J> {
 
 /// All commands of the executor.
 pub(crate) struct Scheduler<J: Job> {
-    lines: BTreeMap<u64, Line<J>>,
+    queues: BTreeMap<u64, ClientQueue<J>>,
     /// The clients whose next command may run, in order. May also contain clients without such a command.
     turns: VecDeque<u64>,
     /// Clients that must read their replies first.
     parked: Vec<u64>,
     starved: Option<u64>,
-    open: BTreeMap<Slot, Group<J>>,
+    open: BTreeMap<Slot, CommandGroup<J>>,
     /// The keys of the entries in flight, with the clients whose next command waits for them.
     busy: HashMap<Key, Vec<u64>, RandomState>,
     /// The clients whose commands have conflicted twice in a row, with the keys of their group.
@@ -134,7 +134,7 @@ impl<J: Job> Scheduler<J> {
     pub(crate) fn new() -> Scheduler<J> {
         let (lines, turns, parked, starved, open, busy, contests, contested, late_messages) = Default::default();
         Scheduler {
-            lines,
+            queues: lines,
             turns,
             parked,
             starved,
@@ -151,7 +151,7 @@ impl<J: Job> Scheduler<J> {
     }
 
     pub(crate) fn is_idle(&self) -> bool {
-        self.lines.is_empty()
+        self.queues.is_empty()
     }
 
     /// Whether any client is parked. No message wakes those, so the caller must call [`Scheduler::unpark`] periodically.
@@ -179,13 +179,13 @@ impl<J: Job> Scheduler<J> {
     }
 
     /// Adds a command. The commands of a client take effect in the order in which they are added.
-    pub(crate) fn add(&mut self, client: u64, task: Task<J>) {
-        let new = || Line { waiting: VecDeque::new(), in_flight: false, conflicts: 0, waits: None, progress: 0 };
-        let line = self.lines.entry(client).or_insert_with(new);
-        if line.waiting.is_empty() && !line.in_flight {
+    pub(crate) fn add(&mut self, client: u64, task: ScheduledJob<J>) {
+        let new = || ClientQueue { waiting: VecDeque::new(), in_flight: false, conflicts: 0, waits: None, progress: 0 };
+        let queue = self.queues.entry(client).or_insert_with(new);
+        if queue.waiting.is_empty() && !queue.in_flight {
             self.turns.push_back(client);
         }
-        line.waiting.push_back(task);
+        queue.waiting.push_back(task);
     }
 
     /// Gives the parked clients another turn.
@@ -194,18 +194,24 @@ impl<J: Job> Scheduler<J> {
     }
 
     /// Runs the commands whose keys and clients have no entry in flight. Returns `None` if no command ran.
-    pub(crate) fn run(&mut self, node: &mut dyn Node, start: Start, shared: &Shared, finished: &mut Finished<J>) -> Option<Entries> {
+    pub(crate) fn run(
+        &mut self,
+        node: &mut dyn BatchSource,
+        start: BatchStart,
+        shared: &SharedState,
+        finished: &mut Finished<J>,
+    ) -> Option<BatchEntries> {
         if self.starved.is_some() && !self.open.is_empty() {
             return None;
         }
         self.starved.take().into_iter().for_each(|client| self.turns.push_front(client));
         let (cells, ran, blocked, users) = Default::default();
-        let mut batch = Batch { cells, ran, blocked, users, reply_bytes: 0, has_run: false, is_closed: false };
+        let mut batch = BatchState { cells, ran, blocked, users, reply_bytes: 0, has_run: false, is_closed: false };
         while self.bytes < IN_FLIGHT_BYTES_MAX
             && !batch.is_full(node)
             && let Some(client) = self.turns.pop_front()
         {
-            self.run_line(client, &mut batch, (node, start, shared), finished);
+            self.run_client(client, &mut batch, (node, start, shared), finished);
         }
         let has_run = batch.has_run;
         let entries = self.commit(batch, node, start, finished);
@@ -213,21 +219,21 @@ impl<J: Job> Scheduler<J> {
     }
 
     /// Runs the commands of one client, as far as they fit into one group.
-    fn run_line(
+    fn run_client(
         &mut self,
         client: u64,
-        batch: &mut Batch<J>,
-        (node, start, shared): (&mut dyn Node, Start, &Shared),
+        batch: &mut BatchState<J>,
+        (node, start, shared): (&mut dyn BatchSource, BatchStart, &SharedState),
         finished: &mut Finished<J>,
     ) {
-        let Some(line) = self.lines.get_mut(&client).filter(|line| !line.in_flight) else { return };
-        if line.waiting.front().is_some_and(|task| !task.job.may_run()) {
-            line.progress = self.now;
+        let Some(queue) = self.queues.get_mut(&client).filter(|line| !line.in_flight) else { return };
+        if queue.waiting.front().is_some_and(|task| !task.job.may_run()) {
+            queue.progress = self.now;
             return self.parked.push(client);
         }
         let busy = |key: &[u8]| self.busy.get_key_value(key).map(|(key, _)| Arc::clone(key));
         let (mut group, mut has_answered) = (None, false);
-        while let Some(task) = line.waiting.front()
+        while let Some(task) = queue.waiting.front()
             && group.is_none_or(|cell| batch.cells.has_capacity(cell))
         {
             if batch.is_full(node) || task.retry > Retry::Together && batch.has_run {
@@ -254,28 +260,28 @@ impl<J: Job> Scheduler<J> {
                 // If the client already has commands in a group, it continues when that group is answered.
                 Err(_) if group.is_some() => break,
                 Err(key) => {
-                    let waits = line.waits.take().map_or(1, |(last, waits)| waits + u32::from(last != key));
+                    let waits = queue.waits.take().map_or(1, |(last, waits)| waits + u32::from(last != key));
                     self.starved = self.starved.or((waits > WAITS_MAX).then_some(client));
-                    line.waits = Some((Arc::clone(&key), waits));
+                    queue.waits = Some((Arc::clone(&key), waits));
                     batch.blocked.push((key, client));
                     break;
                 }
             };
-            let task = line.waiting.pop_front().expect("it has just run");
+            let task = queue.waiting.pop_front().expect("it has just run");
             batch.is_closed = task.retry > Retry::Together;
             batch.reply_bytes += result.as_ref().map_or(0, J::memory);
-            line.waits = None;
+            queue.waits = None;
             let result = result.map_err(|stop| match stop {
                 Stop::Error(fault) | Stop::Abort(fault) => fault,
                 other => unreachable!("the overlay view never ends a command with {other:?}"),
             });
-            let ran = Ran { client, task: Some(task), result, effects };
+            let ran = RanCommand { client, task: Some(task), result, effects };
             if ran.effects.cell.is_none() {
-                (has_answered, line.progress) = (true, self.now);
+                (has_answered, queue.progress) = (true, self.now);
                 ran.finish(&Outcome::Proceed, start.term, finished);
                 continue;
             }
-            if let Rights::User(record) = &permissions
+            if let Permissions::User(record) = &permissions
                 && !batch.users.contains(&record.key)
             {
                 batch.users.insert(record.key.clone());
@@ -283,22 +289,22 @@ impl<J: Job> Scheduler<J> {
             group = group.or(ran.effects.cell);
             batch.ran.push((ran, permissions));
         }
-        line.in_flight = group.is_some();
+        queue.in_flight = group.is_some();
         if has_answered && group.is_none() {
-            if line.waiting.is_empty() {
-                self.lines.remove(&client);
+            if queue.waiting.is_empty() {
+                self.queues.remove(&client);
             }
             self.set_contest(client, None);
         }
     }
 
     /// Turns each group into an entry or a ReadIndex confirmation.
-    fn commit(&mut self, batch: Batch<J>, node: &dyn Node, start: Start, finished: &mut Finished<J>) -> Entries {
-        let Batch { cells, ran, blocked, .. } = batch;
-        let (mut entries, is_alone, mut deadline) = (Entries::default(), ran.len() == 1, 0);
-        let mut groups: BTreeMap<usize, (Vec<Ran<J>>, Footprint<'_>)> = BTreeMap::new();
+    fn commit(&mut self, batch: BatchState<J>, node: &dyn BatchSource, start: BatchStart, finished: &mut Finished<J>) -> BatchEntries {
+        let BatchState { cells, ran, blocked, .. } = batch;
+        let (mut entries, is_alone, mut deadline) = (BatchEntries::default(), ran.len() == 1, 0);
+        let mut groups: BTreeMap<usize, (Vec<RanCommand<J>>, Footprint<'_>)> = BTreeMap::new();
         for (command, permissions) in ran {
-            let progress = self.lines[&command.client].progress;
+            let progress = self.queues[&command.client].progress;
             deadline = command.task.iter().map(|task| task.deadline_after(progress)).fold(deadline, u64::max);
             if command.owes_messages() {
                 // Subscribers must get the messages if the entry commits, however late. A leader change ends the wait and closes the
@@ -325,7 +331,7 @@ impl<J: Job> Scheduler<J> {
                 }
             } else if footprint.encode(&mut entries.records, start.applied) {
                 entries.requests.push(Request::Write { slot });
-                entries.permissions = if footprint.is_open { Rights::Open } else { entries.permissions };
+                entries.permissions = if footprint.is_open { Permissions::Open } else { entries.permissions };
                 // A node has the leader time of a term only once it has applied all earlier writes, so this rejects results from an older
                 // state.
                 entries.timed = if footprint.is_timed() { start.time.timed() } else { entries.timed };
@@ -338,7 +344,7 @@ impl<J: Job> Scheduler<J> {
             let replies: usize = commands.iter().filter_map(|command| command.result.as_ref().ok()).map(J::memory).sum();
             let bytes = entries.records.len() - before + replies;
             self.bytes += bytes;
-            self.open.insert(slot, Group { commands, keys, has_entry, is_alone, term: start.term, bytes });
+            self.open.insert(slot, CommandGroup { commands, keys, has_entry, is_alone, term: start.term, bytes });
         }
         for (key, client) in blocked {
             match self.busy.get_mut(&key) {
@@ -380,22 +386,22 @@ impl<J: Job> Scheduler<J> {
                 _ => None,
             };
             match retry {
-                Some(retry) => again.extend(command.task.map(|task| (command.client, Task { retry, ..task }))),
+                Some(retry) => again.extend(command.task.map(|task| (command.client, ScheduledJob { retry, ..task }))),
                 None => command.finish(outcome, group.term, finished),
             }
         }
         for (client, task) in again.into_iter().rev() {
-            self.lines.get_mut(&client).expect("it has commands in flight").waiting.push_front(task);
+            self.queues.get_mut(&client).expect("it has commands in flight").waiting.push_front(task);
         }
         for client in clients {
-            let line = self.lines.get_mut(&client).expect("it had commands in flight");
-            (line.in_flight, line.conflicts) = (false, if is_conflict { line.conflicts + 1 } else { 0 });
+            let queue = self.queues.get_mut(&client).expect("it had commands in flight");
+            (queue.in_flight, queue.conflicts) = (false, if is_conflict { queue.conflicts + 1 } else { 0 });
             if matches!(outcome, Outcome::Written { .. } | Outcome::Proceed) {
-                line.progress = self.now;
+                queue.progress = self.now;
             }
-            let is_contested = line.conflicts >= 2 && !line.waiting.is_empty();
-            if line.waiting.is_empty() {
-                self.lines.remove(&client);
+            let is_contested = queue.conflicts >= 2 && !queue.waiting.is_empty();
+            if queue.waiting.is_empty() {
+                self.queues.remove(&client);
             } else if is_conflict {
                 self.turns.push_front(client);
             } else {
@@ -423,34 +429,35 @@ impl<J: Job> Scheduler<J> {
     /// Fails the commands whose deadline has passed. They never run again.
     pub(crate) fn expire(&mut self, finished: &mut Finished<J>) {
         let (now, mut ended) = (self.now, Vec::new());
-        for (client, line) in &mut self.lines {
-            let progress = line.progress;
-            if line.waiting.iter().any(|task| task.deadline_after(progress) <= now) {
-                let (late, waiting): (VecDeque<_>, _) = line.waiting.drain(..).partition(|task| task.deadline_after(progress) <= now);
-                let outcome = |task: &Task<J>| if task.has_begun { Outcome::Unknown(PARTLY) } else { Outcome::Busy(TIMEOUT.into()) };
+        for (client, queue) in &mut self.queues {
+            let progress = queue.progress;
+            if queue.waiting.iter().any(|task| task.deadline_after(progress) <= now) {
+                let (late, waiting): (VecDeque<_>, _) = queue.waiting.drain(..).partition(|task| task.deadline_after(progress) <= now);
+                let outcome =
+                    |task: &ScheduledJob<J>| if task.has_begun { Outcome::Unknown(PARTLY) } else { Outcome::Busy(TIMEOUT.into()) };
                 finished.extend(
-                    late.into_iter().map(|task| (outcome(&task), task)).map(|(outcome, task)| (task.job, Verdict::Failed(outcome))),
+                    late.into_iter().map(|task| (outcome(&task), task)).map(|(outcome, task)| (task.job, JobOutcome::Failed(outcome))),
                 );
-                line.waiting = waiting;
-                ended.extend((line.waiting.is_empty() && !line.in_flight).then_some(*client));
+                queue.waiting = waiting;
+                ended.extend((queue.waiting.is_empty() && !queue.in_flight).then_some(*client));
             }
         }
         for client in ended {
-            self.lines.remove(&client);
+            self.queues.remove(&client);
             self.set_contest(client, None);
         }
         for command in self.open.values_mut().flat_map(|group| &mut group.commands) {
-            let progress = self.lines[&command.client].progress;
+            let progress = self.queues[&command.client].progress;
             if let Some(task) = command.task.take_if(|task| task.deadline_after(progress) <= now) {
                 self.abandoned += usize::from(command.owes_messages());
                 let outcome = if command.effects.changes { Outcome::Unknown(UNKNOWN) } else { Outcome::Busy(TIMEOUT.into()) };
-                finished.push((task.job, Verdict::Failed(if task.has_begun { Outcome::Unknown(PARTLY) } else { outcome })));
+                finished.push((task.job, JobOutcome::Failed(if task.has_begun { Outcome::Unknown(PARTLY) } else { outcome })));
             }
         }
     }
 }
 
-impl<J: Job> Ran<J> {
+impl<J: Job> RanCommand<J> {
     /// Whether it publishes together with a change.
     fn owes_messages(&self) -> bool {
         self.effects.changes && !self.effects.messages.is_empty()
@@ -462,12 +469,14 @@ impl<J: Job> Ran<J> {
         let version = if let Outcome::Written { version } = outcome { *version } else { 0 };
         let verdict = match (outcome, self.result) {
             (Outcome::Written { .. } | Outcome::Proceed, Ok(output)) => {
-                Verdict::Done { output, version, term, messages: self.effects.messages }
+                JobOutcome::Done { output, version, term, messages: self.effects.messages }
             }
-            (Outcome::Written { .. } | Outcome::Proceed, Err(fault)) if !(task.has_begun && fault.lacks_leader()) => Verdict::Error(fault),
-            _ if task.has_begun => Verdict::Failed(Outcome::Unknown(PARTLY)),
-            (Outcome::Unknown(text), _) if !self.effects.changes => Verdict::Failed(Outcome::Busy((*text).into())),
-            (other, _) => Verdict::Failed(other.clone()),
+            (Outcome::Written { .. } | Outcome::Proceed, Err(fault)) if !(task.has_begun && fault.lacks_leader()) => {
+                JobOutcome::Error(fault)
+            }
+            _ if task.has_begun => JobOutcome::Failed(Outcome::Unknown(PARTLY)),
+            (Outcome::Unknown(text), _) if !self.effects.changes => JobOutcome::Failed(Outcome::Busy((*text).into())),
+            (other, _) => JobOutcome::Failed(other.clone()),
         };
         finished.push((task.job, verdict));
     }

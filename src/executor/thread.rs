@@ -2,21 +2,21 @@
 //! value must be read from disk, only this thread waits.
 
 use crate::executor::contested::Contested;
-use crate::executor::entries::Entries;
-use crate::executor::inbox::{Asker, ClientJob, Commands, Message, RaftInbox};
-use crate::executor::job::{Finished, Task, Verdict};
-use crate::executor::scheduler::{LateMessages, Node, Scheduler, Start};
-use crate::keyspace::overlay::{OwnedMessage, Source};
+use crate::executor::entries::BatchEntries;
+use crate::executor::inbox::{ClientJob, Commands, Message, RaftInbox, ReplyTo};
+use crate::executor::job::{Finished, JobOutcome, ScheduledJob};
+use crate::executor::scheduler::{BatchSource, BatchStart, LateMessages, Scheduler};
+use crate::keyspace::overlay::{KeySource, OwnedMessage};
 use crate::keyspace::snapshot::load;
-use crate::keyspace::txn::{Entry, Stop};
+use crate::keyspace::txn::{KeyEntry, Stop};
 use crate::replica::event::ClientBatch;
 use crate::replica::reads::EarlyRead;
 use crate::runtime::mailbox::{Receiver, RecvTimeoutError, Sender};
 use crate::service::fault::{Fault, FaultKind};
 use crate::service::pubsub;
-use crate::service::reply::Stored;
+use crate::service::reply::StoredValue;
 use crate::service::reply_queue::Outlet;
-use crate::service::session::Shared;
+use crate::service::session::SharedState;
 use crate::service::slots::fault;
 use crate::service::values::Values;
 use crate::storage::files::record::bind_term;
@@ -39,7 +39,7 @@ pub(crate) struct Executor {
     pub(crate) raft: RaftInbox,
     pub(crate) values: Values,
     pub(crate) contested: Arc<Contested>,
-    pub(crate) shared: Arc<Shared>,
+    pub(crate) shared: Arc<SharedState>,
     pub(crate) outlet: Arc<Outlet>,
 }
 
@@ -68,7 +68,7 @@ impl Executor {
                     Message::Commands(Commands { jobs, deadline, timeout_ms }) => {
                         for job in jobs {
                             let client = Arc::as_ptr(&job.origin.replies) as u64;
-                            scheduler.add(client, Task::new(job, clock(deadline), timeout_ms.into()));
+                            scheduler.add(client, ScheduledJob::new(job, clock(deadline), timeout_ms.into()));
                         }
                     }
                     Message::Answered(answers) => {
@@ -103,13 +103,13 @@ impl Executor {
             return false;
         }
         // Read the term first: all lookups must come after it.
-        let (term, applied, time) = (self.raft.gate.serving(), self.values.store.applied(), self.values.time.moment());
-        let overdue = self.raft.gate.overdue().filter(|(of_term, _)| *of_term == time.term).map_or(0, |(_, overdue)| overdue);
-        let start = Start { term, applied, time, expired_at: time.time.max(overdue) };
-        let mut node = Applied { values: &self.values, began: Instant::now() };
+        let (term, applied, time) = (self.raft.read_index.serving(), self.values.store.applied(), self.values.time.moment());
+        let overdue = self.raft.read_index.overdue().filter(|(of_term, _)| *of_term == time.term).map_or(0, |(_, overdue)| overdue);
+        let start = BatchStart { term, applied, time, expired_at: time.time.max(overdue) };
+        let mut node = StoreSource { values: &self.values, began: Instant::now() };
         let Some(entries) = scheduler.run(&mut node, start, &self.shared, finished) else { return false };
-        let Entries { requests, mut records, confirmations, timed, timeout_ms: deadline_ms, permissions: rights } = entries;
-        let client = || Asker::Evaluator(self.inbox.0.clone());
+        let BatchEntries { requests, mut records, confirmations, timed, timeout_ms: deadline_ms, permissions: rights } = entries;
+        let client = || ReplyTo::Evaluator(self.inbox.0.clone());
         if !requests.is_empty() {
             bind_term(&mut records, term);
             self.raft.submit(ClientBatch { client: client(), requests, records, barrier: None, deadline_ms, timed, rights });
@@ -121,14 +121,16 @@ impl Executor {
     /// Publishes the messages of all commands that have committed, in their order.
     fn publish(&self, finished: &Finished<ClientJob>, late: &[LateMessages]) {
         let send = |term: u64, messages: &[OwnedMessage]| {
-            messages.iter().for_each(|(channel, payload)| _ = self.shared.channels.publish(term, pubsub::Message { channel, payload }));
+            messages
+                .iter()
+                .for_each(|(channel, payload)| _ = self.shared.channels.publish(term, pubsub::ChannelMessage { channel, payload }));
         };
         let mut late = late.iter().peekable();
         for at in 0..=finished.len() {
             while let Some((_, term, messages)) = late.next_if(|(before, ..)| *before == at) {
                 send(*term, messages);
             }
-            if let Some((_, Verdict::Done { term, messages, .. })) = finished.get(at) {
+            if let Some((_, JobOutcome::Done { term, messages, .. })) = finished.get(at) {
                 send(*term, messages);
             }
         }
@@ -142,30 +144,30 @@ impl Executor {
             let queue = Arc::clone(&first.origin.replies);
             let own = std::iter::from_fn(|| finished.next_if(|(job, _)| Arc::ptr_eq(&job.origin.replies, &queue)));
             queue.executed(own.map(|(job, verdict)| match verdict {
-                Verdict::Done { mut output, version, .. } => {
+                JobOutcome::Done { mut output, version, .. } => {
                     output.resolve_version(version);
                     (job.slot, output, Some(version).filter(|version| *version > 0))
                 }
-                Verdict::Error(Fault { kind: FaultKind::Forbidden, .. }) => (job.slot, job.origin.principal.denial().into(), None),
-                Verdict::Error(fault) => (job.slot, fault.into(), None),
-                Verdict::Failed(outcome) => (job.slot, fault(&outcome, true, self.outlet.cluster.as_ref()).into(), None),
+                JobOutcome::Error(Fault { kind: FaultKind::Forbidden, .. }) => (job.slot, job.origin.principal.denial().into(), None),
+                JobOutcome::Error(fault) => (job.slot, fault.into(), None),
+                JobOutcome::Failed(outcome) => (job.slot, fault(&outcome, true, self.outlet.cluster.as_ref()).into(), None),
             }));
         }
     }
 }
 
 /// The applied state, for one batch.
-struct Applied<'a> {
+struct StoreSource<'a> {
     values: &'a Values,
     began: Instant,
 }
 
-impl Source for Applied<'_> {
-    fn lookup(&mut self, key: &[u8]) -> Result<Option<Entry>, Stop> {
-        Ok(self.values.store.lookup(key).map(Entry::from))
+impl KeySource for StoreSource<'_> {
+    fn lookup(&mut self, key: &[u8]) -> Result<Option<KeyEntry>, Stop> {
+        Ok(self.values.store.lookup(key).map(KeyEntry::from))
     }
 
-    fn load(&self, stored: &Stored<'_>) -> Result<Vec<u8>, Stop> {
+    fn load(&self, stored: &StoredValue<'_>) -> Result<Vec<u8>, Stop> {
         load(self.values, stored)
     }
 
@@ -182,7 +184,7 @@ impl Source for Applied<'_> {
     }
 }
 
-impl Node for Applied<'_> {
+impl BatchSource for StoreSource<'_> {
     fn is_late(&self) -> bool {
         self.began.elapsed() > BATCH_TIME
     }

@@ -4,10 +4,10 @@
 use crate::dispatch::pipeline::Pipeline;
 use crate::dispatch::request::Request;
 use crate::forward::frames::{BatchHeader, CHUNK_BYTES, CREDIT_BYTES};
-use crate::forward::outbound::{End, Outbound, Recipient};
+use crate::forward::outbound::{BatchEnd, Outbound, Recipient};
 use crate::replica::event::Slot as SlotId;
 use crate::service::fault::{Fault, FaultKind};
-use crate::service::format::{Encoded, Envelope};
+use crate::service::format::{Encoded, ReplyEnvelope};
 use crate::service::reply::Reply;
 use crate::service::reply_queue::{Closed, ReplyQueue};
 use crate::service::slots::Wait;
@@ -25,17 +25,17 @@ const BATCH_BYTES: usize = 256 << 10;
 const MARGIN: Duration = Duration::from_millis(100);
 /// How long the old leader may stay silent once another node leads.
 const DEPOSED_TIMEOUT: Duration = Duration::from_millis(200);
-const LOOK_EVERY: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// This much of a write's reply is buffered before the client gets its first byte. If the reply breaks off after that, the connection must
 /// be closed, and many libraries then resend the write.
 const COLLECTED_BYTES: usize = 4 << 20;
 
 /// Appends a request in the form that the leader decodes. The flag says whether to include the source of its scripts.
-pub(crate) type Encode<'a> = &'a dyn Fn(&Request<'_>, bool, &mut Vec<u8>);
+pub(crate) type EncodeRequest<'a> = &'a dyn Fn(&Request<'_>, bool, &mut Vec<u8>);
 
 /// What a client's next batch needs to know about its earlier ones.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct History {
+pub(crate) struct BatchHistory {
     /// Requests of the last batch were returned unexecuted, perhaps because the leader lacks a script.
     is_resend: bool,
     /// This node has given up on a batch, and no later one has run.
@@ -47,25 +47,25 @@ pub(crate) struct History {
 }
 
 /// A batch in flight.
-pub(crate) struct Batch {
+pub(crate) struct ForwardedBatch {
     id: u64,
     link: Arc<Outbound>,
-    replies: Arc<Replies>,
+    replies: Arc<BatchReplies>,
     timeout_ms: u32,
     sent: Instant,
     /// The size of its payload.
     pub(crate) bytes: usize,
 }
 
-impl Batch {
+impl ForwardedBatch {
     /// Sends as many of `requests` as fit, at least one. The client must have nothing else in flight. Returns `None` if the link is closed.
     pub(crate) fn send(
         (link, term): (Arc<Outbound>, u64),
         pipeline: &mut Pipeline,
         (requests, principal): (&[Request<'_>], &Principal),
-        history: History,
-        encode: Encode<'_>,
-    ) -> Option<Batch> {
+        history: BatchHistory,
+        encode: EncodeRequest<'_>,
+    ) -> Option<ForwardedBatch> {
         let (context, timeout_ms, left) = (requests[0].format.tag, requests[0].timeout_ms, pipeline.time_left(requests[0].timeout_ms));
         let header = BatchHeader {
             client: pipeline.replies.id(),
@@ -87,13 +87,14 @@ impl Batch {
             taken.push(request.to_static());
         }
         let (queue, unsent_bytes) = (Arc::clone(&pipeline.replies), pipeline.node.shared.limits.unsent_bytes);
-        let replies = Arc::new(Replies { requests: taken, slot: queue.push_owed(), queue, unsent_bytes, term, state: Mutex::default() });
+        let replies =
+            Arc::new(BatchReplies { requests: taken, slot: queue.reserve_slot(), queue, unsent_bytes, term, state: Mutex::default() });
         pipeline.note_output();
         let Some(id) = link.send(&payload, Arc::clone(&replies) as Arc<dyn Recipient>) else {
             replies.queue.with(|slots| slots.fill(replies.slot, Encoded::default()));
             return None;
         };
-        Some(Batch { id, link, replies, timeout_ms, sent: Instant::now(), bytes: payload.len() })
+        Some(ForwardedBatch { id, link, replies, timeout_ms, sent: Instant::now(), bytes: payload.len() })
     }
 
     /// Whether all its requests have their replies.
@@ -111,7 +112,7 @@ impl Batch {
     pub(crate) fn finish(
         self,
         pipeline: &mut Pipeline,
-        history: &mut History,
+        history: &mut BatchHistory,
         is_deposed: impl Fn(u64) -> bool,
     ) -> Result<Vec<Request<'static>>, Closed> {
         let (replies, mut deposed_since) = (&self.replies, None);
@@ -137,12 +138,12 @@ impl Batch {
             let is_abandoned = deposed_since.is_some_and(|since| state.progress.unwrap_or(since).max(since).elapsed() > DEPOSED_TIMEOUT);
             let left = pipeline.time_left(self.timeout_ms);
             if left.is_zero() || is_abandoned && !state.is_streaming {
-                state.end = Some(if self.link.outbox.withdraw(self.id) { End::Congested } else { End::Broken });
+                state.end = Some(if self.link.outbox.withdraw(self.id) { BatchEnd::Congested } else { BatchEnd::Broken });
                 break state;
             }
             state.waiter = Some(std::thread::current());
             drop(state);
-            std::thread::park_timeout(left.min(LOOK_EVERY));
+            std::thread::park_timeout(left.min(POLL_INTERVAL));
         };
         if !state.is_complete {
             replies.give_up(&mut state)?;
@@ -151,13 +152,13 @@ impl Batch {
         if let Some(answered) = state.progress {
             history.latency = (7 * history.latency + answered.saturating_duration_since(self.sent)) / 8;
         }
-        history.has_gap = state.end == Some(End::Broken) || history.has_gap && state.progress.is_none();
-        (history.is_resend, history.is_congested) = (!rest.is_empty(), state.end == Some(End::Congested));
+        history.has_gap = state.end == Some(BatchEnd::Broken) || history.has_gap && state.progress.is_none();
+        (history.is_resend, history.is_congested) = (!rest.is_empty(), state.end == Some(BatchEnd::Congested));
         Ok(rest)
     }
 }
 
-impl Drop for Batch {
+impl Drop for ForwardedBatch {
     fn drop(&mut self) {
         if !self.is_complete() {
             self.link.cancel(self.id);
@@ -166,24 +167,24 @@ impl Drop for Batch {
 }
 
 /// The requests of a batch, and the slot that gets their replies.
-struct Replies {
+struct BatchReplies {
     requests: Vec<Request<'static>>,
     queue: Arc<ReplyQueue>,
     slot: SlotId,
     unsent_bytes: usize,
     term: u64,
-    state: Mutex<State>,
+    state: Mutex<ReplyProgress>,
 }
 
 #[derive(Default)]
-struct State {
+struct ReplyProgress {
     /// How many requests have their replies. Those from here to `next` were not executed.
     answered: usize,
     /// The request whose reply comes next.
     next: usize,
     /// The bytes of that reply, or of its envelope, that have arrived but were not passed to the client yet.
     partial: Vec<u8>,
-    envelope: Option<Envelope>,
+    envelope: Option<ReplyEnvelope>,
     /// Whether the client already has part of that reply.
     is_streaming: bool,
     /// Bytes received since the leader was last granted credit.
@@ -191,13 +192,13 @@ struct State {
     /// When a reply or a part of one last arrived.
     progress: Option<Instant>,
     is_complete: bool,
-    end: Option<End>,
+    end: Option<BatchEnd>,
     waiter: Option<Thread>,
 }
 
-impl Replies {
+impl BatchReplies {
     /// Answers the unanswered requests before `end`, with their protocol's reply or with an error. Those from `sent` on may have run.
-    fn answer_until(&self, state: &mut State, end: usize, sent: usize, out: &mut Encoded) {
+    fn answer_until(&self, state: &mut ReplyProgress, end: usize, sent: usize, out: &mut Encoded) {
         for (at, request) in self.requests.iter().enumerate().take(end).skip(state.answered) {
             let fault = if at >= sent && request.writes() { Fault::new(FaultKind::Unknown, "") } else { Fault::NO_LEADER };
             request.answer(&Reply::Error(fault), out);
@@ -206,7 +207,7 @@ impl Replies {
     }
 
     /// Consumes bytes of the current reply, and returns how many. `envelope.length` is the number of bytes still missing.
-    fn take(&self, state: &mut State, mut envelope: Envelope, bytes: &[u8], out: &mut Encoded) -> usize {
+    fn take(&self, state: &mut ReplyProgress, mut envelope: ReplyEnvelope, bytes: &[u8], out: &mut Encoded) -> usize {
         let part = &bytes[..bytes.len().min(envelope.length)];
         envelope.length -= part.len();
         let (next, is_last) = (state.next, envelope.length == 0);
@@ -241,13 +242,13 @@ impl Replies {
 
     /// Ends a batch whose remaining replies will not arrive. A write that may have run gets UNKNOWN. A read before it gets an error,
     /// because it could see that write if it were resent.
-    fn give_up(&self, state: &mut State) -> Result<(), Closed> {
-        if state.is_streaming || state.end == Some(End::Evicted) {
+    fn give_up(&self, state: &mut ReplyProgress) -> Result<(), Closed> {
+        if state.is_streaming || state.end == Some(BatchEnd::Evicted) {
             self.queue.evict(format_args!("the leader did not send all of its replies"));
             return Err(Closed);
         }
         let (mut out, sent) = (Encoded::default(), state.next);
-        let last_write = self.requests[sent..].iter().rposition(Request::writes).filter(|_| state.end == Some(End::Broken));
+        let last_write = self.requests[sent..].iter().rposition(Request::writes).filter(|_| state.end == Some(BatchEnd::Broken));
         if let Some(last) = last_write {
             self.answer_until(state, sent + last + 1, sent, &mut out);
         }
@@ -256,7 +257,7 @@ impl Replies {
     }
 }
 
-impl Recipient for Replies {
+impl Recipient for BatchReplies {
     fn receive(&self, mut bytes: &[u8]) -> Result<(bool, usize), Malformed> {
         let (state, mut out) = (&mut *self.state.lock(), Encoded::default());
         if state.end.is_some() {
@@ -268,12 +269,12 @@ impl Recipient for Replies {
                 return Err(Malformed("more replies than requests".to_owned()));
             }
             if state.envelope.is_none() {
-                let (head, rest) = bytes.split_at(bytes.len().min(Envelope::BYTES - state.partial.len()));
+                let (head, rest) = bytes.split_at(bytes.len().min(ReplyEnvelope::BYTES - state.partial.len()));
                 bytes = rest;
-                state.envelope = if state.partial.is_empty() { head.first_chunk().map(Envelope::read) } else { None };
+                state.envelope = if state.partial.is_empty() { head.first_chunk().map(ReplyEnvelope::read) } else { None };
                 if state.envelope.is_none() {
                     state.partial.extend_from_slice(head);
-                    state.envelope = state.partial.first_chunk().map(Envelope::read);
+                    state.envelope = state.partial.first_chunk().map(ReplyEnvelope::read);
                     state.envelope.iter().for_each(|_| state.partial.clear());
                 }
             }
@@ -288,7 +289,7 @@ impl Recipient for Replies {
             } else {
                 slots.fill_part(self.slot, out)
             }
-            slots.satisfies(Wait::Taken(self.unsent_bytes + CREDIT_BYTES))
+            slots.satisfies(Wait::UnsentBelow(self.unsent_bytes + CREDIT_BYTES))
         });
         let needs_credit = state.consumed >= CREDIT_BYTES / 2;
         if state.is_complete || needs_credit && !has_space {
@@ -297,7 +298,7 @@ impl Recipient for Replies {
         Ok((state.is_complete, if needs_credit && has_space { std::mem::take(&mut state.consumed) } else { 0 }))
     }
 
-    fn end(&self, end: End) {
+    fn end(&self, end: BatchEnd) {
         let mut state = self.state.lock();
         state.end = state.end.or(Some(end));
         state.waiter.take().into_iter().for_each(|waiter| waiter.unpark());

@@ -1,7 +1,7 @@
 //! All forwarding links of a node, and the route to the leader.
 
-use crate::dispatch::node::Node;
-use crate::forward::inbound::{Decode, Server};
+use crate::dispatch::node::NodeContext;
+use crate::forward::inbound::{DecodeBatch, ForwardServer};
 use crate::forward::outbound::Outbound;
 use crate::net::stream::Stream;
 use crate::peers::Peers;
@@ -31,19 +31,24 @@ pub(crate) enum Route {
 }
 
 pub(crate) struct Forwarder {
-    node: Arc<Node>,
+    node: Arc<NodeContext>,
     position: Arc<PublishedPosition>,
     /// Weak, because `Peers` owns this service.
     peers: Weak<Peers>,
     links: RwLock<BTreeMap<NodeId, Arc<Outbound>>>,
     last_link: AtomicU64,
-    server: Server,
+    server: ForwardServer,
 }
 
 impl Forwarder {
     /// Starts to dial and accept links.
-    pub(crate) fn start(node: Arc<Node>, peers: &Arc<Peers>, position: Arc<PublishedPosition>, decode: Decode) -> Arc<Forwarder> {
-        let (server, (links, last_link)) = (Server::new(Arc::clone(&node), decode), Default::default());
+    pub(crate) fn start(
+        node: Arc<NodeContext>,
+        peers: &Arc<Peers>,
+        position: Arc<PublishedPosition>,
+        decode: DecodeBatch,
+    ) -> Arc<Forwarder> {
+        let (server, (links, last_link)) = (ForwardServer::new(Arc::clone(&node), decode), Default::default());
         let forwarder = Arc::new(Forwarder { node, position, peers: Arc::downgrade(peers), links, last_link, server });
         peers.serve_forwarding(Arc::clone(&forwarder) as Arc<dyn LinkService>);
         forwarder

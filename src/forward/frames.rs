@@ -14,7 +14,7 @@
 //! ```
 
 use crate::service::users::caller::is_certifiable;
-use crate::service::users::identity::Identity;
+use crate::service::users::identity::ClientIdentity;
 use crate::storage::files::fields::{Fields, Malformed, Put};
 use apexkv_client::user::Hash;
 use byteorder::{ByteOrder, LE};
@@ -29,7 +29,7 @@ pub(super) const SUBSCRIPTIONS_LANE: u64 = 0;
 
 /// The kind of a frame, with its payload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum FrameKind {
     /// Either side, when it has nothing else to send.
     Ping,
     /// To the leader: a [`BatchHeader`], then requests.
@@ -61,13 +61,13 @@ pub(super) enum Kind {
 
 /// The header of a chunk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Header {
-    pub(super) kind: Kind,
+pub(super) struct ChunkHeader {
+    pub(super) kind: FrameKind,
     pub(super) lane: u64,
     pub(super) frame_bytes: usize,
 }
 
-impl Header {
+impl ChunkHeader {
     /// Appends a chunk that consists of these parts.
     pub(super) fn write(self, parts: &[&[u8]], out: &mut Vec<u8>) {
         let start = out.len();
@@ -82,8 +82,8 @@ impl Header {
     }
 
     /// Parses the chunk at the start of `bytes`. Returns `None` if it is incomplete.
-    pub(super) fn read(bytes: &[u8]) -> Result<Option<(Header, &[u8])>, Malformed> {
-        use Kind::{Batch, Cancel, Credit, EndMarker, Evicted, Interest, Lost, Message, Ping, Rejected, Replies, Sync, Synced};
+    pub(super) fn read(bytes: &[u8]) -> Result<Option<(ChunkHeader, &[u8])>, Malformed> {
+        use FrameKind::{Batch, Cancel, Credit, EndMarker, Evicted, Interest, Lost, Message, Ping, Rejected, Replies, Sync, Synced};
         let Some(header) = bytes.get(..HEADER_BYTES) else { return Ok(None) };
         let (frame_bytes, length) = (LE::read_u32(&header[9..]) as usize, LE::read_u32(&header[13..]) as usize);
         if length > CHUNK_BYTES.min(frame_bytes) || frame_bytes > FRAME_BYTES_MAX {
@@ -95,7 +95,7 @@ impl Header {
         }
         let kinds = [Ping, Batch, Credit, Cancel, Interest, Sync, Replies, Rejected, Evicted, Synced, Message, Lost, EndMarker];
         let kind = *kinds.get(usize::from(header[0])).ok_or_else(|| Malformed(format!("a frame of kind {}", header[0])))?;
-        Ok(Some((Header { kind, lane: LE::read_u64(&header[1..]), frame_bytes }, &chunk[HEADER_BYTES..])))
+        Ok(Some((ChunkHeader { kind, lane: LE::read_u64(&header[1..]), frame_bytes }, &chunk[HEADER_BYTES..])))
     }
 }
 
@@ -122,17 +122,17 @@ pub(super) struct BatchHeader {
 }
 
 impl BatchHeader {
-    pub(super) fn write(self, identity: &Identity, out: &mut Vec<u8>) {
+    pub(super) fn write(self, identity: &ClientIdentity, out: &mut Vec<u8>) {
         [self.client, self.term, self.context].into_iter().for_each(|number| out.put_u64(number));
         out.put_u32(self.timeout_ms);
         out.extend([u8::from(self.has_scripts), u8::from(self.follows_gap)]);
         match identity {
-            Identity::Anonymous => out.push(0),
-            Identity::Certified(name) => {
+            ClientIdentity::Anonymous => out.push(0),
+            ClientIdentity::Certified(name) => {
                 out.push(1);
                 out.put_blob(name.as_bytes());
             }
-            Identity::LoggedIn { name, hash, .. } => {
+            ClientIdentity::LoggedIn { name, hash, .. } => {
                 out.push(2);
                 out.put_blob(name.as_bytes());
                 out.extend_from_slice(&hash.to_bytes());
@@ -141,15 +141,17 @@ impl BatchHeader {
     }
 
     /// Parses the header and the client's identity. Only the leader derives permissions from the identity.
-    pub(super) fn read(fields: &mut Fields<'_>) -> Result<(BatchHeader, Identity), Malformed> {
+    pub(super) fn read(fields: &mut Fields<'_>) -> Result<(BatchHeader, ClientIdentity), Malformed> {
         let (client, term, context, timeout_ms) = (fields.u64()?, fields.u64()?, fields.u64()?, fields.u32()?);
         let header = BatchHeader { client, term, timeout_ms, context, has_scripts: fields.flag()?, follows_gap: fields.flag()? };
         let identity = match fields.u8()? {
-            0 => Identity::Anonymous,
-            1 => Some(fields.text(CHUNK_BYTES)?).filter(|name| is_certifiable(name)).map_or(Identity::Anonymous, Identity::Certified),
+            0 => ClientIdentity::Anonymous,
+            1 => Some(fields.text(CHUNK_BYTES)?)
+                .filter(|name| is_certifiable(name))
+                .map_or(ClientIdentity::Anonymous, ClientIdentity::Certified),
             2 => {
                 let (name, hash) = (fields.text(CHUNK_BYTES)?, fields.bytes(32)?.try_into().expect("32 bytes"));
-                Identity::LoggedIn { name, secret: Vec::new(), hash: Hash::from_bytes(hash) }
+                ClientIdentity::LoggedIn { name, secret: Vec::new(), hash: Hash::from_bytes(hash) }
             }
             kind => return Err(Malformed(format!("an identity of kind {kind}"))),
         };
@@ -166,24 +168,24 @@ mod tests {
 
     #[test]
     fn a_chunk_is_read_whole_or_not_yet_and_no_flipped_bit_passes() {
-        let (header, mut bytes) = (Header { kind: Kind::EndMarker, lane: 7, frame_bytes: 9 }, Vec::new());
+        let (header, mut bytes) = (ChunkHeader { kind: FrameKind::EndMarker, lane: 7, frame_bytes: 9 }, Vec::new());
         header.write(&[b"ab", b"c"], &mut bytes);
-        assert_eq!(Header::read(&bytes).expect("valid"), Some((header, &b"abc"[..])));
-        assert!((0..bytes.len()).all(|cut| matches!(Header::read(&bytes[..cut]), Ok(None))));
+        assert_eq!(ChunkHeader::read(&bytes).expect("valid"), Some((header, &b"abc"[..])));
+        assert!((0..bytes.len()).all(|cut| matches!(ChunkHeader::read(&bytes[..cut]), Ok(None))));
         for bit in 0..8 * bytes.len() {
             let mut flipped = bytes.clone();
             flipped[bit / 8] ^= 1 << (bit % 8);
-            assert!(!matches!(Header::read(&flipped), Ok(Some(_))), "bit {bit}");
+            assert!(!matches!(ChunkHeader::read(&flipped), Ok(Some(_))), "bit {bit}");
         }
     }
 
     #[test]
     fn an_identity_travels_without_its_secret_and_no_certificate_makes_root() {
         let header = BatchHeader { client: 1, term: 2, timeout_ms: 3, context: 4, has_scripts: true, follows_gap: false };
-        let user = |secret: &[u8]| Identity::LoggedIn { name: "ann".to_owned(), secret: secret.to_vec(), hash: Hash::of(b"secret") };
-        let certified = |name: &str| Identity::Certified(name.to_owned());
+        let user = |secret: &[u8]| ClientIdentity::LoggedIn { name: "ann".to_owned(), secret: secret.to_vec(), hash: Hash::of(b"secret") };
+        let certified = |name: &str| ClientIdentity::Certified(name.to_owned());
         for (sent, expected) in
-            [(user(b"secret"), user(b"")), (certified("ann"), certified("ann")), (certified("root"), Identity::Anonymous)]
+            [(user(b"secret"), user(b"")), (certified("ann"), certified("ann")), (certified("root"), ClientIdentity::Anonymous)]
         {
             let mut bytes = Vec::new();
             header.write(&sent, &mut bytes);
@@ -196,22 +198,22 @@ mod tests {
     fn changed_and_truncated_chunks_are_read_or_refused() {
         let (mut random, mut counts) = (ChaCha8Rng::seed_from_u64(sample::seed()), [0; 2]);
         let batch = BatchHeader { client: 1, term: 2, timeout_ms: 3, context: 4, has_scripts: false, follows_gap: true };
-        let user = Identity::LoggedIn { name: "ann".to_owned(), secret: Vec::new(), hash: Hash::of(b"secret") };
-        let identities = [Identity::Anonymous, Identity::Certified("ann".to_owned()), user];
+        let user = ClientIdentity::LoggedIn { name: "ann".to_owned(), secret: Vec::new(), hash: Hash::of(b"secret") };
+        let identities = [ClientIdentity::Anonymous, ClientIdentity::Certified("ann".to_owned()), user];
         for identity in identities.iter().cycle().take(sample::rounds(20_000, 200_000) as usize) {
             let (mut payload, mut bytes) = (Vec::new(), Vec::new());
             batch.write(identity, &mut payload);
             if random.random_bool(0.3) {
                 payload.truncate(random.random_range(0..payload.len()));
             }
-            Header { kind: Kind::Batch, lane: 1, frame_bytes: payload.len() }.write(&[&payload], &mut bytes);
+            ChunkHeader { kind: FrameKind::Batch, lane: 1, frame_bytes: payload.len() }.write(&[&payload], &mut bytes);
             for _ in 0..1 << random.random_range(0..6) {
                 let at = random.random_range(0..bytes.len());
                 bytes[at] = if random.random() { random.random() } else { random.random_range(0..3) };
             }
             let crc = crc(&bytes);
             LE::write_u32(&mut bytes[HEADER_BYTES - 4..], crc);
-            let Ok(Some((header, chunk))) = Header::read(&bytes) else { continue };
+            let Ok(Some((header, chunk))) = ChunkHeader::read(&bytes) else { continue };
             let mut again = Vec::new();
             header.write(&[chunk], &mut again);
             assert!(bytes.starts_with(&again) && header.frame_bytes <= FRAME_BYTES_MAX, "{header:?} from {bytes:?}");

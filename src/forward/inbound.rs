@@ -1,21 +1,21 @@
 //! The leader's side of forwarding: runs the batches of another node's clients, and sends that node the messages for its subscribers.
 
-use crate::dispatch::node::Node;
+use crate::dispatch::node::NodeContext;
 use crate::dispatch::pipeline::{Interrupt, Pipeline, Scope};
 use crate::dispatch::request::Request;
 use crate::dispatch::route::dispatch;
-use crate::forward::frames::{BatchHeader, CHUNK_BYTES, CREDIT_BYTES, Kind, SUBSCRIPTIONS_LANE};
-use crate::forward::link::{self, Frame, Receiver, Reserved};
+use crate::forward::frames::{BatchHeader, CHUNK_BYTES, CREDIT_BYTES, FrameKind, SUBSCRIPTIONS_LANE};
+use crate::forward::link::{self, Frame, FrameHandler, Reserved};
 use crate::forward::outbox::Outbox;
-use crate::forward::workers::{Task, Workers};
+use crate::forward::workers::{WorkerPool, WorkerTask};
 use crate::net::stream::Stream;
 use crate::raft::NodeId;
 use crate::service::fault::Fault;
-use crate::service::pubsub::{self, Message, RemoteNode};
-use crate::service::reply_queue::{Closed, ReplyQueue, Sink};
-use crate::service::session::Shared;
+use crate::service::pubsub::{self, ChannelMessage, RemoteNode};
+use crate::service::reply_queue::{Closed, ReplyQueue, ReplySink};
+use crate::service::session::SharedState;
 use crate::service::users::caller::Principal;
-use crate::service::users::identity::Identity;
+use crate::service::users::identity::ClientIdentity;
 use crate::storage::files::fields::{Fields, Malformed};
 use ahash::RandomState;
 use parking_lot::Mutex;
@@ -33,17 +33,17 @@ const MESSAGES_BACKLOG_MAX: usize = 32 << 20;
 const PRINCIPALS_MAX: usize = 256;
 
 /// Decodes the requests of a batch, given its context.
-pub(crate) type Decode = for<'a> fn(&'a [u8], u64, &Shared) -> Vec<Request<'a>>;
+pub(crate) type DecodeBatch = for<'a> fn(&'a [u8], u64, &SharedState) -> Vec<Request<'a>>;
 
 /// The unfinished batches, by link id and batch id.
-type Running = Mutex<HashMap<(u64, u64), (Arc<ReplyQueue>, Arc<BatchSink>), RandomState>>;
+type RunningBatches = Mutex<HashMap<(u64, u64), (Arc<ReplyQueue>, Arc<BatchSink>), RandomState>>;
 
 /// What all inbound links of a node share.
-pub(super) struct Server {
-    node: Arc<Node>,
-    decode: Decode,
-    workers: Arc<Workers<BatchTask>>,
-    running: Arc<Running>,
+pub(super) struct ForwardServer {
+    node: Arc<NodeContext>,
+    decode: DecodeBatch,
+    workers: Arc<WorkerPool<BatchTask>>,
+    running: Arc<RunningBatches>,
     links: Mutex<HashMap<u64, Arc<Inbound>>>,
 }
 
@@ -51,27 +51,27 @@ pub(super) struct Server {
 struct Inbound {
     id: u64,
     peer: NodeId,
-    node: Arc<Node>,
+    node: Arc<NodeContext>,
     outbox: Arc<Outbox>,
     last_batch: AtomicU64,
 }
 
 impl RemoteNode for Inbound {
-    fn send(&self, term: u64, Message { channel, payload }: Message<'_>) {
+    fn send(&self, term: u64, ChannelMessage { channel, payload }: ChannelMessage<'_>) {
         let backlog = self.outbox.backlog(SUBSCRIPTIONS_LANE);
         if backlog > MESSAGES_BACKLOG_MAX || backlog > 0 && self.node.outlet.memory.output.is_above(2) {
-            self.outbox.send(Kind::Lost, SUBSCRIPTIONS_LANE, &[]);
+            self.outbox.send(FrameKind::Lost, SUBSCRIPTIONS_LANE, &[]);
             return;
         }
-        let (term, users, length) = (term.to_le_bytes(), self.node.users.changes().to_le_bytes(), (channel.len() as u32).to_le_bytes());
-        self.outbox.send(Kind::Message, SUBSCRIPTIONS_LANE, &[&term, &users, &length, channel, payload]);
+        let (term, users, length) = (term.to_le_bytes(), self.node.users.last_change().to_le_bytes(), (channel.len() as u32).to_le_bytes());
+        self.outbox.send(FrameKind::Message, SUBSCRIPTIONS_LANE, &[&term, &users, &length, channel, payload]);
     }
 }
 
-impl Server {
-    pub(super) fn new(node: Arc<Node>, decode: Decode) -> Server {
-        let workers = Workers::new(node.shared.limits.connections_max);
-        Server { node, decode, workers, running: Arc::default(), links: Mutex::default() }
+impl ForwardServer {
+    pub(super) fn new(node: Arc<NodeContext>, decode: DecodeBatch) -> ForwardServer {
+        let workers = WorkerPool::new(node.shared.limits.connections_max);
+        ForwardServer { node, decode, workers, running: Arc::default(), links: Mutex::default() }
     }
 
     /// Serves a link until it closes, and returns the cause. `id` must be unique among all links.
@@ -79,7 +79,7 @@ impl Server {
         let outbox = Arc::new(Outbox::counted_in(self.node.outlet.memory.output.clone()));
         let link = Arc::new(Inbound { id, peer, node: Arc::clone(&self.node), outbox, last_batch: AtomicU64::new(0) });
         self.links.lock().insert(id, Arc::clone(&link));
-        let mut reader = Reader { server: self, link: &link, principals: Vec::new(), tasks: Vec::new() };
+        let mut reader = InboundReader { server: self, link: &link, principals: Vec::new(), tasks: Vec::new() };
         let cause = link::run(stream, &link.outbox, &self.node.outlet.memory.input, &mut reader);
         self.links.lock().remove(&id);
         self.node.shared.channels.remove_remote(id);
@@ -94,7 +94,7 @@ impl Server {
     /// runs no further batch of that term.
     pub(super) fn end_term(&self, term: u64) {
         for link in self.links.lock().values() {
-            link.outbox.send(Kind::EndMarker, SUBSCRIPTIONS_LANE, &[&term.to_le_bytes(), &link.last_batch.load(SeqCst).to_le_bytes()]);
+            link.outbox.send(FrameKind::EndMarker, SUBSCRIPTIONS_LANE, &[&term.to_le_bytes(), &link.last_batch.load(SeqCst).to_le_bytes()]);
         }
     }
 
@@ -106,8 +106,8 @@ impl Server {
 }
 
 /// The state of a link's reading thread.
-struct Reader<'a> {
-    server: &'a Server,
+struct InboundReader<'a> {
+    server: &'a ForwardServer,
     link: &'a Arc<Inbound>,
     /// A cache of principals, most recently used first.
     principals: Vec<Arc<Principal>>,
@@ -115,8 +115,8 @@ struct Reader<'a> {
     tasks: Vec<BatchTask>,
 }
 
-impl Reader<'_> {
-    fn principal(&mut self, identity: Identity) -> Arc<Principal> {
+impl InboundReader<'_> {
+    fn principal(&mut self, identity: ClientIdentity) -> Arc<Principal> {
         let at = self.principals.iter().position(|principal| principal.identity == identity);
         let principal = at.map_or_else(|| Principal::new(&self.server.node.users, identity), |at| self.principals.remove(at));
         self.principals.truncate(PRINCIPALS_MAX);
@@ -125,7 +125,7 @@ impl Reader<'_> {
     }
 
     fn batch(&mut self, id: u64, payload: Vec<u8>, reserved: Option<Reserved>) -> Result<(), Malformed> {
-        let (Server { node, decode, running, .. }, link) = (self.server, self.link);
+        let (ForwardServer { node, decode, running, .. }, link) = (self.server, self.link);
         let mut fields = Fields::new(&payload);
         let (header, identity) = BatchHeader::read(&mut fields)?;
         let start = payload.len() - fields.rest().len();
@@ -133,7 +133,7 @@ impl Reader<'_> {
         let (credit, is_cancelled) = (AtomicUsize::new(CREDIT_BYTES), AtomicBool::new(false));
         let sink =
             Arc::new(BatchSink { link: Arc::clone(link), id, client: header.client, credit, is_cancelled, running: Arc::clone(running) });
-        let replies = Arc::new(ReplyQueue::new(header.client, Arc::clone(&sink) as Arc<dyn Sink>, Arc::clone(&node.outlet)));
+        let replies = Arc::new(ReplyQueue::new(header.client, Arc::clone(&sink) as Arc<dyn ReplySink>, Arc::clone(&node.outlet)));
         let mut running = running.lock();
         let is_earlier = |other: &BatchSink| other.link.peer == link.peer && other.client == header.client;
         let earlier = header
@@ -148,37 +148,37 @@ impl Reader<'_> {
     }
 }
 
-impl Receiver for Reader<'_> {
+impl FrameHandler for InboundReader<'_> {
     fn frame(&mut self, Frame { kind, lane, payload, reserved }: Frame<'_>) -> Result<(), Malformed> {
         let (node, link) = (&self.server.node, self.link);
         let Some(payload) = payload else {
-            link.outbox.send(Kind::Rejected, lane, &[]);
+            link.outbox.send(FrameKind::Rejected, lane, &[]);
             return Ok(());
         };
         let mut fields = Fields::new(&payload);
         let batch = || self.server.running.lock().get(&(link.id, lane)).cloned();
         match kind {
-            Kind::Batch => return self.batch(lane, payload.into_owned(), reserved),
-            Kind::Credit => {
+            FrameKind::Batch => return self.batch(lane, payload.into_owned(), reserved),
+            FrameKind::Credit => {
                 let bytes = fields.u32()? as usize;
                 if let Some((replies, sink)) = batch() {
                     sink.credit.fetch_add(bytes, SeqCst);
                     replies.resume();
                 }
             }
-            Kind::Cancel => {
+            FrameKind::Cancel => {
                 if let Some((replies, sink)) = batch() {
                     sink.is_cancelled.store(true, SeqCst);
                     replies.close();
                 }
             }
-            Kind::Interest => {
-                let (kind, count) = (if fields.flag()? { pubsub::Kind::Pattern } else { pubsub::Kind::Channel }, fields.u32()?);
+            FrameKind::Interest => {
+                let (kind, count) = (if fields.flag()? { pubsub::TopicKind::Pattern } else { pubsub::TopicKind::Channel }, fields.u32()?);
                 node.shared.channels.set_remote((link.id, Arc::clone(link) as Arc<dyn RemoteNode>), kind, fields.rest(), count as usize);
             }
-            Kind::Sync => {
-                let numbers = [fields.u64()?, node.serving(), node.users.changes()].map(u64::to_le_bytes);
-                link.outbox.send(Kind::Synced, SUBSCRIPTIONS_LANE, &[numbers.as_flattened(), &[node.users.are_on().into()]]);
+            FrameKind::Sync => {
+                let numbers = [fields.u64()?, node.serving(), node.users.last_change()].map(u64::to_le_bytes);
+                link.outbox.send(FrameKind::Synced, SUBSCRIPTIONS_LANE, &[numbers.as_flattened(), &[node.users.require_login().into()]]);
             }
             other => return Err(Malformed(format!("a frame of kind {other:?} from the dialing node"))),
         }
@@ -199,7 +199,7 @@ struct BatchSink {
     client: u64,
     credit: AtomicUsize,
     is_cancelled: AtomicBool,
-    running: Arc<Running>,
+    running: Arc<RunningBatches>,
 }
 
 impl BatchSink {
@@ -208,17 +208,17 @@ impl BatchSink {
     }
 }
 
-impl Sink for BatchSink {
+impl ReplySink for BatchSink {
     fn offer(&self, bytes: &[u8]) -> io::Result<(usize, bool)> {
         let taken = &bytes[..bytes.len().min(self.credit.load(SeqCst))];
         self.credit.fetch_sub(taken.len(), SeqCst);
-        let is_open = taken.chunks(CHUNK_BYTES).all(|chunk| self.link.outbox.send(Kind::Replies, self.id, &[chunk]));
+        let is_open = taken.chunks(CHUNK_BYTES).all(|chunk| self.link.outbox.send(FrameKind::Replies, self.id, &[chunk]));
         if is_open { Ok((taken.len(), !taken.is_empty())) } else { Err(io::ErrorKind::BrokenPipe.into()) }
     }
 
     fn close(&self) {
         if !self.is_cancelled.load(SeqCst) {
-            self.link.outbox.send(Kind::Evicted, self.id, &[]);
+            self.link.outbox.send(FrameKind::Evicted, self.id, &[]);
         }
     }
 
@@ -239,10 +239,10 @@ struct BatchTask {
     /// Batches of the same client that its node has given up on. Their writes must not take effect after those of this batch.
     earlier: Vec<Arc<BatchSink>>,
     arrived: Instant,
-    decode: Decode,
+    decode: DecodeBatch,
 }
 
-impl Task for BatchTask {
+impl WorkerTask for BatchTask {
     fn run(mut self) {
         // Ignore errors: the batch was cancelled, or its link has ended.
         let _ = self.dispatch();

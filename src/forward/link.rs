@@ -1,7 +1,7 @@
 //! The two threads of a forwarding link: the calling thread reads, and a second thread writes. A link times out only if it makes no
 //! progress.
 
-use crate::forward::frames::{CHUNK_BYTES, HEADER_BYTES, Header, Kind};
+use crate::forward::frames::{CHUNK_BYTES, ChunkHeader, FrameKind, HEADER_BYTES};
 use crate::forward::outbox::Outbox;
 use crate::net::stream::Stream;
 use crate::runtime::threads::{join_thread, spawn};
@@ -31,7 +31,7 @@ impl Drop for Reserved {
 
 /// A complete frame.
 pub(super) struct Frame<'a> {
-    pub(super) kind: Kind,
+    pub(super) kind: FrameKind,
     pub(super) lane: u64,
     /// `None` for a batch that was dropped for lack of memory.
     pub(super) payload: Option<Cow<'a, [u8]>>,
@@ -39,7 +39,7 @@ pub(super) struct Frame<'a> {
 }
 
 /// Handles the frames of a link, on its reader thread.
-pub(super) trait Receiver {
+pub(super) trait FrameHandler {
     fn frame(&mut self, frame: Frame<'_>) -> Result<(), Malformed>;
 
     /// Called when all frames received so far have been handled.
@@ -47,7 +47,7 @@ pub(super) trait Receiver {
 }
 
 /// Runs a link until it closes, and returns the cause. Batches of several chunks are charged to `input`.
-pub(super) fn run(stream: &Arc<Stream>, outbox: &Arc<Outbox>, input: &Arc<InputBudget>, receiver: &mut dyn Receiver) -> io::Error {
+pub(super) fn run(stream: &Arc<Stream>, outbox: &Arc<Outbox>, input: &Arc<InputBudget>, handler: &mut dyn FrameHandler) -> io::Error {
     let (writing, frames) = (Arc::clone(stream), Arc::clone(outbox));
     let writer = spawn("forward-writer", move || {
         let failure = write(&writing, &frames).err();
@@ -56,7 +56,7 @@ pub(super) fn run(stream: &Arc<Stream>, outbox: &Arc<Outbox>, input: &Arc<InputB
         failure
     });
     let cause = match &writer {
-        Ok(_) => read(stream, input, receiver).expect_err("a link ends only with a cause"),
+        Ok(_) => read(stream, input, handler).expect_err("a link ends only with a cause"),
         Err(error) => io::Error::other(error.to_string()),
     };
     outbox.close();
@@ -84,13 +84,13 @@ fn write(stream: &Stream, outbox: &Outbox) -> io::Result<()> {
 
 /// A frame of which some chunks have arrived.
 struct Partial {
-    header: Header,
+    header: ChunkHeader,
     received: usize,
     payload: Option<Vec<u8>>,
     reserved: Option<Reserved>,
 }
 
-fn read(mut stream: &Stream, input: &Arc<InputBudget>, receiver: &mut dyn Receiver) -> io::Result<()> {
+fn read(mut stream: &Stream, input: &Arc<InputBudget>, handler: &mut dyn FrameHandler) -> io::Result<()> {
     stream.socket().set_read_timeout(Some(STALL_TIMEOUT))?;
     let (mut buffer, mut filled, mut partials) = (vec![0; RECEIVE_BYTES], 0, HashMap::new());
     let malformed = |Malformed(reason)| io::Error::new(ErrorKind::InvalidData, reason);
@@ -105,35 +105,35 @@ fn read(mut stream: &Stream, input: &Arc<InputBudget>, receiver: &mut dyn Receiv
             Err(error) => return Err(error),
         };
         let mut used = 0;
-        while let Some((header, chunk)) = Header::read(&buffer[used..filled]).map_err(malformed)? {
+        while let Some((header, chunk)) = ChunkHeader::read(&buffer[used..filled]).map_err(malformed)? {
             used += HEADER_BYTES + chunk.len();
             if let Some(frame) = assemble(&mut partials, header, chunk, input).map_err(malformed)? {
-                receiver.frame(frame).map_err(malformed)?;
+                handler.frame(frame).map_err(malformed)?;
             }
         }
         buffer.copy_within(used..filled, 0);
         filled -= used;
-        receiver.caught_up();
+        handler.caught_up();
     }
 }
 
 /// Adds a chunk, and returns the frame if that is now complete.
 fn assemble<'a>(
     partials: &mut HashMap<u64, Partial>,
-    header: Header,
+    header: ChunkHeader,
     chunk: &'a [u8],
     input: &Arc<InputBudget>,
 ) -> Result<Option<Frame<'a>>, Malformed> {
-    let Header { kind, lane, frame_bytes } = header;
-    if kind == Kind::Cancel {
+    let ChunkHeader { kind, lane, frame_bytes } = header;
+    if kind == FrameKind::Cancel {
         partials.remove(&lane);
     }
     if chunk.len() == frame_bytes {
-        return Ok((kind != Kind::Ping).then(|| Frame { kind, lane, payload: Some(chunk.into()), reserved: None }));
+        return Ok((kind != FrameKind::Ping).then(|| Frame { kind, lane, payload: Some(chunk.into()), reserved: None }));
     }
     let partial = partials.entry(lane).or_insert_with(|| {
-        let reserved = (kind == Kind::Batch && input.try_reserve(frame_bytes)).then(|| Reserved(Arc::clone(input), frame_bytes));
-        let payload = (kind != Kind::Batch || reserved.is_some()).then(|| Vec::with_capacity(frame_bytes));
+        let reserved = (kind == FrameKind::Batch && input.try_reserve(frame_bytes)).then(|| Reserved(Arc::clone(input), frame_bytes));
+        let payload = (kind != FrameKind::Batch || reserved.is_some()).then(|| Vec::with_capacity(frame_bytes));
         Partial { header, received: 0, payload, reserved }
     });
     partial.received += chunk.len();

@@ -1,12 +1,12 @@
 //! This node's link to a voter. It passes the replies of batches to their clients, and keeps the voter informed of the subscriptions.
 
-use crate::dispatch::node::Node;
-use crate::forward::frames::{Kind, SUBSCRIPTIONS_LANE};
-use crate::forward::link::{self, Frame, Receiver};
+use crate::dispatch::node::NodeContext;
+use crate::forward::frames::{FrameKind, SUBSCRIPTIONS_LANE};
+use crate::forward::link::{self, Frame, FrameHandler};
 use crate::forward::outbox::Outbox;
 use crate::net::stream::Stream;
 use crate::raft::NodeId;
-use crate::service::pubsub::{self, Leader, Message, Voter};
+use crate::service::pubsub::{self, ChannelMessage, Leader, Voter};
 use crate::storage::files::fields::{Fields, Malformed};
 use ahash::RandomState;
 use parking_lot::{Condvar, Mutex};
@@ -22,7 +22,7 @@ const USERS_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// Why the rest of a batch's replies will not come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum End {
+pub(super) enum BatchEnd {
     /// None of its requests has run.
     NotExecuted,
     /// None has run, because the leader had no memory for them, or the link was too slow.
@@ -38,7 +38,7 @@ pub(super) trait Recipient: Send + Sync {
     /// Handles the next bytes of replies. Returns whether all replies have arrived, and how much credit to grant the leader.
     fn receive(&self, bytes: &[u8]) -> Result<(bool, usize), Malformed>;
 
-    fn end(&self, end: End);
+    fn end(&self, end: BatchEnd);
 
     fn term(&self) -> u64;
 }
@@ -57,7 +57,7 @@ struct Synced {
 /// A link to a voter.
 pub(crate) struct Outbound {
     peer: NodeId,
-    node: Arc<Node>,
+    node: Arc<NodeContext>,
     pub(super) outbox: Arc<Outbox>,
     last_batch: AtomicU64,
     batches: Mutex<HashMap<u64, Arc<dyn Recipient>, RandomState>>,
@@ -66,32 +66,32 @@ pub(crate) struct Outbound {
 }
 
 impl Voter for Outbound {
-    fn announce(&self, kind: pubsub::Kind, name: &[u8], count: usize) {
-        let is_pattern = [u8::from(kind == pubsub::Kind::Pattern)];
-        self.outbox.send(Kind::Interest, SUBSCRIPTIONS_LANE, &[&is_pattern, &(count as u32).to_le_bytes(), name]);
+    fn announce(&self, kind: pubsub::TopicKind, name: &[u8], count: usize) {
+        let is_pattern = [u8::from(kind == pubsub::TopicKind::Pattern)];
+        self.outbox.send(FrameKind::Interest, SUBSCRIPTIONS_LANE, &[&is_pattern, &(count as u32).to_le_bytes(), name]);
     }
 
     fn sync(&self, sequence: u64) {
-        self.outbox.send(Kind::Sync, SUBSCRIPTIONS_LANE, &[&sequence.to_le_bytes()]);
+        self.outbox.send(FrameKind::Sync, SUBSCRIPTIONS_LANE, &[&sequence.to_le_bytes()]);
     }
 }
 
 impl Outbound {
-    pub(super) fn new(peer: NodeId, node: Arc<Node>) -> Outbound {
+    pub(super) fn new(peer: NodeId, node: Arc<NodeContext>) -> Outbound {
         let (outbox, last_batch, batches, synced, acknowledged) = Default::default();
         Outbound { peer, node, outbox, last_batch, batches, synced, acknowledged }
     }
 
     /// Runs the link until it closes, and returns the cause. `id` must be unique among all links.
     pub(super) fn run(self: &Arc<Self>, id: u64, stream: &Arc<Stream>) -> io::Error {
-        let (channels, mut reader) = (&self.node.shared.channels, Reader { link: self, marker: None });
+        let (channels, mut reader) = (&self.node.shared.channels, OutboundReader { link: self, marker: None });
         channels.add_voter(id, Arc::clone(self) as Arc<dyn Voter>);
         let cause = link::run(stream, &self.outbox, &self.node.outlet.memory.input, &mut reader);
         channels.remove_voter(id);
         channels.interrupt(self.peer);
         for (id, batch) in std::mem::take(&mut *self.batches.lock()) {
             let was_not_read = reader.marker.is_some_and(|(term, last)| batch.term() == term && id > last);
-            batch.end(if was_not_read { End::NotExecuted } else { End::Broken });
+            batch.end(if was_not_read { BatchEnd::NotExecuted } else { BatchEnd::Broken });
         }
         cause
     }
@@ -100,7 +100,7 @@ impl Outbound {
     pub(super) fn send(&self, payload: &[u8], recipient: Arc<dyn Recipient>) -> Option<u64> {
         let id = self.last_batch.fetch_add(1, Relaxed) + 1;
         self.batches.lock().insert(id, recipient);
-        let is_sent = self.outbox.send(Kind::Batch, id, &[payload]);
+        let is_sent = self.outbox.send(FrameKind::Batch, id, &[payload]);
         if !is_sent {
             self.batches.lock().remove(&id);
         }
@@ -109,14 +109,14 @@ impl Outbound {
 
     pub(super) fn grant(&self, batch: u64, credit: usize) {
         if credit > 0 {
-            self.outbox.send(Kind::Credit, batch, &[&(credit as u32).to_le_bytes()]);
+            self.outbox.send(FrameKind::Credit, batch, &[&(credit as u32).to_le_bytes()]);
         }
     }
 
     pub(super) fn cancel(&self, batch: u64) {
         if self.batches.lock().remove(&batch).is_some() {
             self.outbox.withdraw(batch);
-            self.outbox.send(Kind::Cancel, batch, &[]);
+            self.outbox.send(FrameKind::Cancel, batch, &[]);
         }
     }
 
@@ -125,19 +125,19 @@ impl Outbound {
     }
 
     /// Whether the voter required authentication when it last acknowledged the subscriptions.
-    pub(crate) fn demands_login(&self) -> bool {
+    pub(crate) fn requires_login(&self) -> bool {
         self.synced.lock().demands_login
     }
 
     /// Returns the voter as the source of messages in `term`.
     pub(crate) fn as_leader(&self, term: u64) -> Leader {
         let synced = *self.synced.lock();
-        let knew = match synced.term.cmp(&term) {
+        let known_sequence = match synced.term.cmp(&term) {
             std::cmp::Ordering::Less => synced.sequence,
             std::cmp::Ordering::Equal => synced.sequence_before_term,
             std::cmp::Ordering::Greater => 0,
         };
-        Leader { node: Some(self.peer), term, knew }
+        Leader { node: Some(self.peer), term, known_sequence }
     }
 
     /// Waits up to `timeout` until the voter has acknowledged the subscriptions up to `sequence`. Returns true if it has, and this node has
@@ -145,26 +145,26 @@ impl Outbound {
     pub(crate) fn wait_until_synced(&self, sequence: u64, timeout: Duration) -> bool {
         let (deadline, mut synced) = (Instant::now() + timeout, self.synced.lock());
         while synced.sequence < sequence && !self.acknowledged.wait_until(&mut synced, deadline).timed_out() {}
-        synced.sequence >= sequence && self.node.users.changes() >= synced.users
+        synced.sequence >= sequence && self.node.users.last_change() >= synced.users
     }
 }
 
 /// The state of a link's reading thread.
-struct Reader<'a> {
+struct OutboundReader<'a> {
     link: &'a Outbound,
     /// The term of the last end marker, and the last batch that the voter had read then.
     marker: Option<(u64, u64)>,
 }
 
-impl Reader<'_> {
+impl OutboundReader<'_> {
     /// Delivers a message. **Permissions are checked only after this node has applied the leader's last user change**; otherwise a revoked
     /// user could receive the message.
     fn message(&self, mut fields: Fields<'_>) -> Result<(), Malformed> {
         let Outbound { node, peer, .. } = self.link;
         let (leader, users, length) = (self.link.as_leader(fields.u64()?), fields.u64()?, fields.u32()?);
-        let message = Message { channel: fields.bytes(length as usize)?, payload: fields.rest() };
+        let message = ChannelMessage { channel: fields.bytes(length as usize)?, payload: fields.rest() };
         let (channels, began) = (&node.shared.channels, Instant::now());
-        while node.users.changes() < users {
+        while node.users.last_change() < users {
             if began.elapsed() > USERS_TIMEOUT || !channels.has_subscribers() {
                 channels.follow(Some(leader));
                 channels.interrupt(*peer);
@@ -177,23 +177,23 @@ impl Reader<'_> {
     }
 }
 
-impl Receiver for Reader<'_> {
+impl FrameHandler for OutboundReader<'_> {
     fn frame(&mut self, Frame { kind, lane, payload, .. }: Frame<'_>) -> Result<(), Malformed> {
         let (link, payload) = (self.link, payload.unwrap_or_default());
         let (channels, mut fields) = (&link.node.shared.channels, Fields::new(&payload));
         match kind {
-            Kind::Replies => {
+            FrameKind::Replies => {
                 let Some(batch) = link.batches.lock().get(&lane).cloned() else { return Ok(()) };
                 match batch.receive(&payload)? {
                     (true, _) => drop(link.batches.lock().remove(&lane)),
                     (false, credit) => link.grant(lane, credit),
                 }
             }
-            Kind::Rejected | Kind::Evicted => {
+            FrameKind::Rejected | FrameKind::Evicted => {
                 let batch = link.batches.lock().remove(&lane);
-                batch.iter().for_each(|batch| batch.end(if kind == Kind::Rejected { End::Congested } else { End::Evicted }));
+                batch.iter().for_each(|batch| batch.end(if kind == FrameKind::Rejected { BatchEnd::Congested } else { BatchEnd::Evicted }));
             }
-            Kind::Synced => {
+            FrameKind::Synced => {
                 let (sequence, serving, users, demands_login) = (fields.u64()?, fields.u64()?, fields.u64()?, fields.flag()?);
                 let mut synced = link.synced.lock();
                 if serving > synced.term {
@@ -202,9 +202,9 @@ impl Receiver for Reader<'_> {
                 (synced.sequence, synced.users, synced.demands_login) = (sequence, users, demands_login);
                 link.acknowledged.notify_all();
             }
-            Kind::Message => self.message(fields)?,
-            Kind::Lost => channels.interrupt(link.peer),
-            Kind::EndMarker => {
+            FrameKind::Message => self.message(fields)?,
+            FrameKind::Lost => channels.interrupt(link.peer),
+            FrameKind::EndMarker => {
                 let (term, _) = *self.marker.insert((fields.u64()?, fields.u64()?));
                 channels.end_term(link.as_leader(term));
             }

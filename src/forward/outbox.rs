@@ -1,7 +1,7 @@
 //! The send queue of a link. Senders never block. Everything that is queued during one write goes out with the next, so many clients share
 //! a system call. Large frames, and all frames while the link is congested, are sent round-robin by lane.
 
-use crate::forward::frames::{CHUNK_BYTES, Header, Kind};
+use crate::forward::frames::{CHUNK_BYTES, ChunkHeader, FrameKind};
 use crate::service::memory::Share;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use std::collections::{HashMap, VecDeque};
@@ -18,12 +18,12 @@ const YIELDS_MAX: u32 = 3;
 pub(super) struct Outbox {
     /// The share to which the frames in the lanes are charged.
     share: Option<Share>,
-    state: Mutex<State>,
+    state: Mutex<OutboxState>,
     changed: Condvar,
 }
 
 #[derive(Default)]
-struct State {
+struct OutboxState {
     /// Encoded chunks.
     ready: Vec<u8>,
     lanes: HashMap<u64, Lane>,
@@ -40,20 +40,20 @@ struct State {
 
 #[derive(Default)]
 struct Lane {
-    frames: VecDeque<(Kind, Vec<u8>)>,
+    frames: VecDeque<(FrameKind, Vec<u8>)>,
     /// How much of the first frame has been taken.
     taken: usize,
     bytes: usize,
 }
 
-impl State {
+impl OutboxState {
     fn is_empty(&self) -> bool {
         self.ready.is_empty() && self.turns.is_empty()
     }
 
     /// On a busy link, yields so that runnable threads can add their frames first. The OS scheduler favours the writer because it sleeps
     /// often, so both ends would otherwise make one system call per frame. A single client is never delayed here.
-    fn gather(state: &mut MutexGuard<'_, State>) {
+    fn gather(state: &mut MutexGuard<'_, OutboxState>) {
         for _ in 0..if state.busy_for > 0 { YIELDS_MAX } else { 0 } {
             let before = state.frames;
             MutexGuard::unlocked(state, std::thread::yield_now);
@@ -73,7 +73,7 @@ impl State {
             let lane = self.lanes.get_mut(&id).expect("a lane with a turn has frames");
             let (kind, frame) = &lane.frames[0];
             let chunk = &frame[lane.taken..frame.len().min(lane.taken + CHUNK_BYTES)];
-            Header { kind: *kind, lane: id, frame_bytes: frame.len() }.write(&[chunk], out);
+            ChunkHeader { kind: *kind, lane: id, frame_bytes: frame.len() }.write(&[chunk], out);
             (lane.taken, lane.bytes) = (lane.taken + chunk.len(), lane.bytes - chunk.len());
             self.bytes -= chunk.len();
             if lane.taken == frame.len() {
@@ -95,7 +95,7 @@ impl Outbox {
     }
 
     /// Queues a frame that consists of these parts. Returns false if the link is closed; the frame was then certainly not sent.
-    pub(super) fn send(&self, kind: Kind, lane: u64, parts: &[&[u8]]) -> bool {
+    pub(super) fn send(&self, kind: FrameKind, lane: u64, parts: &[&[u8]]) -> bool {
         let frame_bytes = parts.iter().map(|part| part.len()).sum();
         // A large frame is copied outside the lock.
         let large = (frame_bytes > CHUNK_BYTES).then(|| parts.concat());
@@ -105,7 +105,7 @@ impl Outbox {
         }
         let must_wake = state.is_empty() && !state.is_writing;
         if large.is_none() && state.ready.len() < WRITE_BYTES && (state.turns.is_empty() || !state.lanes.contains_key(&lane)) {
-            Header { kind, lane, frame_bytes }.write(parts, &mut state.ready);
+            ChunkHeader { kind, lane, frame_bytes }.write(parts, &mut state.ready);
             state.frames += 1;
         } else {
             if !state.lanes.contains_key(&lane) {
@@ -131,7 +131,7 @@ impl Outbox {
     /// it. The other node discards the chunks that it has received at the next [`FrameKind::Cancel`].
     pub(super) fn withdraw(&self, lane: u64) -> bool {
         let mut state = self.state.lock();
-        let Some(bytes) = state.lanes.get(&lane).filter(|lane| lane.frames[0].0 == Kind::Batch).map(|lane| lane.bytes) else {
+        let Some(bytes) = state.lanes.get(&lane).filter(|lane| lane.frames[0].0 == FrameKind::Batch).map(|lane| lane.bytes) else {
             return false;
         };
         state.lanes.remove(&lane);
@@ -152,11 +152,11 @@ impl Outbox {
         state.is_writing = false;
         while state.is_empty() && !state.is_closed {
             if self.changed.wait_until(&mut state, deadline).timed_out() {
-                Header { kind: Kind::Ping, lane: 0, frame_bytes: 0 }.write(&[], &mut state.ready);
+                ChunkHeader { kind: FrameKind::Ping, lane: 0, frame_bytes: 0 }.write(&[], &mut state.ready);
             }
         }
         state.is_writing = true;
-        State::gather(&mut state);
+        OutboxState::gather(&mut state);
         out.clear();
         std::mem::swap(out, &mut state.ready);
         let before = state.bytes;
@@ -172,7 +172,7 @@ impl Outbox {
     }
 
     pub(super) fn close(&self) {
-        let before = std::mem::replace(&mut *self.state.lock(), State { is_closed: true, ..State::default() });
+        let before = std::mem::replace(&mut *self.state.lock(), OutboxState { is_closed: true, ..OutboxState::default() });
         self.count(before.bytes, 0);
         self.changed.notify_all();
     }
@@ -191,7 +191,10 @@ mod tests {
     fn waiting_frames_count_as_memory_and_only_an_incomplete_batch_is_withdrawn() {
         let (share, mut out) = (Share::new(CHUNK_BYTES, std::sync::Arc::default()), Vec::new());
         let outbox = Outbox::counted_in(share.clone());
-        assert!(outbox.send(Kind::Batch, 1, &[&vec![0; 10 * CHUNK_BYTES]]) && outbox.send(Kind::Batch, 2, &[&vec![0; 2 * CHUNK_BYTES]]));
+        assert!(
+            outbox.send(FrameKind::Batch, 1, &[&vec![0; 10 * CHUNK_BYTES]])
+                && outbox.send(FrameKind::Batch, 2, &[&vec![0; 2 * CHUNK_BYTES]])
+        );
         assert!(outbox.take(&mut out, Duration::ZERO) && share.is_exhausted());
         assert_eq!([1, 2, 1].map(|lane| outbox.withdraw(lane)), [true, false, false]);
         assert!(!share.is_exhausted() && outbox.backlog(1) == 0);
@@ -200,17 +203,17 @@ mod tests {
     #[test]
     fn a_small_frame_overtakes_a_large_one_of_another_lane_but_not_of_its_own() {
         let (outbox, mut out, mut chunks) = (Outbox::default(), Vec::new(), Vec::new());
-        assert!(outbox.send(Kind::Batch, 1, &[&vec![0; 10 * CHUNK_BYTES]]));
-        assert!(outbox.send(Kind::Cancel, 1, &[]) && outbox.send(Kind::Batch, 2, &[b"small"]));
+        assert!(outbox.send(FrameKind::Batch, 1, &[&vec![0; 10 * CHUNK_BYTES]]));
+        assert!(outbox.send(FrameKind::Cancel, 1, &[]) && outbox.send(FrameKind::Batch, 2, &[b"small"]));
         while chunks.len() < 12 && outbox.take(&mut out, Duration::ZERO) {
             let mut rest = &out[..];
-            while let Some((header, chunk)) = Header::read(rest).expect("valid") {
+            while let Some((header, chunk)) = ChunkHeader::read(rest).expect("valid") {
                 chunks.push((header.kind, header.lane));
                 rest = &rest[HEADER_BYTES + chunk.len()..];
             }
         }
-        assert_eq!(chunks, [&[(Kind::Batch, 2)][..], &[(Kind::Batch, 1); 10], &[(Kind::Cancel, 1)]].concat());
+        assert_eq!(chunks, [&[(FrameKind::Batch, 2)][..], &[(FrameKind::Batch, 1); 10], &[(FrameKind::Cancel, 1)]].concat());
         outbox.close();
-        assert!(!outbox.send(Kind::Batch, 3, &[]) && !outbox.take(&mut out, Duration::ZERO));
+        assert!(!outbox.send(FrameKind::Batch, 3, &[]) && !outbox.take(&mut out, Duration::ZERO));
     }
 }

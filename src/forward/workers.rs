@@ -10,28 +10,28 @@ use std::time::Duration;
 /// A worker exits after being idle for this long.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
-pub(super) trait Task: Send + 'static {
+pub(super) trait WorkerTask: Send + 'static {
     fn run(self);
 }
 
-pub(super) struct Workers<T> {
+pub(super) struct WorkerPool<T> {
     threads_max: usize,
-    state: Mutex<State<T>>,
+    state: Mutex<PoolState<T>>,
     wake: Condvar,
 }
 
-struct State<T> {
+struct PoolState<T> {
     tasks: VecDeque<T>,
     threads: usize,
     /// A worker was woken or started, and has not looked at the queue yet.
     is_waking: bool,
 }
 
-impl<T: Task> Workers<T> {
-    pub(super) fn new(threads_max: usize) -> Arc<Workers<T>> {
-        Arc::new(Workers {
+impl<T: WorkerTask> WorkerPool<T> {
+    pub(super) fn new(threads_max: usize) -> Arc<WorkerPool<T>> {
+        Arc::new(WorkerPool {
             threads_max,
-            state: Mutex::new(State { tasks: VecDeque::new(), threads: 0, is_waking: false }),
+            state: Mutex::new(PoolState { tasks: VecDeque::new(), threads: 0, is_waking: false }),
             wake: Condvar::new(),
         })
     }
@@ -43,7 +43,7 @@ impl<T: Task> Workers<T> {
         self.wake_one(&mut state);
     }
 
-    fn wake_one(self: &Arc<Self>, state: &mut State<T>) {
+    fn wake_one(self: &Arc<Self>, state: &mut PoolState<T>) {
         if state.tasks.is_empty() || state.is_waking {
             return;
         }
@@ -77,7 +77,7 @@ mod tests {
     use super::*;
     use std::sync::Barrier;
 
-    impl Task for Arc<Barrier> {
+    impl WorkerTask for Arc<Barrier> {
         fn run(self) {
             self.wait();
         }
@@ -85,7 +85,7 @@ mod tests {
 
     #[test]
     fn tasks_that_block_hold_up_no_other() {
-        let (workers, barrier) = (Workers::new(100), Arc::new(Barrier::new(21)));
+        let (workers, barrier) = (WorkerPool::new(100), Arc::new(Barrier::new(21)));
         for _ in 0..3 {
             workers.submit((0..20).map(|_| Arc::clone(&barrier)));
             barrier.wait();

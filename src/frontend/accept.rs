@@ -7,7 +7,7 @@ use crate::connection::socket::ClientSocket;
 use crate::error::Result;
 use crate::frontend::protocols::Protocols;
 use crate::net::accept::Connections;
-use crate::net::places::{Decision, Rules, Taken};
+use crate::net::connection_limit::{OccupiedSlot, SlotDecision, SlotPolicy};
 use crate::runtime::threads::{CONNECTION_STACK, spawn_with_stack};
 use parking_lot::Mutex;
 use std::net::{IpAddr, TcpStream};
@@ -48,20 +48,20 @@ impl Port {
     /// Whether a new client from `address` gets a connection slot. If another client is evicted for it, waits until that one has closed.
     fn has_slot(&self, address: IpAddr) -> bool {
         let (limits, members) = (&self.host.node.shared.limits, self.members.lock());
-        let rules = Rules { places: limits.connections_max, idle_min: limits.idle_time, members: &members };
+        let rules = SlotPolicy { slots: limits.connections_max, idle_min: limits.idle_time, members: &members };
         if rules.has_plenty(self.connections.count()) {
             return true;
         }
         let open = self.connections.all();
-        let taken = |open: &Arc<Connection>| Taken {
+        let taken = |open: &Arc<Connection>| OccupiedSlot {
             number: open.replies.id(),
             address: open.socket().address(),
             idle: open.idle(limits.idle_time),
         };
         match rules.decide(address, &open.iter().map(taken).collect::<Vec<_>>()) {
-            Decision::Admit => true,
-            Decision::Refuse => false,
-            Decision::Replace(id) => {
+            SlotDecision::Admit => true,
+            SlotDecision::Refuse => false,
+            SlotDecision::Evict(id) => {
                 self.host.node.outlet.metrics.connections_replaced.increment();
                 for evicted in open.iter().filter(|connection| connection.replies.id() == id) {
                     // An unauthenticated client may be active and not read its replies, so do not wait for it.

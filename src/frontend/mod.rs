@@ -12,7 +12,7 @@ mod overflow;
 mod protocols;
 
 use crate::connection::client::Host;
-use crate::dispatch::node::{Attached, Node};
+use crate::dispatch::node::{Attached, NodeContext};
 use crate::error::Result;
 use crate::executor::inbox::{Message, RaftInbox};
 use crate::executor::thread::Executor;
@@ -27,9 +27,9 @@ use crate::runtime::metrics::Metrics;
 use crate::runtime::threads::{join_thread, spawn};
 use crate::service::cluster::NodeView;
 use crate::service::flusher::Flusher;
-use crate::service::memory::Memory;
+use crate::service::memory::ClientMemory;
 use crate::service::reply_queue::Outlet;
-use crate::service::session::Shared;
+use crate::service::session::SharedState;
 use crate::service::users::Users;
 use crate::service::values::Values;
 use crate::storage::compaction::snapshot::SnapshotMaker;
@@ -41,7 +41,7 @@ use std::thread::JoinHandle;
 
 pub(crate) use protocols::Protocols;
 
-pub(crate) struct Config {
+pub(crate) struct FrontendConfig {
     pub(crate) listeners: Vec<TcpListener>,
     pub(crate) protocols: Protocols,
     /// `None` if the client port has no TLS.
@@ -49,8 +49,8 @@ pub(crate) struct Config {
     pub(crate) users: Arc<Users>,
     /// Addresses of the cluster's members, which may take more than half of the connection slots.
     pub(crate) members: Arc<Mutex<Vec<IpAddr>>>,
-    pub(crate) shared: Shared,
-    pub(crate) memory: Memory,
+    pub(crate) shared: SharedState,
+    pub(crate) memory: ClientMemory,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) cluster: Arc<dyn NodeView>,
 }
@@ -64,12 +64,13 @@ pub(crate) struct Frontend {
 
 impl Frontend {
     /// Starts to serve. Until [`Frontend::attach`], only requests that need no leader succeed.
-    pub(crate) fn start(config: Config) -> Result<Frontend> {
-        let Config { listeners, protocols, tls, users, members, shared, memory, metrics, cluster } = config;
+    pub(crate) fn start(config: FrontendConfig) -> Result<Frontend> {
+        let FrontendConfig { listeners, protocols, tls, users, members, shared, memory, metrics, cluster } = config;
         metrics.connections_limit.set(shared.limits.connections_max as u64);
         let (limits, outlet) = (shared.limits.clone(), Arc::new(Outlet { metrics, cluster, memory, flusher: Flusher::new()? }));
         let (attached, backups, is_stopping, forwarder) = Default::default();
-        let node = Arc::new(Node { shared: Arc::new(shared), outlet: Arc::clone(&outlet), users, tls, attached, backups, is_stopping });
+        let node =
+            Arc::new(NodeContext { shared: Arc::new(shared), outlet: Arc::clone(&outlet), users, tls, attached, backups, is_stopping });
         let port = Arc::new(Port { host: Arc::new(Host { node, forwarder }), protocols, members, connections: Connections::new() });
         let mut frontend = Frontend { port: Arc::clone(&port), acceptor: None, threads: Vec::new() };
         let stall_time = limits.stall_time;
@@ -80,7 +81,7 @@ impl Frontend {
         Ok(frontend)
     }
 
-    pub(crate) fn node(&self) -> &Arc<Node> {
+    pub(crate) fn node(&self) -> &Arc<NodeContext> {
         &self.port.host.node
     }
 

@@ -17,7 +17,7 @@ pub(crate) const HANDLED_MAX: usize = 64;
 const ROUND: Duration = Duration::from_millis(20);
 
 /// A connection that is being refused.
-struct Refused {
+struct RefusedClient {
     socket: ClientSocket,
     head: Vec<u8>,
     answered: bool,
@@ -27,16 +27,16 @@ struct Refused {
 
 /// Runs the overflow thread until all senders of `arrivals` are dropped.
 pub(crate) fn run(arrivals: &Receiver<ClientSocket>, limits: &Limits) {
-    let mut refused: Vec<Refused> = Vec::new();
+    let mut refused: Vec<RefusedClient> = Vec::new();
     loop {
         if refused.is_empty() {
             let Ok(socket) = arrivals.recv() else { return };
-            refused.push(Refused::new(socket, limits));
+            refused.push(RefusedClient::new(socket, limits));
         }
         while refused.len() < HANDLED_MAX
             && let Ok(socket) = arrivals.try_recv()
         {
-            refused.push(Refused::new(socket, limits));
+            refused.push(RefusedClient::new(socket, limits));
         }
         let mut descriptors: Vec<_> = refused.iter().map(|connection| PollFd::new(&connection.socket, PollFlags::IN)).collect();
         // Ignore errors: receiving does not wait, so trying all sockets does no harm.
@@ -46,9 +46,9 @@ pub(crate) fn run(arrivals: &Receiver<ClientSocket>, limits: &Limits) {
     }
 }
 
-impl Refused {
-    fn new(socket: ClientSocket, limits: &Limits) -> Refused {
-        Refused { socket, head: Vec::new(), answered: false, discarded: 0, deadline: Instant::now() + limits.linger_time }
+impl RefusedClient {
+    fn new(socket: ClientSocket, limits: &Limits) -> RefusedClient {
+        RefusedClient { socket, head: Vec::new(), answered: false, discarded: 0, deadline: Instant::now() + limits.linger_time }
     }
 
     /// Handles the bytes that have arrived. Returns false when the connection can be dropped.

@@ -1,31 +1,31 @@
 //! The list of protocols. The first byte of a connection tells which one its client speaks.
 
 use crate::connection::protocol::Protocol;
-use crate::forward::inbound::Decode;
+use crate::forward::inbound::DecodeBatch;
 use crate::net::tls::HANDSHAKE_BYTE;
 use crate::protocols::native::{self, Native};
 use crate::protocols::resp::{self, Resp};
 use crate::service::cluster::SentinelPort;
-use crate::service::session::Session;
+use crate::service::session::ClientSession;
 
 /// Only Redis clients are forwarded.
-pub(super) const DECODE_FORWARDED: Decode = resp::decode_forwarded;
+pub(super) const DECODE_FORWARDED: DecodeBatch = resp::decode_forwarded;
 /// The maximum number of bytes that [`refusal`] needs.
 pub(super) const HEAD_BYTES: usize = native::HEADER_WITH_ID;
 
 /// The settings of the protocols.
 #[derive(Clone, Debug)]
 pub(crate) struct Protocols {
-    resp: resp::Options,
+    resp: resp::RespOptions,
 }
 
 impl Protocols {
     pub(crate) fn new(sentinel: Option<SentinelPort>, redis_role_is_master: bool) -> Protocols {
-        Protocols { resp: resp::Options { sentinel, is_always_master: redis_role_is_master } }
+        Protocols { resp: resp::RespOptions { sentinel, is_always_master: redis_role_is_master } }
     }
 
     /// See [`Choose`](crate::connection::receive::Choose).
-    pub(super) fn choose(&self, first: Option<u8>, session: &Session) -> Option<Box<dyn Protocol>> {
+    pub(super) fn choose(&self, first: Option<u8>, session: &ClientSession) -> Option<Box<dyn Protocol>> {
         match first {
             Some(first) if resp::begins_redis(first) => Some(Box::new(Resp::new(session.replies.id(), session.addresses, &self.resp))),
             // The Sentinel port may be open to clients that must not reach any key.

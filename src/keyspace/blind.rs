@@ -1,10 +1,10 @@
 //! The view for blind writes, which read nothing. It encodes the record on the client's thread; conditions are checked when the entry is
 //! applied.
 
-use crate::keyspace::txn::{Answer, Stop, View, Write};
-use crate::replica::event::Looks;
+use crate::keyspace::txn::{AtomicWrite, CommandResult, KeyspaceView, Stop};
+use crate::replica::event::TransactionReads;
 use crate::replica::outcome::Transacted;
-use crate::replica::time::Moment;
+use crate::replica::time::LeaderTimeSample;
 use crate::service::clock::PublishedTime;
 use crate::service::limits::{OPERATIONS_MAX, WRITE_BYTES_MAX};
 use crate::service::reply::WriteReply;
@@ -12,31 +12,31 @@ use crate::storage::files::record::{Change, MAX_BODY, Operation, encode_operatio
 
 /// A write that was just encoded.
 #[derive(Debug)]
-pub(crate) struct Proposal {
+pub(crate) struct BlindProposal {
     /// `None` if the command runs again with the outcome.
     pub(crate) reply: Option<WriteReply>,
     /// The keys that the Raft thread looks up at the entry.
-    pub(crate) looks: Option<Box<Looks>>,
+    pub(crate) looks: Option<Box<TransactionReads>>,
 }
 
 /// Collects the records of one batch of blind writes.
-pub(crate) struct Blind<'a> {
+pub(crate) struct BlindView<'a> {
     time: &'a PublishedTime,
     /// The leader time for the whole batch, so that all its expiry times belong to one term.
-    now: Option<Moment>,
+    now: Option<LeaderTimeSample>,
     pub(crate) records: Vec<u8>,
     /// Set when a command has ended with [`Stop::Proposed`].
-    pub(crate) proposal: Option<Proposal>,
+    pub(crate) proposal: Option<BlindProposal>,
     /// See [`ClientBatch::timed`](crate::replica::event::ClientBatch::timed).
     pub(crate) timed: u64,
 }
 
-impl<'a> Blind<'a> {
-    pub(crate) fn new(time: &'a PublishedTime) -> Blind<'a> {
-        Blind { time, now: None, records: Vec::new(), proposal: None, timed: 0 }
+impl<'a> BlindView<'a> {
+    pub(crate) fn new(time: &'a PublishedTime) -> BlindView<'a> {
+        BlindView { time, now: None, records: Vec::new(), proposal: None, timed: 0 }
     }
 
-    fn propose(&mut self, operations: &[Operation<'_>], proposal: Proposal) -> Stop {
+    fn propose(&mut self, operations: &[Operation<'_>], proposal: BlindProposal) -> Stop {
         if let Err(stop) = check(operations) {
             return stop;
         }
@@ -49,18 +49,21 @@ impl<'a> Blind<'a> {
     }
 }
 
-impl View for Blind<'_> {
-    fn now(&mut self) -> Moment {
+impl KeyspaceView for BlindView<'_> {
+    fn now(&mut self) -> LeaderTimeSample {
         *self.now.get_or_insert_with(|| self.time.moment())
     }
 
-    fn write(&mut self, Write { operations, counts, reply }: Write<'_>) -> Answer<'static> {
-        let before = || Looks { before: operations.iter().map(|operation| operation.key().into()).collect(), ..Looks::default() };
-        Err(self.propose(operations, Proposal { reply: Some(reply), looks: counts.then(|| Box::new(before())) }))
+    fn write(&mut self, AtomicWrite { operations, counts, reply }: AtomicWrite<'_>) -> CommandResult<'static> {
+        let before = || TransactionReads {
+            before: operations.iter().map(|operation| operation.key().into()).collect(),
+            ..TransactionReads::default()
+        };
+        Err(self.propose(operations, BlindProposal { reply: Some(reply), looks: counts.then(|| Box::new(before())) }))
     }
 
-    fn write_and_read(&mut self, operations: &[Operation<'_>], looks: Looks) -> Result<Transacted, Stop> {
-        Err(self.propose(operations, Proposal { reply: None, looks: Some(Box::new(looks)) }))
+    fn write_and_read(&mut self, operations: &[Operation<'_>], looks: TransactionReads) -> Result<Transacted, Stop> {
+        Err(self.propose(operations, BlindProposal { reply: None, looks: Some(Box::new(looks)) }))
     }
 }
 

@@ -1,7 +1,7 @@
 //! The keys of an execution batch. Each has a *cell* with its stored state and the changes made to it. Commands that share a key or a
 //! client form a *group*, and each group becomes one log entry.
 
-use crate::keyspace::txn::{Entry, Value};
+use crate::keyspace::txn::{EntryValue, KeyEntry};
 use crate::storage::files::record::Operation;
 use ahash::RandomState;
 use smallvec::{SmallVec, smallvec};
@@ -22,7 +22,7 @@ pub(crate) struct Cell {
     pub(crate) version: u64,
     /// The stored value is past its TTL, and counts as absent.
     pub(crate) is_expired: bool,
-    pub(crate) state: State,
+    pub(crate) state: CellState,
     /// Whether a command that was not rolled back has used it.
     pub(crate) is_used: bool,
     /// The number of the last run that used it.
@@ -35,8 +35,8 @@ pub(crate) struct Cell {
 
 /// What commands have done to a cell. Restored when a command is rolled back.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct State {
-    pub(crate) entry: Option<Entry>,
+pub(crate) struct CellState {
+    pub(crate) entry: Option<KeyEntry>,
     /// A result depends on the stored state, so the entry has a condition for it.
     pub(crate) is_read: bool,
     pub(crate) is_changed: bool,
@@ -56,14 +56,15 @@ impl Cell {
         self.operations_in(&self.state)
     }
 
-    fn operations_in<'a>(&'a self, state: &'a State) -> SmallVec<[Operation<'a>; 2]> {
+    fn operations_in<'a>(&'a self, state: &'a CellState) -> SmallVec<[Operation<'a>; 2]> {
         let (key, version) = (&*self.key, self.version);
         match &state.entry {
-            Some(Entry { value: Value::InMemory(value), expires_at, .. }) if state.is_changed => match (state.is_read, *expires_at) {
+            Some(KeyEntry { value: EntryValue::InMemory(value), expires_at, .. }) if state.is_changed => match (state.is_read, *expires_at)
+            {
                 (false, 0) => smallvec![Operation::Set { key, value }],
-                (false, life) => smallvec![Operation::SetWithLife { key, value, life }],
+                (false, expires_at) => smallvec![Operation::SetWithLife { key, value, life: expires_at }],
                 (true, 0) => smallvec![Operation::CompareAndSet { key, expected: version, value }],
-                (true, life) => smallvec![Operation::Check { key, version }, Operation::SetWithLife { key, value, life }],
+                (true, expires_at) => smallvec![Operation::Check { key, version }, Operation::SetWithLife { key, value, life: expires_at }],
             },
             // With version 0 this removes nothing, but tells watchers that the key was set and removed again.
             None if state.is_changed || self.is_expired && state.is_read => smallvec![Operation::End { key, version }],
@@ -73,7 +74,7 @@ impl Cell {
     }
 
     /// Returns the bytes that the cell adds to a record in this state.
-    pub(crate) fn bytes_in(&self, state: &State) -> usize {
+    pub(crate) fn bytes_in(&self, state: &CellState) -> usize {
         self.operations_in(state).iter().map(Operation::bytes).sum()
     }
 }
@@ -94,13 +95,13 @@ impl Cells {
     }
 
     /// Adds the cell of a key with its stored state, or an anchor if the key is empty. Returns its index.
-    pub(crate) fn add(&mut self, key: &[u8], stored: Option<Entry>, is_expired: bool) -> usize {
+    pub(crate) fn add(&mut self, key: &[u8], stored: Option<KeyEntry>, is_expired: bool) -> usize {
         let (key, number) = (Key::from(key), self.all.len());
         if !key.is_empty() {
             self.numbers.insert(Arc::clone(&key), number);
         }
         let version = stored.as_ref().map_or(0, |entry| entry.version);
-        let state = State { entry: stored.filter(|_| !is_expired), ..State::default() };
+        let state = CellState { entry: stored.filter(|_| !is_expired), ..CellState::default() };
         self.all.push(Cell { key, version, is_expired, state, is_used: false, run: 0, group: number, group_bytes: 0 });
         number
     }
@@ -120,7 +121,7 @@ impl Cells {
 
     /// Merges the groups of the cells that a command `touched` (given with their previous states) and the group of its client's `earlier`
     /// commands. Fails with a shared cell if the record would become too long. A command of any size fits into a group of its own.
-    pub(crate) fn join(&mut self, touched: &[(usize, State)], earlier: Option<usize>) -> Result<(), usize> {
+    pub(crate) fn join(&mut self, touched: &[(usize, CellState)], earlier: Option<usize>) -> Result<(), usize> {
         let cells = || touched.iter().map(|(cell, _)| *cell).chain(earlier);
         let mut groups: SmallVec<[usize; 4]> = cells().map(|cell| self.group(cell)).collect();
         groups.sort_unstable();

@@ -1,7 +1,7 @@
 //! Commands as rows of a command table, and calls of them.
 
 use crate::keyspace::args::Args;
-use crate::keyspace::txn::{Answer, RESERVED, Txn};
+use crate::keyspace::txn::{CommandResult, RESERVED, Txn};
 use crate::service::fault::Fault;
 use crate::service::limits::Limits;
 use crate::storage::files::reserved::is_reserved;
@@ -37,7 +37,7 @@ pub(crate) mod flags {
 
 /// Which arguments are keys.
 #[derive(Clone, Copy)]
-pub(crate) enum Keys {
+pub(crate) enum KeySpec {
     None,
     First,
     FirstTwo,
@@ -51,25 +51,25 @@ pub(crate) enum Keys {
 pub(crate) type VisitKeys = fn(&Args<'_>, &mut dyn FnMut(&[u8]));
 
 /// The implementation of a command. The arity and the keys have already been validated.
-pub(crate) type Run = for<'a> fn(&mut Txn<'_>, &'a Args<'a>) -> Answer<'a>;
+pub(crate) type CommandFn = for<'a> fn(&mut Txn<'_>, &'a Args<'a>) -> CommandResult<'a>;
 
 /// A row of a command table.
 pub(crate) struct Command {
     pub(crate) name: &'static str,
     /// The number of arguments, including the name. A negative number `-n` means at least `n`.
     pub(crate) arity: isize,
-    pub(crate) keys: Keys,
+    pub(crate) keys: KeySpec,
     flags: u16,
-    run: Run,
+    run: CommandFn,
     /// Its label in `apexkv_requests_total`.
     pub(crate) metric: Metric,
 }
 
 impl Command {
-    pub(crate) const fn new(name: &'static str, arity: isize, keys: Keys, flags: u16, run: Run) -> Command {
+    pub(crate) const fn new(name: &'static str, arity: isize, keys: KeySpec, flags: u16, run: CommandFn) -> Command {
         let metric = match keys {
             _ if flags & flags::POINT == flags::POINT => Metric::Get,
-            Keys::First if flags & flags::BLIND == flags::BLIND => Metric::Set,
+            KeySpec::First if flags & flags::BLIND == flags::BLIND => Metric::Set,
             _ if flags & flags::READ != 0 || flags & flags::BLIND == flags::BLIND => Metric::Txn,
             _ => Metric::Update,
         };
@@ -87,21 +87,21 @@ impl Command {
 
     pub(crate) fn for_each_key(&self, args: &Args<'_>, visit: &mut dyn FnMut(&[u8])) {
         let (count, step) = match self.keys {
-            Keys::None => return,
-            Keys::Custom(keys) => return keys(args, visit),
-            Keys::First => return visit(&args[1]),
-            Keys::FirstTwo => (2, 1),
-            Keys::All => (usize::MAX, 1),
-            Keys::Pairs => (usize::MAX, 2),
+            KeySpec::None => return,
+            KeySpec::Custom(keys) => return keys(args, visit),
+            KeySpec::First => return visit(&args[1]),
+            KeySpec::FirstTwo => (2, 1),
+            KeySpec::All => (usize::MAX, 1),
+            KeySpec::Pairs => (usize::MAX, 2),
         };
         args.from(1).step_by(step).take(count).for_each(visit);
     }
 
     /// Validates the keys and runs the command, so an invalid key is found before the first change.
-    pub(crate) fn call<'a>(&self, txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
+    pub(crate) fn call<'a>(&self, txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
         match self.keys {
-            Keys::Pairs if args.len().is_multiple_of(2) => return Err(wrong_arity(self.name).into()),
-            Keys::None | Keys::Custom(_) => {}
+            KeySpec::Pairs if args.len().is_multiple_of(2) => return Err(wrong_arity(self.name).into()),
+            KeySpec::None | KeySpec::Custom(_) => {}
             _ => {
                 let mut checked = Ok(());
                 self.for_each_key(args, &mut |key| {
@@ -144,7 +144,7 @@ pub(crate) struct Call<'a> {
 }
 
 impl Call<'_> {
-    pub(crate) fn run(&self, txn: &mut Txn<'_>) -> Answer<'_> {
+    pub(crate) fn run(&self, txn: &mut Txn<'_>) -> CommandResult<'_> {
         self.command.call(txn, &self.args)
     }
 

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 pub struct CpuBudget {
     /// The budget cannot be used up before this instant, which is cheap to check.
     earliest: Instant,
-    processor: Duration,
+    cpu_deadline: Duration,
     latest: Instant,
 }
 
@@ -17,18 +17,18 @@ impl CpuBudget {
     /// Starts a budget of `limit`.
     pub fn new(limit: Duration) -> CpuBudget {
         let now = Instant::now();
-        CpuBudget { earliest: now + limit, processor: processor_time() + limit, latest: now + 10 * limit }
+        CpuBudget { earliest: now + limit, cpu_deadline: thread_cpu_time() + limit, latest: now + 10 * limit }
     }
 
     /// Whether the work must stop.
     pub fn is_used_up(&self) -> bool {
         let now = Instant::now();
-        now >= self.earliest && (now >= self.latest || processor_time() >= self.processor)
+        now >= self.earliest && (now >= self.latest || thread_cpu_time() >= self.cpu_deadline)
     }
 }
 
 /// Returns the CPU time that this thread has used.
-fn processor_time() -> Duration {
+fn thread_cpu_time() -> Duration {
     let used = clock_gettime(ClockId::ThreadCPUTime);
     Duration::new(used.tv_sec as u64, used.tv_nsec as u32)
 }
@@ -42,9 +42,9 @@ mod tests {
         let budget = CpuBudget::new(Duration::from_millis(200));
         std::thread::sleep(Duration::from_millis(210));
         assert!(!budget.is_used_up());
-        let began = processor_time();
+        let began = thread_cpu_time();
         while !budget.is_used_up() {}
-        assert!(processor_time() > began);
+        assert!(thread_cpu_time() > began);
         let short = CpuBudget::new(Duration::from_millis(1));
         std::thread::sleep(Duration::from_millis(11));
         assert!(short.is_used_up());

@@ -3,7 +3,7 @@
 use crate::keyspace::args::Args;
 use crate::keyspace::command::Call;
 use crate::keyspace::cpu_budget::CpuBudget;
-use crate::keyspace::txn::{Answer, Stop, Txn, reply_too_large};
+use crate::keyspace::txn::{CommandResult, Stop, Txn, reply_too_large};
 use crate::service::fault::Fault;
 use crate::service::limits::{CPU_TIME_MAX, REPLY_BYTES_MAX};
 use crate::service::memory::Reservation;
@@ -11,29 +11,29 @@ use crate::service::reply::Reply;
 
 /// A command in a transaction.
 #[derive(Clone, Debug)]
-pub(crate) enum Queued {
+pub(crate) enum QueuedCommand {
     Call(Call<'static>),
     /// A command that the client's node has answered by itself, with its encoded reply.
     Answered(Args<'static>, Vec<u8>),
 }
 
-impl Queued {
+impl QueuedCommand {
     pub(crate) fn args(&self) -> &Args<'static> {
         match self {
-            Queued::Call(Call { args, .. }) | Queued::Answered(args, _) => args,
+            QueuedCommand::Call(Call { args, .. }) | QueuedCommand::Answered(args, _) => args,
         }
     }
 
     /// Returns its approximate memory usage.
     pub(crate) fn memory(&self) -> usize {
-        let reply = if let Queued::Answered(_, reply) = self { reply.len() } else { 0 };
-        size_of::<Queued>() + self.args().memory() + reply
+        let reply = if let QueuedCommand::Answered(_, reply) = self { reply.len() } else { 0 };
+        size_of::<QueuedCommand>() + self.args().memory() + reply
     }
 }
 
 /// A watched key. Log indexes are the same on every node, so a WATCH survives a leader change.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Watched {
+pub(crate) struct WatchedKey {
     pub(crate) key: Box<[u8]>,
     /// The applied index at which the WATCH began. If it is unknown (`None`), the key counts as changed.
     pub(crate) since: Option<u64>,
@@ -42,29 +42,29 @@ pub(crate) struct Watched {
 /// What EXEC runs.
 #[derive(Debug, Default)]
 pub(crate) struct Multi {
-    pub(crate) commands: Vec<Queued>,
-    pub(crate) watched: Vec<Watched>,
+    pub(crate) commands: Vec<QueuedCommand>,
+    pub(crate) watched: Vec<WatchedKey>,
     /// Its reservation in the session share, on the client's node.
     pub(crate) _memory: Option<Reservation>,
 }
 
 impl Multi {
     pub(crate) fn memory(&self) -> usize {
-        let watched = self.watched.iter().map(|watched| size_of::<Watched>() + watched.key.len());
-        self.commands.iter().map(Queued::memory).chain(watched).sum()
+        let watched = self.watched.iter().map(|watched| size_of::<WatchedKey>() + watched.key.len());
+        self.commands.iter().map(QueuedCommand::memory).chain(watched).sum()
     }
 
     pub(crate) fn lacks_script(&self) -> bool {
-        self.commands.iter().any(|command| matches!(command, Queued::Call(call) if call.lacks_script()))
+        self.commands.iter().any(|command| matches!(command, QueuedCommand::Call(call) if call.lacks_script()))
     }
 
     /// Runs all commands, or none. As in Redis, the error of one command does not stop the others.
-    pub(crate) fn run(&self, txn: &mut Txn<'_>) -> Answer<'static> {
+    pub(crate) fn run(&self, txn: &mut Txn<'_>) -> CommandResult<'static> {
         if self.lacks_script() {
             let text = "EXECABORT Transaction discarded because of: NOSCRIPT No matching script. Please use EVAL.";
             return Err(Stop::Abort(Fault::coded(text)));
         }
-        for Watched { key, since } in &self.watched {
+        for WatchedKey { key, since } in &self.watched {
             if !since.map_or(Ok(false), |since| txn.is_unchanged(key, since))? {
                 return Ok(Reply::NilArray);
             }
@@ -76,8 +76,8 @@ impl Multi {
                 return Err(Stop::Abort(Fault::overload("the transaction takes too long; nothing was done, try again")));
             }
             let reply = match command {
-                Queued::Answered(_, reply) => Reply::Encoded(reply.clone()),
-                Queued::Call(call) => match call.run(txn) {
+                QueuedCommand::Answered(_, reply) => Reply::Encoded(reply.clone()),
+                QueuedCommand::Call(call) => match call.run(txn) {
                     Ok(reply) => txn.detach(reply)?,
                     Err(Stop::Error(fault)) => fault.into(),
                     Err(stop) => return Err(stop),

@@ -2,25 +2,25 @@
 //! concurrency: a group's entry takes effect only if every key that was read from the store still has the same version.
 
 use crate::keyspace::blind::{WriteSize, too_many_keys};
-use crate::keyspace::cells::{Cell, Cells, Key, State};
-use crate::keyspace::txn::{Answer, Entry, Names, Stop, Value, View, Write};
-use crate::replica::time::Moment;
+use crate::keyspace::cells::{Cell, CellState, Cells, Key};
+use crate::keyspace::txn::{AtomicWrite, CommandResult, EntryValue, KeyEntry, KeyspaceView, Names, Stop};
+use crate::replica::time::LeaderTimeSample;
 use crate::service::fault::FaultKind;
 use crate::service::limits::{
     DELIVERIES_MAX, MESSAGES_BYTES_MAX, MESSAGES_MAX, NAMES_BYTES_MAX, OPERATIONS_MAX, READ_KEYS_MAX, WORKING_BYTES_MAX, WRITE_BYTES_MAX,
 };
-use crate::service::pubsub::Message;
-use crate::service::reply::{Decided, PENDING_VERSION, Stored};
-use crate::service::session::Shared;
+use crate::service::pubsub::ChannelMessage;
+use crate::service::reply::{PENDING_VERSION, StoredValue, WriteResult};
+use crate::service::session::SharedState;
 use crate::storage::files::record::{Change, Operation};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The applied state, as one batch reads it.
-pub(crate) trait Source {
-    fn lookup(&mut self, key: &[u8]) -> Result<Option<Entry>, Stop>;
+pub(crate) trait KeySource {
+    fn lookup(&mut self, key: &[u8]) -> Result<Option<KeyEntry>, Stop>;
 
-    fn load(&self, stored: &Stored<'_>) -> Result<Vec<u8>, Stop>;
+    fn load(&self, stored: &StoredValue<'_>) -> Result<Vec<u8>, Stop>;
 
     /// Returns the first client keys after `after` that start with `prefix`: at most `limit`, and at least one if any exists.
     fn names(&mut self, prefix: &[u8], after: &[u8], limit: usize) -> Vec<Box<[u8]>>;
@@ -34,10 +34,10 @@ pub(crate) trait Source {
 
 /// What the commands of a batch run against.
 pub(crate) struct Base<'a> {
-    pub(crate) source: &'a mut dyn Source,
+    pub(crate) source: &'a mut dyn KeySource,
     /// Returns the key if an entry in flight uses it.
     pub(crate) busy: &'a dyn Fn(&[u8]) -> Option<Key>,
-    pub(crate) now: Moment,
+    pub(crate) now: LeaderTimeSample,
     /// Keys whose expiry time is at or before this leader time are expired.
     pub(crate) expired_at: u64,
     /// Whether ReadIndex is available, so that a group without writes needs no entry.
@@ -49,7 +49,7 @@ pub(crate) type OwnedMessage = (Vec<u8>, Vec<u8>);
 
 /// The effects of a run, besides its result.
 #[derive(Debug, Default)]
-pub(crate) struct Effects {
+pub(crate) struct RunEffects {
     /// A cell of its group. Without one, the result depends on no state and needs no confirmation.
     pub(crate) cell: Option<usize>,
     pub(crate) changes: bool,
@@ -64,13 +64,13 @@ pub(crate) struct Overlay<'a, 'b> {
     /// A cell of the same client's earlier commands.
     earlier: Option<usize>,
     /// The cells that this run has used, with their states before it.
-    touched: Vec<(usize, State)>,
+    touched: Vec<(usize, CellState)>,
     anchor: Option<usize>,
     /// Bytes of the values that it has written and not overwritten.
     value_bytes: usize,
     message_bytes: usize,
     deliveries: usize,
-    effects: Effects,
+    effects: RunEffects,
 }
 
 impl<'a, 'b> Overlay<'a, 'b> {
@@ -82,7 +82,7 @@ impl<'a, 'b> Overlay<'a, 'b> {
 
     /// Finishes the run. Its changes are kept if the command produced a reply, and rolled back otherwise. Fails with the key to wait for if
     /// the command must run again later.
-    pub(crate) fn finish<T>(mut self, result: Result<T, Stop>) -> Result<(Result<T, Stop>, Effects), Key> {
+    pub(crate) fn finish<T>(mut self, result: Result<T, Stop>) -> Result<(Result<T, Stop>, RunEffects), Key> {
         let result = match result {
             Ok(_) | Err(Stop::Error(_)) => self.check_size().or_else(|stop| self.remove_expired_first().ok_or(stop)).and(result),
             stopped => stopped,
@@ -133,7 +133,7 @@ impl<'a, 'b> Overlay<'a, 'b> {
 
     fn undo(&mut self) {
         self.touched.drain(..).for_each(|(cell, before)| self.cells.all[cell].state = before);
-        (self.anchor, self.effects) = (None, Effects::default());
+        (self.anchor, self.effects) = (None, RunEffects::default());
     }
 
     fn check_size(&self) -> Result<(), Stop> {
@@ -143,7 +143,7 @@ impl<'a, 'b> Overlay<'a, 'b> {
         }
         let mut size = WriteSize::default();
         for cell in cells() {
-            let changed = cell.state.is_changed.then(|| cell.key.len() + cell.state.entry.as_ref().map_or(0, Entry::len));
+            let changed = cell.state.is_changed.then(|| cell.key.len() + cell.state.entry.as_ref().map_or(0, KeyEntry::len));
             size.add(cell.operations().len(), cell.bytes_in(&cell.state), changed);
         }
         size.check_in_group()
@@ -176,10 +176,10 @@ impl<'a, 'b> Overlay<'a, 'b> {
     }
 
     /// Gives the run a cell, so that its result is confirmed although it may use no key.
-    fn anchor(&mut self) -> &mut State {
+    fn anchor(&mut self) -> &mut CellState {
         let cell = *self.anchor.get_or_insert_with(|| {
             let cell = self.cells.add(&[], None, false);
-            self.touched.push((cell, State::default()));
+            self.touched.push((cell, CellState::default()));
             cell
         });
         &mut self.cells.all[cell].state
@@ -200,20 +200,20 @@ impl<'a, 'b> Overlay<'a, 'b> {
     }
 }
 
-impl View for Overlay<'_, '_> {
-    fn now(&mut self) -> Moment {
+impl KeyspaceView for Overlay<'_, '_> {
+    fn now(&mut self) -> LeaderTimeSample {
         self.base.now
     }
 
-    fn get(&mut self, key: &[u8]) -> Result<Option<Entry>, Stop> {
+    fn get(&mut self, key: &[u8]) -> Result<Option<KeyEntry>, Stop> {
         Ok(self.read(key)?.state.entry.clone())
     }
 
-    fn get_all(&mut self, keys: &[&[u8]]) -> Result<(u64, Vec<Option<Entry>>), Stop> {
+    fn get_all(&mut self, keys: &[&[u8]]) -> Result<(u64, Vec<Option<KeyEntry>>), Stop> {
         Ok((PENDING_VERSION, keys.iter().map(|key| self.get(key)).collect::<Result<_, _>>()?))
     }
 
-    fn load(&self, stored: &Stored<'_>) -> Result<Vec<u8>, Stop> {
+    fn load(&self, stored: &StoredValue<'_>) -> Result<Vec<u8>, Stop> {
         self.base.source.load(stored)
     }
 
@@ -223,18 +223,21 @@ impl View for Overlay<'_, '_> {
         if value.is_none() && state.entry.is_none() {
             return Ok(());
         }
-        let replaced = state.entry.as_ref().filter(|_| state.is_changed).map_or(0, Entry::len);
+        let replaced = state.entry.as_ref().filter(|_| state.is_changed).map_or(0, KeyEntry::len);
         let added = value.as_ref().map_or(0, |(value, _)| value.len());
         state.is_changed = true;
         state.is_timed |= value.as_ref().is_some_and(|(_, expires_at)| *expires_at > 0);
-        state.entry =
-            value.map(|(value, expires_at)| Entry { version: PENDING_VERSION, expires_at, value: Value::InMemory(Arc::new(value)) });
+        state.entry = value.map(|(value, expires_at)| KeyEntry {
+            version: PENDING_VERSION,
+            expires_at,
+            value: EntryValue::InMemory(Arc::new(value)),
+        });
         self.effects.changes = true;
         self.value_bytes = self.value_bytes.saturating_sub(replaced) + added;
         if self.value_bytes > WORKING_BYTES_MAX { Err(Stop::beyond_limit("too many bytes for one transaction; split it")) } else { Ok(()) }
     }
 
-    fn write(&mut self, Write { operations, counts, reply }: Write<'_>) -> Answer<'static> {
+    fn write(&mut self, AtomicWrite { operations, counts, reply }: AtomicWrite<'_>) -> CommandResult<'static> {
         let mut existed = 0;
         for (number, operation) in operations.iter().enumerate() {
             let expected = match *operation {
@@ -247,18 +250,18 @@ impl View for Overlay<'_, '_> {
             let current = self.read(operation.key())?.state.entry.as_ref().map_or(0, |entry| entry.version);
             let must_exist = matches!(operation, Operation::Delete { .. } | Operation::Present { .. });
             if expected.is_some_and(|expected| expected != current) || must_exist && current == 0 {
-                return Ok(reply(Decided::Refused { operation: number as u16, current }));
+                return Ok(reply(WriteResult::Refused { operation: number as u16, current }));
             }
             existed += usize::from(current > 0);
         }
         for operation in operations {
             match operation.change() {
-                Some(Change::Stored { value, life }) => self.put(operation.key(), Some((value.to_vec(), life)))?,
+                Some(Change::Stored { value, life: expires_at }) => self.put(operation.key(), Some((value.to_vec(), expires_at)))?,
                 Some(Change::Removed) => self.put(operation.key(), None)?,
                 None => {}
             }
         }
-        Ok(reply(Decided::Written { version: PENDING_VERSION, existed }))
+        Ok(reply(WriteResult::Written { version: PENDING_VERSION, existed }))
     }
 
     fn names(&mut self, prefix: &[u8], after: &[u8], limit: usize) -> Result<Names, Stop> {
@@ -283,7 +286,7 @@ impl View for Overlay<'_, '_> {
         Ok(stored.saturating_add_signed(self.presence().map(|(cell, exists)| i64::from(exists) - i64::from(cell.version > 0)).sum()))
     }
 
-    fn publish(&mut self, Message { channel, payload }: Message<'_>, shared: &Shared) -> Result<usize, Stop> {
+    fn publish(&mut self, ChannelMessage { channel, payload }: ChannelMessage<'_>, shared: &SharedState) -> Result<usize, Stop> {
         self.anchor();
         let receivers = shared.channels.receivers(channel);
         self.deliveries += receivers;

@@ -1,20 +1,20 @@
 //! The view for reads: the applied state, read on the client's thread. It looks up locations under a short lock, and the encoder copies the
 //! values later.
 
-use crate::keyspace::txn::{Entry, Names, Stop, View};
-use crate::replica::event::Looks;
+use crate::keyspace::txn::{KeyEntry, KeyspaceView, Names, Stop};
+use crate::replica::event::TransactionReads;
 use crate::replica::outcome::{Outcome, Transacted};
-use crate::replica::time::Moment;
+use crate::replica::time::LeaderTimeSample;
 use crate::service::format::unreadable;
 use crate::service::limits::NAMES_BYTES_MAX;
-use crate::service::pubsub::Message;
-use crate::service::reply::Stored;
-use crate::service::session::Shared;
+use crate::service::pubsub::ChannelMessage;
+use crate::service::reply::StoredValue;
+use crate::service::session::SharedState;
 use crate::service::values::Values;
 use crate::storage::files::record::Operation;
 
 /// The applied state, for one command.
-pub(crate) struct Snapshot<'a> {
+pub(crate) struct SnapshotView<'a> {
     values: &'a Values,
     /// The term in which this node leads.
     term: u64,
@@ -23,9 +23,9 @@ pub(crate) struct Snapshot<'a> {
     has_looked_up: bool,
 }
 
-impl<'a> Snapshot<'a> {
-    pub(crate) fn new(values: &'a Values, term: u64, supplied: Option<Outcome>) -> Snapshot<'a> {
-        Snapshot { values, term, supplied, has_looked_up: false }
+impl<'a> SnapshotView<'a> {
+    pub(crate) fn new(values: &'a Values, term: u64, supplied: Option<Outcome>) -> SnapshotView<'a> {
+        SnapshotView { values, term, supplied, has_looked_up: false }
     }
 
     /// Allows only one lookup per command, because a second one could see a later state.
@@ -34,31 +34,31 @@ impl<'a> Snapshot<'a> {
     }
 }
 
-impl View for Snapshot<'_> {
-    fn now(&mut self) -> Moment {
+impl KeyspaceView for SnapshotView<'_> {
+    fn now(&mut self) -> LeaderTimeSample {
         self.values.time.moment()
     }
 
-    fn get(&mut self, key: &[u8]) -> Result<Option<Entry>, Stop> {
+    fn get(&mut self, key: &[u8]) -> Result<Option<KeyEntry>, Stop> {
         self.look_up_once()?;
         Ok(match self.supplied.take() {
-            None => self.values.store.lookup(key).map(Entry::from),
+            None => self.values.store.lookup(key).map(KeyEntry::from),
             Some(Outcome::Found(located)) => Some(located.into()),
             Some(_) => None,
         })
     }
 
-    fn get_all(&mut self, keys: &[&[u8]]) -> Result<(u64, Vec<Option<Entry>>), Stop> {
+    fn get_all(&mut self, keys: &[&[u8]]) -> Result<(u64, Vec<Option<KeyEntry>>), Stop> {
         self.look_up_once()?;
         let (index, found) = self.values.store.lookup_all(keys);
-        Ok((index, found.into_iter().map(|located| located.map(Entry::from)).collect()))
+        Ok((index, found.into_iter().map(|located| located.map(KeyEntry::from)).collect()))
     }
 
-    fn load(&self, stored: &Stored<'_>) -> Result<Vec<u8>, Stop> {
+    fn load(&self, stored: &StoredValue<'_>) -> Result<Vec<u8>, Stop> {
         load(self.values, stored)
     }
 
-    fn write_and_read(&mut self, _: &[Operation<'_>], _: Looks) -> Result<Transacted, Stop> {
+    fn write_and_read(&mut self, _: &[Operation<'_>], _: TransactionReads) -> Result<Transacted, Stop> {
         if let Some(Outcome::Transacted(done)) = self.supplied.take() { Ok(*done) } else { Err(Stop::NeedsExecutor) }
     }
 
@@ -71,7 +71,7 @@ impl View for Snapshot<'_> {
         Ok(self.values.store.keys())
     }
 
-    fn publish(&mut self, message: Message<'_>, shared: &Shared) -> Result<usize, Stop> {
+    fn publish(&mut self, message: ChannelMessage<'_>, shared: &SharedState) -> Result<usize, Stop> {
         Ok(shared.channels.publish(self.term, message))
     }
 
@@ -81,7 +81,7 @@ impl View for Snapshot<'_> {
 }
 
 /// Copies a stored value. Corruption aborts the whole transaction.
-pub(crate) fn load(values: &Values, Stored { key, located, range }: &Stored<'_>) -> Result<Vec<u8>, Stop> {
+pub(crate) fn load(values: &Values, StoredValue { key, located, range }: &StoredValue<'_>) -> Result<Vec<u8>, Stop> {
     let mut value = Vec::new();
     values.read(key, located, range.clone(), &mut value).map_err(|error| Stop::Abort(unreadable(&error)))?;
     Ok(value)

@@ -1,14 +1,14 @@
 //! The keys as a command sees them. [`Txn`] checks permissions and limits on each access, and a [`KeyspaceView`] does the work.
 
-use crate::replica::event::Looks;
+use crate::replica::event::TransactionReads;
 use crate::replica::outcome::Transacted;
-use crate::replica::rights::Rights;
-use crate::replica::time::Moment;
+use crate::replica::permissions::Permissions;
+use crate::replica::time::LeaderTimeSample;
 use crate::service::fault::Fault;
 use crate::service::limits::{NAMES_BYTES_MAX, READ_KEYS_MAX, REPLY_BYTES_MAX};
-use crate::service::pubsub::Message;
-use crate::service::reply::{Reply, Stored, WriteReply};
-use crate::service::session::Shared;
+use crate::service::pubsub::ChannelMessage;
+use crate::service::reply::{Reply, StoredValue, WriteReply};
+use crate::service::session::SharedState;
 use crate::service::values::Values;
 use crate::storage::files::record::{Change, MAX_BODY, Operation};
 use crate::storage::files::reserved::is_reserved;
@@ -52,36 +52,36 @@ impl Stop {
 }
 
 /// What a command returns.
-pub(crate) type Answer<'a> = Result<Reply<'a>, Stop>;
+pub(crate) type CommandResult<'a> = Result<Reply<'a>, Stop>;
 
 /// An existing key. Its value is read only on demand.
 #[derive(Clone, Debug)]
-pub(crate) struct Entry {
+pub(crate) struct KeyEntry {
     /// [`PENDING_VERSION`](crate::service::reply::PENDING_VERSION) if it is not applied yet.
     pub(crate) version: u64,
     /// In leader time; 0 without a TTL.
     pub(crate) expires_at: u64,
-    pub(crate) value: Value,
+    pub(crate) value: EntryValue,
 }
 
 #[derive(Clone, Debug)]
-pub(crate) enum Value {
+pub(crate) enum EntryValue {
     Stored(Located),
     InMemory(Arc<Vec<u8>>),
 }
 
-impl From<Located> for Entry {
-    fn from(located: Located) -> Entry {
-        Entry { version: located.version, expires_at: located.life, value: Value::Stored(located) }
+impl From<Located> for KeyEntry {
+    fn from(located: Located) -> KeyEntry {
+        KeyEntry { version: located.version, expires_at: located.life, value: EntryValue::Stored(located) }
     }
 }
 
-impl Entry {
+impl KeyEntry {
     /// Returns the length of the value.
     pub(crate) fn len(&self) -> usize {
         match &self.value {
-            Value::Stored(located) => located.value_bytes as usize,
-            Value::InMemory(bytes) => bytes.len(),
+            EntryValue::Stored(located) => located.value_bytes as usize,
+            EntryValue::InMemory(bytes) => bytes.len(),
         }
     }
 
@@ -93,15 +93,15 @@ impl Entry {
 
     pub(crate) fn reply_range<'a>(self, key: impl Into<Cow<'a, [u8]>>, range: Range<u32>) -> Reply<'a> {
         match self.value {
-            Value::Stored(located) => Reply::Stored(Stored { key: key.into(), located, range }),
-            Value::InMemory(bytes) => Reply::bytes(&bytes[range.start as usize..range.end as usize]),
+            EntryValue::Stored(located) => Reply::Stored(StoredValue { key: key.into(), located, range }),
+            EntryValue::InMemory(bytes) => Reply::bytes(&bytes[range.start as usize..range.end as usize]),
         }
     }
 }
 
 /// Operations that take effect atomically if all their conditions hold.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Write<'a> {
+pub(crate) struct AtomicWrite<'a> {
     /// No key is written twice.
     pub(crate) operations: &'a [Operation<'a>],
     /// Whether the reply needs to know how many of the keys existed.
@@ -114,25 +114,25 @@ pub(crate) type Names = (Vec<Box<[u8]>>, bool);
 
 /// The state that a command runs against. The methods are documented on [`Txn`]. Calling one that a view does not implement sends the
 /// command to the executor.
-pub(crate) trait View {
-    fn now(&mut self) -> Moment;
+pub(crate) trait KeyspaceView {
+    fn now(&mut self) -> LeaderTimeSample;
 
-    fn get(&mut self, _key: &[u8]) -> Result<Option<Entry>, Stop> {
+    fn get(&mut self, _key: &[u8]) -> Result<Option<KeyEntry>, Stop> {
         Err(Stop::NeedsExecutor)
     }
-    fn get_all(&mut self, _keys: &[&[u8]]) -> Result<(u64, Vec<Option<Entry>>), Stop> {
+    fn get_all(&mut self, _keys: &[&[u8]]) -> Result<(u64, Vec<Option<KeyEntry>>), Stop> {
         Err(Stop::NeedsExecutor)
     }
-    fn load(&self, _stored: &Stored<'_>) -> Result<Vec<u8>, Stop> {
+    fn load(&self, _stored: &StoredValue<'_>) -> Result<Vec<u8>, Stop> {
         Err(Stop::NeedsExecutor)
     }
     fn put(&mut self, _key: &[u8], _value: Option<(Vec<u8>, u64)>) -> Result<(), Stop> {
         Err(Stop::NeedsExecutor)
     }
-    fn write(&mut self, _write: Write<'_>) -> Answer<'static> {
+    fn write(&mut self, _write: AtomicWrite<'_>) -> CommandResult<'static> {
         Err(Stop::NeedsExecutor)
     }
-    fn write_and_read(&mut self, _operations: &[Operation<'_>], _looks: Looks) -> Result<Transacted, Stop> {
+    fn write_and_read(&mut self, _operations: &[Operation<'_>], _looks: TransactionReads) -> Result<Transacted, Stop> {
         Err(Stop::NeedsExecutor)
     }
     fn names(&mut self, _prefix: &[u8], _after: &[u8], _limit: usize) -> Result<Names, Stop> {
@@ -141,7 +141,7 @@ pub(crate) trait View {
     fn count(&mut self) -> Result<u64, Stop> {
         Err(Stop::NeedsExecutor)
     }
-    fn publish(&mut self, _message: Message<'_>, _shared: &Shared) -> Result<usize, Stop> {
+    fn publish(&mut self, _message: ChannelMessage<'_>, _shared: &SharedState) -> Result<usize, Stop> {
         Err(Stop::NeedsExecutor)
     }
     fn is_unchanged(&mut self, _key: &[u8], _since: u64) -> Result<bool, Stop> {
@@ -157,9 +157,9 @@ pub(crate) trait View {
 
 /// A transaction of one client.
 pub(crate) struct Txn<'t> {
-    view: &'t mut dyn View,
-    pub(crate) permissions: &'t Rights,
-    pub(crate) shared: &'t Shared,
+    view: &'t mut dyn KeyspaceView,
+    pub(crate) permissions: &'t Permissions,
+    pub(crate) shared: &'t SharedState,
     /// Whether the command is part of a MULTI or a script.
     pub(crate) is_nested: bool,
     /// Whether reserved keys may be used.
@@ -167,7 +167,7 @@ pub(crate) struct Txn<'t> {
 }
 
 impl<'t> Txn<'t> {
-    pub(crate) fn new(view: &'t mut dyn View, permissions: &'t Rights, shared: &'t Shared) -> Txn<'t> {
+    pub(crate) fn new(view: &'t mut dyn KeyspaceView, permissions: &'t Permissions, shared: &'t SharedState) -> Txn<'t> {
         Txn { view, permissions, shared, is_nested: false, is_system: false }
     }
 
@@ -179,7 +179,7 @@ impl<'t> Txn<'t> {
     /// Returns this transaction with access to the reserved keys. Fails unless the client is an admin.
     pub(crate) fn as_admin(&mut self) -> Result<Txn<'_>, Stop> {
         self.require(Need::Admin)?;
-        Ok(Txn { view: &mut *self.view, permissions: &Rights::Root, is_system: true, ..*self })
+        Ok(Txn { view: &mut *self.view, permissions: &Permissions::Root, is_system: true, ..*self })
     }
 
     pub(crate) fn require(&self, need: Need<'_>) -> Result<(), Stop> {
@@ -191,17 +191,17 @@ impl<'t> Txn<'t> {
     }
 
     /// Returns the leader time.
-    pub(crate) fn now(&mut self) -> Moment {
+    pub(crate) fn now(&mut self) -> LeaderTimeSample {
         self.view.now()
     }
 
-    pub(crate) fn get(&mut self, key: &[u8]) -> Result<Option<Entry>, Stop> {
+    pub(crate) fn get(&mut self, key: &[u8]) -> Result<Option<KeyEntry>, Stop> {
         self.require(Need::Read(key))?;
         self.view.get(key)
     }
 
     /// Reads several keys from one state, and returns the log index of that state. Two calls of [`Txn::get`] could see half of a write.
-    pub(crate) fn get_all(&mut self, keys: &[&[u8]]) -> Result<(u64, Vec<Option<Entry>>), Stop> {
+    pub(crate) fn get_all(&mut self, keys: &[&[u8]]) -> Result<(u64, Vec<Option<KeyEntry>>), Stop> {
         if keys.len() > READ_KEYS_MAX {
             return Err(format!("one command reads at most {READ_KEYS_MAX} keys here: send several; nothing was done").into());
         }
@@ -216,15 +216,17 @@ impl<'t> Txn<'t> {
     }
 
     /// Returns a copy of the value of `entry`, which belongs to `key`.
-    pub(crate) fn value(&self, key: &[u8], entry: &Entry) -> Result<Vec<u8>, Stop> {
+    pub(crate) fn value(&self, key: &[u8], entry: &KeyEntry) -> Result<Vec<u8>, Stop> {
         match &entry.value {
-            Value::Stored(located) => self.view.load(&Stored { key: key.into(), located: located.clone(), range: 0..located.value_bytes }),
-            Value::InMemory(bytes) => Ok(bytes.to_vec()),
+            EntryValue::Stored(located) => {
+                self.view.load(&StoredValue { key: key.into(), located: located.clone(), range: 0..located.value_bytes })
+            }
+            EntryValue::InMemory(bytes) => Ok(bytes.to_vec()),
         }
     }
 
     /// Copies the borrowed bytes and stored values of a reply, so that it depends on neither the request nor the store.
-    pub(crate) fn detach(&self, reply: Reply<'_>) -> Answer<'static> {
+    pub(crate) fn detach(&self, reply: Reply<'_>) -> CommandResult<'static> {
         let mut bytes = 0;
         reply.into_owned(&mut |stored| {
             let is_first = bytes == 0;
@@ -259,20 +261,20 @@ impl<'t> Txn<'t> {
 
     /// Writes as the last step of a command. If the command has read nothing, the write goes straight to the log, and its conditions are
     /// checked when it is applied.
-    pub(crate) fn write(&mut self, operations: &[Operation<'_>], reply: WriteReply) -> Answer<'static> {
+    pub(crate) fn write(&mut self, operations: &[Operation<'_>], reply: WriteReply) -> CommandResult<'static> {
         self.require_operations(operations)?;
-        self.view.write(Write { operations, counts: false, reply })
+        self.view.write(AtomicWrite { operations, counts: false, reply })
     }
 
     /// Like [`Txn::write`], but also tells `reply` how many of the keys existed.
-    pub(crate) fn write_and_count(&mut self, operations: &[Operation<'_>], reply: WriteReply) -> Answer<'static> {
+    pub(crate) fn write_and_count(&mut self, operations: &[Operation<'_>], reply: WriteReply) -> CommandResult<'static> {
         self.require_operations(operations)?;
-        self.view.write(Write { operations, counts: true, reply })
+        self.view.write(AtomicWrite { operations, counts: true, reply })
     }
 
     /// Writes, and reads keys immediately before or after the write. The caller must check the read permissions. The command runs twice:
     /// the first run proposes the entry, and the second receives its outcome.
-    pub(crate) fn write_and_read(&mut self, operations: &[Operation<'_>], looks: Looks) -> Result<Transacted, Stop> {
+    pub(crate) fn write_and_read(&mut self, operations: &[Operation<'_>], looks: TransactionReads) -> Result<Transacted, Stop> {
         self.require_operations(operations)?;
         self.view.write_and_read(operations, looks)
     }
@@ -336,7 +338,7 @@ impl<'t> Txn<'t> {
         if !self.permissions.include(Need::Write(channel)) {
             return Err(Stop::Abort(Fault::FORBIDDEN));
         }
-        self.view.publish(Message { channel, payload }, self.shared)
+        self.view.publish(ChannelMessage { channel, payload }, self.shared)
     }
 
     /// Whether a key has not been written, removed or expired since the state with the log index `since`.

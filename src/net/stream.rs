@@ -1,8 +1,8 @@
 //! Blocking connections, used between nodes and on the admin port.
 
-use crate::net::sockets::{Limited, NeverWaits, Timing, connect, describe};
+use crate::net::sockets::{NonBlocking, Timing, WithDeadline, connect, describe};
 use crate::net::tls::{Callers, HANDSHAKE_BYTE, Mode, Tls, names};
-use apexkv_client::tls::seal::{Seal, invalid};
+use apexkv_client::tls::session::{TlsSession, invalid};
 use parking_lot::Mutex;
 use rustix::io::Errno;
 use rustix::net::{RecvFlags, SendFlags, recv, send};
@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 /// Size of the receive buffer of a TLS connection.
 const RECEIVE_BYTES: usize = 64 << 10;
 /// Poll interval while waiting for the rest of the first three bytes. Well-behaved clients send them together.
-const LOOK_AGAIN: Duration = Duration::from_millis(10);
+const PEEK_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The connection that a thread is using, shared so that another thread can close it.
 pub type SocketInUse = Arc<Mutex<Option<Arc<Stream>>>>;
@@ -29,21 +29,21 @@ pub struct Stream {
     socket: TcpStream,
     tls: Option<Arc<Tls>>,
     /// Unset while the connection is plain.
-    session: OnceLock<Session>,
+    session: OnceLock<TlsState>,
 }
 
 #[derive(Debug)]
-struct Session {
+struct TlsState {
     /// Never held during a blocking receive.
-    seal: Mutex<Seal>,
+    tls: Mutex<TlsSession>,
     /// Used only by the reading thread.
-    arrived: Mutex<Arrived>,
+    input: Mutex<ReadBuffer>,
 }
 
 #[derive(Debug)]
-struct Arrived {
+struct ReadBuffer {
     received: Vec<u8>,
-    opened: Vec<u8>,
+    plaintext: Vec<u8>,
     /// How many bytes of `plaintext` have been read.
     used: usize,
     /// The other side has closed its sending direction.
@@ -74,7 +74,7 @@ impl Stream {
         };
         let stream = open()?;
         let Some(tls) = tls else { return Ok(stream) };
-        let Err(error) = tls.session_to(names::host_of(id)).and_then(|session| stream.shake_hands(session, timing.handshake)) else {
+        let Err(error) = tls.session_to(names::host_of(id)).and_then(|session| stream.handshake(session, timing.handshake)) else {
             tls.notices.settled(id);
             return Ok(stream);
         };
@@ -97,14 +97,14 @@ impl Stream {
 
     /// On the accepting side, does the TLS handshake if the other side starts one. Returns false if the connection is plain and must be
     /// refused.
-    pub fn accept(&self, callers: Callers, limit: Duration) -> io::Result<bool> {
+    pub fn accept(&self, callers: Callers, timeout: Duration) -> io::Result<bool> {
         match &self.tls {
             None => Ok(true),
-            Some(tls) if self.begins_session(limit)? => {
+            Some(tls) if self.starts_tls(timeout)? => {
                 let from = self.peer_addr();
-                let shaken = tls.shake_hands(callers, &mut Limited::new(&self.socket, limit));
-                let seal = shaken.inspect_err(|error| tls.log_failure(callers, from, error))?;
-                self.keep(seal).map(|()| true)
+                let shaken = tls.shake_hands(callers, &mut WithDeadline::new(&self.socket, timeout));
+                let session = shaken.inspect_err(|error| tls.log_failure(callers, from, error))?;
+                self.install_session(session).map(|()| true)
             }
             Some(tls) => Ok(tls.allows_plain(callers)),
         }
@@ -113,12 +113,12 @@ impl Stream {
     /// Checks that the other side's certificate allows it to call itself `id`. A plain connection passes, because [`Stream::accept`] has
     /// already allowed it.
     pub fn check_name(&self, id: &str) -> Result<(), String> {
-        self.session.get().map_or(Ok(()), |session| names::check(session.seal.lock().certificate(), id))
+        self.session.get().map_or(Ok(()), |session| names::check(session.tls.lock().certificate(), id))
     }
 
     /// Returns the certificate that the other side presented.
     pub(crate) fn certificate(&self) -> Option<CertificateDer<'static>> {
-        self.session.get().and_then(|session| session.seal.lock().certificate().cloned())
+        self.session.get().and_then(|session| session.tls.lock().certificate().cloned())
     }
 
     /// Whether the other side presented a certificate with the URI of the node `id`.
@@ -128,13 +128,13 @@ impl Stream {
 
     /// Returns the user that the other side's certificate names, if any, and whether the connection is encrypted.
     pub fn user(&self) -> (Option<String>, bool) {
-        self.session.get().map_or((None, false), |session| (session.seal.lock().certificate().and_then(names::user_of), true))
+        self.session.get().map_or((None, false), |session| (session.tls.lock().certificate().and_then(names::user_of), true))
     }
 
     /// Whether the other side starts a TLS handshake: 0x16, 3, and a nonzero third byte. No HTTP request starts that way, and neither does
     /// a peer frame, whose head would be longer than 64 KiB.
-    fn begins_session(&self, limit: Duration) -> io::Result<bool> {
-        let until = Instant::now() + limit;
+    fn starts_tls(&self, timeout: Duration) -> io::Result<bool> {
+        let until = Instant::now() + timeout;
         let mut first = [0; 3];
         loop {
             self.socket.set_read_timeout(Some(until.saturating_duration_since(Instant::now()).max(Duration::from_millis(1))))?;
@@ -145,22 +145,26 @@ impl Stream {
             match &first[..count] {
                 [HANDSHAKE_BYTE, 3, third] => return Ok(*third != 0),
                 [] => return Err(io::Error::new(ErrorKind::UnexpectedEof, "it was closed before its first byte")),
-                [HANDSHAKE_BYTE] | [HANDSHAKE_BYTE, 3] if Instant::now() < until => std::thread::sleep(LOOK_AGAIN),
+                [HANDSHAKE_BYTE] | [HANDSHAKE_BYTE, 3] if Instant::now() < until => std::thread::sleep(PEEK_INTERVAL),
                 _ => return Ok(false),
             }
         }
     }
 
-    fn shake_hands(&self, session: Connection, limit: Duration) -> io::Result<()> {
-        self.keep(Seal::shake_hands(session, Connection::process_new_packets, &mut Limited::new(&self.socket, limit))?)
+    fn handshake(&self, session: Connection, timeout: Duration) -> io::Result<()> {
+        self.install_session(TlsSession::shake_hands(
+            session,
+            Connection::process_new_packets,
+            &mut WithDeadline::new(&self.socket, timeout),
+        )?)
     }
 
-    fn keep(&self, mut seal: Seal) -> io::Result<()> {
-        let mut opened = Vec::new();
+    fn install_session(&self, mut tls: TlsSession) -> io::Result<()> {
+        let mut plaintext = Vec::new();
         // The first application bytes may have arrived with the end of the handshake.
-        let ended = !seal.open(&[], |bytes| opened.extend_from_slice(bytes))?;
-        let arrived = Arrived { received: vec![0; RECEIVE_BYTES], opened, used: 0, ended };
-        let session = Session { seal: Mutex::new(seal), arrived: Mutex::new(arrived) };
+        let ended = !tls.open(&[], |bytes| plaintext.extend_from_slice(bytes))?;
+        let input = ReadBuffer { received: vec![0; RECEIVE_BYTES], plaintext, used: 0, ended };
+        let session = TlsState { tls: Mutex::new(tls), input: Mutex::new(input) };
         self.session.set(session).map_err(|_| invalid("a connection has one session"))
     }
 
@@ -168,9 +172,9 @@ impl Stream {
     /// what it has encrypted but not sent until the next write or flush.
     pub fn offer(&self, bytes: &[u8]) -> io::Result<(usize, bool)> {
         if let Some(session) = self.session.get() {
-            let mut seal = session.seal.lock();
-            let (sealed, _) = seal.offer(bytes, &mut NeverWaits(&self.socket))?;
-            return Ok((sealed, sealed == bytes.len() && !seal.has_unsent()));
+            let mut tls = session.tls.lock();
+            let (encrypted, _) = tls.offer(bytes, &mut NonBlocking(&self.socket))?;
+            return Ok((encrypted, encrypted == bytes.len() && !tls.has_unsent()));
         }
         loop {
             match send(&self.socket, bytes, SendFlags::DONTWAIT | SendFlags::NOSIGNAL) {
@@ -182,16 +186,17 @@ impl Stream {
     }
 
     /// Whether decrypted bytes are waiting to be read.
-    pub(crate) fn has_opened(&self) -> bool {
+    pub(crate) fn has_buffered_plaintext(&self) -> bool {
         self.session.get().is_some_and(|session| {
-            let arrived = session.arrived.lock();
-            arrived.used < arrived.opened.len()
+            let input = session.input.lock();
+            input.used < input.plaintext.len()
         })
     }
 
     /// Whether the connection is open and has no unread input.
     pub(crate) fn is_silent(&self) -> bool {
-        !self.has_opened() && recv(&self.socket, &mut [0; 1], RecvFlags::PEEK | RecvFlags::DONTWAIT).map(drop) == Err(Errno::AGAIN)
+        !self.has_buffered_plaintext()
+            && recv(&self.socket, &mut [0; 1], RecvFlags::PEEK | RecvFlags::DONTWAIT).map(drop) == Err(Errno::AGAIN)
     }
 
     /// Blocks until the connection closes. The other side must send nothing more: any byte, even a TLS record, counts as the end.
@@ -202,9 +207,9 @@ impl Stream {
     /// Like [`TcpStream::shutdown`]. With TLS, shutting down the write side sends `close_notify` first.
     pub fn shutdown(&self, how: Shutdown) -> io::Result<()> {
         if let (Shutdown::Write, Some(session)) = (how, self.session.get()) {
-            let mut seal = session.seal.lock();
-            seal.end();
-            seal.offer(&[], &mut NeverWaits(&self.socket))?;
+            let mut tls = session.tls.lock();
+            tls.end();
+            tls.offer(&[], &mut NonBlocking(&self.socket))?;
         }
         self.socket.shutdown(how)
     }
@@ -224,12 +229,12 @@ impl Stream {
 impl Read for &Stream {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let Some(session) = self.session.get() else { return (&self.socket).read(buffer) };
-        let Arrived { received, opened, used, ended } = &mut *session.arrived.lock();
+        let ReadBuffer { received, plaintext: opened, used, ended } = &mut *session.input.lock();
         if *used == opened.len() && !*ended {
             opened.clear();
             *used = 0;
             let count = (&self.socket).read(received)?;
-            *ended = count == 0 || !session.seal.lock().open(&received[..count], |bytes| opened.extend_from_slice(bytes))?;
+            *ended = count == 0 || !session.tls.lock().open(&received[..count], |bytes| opened.extend_from_slice(bytes))?;
             if opened.is_empty() && !*ended {
                 return Err(ErrorKind::Interrupted.into());
             }
@@ -244,13 +249,13 @@ impl Write for &Stream {
     fn write(&mut self, buffer: &[u8]) -> io::Result<usize> {
         match self.session.get() {
             None => (&self.socket).write(buffer),
-            Some(session) => session.seal.lock().offer(buffer, &mut &self.socket).map(|(sealed, _)| sealed),
+            Some(session) => session.tls.lock().offer(buffer, &mut &self.socket).map(|(encrypted, _)| encrypted),
         }
     }
 
     /// Writes what the TLS session has buffered.
     fn flush(&mut self) -> io::Result<()> {
-        self.session.get().map_or(Ok(()), |session| session.seal.lock().flush(&mut &self.socket))
+        self.session.get().map_or(Ok(()), |session| session.tls.lock().flush(&mut &self.socket))
     }
 }
 
@@ -269,7 +274,7 @@ impl From<TcpStream> for Stream {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::net::tls::authority::{Authority, CERTIFICATE_TIME, Signed};
+    use crate::net::tls::ca::{CERTIFICATE_TIME, CertificateAuthority, Signed};
     use apexkv_client::tls::provider;
     use rustls::crypto::CryptoProvider;
     use rustls::pki_types::pem::PemObject;
@@ -280,7 +285,7 @@ mod tests {
     use std::net::TcpListener;
 
     /// A provider that updates its keys after a few records instead of millions, so that a test sees many key updates.
-    fn hasty() -> Arc<CryptoProvider> {
+    fn frequent_rekeying() -> Arc<CryptoProvider> {
         let usual = provider();
         let suite = usual.cipher_suites[0].tls13().expect("TLS 1.3 is preferred");
         let common = CipherSuiteCommon { confidentiality_limit: 16, ..suite.common };
@@ -290,14 +295,14 @@ mod tests {
 
     /// Both sides of a new session.
     fn sessions() -> (Connection, Connection) {
-        let (authority, Signed { certificate, .. }) = Authority::create().expect("a CA");
-        let signed = authority.sign_node("127.0.0.1:1", &[], std::time::SystemTime::now() + CERTIFICATE_TIME).expect("a certificate");
+        let (ca, Signed { certificate, .. }) = CertificateAuthority::create().expect("a CA");
+        let signed = ca.sign_node("127.0.0.1:1", &[], std::time::SystemTime::now() + CERTIFICATE_TIME).expect("a certificate");
         let read = |pem: &str| CertificateDer::from_pem_slice(pem.as_bytes()).expect("a certificate");
         let mut roots = RootCertStore::empty();
         roots.add(read(&certificate)).expect("a CA");
-        let near = ClientConfig::builder_with_provider(hasty()).with_protocol_versions(&[&TLS13]).expect("TLS 1.3");
+        let near = ClientConfig::builder_with_provider(frequent_rekeying()).with_protocol_versions(&[&TLS13]).expect("TLS 1.3");
         let near = near.with_root_certificates(roots).with_no_client_auth();
-        let far = ServerConfig::builder_with_provider(hasty()).with_protocol_versions(&[&TLS13]).expect("TLS 1.3");
+        let far = ServerConfig::builder_with_provider(frequent_rekeying()).with_protocol_versions(&[&TLS13]).expect("TLS 1.3");
         let key = PrivateKeyDer::from_pem_slice(signed.key.as_bytes()).expect("a key");
         let mut far = far.with_no_client_auth().with_single_cert(vec![read(&signed.certificate)], key).expect("they fit together");
         far.send_tls13_tickets = 0;
@@ -311,8 +316,8 @@ mod tests {
         let far = Stream::from(listener.accept().expect("accept").0);
         let (client, server) = sessions();
         std::thread::scope(|scope| {
-            scope.spawn(|| near.shake_hands(client, Duration::from_secs(20)).expect("a session"));
-            far.shake_hands(server, Duration::from_secs(20)).expect("a session");
+            scope.spawn(|| near.handshake(client, Duration::from_secs(20)).expect("a session"));
+            far.handshake(server, Duration::from_secs(20)).expect("a session");
         });
         (near, far)
     }
@@ -345,36 +350,36 @@ mod tests {
     }
 
     #[test]
-    fn each_part_is_sealed_whatever_the_keys_do() {
+    fn every_write_is_encrypted_across_key_updates() {
         let (near, far) = pair();
         std::thread::scope(|scope| {
             scope.spawn(|| (&far).read_to_end(&mut Vec::new()).expect("an orderly end"));
             let session = near.session.get().expect("it is encrypted");
             for _ in 0..200 {
-                let mut seal = session.seal.lock();
-                assert_eq!(seal.seal(b"part").expect("an open session"), 4);
-                seal.flush(&mut &near.socket).expect("an open connection");
+                let mut tls = session.tls.lock();
+                assert_eq!(tls.seal(b"part").expect("an open session"), 4);
+                tls.flush(&mut &near.socket).expect("an open connection");
             }
             near.shutdown(Shutdown::Write).expect("an open connection");
         });
     }
 
     /// Encrypts `bytes` and returns the TLS record without sending it.
-    fn sealed(stream: &Stream, bytes: &[u8], is_last: bool) -> Vec<u8> {
-        let mut seal = stream.session.get().expect("it is encrypted").seal.lock();
-        assert_eq!(seal.seal(bytes).expect("an open session"), bytes.len());
+    fn encrypted(stream: &Stream, bytes: &[u8], is_last: bool) -> Vec<u8> {
+        let mut tls = stream.session.get().expect("it is encrypted").tls.lock();
+        assert_eq!(tls.seal(bytes).expect("an open session"), bytes.len());
         if is_last {
-            seal.end();
+            tls.end();
         }
         let mut record = Vec::new();
-        seal.flush(&mut record).expect("memory");
+        tls.flush(&mut record).expect("memory");
         record
     }
 
     #[test]
-    fn a_record_that_trickles_in_does_not_stretch_a_time_limit() {
+    fn a_record_that_trickles_in_does_not_extend_a_deadline() {
         let (near, far) = pair();
-        let record = sealed(&near, &[7; 1000], false);
+        let record = encrypted(&near, &[7; 1000], false);
         std::thread::scope(|scope| {
             scope.spawn(|| {
                 for byte in &record {
@@ -384,7 +389,7 @@ mod tests {
                     std::thread::sleep(Duration::from_millis(5));
                 }
             });
-            let read = Limited::new(&far, Duration::from_millis(100)).read_exact(&mut [0]);
+            let read = WithDeadline::new(&far, Duration::from_millis(100)).read_exact(&mut [0]);
             assert!(read.is_err(), "the deadline passes before the record is complete");
             far.shutdown(Shutdown::Both).expect("an open connection");
         });
@@ -393,7 +398,7 @@ mod tests {
     #[test]
     fn the_end_is_seen_if_it_comes_with_the_last_bytes() {
         let (near, far) = pair();
-        (&near.socket).write_all(&sealed(&near, b"last", true)).expect("an open connection");
+        (&near.socket).write_all(&encrypted(&near, b"last", true)).expect("an open connection");
         far.socket.set_read_timeout(Some(Duration::from_secs(20))).expect("an option");
         let mut received = Vec::new();
         (&far).read_to_end(&mut received).expect("the end, although the socket stays open");

@@ -2,39 +2,39 @@
 //! (`net/tls/pins`), and open links keep the certificate that they were opened with.
 
 use crate::peers::dialer::Dialer;
-use crate::peers::shared::Shared;
+use crate::peers::shared::PeerContext;
 use crate::peers::wire::handshake::LinkClass;
 use crate::raft::NodeId;
 use rustls::pki_types::CertificateDer;
 use std::sync::Arc;
 
 /// Tracks which members have not seen this node's current certificate.
-pub(crate) struct Announcer {
+pub(crate) struct CertificateAnnouncer {
     /// The current certificate, if it has no node URI.
     certificate: Option<CertificateDer<'static>>,
     pending: Vec<NodeId>,
 }
 
-impl Announcer {
+impl CertificateAnnouncer {
     /// Must be called before the first link is opened.
-    pub(crate) fn new(shared: &Shared) -> Announcer {
-        Announcer { certificate: shared.endpoint.certificate_without_uri(), pending: Vec::new() }
+    pub(crate) fn new(shared: &PeerContext) -> CertificateAnnouncer {
+        CertificateAnnouncer { certificate: shared.endpoint.certificate_without_uri(), pending: Vec::new() }
     }
 
     /// Does a handshake with each live member that has not seen the certificate. It uses a repair connection, which has no other effect if
     /// no request follows.
-    pub(crate) fn announce(&mut self, shared: &Arc<Shared>) {
-        let (certificate, roll) = (shared.endpoint.certificate_without_uri(), shared.roll());
+    pub(crate) fn announce(&mut self, shared: &Arc<PeerContext>) {
+        let (certificate, known_members) = (shared.endpoint.certificate_without_uri(), shared.known_members());
         if certificate.is_some() && certificate != self.certificate {
-            self.pending = roll.members().map(|member| member.number).filter(|number| *number != shared.own).collect();
+            self.pending = known_members.members().map(|member| member.number).filter(|number| *number != shared.own).collect();
         }
         self.certificate = certificate;
         self.pending.retain(|peer| {
-            let Some(member) = roll.member(*peer) else { return false };
+            let Some(member) = known_members.member(*peer) else { return false };
             let dialer = Dialer { shared: Arc::clone(shared), peer: *peer, id: member.id.clone() };
-            let greeted = shared.registry.alive(*peer) && dialer.dial(LinkClass::Repair, &shared.asking).is_ok();
+            let greeted = shared.registry.alive(*peer) && dialer.dial(LinkClass::Repair, &shared.probe_socket).is_ok();
             // Closes the connection.
-            shared.asking.lock().take();
+            shared.probe_socket.lock().take();
             !greeted
         });
     }

@@ -13,11 +13,11 @@ use parking_lot::Mutex;
 
 /// The result of a direct send.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Sent {
+pub(crate) enum SendOutcome {
     /// The socket took the whole message.
-    Whole,
+    Complete,
     /// The socket took only a part. The rest counts as one queued message, and the caller must wake the worker.
-    InPart,
+    Partial,
     /// Nothing was written.
     Nothing,
 }
@@ -27,11 +27,11 @@ pub(crate) enum Sent {
 pub(crate) struct DirectSend {
     /// Number of messages that are queued for the worker or being sent by it.
     waiting: AtomicUsize,
-    connection: Mutex<Connection>,
+    connection: Mutex<WriteState>,
 }
 
 #[derive(Debug, Default)]
-struct Connection {
+struct WriteState {
     stream: Option<Arc<Stream>>,
     /// The unsent tail of a partially written message. With TLS, the session buffers most of it instead.
     rest: Vec<u8>,
@@ -46,39 +46,39 @@ impl DirectSend {
 
     /// Forgets the closed connection, and the tail of any partially written message.
     pub(crate) fn close(&self) {
-        *self.connection.lock() = Connection::default();
+        *self.connection.lock() = WriteState::default();
     }
 
     /// Must be called before a message is queued for the worker.
-    pub(crate) fn will_wait(&self) {
+    pub(crate) fn add_queued(&self) {
         self.waiting.fetch_add(1, Ordering::SeqCst);
     }
 
     /// Records that the worker has written or dropped `count` messages.
-    pub(crate) fn no_longer_waiting(&self, count: usize) {
+    pub(crate) fn remove_queued(&self, count: usize) {
         self.waiting.fetch_sub(count, Ordering::SeqCst);
     }
 
     /// Writes the bytes that `encode` appends, unless another message is queued or the lock is held. `encode` returns false on failure.
-    pub(crate) fn try_send(&self, encode: impl FnOnce(&mut Vec<u8>) -> bool) -> Sent {
-        let Some(mut connection) = self.connection.try_lock() else { return Sent::Nothing };
-        let Connection { stream: Some(stream), rest, scratch } = &mut *connection else { return Sent::Nothing };
+    pub(crate) fn try_send(&self, encode: impl FnOnce(&mut Vec<u8>) -> bool) -> SendOutcome {
+        let Some(mut connection) = self.connection.try_lock() else { return SendOutcome::Nothing };
+        let WriteState { stream: Some(stream), rest, scratch } = &mut *connection else { return SendOutcome::Nothing };
         if self.waiting.load(Ordering::SeqCst) > 0 {
-            return Sent::Nothing;
+            return SendOutcome::Nothing;
         }
         scratch.clear();
         if !encode(scratch) {
-            return Sent::Nothing;
+            return SendOutcome::Nothing;
         }
         let taken = match stream.offer(scratch) {
-            Ok((_, true)) => return Sent::Whole,
+            Ok((_, true)) => return SendOutcome::Complete,
             Ok((taken, false)) => taken,
             // The worker will hit the same error and handle it.
-            Err(_) => return Sent::Nothing,
+            Err(_) => return SendOutcome::Nothing,
         };
         rest.extend_from_slice(&scratch[taken..]);
-        self.will_wait();
-        Sent::InPart
+        self.add_queued();
+        SendOutcome::Partial
     }
 
     /// Writes the tail of any partially written message, then `bytes`. Blocks on the socket.
@@ -103,7 +103,7 @@ mod tests {
         (Arc::new(stream.into()), listener.accept().expect("accept").0)
     }
 
-    fn offer(direct: &DirectSend, bytes: &[u8]) -> Sent {
+    fn offer(direct: &DirectSend, bytes: &[u8]) -> SendOutcome {
         direct.try_send(|out| {
             out.extend_from_slice(bytes);
             true
@@ -113,21 +113,21 @@ mod tests {
     #[test]
     fn waiting_messages_are_sent_first() {
         let direct = DirectSend::default();
-        assert_eq!(offer(&direct, b"early"), Sent::Nothing, "there is no connection");
+        assert_eq!(offer(&direct, b"early"), SendOutcome::Nothing, "there is no connection");
         let (stream, mut far) = pair();
         direct.open(&stream);
-        assert_eq!(offer(&direct, b"1"), Sent::Whole);
-        direct.will_wait();
-        assert_eq!(offer(&direct, b"3"), Sent::Nothing, "the worker has an older message");
+        assert_eq!(offer(&direct, b"1"), SendOutcome::Complete);
+        direct.add_queued();
+        assert_eq!(offer(&direct, b"3"), SendOutcome::Nothing, "the worker has an older message");
         direct.write(&stream, b"2").expect("the socket buffer has space");
-        direct.no_longer_waiting(1);
-        assert_eq!(offer(&direct, b"3"), Sent::Whole);
+        direct.remove_queued(1);
+        assert_eq!(offer(&direct, b"3"), SendOutcome::Complete);
         let mut got = [0; 3];
         far.read_exact(&mut got).expect("three bytes");
         assert_eq!(&got, b"123");
-        assert_eq!(direct.try_send(|_| false), Sent::Nothing);
+        assert_eq!(direct.try_send(|_| false), SendOutcome::Nothing);
         direct.close();
-        assert_eq!(offer(&direct, b"late"), Sent::Nothing);
+        assert_eq!(offer(&direct, b"late"), SendOutcome::Nothing);
     }
 
     #[test]
@@ -137,14 +137,14 @@ mod tests {
         direct.open(&stream);
         // Larger than any socket buffer.
         let large: Vec<u8> = (0..64_u32 << 20).map(|at| (at % 251) as u8).collect();
-        assert_eq!(offer(&direct, &large), Sent::InPart);
-        assert_eq!(offer(&direct, b"x"), Sent::Nothing);
+        assert_eq!(offer(&direct, &large), SendOutcome::Partial);
+        assert_eq!(offer(&direct, b"x"), SendOutcome::Nothing);
         let reader = std::thread::spawn(move || {
             let mut all = Vec::new();
             far.read_to_end(&mut all).map(|_| all)
         });
         direct.write(&stream, b"end").expect("the reader drains the socket");
-        direct.no_longer_waiting(1);
+        direct.remove_queued(1);
         direct.close();
         drop(stream);
         let all = reader.join().expect("it ends").expect("readable");

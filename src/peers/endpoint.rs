@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 /// How this node presents itself to other nodes, and how it reaches them.
 #[derive(Clone)]
-pub(crate) struct Endpoint {
+pub(crate) struct LocalEndpoint {
     /// The value of `--id`.
     pub(crate) id: String,
     pub(crate) identity: Identity,
@@ -26,7 +26,7 @@ pub(crate) struct Endpoint {
     pub(crate) tls: Option<Arc<Tls>>,
 }
 
-impl Endpoint {
+impl LocalEndpoint {
     /// Returns this node's hello without the fields about its cluster and log.
     pub(crate) fn hello(&self, link: LinkClass) -> Hello {
         let address = if self.address == self.id { String::new() } else { self.address.clone() };
@@ -72,7 +72,7 @@ impl Endpoint {
 }
 
 /// Tries each address of a node in turn. If all fail, returns the first error.
-pub(crate) fn first_of<T>(addresses: &[String], mut dial: impl FnMut(&str) -> Result<T, String>) -> Result<T, String> {
+pub(crate) fn try_addresses<T>(addresses: &[String], mut dial: impl FnMut(&str) -> Result<T, String>) -> Result<T, String> {
     let mut failure = None;
     for address in addresses {
         match dial(address) {

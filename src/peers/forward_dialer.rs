@@ -1,6 +1,6 @@
 //! The thread that keeps the forwarding link to one peer open, and logs when the link to the leader fails.
 
-use crate::net::sockets::{Limited, describe, describe_error};
+use crate::net::sockets::{WithDeadline, describe, describe_error};
 use crate::peers::dialer::Dialer;
 use crate::peers::forward_link::{ForwardLinks, LinkService, clear_timeouts, is_forward_link};
 use crate::peers::wire::handshake::{FORWARD_LINK, LinkClass};
@@ -61,7 +61,7 @@ impl ForwardDialer {
             return Err("it does not accept a forwarding link".to_owned());
         }
         let acceptance = shared.acceptance().map_err(|error| describe_error(&error))?;
-        let sent = Limited::new(&*stream, shared.endpoint.timing.handshake).write_all(&acceptance).and_then(|()| (&*stream).flush());
+        let sent = WithDeadline::new(&*stream, shared.endpoint.timing.handshake).write_all(&acceptance).and_then(|()| (&*stream).flush());
         sent.and_then(|()| clear_timeouts(&stream)).map_err(|error| describe(&error))?;
         if !self.links.open_dialed(&welcome, &stream) {
             return Err("it has restarted or left the cluster".to_owned());

@@ -9,7 +9,7 @@
 //! installed. The dialer then repeats the handshake, so that peers do not go on treating this node as release 0.1.0.
 
 use crate::net::stream::{SocketInUse, Stream};
-use crate::peers::registry::{Age, Severable};
+use crate::peers::registry::{LinkGeneration, Severable};
 use crate::peers::wire::handshake::{FORWARD_LINK, Hello, LinkClass, OFFERS_FORWARDING};
 use crate::raft::NodeId;
 use parking_lot::{Condvar, Mutex};
@@ -52,7 +52,7 @@ pub(super) fn clear_timeouts(stream: &Stream) -> io::Result<()> {
 /// The forwarding links to and from one peer.
 #[derive(Default)]
 pub(crate) struct ForwardLinks {
-    state: Mutex<PeerState>,
+    state: Mutex<ForwardState>,
     /// Wakes the dialer.
     changed: Condvar,
     /// The dialer's connection, stored before the handshake starts.
@@ -62,9 +62,9 @@ pub(crate) struct ForwardLinks {
 }
 
 #[derive(Default)]
-struct PeerState {
+struct ForwardState {
     /// The peer's newest process seen in a handshake.
-    process: Option<Process>,
+    process: Option<PeerProcess>,
     /// The peer can become leader.
     is_voter: bool,
     has_dialer: bool,
@@ -81,13 +81,13 @@ struct PeerState {
 }
 
 #[derive(Clone, Copy)]
-struct Process {
+struct PeerProcess {
     boot: u64,
     offers_forwarding: bool,
 }
 
 struct OpenLink {
-    age: Age,
+    generation: LinkGeneration,
     /// Boot and nonce of the peer.
     process: (u64, u64),
     stream: Arc<Stream>,
@@ -95,11 +95,11 @@ struct OpenLink {
 
 impl OpenLink {
     fn new(peer: &Hello, stream: &Arc<Stream>) -> OpenLink {
-        OpenLink { age: Age::of(peer), process: (peer.boot, peer.nonce), stream: Arc::clone(stream) }
+        OpenLink { generation: LinkGeneration::of(peer), process: (peer.boot, peer.nonce), stream: Arc::clone(stream) }
     }
 }
 
-impl PeerState {
+impl ForwardState {
     fn open_links(&self) -> impl Iterator<Item = &OpenLink> {
         self.dialed.iter().chain(&self.accepted)
     }
@@ -118,7 +118,7 @@ impl ForwardLinks {
     pub(super) fn state(&self) -> LinkState {
         let state = self.state.lock();
         match state.process {
-            Some(Process { offers_forwarding: false, .. }) => LinkState::Unsupported,
+            Some(PeerProcess { offers_forwarding: false, .. }) => LinkState::Unsupported,
             _ if state.dialed.is_some() => LinkState::Up,
             _ if !state.is_voter => LinkState::Down("it is not a voter".to_owned()),
             _ => LinkState::Down(state.failure.clone().unwrap_or_else(|| "not connected yet".to_owned())),
@@ -141,7 +141,7 @@ impl ForwardLinks {
         // Handshakes can complete out of order, and a process never withdraws its offer.
         let has_offered = state.process.is_some_and(|known| known.boot == peer.boot && known.offers_forwarding);
         let offers_forwarding = has_offered || peer.features & OFFERS_FORWARDING != 0;
-        state.process = Some(Process { boot: peer.boot, offers_forwarding });
+        state.process = Some(PeerProcess { boot: peer.boot, offers_forwarding });
         // If a new control link got through, a forwarding link should too.
         if offers_forwarding && (!has_offered || peer.link == LinkClass::Control) {
             self.kick(&mut state);
@@ -173,7 +173,7 @@ impl ForwardLinks {
         self.kick(&mut state);
     }
 
-    fn kick(&self, state: &mut PeerState) {
+    fn kick(&self, state: &mut ForwardState) {
         state.is_kicked = true;
         self.changed.notify_one();
     }
@@ -223,18 +223,18 @@ impl ForwardLinks {
     /// Closes the peer's previous link, waits until the service is done with it, then calls `serve`. Returns `None` if this link is itself
     /// outdated.
     pub(super) fn serve_accepted<T>(&self, hello: &Hello, stream: &Arc<Stream>, serve: impl FnOnce() -> T) -> Option<T> {
-        let age = Age::of(hello);
+        let generation = LinkGeneration::of(hello);
         {
             let mut state = self.state.lock();
-            if !state.allows(hello) || state.accepted.as_ref().is_some_and(|open| open.age >= age) {
+            if !state.allows(hello) || state.accepted.as_ref().is_some_and(|open| open.generation >= generation) {
                 return None;
             }
             state.accepted.replace(OpenLink::new(hello, stream)).inspect(|older| older.stream.sever());
         }
         let _serving = self.serving.lock();
-        let is_current = self.state.lock().accepted.as_ref().is_some_and(|open| open.age == age);
+        let is_current = self.state.lock().accepted.as_ref().is_some_and(|open| open.generation == generation);
         let outcome = is_current.then(serve);
-        self.state.lock().accepted.take_if(|open| open.age == age);
+        self.state.lock().accepted.take_if(|open| open.generation == generation);
         stream.sever();
         outcome
     }

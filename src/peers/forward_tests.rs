@@ -67,7 +67,7 @@ impl Dialed {
     }
 }
 
-fn serve(node: &Running) -> Receiver<Dialed> {
+fn serve(node: &RunningPeers) -> Receiver<Dialed> {
     let (sender, links) = unbounded();
     node.peers.serve_forwarding(Arc::new(Echo(sender)));
     links
@@ -80,7 +80,7 @@ fn next_link(links: &Receiver<Dialed>, peer: NodeId) -> Dialed {
     link
 }
 
-fn wait_state(node: &Running, peer: NodeId, expected: &LinkState) {
+fn wait_state(node: &RunningPeers, peer: NodeId, expected: &LinkState) {
     let until = Instant::now() + DEADLINE;
     while node.peers.forward_link(peer) != *expected {
         assert!(Instant::now() < until, "{:?}, expected {expected:?}", node.peers.forward_link(peer));
@@ -88,20 +88,20 @@ fn wait_state(node: &Running, peer: NodeId, expected: &LinkState) {
     }
 }
 
-fn forward_hello(site: &Site, founding: &Founding, boot: u64, attempt: u64) -> Hello {
-    Hello { features: OFFERS_FORWARDING | FORWARD_LINK, ..site.hello(founding, LinkClass::Repair, boot, attempt) }
+fn forward_hello(site: &TestHost, bootstrap: &BootstrapRecord, boot: u64, attempt: u64) -> Hello {
+    Hello { features: OFFERS_FORWARDING | FORWARD_LINK, ..site.hello(bootstrap, LinkClass::Repair, boot, attempt) }
 }
 
 /// Opens a forwarding link by hand. The first payload byte is sent in the same write as the end of the handshake.
-fn open(site: &Site, founding: &Founding, hello: Hello) -> TcpStream {
+fn open(site: &TestHost, bootstrap: &BootstrapRecord, hello: Hello) -> TcpStream {
     let (mut stream, Greeting::Welcome(welcome)) = dial(site, hello) else { panic!("the hello is refused") };
     assert_eq!((welcome.features, welcome.invitation), (OFFERS_FORWARDING | FORWARD_LINK, None));
-    stream.write_all(&[acceptance(founding), vec![7]].concat()).expect("the connection is open");
+    stream.write_all(&[acceptance(bootstrap), vec![7]].concat()).expect("the connection is open");
     stream
 }
 
-fn open_and_check(site: &Site, founding: &Founding, hello: Hello) -> TcpStream {
-    let (mut stream, mut echo) = (open(site, founding, hello), [0]);
+fn open_and_check(site: &TestHost, bootstrap: &BootstrapRecord, hello: Hello) -> TcpStream {
+    let (mut stream, mut echo) = (open(site, bootstrap, hello), [0]);
     stream.read_exact(&mut echo).expect("the link is served");
     assert_eq!(echo, [7]);
     stream
@@ -116,11 +116,11 @@ fn assert_echoes(stream: &mut TcpStream) {
 #[test]
 fn links_open_in_both_directions_although_raft_connected_first_and_reopen_until_the_stop() {
     for has_tls in [false, true] {
-        let (mut sites, founding) = sites(2);
+        let (mut sites, bootstrap) = sites(2);
         if has_tls {
             certify(&mut sites, &[0, 1], Mode::Require);
         }
-        let (a, b) = (sites[0].start(1, &founding), sites[1].start(1, &founding));
+        let (a, b) = (sites[0].start(1, &bootstrap), sites[1].start(1, &bootstrap));
         a.wait_up(B);
         b.wait_up(A);
         let (of_a, of_b) = (serve(&a), serve(&b));
@@ -139,16 +139,16 @@ fn links_open_in_both_directions_although_raft_connected_first_and_reopen_until_
 
 #[test]
 fn upgrades_and_downgrades_of_a_peer_are_noticed() {
-    let (sites, founding) = sites(2);
-    let a = sites[0].start(1, &founding);
+    let (sites, bootstrap) = sites(2);
+    let a = sites[0].start(1, &bootstrap);
     let links = serve(&a);
     assert_eq!(a.peers.forward_link(B), LinkState::Down("not connected yet".to_owned()));
     for boot in [1, 3] {
-        let old = sites[1].start(boot, &founding);
+        let old = sites[1].start(boot, &bootstrap);
         wait_state(&a, B, &LinkState::Unsupported);
         assert!(links.try_recv().is_err(), "the service gets no link to a node without one");
         drop(old);
-        let new = sites[1].start(boot + 1, &founding);
+        let new = sites[1].start(boot + 1, &bootstrap);
         let _links = serve(&new);
         let link = next_link(&links, B);
         drop(new);
@@ -160,17 +160,17 @@ fn upgrades_and_downgrades_of_a_peer_are_noticed() {
 
 #[test]
 fn a_node_without_a_service_neither_offers_nor_grants_a_link() {
-    let (sites, founding) = sites(2);
-    let _a = sites[0].start(1, &founding);
-    let (mut stream, Greeting::Welcome(welcome)) = dial(&sites[0], forward_hello(&sites[1], &founding, 1, 1)) else { panic!("refused") };
+    let (sites, bootstrap) = sites(2);
+    let _a = sites[0].start(1, &bootstrap);
+    let (mut stream, Greeting::Welcome(welcome)) = dial(&sites[0], forward_hello(&sites[1], &bootstrap, 1, 1)) else { panic!("refused") };
     assert_eq!(welcome.features, 0);
     assert_closed(&mut stream);
 }
 
 #[test]
 fn a_peer_of_0_1_0_is_never_asked_for_a_link() {
-    let (sites, founding) = sites(2);
-    let a = sites[0].start(1, &founding);
+    let (sites, bootstrap) = sites(2);
+    let a = sites[0].start(1, &bootstrap);
     let _links = serve(&a);
     // Each connection is welcomed and closed, so the node dials again and again.
     for _ in 0..12 {
@@ -178,7 +178,7 @@ fn a_peer_of_0_1_0_is_never_asked_for_a_link() {
         let Ok(Some(frame)) = frame::read(&mut stream) else { continue };
         let Ok(Greeting::Hello(hello)) = Greeting::decode(&frame) else { panic!("a hello comes first") };
         assert_eq!(hello.features & FORWARD_LINK, 0);
-        let welcome = Greeting::Welcome(Box::new(sites[1].hello(&founding, hello.link, 1, 1)));
+        let welcome = Greeting::Welcome(Box::new(sites[1].hello(&bootstrap, hello.link, 1, 1)));
         // Ignore errors: the node may have given up on this attempt.
         let _ = stream.write_all(&welcome.encode().expect("within the limits"));
     }
@@ -187,11 +187,11 @@ fn a_peer_of_0_1_0_is_never_asked_for_a_link() {
 
 #[test]
 fn only_the_current_process_of_a_member_gets_a_link_and_only_one() {
-    let (sites, founding) = sites(2);
-    let a = sites[0].start(1, &founding);
+    let (sites, bootstrap) = sites(2);
+    let a = sites[0].start(1, &bootstrap);
     let _links = serve(&a);
-    let hello = |boot, attempt| forward_hello(&sites[1], &founding, boot, attempt);
-    let mut link = open_and_check(&sites[0], &founding, hello(2, 5));
+    let hello = |boot, attempt| forward_hello(&sites[1], &bootstrap, boot, attempt);
+    let mut link = open_and_check(&sites[0], &bootstrap, hello(2, 5));
     for (wrong, reason) in [
         (Hello { uuid: 1, ..hello(2, 6) }, "lost its disk"),
         (hello(1, 6), "old copy"),
@@ -204,32 +204,32 @@ fn only_the_current_process_of_a_member_gets_a_link_and_only_one() {
         assert!(text.contains(reason), "{text}");
     }
     assert!(refused(&sites[0], Hello { link: LinkClass::Control, nonce: 1, ..hello(2, 6) }).contains("second process"));
-    let unproved = exchange::say(&TcpStream::connect(&sites[0].id).expect("the site listens").into(), hello(2, 6), DEADLINE);
+    let unproved = exchange::send_hello(&TcpStream::connect(&sites[0].id).expect("the site listens").into(), hello(2, 6), DEADLINE);
     assert!(matches!(unproved, Ok(Greeting::Refusal(_))), "{unproved:?}");
-    assert_closed(&mut open(&sites[0], &founding, hello(2, 4)));
+    assert_closed(&mut open(&sites[0], &bootstrap, hello(2, 4)));
     assert_echoes(&mut link);
 
-    let mut newer = open_and_check(&sites[0], &founding, hello(2, 7));
+    let mut newer = open_and_check(&sites[0], &bootstrap, hello(2, 7));
     assert_closed(&mut link);
     // An established link no longer counts as pending, so the oldest pending connection is evicted instead.
     let mut silent: Vec<TcpStream> = (0..=PENDING_MAX).map(|_| TcpStream::connect(&sites[0].id).expect("the site listens")).collect();
     assert_closed(&mut silent[0]);
     assert_echoes(&mut newer);
     drop(silent);
-    let _restarted = welcomed(&sites[0], &founding, sites[1].hello(&founding, LinkClass::Control, 3, 1));
+    let _restarted = welcomed(&sites[0], &bootstrap, sites[1].hello(&bootstrap, LinkClass::Control, 3, 1));
     assert_closed(&mut newer);
 }
 
 #[test]
 fn an_overtaken_hello_counts_while_its_process_has_a_control_link_and_a_refusal_of_that_closes_the_link() {
-    let (sites, founding) = sites(2);
-    let a = sites[0].start(1, &founding);
+    let (sites, bootstrap) = sites(2);
+    let a = sites[0].start(1, &bootstrap);
     let _links = serve(&a);
-    let control = |term, attempt| Hello { term, ..sites[1].hello(&founding, LinkClass::Control, 1, attempt) };
-    let _control = welcomed(&sites[0], &founding, control(2, 1));
+    let control = |term, attempt| Hello { term, ..sites[1].hello(&bootstrap, LinkClass::Control, 1, attempt) };
+    let _control = welcomed(&sites[0], &bootstrap, control(2, 1));
     a.wait_up(B);
-    let mut link = open_and_check(&sites[0], &founding, Hello { term: 1, ..forward_hello(&sites[1], &founding, 1, 2) });
-    assert!(refused(&sites[0], Hello { term: 1, ..forward_hello(&sites[1], &founding, 2, 1) }).contains("rolled back"));
+    let mut link = open_and_check(&sites[0], &bootstrap, Hello { term: 1, ..forward_hello(&sites[1], &bootstrap, 1, 2) });
+    assert!(refused(&sites[0], Hello { term: 1, ..forward_hello(&sites[1], &bootstrap, 2, 1) }).contains("rolled back"));
     assert_echoes(&mut link);
     assert!(refused(&sites[0], control(1, 3)).contains("rolled back"));
     assert_closed(&mut link);
@@ -237,14 +237,14 @@ fn an_overtaken_hello_counts_while_its_process_has_a_control_link_and_a_refusal_
 
 #[test]
 fn a_learner_dials_and_is_dialed_once_it_votes_and_links_end_with_the_membership() {
-    let (sites, founding) = sites(2);
+    let (sites, bootstrap) = sites(2);
     let membership = |index, change: fn(&mut Membership)| {
-        let mut membership = Membership::founded(&founding);
+        let mut membership = Membership::founded(&bootstrap);
         change(&mut membership);
         MembershipEntry { id: EntryId { term: 1, index }, membership: Arc::new(membership) }
     };
     let learning = membership(5, |membership| membership.members[1].role = Role::Learner);
-    let (a, b) = (sites[0].start_as(1, &founding, A, learning.clone()), sites[1].start_as(1, &founding, B, learning));
+    let (a, b) = (sites[0].start_as(1, &bootstrap, A, learning.clone()), sites[1].start_as(1, &bootstrap, B, learning));
     let (of_a, of_b) = (serve(&a), serve(&b));
     let from_learner = next_link(&of_b, A);
     assert_eq!(a.peers.forward_link(B), LinkState::Down("it is not a voter".to_owned()));
@@ -258,21 +258,21 @@ fn a_learner_dials_and_is_dialed_once_it_votes_and_links_end_with_the_membership
     a.follow(&alone, &alone);
     to_voter.assert_ends();
     from_learner.assert_ends();
-    assert!(refused(&sites[0], forward_hello(&sites[1], &founding, 1, 1000)).contains("was removed"));
+    assert!(refused(&sites[0], forward_hello(&sites[1], &bootstrap, 1, 1000)).contains("was removed"));
 }
 
 #[test]
 fn a_link_reopens_at_the_address_of_the_control_link_when_no_other_address_works() {
-    let (mut sites, mut founding) = sites(2);
+    let (mut sites, mut bootstrap) = sites(2);
     // Without a port this id does not resolve, like a name during a DNS outage.
     let address = std::mem::replace(&mut sites[1].id, "unresolvable".to_owned());
-    founding.members[1].id.clone_from(&sites[1].id);
+    bootstrap.members[1].id.clone_from(&sites[1].id);
     let at = |index, address: &str| {
-        let mut membership = Membership::founded(&founding);
+        let mut membership = Membership::founded(&bootstrap);
         address.clone_into(&mut membership.members[1].address);
         MembershipEntry { id: EntryId { term: 1, index }, membership: Arc::new(membership) }
     };
-    let (a, b) = (sites[0].start_as(1, &founding, A, at(5, &address)), sites[1].start(1, &founding));
+    let (a, b) = (sites[0].start_as(1, &bootstrap, A, at(5, &address)), sites[1].start(1, &bootstrap));
     let (links, _of_b) = (serve(&a), serve(&b));
     let link = next_link(&links, B);
     a.send_until_received(&b, &heartbeat(1, 2, 1));

@@ -15,39 +15,39 @@ use rustls::pki_types::CertificateDer;
 use crate::error::{Error, Result};
 use crate::net::sockets::{Timing, describe_error};
 use crate::net::stream::Stream;
-use crate::peers::endpoint::Endpoint;
-use crate::peers::exchange::{self, Unwelcome, greet};
-use crate::peers::members::founding::{Answer, EmptyNode, Step};
-use crate::peers::port::{PeerPort, Pending};
-use crate::peers::wire::handshake::{Grounds, Hello, Invitation, LinkClass, Rejection};
-use crate::peers::wire::proof::{Purpose, prove};
-use crate::replica::steward::Wish;
+use crate::peers::endpoint::LocalEndpoint;
+use crate::peers::exchange::{self, HandshakeError, greet};
+use crate::peers::members::bootstrap::{BootstrapReply, BootstrapStep, EmptyNode};
+use crate::peers::port::{PeerPort, PendingSlot};
+use crate::peers::wire::handshake::{Hello, Invitation, LinkClass, Rejection, RejectionCause};
+use crate::peers::wire::proof::{ProofPurpose, prove};
+use crate::replica::controller::JoinMode;
 use crate::runtime::notices::{Notices, Throttle};
 use crate::runtime::notify;
 use crate::storage::files::membership::{LEVEL, MembershipEntry};
-use crate::storage::recovery::directory::FoundingMember;
+use crate::storage::recovery::directory::InitialMember;
 
 /// Pause between polling rounds.
-const ROUND: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Pause once nothing has changed for a while.
-const ROUND_IDLE: Duration = Duration::from_millis(250);
+const POLL_INTERVAL_IDLE: Duration = Duration::from_millis(250);
 /// Idle pause for a joining node, which may wait days for an operator.
-const ROUND_APPLICANT: Duration = Duration::from_secs(1);
+const POLL_INTERVAL_JOINING: Duration = Duration::from_secs(1);
 /// Number of rounds without a change after which the pause grows.
-const ROUNDS_BUSY: u32 = 100;
+const FAST_ROUNDS: u32 = 100;
 /// Timeout for a peer's reply, so that one hung peer does not delay the others.
-const ANSWER_LIMIT: Duration = Duration::from_secs(1);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 /// After a running cluster has dialed this node, it does not bootstrap a new cluster for this long.
-const KNOWN_TIME: Duration = Duration::from_secs(10);
+const BOOTSTRAP_HOLDOFF: Duration = Duration::from_secs(10);
 
 /// What an empty node knows when it starts.
 #[derive(Clone, Copy)]
 pub(crate) struct JoinConfig<'a> {
-    pub(crate) endpoint: &'a Endpoint,
+    pub(crate) endpoint: &'a LocalEndpoint,
     /// The sorted ids of all members, including this node.
     pub(crate) members: &'a [String],
     /// Whether and how the node wants to join a running cluster.
-    pub(crate) wish: Wish,
+    pub(crate) wish: JoinMode,
     /// The listeners of the peer port. `Peers::start` gets them afterwards.
     pub(crate) listeners: &'a [TcpListener],
 }
@@ -57,26 +57,26 @@ pub(crate) struct JoinConfig<'a> {
 ///
 /// If no cluster admits this node, or its command line contradicts a peer's, this logs the reason and keeps waiting. Fails with
 /// [`Error::Closed`] once `stop` is set.
-pub(crate) fn found_or_join(config: &JoinConfig<'_>, stop: &AtomicBool) -> Result<Invitation> {
+pub(crate) fn bootstrap_or_join(config: &JoinConfig<'_>, stop: &AtomicBool) -> Result<Invitation> {
     let endpoint = config.endpoint;
-    let own = FoundingMember { id: endpoint.id.clone(), uuid: endpoint.identity.uuid };
+    let own = InitialMember { id: endpoint.id.clone(), uuid: endpoint.identity.uuid };
     let empty = EmptyNode::new(own, config.members.to_vec(), rand::random_range(1..=u128::MAX));
-    let (sender, shown) = bounded(1);
-    let answerer = Arc::new(Answerer {
+    let (sender, wakeups) = bounded(1);
+    let responder = Arc::new(JoinResponder {
         hello: empty_hello(config),
         timing: endpoint.timing,
-        shown: sender,
+        wake_poller: sender,
         known: Mutex::default(),
         certificates: Mutex::default(),
-        strangers: Throttle::new(Duration::from_secs(1)),
-        settled: AtomicBool::new(false),
+        unknown_peer_throttle: Throttle::new(Duration::from_secs(1)),
+        finished: AtomicBool::new(false),
     });
-    let answering = Arc::clone(&answerer);
-    let serve = Arc::new(move |stream: &Arc<Stream>, _: &mut Pending| answering.serve(stream));
+    let answering = Arc::clone(&responder);
+    let serve = Arc::new(move |stream: &Arc<Stream>, _: &mut PendingSlot| answering.serve(stream));
     let mut acceptor = PeerPort::start(config.listeners, endpoint.tls.as_ref(), serve)?;
-    let outcome =
-        Asker { config, empty, answerer: &answerer, leader: None, found_since: None, notices: Notices::default() }.run(&shown, stop);
-    answerer.settled.store(true, Ordering::SeqCst);
+    let outcome = JoinPoller { config, empty, responder: &responder, leader: None, all_empty_since: None, notices: Notices::default() }
+        .run(&wakeups, stop);
+    responder.finished.store(true, Ordering::SeqCst);
     acceptor.stop();
     outcome
 }
@@ -86,26 +86,26 @@ fn empty_hello(config: &JoinConfig<'_>) -> Hello {
 }
 
 /// Polls the peers.
-struct Asker<'a> {
+struct JoinPoller<'a> {
     config: &'a JoinConfig<'a>,
     empty: EmptyNode,
-    answerer: &'a Answerer,
+    responder: &'a JoinResponder,
     /// Id and address of the leader of the cluster to join. Only the leader can admit this node.
     leader: Option<(String, String)>,
     /// Since when all peers have reported that they are empty.
-    found_since: Option<Instant>,
+    all_empty_since: Option<Instant>,
     notices: Notices,
 }
 
 /// The result of one polling round.
-enum Round {
-    Settled(Invitation),
+enum PollOutcome {
+    Admitted(Invitation),
     Changed,
     Unchanged,
 }
 
-impl Asker<'_> {
-    fn run(mut self, shown: &Receiver<()>, stop: &AtomicBool) -> Result<Invitation> {
+impl JoinPoller<'_> {
+    fn run(mut self, wakeups: &Receiver<()>, stop: &AtomicBool) -> Result<Invitation> {
         let peers: Vec<String> = self.empty.peers().cloned().collect();
         let mut unchanged = 0;
         loop {
@@ -119,92 +119,94 @@ impl Asker<'_> {
                 let answer = self.ask(&peer, &address);
                 self.empty.answered(&peer, answer);
             }
-            while shown.try_recv().is_ok() {}
+            while wakeups.try_recv().is_ok() {}
             let step = self.empty.step();
-            let applies = matches!(step, Step::Apply(_));
-            match self.settle(step) {
-                Round::Settled(invitation) => return check_level(invitation),
-                Round::Changed => unchanged = 0,
-                Round::Unchanged => unchanged += 1,
+            let applies = matches!(step, BootstrapStep::Apply(_));
+            match self.handle_step(step) {
+                PollOutcome::Admitted(invitation) => return check_level(invitation),
+                PollOutcome::Changed => unchanged = 0,
+                PollOutcome::Unchanged => unchanged += 1,
             }
-            let idle = if applies { ROUND_APPLICANT } else { ROUND_IDLE };
+            let idle = if applies { POLL_INTERVAL_JOINING } else { POLL_INTERVAL_IDLE };
             // A hello from a bootstrapped node only triggers the next poll early. This node trusts only replies from addresses that it
             // dialed itself, so a second process using a member's id cannot lure it into another cluster.
-            let _ = shown.recv_timeout(if unchanged < ROUNDS_BUSY { ROUND } else { idle });
+            let _ = wakeups.recv_timeout(if unchanged < FAST_ROUNDS { POLL_INTERVAL } else { idle });
         }
     }
 
     /// Acts on a step, and logs it if it is new.
-    fn settle(&mut self, step: Step) -> Round {
-        let found_since = self.found_since.take();
+    fn handle_step(&mut self, step: BootstrapStep) -> PollOutcome {
+        let all_empty_since = self.all_empty_since.take();
         let (level, text) = match step {
-            Step::Found(record) => {
-                let since = *self.found_since.insert(found_since.unwrap_or_else(Instant::now));
-                if let Some(cluster) = self.answerer.known_to() {
+            BootstrapStep::Found(record) => {
+                let since = *self.all_empty_since.insert(all_empty_since.unwrap_or_else(Instant::now));
+                if let Some(cluster) = self.responder.known_to() {
                     (
                         log::Level::Warn,
                         format!("not bootstrapping, because {cluster} knows this node: name one of its members with --peers"),
                     )
                 } else if since.elapsed() < self.config.endpoint.timing.listen {
-                    return Round::Changed;
+                    return PollOutcome::Changed;
                 } else {
                     log::info!(target: "founded", "bootstrap: this node founds cluster {:032x} with {} members", record.cluster, record.members.len());
-                    return Round::Settled(Invitation::founded(record));
+                    return PollOutcome::Admitted(Invitation::founded(record));
                 }
             }
-            Step::Adopt(invitation) => {
+            BootstrapStep::Adopt(invitation) => {
                 let cluster = invitation.founding.cluster;
                 if invitation.members.is_first() {
                     log::info!(target: "founded", "bootstrap: joining cluster {cluster:032x}");
                 } else {
                     log::info!(target: "admitted", "{}", describe(&invitation, self.config.endpoint.identity.uuid));
                 }
-                return Round::Settled(*invitation);
+                return PollOutcome::Admitted(*invitation);
             }
-            Step::Wait(peers) => (log::Level::Info, format!("not bootstrapped yet, waiting for {peers}; bootstrap needs all nodes")),
-            Step::Apply(text) => (log::Level::Info, text),
-            Step::Refused(text) | Step::Mismatch(text) => (log::Level::Error, text),
+            BootstrapStep::Wait(peers) => {
+                (log::Level::Info, format!("not bootstrapped yet, waiting for {peers}; bootstrap needs all nodes"))
+            }
+            BootstrapStep::Apply(text) => (log::Level::Info, text),
+            BootstrapStep::Refused(text) | BootstrapStep::Mismatch(text) => (log::Level::Error, text),
         };
         if !self.notices.changed("founding", &text) {
-            return Round::Unchanged;
+            return PollOutcome::Unchanged;
         }
         notify::status(&text);
         log::log!(target: "founding_waits", level, "{text}");
-        Round::Changed
+        PollOutcome::Changed
     }
 
     /// Asks one node which cluster it belongs to.
-    fn ask(&mut self, peer: &str, address: &str) -> Answer {
-        let stream = dial(self.config, peer, address).inspect(|stream| self.answerer.pin_certificate(peer, stream));
+    fn ask(&mut self, peer: &str, address: &str) -> BootstrapReply {
+        let stream = dial(self.config, peer, address).inspect(|stream| self.responder.pin_certificate(peer, stream));
         match stream.and_then(|stream| introduce_as_empty(self.config, &stream, peer)) {
-            Ok(Hello { invitation: Some(invitation), .. }) => Answer::Member(invitation),
-            Ok(welcome) if welcome.cluster != 0 => Answer::Silent("it belongs to a cluster but sent no invitation".to_owned()),
-            Ok(welcome) => Answer::Empty { uuid: welcome.uuid, members: welcome.members },
-            Err(Unwelcome::Refused(Rejection { text, grounds })) => match grounds {
-                Some(Grounds::NoMember { leader, .. }) => {
+            Ok(Hello { invitation: Some(invitation), .. }) => BootstrapReply::Member(invitation),
+            Ok(welcome) if welcome.cluster != 0 => BootstrapReply::Silent("it belongs to a cluster but sent no invitation".to_owned()),
+            Ok(welcome) => BootstrapReply::Empty { uuid: welcome.uuid, members: welcome.members },
+            Err(HandshakeError::Refused(Rejection { text, grounds })) => match grounds {
+                Some(RejectionCause::NoMember { leader, .. }) => {
                     self.leader = leader.or(self.leader.take());
-                    Answer::Outside(text)
+                    BootstrapReply::Outside(text)
                 }
-                Some(Grounds::Empty(_)) => Answer::Silent(text),
-                _ => Answer::Refused(text),
+                Some(RejectionCause::Empty(_)) => BootstrapReply::Silent(text),
+                _ => BootstrapReply::Refused(text),
             },
-            Err(Unwelcome::Silent(reason)) => Answer::Silent(reason),
+            Err(HandshakeError::Silent(reason)) => BootstrapReply::Silent(reason),
         }
     }
 }
 
 /// Asks a peer whether this node is a member of its cluster, using the hello of an empty node.
-fn greet_as_empty(config: &JoinConfig<'_>, peer: &str, address: &str) -> std::result::Result<Hello, Unwelcome> {
+fn greet_as_empty(config: &JoinConfig<'_>, peer: &str, address: &str) -> std::result::Result<Hello, HandshakeError> {
     dial(config, peer, address).and_then(|stream| introduce_as_empty(config, &stream, peer))
 }
 
-fn dial(config: &JoinConfig<'_>, peer: &str, address: &str) -> std::result::Result<Arc<Stream>, Unwelcome> {
+fn dial(config: &JoinConfig<'_>, peer: &str, address: &str) -> std::result::Result<Arc<Stream>, HandshakeError> {
     let address = config.endpoint.dial.get(peer).map_or(address, String::as_str);
-    config.endpoint.connect(address, peer, |_| Ok(())).map_err(Unwelcome::Silent)
+    config.endpoint.connect(address, peer, |_| Ok(())).map_err(HandshakeError::Silent)
 }
 
-fn introduce_as_empty(config: &JoinConfig<'_>, stream: &Stream, peer: &str) -> std::result::Result<Hello, Unwelcome> {
-    greet(stream, empty_hello(config), peer, ANSWER_LIMIT.min(config.endpoint.timing.handshake))
+fn introduce_as_empty(config: &JoinConfig<'_>, stream: &Stream, peer: &str) -> std::result::Result<Hello, HandshakeError> {
+    greet(stream, empty_hello(config), peer, REPLY_TIMEOUT.min(config.endpoint.timing.handshake))
 }
 
 /// Checks, before a node leads as the only voter, that its data directory is not an old copy from before the cluster had other members.
@@ -213,9 +215,9 @@ pub(crate) fn check_alone(config: &JoinConfig<'_>, cluster: u128, seen: &Members
     let known = seen.membership.members.iter().map(|member| (member.id.as_str(), member.address.as_str()));
     let named = config.members.iter().map(|id| (id.as_str(), id.as_str()));
     let others: BTreeMap<&str, &str> = named.chain(known).filter(|(id, _)| *id != config.endpoint.id).collect();
-    let has_moved_on = |answer: std::result::Result<Hello, Unwelcome>| match answer {
+    let has_moved_on = |answer: std::result::Result<Hello, HandshakeError>| match answer {
         Ok(Hello { invitation: Some(invitation), .. }) => invitation.founding.cluster == cluster && invitation.members.id > seen.id,
-        Err(Unwelcome::Refused(Rejection { grounds: Some(Grounds::NoMember { cluster: theirs, entry, .. }), .. })) => {
+        Err(HandshakeError::Refused(Rejection { grounds: Some(RejectionCause::NoMember { cluster: theirs, entry, .. }), .. })) => {
             theirs == cluster && entry > seen.id
         }
         _ => false,
@@ -238,8 +240,8 @@ pub(crate) fn old_copy(id: &str, other: &str, cluster: u128) -> Error {
 /// Describes how this node became a member, for the log.
 fn describe(invitation: &Invitation, uuid: u128) -> String {
     let Some(member) = invitation.members.membership.with_uuid(uuid) else { return "admitted".to_owned() };
-    let place = member.replaces.map_or(String::new(), |old| format!(", replacing member {}", old.0));
-    format!("admitted to cluster {:032x} as member {}{place}; catching up", invitation.founding.cluster, member.number.0)
+    let replacing = member.replaces.map_or(String::new(), |old| format!(", replacing member {}", old.0));
+    format!("admitted to cluster {:032x} as member {}{replacing}; catching up", invitation.founding.cluster, member.number.0)
 }
 
 /// Refuses to join a cluster whose feature level is newer than this binary supports.
@@ -252,7 +254,7 @@ fn check_level(invitation: Invitation) -> Result<Invitation> {
 }
 
 /// A running cluster that knows this node.
-struct Known {
+struct KnownBy {
     /// The id of one of its nodes.
     by: String,
     cluster: u128,
@@ -261,24 +263,24 @@ struct Known {
 }
 
 /// Replies to peers while this node is empty.
-struct Answerer {
+struct JoinResponder {
     hello: Hello,
     timing: Timing,
-    shown: Sender<()>,
+    wake_poller: Sender<()>,
     /// The running cluster whose nodes dial this one.
-    known: Mutex<Option<Known>>,
+    known: Mutex<Option<KnownBy>>,
     /// The certificate that each node in `--peers` presented when it was dialed.
     certificates: Mutex<BTreeMap<String, CertificateDer<'static>>>,
-    strangers: Throttle,
+    unknown_peer_throttle: Throttle,
     /// Set when the search for a cluster is over. This node then closes the connections itself, so their errors are not logged.
-    settled: AtomicBool,
+    finished: AtomicBool,
 }
 
-impl Answerer {
+impl JoinResponder {
     fn serve(&self, stream: &Stream) {
         if let Err(error) = exchange::receive(stream, &self.timing, |hello| Ok(self.answer(stream, hello)))
-            && !self.settled.load(Ordering::SeqCst)
-            && let Some(left_out) = self.strangers.allow()
+            && !self.finished.load(Ordering::SeqCst)
+            && let Some(left_out) = self.unknown_peer_throttle.allow()
         {
             log::warn!(
                 target: "stranger_refused",
@@ -292,9 +294,9 @@ impl Answerer {
     /// does not repeat.
     fn note(&self, hello: &Hello) {
         let mut known = self.known.lock();
-        let before = known.take().filter(|known| known.cluster == hello.cluster && known.at.elapsed() < KNOWN_TIME);
+        let before = known.take().filter(|known| known.cluster == hello.cluster && known.at.elapsed() < BOOTSTRAP_HOLDOFF);
         let by = before.map_or_else(|| hello.id.escape_debug().to_string(), |known| known.by);
-        *known = Some(Known { by, cluster: hello.cluster, at: Instant::now() });
+        *known = Some(KnownBy { by, cluster: hello.cluster, at: Instant::now() });
     }
 
     /// Describes the running cluster that has recently dialed this node, if any.
@@ -302,7 +304,7 @@ impl Answerer {
         let known = self.known.lock();
         known
             .as_ref()
-            .filter(|known| known.at.elapsed() < KNOWN_TIME)
+            .filter(|known| known.at.elapsed() < BOOTSTRAP_HOLDOFF)
             .map(|known| format!("{} of cluster {:032x}", known.by, known.cluster))
     }
 
@@ -321,13 +323,13 @@ impl Answerer {
 
     /// Replies to a hello. Only the other initial members learn this node's uuid. The leader of a running cluster gets just a proof that
     /// this node is at this address.
-    fn answer(&self, stream: &Stream, hello: &Hello) -> exchange::Answer {
+    fn answer(&self, stream: &Stream, hello: &Hello) -> exchange::HandshakeReply {
         let own = &self.hello;
-        let here = Some(Grounds::Empty(prove(Purpose::Presence, own.uuid, hello)));
+        let here = Some(RejectionCause::Empty(prove(ProofPurpose::Presence, own.uuid, hello)));
         if hello.cluster != 0 || hello.link != LinkClass::Founding {
             self.note(hello);
             // A full channel already holds a wake-up.
-            let _ = self.shown.try_send(());
+            let _ = self.wake_poller.try_send(());
             return Err(Rejection { text: format!("{} does not belong to a cluster yet", own.id), grounds: here });
         }
         if let Some(cluster) = self.known_to() {

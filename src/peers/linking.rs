@@ -5,8 +5,8 @@ use crate::peers::dialer::Dialer;
 use crate::peers::exchange::name;
 use crate::peers::forward_dialer::ForwardDialer;
 use crate::peers::links::{LinkHandle, PeerLinks};
-use crate::peers::outbound::Worker;
-use crate::peers::shared::Shared;
+use crate::peers::outbound::LinkWorker;
+use crate::peers::shared::PeerContext;
 use crate::peers::wire::handshake::LinkClass;
 use crate::raft::{self, NodeId};
 use crate::runtime::mailbox::bounded;
@@ -24,19 +24,19 @@ pub(super) const BULK_QUEUE: usize = 256;
 const _: () = assert!(BULK_QUEUE >= 2 * raft::APPENDS_UNDER_WAY_MAX, "the Raft core alone could fill the queue of a slow link");
 
 /// Brings the links in line with the known members. Fails if a thread cannot be started.
-pub(crate) fn follow_members(shared: &Arc<Shared>) -> Result<()> {
+pub(crate) fn sync_links(shared: &Arc<PeerContext>) -> Result<()> {
     let mut links = shared.links.0.write();
     // Read under the lock, because another thread may have learned a newer membership.
-    let roll = shared.roll();
-    shared.marks.follow(&roll);
+    let known_members = shared.known_members();
+    shared.watermarks.follow(&known_members);
     if let Some(tls) = &shared.endpoint.tls {
-        tls.pins.retain(|member| roll.member(NodeId(member)).is_some());
+        tls.pins.retain(|member| known_members.member(NodeId(member)).is_some());
     }
     if shared.is_stopping() {
         return Ok(());
     }
     links.retain(|peer, links| {
-        let stays = roll.member(*peer).is_some();
+        let stays = known_members.member(*peer).is_some();
         if !stays {
             links.end();
             // The peer redials and is then told that it was removed.
@@ -45,17 +45,17 @@ pub(crate) fn follow_members(shared: &Arc<Shared>) -> Result<()> {
         stays
     });
     // Skip a member with this node's id. It has the same address: one of the two disks is replacing the other.
-    for member in roll.members().filter(|member| member.id != shared.endpoint.id) {
+    for member in known_members.members().filter(|member| member.id != shared.endpoint.id) {
         if let Entry::Vacant(free) = links.entry(member.number) {
             free.insert(Arc::new(start(shared, member.number, &member.id)?));
         }
-        follow_forwarding(shared, member, &links[&member.number])?;
+        sync_forward_link(shared, member, &links[&member.number])?;
     }
     Ok(())
 }
 
 /// Keeps a forwarding link to `member` while it can become leader.
-fn follow_forwarding(shared: &Arc<Shared>, member: &Member, links: &PeerLinks) -> Result<()> {
+fn sync_forward_link(shared: &Arc<PeerContext>, member: &Member, links: &PeerLinks) -> Result<()> {
     let peer = member.number;
     // A lagging node may not have heard that its leader was promoted to voter.
     links.forward.set_voter(member.role == Role::Voter || shared.position.latest().leader == Some(peer));
@@ -69,20 +69,20 @@ fn follow_forwarding(shared: &Arc<Shared>, member: &Member, links: &PeerLinks) -
 }
 
 /// Like [`sync_links`], but only logs a failure. A periodic task retries.
-pub(crate) fn try_to_follow(shared: &Arc<Shared>) {
-    if let Err(error) = follow_members(shared)
+pub(crate) fn try_sync_links(shared: &Arc<PeerContext>) {
+    if let Err(error) = sync_links(shared)
         && shared.notices.changed("links to new members", &error.to_string())
     {
         log::warn!(target: "link_lost", "no link to a new member: {error}");
     }
 }
 
-fn start(shared: &Arc<Shared>, peer: NodeId, id: &str) -> Result<PeerLinks> {
-    let start = |class, room| {
-        let ((sender, queue), (kick, kicked)) = (bounded(room), bounded(1));
+fn start(shared: &Arc<PeerContext>, peer: NodeId, id: &str) -> Result<PeerLinks> {
+    let start = |class, capacity| {
+        let ((sender, queue), (kick, kicked)) = (bounded(capacity), bounded(1));
         let handle = LinkHandle::new(sender);
         let to = Dialer { shared: Arc::clone(shared), peer, id: id.to_owned() };
-        let worker = Worker { to, class, queue, kick: kicked, handle: handle.clone() };
+        let worker = LinkWorker { to, class, queue, kick: kicked, handle: handle.clone() };
         let thread = spawn_with_stack(CONNECTION_STACK, &format!("peer-{}-{peer}", name(class)), move || worker.run());
         thread.map(|thread| (handle, kick, thread))
     };

@@ -2,17 +2,17 @@
 
 use crate::error::Result;
 use crate::net::stream::SocketInUse;
-use crate::peers::direct_send::{DirectSend, Sent};
+use crate::peers::direct_send::{DirectSend, SendOutcome};
 use crate::peers::forward_link::ForwardLinks;
 use crate::peers::registry::Severable;
 use crate::peers::wire::messages;
-use crate::peers::wire::vitals::Vitals;
+use crate::peers::wire::node_stats::NodeStats;
 use crate::raft::NodeId;
 use crate::replica::actions::Outgoing;
-use crate::replica::event::Note;
+use crate::replica::event::ReplicaMessage;
 use crate::runtime::mailbox::Sender;
 use crate::storage::files::membership::MembershipEntry;
-use crate::storage::log::Piece;
+use crate::storage::log::LogSlice;
 use parking_lot::{Mutex, RwLock};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,10 +24,10 @@ const DIRECT_BYTES: u64 = 32 << 10;
 
 /// An item in a worker's queue.
 #[derive(Debug)]
-pub(crate) enum Work {
+pub(crate) enum LinkWork {
     Send(Outgoing),
-    Note(Note),
-    Vitals(Box<Vitals>),
+    Note(ReplicaMessage),
+    Stats(Box<NodeStats>),
     Members(MembershipEntry),
     /// Send the tail of a partially written message.
     Finish,
@@ -35,17 +35,17 @@ pub(crate) enum Work {
     Ended(u64),
 }
 
-impl Work {
+impl LinkWork {
     /// Whether later messages must be queued after this item instead of being sent directly.
-    pub(crate) fn counts(&self) -> bool {
-        !matches!(self, Work::Ended(_))
+    pub(crate) fn blocks_direct_sends(&self) -> bool {
+        !matches!(self, LinkWork::Ended(_))
     }
 }
 
 /// The handle through which other threads send on an outbound link.
 #[derive(Clone)]
 pub(crate) struct LinkHandle {
-    pub(crate) queue: Sender<Work>,
+    pub(crate) queue: Sender<LinkWork>,
     /// Serializes writes to the connection.
     pub(crate) direct: Arc<DirectSend>,
     /// Whether there is a connection. Only a hint: the worker drops messages that were queued after the connection closed.
@@ -57,7 +57,7 @@ pub(crate) struct LinkHandle {
 }
 
 impl LinkHandle {
-    pub(crate) fn new(queue: Sender<Work>) -> LinkHandle {
+    pub(crate) fn new(queue: Sender<LinkWork>) -> LinkHandle {
         LinkHandle { queue, direct: Arc::default(), connected: Arc::default(), socket: Arc::default(), ended: Arc::default() }
     }
 
@@ -67,7 +67,7 @@ impl LinkHandle {
         if let Some(socket) = &*self.socket.lock() {
             socket.sever();
         }
-        let _ = self.queue.try_send(Work::Ended(0));
+        let _ = self.queue.try_send(LinkWork::Ended(0));
     }
 
     /// Sends a message directly or queues it for the worker. Returns false if there is no connection or the queue is full.
@@ -75,20 +75,21 @@ impl LinkHandle {
         if !self.connected.load(Ordering::SeqCst) {
             return false;
         }
-        let small = outgoing.records.iter().all(Piece::is_staged) && outgoing.records.iter().map(Piece::bytes).sum::<u64>() <= DIRECT_BYTES;
-        match if small { self.direct.try_send(|out| encode(&outgoing, out).is_ok()) } else { Sent::Nothing } {
-            Sent::Whole => true,
-            Sent::InPart => self.queue.try_send(Work::Finish).is_ok(),
-            Sent::Nothing => self.enqueue(Work::Send(outgoing)),
+        let small =
+            outgoing.records.iter().all(LogSlice::is_staged) && outgoing.records.iter().map(LogSlice::bytes).sum::<u64>() <= DIRECT_BYTES;
+        match if small { self.direct.try_send(|out| encode(&outgoing, out).is_ok()) } else { SendOutcome::Nothing } {
+            SendOutcome::Complete => true,
+            SendOutcome::Partial => self.queue.try_send(LinkWork::Finish).is_ok(),
+            SendOutcome::Nothing => self.enqueue(LinkWork::Send(outgoing)),
         }
     }
 
     /// Queues an item for the worker. Returns false if the queue is full.
-    pub(crate) fn enqueue(&self, work: Work) -> bool {
-        self.direct.will_wait();
+    pub(crate) fn enqueue(&self, work: LinkWork) -> bool {
+        self.direct.add_queued();
         let queued = self.queue.try_send(work).is_ok();
         if !queued {
-            self.direct.no_longer_waiting(1);
+            self.direct.remove_queued(1);
         }
         queued
     }
@@ -96,7 +97,7 @@ impl LinkHandle {
 
 /// Appends a message and its records to `buffer`.
 pub(crate) fn encode(outgoing: &Outgoing, buffer: &mut Vec<u8>) -> Result<()> {
-    let records = |out: &mut Vec<u8>| outgoing.records.iter().try_for_each(|piece| piece.write_to(out));
+    let records = |out: &mut Vec<u8>| outgoing.records.iter().try_for_each(|slice| slice.write_to(out));
     messages::encode(buffer, &outgoing.envelope, records)
 }
 
@@ -129,9 +130,9 @@ impl PeerLinks {
 
 /// All outbound links. The lock is held only while the table is read or changed.
 #[derive(Default)]
-pub(crate) struct Links(pub(crate) RwLock<BTreeMap<NodeId, Arc<PeerLinks>>>);
+pub(crate) struct OutboundLinks(pub(crate) RwLock<BTreeMap<NodeId, Arc<PeerLinks>>>);
 
-impl Links {
+impl OutboundLinks {
     pub(crate) fn of(&self, peer: NodeId) -> Option<Arc<PeerLinks>> {
         self.0.read().get(&peer).cloned()
     }

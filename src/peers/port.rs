@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::error::Result;
 use crate::net::accept::{Acceptor, Connections, OpenConnection};
-use crate::net::places::gives_way;
+use crate::net::connection_limit::eviction_victim;
 use crate::net::stream::Stream;
 use crate::net::tls::Tls;
 use crate::runtime::notices::Throttle;
@@ -16,19 +16,19 @@ use crate::runtime::threads::{CONNECTION_STACK, spawn_with_stack};
 /// Maximum number of unauthenticated connections. A new one evicts another, so that silent connections cannot lock peers out.
 pub(crate) const PENDING_MAX: usize = 64;
 /// How long a new connection waits for the evicted one to close.
-const GIVE_WAY_TIME: Duration = Duration::from_millis(200);
+const EVICTION_TIMEOUT: Duration = Duration::from_millis(200);
 /// How long `stop` waits for the connections' threads.
-const STOP_LIMIT: Duration = Duration::from_secs(5);
+const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Serves one connection until it closes.
-pub(crate) type Serve = dyn Fn(&Arc<Stream>, &mut Pending) + Send + Sync;
+pub(crate) type Serve = dyn Fn(&Arc<Stream>, &mut PendingSlot) + Send + Sync;
 
 /// Counts a connection against [`PENDING_MAX`] until it is released or dropped.
-pub(crate) struct Pending(Option<OpenConnection<Arc<Stream>>>);
+pub(crate) struct PendingSlot(Option<OpenConnection<Arc<Stream>>>);
 
-impl Pending {
+impl PendingSlot {
     /// Called once the connection is authenticated.
-    pub(crate) fn settle(&mut self) {
+    pub(crate) fn release(&mut self) {
         self.0 = None;
     }
 }
@@ -45,28 +45,28 @@ impl PeerPort {
     pub(crate) fn start(listeners: &[TcpListener], tls: Option<&Arc<Tls>>, serve: Arc<Serve>) -> Result<PeerPort> {
         let connections = Connections::new();
         let open = Arc::clone(&connections);
-        let strangers = Connections::<Arc<Stream>>::new();
-        let complaints = Throttle::new(Duration::from_secs(1));
+        let unauthenticated = Connections::<Arc<Stream>>::new();
+        let log_throttle = Throttle::new(Duration::from_secs(1));
         let tls = tls.cloned();
         let take = move |socket| {
-            if strangers.count() >= PENDING_MAX {
-                if let Some(left_out) = complaints.allow() {
+            if unauthenticated.count() >= PENDING_MAX {
+                if let Some(left_out) = log_throttle.allow() {
                     let reason = format!("{PENDING_MAX} connections have not completed the handshake");
                     log::warn!(
                         target: "stranger_closed",
                         "peer port: a connection is evicted, because {reason}{left_out}"
                     );
                 }
-                let open = strangers.all();
+                let open = unauthenticated.all();
                 let addresses: Vec<_> = open.iter().map(|stream| stream.peer_addr().map(|address| address.ip()).ok()).collect();
                 // Ignore errors: the other side may have disconnected.
-                let _ = open.get(gives_way(&addresses)).map(|stream| stream.shutdown(Shutdown::Both));
-                if strangers.wait_until_at_most(PENDING_MAX - 1, GIVE_WAY_TIME) >= PENDING_MAX {
+                let _ = open.get(eviction_victim(&addresses)).map(|stream| stream.shutdown(Shutdown::Both));
+                if unauthenticated.wait_until_at_most(PENDING_MAX - 1, EVICTION_TIMEOUT) >= PENDING_MAX {
                     return Ok(());
                 }
             }
             let stream = open.open(|_| Stream::new(socket, tls.clone()));
-            let (serve, mut pending) = (Arc::clone(&serve), Pending(Some(strangers.open(|_| Arc::clone(&stream)))));
+            let (serve, mut pending) = (Arc::clone(&serve), PendingSlot(Some(unauthenticated.open(|_| Arc::clone(&stream)))));
             spawn_with_stack(CONNECTION_STACK, "peer-in", move || serve(&stream, &mut pending)).map(drop)
         };
         Ok(PeerPort { acceptor: Some(Acceptor::start("peer", listeners, take)?), connections })
@@ -79,7 +79,7 @@ impl PeerPort {
         for stream in self.connections.all() {
             let _ = stream.shutdown(Shutdown::Both);
         }
-        self.connections.wait_until_ended(STOP_LIMIT);
+        self.connections.wait_until_ended(STOP_TIMEOUT);
     }
 }
 
@@ -97,11 +97,11 @@ mod tests {
 
     /// The silent connections in this test have no timeout, so they close only when they are evicted.
     #[test]
-    fn a_connection_is_served_although_silent_ones_have_taken_all_places() {
+    fn a_connection_is_served_although_silent_ones_have_taken_all_slots() {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
         let address = listener.local_addr().expect("bound");
         let (sender, heard) = std::sync::mpsc::channel();
-        let serve = move |stream: &Arc<Stream>, _: &mut Pending| {
+        let serve = move |stream: &Arc<Stream>, _: &mut PendingSlot| {
             let mut byte = [0];
             while (&**stream).read(&mut byte).is_ok_and(|count| count > 0) {
                 sender.send(byte[0]).expect("the test waits");

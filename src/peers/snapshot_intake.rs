@@ -26,7 +26,7 @@ pub(crate) struct PartialSnapshot {
 
 /// Why a connection may not receive a snapshot now.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Denied {
+pub(crate) enum ClaimError {
     /// An older connection of the same transfer is still waiting for the disk. The sender should retry soon.
     Busy,
     /// The snapshot cannot be received, for this reason.
@@ -35,20 +35,20 @@ pub(crate) enum Denied {
 
 /// The snapshot being received, if there is one.
 #[derive(Default)]
-pub(crate) struct Intake {
-    state: Mutex<State>,
+pub(crate) struct SnapshotIntake {
+    state: Mutex<IntakeState>,
     freed: Condvar,
 }
 
 #[derive(Default)]
-struct State {
+struct IntakeState {
     /// The transfer being received, and its connection.
     current: Option<(Begin, Arc<Stream>)>,
     /// An interrupted transfer, and when it was interrupted.
-    kept: Option<(PartialSnapshot, Instant)>,
+    interrupted: Option<(PartialSnapshot, Instant)>,
 }
 
-impl Intake {
+impl SnapshotIntake {
     /// Claims the intake for this connection, and returns what has already arrived of the snapshot. `make` starts a new snapshot, or says
     /// why it cannot.
     ///
@@ -59,27 +59,27 @@ impl Intake {
         from: NodeId,
         begin: Begin,
         stream: &Arc<Stream>,
-        patience: Duration,
+        timeout: Duration,
         make: impl FnOnce() -> Result<SnapshotWriter, String>,
-    ) -> Result<PartialSnapshot, Denied> {
-        let until = Instant::now() + patience;
+    ) -> Result<PartialSnapshot, ClaimError> {
+        let until = Instant::now() + timeout;
         let mut state = self.state.lock();
         while let Some((current, other)) = &state.current {
             if current.term > begin.term {
                 let (current, term) = (current.term, begin.term);
-                return Err(Denied::Refused(format!("a snapshot of term {current} is being received, this one is of term {term}")));
+                return Err(ClaimError::Refused(format!("a snapshot of term {current} is being received, this one is of term {term}")));
             }
             other.sever();
             let (same, last, term) = (*current == begin, current.last, current.term);
             if self.freed.wait_until(&mut state, until).timed_out() && state.current.is_some() {
                 let reason = || format!("another snapshot, up to {last} of term {term}, is still being received");
-                return Err(if same { Denied::Busy } else { Denied::Refused(reason()) });
+                return Err(if same { ClaimError::Busy } else { ClaimError::Refused(reason()) });
             }
         }
         state.current = Some((begin, stream.clone()));
-        let kept = state.kept.take();
+        let interrupted = state.interrupted.take();
         drop(state);
-        if let Some((partial, _)) = kept
+        if let Some((partial, _)) = interrupted
             && partial.from == from
             && partial.begin == begin
         {
@@ -90,7 +90,7 @@ impl Intake {
             Ok(writer) => Ok(PartialSnapshot { from, begin, writer, bytes: 0, begun: Instant::now() }),
             Err(reason) => {
                 self.release(None);
-                Err(Denied::Refused(reason))
+                Err(ClaimError::Refused(reason))
             }
         }
     }
@@ -105,14 +105,14 @@ impl Intake {
         let mut state = self.state.lock();
         assert!(state.current.is_some(), "the snapshot intake was released twice");
         state.current = None;
-        state.kept = partial.map(|partial| (partial, Instant::now()));
+        state.interrupted = partial.map(|partial| (partial, Instant::now()));
         self.freed.notify_all();
     }
 
     /// Removes a partial snapshot whose transfer has not resumed for `age`.
     pub(crate) fn drop_older_than(&self, age: Duration) {
         let mut state = self.state.lock();
-        let old = state.kept.take_if(|(_, since)| since.elapsed() >= age);
+        let old = state.interrupted.take_if(|(_, since)| since.elapsed() >= age);
         drop(state);
         if let Some((partial, _)) = old {
             log::info!(

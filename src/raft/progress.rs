@@ -12,11 +12,11 @@ pub const APPENDS_UNDER_WAY_MAX: usize = 128;
 
 /// For this many ticks after an append, small appends are batched until its reply arrives. The limit keeps a slow reply from delaying them
 /// by a whole round trip.
-const GATHER_TICKS: u32 = 2;
+const BATCHING_TICKS: u32 = 2;
 
 /// How the leader sends entries to a follower.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) enum Mode {
+pub(super) enum ProgressMode {
     /// The leader searches for the match index, one append at a time. The next is sent after a reply or a pause.
     Probe,
     /// The match index is known. Appends are pipelined, within a window of bytes.
@@ -28,7 +28,7 @@ pub(super) enum Mode {
 /// The leader's replication state for one follower.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Progress {
-    pub(super) mode: Mode,
+    pub(super) mode: ProgressMode,
     /// The match index: up to here, the follower's log is durable and matches the leader's.
     pub(super) matched: u64,
     /// The next index to send.
@@ -38,21 +38,21 @@ pub(super) struct Progress {
     /// Highest index that the follower reported as verified, durable or not.
     pub(super) verified: u64,
     /// The follower reported that it could accept a leadership transfer.
-    pub(super) able: bool,
+    pub(super) can_lead: bool,
     /// Ticks since the follower's last message in this term.
-    pub(super) silent: u32,
+    pub(super) silent_ticks: u32,
     /// The highest `matched` in this term. Unlike `matched`, it is not reset when the follower restarts.
-    reached: u64,
+    highest_matched: u64,
     /// Ticks for which the follower has been behind without accepting an entry.
-    pub(super) still: u32,
+    pub(super) stalled_ticks: u32,
     /// Ticks for which appends have been in flight and neither `matched` nor `verified` advanced.
-    stuck: u32,
+    unacknowledged_ticks: u32,
     /// Ticks to wait before the next probe.
     pause: u32,
     /// Ticks for which the follower's last `Arriving` message stays valid.
-    arriving: u32,
+    arriving_ticks: u32,
     /// Ticks for which small appends are still batched.
-    gathering: u32,
+    batching_ticks: u32,
     /// Unacknowledged appends, as (last index, bytes).
     inflight: VecDeque<(u64, u64)>,
     inflight_bytes: u64,
@@ -62,19 +62,19 @@ impl Progress {
     /// The state for a follower about which nothing is known. Probing starts at `next`.
     pub(super) fn new(next: u64) -> Progress {
         Progress {
-            mode: Mode::Probe,
+            mode: ProgressMode::Probe,
             matched: 0,
             next,
             round: 0,
             verified: 0,
-            able: true,
-            silent: 0,
-            reached: 0,
-            still: 0,
-            stuck: 0,
+            can_lead: true,
+            silent_ticks: 0,
+            highest_matched: 0,
+            stalled_ticks: 0,
+            unacknowledged_ticks: 0,
             pause: 0,
-            arriving: 0,
-            gathering: 0,
+            arriving_ticks: 0,
+            batching_ticks: 0,
             inflight: VecDeque::new(),
             inflight_bytes: 0,
         }
@@ -83,31 +83,31 @@ impl Progress {
     /// Whether an append may be sent now. `last` is the leader's last index, and `window` the maximum bytes in flight.
     pub(super) fn may_send(&self, last: u64, window: u64) -> bool {
         match self.mode {
-            Mode::Probe | Mode::Snapshot => self.pause == 0 && self.arriving == 0,
-            Mode::Replicate => self.next <= last && self.inflight_bytes < window && self.inflight.len() < APPENDS_UNDER_WAY_MAX,
+            ProgressMode::Probe | ProgressMode::Snapshot => self.pause == 0 && self.arriving_ticks == 0,
+            ProgressMode::Replicate => self.next <= last && self.inflight_bytes < window && self.inflight.len() < APPENDS_UNDER_WAY_MAX,
         }
     }
 
     /// Whether a small append should wait for later proposals, because another append is in flight and its reply is expected soon.
-    pub(super) fn gathers(&self) -> bool {
-        !self.inflight.is_empty() && self.gathering > 0
+    pub(super) fn is_batching(&self) -> bool {
+        !self.inflight.is_empty() && self.batching_ticks > 0
     }
 
     /// Returns the ticks until a batched append is sent even without a reply. `last` is the leader's last index.
-    pub(super) fn gathering_deadline(&self, last: u64) -> Option<u32> {
-        (self.mode == Mode::Replicate && self.next <= last && self.gathering > 0).then_some(self.gathering)
+    pub(super) fn batching_deadline(&self, last: u64) -> Option<u32> {
+        (self.mode == ProgressMode::Replicate && self.next <= last && self.batching_ticks > 0).then_some(self.batching_ticks)
     }
 
     /// Records that an append with `count` entries of about `bytes` was sent. After a probe, the next one waits `pause` ticks.
     pub(super) fn sent(&mut self, count: u64, bytes: u64, pause: u32) {
         match self.mode {
-            Mode::Replicate => {
+            ProgressMode::Replicate => {
                 self.next += count;
                 self.inflight.push_back((self.next - 1, bytes));
                 self.inflight_bytes += bytes;
-                self.gathering = GATHER_TICKS;
+                self.batching_ticks = BATCHING_TICKS;
             }
-            Mode::Probe | Mode::Snapshot => self.pause = pause,
+            ProgressMode::Probe | ProgressMode::Snapshot => self.pause = pause,
         }
     }
 
@@ -116,95 +116,95 @@ impl Progress {
     /// If the reply to a probe advances nothing although there is more to send, the follower has no space, and the next probe waits for its
     /// pause.
     pub(super) fn acknowledge(&mut self, matched: u64, last: u64) -> bool {
-        let news = matched > self.matched;
+        let advanced = matched > self.matched;
         self.matched = self.matched.max(matched);
         while self.inflight.front().is_some_and(|(last, _)| *last <= self.matched) {
             self.inflight_bytes -= self.inflight.pop_front().map_or(0, |(_, bytes)| bytes);
         }
         self.next = self.next.max(self.matched + 1);
-        let settled = self.mode == Mode::Probe && matched + 1 >= self.next && self.next > last;
-        if self.mode != Mode::Replicate && (news || settled) {
-            self.mode = Mode::Replicate;
+        let settled = self.mode == ProgressMode::Probe && matched + 1 >= self.next && self.next > last;
+        if self.mode != ProgressMode::Replicate && (advanced || settled) {
+            self.mode = ProgressMode::Replicate;
             self.next = self.matched + 1;
             self.pause = 0;
         }
-        if news {
-            self.stuck = 0;
+        if advanced {
+            self.unacknowledged_ticks = 0;
         }
-        if matched > self.reached {
-            (self.reached, self.still) = (matched, 0);
+        if matched > self.highest_matched {
+            (self.highest_matched, self.stalled_ticks) = (matched, 0);
         }
-        news
+        advanced
     }
 
     /// Records that the follower has verified the entries up to `verified`. Any advance restarts the resend timer.
     pub(super) fn note_verified(&mut self, verified: u64) {
         if verified > self.verified {
             self.verified = verified;
-            self.stuck = 0;
+            self.unacknowledged_ticks = 0;
         }
     }
 
     /// Records that an append is still arriving at the follower. For `ticks`, no append in flight counts as lost.
     pub(super) fn note_arriving(&mut self, ticks: u32) {
-        self.arriving = ticks;
-        self.stuck = 0;
+        self.arriving_ticks = ticks;
+        self.unacknowledged_ticks = 0;
     }
 
     /// Whether the follower has recently reported that entries are arriving.
     pub(super) fn is_receiving(&self) -> bool {
-        self.arriving > 0
+        self.arriving_ticks > 0
     }
 
     /// Records that the follower had no space for the probe's entries. The next probe is sent within `pause` ticks.
     pub(super) fn note_refused(&mut self, pause: u32) {
         self.pause = self.pause.min(pause);
-        self.arriving = 0;
+        self.arriving_ticks = 0;
     }
 
     /// Goes back to probing from `next`. The first probe is sent after `pause` ticks.
     pub(super) fn probe(&mut self, next: u64, pause: u32) {
-        self.mode = Mode::Probe;
+        self.mode = ProgressMode::Probe;
         self.next = next.max(self.matched + 1);
         self.inflight.clear();
         self.inflight_bytes = 0;
-        self.stuck = 0;
+        self.unacknowledged_ticks = 0;
         self.pause = pause;
-        self.arriving = 0;
+        self.arriving_ticks = 0;
     }
 
     /// Switches to sending a snapshot.
     pub(super) fn snapshot(&mut self) {
         self.probe(self.next, 0);
-        self.mode = Mode::Snapshot;
+        self.mode = ProgressMode::Snapshot;
     }
 
     /// See [`crate::raft::Node::normalise_for_search`]; a pause lasts `heartbeat` ticks.
     pub(super) fn normalise_for_search(&mut self, heartbeat: u32) {
-        (self.silent, self.still, self.reached) = (0, 0, 0);
-        self.stuck = 0;
-        self.arriving = 0;
-        self.gathering = 0;
+        (self.silent_ticks, self.stalled_ticks, self.highest_matched) = (0, 0, 0);
+        self.unacknowledged_ticks = 0;
+        self.arriving_ticks = 0;
+        self.batching_ticks = 0;
         self.pause = if self.pause > 0 { heartbeat } else { 0 };
     }
 
     /// Allows the next probe immediately.
     pub(super) fn resume(&mut self) {
         self.pause = 0;
-        self.arriving = 0;
+        self.arriving_ticks = 0;
     }
 
     /// Advances the timers by `ticks`. Appends that the follower does not verify within `resend` ticks count as lost and are resent. The
     /// exception is an append that is still arriving: the link is slow then, and resending would slow it down further.
     pub(super) fn tick(&mut self, ticks: u32, resend: u32) {
-        self.silent = self.silent.saturating_add(ticks);
+        self.silent_ticks = self.silent_ticks.saturating_add(ticks);
         self.pause = self.pause.saturating_sub(ticks);
         let receiving = self.is_receiving();
-        self.arriving = self.arriving.saturating_sub(ticks);
-        self.gathering = self.gathering.saturating_sub(ticks);
-        let waiting = self.mode == Mode::Replicate && !self.inflight.is_empty() && self.verified + 1 < self.next && !receiving;
-        self.stuck = if waiting { self.stuck.saturating_add(ticks) } else { 0 };
-        if self.stuck >= resend {
+        self.arriving_ticks = self.arriving_ticks.saturating_sub(ticks);
+        self.batching_ticks = self.batching_ticks.saturating_sub(ticks);
+        let waiting = self.mode == ProgressMode::Replicate && !self.inflight.is_empty() && self.verified + 1 < self.next && !receiving;
+        self.unacknowledged_ticks = if waiting { self.unacknowledged_ticks.saturating_add(ticks) } else { 0 };
+        if self.unacknowledged_ticks >= resend {
             self.probe(self.matched + 1, 0);
         }
     }
@@ -215,32 +215,32 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_follower_without_room_is_probed_once_a_pause_and_not_flooded() {
+    fn a_follower_without_space_is_probed_once_per_pause_and_not_flooded() {
         let mut progress = Progress::new(11);
         progress.acknowledge(10, 10);
-        assert_eq!(progress.mode, Mode::Replicate);
+        assert_eq!(progress.mode, ProgressMode::Replicate);
         progress.probe(11, 0);
         let (last, window) = (500, 1_000);
         assert!(progress.may_send(last, window));
         progress.sent(100, 900, 50);
         // The follower matches up to 10 and has no space for more, so the match index does not advance.
         assert!(!progress.acknowledge(10, last));
-        assert!(progress.mode == Mode::Probe && !progress.may_send(last, window), "it would be sent a window with every reply");
+        assert!(progress.mode == ProgressMode::Probe && !progress.may_send(last, window), "it would be sent a window with every reply");
         progress.tick(50, 600);
         assert!(progress.may_send(last, window));
-        assert!(progress.acknowledge(110, last) && progress.mode == Mode::Replicate, "it has space again");
+        assert!(progress.acknowledge(110, last) && progress.mode == ProgressMode::Replicate, "it has space again");
     }
 
     #[test]
-    fn a_follower_that_restarts_again_and_again_takes_nothing() {
+    fn a_follower_that_keeps_restarting_counts_as_stalled() {
         let mut progress = Progress::new(11);
         progress.acknowledge(5, 10);
-        progress.still = 7;
-        (progress.matched, progress.mode) = (0, Mode::Probe);
+        progress.stalled_ticks = 7;
+        (progress.matched, progress.mode) = (0, ProgressMode::Probe);
         progress.acknowledge(5, 10);
-        assert_eq!(progress.still, 7);
+        assert_eq!(progress.stalled_ticks, 7);
         progress.acknowledge(6, 10);
-        assert_eq!(progress.still, 0);
+        assert_eq!(progress.stalled_ticks, 0);
     }
 
     #[test]
@@ -251,11 +251,11 @@ mod tests {
         for _ in 0..100 {
             progress.note_arriving(600);
             progress.tick(500, 600);
-            assert_eq!((progress.mode, progress.next), (Mode::Replicate, 16), "the append counted as lost while it was arriving");
+            assert_eq!((progress.mode, progress.next), (ProgressMode::Replicate, 16), "the append counted as lost while it was arriving");
         }
         progress.tick(600, 600);
         progress.tick(600, 600);
-        assert_eq!((progress.mode, progress.next), (Mode::Probe, 11), "nothing arrives any more");
+        assert_eq!((progress.mode, progress.next), (ProgressMode::Probe, 11), "nothing arrives any more");
         progress.sent(5, 5_000_000, 600);
         progress.note_arriving(600);
         progress.tick(599, 600);
@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn appends_under_way_are_bounded_in_number() {
+    fn appends_in_flight_are_bounded_in_number() {
         let mut progress = Progress::new(1);
         progress.acknowledge(0, 0);
         let mut sent = 0;

@@ -8,8 +8,8 @@ const YIELD_TICKS: u32 = 20;
 
 impl Node {
     /// Whether this node is the leader, or has a leader that counts as alive.
-    fn hears_leader(&self) -> bool {
-        self.is_leader() || self.heard > 0
+    fn has_live_leader(&self) -> bool {
+        self.is_leader() || self.leader_alive_ticks > 0
     }
 
     /// The election restriction (paper, section 5.4.1): whether a log that ends at `last` is at least as up to date as this node's log and
@@ -17,55 +17,55 @@ impl Node {
     ///
     /// The floor is ignored in a cluster of two initial voters whose membership never changed. There every commit needed both nodes, so the
     /// other voter has all committed entries, and it does not campaign if it has lost its own log.
-    fn is_current(&self, last: EntryId) -> bool {
-        let pair = self.config().voters.len() == 2 && !self.fitness.changed;
-        let floor = if pair { EntryId::default() } else { self.fitness.floor };
-        last >= self.outline.last().max(floor)
+    fn is_up_to_date(&self, last: EntryId) -> bool {
+        let is_initial_pair = self.config().voters.len() == 2 && !self.fitness.had_config_change;
+        let floor = if is_initial_pair { EntryId::default() } else { self.fitness.floor };
+        last >= self.log_terms.last().max(floor)
     }
 
     /// Replies whether this node would vote for the sender. Changes neither term nor vote. The sender need not be a voter in this node's
     /// configuration: the entry that made it one may not have arrived yet (thesis, section 4.2.2).
     pub(super) fn on_pre_vote(&mut self, from: NodeId, proposed_term: u64, last: EntryId) {
-        let granted = proposed_term > self.state.term && self.is_current(last) && !self.hears_leader();
+        let granted = proposed_term > self.hard_state.term && self.is_up_to_date(last) && !self.has_live_leader();
         if granted {
             self.yield_to(from, last);
         }
-        self.send_unbound(from, Message::PreVoteReply { proposed_term, granted });
+        self.send_immediately(from, Message::PreVoteReply { proposed_term, granted });
     }
 
     /// Delays this node's own pre-vote in favour of the sender's. If two nodes run a pre-vote at the same time, the one with the more
     /// up-to-date log continues, or with equal logs the one with the higher id.
     fn yield_to(&mut self, other: NodeId, last: EntryId) {
-        if self.suspicion.is_some() {
-            self.suspicion = None;
-            self.suspect(YIELD_TICKS, 2 * YIELD_TICKS);
+        if self.pre_vote_timer.is_some() {
+            self.pre_vote_timer = None;
+            self.schedule_pre_vote(YIELD_TICKS, 2 * YIELD_TICKS);
         }
-        let own = (self.outline.last(), self.id);
+        let own = (self.log_terms.last(), self.id);
         if let Role::Candidate(candidacy) = &self.role
             && candidacy.is_pre_vote()
             && own < (last, other)
         {
-            self.retire();
+            self.step_down();
         }
     }
 
     /// `RequestVote` (paper, sections 5.2 and 5.4.1). A node with a live leader rejects it and keeps its term (thesis, section 4.2.3),
     /// except in a leadership transfer.
     pub(super) fn on_vote(&mut self, from: NodeId, term: u64, last: EntryId, transfer: bool) {
-        if term < self.state.term || (self.hears_leader() && !transfer) {
+        if term < self.hard_state.term || (self.has_live_leader() && !transfer) {
             self.send(from, Message::VoteReply { granted: false });
             return;
         }
-        if term > self.state.term {
+        if term > self.hard_state.term {
             self.adopt_term(term);
         }
-        let free = self.state.vote.is_none() || self.state.vote == Some(from);
-        let granted = free && self.is_current(last) && self.leader.is_none();
+        let can_vote = self.hard_state.vote.is_none() || self.hard_state.vote == Some(from);
+        let granted = can_vote && self.is_up_to_date(last) && self.leader.is_none();
         if granted {
             self.become_follower(None);
-            self.state.vote = Some(from);
-            self.suspicion = None;
-            self.arm_election();
+            self.hard_state.vote = Some(from);
+            self.pre_vote_timer = None;
+            self.reset_election_timer();
         }
         self.send(from, Message::VoteReply { granted });
     }

@@ -11,7 +11,7 @@ use std::time::Instant;
 
 /// Which requests may enter.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum State {
+pub(crate) enum AdmissionState {
     #[default]
     Open,
     /// Backpressure: the replica holds writes that the log cannot accept yet.
@@ -30,7 +30,7 @@ pub(crate) enum Blocked {
 
 /// Shared by all threads that submit requests, and the Raft thread, which never waits here.
 #[derive(Debug)]
-pub(crate) struct Admission {
+pub(crate) struct AdmissionControl {
     limit: usize,
     in_flight: AtomicUsize,
     state: AtomicU8,
@@ -40,14 +40,14 @@ pub(crate) struct Admission {
     changed: Condvar,
 }
 
-impl Admission {
+impl AdmissionControl {
     /// Admits requests while fewer than `limit` bytes are in flight. The last one may exceed the limit, so a request of any size is
     /// admitted eventually.
-    pub(crate) fn new(limit: usize) -> Admission {
-        Admission {
+    pub(crate) fn new(limit: usize) -> AdmissionControl {
+        AdmissionControl {
             limit,
             in_flight: AtomicUsize::new(0),
-            state: AtomicU8::new(State::Open as u8),
+            state: AtomicU8::new(AdmissionState::Open as u8),
             oversized: AtomicUsize::new(usize::MAX),
             waiters: AtomicUsize::new(0),
             lock: Mutex::new(()),
@@ -68,8 +68,8 @@ impl Admission {
 
     fn check(&self, in_flight: usize, writes: bool) -> Result<(), Blocked> {
         match self.state() {
-            State::Closed => Err(Blocked::Draining),
-            State::WritesPaused if writes => Err(Blocked::Backpressure),
+            AdmissionState::Closed => Err(Blocked::Draining),
+            AdmissionState::WritesPaused if writes => Err(Blocked::Backpressure),
             _ if in_flight >= self.limit => Err(Blocked::Backpressure),
             _ => Ok(()),
         }
@@ -96,11 +96,11 @@ impl Admission {
         self.in_flight.load(SeqCst)
     }
 
-    pub(crate) fn state(&self) -> State {
-        [State::Open, State::WritesPaused, State::Closed][usize::from(self.state.load(SeqCst))]
+    pub(crate) fn state(&self) -> AdmissionState {
+        [AdmissionState::Open, AdmissionState::WritesPaused, AdmissionState::Closed][usize::from(self.state.load(SeqCst))]
     }
 
-    pub(crate) fn set_state(&self, state: State) {
+    pub(crate) fn set_state(&self, state: AdmissionState) {
         if self.state.swap(state as u8, SeqCst) != state as u8 {
             self.wake();
         }
@@ -133,7 +133,7 @@ mod tests {
 
     #[test]
     fn the_last_request_may_exceed_the_limit_and_a_refused_one_reserves_nothing() {
-        let admission = Admission::new(100);
+        let admission = AdmissionControl::new(100);
         assert_eq!((admission.try_enter(99, true), admission.try_enter(500, true)), (Ok(()), Ok(())));
         assert_eq!((admission.try_enter(1, false), admission.in_flight()), (Err(Blocked::Backpressure), 599));
         admission.release(500);
@@ -141,26 +141,38 @@ mod tests {
     }
 
     #[test]
-    fn paused_writes_let_reads_in_and_a_drain_lets_nothing_in() {
-        let admission = Admission::new(100);
-        admission.set_state(State::WritesPaused);
+    fn paused_writes_admit_reads_and_a_drain_admits_nothing() {
+        let admission = AdmissionControl::new(100);
+        admission.set_state(AdmissionState::WritesPaused);
         assert_eq!((admission.try_enter(1, true), admission.try_enter(2, false)), (Err(Blocked::Backpressure), Ok(())));
-        admission.set_state(State::Closed);
+        admission.set_state(AdmissionState::Closed);
         assert_eq!((admission.try_enter(1, true), admission.try_enter(1, false)), (Err(Blocked::Draining), Err(Blocked::Draining)));
         assert_eq!(admission.in_flight(), 2);
     }
 
     #[test]
     fn a_waiter_wakes_when_its_reason_ends_or_its_deadline_passes() {
-        type Change = fn(&Admission);
+        type Change = fn(&AdmissionControl);
         let cases: [(Change, Blocked, Change); 4] = [
             (|admission| admission.try_enter(100, true).expect("empty"), Blocked::Backpressure, |admission| admission.release(1)),
-            (|admission| admission.set_state(State::WritesPaused), Blocked::Backpressure, |admission| admission.set_state(State::Open)),
-            (|admission| admission.set_state(State::WritesPaused), Blocked::Backpressure, |admission| admission.set_state(State::Closed)),
-            (|admission| admission.set_state(State::Closed), Blocked::Draining, |admission| admission.set_state(State::Open)),
+            (
+                |admission| admission.set_state(AdmissionState::WritesPaused),
+                Blocked::Backpressure,
+                |admission| admission.set_state(AdmissionState::Open),
+            ),
+            (
+                |admission| admission.set_state(AdmissionState::WritesPaused),
+                Blocked::Backpressure,
+                |admission| admission.set_state(AdmissionState::Closed),
+            ),
+            (
+                |admission| admission.set_state(AdmissionState::Closed),
+                Blocked::Draining,
+                |admission| admission.set_state(AdmissionState::Open),
+            ),
         ];
         for (block, why, unblock) in cases {
-            let admission = Admission::new(100);
+            let admission = AdmissionControl::new(100);
             block(&admission);
             let soon = Instant::now() + Duration::from_millis(1);
             admission.wait(why, true, soon);
@@ -179,7 +191,7 @@ mod tests {
 
     #[test]
     fn nothing_is_oversized_until_the_threshold_is_known() {
-        let admission = Admission::new(100);
+        let admission = AdmissionControl::new(100);
         assert!(!admission.is_oversized(1 << 30));
         admission.set_oversized(1_000);
         assert_eq!((admission.is_oversized(1_000), admission.is_oversized(1_001)), (false, true));

@@ -4,7 +4,7 @@ use crate::raft::NodeId;
 
 /// The phase of a planned handover. Times are milliseconds since startup.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Phase {
+pub(crate) enum HandoverPhase {
     #[default]
     Idle,
     /// Admission is closed, and the leader waits for the requests in flight. `to` is the transfer target, `None` for the best voter.
@@ -17,7 +17,7 @@ pub(crate) enum Phase {
 
 #[derive(Debug, Default)]
 pub(crate) struct Handover {
-    pub(crate) phase: Phase,
+    pub(crate) phase: HandoverPhase,
     /// The process was asked to stop.
     pub(crate) stopping: bool,
     /// When a stopping node that is still the leader gives up; `None` until its drain has ended.

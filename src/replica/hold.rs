@@ -10,17 +10,17 @@ use std::collections::VecDeque;
 
 /// Why writes cannot enter the log now.
 #[derive(Clone, Debug)]
-pub(crate) struct Refusal {
+pub(crate) struct WriteRefusal {
     /// The reply if the batch is not held, or if its deadline passes.
     pub(crate) busy: Busy,
     /// The metric that counts the batches with this reply.
     pub(crate) counter: Option<fn(&Metrics) -> &Counter>,
-    pub(crate) reason: Reason,
+    pub(crate) reason: RefusalReason,
 }
 
 /// The kind of refusal, which determines whether waiting helps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Reason {
+pub(crate) enum RefusalReason {
     /// Too many bytes wait for the disk or for a majority.
     Backlog,
     /// The next segment is being prepared.
@@ -28,40 +28,40 @@ pub(crate) enum Reason {
     /// The batch is bound to another term. Its reads are refused, too.
     OtherTerm,
     /// Anything else: a full disk, a full index, a lost majority, changed permissions.
-    Lasting,
+    Persistent,
 }
 
-impl Refusal {
-    pub(crate) fn new(reason: Reason, busy: Busy) -> Refusal {
-        Refusal { busy, counter: None, reason }
+impl WriteRefusal {
+    pub(crate) fn new(reason: RefusalReason, busy: Busy) -> WriteRefusal {
+        WriteRefusal { busy, counter: None, reason }
     }
 
-    pub(crate) fn counted(self, counter: fn(&Metrics) -> &Counter) -> Refusal {
-        Refusal { counter: Some(counter), ..self }
+    pub(crate) fn counted(self, counter: fn(&Metrics) -> &Counter) -> WriteRefusal {
+        WriteRefusal { counter: Some(counter), ..self }
     }
 
     /// Whether the shortage ends by itself.
-    pub(crate) fn is_passing(&self) -> bool {
-        matches!(self.reason, Reason::Backlog | Reason::NoSegment)
+    pub(crate) fn is_temporary(&self) -> bool {
+        matches!(self.reason, RefusalReason::Backlog | RefusalReason::NoSegment)
     }
 }
 
 /// A batch of which nothing has been executed yet.
 #[derive(Debug)]
-pub(crate) struct Held<C> {
+pub(crate) struct HeldBatch<C> {
     pub(crate) batch: ClientBatch<C>,
     /// In milliseconds since startup.
     pub(crate) deadline: u64,
     /// The latest refusal of this batch, or of the one before it.
-    pub(crate) refusal: Refusal,
+    pub(crate) refusal: WriteRefusal,
 }
 
 /// All held batches.
 #[derive(Debug)]
 pub(crate) struct HoldQueue<C> {
-    queue: VecDeque<Held<C>>,
+    queue: VecDeque<HeldBatch<C>>,
     /// The batches that wait for an oversized segment.
-    aside: Vec<Held<C>>,
+    aside: Vec<HeldBatch<C>>,
     /// Expiry records have overtaken the first batch of the queue.
     overtaken: bool,
     /// Batches with more bytes of records are oversized.
@@ -84,18 +84,18 @@ impl<C> HoldQueue<C> {
     }
 
     /// Returns the refusal that blocks the queue, if it holds a batch. Later batches must then join the queue.
-    pub(crate) fn blocker(&self) -> Option<&Refusal> {
+    pub(crate) fn blocker(&self) -> Option<&WriteRefusal> {
         self.queue.front().map(|held| &held.refusal)
     }
 
     /// Holds a batch that arrived after all queued ones.
-    pub(crate) fn push_back(&mut self, held: Held<C>) {
+    pub(crate) fn push_back(&mut self, held: HeldBatch<C>) {
         self.queue.push_back(held);
     }
 
     /// Holds a batch that was refused itself, and that arrived before all queued ones. Returns whether it blocks the queue.
-    pub(crate) fn push_front(&mut self, held: Held<C>) -> bool {
-        let blocks = held.refusal.reason != Reason::NoSegment || held.batch.records.len() <= self.oversized;
+    pub(crate) fn push_front(&mut self, held: HeldBatch<C>) -> bool {
+        let blocks = held.refusal.reason != RefusalReason::NoSegment || held.batch.records.len() <= self.oversized;
         if blocks {
             self.queue.push_front(held);
         } else {
@@ -104,20 +104,20 @@ impl<C> HoldQueue<C> {
         blocks
     }
 
-    pub(crate) fn pop_front(&mut self) -> Option<Held<C>> {
+    pub(crate) fn pop_front(&mut self) -> Option<HeldBatch<C>> {
         self.queue.pop_front()
     }
 
-    pub(crate) fn take_aside(&mut self) -> Vec<Held<C>> {
+    pub(crate) fn take_aside(&mut self) -> Vec<HeldBatch<C>> {
         std::mem::take(&mut self.aside)
     }
 
     /// Removes the batches whose deadline has passed; with `u64::MAX`, all of them.
-    pub(crate) fn take_expired(&mut self, now: u64) -> Vec<Held<C>> {
-        let mut expired: Vec<Held<C>> = self.aside.extract_if(.., |held| held.deadline <= now).collect();
+    pub(crate) fn take_expired(&mut self, now: u64) -> Vec<HeldBatch<C>> {
+        let mut expired: Vec<HeldBatch<C>> = self.aside.extract_if(.., |held| held.deadline <= now).collect();
         if self.queue.iter().any(|held| held.deadline <= now) {
-            let (over, left): (Vec<_>, Vec<_>) = self.queue.drain(..).partition(|held| held.deadline <= now);
-            expired.extend(over);
+            let (timed_out, left): (Vec<_>, Vec<_>) = self.queue.drain(..).partition(|held| held.deadline <= now);
+            expired.extend(timed_out);
             self.queue = left.into();
             self.overtaken = false;
         }

@@ -51,7 +51,7 @@ pub enum Outcome {
         number: u64,
     },
     /// The value cannot be computed, and the request had no effect. Only the executor returns this.
-    Impossible(Impossible),
+    Impossible(ComputeError),
     /// The result of a procedure that the executor ran.
     Told(Arc<Value>),
     /// The entry of a transaction was applied.
@@ -183,7 +183,7 @@ impl Value {
 
 /// Why a value cannot be computed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Impossible {
+pub enum ComputeError {
     /// The current value is not a 64-bit integer.
     Number,
     /// The sum of these numbers overflows 64 bits.
@@ -196,16 +196,16 @@ pub enum Impossible {
     Denied,
 }
 
-impl fmt::Display for Impossible {
+impl fmt::Display for ComputeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Impossible::Number => f.write_str("the value is not a whole number in decimal digits, or needs more than 64 bits"),
-            Impossible::Sum(one, other) => write!(f, "{one} and {other} have a sum of more than 64 bits"),
-            Impossible::Length(bytes, limit) => {
+            ComputeError::Number => f.write_str("the value is not a whole number in decimal digits, or needs more than 64 bits"),
+            ComputeError::Sum(one, other) => write!(f, "{one} and {other} have a sum of more than 64 bits"),
+            ComputeError::Length(bytes, limit) => {
                 write!(f, "the value would have {bytes} bytes, and this server takes {limit} (--max-value-bytes)")
             }
-            Impossible::Unread(text) => f.write_str(text),
-            Impossible::Denied => f.write_str("this user has no permission to access one of the keys"),
+            ComputeError::Unread(text) => f.write_str(text),
+            ComputeError::Denied => f.write_str("this user has no permission to access one of the keys"),
         }
     }
 }
@@ -235,3 +235,7 @@ impl From<&'static str> for Text {
         Text::Fixed(text)
     }
 }
+
+// The name in release 0.1.0.
+#[doc(hidden)]
+pub use self::ComputeError as Impossible;

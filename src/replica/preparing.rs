@@ -5,7 +5,7 @@
 //! block requests for regular segments.
 
 use crate::replica::outcome::{Busy, Cause, Text};
-use crate::storage::log::Room;
+use crate::storage::log::LogSpace;
 use crate::storage::log::preparer::SPARE;
 use crate::storage::log::spare::SPARES_READY;
 use std::sync::Arc;
@@ -17,35 +17,35 @@ const FORGOTTEN_MS: u64 = 10_000;
 const SLOWEST_PER_MS: u64 = 10_000;
 
 /// The error for a client that deletes too many keys at a time while the disk is full.
-pub(crate) const FEWER: &str =
+pub(crate) const TOO_MANY_DELETES: &str =
     "the disk is full and accepts only small deletes: delete fewer keys at a time, try again soon, or enlarge the disk";
 
 /// The space left free in a segment for a batch's clock record and framing: a fixed number of bytes, and a divisor of the capacity.
 const FRAMING: (u64, u64) = (1024, 1024);
 
 /// Returns the maximum bytes of records with which a batch is certain to fit into an empty regular segment of `capacity` bytes.
-pub(crate) fn usual_batch_bytes(capacity: u64) -> usize {
+pub(crate) fn regular_batch_bytes_max(capacity: u64) -> usize {
     capacity.saturating_sub(FRAMING.0 + capacity / FRAMING.1) as usize
 }
 
 /// The requests to the preparer. Times are milliseconds since startup.
 #[derive(Debug, Default)]
-pub(crate) struct Preparing {
+pub(crate) struct SegmentRequests {
     /// The request that the preparer is working on: the record size that the segment must hold, or 0 for a regular segment.
-    asked: Option<u64>,
-    asked_at: u64,
+    requested: Option<u64>,
+    requested_at: u64,
     /// Clients have been refused since `requested_at`, because no regular segment is ready.
-    missed: bool,
-    usual: Attempt,
-    oversized: Attempt,
-    spare: Attempt,
+    clients_refused: bool,
+    regular: PrepareAttempt,
+    oversized: PrepareAttempt,
+    spare: PrepareAttempt,
     /// The size of the largest record that needs an oversized segment; 0 if there is none.
     wanted: u64,
 }
 
 /// The result of the last attempt to create a segment of one kind.
 #[derive(Debug, Default)]
-struct Attempt {
+struct PrepareAttempt {
     shortage: Option<Shortage>,
     failed_at: u64,
     retry_at: u64,
@@ -59,7 +59,7 @@ struct Shortage {
     refusal: Arc<str>,
 }
 
-impl Attempt {
+impl PrepareAttempt {
     fn fail(&mut self, reason: String, now: u64, retry_ms: u64) {
         (self.failed_at, self.retry_at) = (now, now + retry_ms);
         if self.shortage.as_ref().is_none_or(|shortage| *shortage.reason != *reason) {
@@ -70,7 +70,7 @@ impl Attempt {
     }
 }
 
-impl Preparing {
+impl SegmentRequests {
     /// Records that a record of this size needs an oversized segment.
     pub(crate) fn want(&mut self, record_bytes: u64) {
         self.wanted = self.wanted.max(record_bytes);
@@ -78,46 +78,46 @@ impl Preparing {
 
     /// Returns the next request to the preparer, if one is due: the record size that the segment must hold, 0 for a regular segment, or
     /// [`SPARE`]. `prepared` and `spares` are the numbers of regular and spare segments that are ready.
-    pub(crate) fn ask(&mut self, now: u64, prepared: usize, spares: usize) -> Option<u64> {
-        if self.asked.is_some() {
+    pub(crate) fn next_request(&mut self, now: u64, prepared: usize, spares: usize) -> Option<u64> {
+        if self.requested.is_some() {
             return None;
         }
-        self.asked = if prepared == 0 && now >= self.usual.retry_at {
+        self.requested = if prepared == 0 && now >= self.regular.retry_at {
             Some(0)
-        } else if self.is_short() && spares < SPARES_READY && now >= self.spare.retry_at {
+        } else if self.is_disk_full() && spares < SPARES_READY && now >= self.spare.retry_at {
             Some(SPARE)
         } else {
             Some(self.wanted).filter(|wanted| *wanted > 0 && now >= self.oversized.retry_at)
         };
-        (self.asked_at, self.missed) = (now, false);
-        self.asked
+        (self.requested_at, self.clients_refused) = (now, false);
+        self.requested
     }
 
     /// Whether the preparer has not responded for `stall_ms`, and clients are refused because of that. Large segments get more time: a disk
     /// that is merely slow is no reason to transfer leadership, because the others may be just as slow.
     pub(crate) fn is_stalled(&self, now: u64, stall_ms: u64, segment_bytes: u64) -> bool {
-        self.missed && self.asked.is_some() && now >= self.asked_at + stall_ms + segment_bytes / SLOWEST_PER_MS
+        self.clients_refused && self.requested.is_some() && now >= self.requested_at + stall_ms + segment_bytes / SLOWEST_PER_MS
     }
 
     /// Records that the requested segment is ready.
-    pub(crate) fn made(&mut self) {
-        let asked = self.asked.take().unwrap_or(0);
-        if asked == SPARE {
-            return self.spare = Attempt::default();
+    pub(crate) fn succeeded(&mut self) {
+        let requested = self.requested.take().unwrap_or(0);
+        if requested == SPARE {
+            return self.spare = PrepareAttempt::default();
         }
-        if asked > 0 {
-            self.oversized = Attempt::default();
+        if requested > 0 {
+            self.oversized = PrepareAttempt::default();
         }
-        if asked >= self.wanted {
+        if requested >= self.wanted {
             self.wanted = 0;
         }
-        self.usual = Attempt::default();
+        self.regular = PrepareAttempt::default();
     }
 
     /// Records that the requested segment could not be created. It is requested again after `retry_ms` if it is still needed.
     pub(crate) fn failed(&mut self, reason: String, now: u64, retry_ms: u64) {
-        match self.asked.take().unwrap_or(0) {
-            0 => self.usual.fail(reason, now, retry_ms),
+        match self.requested.take().unwrap_or(0) {
+            0 => self.regular.fail(reason, now, retry_ms),
             SPARE => self.spare.fail(reason, now, retry_ms),
             _ => {
                 // The client will retry, which asks for the segment again.
@@ -128,31 +128,31 @@ impl Preparing {
     }
 
     /// Whether there is no space for a regular segment, so that the log can grow only to the end of its last segment.
-    pub(crate) fn is_short(&self) -> bool {
-        self.usual.shortage.is_some()
+    pub(crate) fn is_disk_full(&self) -> bool {
+        self.regular.shortage.is_some()
     }
 
     /// Whether the segment that `space` calls for cannot be created, so that waiting does not help. An oversized segment is created only on
     /// demand, so an old failure says nothing about it.
-    pub(crate) fn has_failed(&self, room: Room, now: u64) -> bool {
-        self.is_short() || matches!(room, Room::Oversized(_)) && self.oversized.shortage.is_some() && now < self.oversized.retry_at
+    pub(crate) fn has_failed(&self, space: LogSpace, now: u64) -> bool {
+        self.is_disk_full() || matches!(space, LogSpace::Oversized(_)) && self.oversized.shortage.is_some() && now < self.oversized.retry_at
     }
 
     /// Returns why there is no space for the next segment, or `None` if no shortage is known.
     pub(crate) fn reason(&self, now: u64) -> Option<Arc<str>> {
         let oversized = self.oversized.shortage.as_ref().filter(|_| now < self.oversized.failed_at + FORGOTTEN_MS);
-        self.usual.shortage.as_ref().or(oversized).map(|shortage| Arc::clone(&shortage.reason))
+        self.regular.shortage.as_ref().or(oversized).map(|shortage| Arc::clone(&shortage.reason))
     }
 
     /// Returns the error for a client whose write does not fit into the log, for the reason `space`.
-    pub(crate) fn refuse(&mut self, room: Room) -> Busy {
-        self.missed |= room == Room::NoSegment;
-        let (attempt, unknown) = match room {
-            Room::Oversized(_) => (&self.oversized, "a larger log segment is being prepared for this value; try again"),
-            Room::NoSegment | Room::Yes => (&self.usual, "no log segment is ready: the disk is slow; try again"),
+    pub(crate) fn refuse(&mut self, space: LogSpace) -> Busy {
+        self.clients_refused |= space == LogSpace::NoSegment;
+        let (attempt, unknown) = match space {
+            LogSpace::Oversized(_) => (&self.oversized, "a larger log segment is being prepared for this value; try again"),
+            LogSpace::NoSegment | LogSpace::Yes => (&self.regular, "no log segment is ready: the disk is slow; try again"),
         };
-        let short = |shortage: &Shortage| Busy { cause: Cause::Disk, text: Text::Shared(Arc::clone(&shortage.refusal)) };
-        attempt.shortage.as_ref().map_or(unknown.into(), short)
+        let disk_full = |shortage: &Shortage| Busy { cause: Cause::Disk, text: Text::Shared(Arc::clone(&shortage.refusal)) };
+        attempt.shortage.as_ref().map_or(unknown.into(), disk_full)
     }
 }
 
@@ -163,51 +163,51 @@ mod tests {
     const RETRY: u64 = 1_000;
 
     #[test]
-    fn usual_segments_do_not_wait_after_an_oversized_one() {
-        let mut preparing = Preparing::default();
+    fn regular_segments_do_not_wait_for_an_oversized_one() {
+        let mut preparing = SegmentRequests::default();
         preparing.want(70);
-        assert_eq!(preparing.ask(0, 1, SPARES_READY), Some(70));
+        assert_eq!(preparing.next_request(0, 1, SPARES_READY), Some(70));
         preparing.failed("too large".to_owned(), 0, RETRY);
         preparing.want(70);
-        assert_eq!(preparing.ask(1, 0, SPARES_READY), Some(0), "no regular segment is left");
-        assert_eq!(preparing.ask(1, 0, SPARES_READY), None, "one request at a time");
-        preparing.made();
-        assert!(!preparing.is_short());
+        assert_eq!(preparing.next_request(1, 0, SPARES_READY), Some(0), "no regular segment is left");
+        assert_eq!(preparing.next_request(1, 0, SPARES_READY), None, "one request at a time");
+        preparing.succeeded();
+        assert!(!preparing.is_disk_full());
         assert_eq!(
-            &*preparing.refuse(Room::Oversized(70)),
+            &*preparing.refuse(LogSpace::Oversized(70)),
             "no space for the next log segment: too large; delete keys or enlarge the disk, and writes resume automatically"
         );
-        assert_eq!(preparing.ask(RETRY - 1, 1, SPARES_READY), None);
-        assert_eq!(preparing.ask(RETRY, 1, SPARES_READY), Some(70), "it was asked for again");
-        preparing.made();
-        assert_eq!((preparing.ask(5 * RETRY, 1, SPARES_READY), preparing.reason(5 * RETRY)), (None, None));
+        assert_eq!(preparing.next_request(RETRY - 1, 1, SPARES_READY), None);
+        assert_eq!(preparing.next_request(RETRY, 1, SPARES_READY), Some(70), "it was asked for again");
+        preparing.succeeded();
+        assert_eq!((preparing.next_request(5 * RETRY, 1, SPARES_READY), preparing.reason(5 * RETRY)), (None, None));
     }
 
     #[test]
     fn a_shortage_for_an_oversized_segment_is_forgotten_after_a_while() {
-        let mut preparing = Preparing::default();
+        let mut preparing = SegmentRequests::default();
         preparing.want(70);
-        preparing.ask(0, 1, SPARES_READY);
+        preparing.next_request(0, 1, SPARES_READY);
         preparing.failed("too large".to_owned(), 0, RETRY);
-        assert_eq!(preparing.ask(RETRY, 1, SPARES_READY), None);
+        assert_eq!(preparing.next_request(RETRY, 1, SPARES_READY), None);
         assert_eq!(preparing.reason(RETRY).as_deref(), Some("too large"));
         assert_eq!(preparing.reason(FORGOTTEN_MS), None);
     }
 
     #[test]
-    fn a_shortage_lasts_until_there_is_room() {
-        let mut preparing = Preparing::default();
-        preparing.ask(0, 0, SPARES_READY);
-        assert!(!preparing.is_short(), "the disk may only be slow");
+    fn a_shortage_lasts_until_there_is_space() {
+        let mut preparing = SegmentRequests::default();
+        preparing.next_request(0, 0, SPARES_READY);
+        assert!(!preparing.is_disk_full(), "the disk may only be slow");
         preparing.failed("full".to_owned(), 0, RETRY);
-        assert_eq!((preparing.ask(0, 0, SPARES_READY), preparing.ask(0, 0, 1)), (None, Some(SPARE)));
-        preparing.made();
-        assert!(preparing.is_short() && preparing.refuse(Room::NoSegment).contains("full"), "a spare segment is not for clients");
-        assert_eq!(preparing.ask(RETRY, 0, SPARES_READY), Some(0));
+        assert_eq!((preparing.next_request(0, 0, SPARES_READY), preparing.next_request(0, 0, 1)), (None, Some(SPARE)));
+        preparing.succeeded();
+        assert!(preparing.is_disk_full() && preparing.refuse(LogSpace::NoSegment).contains("full"), "a spare segment is not for clients");
+        assert_eq!(preparing.next_request(RETRY, 0, SPARES_READY), Some(0));
         preparing.failed("full still".to_owned(), RETRY, RETRY);
-        assert!(preparing.is_short() && preparing.refuse(Room::Yes).contains("full still"));
-        assert_eq!(preparing.ask(2 * RETRY, 0, SPARES_READY), Some(0));
-        preparing.made();
-        assert!(!preparing.is_short() && preparing.reason(2 * RETRY).is_none());
+        assert!(preparing.is_disk_full() && preparing.refuse(LogSpace::Yes).contains("full still"));
+        assert_eq!(preparing.next_request(2 * RETRY, 0, SPARES_READY), Some(0));
+        preparing.succeeded();
+        assert!(!preparing.is_disk_full() && preparing.reason(2 * RETRY).is_none());
     }
 }

@@ -4,7 +4,7 @@ use crate::raft::Settings;
 use crate::replica::event::{ClientBatch, Event, Request};
 use crate::replica::replica_fixture::{Fixture, batch};
 use crate::replica::start::Limits;
-use crate::replica::time::Moment;
+use crate::replica::time::LeaderTimeSample;
 use crate::storage::files::record::{Operation, encode_operation, encode_operations};
 use crate::storage::log::jobs::ScrubJob;
 use std::collections::BTreeSet;
@@ -65,7 +65,7 @@ impl Single {
     fn set_with_ttl(&mut self, key: &[u8], value: &[u8], ttl: u64) {
         let (term, time) = self.node.replica.leader_time().expect("it leads");
         let mut records = Vec::new();
-        encode_operation(&mut records, &Operation::SetWithLife { key, value, life: Moment { term, time, age: 0 }.deadline(ttl) });
+        encode_operation(&mut records, &Operation::SetWithLife { key, value, life: LeaderTimeSample { term, time, age: 0 }.deadline(ttl) });
         self.commit(ClientBatch { timed: term, ..batch(vec![Request::Write { slot: 0 }], records) });
     }
 

@@ -1,10 +1,10 @@
 //! A replica on a simulated disk, for tests. The fixture does the work of the disk threads.
 
-use crate::raft::{Config, EntryId, Node, NodeId, Outline, Settings};
+use crate::raft::{Config, EntryId, LogTerms, Node, NodeId, Settings};
 use crate::replica::Replica;
 use crate::replica::actions::Actions;
 use crate::replica::event::{ClientBatch, Event, Request};
-use crate::replica::rights::Rights;
+use crate::replica::permissions::Permissions;
 use crate::replica::start::{Limits, recovered};
 use crate::storage::Options;
 use crate::storage::compaction::snapshot::SnapshotMaker;
@@ -12,8 +12,8 @@ use crate::storage::disk::shortage::PrepareError;
 use crate::storage::disk::simulated::SimulatedDisk;
 use crate::storage::log::jobs::Job;
 use crate::storage::recovery::Workers;
-use crate::storage::recovery::directory::{Directory, Founding, FoundingMember};
-use crate::storage::repair::Attempt;
+use crate::storage::recovery::directory::{BootstrapRecord, Directory, InitialMember};
+use crate::storage::repair::OpenOutcome;
 use std::sync::Arc;
 
 pub(super) struct Fixture {
@@ -31,8 +31,8 @@ impl Fixture {
         let disk = SimulatedDisk::new(1);
         let mut directory = Directory::open(disk.boot(), "n1:1").expect("the disk works");
         let own = directory.identity().uuid;
-        let member = |number: u32| FoundingMember { id: format!("n{number}:1"), uuid: if number == 1 { own } else { number.into() } };
-        directory.found(&Founding { cluster: 1, members: (1..=voters).map(member).collect() }).expect("the disk works");
+        let member = |number: u32| InitialMember { id: format!("n{number}:1"), uuid: if number == 1 { own } else { number.into() } };
+        directory.found(&BootstrapRecord { cluster: 1, members: (1..=voters).map(member).collect() }).expect("the disk works");
         drop(directory);
         disk.kill();
         Fixture::start(disk, learners, settings, limits)
@@ -42,10 +42,10 @@ impl Fixture {
     pub(super) fn start(disk: Arc<SimulatedDisk>, learners: Vec<NodeId>, settings: Settings, limits: Limits) -> Fixture {
         let directory = Directory::open(disk.boot(), "n1:1").expect("the disk works");
         let options = Options { segment_bytes: 1 << 20, reserve_bytes: 1 << 20 };
-        let opened = directory.open_log(&options).and_then(Attempt::or_quarantine).expect("the disk works");
+        let opened = directory.open_log(&options).and_then(OpenOutcome::or_quarantine).expect("the disk works");
         let mut recovered = recovered(opened.hard_state, &opened.log, opened.commit);
         if !learners.is_empty() {
-            recovered.outline = Outline::new(EntryId::default(), Config { voters: recovered.outline.config().voters.clone(), learners });
+            recovered.outline = LogTerms::new(EntryId::default(), Config { voters: recovered.outline.config().voters.clone(), learners });
         }
         let node = Node::new(opened.admission.number, settings, 1, recovered);
         let replica = Replica::new(node, opened.log, opened.applier, limits);
@@ -59,10 +59,10 @@ impl Fixture {
     }
 
     /// Delivers the result of another disk thread: its job for the log writer, or the event for a full disk.
-    pub(super) fn made(&mut self, outcome: Result<Job, PrepareError>, not_made: impl Fn(String) -> Event<()>) {
+    pub(super) fn deliver(&mut self, outcome: Result<Job, PrepareError>, failure_event: impl Fn(String) -> Event<()>) {
         match outcome {
             Ok(job) => self.write(job),
-            Err(PrepareError::Full(reason)) => self.replica.handle(not_made(reason)),
+            Err(PrepareError::Full(reason)) => self.replica.handle(failure_event(reason)),
             Err(PrepareError::Fatal(error)) => panic!("the disk works: {error}"),
         }
     }
@@ -73,19 +73,19 @@ impl Fixture {
         actions.jobs.drain(..).for_each(|job| self.write(job));
         if let Some(min_bytes) = actions.prepare.filter(|_| !self.preparer_hangs) {
             let prepared = self.workers.preparer.prepare(min_bytes).map(Job::List);
-            self.made(prepared, Event::NotPrepared);
+            self.deliver(prepared, Event::NotPrepared);
             // A spare segment may have taken the space of the reserve.
             let kept = self.workers.preparer.keep_reserve();
             assert!(!matches!(kept, Err(PrepareError::Fatal(_))), "the disk works: {kept:?}");
         }
         if let Some(job) = actions.hint.take() {
             let hinted = self.workers.hinter.make(&job).map(Job::Hint);
-            self.made(hinted, |_| Event::NotHinted { retry: true });
+            self.deliver(hinted, |_| Event::NotHinted { retry: true });
         }
         if let Some(job) = actions.merge.take() {
             let merged = self.workers.merger.merge(&job, &mut |_| {}).map(Job::Merge);
             drop(job);
-            self.made(merged, |_| Event::NotMerged { damaged: None });
+            self.deliver(merged, |_| Event::NotMerged { damaged: None });
         }
         let removed = self.workers.merger.discard(std::mem::take(&mut actions.discard)).expect("the disk works");
         self.workers.writer.run(Job::Forget(removed)).expect("the disk works");
@@ -100,5 +100,5 @@ impl Fixture {
 
 /// A batch from root, with a timeout of one second.
 pub(super) fn batch(requests: Vec<Request>, records: Vec<u8>) -> ClientBatch<()> {
-    ClientBatch { client: (), requests, records, barrier: None, deadline_ms: 1_000, timed: 0, rights: Rights::Root }
+    ClientBatch { client: (), requests, records, barrier: None, deadline_ms: 1_000, timed: 0, rights: Permissions::Root }
 }

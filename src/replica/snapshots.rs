@@ -6,7 +6,7 @@
 
 use crate::raft::NodeId;
 use crate::runtime::mailbox::Sender;
-use crate::storage::compaction::snapshot::Received;
+use crate::storage::compaction::snapshot::ReceivedSnapshot;
 use std::collections::BTreeMap;
 
 /// The log is no longer kept for a follower that has installed a snapshot and then accepted no entry for this long.
@@ -14,20 +14,20 @@ const PINNED_MS: u64 = 60_000;
 
 /// A snapshot for a follower, from the start of sending until the follower has caught up with the log.
 #[derive(Debug)]
-pub(super) struct Transfer {
+pub(super) struct SnapshotTransfer {
     /// The last entry that the snapshot includes.
     pub(super) last: u64,
     /// The last entry that the follower is known to have, if the snapshot has arrived.
     pub(super) reached: u64,
     /// When `reached` last changed.
-    pub(super) moved: u64,
+    pub(super) advanced_at: u64,
     /// Bytes of the snapshot's files.
     pub(super) bytes: u64,
     /// When sending ended.
     pub(super) ended: Option<u64>,
 }
 
-impl Transfer {
+impl SnapshotTransfer {
     /// Returns the first entry that must be kept in the log.
     pub(super) fn needed(&self) -> u64 {
         // While the snapshot is being sent, the follower needs the log after it.
@@ -36,22 +36,22 @@ impl Transfer {
 
     /// Whether the log is still kept for this follower, whose match index is `matched`. `compactable` is the last entry that would
     /// otherwise be compacted.
-    pub(super) fn is_pinning(&mut self, matched: Option<u64>, leaving: u64, now: u64) -> bool {
+    pub(super) fn is_pinning(&mut self, matched: Option<u64>, compactable: u64, now: u64) -> bool {
         if let Some(matched) = matched.filter(|matched| *matched > self.reached) {
-            (self.reached, self.moved) = (matched, now);
+            (self.reached, self.advanced_at) = (matched, now);
         }
         let Some(matched) = matched.filter(|_| self.ended.is_some()) else { return self.ended.is_none() };
-        let caught_up = matched >= self.last && self.reached >= leaving;
-        !caught_up && now < self.moved + PINNED_MS
+        let caught_up = matched >= self.last && self.reached >= compactable;
+        !caught_up && now < self.advanced_at + PINNED_MS
     }
 }
 
 /// The snapshots in progress.
 #[derive(Debug, Default)]
 pub(crate) struct Snapshots {
-    pub(super) transfers: BTreeMap<NodeId, Transfer>,
+    pub(super) transfers: BTreeMap<NodeId, SnapshotTransfer>,
     /// A snapshot that waits until all other work has finished, and the term of the leader that sent it.
-    pub(super) received: Option<(Received, u64)>,
+    pub(super) received: Option<(ReceivedSnapshot, u64)>,
     /// A snapshot is replacing all files, or has replaced them. The node continues only after a restart.
     pub(super) installing: bool,
     /// The threads that received a snapshot. Each waits until it is told that its snapshot is not needed, or until the process restarts.
@@ -62,7 +62,7 @@ impl Snapshots {
     /// Records that a snapshot was sent, or that sending it failed.
     pub(crate) fn ended(&mut self, peer: NodeId, now: u64) {
         if let Some(transfer) = self.transfers.get_mut(&peer) {
-            (transfer.ended, transfer.moved) = (Some(now), now);
+            (transfer.ended, transfer.advanced_at) = (Some(now), now);
         }
     }
 

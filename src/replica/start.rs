@@ -1,6 +1,6 @@
 //! What a replica starts with: its limits, and the core's state as storage recovered it. The server and the simulator both use this.
 
-use crate::raft::{HardState, Outline, Recovered};
+use crate::raft::{HardState, LogTerms, Recovered};
 use crate::storage::log::Log;
 
 /// Limits of a replica, in bytes and milliseconds.
@@ -65,7 +65,7 @@ impl Default for Limits {
 pub fn recovered(hard_state: HardState, log: &Log, commit: u64) -> Recovered {
     let (base, runs) = log.outline();
     let (first, later) = log.memberships().split_first().expect("one membership is always in effect");
-    let mut outline = Outline::new(base, first.membership.config());
+    let mut outline = LogTerms::new(base, first.membership.config());
     runs.iter().for_each(|run| outline.extend(run.term, run.count));
     later.iter().for_each(|entry| outline.push_config(entry.id.index, entry.membership.config()));
     Recovered { hard_state, outline, commit }

@@ -21,7 +21,7 @@ const TICK_MAX: u64 = 1_000;
 /// A new clock record is written when the latest one is this far behind the leader time.
 const RECORD_EVERY: u64 = 10_000;
 /// A new leader writes clock records more often: the interval is its time in office divided by this, but at least `RECORD_EVERY_MIN`.
-const RECORD_AFTER_PART: u64 = 4;
+const RECORD_INTERVAL_DIVISOR: u64 = 4;
 const RECORD_EVERY_MIN: u64 = 100;
 /// The leader time is always less than this far ahead of the published one, however old that is. It is republished once it has advanced by
 /// a tenth of a second, and the tick in between adds at most a second.
@@ -93,7 +93,7 @@ pub const NO_TERM: u64 = u64::MAX;
 
 /// A published leader time, and its age.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Moment {
+pub struct LeaderTimeSample {
     /// The leader's term; 0 if the time is unknown.
     pub term: u64,
     /// The leader time.
@@ -102,10 +102,10 @@ pub struct Moment {
     pub age: u64,
 }
 
-impl Moment {
+impl LeaderTimeSample {
     /// Returns the expiry time for a TTL of `ttl` milliseconds from now. It is never too early.
-    pub fn deadline(&self, life: u64) -> u64 {
-        self.time + self.age.min(PUBLISHED_MAX) + 1 + life
+    pub fn deadline(&self, ttl: u64) -> u64 {
+        self.time + self.age.min(PUBLISHED_MAX) + 1 + ttl
     }
 
     /// Returns the value of [`ClientBatch::timed`](crate::replica::event::ClientBatch::timed) for expiry times computed from this sample.
@@ -114,34 +114,34 @@ impl Moment {
     }
 
     /// Whether a key with this expiry time has certainly expired.
-    pub fn is_over(&self, life: u64) -> bool {
-        life > 0 && life <= self.time
+    pub fn is_over(&self, expires_at: u64) -> bool {
+        expires_at > 0 && expires_at <= self.time
     }
 
     /// Returns the remaining TTL in milliseconds: 0 if the key does not expire, otherwise at least 1.
-    pub fn left(&self, life: u64) -> u64 {
-        if life == 0 { 0 } else { life.saturating_sub(self.time + self.age.min(PUBLISHED_MAX)).max(1) }
+    pub fn left(&self, expires_at: u64) -> u64 {
+        if expires_at == 0 { 0 } else { expires_at.saturating_sub(self.time + self.age.min(PUBLISHED_MAX)).max(1) }
     }
 }
 
 /// A replica's leader time, and the state of its clock records and key expiry.
 #[derive(Debug, Default)]
-pub(crate) struct Clock {
+pub(crate) struct LeaderClock {
     pub(crate) time: LeaderTime,
     /// On the leader: the time of the last clock record of this term; 0 if there is none.
     pub(super) recorded: u64,
     /// On the leader: the time of the first clock record of this term; 0 if there is none.
     pub(super) first_recorded: u64,
     /// The index of the clock record that was written for a shutdown; 0 if there is none.
-    pub(super) last_record: u64,
+    pub(super) shutdown_record: u64,
     /// On the leader: the index of the last entry that expires a key.
-    pub(super) ending: u64,
+    pub(super) last_expiry: u64,
     /// When to retry clock and expiry records for which the log had no space.
     pub(super) retry_at: u64,
-    pub(super) tell_at: u64,
+    pub(super) broadcast_at: u64,
 }
 
-impl Clock {
+impl LeaderClock {
     /// Schedules the retry of records for which the log had no space for the next flush.
     pub(crate) fn retry_now(&mut self) {
         self.retry_at = 0;
@@ -149,7 +149,7 @@ impl Clock {
 
     /// Whether a new clock record is due.
     pub(super) fn is_due(&self) -> bool {
-        let interval = ((self.recorded - self.first_recorded) / RECORD_AFTER_PART).clamp(RECORD_EVERY_MIN, RECORD_EVERY);
+        let interval = ((self.recorded - self.first_recorded) / RECORD_INTERVAL_DIVISOR).clamp(RECORD_EVERY_MIN, RECORD_EVERY);
         self.recorded == 0 || self.time.now() >= self.recorded + interval
     }
 
@@ -170,9 +170,14 @@ impl Clock {
 }
 
 /// The error for writes with a TTL, and for procedures that depend on all keys, when the leader has changed.
-pub(crate) const TIME_UNKNOWN: &str = "the leader has changed, and the new one is not ready for TTLs or whole-keyspace commands yet; try again";
+pub(crate) const TIME_UNKNOWN: &str =
+    "the leader has changed, and the new one is not ready for TTLs or whole-keyspace commands yet; try again";
 /// The error for writes during a leadership transfer.
 pub(crate) const HANDOVER: &str = "leadership is being transferred; try again";
+
+// The name in release 0.1.0.
+#[doc(hidden)]
+pub use self::LeaderTimeSample as Moment;
 
 #[cfg(test)]
 #[path = "time_tests.rs"]

@@ -6,14 +6,14 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Kind {
+enum EntryKind {
     NoOp,
     Record(u64),
     /// The expiry time, the real time of the write, and the TTL.
     Value(u64, u64, u64),
 }
 
-type Entry = (u64, Kind);
+type Entry = (u64, EntryKind);
 
 #[derive(Clone, Debug, Default)]
 struct Member {
@@ -53,12 +53,12 @@ struct World {
 }
 
 impl World {
-    fn one(&mut self) -> usize {
+    fn random_member(&mut self) -> usize {
         self.random.random_range(0..5)
     }
 
     fn elect(&mut self) {
-        let candidate = self.one();
+        let candidate = self.random_member();
         let (term, last) = (self.members[candidate].term + 1, (self.members[candidate].last_term(), self.members[candidate].log.len()));
         let grants = |member: &Member| member.term < term && (member.last_term(), member.log.len()) <= last;
         let voters: Vec<usize> = (0..5).filter(|voter| grants(&self.members[*voter]) && self.random.random_bool(0.8)).collect();
@@ -73,7 +73,7 @@ impl World {
         leader.time.lead(last.0);
         leader.leads = Some((leader.log.len(), 0));
         leader.recorded = 0;
-        leader.log.push((term, Kind::NoOp));
+        leader.log.push((term, EntryKind::NoOp));
     }
 
     /// Lets a leader advance its commit index and learn the time, and checks the committed TTLs.
@@ -86,22 +86,23 @@ impl World {
         self.members[at].leads = Some((noop, committed));
         if committed > noop {
             let knew = self.members[at].time.now();
-            let record = log[..committed].iter().rev().find_map(|(_, kind)| if let Kind::Record(time) = kind { Some(*time) } else { None });
+            let record =
+                log[..committed].iter().rev().find_map(|(_, kind)| if let EntryKind::Record(time) = kind { Some(*time) } else { None });
             if knew == 0 {
                 self.members[at].time.learn(record.unwrap_or(0));
             }
             let now = self.members[at].time.now();
             for (_, kind) in &log[..committed] {
-                let Kind::Value(deadline, written, life) = *kind else { continue };
-                assert!(now < deadline || self.real >= written + life, "a TTL of {life} ms expires after {} ms", self.real - written);
-                let late = knew == 0 && now + life + 2 * RECORD_EVERY < deadline;
-                assert!(!late, "a leader starts at {now}, and a TTL of {life} ms expires at {deadline}");
+                let EntryKind::Value(expires_at, written, ttl) = *kind else { continue };
+                assert!(now < expires_at || self.real >= written + ttl, "a TTL of {ttl} ms expires after {} ms", self.real - written);
+                let late = knew == 0 && now + ttl + 2 * RECORD_EVERY < expires_at;
+                assert!(!late, "a leader starts at {now}, and a TTL of {ttl} ms expires at {expires_at}");
             }
         }
     }
 
     fn write(&mut self, at: usize) {
-        let life = *[1, 100, 5_000, 60_000].get(self.random.random_range(0..4)).expect("one of four");
+        let ttl = *[1, 100, 5_000, 60_000].get(self.random.random_range(0..4)).expect("one of four");
         let real = self.real;
         let leader = &mut self.members[at];
         let time = leader.time.now();
@@ -110,13 +111,13 @@ impl World {
         }
         if leader.recorded == 0 || time >= leader.recorded + RECORD_EVERY {
             leader.recorded = time;
-            leader.log.push((leader.term, Kind::Record(time)));
+            leader.log.push((leader.term, EntryKind::Record(time)));
         }
-        leader.log.push((leader.term, Kind::Value(Moment { term: leader.term, time, age: 0 }.deadline(life), real, life)));
+        leader.log.push((leader.term, EntryKind::Value(LeaderTimeSample { term: leader.term, time, age: 0 }.deadline(ttl), real, ttl)));
     }
 
     fn send(&mut self, at: usize) {
-        let to = self.one();
+        let to = self.random_member();
         let keep = self.random.random_range(0..=self.members[at].log.len());
         let leader = &self.members[at];
         if leader.leads.is_some() && to != at {
@@ -149,7 +150,7 @@ impl World {
     }
 
     fn step(&mut self) {
-        let at = self.one();
+        let at = self.random_member();
         match self.random.random_range(0..100) {
             0 => self.elect(),
             1 => {
@@ -165,10 +166,10 @@ impl World {
                 let ms = *[1, 50, 300, 20_000].get(self.random.random_range(0..4)).expect("one of four");
                 self.real += ms;
                 // Time passes in ticks of at most a second, unless the machine is paused.
-                let still = self.random.random_bool(0.1);
+                let paused = self.random.random_bool(0.1);
                 for member in self.members.iter_mut().filter(|member| member.leads.is_some()) {
                     (0..ms.div_ceil(1000))
-                        .for_each(|tick| member.time.tick(if still && tick > 0 { 0 } else { (ms - tick * 1000).min(1000) }));
+                        .for_each(|tick| member.time.tick(if paused && tick > 0 { 0 } else { (ms - tick * 1000).min(1000) }));
                 }
             }
             10..20 => self.write(at),
@@ -180,7 +181,7 @@ impl World {
 }
 
 #[test]
-fn no_value_ends_early_whatever_happens_to_its_leaders() {
+fn no_key_expires_early_whatever_happens_to_the_leaders() {
     let first: u64 = rand::random();
     for seed in (0..150).map(|number| first.wrapping_add(number)) {
         // The test harness shows this when the test fails.
@@ -192,7 +193,7 @@ fn no_value_ends_early_whatever_happens_to_its_leaders() {
 }
 
 #[test]
-fn only_the_leader_that_wrote_the_last_entry_tells_the_time() {
+fn only_the_time_of_the_leader_that_wrote_the_last_entry_counts() {
     let mut time = LeaderTime::default();
     time.hear(2, 5_000, 2);
     [1, 3].into_iter().for_each(|term| time.hear(term, 9_000, 2));

@@ -39,9 +39,9 @@ pub enum Format {
     Json,
 }
 
-struct Sink(Sender<Vec<u8>>);
+struct QueueWriter(Sender<Vec<u8>>);
 
-impl Write for Sink {
+impl Write for QueueWriter {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         if let Err(TrySendError::Full(_)) = self.0.try_send(line.to_vec()) {
             LINES_LOST.fetch_add(1, Ordering::Relaxed);
@@ -66,17 +66,17 @@ pub fn install(level: log::LevelFilter, format: Format) -> Result<()> {
     };
     let _ = QUEUE.set(sender.clone());
     // The `log` macros filter by the global maximum level, which can change at run time.
-    builder(log::LevelFilter::Trace, style, Sink(sender)).init();
+    builder(log::LevelFilter::Trace, style, QueueWriter(sender)).init();
     log::set_max_level(level);
     Ok(())
 }
 
-fn builder(level: log::LevelFilter, style: env_logger::WriteStyle, sink: Sink) -> env_logger::Builder {
+fn builder(level: log::LevelFilter, style: env_logger::WriteStyle, sink: QueueWriter) -> env_logger::Builder {
     let mut builder = env_logger::Builder::new();
     builder.filter_level(level).write_style(style).target(env_logger::Target::Pipe(Box::new(sink))).format(|line, record| {
         let message = record.args().to_string();
         if JSON.load(Ordering::Relaxed) {
-            return writeln!(line, "{}", object(record.level(), record.target(), &message));
+            return writeln!(line, "{}", json_line(record.level(), record.target(), &message));
         }
         let (time, colour) = (humantime::format_rfc3339_millis(SystemTime::now()), line.default_level_style(record.level()));
         writeln!(line, "[{time} {colour}{:<5}{colour:#}] {}", record.level(), escaped(&message))
@@ -85,7 +85,7 @@ fn builder(level: log::LevelFilter, style: env_logger::WriteStyle, sink: Sink) -
 }
 
 /// Formats a line as a JSON object. Debug lines have a module path as their target, and no event.
-fn object(level: log::Level, target: &str, message: &str) -> String {
+fn json_line(level: log::Level, target: &str, message: &str) -> String {
     let time = humantime::format_rfc3339_millis(SystemTime::now()).to_string();
     let event = is_event(target).then_some(target);
     json!({"time": time, "level": level.as_str().to_lowercase(), "event": event, "message": escaped(message)}).to_string()
@@ -93,7 +93,7 @@ fn object(level: log::Level, target: &str, message: &str) -> String {
 
 /// Formats a line for [`say`]: a JSON object, or text without time and level.
 fn plain(level: log::Level, event: &str, line: &str) -> String {
-    if JSON.load(Ordering::Relaxed) { object(level, event, line) } else { escaped(line) }
+    if JSON.load(Ordering::Relaxed) { json_line(level, event, line) } else { escaped(line) }
 }
 
 /// Escapes all control characters, and truncates the text to [`MESSAGE_MAX`].
@@ -114,13 +114,13 @@ pub(crate) fn escaped(text: &str) -> String {
 }
 
 fn write_lines(lines: &Receiver<Vec<u8>>) {
-    let mut told = 0;
+    let mut reported = 0;
     for line in lines {
         // Ignore errors: standard error may be closed.
         let _ = io::stderr().write_all(&line);
-        let missing = lines_lost() - told;
+        let missing = lines_lost() - reported;
         if missing > 0 {
-            told += missing;
+            reported += missing;
             let text = format!("{missing} log lines were lost, because standard error was blocked");
             let _ = writeln!(io::stderr(), "{}", plain(log::Level::Warn, "lines_lost", &text));
         }
@@ -192,7 +192,7 @@ mod tests {
     #[test]
     fn a_message_with_control_characters_makes_one_clean_line() {
         let (queue, lines) = crossbeam_channel::unbounded();
-        let sink = Sink(queue);
+        let sink = QueueWriter(queue);
         let logger = builder(log::LevelFilter::Info, env_logger::WriteStyle::Never, sink).build();
         let id = "n1\n[forged] \x1b[31m\r\t\u{7f}\u{9b}é\\";
         logger.log(&Record::builder().level(Level::Warn).args(format_args!("refused {id}")).build());
@@ -206,10 +206,10 @@ mod tests {
 
     #[test]
     fn a_json_line_names_its_event() {
-        let line: serde_json::Value = serde_json::from_str(&object(log::Level::Info, "leads", "it\n\"leads\"")).expect("JSON");
+        let line: serde_json::Value = serde_json::from_str(&json_line(log::Level::Info, "leads", "it\n\"leads\"")).expect("JSON");
         let expected = ["info", "leads", "it\\n\"leads\""];
         assert_eq!(["level", "event", "message"].map(|name| &line[name]), expected, "{line}");
-        let line: serde_json::Value = serde_json::from_str(&object(log::Level::Debug, "apexkv::peers", "")).expect("JSON");
+        let line: serde_json::Value = serde_json::from_str(&json_line(log::Level::Debug, "apexkv::peers", "")).expect("JSON");
         assert_eq!(line["event"], serde_json::Value::Null);
     }
 }

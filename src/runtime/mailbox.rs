@@ -20,16 +20,16 @@ const OVERTAKING_MAX: u32 = 16;
 
 /// Wakes the receiver if it is parked.
 #[derive(Debug, Default)]
-struct Bell {
+struct Wakeup {
     /// Whether the receiver is parked or about to park.
     sleeping: AtomicBool,
     /// The thread that parked last. Set before `sleeping`.
     receiver: Mutex<Option<Thread>>,
 }
 
-impl Bell {
+impl Wakeup {
     /// Called after a message was sent, and after a sender was dropped.
-    fn ring(&self) {
+    fn notify(&self) {
         // Pairs with the fence in `Receiver::sleep`: either this thread sees that the receiver sleeps, or the receiver sees the message.
         fence(Ordering::SeqCst);
         if self.sleeping.load(Ordering::Relaxed) && self.sleeping.swap(false, Ordering::Acquire) {
@@ -44,11 +44,11 @@ impl Bell {
 
 /// Wakes the receiver when a sender is dropped, so that it notices when the last one is gone.
 #[derive(Debug)]
-struct Farewell(Arc<Bell>);
+struct NotifyOnDrop(Arc<Wakeup>);
 
-impl Drop for Farewell {
+impl Drop for NotifyOnDrop {
     fn drop(&mut self) {
-        self.0.ring();
+        self.0.notify();
     }
 }
 
@@ -57,12 +57,12 @@ impl Drop for Farewell {
 pub struct Sender<T> {
     // Field order matters: the channel must disconnect before the receiver is woken.
     channel: crossbeam_channel::Sender<T>,
-    farewell: Farewell,
+    notifier: NotifyOnDrop,
 }
 
 impl<T> Clone for Sender<T> {
     fn clone(&self) -> Sender<T> {
-        Sender { channel: self.channel.clone(), farewell: Farewell(Arc::clone(&self.farewell.0)) }
+        Sender { channel: self.channel.clone(), notifier: NotifyOnDrop(Arc::clone(&self.notifier.0)) }
     }
 }
 
@@ -70,14 +70,14 @@ impl<T> Sender<T> {
     /// Queues a message. Fails if the receiver was dropped. Waits only if the queue is bounded and full.
     pub fn send(&self, message: T) -> Result<(), SendError<T>> {
         self.channel.send(message)?;
-        self.farewell.0.ring();
+        self.notifier.0.notify();
         Ok(())
     }
 
     /// Queues a message. Fails if the queue is full or the receiver was dropped.
     pub fn try_send(&self, message: T) -> Result<(), TrySendError<T>> {
         self.channel.try_send(message)?;
-        self.farewell.0.ring();
+        self.notifier.0.notify();
         Ok(())
     }
 }
@@ -91,7 +91,7 @@ pub struct Receiver<T> {
     second: Option<crossbeam_channel::Receiver<T>>,
     /// How many messages in a row were taken from the first lane.
     overtaking: Cell<u32>,
-    bell: Arc<Bell>,
+    wakeup: Arc<Wakeup>,
     /// The thread that is registered in `wakeup`.
     sleeper: Cell<Option<ThreadId>>,
 }
@@ -168,9 +168,9 @@ impl<T> Receiver<T> {
         let own = thread::current();
         if self.sleeper.get() != Some(own.id()) {
             self.sleeper.set(Some(own.id()));
-            *self.bell.receiver.lock() = Some(own);
+            *self.wakeup.receiver.lock() = Some(own);
         }
-        self.bell.sleeping.store(true, Ordering::Release);
+        self.wakeup.sleeping.store(true, Ordering::Release);
         fence(Ordering::SeqCst);
         let found = match self.try_recv() {
             Ok(message) => Some(Ok(message)),
@@ -183,14 +183,14 @@ impl<T> Receiver<T> {
                 Some(deadline) => thread::park_timeout(deadline.saturating_duration_since(Instant::now())),
             }
         }
-        self.bell.sleeping.store(false, Ordering::Relaxed);
+        self.wakeup.sleeping.store(false, Ordering::Relaxed);
         found
     }
 }
 
 /// Creates an unbounded queue, for messages whose number is limited elsewhere.
 pub fn unbounded<T>() -> (Sender<T>, Receiver<T>) {
-    with(crossbeam_channel::unbounded())
+    wrap(crossbeam_channel::unbounded())
 }
 
 /// Creates two unbounded queues with one receiver. Messages from the first sender have priority, but after `OVERTAKING_MAX` of them one is
@@ -199,7 +199,7 @@ pub fn two_lanes<T>() -> (Sender<T>, Sender<T>, Receiver<T>) {
     let (first, mut receiver) = unbounded();
     let (channel, second) = crossbeam_channel::unbounded();
     receiver.second = Some(second);
-    let second = Sender { channel, farewell: Farewell(Arc::clone(&receiver.bell)) };
+    let second = Sender { channel, notifier: NotifyOnDrop(Arc::clone(&receiver.wakeup)) };
     (first, second, receiver)
 }
 
@@ -207,14 +207,14 @@ pub fn two_lanes<T>() -> (Sender<T>, Sender<T>, Receiver<T>) {
 /// awake.
 pub fn bounded<T>(capacity: usize) -> (Sender<T>, Receiver<T>) {
     assert!(capacity > 0, "a queue with zero capacity never wakes its receiver");
-    with(crossbeam_channel::bounded(capacity))
+    wrap(crossbeam_channel::bounded(capacity))
 }
 
-fn with<T>((sender, receiver): (crossbeam_channel::Sender<T>, crossbeam_channel::Receiver<T>)) -> (Sender<T>, Receiver<T>) {
-    let bell = Arc::new(Bell::default());
+fn wrap<T>((sender, receiver): (crossbeam_channel::Sender<T>, crossbeam_channel::Receiver<T>)) -> (Sender<T>, Receiver<T>) {
+    let wakeup = Arc::new(Wakeup::default());
     (
-        Sender { channel: sender, farewell: Farewell(Arc::clone(&bell)) },
-        Receiver { channel: receiver, second: None, overtaking: Cell::new(0), bell, sleeper: Cell::new(None) },
+        Sender { channel: sender, notifier: NotifyOnDrop(Arc::clone(&wakeup)) },
+        Receiver { channel: receiver, second: None, overtaking: Cell::new(0), wakeup, sleeper: Cell::new(None) },
     )
 }
 
@@ -222,7 +222,7 @@ fn with<T>((sender, receiver): (crossbeam_channel::Sender<T>, crossbeam_channel:
 mod tests {
     use super::*;
 
-    const PATIENCE: Duration = Duration::from_secs(30);
+    const TIMEOUT: Duration = Duration::from_secs(30);
 
     #[test]
     fn a_sleeping_receiver_misses_no_message() {
@@ -243,10 +243,10 @@ mod tests {
         let echo = thread::spawn(move || receiver.iter().for_each(|number| answers.send(number).expect("there is a receiver")));
         for number in 0..20_000 {
             senders[number % 2].send(number).expect("there is a receiver");
-            assert_eq!(answered.recv_timeout(PATIENCE), Ok(number));
+            assert_eq!(answered.recv_timeout(TIMEOUT), Ok(number));
         }
         drop(senders);
-        assert_eq!(answered.recv_timeout(PATIENCE), Err(RecvTimeoutError::Disconnected), "the end is passed on");
+        assert_eq!(answered.recv_timeout(TIMEOUT), Err(RecvTimeoutError::Disconnected), "the end is passed on");
         echo.join().expect("the thread ends with its queue");
     }
 
@@ -260,7 +260,7 @@ mod tests {
             })
             .collect();
         drop(sender);
-        let sum: u64 = std::iter::from_fn(|| receiver.recv_timeout(PATIENCE).ok()).sum();
+        let sum: u64 = std::iter::from_fn(|| receiver.recv_timeout(TIMEOUT).ok()).sum();
         assert_eq!(sum, 4 * (0..5_000).sum::<u64>());
         senders.into_iter().for_each(|sender| sender.join().expect("a sender ends"));
     }
@@ -285,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn a_first_lane_that_is_never_empty_does_not_silence_the_second() {
+    fn a_first_lane_that_is_never_empty_does_not_starve_the_second() {
         let (first, second, receiver) = two_lanes();
         (0..3).for_each(|_| second.send(true).expect("there is a receiver"));
         let mut waited = Vec::new();

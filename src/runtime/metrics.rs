@@ -26,8 +26,8 @@ impl Counter {
         self.0.load(Relaxed)
     }
 
-    fn value(&self) -> Value {
-        Value::Total(self.get())
+    fn value(&self) -> MetricValue {
+        MetricValue::Total(self.get())
     }
 }
 
@@ -56,8 +56,8 @@ impl Gauge {
         self.0.load(Relaxed)
     }
 
-    fn value(&self) -> Value {
-        Value::Level(self.get())
+    fn value(&self) -> MetricValue {
+        MetricValue::Level(self.get())
     }
 }
 
@@ -87,23 +87,23 @@ impl Histogram {
     }
 
     /// Returns the current counts.
-    pub fn get(&self) -> Counts {
-        Counts { buckets: std::array::from_fn(|at| self.buckets[at].load(Relaxed)), nanoseconds: self.nanoseconds.load(Relaxed) }
+    pub fn get(&self) -> HistogramSnapshot {
+        HistogramSnapshot { buckets: std::array::from_fn(|at| self.buckets[at].load(Relaxed)), nanoseconds: self.nanoseconds.load(Relaxed) }
     }
 
-    fn value(&self) -> Value {
-        Value::Times(self.get())
+    fn value(&self) -> MetricValue {
+        MetricValue::Times(self.get())
     }
 }
 
 /// The counts of a [`Histogram`] at one moment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Counts {
+pub struct HistogramSnapshot {
     buckets: [u64; BUCKETS],
     nanoseconds: u64,
 }
 
-impl Counts {
+impl HistogramSnapshot {
     /// Returns the number of observations.
     pub fn count(&self) -> u64 {
         self.buckets.iter().sum()
@@ -115,22 +115,22 @@ impl Counts {
     }
 
     /// Returns the observations made after `earlier`.
-    pub fn since(&self, earlier: Counts) -> Counts {
+    pub fn since(&self, earlier: HistogramSnapshot) -> HistogramSnapshot {
         let buckets = std::array::from_fn(|at| self.buckets[at] - earlier.buckets[at]);
-        Counts { buckets, nanoseconds: self.nanoseconds.saturating_sub(earlier.nanoseconds) }
+        HistogramSnapshot { buckets, nanoseconds: self.nanoseconds.saturating_sub(earlier.nanoseconds) }
     }
 
     /// Estimates the quantile `fraction` by interpolating within its bucket. Returns `None` if there are no observations.
-    pub fn quantile(&self, part: f64) -> Option<Duration> {
-        let wanted = part * self.count() as f64;
-        let (mut least, mut before) = (0.0, 0);
+    pub fn quantile(&self, fraction: f64) -> Option<Duration> {
+        let wanted = fraction * self.count() as f64;
+        let (mut lower, mut before) = (0.0, 0);
         for (bound, sum) in self.cumulative() {
             if sum > before && sum as f64 >= wanted {
                 let share = (wanted - before as f64) / (sum - before) as f64;
-                let most = if bound.is_finite() { bound } else { least };
-                return Some(Duration::from_secs_f64(least + (most - least) * share));
+                let upper = if bound.is_finite() { bound } else { lower };
+                return Some(Duration::from_secs_f64(lower + (upper - lower) * share));
             }
-            (least, before) = (bound, sum);
+            (lower, before) = (bound, sum);
         }
         None
     }
@@ -168,14 +168,14 @@ impl Since {
         Some(CLOCK.elapsed().saturating_sub(Duration::from_nanos(began - 1)))
     }
 
-    fn value(&self) -> Value {
-        Value::Seconds(self.elapsed().unwrap_or_default().as_secs_f64())
+    fn value(&self) -> MetricValue {
+        MetricValue::Seconds(self.elapsed().unwrap_or_default().as_secs_f64())
     }
 }
 
 /// The name, help text and current value of one field of [`Metrics`].
 #[derive(Debug)]
-pub struct Figure {
+pub struct MetricSample {
     /// Its name in STATUS.
     pub name: &'static str,
     /// Its Prometheus name and label, without `apexkv_`. `None` if it is not exported.
@@ -183,12 +183,12 @@ pub struct Figure {
     /// Its help text.
     pub help: &'static str,
     /// Its value.
-    pub value: Value,
+    pub value: MetricValue,
 }
 
 /// The value of a [`MetricSample`].
 #[derive(Debug, PartialEq)]
-pub enum Value {
+pub enum MetricValue {
     /// From a [`Counter`].
     Total(u64),
     /// From a [`Gauge`].
@@ -196,7 +196,7 @@ pub enum Value {
     /// From a [`Since`], in seconds; 0 while nothing is in progress.
     Seconds(f64),
     /// From a [`Histogram`].
-    Times(Counts),
+    Times(HistogramSnapshot),
 }
 
 /// Declares the struct together with its visitor, so that the visitor cannot miss a field. One line of help applies to all fields up to the
@@ -395,20 +395,24 @@ impl Metrics {
     }
 }
 
+// Names in release 0.1.0.
+#[doc(hidden)]
+pub use self::{HistogramSnapshot as Counts, MetricSample as Figure, MetricValue as Value};
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn the_walk_shows_every_figure_by_its_names() {
+    fn the_visitor_sees_every_metric_with_its_names() {
         let metrics = Metrics::default();
         metrics.count_request(Command::Cas);
         metrics.connections_open.raise();
         let mut seen = Vec::new();
         metrics.each(&mut |figure| seen.push((figure.name, figure.metric, figure.value)));
-        assert!(seen.contains(&("requests_cas", Some("requests_total{command=\"cas\"}"), Value::Total(1))));
-        assert!(seen.contains(&("connections_open", Some("client_connections"), Value::Level(1))));
-        assert!(seen.contains(&("client_batches", None, Value::Total(0))));
+        assert!(seen.contains(&("requests_cas", Some("requests_total{command=\"cas\"}"), MetricValue::Total(1))));
+        assert!(seen.contains(&("connections_open", Some("client_connections"), MetricValue::Level(1))));
+        assert!(seen.contains(&("client_batches", None, MetricValue::Total(0))));
     }
 
     #[test]
@@ -435,7 +439,7 @@ mod tests {
         let recent = histogram.get().since(before);
         let times = [0.5, 0.98, 0.99].map(|part| recent.quantile(part).expect("there were some").as_micros());
         assert_eq!(times, [96, 128, 8_388_608]);
-        assert_eq!(histogram.get().since(histogram.get()), Counts::default());
+        assert_eq!(histogram.get().since(histogram.get()), HistogramSnapshot::default());
     }
 
     #[test]

@@ -10,35 +10,35 @@ use parking_lot::Mutex;
 /// The last log line about each subject, and since when each subject has been suspect.
 #[derive(Debug, Default)]
 pub struct Notices {
-    said: Mutex<BTreeMap<String, String>>,
-    doubted: Mutex<BTreeMap<String, Instant>>,
+    last_lines: Mutex<BTreeMap<String, String>>,
+    suspect_since: Mutex<BTreeMap<String, Instant>>,
 }
 
 impl Notices {
     /// Returns whether `text` differs from the last line about `subject`, in which case the caller logs it. Every subject is kept in
     /// memory, so subjects must never come from untrusted input.
     pub fn changed(&self, subject: &str, text: &str) -> bool {
-        let mut said = self.said.lock();
-        if said.get(subject).is_some_and(|last| last == text) {
+        let mut last_lines = self.last_lines.lock();
+        if last_lines.get(subject).is_some_and(|last| last == text) {
             return false;
         }
-        said.insert(subject.to_owned(), text.to_owned());
+        last_lines.insert(subject.to_owned(), text.to_owned());
         true
     }
 
     /// Marks `subject` as suspect, and returns how long it has been so without interruption.
     pub fn doubt(&self, subject: &str) -> Duration {
-        self.doubted.lock().entry(subject.to_owned()).or_insert_with(Instant::now).elapsed()
+        self.suspect_since.lock().entry(subject.to_owned()).or_insert_with(Instant::now).elapsed()
     }
 
     /// Clears the suspicion that [`Notices::doubt`] recorded.
     pub fn trust(&self, subject: &str) {
-        self.doubted.lock().remove(subject);
+        self.suspect_since.lock().remove(subject);
     }
 
     /// Forgets the last line about `subject`; returns whether there was one.
     pub fn settled(&self, subject: &str) -> bool {
-        self.said.lock().remove(subject).is_some()
+        self.last_lines.lock().remove(subject).is_some()
     }
 }
 

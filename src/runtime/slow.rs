@@ -16,7 +16,7 @@ use std::time::{Duration, Instant, SystemTime};
 /// Maximum number of requests kept, and likewise of write timings.
 const KEPT_MAX: usize = 128;
 /// Timings are kept if they span at least a tenth of the threshold, because a request can also lose time before and after them.
-const PART_OF_ROUND: u64 = 10;
+const TIMINGS_THRESHOLD_DIVISOR: u64 = 10;
 const OFF: u64 = u64::MAX;
 
 /// The slow requests of this process.
@@ -29,16 +29,16 @@ pub fn set_limit(limit: Duration) -> bool {
 }
 
 /// Records a completed request if it was slow.
-pub fn answered(took: Duration, request: impl FnOnce() -> Request) {
+pub fn answered(took: Duration, request: impl FnOnce() -> SlowRequest) {
     if took.as_nanos() as u64 >= SLOW.limit.load(Relaxed) {
         SLOW.note(request(), took);
     }
 }
 
 /// Records the timings of entries that have been applied. Must be called in log order.
-pub fn applied(round: Round) {
+pub fn applied(round: WriteTimings) {
     let took = round.applied.saturating_duration_since(round.logged);
-    if took.as_nanos() as u64 >= SLOW.limit.load(Relaxed) / PART_OF_ROUND {
+    if took.as_nanos() as u64 >= SLOW.limit.load(Relaxed) / TIMINGS_THRESHOLD_DIVISOR {
         SLOW.add(round);
     }
 }
@@ -50,22 +50,22 @@ pub fn json() -> String {
 
 /// The first bytes of a key, padded with zeros. Its size is fixed, so keeping it needs no allocation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct KeyStart([u8; 12]);
+pub struct KeyPrefix([u8; 12]);
 
-impl KeyStart {
+impl KeyPrefix {
     /// Returns the prefix of `key`.
-    pub fn of(key: &[u8]) -> KeyStart {
+    pub fn of(key: &[u8]) -> KeyPrefix {
         let mut start = [0; 12];
         let length = key.len().min(start.len());
         start[..length].copy_from_slice(&key[..length]);
-        KeyStart(start)
+        KeyPrefix(start)
     }
 }
 
 /// Shows the key up to its first slash or colon, which usually names an application. The rest may be private.
-impl fmt::Display for KeyStart {
+impl fmt::Display for KeyPrefix {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let KeyStart(bytes) = self;
+        let KeyPrefix(bytes) = self;
         if *bytes == [0; 12] {
             return f.write_str("several keys");
         }
@@ -80,11 +80,11 @@ impl fmt::Display for KeyStart {
 
 /// A slow request, or a slow batch of reads.
 #[derive(Clone, Copy, Debug)]
-pub struct Request {
+pub struct SlowRequest {
     /// What it asked for.
-    pub kind: Kind,
+    pub kind: SlowRequestKind,
     /// Its key, or the first one.
-    pub key: KeyStart,
+    pub key: KeyPrefix,
     /// When it arrived.
     pub arrived: Instant,
     /// Why the request failed, if it did.
@@ -95,7 +95,7 @@ pub struct Request {
 
 /// What a request asks for.
 #[derive(Clone, Copy, Debug)]
-pub enum Kind {
+pub enum SlowRequestKind {
     /// A write.
     Write {
         /// Size of its record.
@@ -110,7 +110,7 @@ pub enum Kind {
 
 /// When the writes from one iteration of the Raft thread's loop passed each stage.
 #[derive(Clone, Copy, Debug)]
-pub struct Round {
+pub struct WriteTimings {
     /// Log index of the last entry.
     pub last: u64,
     /// Number of entries.
@@ -129,28 +129,28 @@ struct SlowLog {
     /// The threshold, in nanoseconds.
     limit: AtomicU64,
     lines: Throttle,
-    kept: Mutex<Kept>,
+    recent: Mutex<RecentEntries>,
 }
 
-struct Kept {
-    rounds: VecDeque<Round>,
-    requests: VecDeque<Slow>,
+struct RecentEntries {
+    rounds: VecDeque<WriteTimings>,
+    requests: VecDeque<SlowEntry>,
 }
 
 #[derive(Clone, Copy)]
-struct Slow {
+struct SlowEntry {
     at: SystemTime,
     took: Duration,
-    request: Request,
+    request: SlowRequest,
     /// Set for a write that took effect.
-    round: Option<Round>,
+    round: Option<WriteTimings>,
 }
 
-fn push<T>(kept: &mut VecDeque<T>, new: T) {
-    if kept.len() == KEPT_MAX {
-        kept.pop_front();
+fn push<T>(queue: &mut VecDeque<T>, new: T) {
+    if queue.len() == KEPT_MAX {
+        queue.pop_front();
     }
-    kept.push_back(new);
+    queue.push_back(new);
 }
 
 impl SlowLog {
@@ -158,38 +158,38 @@ impl SlowLog {
         SlowLog {
             limit: AtomicU64::new(OFF),
             lines: Throttle::new(Duration::from_secs(1)),
-            kept: Mutex::new(Kept { rounds: VecDeque::new(), requests: VecDeque::new() }),
+            recent: Mutex::new(RecentEntries { rounds: VecDeque::new(), requests: VecDeque::new() }),
         }
     }
 
-    fn add(&self, round: Round) {
-        push(&mut self.kept.lock().rounds, round);
+    fn add(&self, round: WriteTimings) {
+        push(&mut self.recent.lock().rounds, round);
     }
 
-    fn note(&self, request: Request, took: Duration) {
-        let mut kept = self.kept.lock();
+    fn note(&self, request: SlowRequest, took: Duration) {
+        let mut recent = self.recent.lock();
         let round = request.version.and_then(|version| {
-            let at = kept.rounds.partition_point(|round| round.last < version);
-            kept.rounds.get(at).filter(|round| round.last - round.count < version).copied()
+            let at = recent.rounds.partition_point(|round| round.last < version);
+            recent.rounds.get(at).filter(|round| round.last - round.count < version).copied()
         });
-        let slow = Slow { at: SystemTime::now(), took, request, round };
-        push(&mut kept.requests, slow);
-        drop(kept);
+        let slow = SlowEntry { at: SystemTime::now(), took, request, round };
+        push(&mut recent.requests, slow);
+        drop(recent);
         if let Some(left_out) = self.lines.allow() {
             log::warn!(target: "slow", "{slow}{left_out}");
         }
     }
 
     fn json(&self) -> String {
-        let requests: Vec<Slow> = self.kept.lock().requests.iter().rev().copied().collect();
-        requests.iter().map(Slow::object).collect::<Value>().to_string()
+        let requests: Vec<SlowEntry> = self.recent.lock().requests.iter().rev().copied().collect();
+        requests.iter().map(SlowEntry::to_json).collect::<Value>().to_string()
     }
 }
 
-impl Slow {
+impl SlowEntry {
     /// Returns each stage with the milliseconds that the write spent in it.
-    fn stations(&self) -> Option<[(&'static str, u64); 5]> {
-        let Round { logged, durable, committed, applied, .. } = self.round?;
+    fn stages(&self) -> Option<[(&'static str, u64); 5]> {
+        let WriteTimings { logged, durable, committed, applied, .. } = self.round?;
         let arrived = self.request.arrived;
         let milliseconds = |from: Instant, to: Instant| to.saturating_duration_since(from).as_millis() as u64;
         Some([
@@ -201,18 +201,18 @@ impl Slow {
         ])
     }
 
-    fn object(&self) -> Value {
-        let Slow { at, took, request, .. } = self;
+    fn to_json(&self) -> Value {
+        let SlowEntry { at, took, request, .. } = self;
         let mut object = Map::new();
         let mut put = |name: &str, value: Value| object.insert(name.to_owned(), value);
         put("time", json!(humantime::format_rfc3339_millis(*at).to_string()));
         match request.kind {
-            Kind::Write { bytes } => [put("kind", json!("write")), put("bytes", json!(bytes))],
-            Kind::Reads { count } => [put("kind", json!("read")), put("keys", json!(count))],
+            SlowRequestKind::Write { bytes } => [put("kind", json!("write")), put("bytes", json!(bytes))],
+            SlowRequestKind::Reads { count } => [put("kind", json!("read")), put("keys", json!(count))],
         };
         put("key", json!(request.key.to_string()));
         put("took_ms", json!(took.as_millis() as u64));
-        for (name, time) in self.stations().into_iter().flatten() {
+        for (name, time) in self.stages().into_iter().flatten() {
             put(&format!("{}_ms", name.replace(' ', "_")), json!(time));
         }
         put("failure", json!(request.failure));
@@ -220,39 +220,43 @@ impl Slow {
     }
 }
 
-impl fmt::Display for Slow {
+impl fmt::Display for SlowEntry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Slow { took, request, .. } = self;
+        let SlowEntry { took, request, .. } = self;
         match request.kind {
-            Kind::Write { bytes } => write!(f, "slow write of {bytes} bytes to {}", request.key)?,
-            Kind::Reads { count: 1 } => write!(f, "slow read of {}", request.key)?,
-            Kind::Reads { count } => write!(f, "slow read of {count} keys, the first one {}", request.key)?,
+            SlowRequestKind::Write { bytes } => write!(f, "slow write of {bytes} bytes to {}", request.key)?,
+            SlowRequestKind::Reads { count: 1 } => write!(f, "slow read of {}", request.key)?,
+            SlowRequestKind::Reads { count } => write!(f, "slow read of {count} keys, the first one {}", request.key)?,
         }
         write!(f, ": {} ms", took.as_millis())?;
-        match (self.stations(), request.failure, request.kind) {
+        match (self.stages(), request.failure, request.kind) {
             (_, Some(failure), _) => write!(f, "; the reply was: {failure}"),
-            (Some(stations), ..) => {
+            (Some(stages), ..) => {
                 let mut separator = ": ";
-                for (name, time) in stations {
+                for (name, time) in stages {
                     write!(f, "{separator}{name} {time}")?;
                     separator = ", ";
                 }
                 Ok(())
             }
-            (None, None, Kind::Write { .. }) => Ok(()),
-            (None, None, Kind::Reads { .. }) => {
+            (None, None, SlowRequestKind::Write { .. }) => Ok(()),
+            (None, None, SlowRequestKind::Reads { .. }) => {
                 f.write_str(", waiting for the values, for earlier writes of the same connection, or for a majority")
             }
         }
     }
 }
 
+// Names in release 0.1.0.
+#[doc(hidden)]
+pub use self::{KeyPrefix as KeyStart, SlowRequest as Request, SlowRequestKind as Kind, WriteTimings as Round};
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn a_key_is_shown_up_to_its_first_mark() {
+    fn a_key_is_shown_up_to_its_first_separator() {
         let keys: [(&[u8], &str); 6] = [
             (b"user:alice", "user:…"),
             (b"app/users/secret", "app/…"),
@@ -261,7 +265,7 @@ mod tests {
             (b"a key of more than 12 bytes", "a key of mor…"),
             (b"line\n\xff/", "line\\n\u{fffd}/…"),
         ];
-        keys.iter().for_each(|(key, shown)| assert_eq!(KeyStart::of(key).to_string(), *shown));
+        keys.iter().for_each(|(key, shown)| assert_eq!(KeyPrefix::of(key).to_string(), *shown));
     }
 
     #[test]
@@ -270,13 +274,19 @@ mod tests {
         let arrived = Instant::now();
         let after = |milliseconds| arrived + Duration::from_millis(milliseconds);
         // The write waited in the inbox while the previous iteration was appended.
-        log.add(Round { last: 5, count: 5, logged: after(1), ..round(&after) });
+        log.add(WriteTimings { last: 5, count: 5, logged: after(1), ..round(&after) });
         log.add(round(&after));
-        let write = Request { kind: Kind::Write { bytes: 300 }, key: KeyStart::of(b"app/x"), arrived, failure: None, version: Some(7) };
+        let write = SlowRequest {
+            kind: SlowRequestKind::Write { bytes: 300 },
+            key: KeyPrefix::of(b"app/x"),
+            arrived,
+            failure: None,
+            version: Some(7),
+        };
         log.note(write, Duration::from_millis(1250));
-        log.note(Request { kind: Kind::Reads { count: 3 }, version: None, ..write }, Duration::from_millis(1100));
-        log.note(Request { failure: Some("no majority"), version: None, ..write }, Duration::from_millis(5000));
-        let lines: Vec<String> = log.kept.lock().requests.iter().map(Slow::to_string).collect();
+        log.note(SlowRequest { kind: SlowRequestKind::Reads { count: 3 }, version: None, ..write }, Duration::from_millis(1100));
+        log.note(SlowRequest { failure: Some("no majority"), version: None, ..write }, Duration::from_millis(5000));
+        let lines: Vec<String> = log.recent.lock().requests.iter().map(SlowEntry::to_string).collect();
         assert_eq!(
             lines,
             [
@@ -290,7 +300,7 @@ mod tests {
         assert_eq!((&listed[2]["own_disk_ms"], &listed[0]["failure"]), (&json!(1208), &json!("no majority")), "{listed}");
     }
 
-    fn round(after: &impl Fn(u64) -> Instant) -> Round {
-        Round { last: 8, count: 3, logged: after(2), durable: after(1210), committed: after(1230), applied: after(1235) }
+    fn round(after: &impl Fn(u64) -> Instant) -> WriteTimings {
+        WriteTimings { last: 8, count: 3, logged: after(2), durable: after(1210), committed: after(1230), applied: after(1235) }
     }
 }

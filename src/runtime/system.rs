@@ -32,8 +32,8 @@ pub fn connections_max(wanted: usize, files: usize, peers: usize) -> (usize, Vec
     let limits = of_system.into_iter().chain([memory_for_clients(root)]);
     let lowering = limits.filter(|(allowed, _)| *allowed < wanted);
     let text = |(allowed, reason)| format!("--max-connections {wanted} is lowered to {allowed}: {reason}");
-    let least = lowering.clone().map(|(allowed, _)| allowed).min();
-    (least.unwrap_or(wanted), lowering.map(text).collect())
+    let lowest = lowering.clone().map(|(allowed, _)| allowed).min();
+    (lowest.unwrap_or(wanted), lowering.map(text).collect())
 }
 
 /// Whether a connection opened for a client's command leaves the node enough file descriptors. The kernel assigns the lowest free number,

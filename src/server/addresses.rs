@@ -19,7 +19,7 @@ use std::time::Duration;
 /// How often the members' addresses are resolved again.
 const MEMBERS_INTERVAL: Duration = Duration::from_secs(60);
 /// How often the node retries something that it cannot start without.
-const LOOK_AGAIN: Duration = Duration::from_secs(1);
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Waits until this node's id can be determined, and returns its settings.
 pub(super) fn own_settings(settings: &Settings, stop: &AtomicBool) -> Result<Config> {
@@ -31,9 +31,9 @@ pub(super) fn own_settings(settings: &Settings, stop: &AtomicBool) -> Result<Con
 /// Listens on every address that `name` resolves to. Addresses that this machine lacks (say, with IPv6 disabled) are skipped if another one
 /// works. If none works, the flag is wrong, unless the node `has_run` before: then it waits, because addresses may appear late after a
 /// boot.
-pub(super) fn listen(name: &str, users: &str, flag: &str, has_run: bool, stop: &AtomicBool) -> Result<Vec<TcpListener>> {
+pub(super) fn listen(name: &str, purpose: &str, flag: &str, has_run: bool, stop: &AtomicBool) -> Result<Vec<TcpListener>> {
     wait_for_names(stop, || {
-        let failed = |reason: String| format!("cannot listen for {users} on {name}: {reason}");
+        let failed = |reason: String| format!("cannot listen for {purpose} on {name}: {reason}");
         let addresses = match name.to_socket_addrs() {
             Ok(addresses) => BTreeSet::from_iter(addresses),
             Err(error) => return Ok(Err(failed(format!("{error}; {flag} names another address of this machine")))),
@@ -61,20 +61,20 @@ pub(super) fn listen(name: &str, users: &str, flag: &str, has_run: bool, stop: &
 }
 
 /// Retries `attempt` until names resolve. Its inner error says which names do not.
-fn wait_for_names<T>(stop: &AtomicBool, look: impl Fn() -> Result<std::result::Result<T, String>>) -> Result<T> {
-    wait_until_found(stop, look, |missing| log::warn!(target: "name_waits", "{missing}; retrying every second"))
+fn wait_for_names<T>(stop: &AtomicBool, attempt: impl Fn() -> Result<std::result::Result<T, String>>) -> Result<T> {
+    retry_until_ok(stop, attempt, |missing| log::warn!(target: "name_waits", "{missing}; retrying every second"))
 }
 
 /// Retries `attempt` until it succeeds. Its inner error says what the node is waiting for, and is logged the first time. Returns
 /// [`Error::Closed`] if the node is stopped first.
-pub(super) fn wait_until_found<T>(
+pub(super) fn retry_until_ok<T>(
     stop: &AtomicBool,
-    look: impl Fn() -> Result<std::result::Result<T, String>>,
+    attempt: impl Fn() -> Result<std::result::Result<T, String>>,
     log: impl Fn(&str),
 ) -> Result<T> {
     let mut logged = false;
     while !stop.load(Ordering::SeqCst) {
-        match look()? {
+        match attempt()? {
             Ok(found) => return Ok(found),
             Err(missing) if !logged => {
                 logged = true;
@@ -83,14 +83,14 @@ pub(super) fn wait_until_found<T>(
             }
             Err(_) => {}
         }
-        std::thread::sleep(LOOK_AGAIN);
+        std::thread::sleep(RETRY_INTERVAL);
     }
     Err(Error::Closed)
 }
 
 /// Starts a thread that resolves the members' addresses periodically until the process exits, and returns the shared result. Some names
 /// resolve only once their nodes have started, and in a cloud addresses change. `listeners` are the peer listeners.
-pub(super) fn follow_members(
+pub(super) fn track_member_addresses(
     config: &Config,
     listeners: &[TcpListener],
     position: &Arc<PublishedPosition>,
@@ -112,7 +112,7 @@ pub(super) fn follow_members(
             }
             *published.lock() = found;
             // Until the log is open, only `--peers` is known.
-            std::thread::sleep(if members.is_empty() { LOOK_AGAIN } else { MEMBERS_INTERVAL });
+            std::thread::sleep(if members.is_empty() { RETRY_INTERVAL } else { MEMBERS_INTERVAL });
         }
     })?;
     Ok(addresses)
@@ -123,7 +123,7 @@ mod tests {
     use super::*;
     use crate::config::Flags;
     use crate::replica::position::Position;
-    use crate::storage::files::identity::{Founding, FoundingMember};
+    use crate::storage::files::identity::{BootstrapRecord, InitialMember};
     use crate::storage::files::membership::MembershipEntry;
     use clap::Parser;
     use std::time::Instant;
@@ -132,9 +132,9 @@ mod tests {
     fn members_that_only_the_log_names_are_known_soon_after_the_start() {
         let flags = Flags::try_parse_from(["apexkv", "--id", "127.0.0.1:8001"]).expect("valid");
         let position = Arc::<PublishedPosition>::default();
-        let addresses = follow_members(&Config::new(flags).expect("valid"), &[], &position).expect("a thread is left");
-        let members = vec![FoundingMember { id: "127.0.0.7:8001".to_owned(), uuid: 7 }];
-        let members = Some(MembershipEntry::founded(&Founding { cluster: 1, members }));
+        let addresses = track_member_addresses(&Config::new(flags).expect("valid"), &[], &position).expect("a thread is left");
+        let members = vec![InitialMember { id: "127.0.0.7:8001".to_owned(), uuid: 7 }];
+        let members = Some(MembershipEntry::founded(&BootstrapRecord { cluster: 1, members }));
         position.publish(Arc::new(Position { members, ..Position::default() }));
         let until = Instant::now() + MEMBERS_INTERVAL / 2;
         while !addresses.lock().contains(&IpAddr::from([127, 0, 0, 7])) {

@@ -1,7 +1,7 @@
 //! Clocks for the request path: the leader time that the Raft thread publishes, and the machine's boot clock.
 
 use crate::replica::age::age_at;
-use crate::replica::time::Moment;
+use crate::replica::time::LeaderTimeSample;
 use apexkv_client::protocol::TXN_LIFE_MAX;
 use parking_lot::Mutex;
 use rustix::time::{ClockId, clock_gettime};
@@ -12,10 +12,10 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 #[derive(Debug, Default)]
 pub struct PublishedTime {
     /// The latest leader time, and the instant at which it was current. Kept after leadership is lost.
-    moment: Mutex<Option<(Moment, Instant)>>,
+    moment: Mutex<Option<(LeaderTimeSample, Instant)>>,
     fresh_at: AtomicU64,
     /// Wall clock minus leader time, in milliseconds. See [`PublishedTime::wall_offset`].
-    ahead: AtomicI64,
+    wall_offset: AtomicI64,
 }
 
 /// The cached offset is refreshed once the wall clock has drifted by more than this many milliseconds.
@@ -24,37 +24,37 @@ const DRIFT_MAX: i64 = 10;
 impl PublishedTime {
     /// Records that this node leads `term`, and that its leader time was `time` at `since`.
     pub fn publish(&self, term: u64, time: u64, since: Instant) {
-        *self.moment.lock() = Some((Moment { term, time, age: 0 }, since));
+        *self.moment.lock() = Some((LeaderTimeSample { term, time, age: 0 }, since));
     }
 
     /// Returns the latest leader time, with its age.
-    pub fn moment(&self) -> Moment {
+    pub fn moment(&self) -> LeaderTimeSample {
         let newest = *self.moment.lock();
-        newest.map_or(Moment::default(), |(moment, since)| Moment { age: since.elapsed().as_millis() as u64, ..moment })
+        newest.map_or(LeaderTimeSample::default(), |(moment, since)| LeaderTimeSample { age: since.elapsed().as_millis() as u64, ..moment })
     }
 
     /// Returns the wall clock minus the leader time `now`, in milliseconds. Small drift is ignored, so that a client reads back exactly the
     /// expiry time that it set.
-    fn ahead(&self, now: u64) -> i64 {
+    fn wall_offset(&self, now: u64) -> i64 {
         let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as i64;
-        let (present, known) = (wall - now as i64, self.ahead.load(Ordering::Relaxed));
+        let (present, known) = (wall - now as i64, self.wall_offset.load(Ordering::Relaxed));
         if (present - known).abs() <= DRIFT_MAX {
             return known;
         }
-        self.ahead.store(present, Ordering::Relaxed);
+        self.wall_offset.store(present, Ordering::Relaxed);
         present
     }
 
     /// Converts Unix time in milliseconds to leader time. Returns `None` if that time has passed.
-    pub(crate) fn leader_time_at(&self, unix_ms: u64, now: &Moment) -> Option<u64> {
+    pub(crate) fn leader_time_at(&self, unix_ms: u64, now: &LeaderTimeSample) -> Option<u64> {
         let now = now.deadline(0);
-        let deadline = unix_ms.min(TXN_LIFE_MAX) as i64 - self.ahead(self.moment().deadline(0));
+        let deadline = unix_ms.min(TXN_LIFE_MAX) as i64 - self.wall_offset(self.moment().deadline(0));
         u64::try_from(deadline).ok().filter(|deadline| *deadline > now)
     }
 
     /// Converts leader time to Unix time in milliseconds.
     pub(crate) fn unix_ms_at(&self, leader_time: u64) -> i64 {
-        (leader_time as i64).saturating_add(self.ahead(self.moment().deadline(0)))
+        (leader_time as i64).saturating_add(self.wall_offset(self.moment().deadline(0)))
     }
 
     /// Publishes the result of [`Replica::fresh_at`](crate::replica::Replica::fresh_at).

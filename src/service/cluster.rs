@@ -19,8 +19,8 @@ pub trait NodeView: Send + Sync {
         "{}".to_owned()
     }
     /// Returns this node's state for the Redis commands INFO, ROLE and SENTINEL.
-    fn facts(&self) -> Facts {
-        Facts::default()
+    fn facts(&self) -> NodeInfo {
+        NodeInfo::default()
     }
     /// Returns the mean expiry time of the keys with a TTL, in leader time, if it is known.
     #[doc(hidden)]
@@ -40,7 +40,7 @@ pub trait NodeView: Send + Sync {
 
 /// A node's state, as reported to Redis clients.
 #[derive(Clone, Debug, Default)]
-pub struct Facts {
+pub struct NodeInfo {
     /// Whether this node is the leader.
     pub leads: bool,
     /// The leader's client address, if it is known.

@@ -11,10 +11,10 @@ const LIMIT: u64 = 1 << 53;
 /// The open cursors of a node. When the table is full, cursors that were already used are evicted first: their scans have moved on, and
 /// only a client that missed a reply needs them again. A fast scan therefore does not evict the cursors of slow ones.
 #[derive(Debug, Default)]
-pub(crate) struct Cursors(Mutex<Table>);
+pub(crate) struct Cursors(Mutex<CursorTable>);
 
 #[derive(Debug, Default)]
-struct Table {
+struct CursorTable {
     keys: HashMap<u64, Box<[u8]>>,
     /// All cursors, oldest first. May contain cursors that were already removed.
     order: VecDeque<u64>,
@@ -23,7 +23,7 @@ struct Table {
     bytes: usize,
 }
 
-impl Table {
+impl CursorTable {
     fn remove(&mut self, cursor: u64) {
         if let Some(key) = self.keys.remove(&cursor) {
             self.bytes -= key.len();
@@ -45,7 +45,7 @@ impl Cursors {
         {
             table.remove(first);
         }
-        let Table { keys, order, .. } = &mut *table;
+        let CursorTable { keys, order, .. } = &mut *table;
         if order.len() > 2 * CURSORS_MAX {
             order.retain(|cursor| keys.contains_key(cursor));
         }
@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_oldest_cursors_make_room() {
+    fn the_oldest_cursors_are_evicted() {
         let cursors = Cursors::default();
         let first = cursors.add(b"first");
         let second = cursors.add(b"second");
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn a_busy_scan_does_not_end_a_slow_one() {
+    fn a_fast_scan_does_not_evict_the_cursor_of_a_slow_one() {
         let cursors = Cursors::default();
         let (slow, mut busy) = (cursors.add(b"slow"), cursors.add(b"busy"));
         for _ in 0..3 * CURSORS_MAX {

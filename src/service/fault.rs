@@ -41,8 +41,7 @@ impl Fault {
         FaultKind::Forbidden,
         "this user lacks the permission: `apexkv-client user grant` gives access to keys; backups, members and users need an admin",
     );
-    pub(crate) const WRONG_SECRET: Fault =
-        Fault::constant(FaultKind::WrongSecret, "unknown user, disabled user, or wrong secret");
+    pub(crate) const WRONG_SECRET: Fault = Fault::constant(FaultKind::WrongSecret, "unknown user, disabled user, or wrong secret");
 
     const fn constant(kind: FaultKind, text: &'static str) -> Fault {
         Fault { kind, text: Cow::Borrowed(text) }

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::time::{Duration, Instant};
 
 /// A connection with unsent replies.
-pub(crate) trait Blocked: Send + Sync {
+pub(crate) trait BlockedClient: Send + Sync {
     /// Returns the socket to poll, if there is one.
     fn descriptor(&self) -> Option<BorrowedFd<'_>>;
 
@@ -30,8 +30,8 @@ pub(crate) trait Blocked: Send + Sync {
 
 /// The queue through which blocked connections reach the flusher thread.
 pub(crate) struct Flusher {
-    sender: Sender<Arc<dyn Blocked>>,
-    arrivals: Receiver<Arc<dyn Blocked>>,
+    sender: Sender<Arc<dyn BlockedClient>>,
+    arrivals: Receiver<Arc<dyn BlockedClient>>,
     wake: Wake,
     stopping: AtomicBool,
 }
@@ -43,14 +43,14 @@ impl Flusher {
     }
 
     /// Hands over a connection with unsent bytes. Never blocks. A connection must not be handed over again while it is being watched.
-    pub(crate) fn watch(&self, connection: Arc<dyn Blocked>) {
+    pub(crate) fn watch(&self, connection: Arc<dyn BlockedClient>) {
         self.sender.send(connection).expect("the flusher holds both ends of its queue");
-        self.wake.ring();
+        self.wake.signal();
     }
 
     pub(crate) fn stop(&self) {
         self.stopping.store(true, SeqCst);
-        self.wake.ring();
+        self.wake.signal();
     }
 
     /// Runs the flusher thread.
@@ -61,7 +61,7 @@ impl Flusher {
         // Each round tries every blocked socket, even those that poll did not report. Poll reports a socket as writable only when much of
         // its buffer is free, but a slow client that reads any byte is making progress and must not be closed.
         let round = (stall / 8).clamp(Duration::from_millis(5), Duration::from_secs(1));
-        let mut watched: Vec<Arc<dyn Blocked>> = Vec::new();
+        let mut watched: Vec<Arc<dyn BlockedClient>> = Vec::new();
         let (mut last_round, mut was_exhausted) = (Instant::now(), false);
         while !self.stopping.load(SeqCst) {
             let ready = self.poll(&watched, round);
@@ -89,7 +89,7 @@ impl Flusher {
 
     /// Sleeps until a socket is ready, the thread is woken, or the round ends. Returns, for each socket, whether it is writable or has
     /// failed.
-    fn poll(&self, watched: &[Arc<dyn Blocked>], round: Duration) -> Vec<bool> {
+    fn poll(&self, watched: &[Arc<dyn BlockedClient>], round: Duration) -> Vec<bool> {
         let bell = self.wake.descriptor();
         let mut descriptors = vec![PollFd::new(&bell, PollFlags::IN)];
         let sockets = watched.iter().filter_map(|connection| connection.descriptor());

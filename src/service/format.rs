@@ -4,7 +4,7 @@
 use crate::error::Error;
 use crate::runtime::metrics::Metrics;
 use crate::service::fault::Fault;
-use crate::service::reply::{Reply, Stored};
+use crate::service::reply::{Reply, StoredValue};
 use crate::service::values::Values;
 use crate::storage::index::store::Checked;
 use apexkv_client::protocol::Status;
@@ -17,21 +17,21 @@ use std::collections::VecDeque;
 const INLINE_BYTES_MAX: usize = 64 << 10;
 
 /// Appends a reply, and returns its status for the metrics. The `u64` is [`ReplyFormat::tag`].
-pub(crate) type Encode = fn(&mut Output<'_>, u64, &Reply<'_>) -> Status;
+pub(crate) type EncodeReply = fn(&mut ReplyWriter<'_>, u64, &Reply<'_>) -> Status;
 
 /// How to encode the reply to one request.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Format {
-    pub(crate) encode: Encode,
+pub(crate) struct ReplyFormat {
+    pub(crate) encode: EncodeReply,
     /// What the encoder needs from the request: its id (native protocol) or the protocol version (RESP).
     pub(crate) tag: u64,
     /// Whether the reply goes to another node, preceded by a [`ReplyEnvelope`].
     pub(crate) enveloped: bool,
 }
 
-impl Format {
-    pub(crate) const fn new(encode: Encode, tag: u64) -> Format {
-        Format { encode, tag, enveloped: false }
+impl ReplyFormat {
+    pub(crate) const fn new(encode: EncodeReply, tag: u64) -> ReplyFormat {
+        ReplyFormat { encode, tag, enveloped: false }
     }
 
     /// Encodes a reply that contains no stored values.
@@ -44,26 +44,26 @@ impl Format {
 
 /// The outcome of a request, without its payload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Summary {
+pub(crate) struct ReplySummary {
     pub(crate) status: Status,
     /// The index of a [`Reply::Version`]; 0 for other replies.
     pub(crate) index: u64,
 }
 
-impl Default for Summary {
-    fn default() -> Summary {
-        Summary { status: Status::Ok, index: 0 }
+impl Default for ReplySummary {
+    fn default() -> ReplySummary {
+        ReplySummary { status: Status::Ok, index: 0 }
     }
 }
 
 /// The header of a reply on a forwarding link. It saves the client's node from parsing the reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Envelope {
-    pub(crate) summary: Summary,
+pub(crate) struct ReplyEnvelope {
+    pub(crate) summary: ReplySummary,
     pub(crate) length: usize,
 }
 
-impl Envelope {
+impl ReplyEnvelope {
     /// Status (1), length (4), index (8).
     pub(crate) const BYTES: usize = 13;
 
@@ -73,14 +73,14 @@ impl Envelope {
         LE::write_u64(&mut out[5..], self.summary.index);
     }
 
-    pub(crate) fn read(bytes: &[u8; Envelope::BYTES]) -> Envelope {
-        let summary = Summary { status: Status::from_byte(bytes[0]), index: LE::read_u64(&bytes[5..]) };
-        Envelope { summary, length: LE::read_u32(&bytes[1..]) as usize }
+    pub(crate) fn read(bytes: &[u8; ReplyEnvelope::BYTES]) -> ReplyEnvelope {
+        let summary = ReplySummary { status: Status::from_byte(bytes[0]), index: LE::read_u64(&bytes[5..]) };
+        ReplyEnvelope { summary, length: LE::read_u32(&bytes[1..]) as usize }
     }
 }
 
 /// The buffer into which an encoder writes one reply.
-pub(crate) struct Output<'a> {
+pub(crate) struct ReplyWriter<'a> {
     /// Ends with the reply so far, without its streamed values.
     pub(crate) bytes: &'a mut Vec<u8>,
     start: usize,
@@ -90,11 +90,11 @@ pub(crate) struct Output<'a> {
     error: Option<Error>,
 }
 
-impl Output<'_> {
+impl ReplyWriter<'_> {
     /// Appends a stored value. If it cannot be read, an error replaces the whole reply.
-    pub(crate) fn stored(&mut self, stored: &Stored<'_>) {
+    pub(crate) fn stored(&mut self, stored: &StoredValue<'_>) {
         let values = self.values.expect("only the thread of a request encodes stored values");
-        let Stored { key, located, range } = stored;
+        let StoredValue { key, located, range } = stored;
         let read = if self.bytes.len() - self.start + range.len() <= INLINE_BYTES_MAX + 64 {
             values.read(key, located, range.clone(), self.bytes)
         } else {
@@ -121,10 +121,10 @@ impl Output<'_> {
 
 /// The number of replies with each status.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Tally([u32; Status::Denied as usize + 1]);
+pub(crate) struct StatusCounts([u32; Status::Denied as usize + 1]);
 
-impl Tally {
-    fn add(&mut self, other: &Tally) {
+impl StatusCounts {
+    fn add(&mut self, other: &StatusCounts) {
         self.0.iter_mut().zip(other.0).for_each(|(sum, count)| *sum += count);
     }
 
@@ -140,39 +140,39 @@ impl Tally {
 #[derive(Debug, Default)]
 pub(crate) struct Encoded {
     pub(crate) bytes: Vec<u8>,
-    pub(crate) tally: Tally,
+    pub(crate) counts: StatusCounts,
     /// The summary of the last reply.
-    pub(crate) last: Summary,
+    pub(crate) last: ReplySummary,
 }
 
 impl Encoded {
     /// Appends a reply without stored values.
-    pub(crate) fn push(&mut self, format: Format, reply: &Reply<'_>) {
+    pub(crate) fn push(&mut self, format: ReplyFormat, reply: &Reply<'_>) {
         self.encode(format, reply, None);
     }
 
     /// Appends a reply that may contain stored values. A large reply is only counted, and is returned for streaming.
-    pub(crate) fn push_stored(&mut self, format: Format, reply: &Reply<'_>, values: &Values) -> Option<Streamed> {
+    pub(crate) fn push_stored(&mut self, format: ReplyFormat, reply: &Reply<'_>, values: &Values) -> Option<Streamed> {
         self.encode(format, reply, Some(values))
     }
 
-    fn encode(&mut self, format: Format, reply: &Reply<'_>, values: Option<&Values>) -> Option<Streamed> {
+    fn encode(&mut self, format: ReplyFormat, reply: &Reply<'_>, values: Option<&Values>) -> Option<Streamed> {
         let start = self.bytes.len();
         if format.enveloped {
-            self.bytes.resize(start + Envelope::BYTES, 0);
+            self.bytes.resize(start + ReplyEnvelope::BYTES, 0);
         }
-        let mut output = Output { start: self.bytes.len(), bytes: &mut self.bytes, values, streamed: Vec::new(), error: None };
+        let mut output = ReplyWriter { start: self.bytes.len(), bytes: &mut self.bytes, values, streamed: Vec::new(), error: None };
         let is_silent = matches!(reply, Reply::Silent);
         let status = if is_silent { Status::Ok } else { (format.encode)(&mut output, format.tag, reply) };
         let length = output.length_from(output.start);
-        let Output { streamed, error, .. } = output;
+        let ReplyWriter { streamed, error, .. } = output;
         if let Some(error) = error {
             self.bytes.truncate(start);
             return self.encode(format, &unreadable(&error).into(), None);
         }
-        let summary = Summary { status, index: if let Reply::Version(index) = reply { *index } else { 0 } };
+        let summary = ReplySummary { status, index: if let Reply::Version(index) = reply { *index } else { 0 } };
         if format.enveloped {
-            Envelope { summary, length }.write(&mut self.bytes[start..]);
+            ReplyEnvelope { summary, length }.write(&mut self.bytes[start..]);
         }
         self.note(summary, length);
         (!streamed.is_empty()).then(|| Streamed {
@@ -184,8 +184,8 @@ impl Encoded {
     }
 
     /// Counts a reply of `length` bytes that was encoded elsewhere.
-    pub(crate) fn note(&mut self, summary: Summary, length: usize) {
-        self.tally.0[summary.status as usize] += u32::from(length > 0);
+    pub(crate) fn note(&mut self, summary: ReplySummary, length: usize) {
+        self.counts.0[summary.status as usize] += u32::from(length > 0);
         self.last = summary;
     }
 
@@ -196,7 +196,7 @@ impl Encoded {
         } else {
             self.bytes.extend_from_slice(&later.bytes);
         }
-        self.tally.add(&later.tally);
+        self.counts.add(&later.counts);
         self.last = later.last;
     }
 }
@@ -227,7 +227,7 @@ impl Streamed {
 
     /// Fills `out` up to `limit` bytes, and returns whether more follow. Fails if a value has changed since it was verified; `out` must not
     /// be sent in that case.
-    pub(crate) fn next_piece(&mut self, out: &mut Vec<u8>, limit: usize) -> Result<bool, Error> {
+    pub(crate) fn next_chunk(&mut self, out: &mut Vec<u8>, limit: usize) -> Result<bool, Error> {
         while out.len() < limit {
             match self.values.front() {
                 Some((at, value)) if *at == self.position => {

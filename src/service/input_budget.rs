@@ -29,13 +29,13 @@ struct Frames {
     newest: FrameId,
     /// The incomplete frames that have asked for memory, oldest first.
     incomplete: BTreeSet<FrameId>,
-    waiting: BTreeMap<FrameId, Waiting>,
+    waiting: BTreeMap<FrameId, WaitingFrame>,
     /// Set when the port stops. Nothing waits afterwards.
     closed: bool,
 }
 
 #[derive(Debug)]
-struct Waiting {
+struct WaitingFrame {
     held: usize,
     wanted: usize,
     thread: Thread,
@@ -52,7 +52,7 @@ impl InputBudget {
     }
 
     /// Lets a buffer grow from `held` to `wanted` bytes if this leaves half of the budget free. Never waits.
-    pub(crate) fn grow_at_once(&self, held: usize, wanted: usize) -> bool {
+    pub(crate) fn try_grow(&self, held: usize, wanted: usize) -> bool {
         let _frames = self.frames.lock();
         let used = self.used.load(Relaxed) - held + wanted;
         let fits = used <= self.bytes / 2;
@@ -82,7 +82,7 @@ impl InputBudget {
             frames.newest
         });
         frames.incomplete.insert(frame);
-        frames.waiting.insert(frame, Waiting { held, wanted, thread: std::thread::current() });
+        frames.waiting.insert(frame, WaitingFrame { held, wanted, thread: std::thread::current() });
         self.serve(&mut frames);
         while frames.waiting.contains_key(&frame) {
             let left = deadline.saturating_duration_since(Instant::now());
@@ -142,7 +142,7 @@ mod tests {
     use std::sync::Arc;
     use std::time::Duration;
 
-    const PATIENCE: Duration = Duration::from_secs(20);
+    const TIMEOUT: Duration = Duration::from_secs(20);
     const NEVER: Duration = Duration::from_secs(86_400);
 
     fn wait_for_waiters(budget: &InputBudget, count: usize) {
@@ -195,7 +195,7 @@ mod tests {
         wait_for_waiters(&budget, 8);
         budget.complete(0);
         budget.release(100);
-        let order: Vec<u64> = (0..8).map(|_| finished.recv_timeout(PATIENCE).expect("all get their turn")).collect();
+        let order: Vec<u64> = (0..8).map(|_| finished.recv_timeout(TIMEOUT).expect("all get their turn")).collect();
         assert_eq!(order, [1, 2, 3, 4, 5, 6, 7, 8]);
     }
 
@@ -217,7 +217,7 @@ mod tests {
         std::thread::spawn(move || done.send(waiting.grow(&mut None, 0, 20, began + NEVER)));
         wait_for_waiters(&budget, 1);
         budget.close();
-        assert_eq!(finished.recv_timeout(PATIENCE), Ok(false));
+        assert_eq!(finished.recv_timeout(TIMEOUT), Ok(false));
         assert!(!budget.grow(&mut None, 0, 20, began + NEVER), "a later frame does not wait");
     }
 }

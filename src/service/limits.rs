@@ -131,7 +131,7 @@ pub(crate) struct Limits {
 
 impl Limits {
     /// Returns the time allowed for a request of which `received` bytes have arrived.
-    pub(crate) fn time_of_frame(&self, received: usize) -> Duration {
+    pub(crate) fn frame_timeout(&self, received: usize) -> Duration {
         self.frame_time + Duration::from_millis((received * 1000 / self.frame_bytes_per_second) as u64)
     }
 }

@@ -10,7 +10,7 @@
 //! A request acquires input memory before in-flight memory. The executor, the Raft thread and the readers of forwarding links never wait
 //! for a share.
 
-use crate::replica::admission::Admission;
+use crate::replica::admission::AdmissionControl;
 use crate::service::input_budget::InputBudget;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
@@ -18,20 +18,20 @@ use std::sync::atomic::Ordering::Relaxed;
 
 /// The four shares.
 #[derive(Clone, Debug)]
-pub(crate) struct Memory {
+pub(crate) struct ClientMemory {
     pub(crate) input: Arc<InputBudget>,
-    pub(crate) in_flight: Arc<Admission>,
+    pub(crate) in_flight: Arc<AdmissionControl>,
     pub(crate) output: Share,
     pub(crate) session: Share,
 }
 
-impl Memory {
+impl ClientMemory {
     /// Divides `total` bytes.
-    pub(crate) fn new(total: usize) -> Memory {
+    pub(crate) fn new(total: usize) -> ClientMemory {
         let eighth = total / 8;
-        Memory {
+        ClientMemory {
             input: Arc::new(InputBudget::new(2 * eighth)),
-            in_flight: Arc::new(Admission::new(eighth)),
+            in_flight: Arc::new(AdmissionControl::new(eighth)),
             output: Share::new(3 * eighth, Arc::default()),
             session: Share::new(2 * eighth, Arc::default()),
         }

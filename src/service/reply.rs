@@ -29,7 +29,7 @@ pub(crate) enum Reply<'a> {
     /// An out-of-band message, as for a subscriber.
     Push(Vec<Reply<'a>>),
     /// A value that the encoder copies or streams from the store.
-    Stored(Stored<'a>),
+    Stored(StoredValue<'a>),
     /// Success at this log index: the version of a write, or the state in which a WATCH began.
     Version(u64),
     /// A sequence of fields with a status that the command chooses.
@@ -41,7 +41,7 @@ pub(crate) enum Reply<'a> {
 
 /// A byte range of a value that is pinned in the store.
 #[derive(Clone, Debug)]
-pub(crate) struct Stored<'a> {
+pub(crate) struct StoredValue<'a> {
     pub(crate) key: Cow<'a, [u8]>,
     pub(crate) located: Located,
     pub(crate) range: Range<u32>,
@@ -49,7 +49,7 @@ pub(crate) struct Stored<'a> {
 
 /// The result of applying a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Decided {
+pub(crate) enum WriteResult {
     Written {
         version: u64,
         /// How many of its keys existed before. Counted only if the write asked for it.
@@ -60,7 +60,7 @@ pub(crate) enum Decided {
 }
 
 /// Builds the reply to a write. It runs on whichever thread learns the outcome, so it must not read values.
-pub(crate) type WriteReply = fn(Decided) -> Reply<'static>;
+pub(crate) type WriteReply = fn(WriteResult) -> Reply<'static>;
 
 impl<'a> Reply<'a> {
     pub(crate) const OK: Reply<'static> = Reply::simple("OK");
@@ -102,7 +102,7 @@ impl<'a> Reply<'a> {
     }
 
     /// Converts to a reply that borrows nothing. `load` reads each stored value.
-    pub(crate) fn into_owned<E>(self, load: &mut dyn FnMut(Stored<'a>) -> Result<Vec<u8>, E>) -> Result<Reply<'static>, E> {
+    pub(crate) fn into_owned<E>(self, load: &mut dyn FnMut(StoredValue<'a>) -> Result<Vec<u8>, E>) -> Result<Reply<'static>, E> {
         let mut all = |items: Vec<Reply<'a>>| items.into_iter().map(|item| item.into_owned(load)).collect::<Result<Vec<_>, E>>();
         Ok(match self {
             Reply::Silent => Reply::Silent,

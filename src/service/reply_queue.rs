@@ -12,11 +12,11 @@ use crate::replica::event::Slot as SlotId;
 use crate::replica::outcome::Outcome;
 use crate::runtime::metrics::Metrics;
 use crate::service::cluster::NodeView;
-use crate::service::flusher::{Blocked, Flusher};
-use crate::service::format::{Encoded, Format};
-use crate::service::memory::Memory;
+use crate::service::flusher::{BlockedClient, Flusher};
+use crate::service::format::{Encoded, ReplyFormat};
+use crate::service::memory::ClientMemory;
 use crate::service::reply::Reply;
-use crate::service::slots::{Slot, Slots, Wait};
+use crate::service::slots::{ReplySlot, ReplySlots, Wait};
 use parking_lot::Mutex;
 use std::os::fd::BorrowedFd;
 use std::sync::Arc;
@@ -30,7 +30,7 @@ use std::{fmt, io};
 const SENDS_FIRST_TIME: Duration = Duration::from_millis(100);
 
 /// The destination of replies: a socket, or a forwarded batch. All methods are called under the queue's lock, and must not block.
-pub(crate) trait Sink: Send + Sync {
+pub(crate) trait ReplySink: Send + Sync {
     /// Writes without blocking. Returns how many bytes were accepted, and whether any byte was actually sent.
     fn offer(&self, bytes: &[u8]) -> io::Result<(usize, bool)>;
 
@@ -66,17 +66,17 @@ pub(crate) trait Sink: Send + Sync {
 pub(crate) struct Outlet {
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) cluster: Arc<dyn NodeView>,
-    pub(crate) memory: Memory,
+    pub(crate) memory: ClientMemory,
     pub(crate) flusher: Flusher,
 }
 
 /// The replies of one client. A request carries it to the Raft thread and back.
 pub struct ReplyQueue {
     id: u64,
-    sink: Arc<dyn Sink>,
+    sink: Arc<dyn ReplySink>,
     outlet: Arc<Outlet>,
-    state: Mutex<State>,
-    backlog: Mutex<Vec<Change>>,
+    state: Mutex<QueueState>,
+    backlog: Mutex<Vec<DeferredChange>>,
     has_backlog: AtomicBool,
     /// Written only by the client's thread.
     next_slot: AtomicU64,
@@ -84,26 +84,26 @@ pub struct ReplyQueue {
 }
 
 #[derive(Default)]
-struct State {
-    slots: Slots,
+struct QueueState {
+    slots: ReplySlots,
     /// Set while the sink is blocked: the time of its last progress.
     blocked: Option<Instant>,
     /// Whether the flusher is watching this queue.
     watched: bool,
     waiter: Option<(Wait, Thread)>,
     /// The bytes that are charged to the output share.
-    reported: usize,
+    charged: usize,
     finishing: bool,
 }
 
-enum Change {
+enum DeferredChange {
     Outcomes(Vec<(SlotId, Outcome)>),
-    Slots(Vec<Slot>),
+    Slots(Vec<ReplySlot>),
 }
 
 impl ReplyQueue {
     /// Creates a queue. `id` identifies the client.
-    pub(crate) fn new(id: u64, sink: Arc<dyn Sink>, outlet: Arc<Outlet>) -> ReplyQueue {
+    pub(crate) fn new(id: u64, sink: Arc<dyn ReplySink>, outlet: Arc<Outlet>) -> ReplyQueue {
         let (state, backlog, has_backlog, next_slot, processor) = Default::default();
         ReplyQueue { id, sink, outlet, state, backlog, has_backlog, next_slot, processor }
     }
@@ -133,13 +133,13 @@ impl ReplyQueue {
     pub fn complete(self: &Arc<Self>, outcomes: impl IntoIterator<Item = (SlotId, Outcome)>) {
         match self.state.try_lock() {
             Some(mut state) => {
-                self.absorb(&mut state);
-                self.decide(outcomes, &mut state);
-                self.settle(&mut state);
+                self.apply_backlog(&mut state);
+                self.apply_outcomes(outcomes, &mut state);
+                self.after_change(&mut state);
             }
-            None => self.defer(Change::Outcomes(outcomes.into_iter().collect())),
+            None => self.defer(DeferredChange::Outcomes(outcomes.into_iter().collect())),
         }
-        self.pump();
+        self.drain_backlog();
     }
 
     /// Answers slots with replies from the executor, each with the version that its command wrote.
@@ -152,41 +152,45 @@ impl ReplyQueue {
 
     /// Adds slots, before their requests are submitted, and then calls `inspect`. If another thread holds the lock, the slots go to the
     /// backlog and `None` is returned. Only for the client's thread.
-    pub(crate) fn push<T>(self: &Arc<Self>, slots: impl IntoIterator<Item = Slot>, look: impl FnOnce(&Slots) -> T) -> Option<T> {
+    pub(crate) fn push<T>(
+        self: &Arc<Self>,
+        slots: impl IntoIterator<Item = ReplySlot>,
+        inspect: impl FnOnce(&ReplySlots) -> T,
+    ) -> Option<T> {
         let mut next = self.next_slot();
         let slots = slots.into_iter().inspect(|_| next += 1);
         let seen = match self.state.try_lock() {
             Some(mut state) => {
-                self.absorb(&mut state);
+                self.apply_backlog(&mut state);
                 state.slots.push(slots);
                 state.slots.sends_first = state.slots.sends_first && self.may_send_first();
                 if state.slots.sends_first && state.blocked.is_some() {
                     // The stall timeout starts only when the client has finished sending.
                     state.blocked = Some(Instant::now());
                 }
-                self.settle(&mut state);
-                Some(look(&state.slots))
+                self.after_change(&mut state);
+                Some(inspect(&state.slots))
             }
             None => {
-                self.defer(Change::Slots(slots.collect()));
+                self.defer(DeferredChange::Slots(slots.collect()));
                 None
             }
         };
         self.next_slot.store(next, Relaxed);
-        self.pump();
+        self.drain_backlog();
         seen
     }
 
     /// Adds a reply without stored values. Only for the client's thread.
-    pub(crate) fn push_reply(self: &Arc<Self>, format: Format, reply: &Reply<'_>) {
+    pub(crate) fn push_reply(self: &Arc<Self>, format: ReplyFormat, reply: &Reply<'_>) {
         let mut encoded = Encoded::default();
         encoded.push(format, reply);
-        self.push([Slot::Ready(Box::new(encoded))], |_| ());
+        self.push([ReplySlot::Ready(Box::new(encoded))], |_| ());
     }
 
     /// Adds a slot that the caller will fill, and returns its id. Only for the client's thread.
-    pub(crate) fn push_owed(self: &Arc<Self>) -> SlotId {
-        self.push([Slot::Owed], |_| ());
+    pub(crate) fn reserve_slot(self: &Arc<Self>) -> SlotId {
+        self.push([ReplySlot::Reserved], |_| ());
         self.next_slot() - 1
     }
 
@@ -201,17 +205,17 @@ impl ReplyQueue {
     }
 
     /// Calls `change` under the lock, and sends what has become ready. Blocks on the lock, so the Raft thread must not call it.
-    pub(crate) fn with<T>(self: &Arc<Self>, change: impl FnOnce(&mut Slots) -> T) -> T {
+    pub(crate) fn with<T>(self: &Arc<Self>, change: impl FnOnce(&mut ReplySlots) -> T) -> T {
         self.with_state(|state| change(&mut state.slots))
     }
 
-    fn with_state<T>(self: &Arc<Self>, change: impl FnOnce(&mut State) -> T) -> T {
+    fn with_state<T>(self: &Arc<Self>, change: impl FnOnce(&mut QueueState) -> T) -> T {
         let mut state = self.state.lock();
-        self.absorb(&mut state);
+        self.apply_backlog(&mut state);
         let result = change(&mut state);
-        self.settle(&mut state);
+        self.after_change(&mut state);
         drop(state);
-        self.pump();
+        self.drain_backlog();
         result
     }
 
@@ -220,8 +224,8 @@ impl ReplyQueue {
         loop {
             let (done, is_blocked) = self.with_state(|state| {
                 // Any wait may depend on the client reading: the executor runs no commands of a client with many unsent replies.
-                let takes_nothing = state.blocked.is_some_and(|since| since.elapsed() >= SENDS_FIRST_TIME);
-                let sends_first = state.slots.sends_first || takes_nothing && self.sink.has_input();
+                let is_not_reading = state.blocked.is_some_and(|since| since.elapsed() >= SENDS_FIRST_TIME);
+                let sends_first = state.slots.sends_first || is_not_reading && self.sink.has_input();
                 state.slots.sends_first = sends_first && self.may_send_first();
                 let done = self.result_of(wait, state);
                 state.waiter = done.is_none().then(|| (wait, std::thread::current()));
@@ -240,7 +244,7 @@ impl ReplyQueue {
         self.wait(Wait::Front(self.next_slot()))
     }
 
-    fn result_of(&self, wait: Wait, state: &State) -> Option<Result<(), Closed>> {
+    fn result_of(&self, wait: Wait, state: &QueueState) -> Option<Result<(), Closed>> {
         if state.slots.is_closed() {
             return Some(Err(Closed));
         }
@@ -273,21 +277,21 @@ impl ReplyQueue {
         self.close();
     }
 
-    fn close_locked(&self, state: &mut State) {
+    fn close_locked(&self, state: &mut QueueState) {
         if !state.slots.is_closed() {
             state.slots.close();
             self.sink.close();
         }
     }
 
-    fn defer(&self, change: Change) {
+    fn defer(&self, change: DeferredChange) {
         let mut backlog = self.backlog.lock();
         backlog.push(change);
         self.has_backlog.store(true, SeqCst);
     }
 
     /// Applies the backlog until it is empty or another thread holds the lock.
-    fn pump(self: &Arc<Self>) {
+    fn drain_backlog(self: &Arc<Self>) {
         loop {
             // Pairs with this fence in the other thread: either the thread that released the lock sees the new change, or the thread that
             // deferred the change finds the lock free.
@@ -296,12 +300,12 @@ impl ReplyQueue {
                 return;
             }
             let Some(mut state) = self.state.try_lock() else { return };
-            self.absorb(&mut state);
-            self.settle(&mut state);
+            self.apply_backlog(&mut state);
+            self.after_change(&mut state);
         }
     }
 
-    fn absorb(&self, state: &mut State) {
+    fn apply_backlog(&self, state: &mut QueueState) {
         if !self.has_backlog.load(SeqCst) {
             return;
         }
@@ -312,36 +316,36 @@ impl ReplyQueue {
         };
         for change in changes {
             match change {
-                Change::Outcomes(outcomes) => self.decide(outcomes, state),
-                Change::Slots(slots) => state.slots.push(slots),
+                DeferredChange::Outcomes(outcomes) => self.apply_outcomes(outcomes, state),
+                DeferredChange::Slots(slots) => state.slots.push(slots),
             }
         }
         state.slots.advance();
     }
 
-    fn decide(&self, outcomes: impl IntoIterator<Item = (SlotId, Outcome)>, state: &mut State) {
+    fn apply_outcomes(&self, outcomes: impl IntoIterator<Item = (SlotId, Outcome)>, state: &mut QueueState) {
         let (now, Outlet { metrics, cluster, memory, .. }) = (Instant::now(), &*self.outlet);
-        let cost = outcomes.into_iter().map(|(id, outcome)| state.slots.decide(id, outcome, now, cluster.as_ref(), metrics)).sum();
+        let cost = outcomes.into_iter().map(|(id, outcome)| state.slots.apply_outcome(id, outcome, now, cluster.as_ref(), metrics)).sum();
         memory.in_flight.release(cost);
     }
 
-    fn has_unsent(&self, state: &State) -> bool {
+    fn has_unsent(&self, state: &QueueState) -> bool {
         !state.slots.is_closed() && (state.slots.has_sendable() || self.sink.buffered() > 0)
     }
 
-    fn send(&self, state: &mut State) {
-        let mut has_left = false;
+    fn send(&self, state: &mut QueueState) {
+        let mut has_progressed = false;
         if self.has_unsent(state) {
             match self.sink.offer(state.slots.sendable(&self.outlet.metrics)) {
                 Ok((taken, left)) => {
                     state.slots.mark_sent(taken);
-                    has_left = left;
+                    has_progressed = left;
                 }
                 Err(_) => self.close_locked(state),
             }
         }
         let before = state.blocked;
-        state.blocked = self.has_unsent(state).then(|| before.filter(|_| !has_left).unwrap_or_else(Instant::now));
+        state.blocked = self.has_unsent(state).then(|| before.filter(|_| !has_progressed).unwrap_or_else(Instant::now));
         if before.is_none() && state.blocked.is_some() {
             // From now on the client's thread must check whether the client sends before it reads.
             state.waiter.iter().for_each(|(_, thread)| thread.unpark());
@@ -349,7 +353,7 @@ impl ReplyQueue {
     }
 
     /// Runs after each change: sends ready replies unless the sink is blocked, and wakes the client's thread if its wait is over.
-    fn settle(self: &Arc<Self>, state: &mut State) {
+    fn after_change(self: &Arc<Self>, state: &mut QueueState) {
         state.slots.advance();
         if state.blocked.is_none() {
             self.send(state);
@@ -358,10 +362,10 @@ impl ReplyQueue {
             }
         }
         if state.blocked.is_some() && !std::mem::replace(&mut state.watched, true) {
-            self.outlet.flusher.watch(Arc::clone(self) as Arc<dyn Blocked>);
+            self.outlet.flusher.watch(Arc::clone(self) as Arc<dyn BlockedClient>);
         }
         let unsent = if state.slots.is_closed() { 0 } else { state.slots.unsent() + self.sink.buffered() };
-        self.outlet.memory.output.replace(std::mem::replace(&mut state.reported, unsent), unsent);
+        self.outlet.memory.output.replace(std::mem::replace(&mut state.charged, unsent), unsent);
         if state.waiter.as_ref().is_some_and(|(wait, _)| self.result_of(*wait, state).is_some())
             && let Some((_, thread)) = state.waiter.take()
         {
@@ -378,7 +382,7 @@ impl ReplyQueue {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Closed;
 
-impl Blocked for ReplyQueue {
+impl BlockedClient for ReplyQueue {
     fn descriptor(&self) -> Option<BorrowedFd<'_>> {
         self.sink.descriptor()
     }
@@ -396,7 +400,7 @@ impl Blocked for ReplyQueue {
     }
 
     fn unsent(self: Arc<Self>) -> usize {
-        self.with_state(|state| state.reported)
+        self.with_state(|state| state.charged)
     }
 
     fn is_unauthenticated(&self) -> bool {
@@ -411,7 +415,7 @@ impl Blocked for ReplyQueue {
 
 impl Drop for ReplyQueue {
     fn drop(&mut self) {
-        self.outlet.memory.output.replace(self.state.get_mut().reported, 0);
+        self.outlet.memory.output.replace(self.state.get_mut().charged, 0);
     }
 }
 

@@ -58,10 +58,10 @@ pub fn sha1hex(bytes: &[u8]) -> String {
 /// An LRU cache of scripts. Scripts are not in the log. Each node caches those of its own clients, so they survive a leader change just as
 /// the connections do.
 #[derive(Debug, Default)]
-pub struct ScriptCache(Mutex<Entries>);
+pub struct ScriptCache(Mutex<CachedScripts>);
 
 #[derive(Debug, Default)]
-struct Entries {
+struct CachedScripts {
     /// By SHA-1, each with the value of `uses` at its last use.
     scripts: HashMap<String, (Arc<Script>, u64)>,
     uses: u64,
@@ -72,7 +72,7 @@ impl ScriptCache {
     /// Adds a script, and evicts the least recently used ones if the cache is full.
     pub fn add(&self, script: &Arc<Script>) {
         let mut entries = self.0.lock();
-        let Entries { scripts, uses, bytes } = &mut *entries;
+        let CachedScripts { scripts, uses, bytes } = &mut *entries;
         *uses += 1;
         if scripts.insert(script.sha.clone(), (Arc::clone(script), *uses)).is_none() {
             *bytes += script.text.len();
@@ -103,6 +103,6 @@ impl ScriptCache {
 
     /// Removes all scripts.
     pub fn clear(&self) {
-        *self.0.lock() = Entries::default();
+        *self.0.lock() = CachedScripts::default();
     }
 }

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 /// The protocol-independent state of a connected client.
 #[derive(Clone)]
-pub(crate) struct Session {
+pub(crate) struct ClientSession {
     pub(crate) caller: Arc<Caller>,
     pub(crate) replies: Arc<ReplyQueue>,
     /// The addresses of the client and of this node, if the client is connected here.
@@ -21,7 +21,7 @@ pub(crate) struct Session {
 
 /// The state of a node that commands use and that is not in the log.
 #[derive(Default)]
-pub(crate) struct Shared {
+pub(crate) struct SharedState {
     pub(crate) limits: Limits,
     pub(crate) time: Arc<PublishedTime>,
     pub(crate) channels: Arc<Channels>,

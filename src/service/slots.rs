@@ -4,12 +4,12 @@
 use crate::replica::event::Slot as SlotId;
 use crate::replica::outcome::Outcome;
 use crate::runtime::metrics::Metrics;
-use crate::runtime::slow::{self, KeyStart, Kind};
+use crate::runtime::slow::{self, KeyPrefix, SlowRequestKind};
 use crate::service::cluster::NodeView;
 use crate::service::fault::{Fault, FaultKind};
-use crate::service::format::{Encoded, Format, Summary};
+use crate::service::format::{Encoded, ReplyFormat, ReplySummary};
 use crate::service::limits::{PIPELINE_REPLIES_BYTES_MAX, UNSENT_MESSAGES_BYTES_MAX};
-use crate::service::reply::{Decided, Reply, WriteReply};
+use crate::service::reply::{Reply, WriteReply, WriteResult};
 use smallvec::SmallVec;
 use std::collections::VecDeque;
 use std::time::Instant;
@@ -24,12 +24,12 @@ pub(crate) const REQUEST_OVERHEAD: usize = 128;
 
 /// A request that another thread answers.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Pending {
+pub(crate) struct PendingRequest {
     /// The bytes charged to the in-flight share until the request is answered.
     pub(crate) cost: u32,
     pub(crate) arrived: Instant,
     /// For the log of slow requests.
-    pub(crate) key: KeyStart,
+    pub(crate) key: KeyPrefix,
 }
 
 /// Replies to reads. They are held back until ReadIndex has confirmed leadership.
@@ -37,24 +37,24 @@ pub(crate) struct Pending {
 pub(crate) struct Unconfirmed {
     pub(crate) replies: Encoded,
     /// One per read, to encode an error instead if the confirmation fails.
-    pub(crate) formats: SmallVec<[Format; 2]>,
+    pub(crate) formats: SmallVec<[ReplyFormat; 2]>,
 }
 
 /// The position of one request, or of several consecutive ones, in the reply order.
 #[derive(Debug)]
-pub(crate) enum Slot {
+pub(crate) enum ReplySlot {
     /// A write that the Raft thread answers.
-    Write(Pending, Format, WriteReply),
+    Write(PendingRequest, ReplyFormat, WriteReply),
     /// A command that the executor answers.
-    Executed(Pending, Format),
+    Executed(PendingRequest, ReplyFormat),
     /// Reads that wait for the Raft thread's confirmation.
-    Reads(Pending, Box<Unconfirmed>),
+    Reads(PendingRequest, Box<Unconfirmed>),
     /// The Raft thread's outcome is passed to the request's thread, which then fills the slot.
     Awaited {
         cost: u32,
     },
     /// Waits for [`ReplySlots::fill`].
-    Owed,
+    Reserved,
     Ready(Box<Encoded>),
 }
 
@@ -68,17 +68,17 @@ pub(crate) enum Wait {
     /// Unsent bytes, open slots and their cost are all below these limits.
     Capacity { unsent: usize, slots: usize, cost: usize },
     /// Fewer than this many bytes are ready to send. Replies after an open slot do not count, because they cannot be sent yet.
-    Taken(usize),
+    UnsentBelow(usize),
     /// All requests are answered, and the sink has accepted all replies.
     Drained,
 }
 
 /// The output side of one client.
 #[derive(Debug, Default)]
-pub(crate) struct Slots {
+pub(crate) struct ReplySlots {
     /// The id of the first open slot, or of the next slot if none is open.
     first: SlotId,
-    open: VecDeque<Slot>,
+    open: VecDeque<ReplySlot>,
     /// Replies in order. The sink has accepted the bytes before `sent`.
     buffer: Encoded,
     sent: usize,
@@ -99,46 +99,48 @@ pub(crate) struct Slots {
     closed: bool,
 }
 
-impl Slots {
-    pub(crate) fn push(&mut self, slots: impl IntoIterator<Item = Slot>) {
+impl ReplySlots {
+    pub(crate) fn push(&mut self, slots: impl IntoIterator<Item = ReplySlot>) {
         for slot in slots {
             match &slot {
-                Slot::Write(Pending { cost, .. }, ..) | Slot::Executed(Pending { cost, .. }, _) | Slot::Awaited { cost } => {
+                ReplySlot::Write(PendingRequest { cost, .. }, ..)
+                | ReplySlot::Executed(PendingRequest { cost, .. }, _)
+                | ReplySlot::Awaited { cost } => {
                     self.writes += 1;
                     self.cost += *cost as usize;
                 }
-                Slot::Reads(pending, reads) => {
+                ReplySlot::Reads(pending, reads) => {
                     self.held += reads.replies.bytes.len();
                     self.cost += pending.cost as usize;
                 }
-                Slot::Ready(replies) => self.held += replies.bytes.len(),
-                Slot::Owed => {}
+                ReplySlot::Ready(replies) => self.held += replies.bytes.len(),
+                ReplySlot::Reserved => {}
             }
             self.open.push_back(slot);
         }
     }
 
     /// Takes a slot out, and leaves `Reserved` in its place.
-    fn take(&mut self, id: SlotId) -> Slot {
+    fn take(&mut self, id: SlotId) -> ReplySlot {
         let slot = id.checked_sub(self.first).and_then(|at| self.open.get_mut(at as usize));
-        std::mem::replace(slot.unwrap_or_else(|| panic!("slot {id} is answered and is not open")), Slot::Owed)
+        std::mem::replace(slot.unwrap_or_else(|| panic!("slot {id} is answered and is not open")), ReplySlot::Reserved)
     }
 
     /// Handles an outcome from the Raft thread. Returns the cost of the request, for the caller to release.
-    pub(crate) fn decide(&mut self, id: SlotId, outcome: Outcome, now: Instant, cluster: &dyn NodeView, metrics: &Metrics) -> usize {
+    pub(crate) fn apply_outcome(&mut self, id: SlotId, outcome: Outcome, now: Instant, cluster: &dyn NodeView, metrics: &Metrics) -> usize {
         let cost = match self.take(id) {
-            Slot::Write(pending, format, reply) => {
+            ReplySlot::Write(pending, format, reply) => {
                 self.writes -= 1;
-                let decided = decided(&outcome);
+                let decided = write_result(&outcome);
                 if decided.is_some() {
                     self.last_applied = self.last_applied.max(Some(id));
                 }
-                let version = if let Some(Decided::Written { version, .. }) = decided { Some(version) } else { None };
+                let version = if let Some(WriteResult::Written { version, .. }) = decided { Some(version) } else { None };
                 pending.record_write(now, version, outcome.failure(), metrics);
                 self.reply(id, format, &decided.map_or_else(|| fault(&outcome, true, cluster).into(), reply));
                 pending.cost
             }
-            Slot::Reads(pending, reads) => {
+            ReplySlot::Reads(pending, reads) => {
                 let Unconfirmed { mut replies, formats } = *reads;
                 self.held -= replies.bytes.len();
                 pending.record_reads(now, formats.len(), outcome.failure(), metrics);
@@ -150,7 +152,7 @@ impl Slots {
                 self.fill(id, replies);
                 pending.cost
             }
-            Slot::Awaited { cost } => {
+            ReplySlot::Awaited { cost } => {
                 self.writes -= 1;
                 if let Outcome::Transacted(_) = outcome {
                     self.last_applied = self.last_applied.max(Some(id));
@@ -166,7 +168,7 @@ impl Slots {
 
     /// Handles a reply from the executor. Returns the cost of the request, for the caller to release.
     pub(crate) fn executed(&mut self, id: SlotId, reply: &Reply<'_>, version: Option<u64>, now: Instant, metrics: &Metrics) -> usize {
-        let Slot::Executed(pending, format) = self.take(id) else { panic!("slot {id} does not wait for the executor") };
+        let ReplySlot::Executed(pending, format) = self.take(id) else { panic!("slot {id} does not wait for the executor") };
         let failure = match reply {
             Reply::Error(Fault { kind: FaultKind::NotLeader, .. }) => Some("this node does not lead"),
             Reply::Error(Fault { kind: FaultKind::Busy(_), .. }) => Some("this node was busy"),
@@ -180,7 +182,7 @@ impl Slots {
         pending.cost as usize
     }
 
-    fn reply(&mut self, id: SlotId, format: Format, reply: &Reply<'_>) {
+    fn reply(&mut self, id: SlotId, format: ReplyFormat, reply: &Reply<'_>) {
         if id == self.first && !self.closed {
             self.buffer.push(format, reply);
             return self.pop();
@@ -192,18 +194,22 @@ impl Slots {
 
     /// Completes a reserved slot.
     pub(crate) fn fill(&mut self, id: SlotId, replies: Encoded) {
-        assert!(matches!(self.take(id), Slot::Owed), "slot {id} is filled and was not reserved");
+        assert!(matches!(self.take(id), ReplySlot::Reserved), "slot {id} is filled and was not reserved");
         if id == self.first {
             self.append(replies);
             return self.pop();
         }
         self.held += replies.bytes.len();
-        self.open[(id - self.first) as usize] = Slot::Ready(Box::new(replies));
+        self.open[(id - self.first) as usize] = ReplySlot::Ready(Box::new(replies));
     }
 
     /// Appends part of the replies of the first slot, which stays reserved.
     pub(crate) fn fill_part(&mut self, id: SlotId, part: Encoded) {
-        assert!(id == self.first && matches!(self.open.front(), Some(Slot::Owed)), "slot {id} is filled in part at {}", self.first);
+        assert!(
+            id == self.first && matches!(self.open.front(), Some(ReplySlot::Reserved)),
+            "slot {id} is filled in part at {}",
+            self.first
+        );
         self.append(part);
     }
 
@@ -229,7 +235,7 @@ impl Slots {
                     self.buffer.bytes.extend_from_slice(&message);
                 }
             }
-            let Some(Slot::Ready(replies)) = self.open.pop_front_if(|slot| matches!(slot, Slot::Ready(_))) else { return };
+            let Some(ReplySlot::Ready(replies)) = self.open.pop_front_if(|slot| matches!(slot, ReplySlot::Ready(_))) else { return };
             self.held -= replies.bytes.len();
             self.append(*replies);
             self.first += 1;
@@ -252,7 +258,7 @@ impl Slots {
 
     /// Returns the bytes for the sink, and adds their replies to the metrics.
     pub(crate) fn sendable(&mut self, metrics: &Metrics) -> &[u8] {
-        self.buffer.tally.report(metrics);
+        self.buffer.counts.report(metrics);
         &self.buffer.bytes[self.sent..]
     }
 
@@ -296,7 +302,7 @@ impl Slots {
     }
 
     /// Returns the summary of the last reply before the first open slot.
-    pub(crate) fn last(&self) -> Summary {
+    pub(crate) fn last(&self) -> ReplySummary {
         self.buffer.last
     }
 
@@ -334,20 +340,20 @@ impl Slots {
             Wait::Writes => self.writes == 0,
             Wait::Front(id) => self.first >= id,
             Wait::Capacity { unsent, slots, cost } => self.unsent() < allowed(unsent) && self.open.len() < slots && self.cost < cost,
-            Wait::Taken(unsent) => self.buffer.bytes.len() - self.sent < allowed(unsent),
+            Wait::UnsentBelow(unsent) => self.buffer.bytes.len() - self.sent < allowed(unsent),
             Wait::Drained => self.open.is_empty() && !self.has_sendable(),
         }
     }
 }
 
-impl Pending {
+impl PendingRequest {
     pub(crate) fn record_write(&self, now: Instant, version: Option<u64>, failure: Option<&'static str>, metrics: &Metrics) {
         let took = now.saturating_duration_since(self.arrived);
         if failure.is_none() {
             metrics.write_duration.observe(took);
         }
-        let kind = Kind::Write { bytes: (self.cost as usize).saturating_sub(REQUEST_OVERHEAD) };
-        slow::answered(took, || slow::Request { kind, key: self.key, arrived: self.arrived, failure, version });
+        let kind = SlowRequestKind::Write { bytes: (self.cost as usize).saturating_sub(REQUEST_OVERHEAD) };
+        slow::answered(took, || slow::SlowRequest { kind, key: self.key, arrived: self.arrived, failure, version });
     }
 
     /// Records the latency of `count` reads that were answered together.
@@ -356,19 +362,19 @@ impl Pending {
         if failure.is_none() {
             metrics.read_duration.observe_many(took, count as u64);
         }
-        let kind = Kind::Reads { count };
-        slow::answered(took, || slow::Request { kind, key: self.key, arrived: self.arrived, failure, version: None });
+        let kind = SlowRequestKind::Reads { count };
+        slow::answered(took, || slow::SlowRequest { kind, key: self.key, arrived: self.arrived, failure, version: None });
     }
 }
 
 /// Returns the result of applying a write, or `None` if it was not applied.
-fn decided(outcome: &Outcome) -> Option<Decided> {
+fn write_result(outcome: &Outcome) -> Option<WriteResult> {
     match *outcome {
-        Outcome::Written { version } => Some(Decided::Written { version, existed: 0 }),
-        Outcome::Refused { operation, current } => Some(Decided::Refused { operation, current }),
+        Outcome::Written { version } => Some(WriteResult::Written { version, existed: 0 }),
+        Outcome::Refused { operation, current } => Some(WriteResult::Refused { operation, current }),
         Outcome::Transacted(ref done) => Some(match done.result {
-            Ok(version) => Decided::Written { version, existed: done.found.iter().flatten().count() },
-            Err((operation, current)) => Decided::Refused { operation, current },
+            Ok(version) => WriteResult::Written { version, existed: done.found.iter().flatten().count() },
+            Err((operation, current)) => WriteResult::Refused { operation, current },
         }),
         _ => None,
     }

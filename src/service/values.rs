@@ -1,6 +1,6 @@
 //! Read access to the store for requests. Corrupt values are reported, and never served.
 
-use crate::error::{OnDamage, Result};
+use crate::error::{OnCorruption, Result};
 use crate::service::clock::PublishedTime;
 use crate::storage::index::state::Located;
 use crate::storage::index::store::{Checked, Store};
@@ -16,12 +16,12 @@ pub struct Values {
     /// The leader time, by which keys expire.
     pub time: Arc<PublishedTime>,
     /// Called for every corrupt value.
-    pub on_damage: OnDamage,
+    pub on_damage: OnCorruption,
 }
 
 impl Values {
     /// Creates the handle.
-    pub fn new(store: Arc<Store>, time: Arc<PublishedTime>, on_damage: OnDamage) -> Values {
+    pub fn new(store: Arc<Store>, time: Arc<PublishedTime>, on_damage: OnCorruption) -> Values {
         Values { store, time, on_damage }
     }
 

@@ -2,7 +2,7 @@
 
 use super::certs::CertsArguments;
 use super::deploy;
-use super::output::Format;
+use super::output::OutputFormat;
 use crate::config::Flags;
 use crate::config::added_flags::AddedFlags;
 use clap::{Args, Parser, Subcommand};
@@ -26,7 +26,7 @@ pub(super) enum Tool {
     /// With - as FILE, the backup goes to standard output and the summary to standard error: apexkv backup DIR - | gzip > state.backup.gz
     ///
     /// Exit codes: 0 written; 2 usage, or the file exists; 7 corrupt, in use, unreadable, without a log, or the file cannot be written.
-    Backup(BackupArguments),
+    Backup(OfflineBackupArguments),
     /// Create or renew TLS certificates for nodes and users
     ///
     /// The first run creates a CA: ca.pem and ca.key. Keep ca.key safe and off the nodes: whoever has it can join the cluster. Certificates
@@ -52,7 +52,7 @@ pub(super) enum Tool {
         sha256: Option<String>,
         /// Output format
         #[arg(short, long, env = "APEXKV_OUTPUT", value_name = "FORMAT", value_enum, default_value = "text")]
-        output: Format,
+        output: OutputFormat,
     },
     /// Print the contents of a data directory: its keys, or its log entry by entry
     ///
@@ -132,7 +132,7 @@ pub(super) enum Tool {
 }
 
 #[derive(Debug, Args)]
-pub(super) struct BackupArguments {
+pub(super) struct OfflineBackupArguments {
     /// The data directory of a stopped node
     pub(super) dir: PathBuf,
     /// The file to write, or - for standard output; must not exist, unless --force is given
@@ -142,7 +142,7 @@ pub(super) struct BackupArguments {
     pub(super) force: bool,
     /// Output format
     #[arg(short, long, env = "APEXKV_OUTPUT", value_name = "FORMAT", value_enum, default_value = "text")]
-    pub(super) output: Format,
+    pub(super) output: OutputFormat,
 }
 
 #[derive(Debug, Args)]
@@ -157,7 +157,7 @@ pub(super) struct DumpArguments {
     pub(super) log: bool,
     /// Lines of text, or one JSON object per line; in JSON, bytes that are not UTF-8 are base64-encoded under another name (value_base64)
     #[arg(short, long, env = "APEXKV_OUTPUT", value_name = "FORMAT", value_enum, default_value = "text")]
-    pub(super) output: Format,
+    pub(super) output: OutputFormat,
 }
 
 #[derive(Debug, Args)]
@@ -172,7 +172,7 @@ pub(super) struct RestoreArguments {
     pub(super) again: u64,
     /// Output format
     #[arg(short, long, env = "APEXKV_OUTPUT", value_name = "FORMAT", value_enum, default_value = "text")]
-    pub(super) output: Format,
+    pub(super) output: OutputFormat,
     /// The server's flags. The restore uses `id`, `peers` and `data-dir`.
     #[command(flatten, next_help_heading = "Settings of the node")]
     _node: NodeFlags,

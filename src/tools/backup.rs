@@ -1,10 +1,10 @@
 //! `apexkv backup`: writes the state of a stopped node to a backup, for a cluster that has permanently lost its quorum. Reports which
 //! writes may be missing.
 
-use super::arguments::BackupArguments;
+use super::arguments::OfflineBackupArguments;
 use super::backup_reader::renamed;
-use super::output::{Format, Output, Stop, look, note, warn_renamed};
-use super::streams::Stream;
+use super::output::{EarlyExit, OutputFormat, ToolOutput, inspect_directory, note, warn_renamed};
+use super::streams::BackupPipe;
 use crate::error::{Error, Result};
 use crate::raft::{EntryId, quorum};
 use crate::storage::files::data_file::operation;
@@ -12,18 +12,18 @@ use crate::storage::files::membership::{Member, Role};
 use crate::storage::files::record::{self, Change};
 use crate::storage::inspect::{Inspected, LogReport};
 use apexkv_client::backup::Header;
-use apexkv_client::backup_file::{BackupFile, Written};
+use apexkv_client::backup_file::{BackupFile, BackupSummary};
 use apexkv_client::text::escape;
 use serde_json::{Value, json};
 use std::io;
 
 /// Checks the directory, writes the file, and prints the result.
-pub(super) fn run(arguments: &BackupArguments, output: &mut Output) -> std::result::Result<(), Stop> {
-    let mut stream = Stream::open(&arguments.file)?;
+pub(super) fn run(arguments: &OfflineBackupArguments, output: &mut ToolOutput) -> std::result::Result<(), EarlyExit> {
+    let mut stream = BackupPipe::open(&arguments.file)?;
     if stream.is_none() {
         BackupFile::check(&arguments.file, arguments.force).map_err(Error::Config)?;
     }
-    let mut inspected = look(&arguments.dir)?;
+    let mut inspected = inspect_directory(&arguments.dir)?;
     inspected.commit_all()?;
     let written = write(arguments, &inspected, stream.as_mut())?;
     let (Some(log), Some(founding), Some((identity, _))) = (&inspected.report.log, &inspected.report.founding, &inspected.report.node)
@@ -32,11 +32,11 @@ pub(super) fn run(arguments: &BackupArguments, output: &mut Output) -> std::resu
     };
     let voters: Vec<&Member> =
         log.members.iter().flat_map(|entry| &entry.membership.members).filter(|one| one.role == Role::Voter).collect();
-    let votes = voters.iter().any(|voter| voter.uuid == identity.uuid);
+    let is_voter = voters.iter().any(|voter| voter.uuid == identity.uuid);
     let voters: Vec<&str> = voters.iter().map(|voter| voter.id.as_str()).collect();
     let lines = match arguments.output {
-        Format::Text => summary(arguments, log, (&voters, votes), &written),
-        Format::Json => vec![object(arguments, founding.cluster, log, &voters, &written).to_string()],
+        OutputFormat::Text => summary(arguments, log, (&voters, is_voter), &written),
+        OutputFormat::Json => vec![object(arguments, founding.cluster, log, &voters, &written).to_string()],
     };
     if stream.is_some() {
         lines.iter().for_each(|line| note(line));
@@ -45,7 +45,7 @@ pub(super) fn run(arguments: &BackupArguments, output: &mut Output) -> std::resu
     lines.iter().try_for_each(|line| output.line(line))
 }
 
-fn write(arguments: &BackupArguments, inspected: &Inspected, stream: Option<&mut Stream>) -> Result<Written> {
+fn write(arguments: &OfflineBackupArguments, inspected: &Inspected, stream: Option<&mut BackupPipe>) -> Result<BackupSummary> {
     let last = inspected.report.log.as_ref().map_or(EntryId::default(), |log| log.last);
     let cluster = inspected.report.founding.as_ref().map_or(0, |founding| founding.cluster);
     if last.index == 0 {
@@ -69,11 +69,11 @@ fn failed(source: io::Error) -> Error {
 /// Encodes each key as a record and passes it to `add`.
 fn each_record(inspected: &Inspected, mut add: impl FnMut(&[u8]) -> io::Result<()>) -> Result<()> {
     let (mut bytes, mut renamed_keys) = (Vec::new(), 0);
-    inspected.keys(|key, written, value, life| {
+    inspected.keys(|key, written, value, expires_at| {
         let name = renamed(key, inspected.is_legacy)?;
         renamed_keys += usize::from(name.len() != key.len());
         bytes.clear();
-        record::encode_operation(&mut bytes, &operation(&name, Change::Stored { value, life }));
+        record::encode_operation(&mut bytes, &operation(&name, Change::Stored { value, life: expires_at }));
         record::seal(&mut bytes, written);
         add(&bytes).map_err(failed)
     })?;
@@ -81,17 +81,17 @@ fn each_record(inspected: &Inspected, mut add: impl FnMut(&[u8]) -> io::Result<(
     Ok(())
 }
 
-fn summary(arguments: &BackupArguments, log: &LogReport, voters: (&[&str], bool), written: &Written) -> Vec<String> {
-    let Written { records, bytes, sha256 } = written;
+fn summary(arguments: &OfflineBackupArguments, log: &LogReport, voters: (&[&str], bool), written: &BackupSummary) -> Vec<String> {
+    let BackupSummary { records, bytes, sha256 } = written;
     let (last, file) = (log.last, escape(arguments.file.display().to_string().as_bytes()));
     let file = if file == "-" { "standard output" } else { &file };
     let wrote = format!("wrote {file}: {records} records, {bytes} bytes, the state at index {} of term {}", last.index, last.term);
-    [wrote, format!("sha256 {sha256}")].into_iter().chain(missing(log, voters)).collect()
+    [wrote, format!("sha256 {sha256}")].into_iter().chain(caveats(log, voters)).collect()
 }
 
 /// Explains which writes the backup may lack, and which of its writes may never have been acknowledged. `is_voter` says whether this node
 /// was one of the `voters`.
-fn missing(log: &LogReport, (voters, votes): (&[&str], bool)) -> Vec<String> {
+fn caveats(log: &LogReport, (voters, is_voter): (&[&str], bool)) -> Vec<String> {
     let mut lines = Vec::new();
     if let Some(floor) = log.floor {
         let known = format!(
@@ -107,25 +107,26 @@ fn missing(log: &LogReport, (voters, votes): (&[&str], bool)) -> Vec<String> {
         );
     }
     let (count, majority) = (voters.len(), quorum::majority(voters.len()));
-    if !votes {
+    if !is_voter {
         lines.push("this node was not a voter, so acknowledged writes may be missing: prefer a voter's backup".to_owned());
     } else if count == 1 {
         return lines;
     }
     if log.last.index > log.commit {
-        let open = log.last.index - log.commit;
-        lines.push(format!("the last {open} entries are included, although this node does not know whether they were acknowledged"));
+        let uncommitted = log.last.index - log.commit;
+        lines.push(format!("the last {uncommitted} entries are included, although this node does not know whether they were acknowledged"));
     }
     lines.push(format!("the voters were {}; an acknowledged write is on at least {majority} of these {count}", voters.join(", ")));
     let needed = count - majority + 1;
     lines.push(
-        "back up all survivors, and restore the file with the highest term; if the terms are equal, the one with the highest index".to_owned(),
+        "back up all survivors, and restore the file with the highest term; if the terms are equal, the one with the highest index"
+            .to_owned(),
     );
     lines.push(format!("with {needed} or more surviving voters, that file has every acknowledged write; with fewer, some may be missing"));
     lines
 }
 
-fn object(arguments: &BackupArguments, cluster: u128, log: &LogReport, members: &[&str], written: &Written) -> Value {
+fn object(arguments: &OfflineBackupArguments, cluster: u128, log: &LogReport, members: &[&str], written: &BackupSummary) -> Value {
     json!({
         "ok": true,
         "file": arguments.file.display().to_string(),

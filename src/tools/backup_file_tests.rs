@@ -2,8 +2,8 @@
 
 use super::*;
 use crate::storage::disk::simulated::SimulatedDisk;
-use crate::storage::inspect::{Caller, inspect};
-use crate::storage::repair::Attempt;
+use crate::storage::inspect::{InspectHooks, inspect};
+use crate::storage::repair::OpenOutcome;
 use crate::storage::tests::fixtures;
 use apexkv_client::backup::{Header, Trailer};
 use apexkv_client::text::hex;
@@ -43,45 +43,45 @@ fn file_of(index: u64) -> Vec<u8> {
     [&header[..], &records, &trailer.encode()].concat()
 }
 
-fn open(bytes: &[u8]) -> Result<Backup> {
+fn open(bytes: &[u8]) -> Result<VerifiedBackup> {
     open_with_sum(bytes, None)
 }
 
-fn open_with_sum(bytes: &[u8], sha256: Option<&str>) -> Result<Backup> {
+fn open_with_sum(bytes: &[u8], sha256: Option<&str>) -> Result<VerifiedBackup> {
     let dir = tempfile::tempdir().expect("a scratch directory");
     let path = dir.path().join("backup");
     std::fs::write(&path, bytes).expect("it can be written");
-    Backup::open(Input::open(&path)?, dir.path(), sha256, &|_, _| {})
+    VerifiedBackup::open(BackupInput::open(&path)?, dir.path(), sha256, &|_, _| {})
 }
 
 #[test]
-fn the_newest_value_of_each_key_counts_and_the_members_form_one_cluster() {
+fn the_newest_value_of_each_key_wins_and_the_members_form_one_cluster() {
     let backup = open(&file_of(40)).expect("intact");
     assert_eq!((backup.keys(), backup.last()), (4, EntryId { term: 3, index: 40 }));
-    let mut foundings = Vec::new();
+    let mut bootstraps = Vec::new();
     for id in MEMBERS {
         let device = SimulatedDisk::new(1);
-        foundings.push(backup.restore(device.boot(), id, &members(), &|_, _| {}).expect("restored"));
-        let inspected = inspect(device.boot(), &Caller { marks: &|_| Ok(()), progress: &|_, _| {} }).expect("readable");
+        bootstraps.push(backup.restore(device.boot(), id, &members(), &|_, _| {}).expect("restored"));
+        let inspected = inspect(device.boot(), &InspectHooks { marks: &|_| Ok(()), progress: &|_, _| {} }).expect("readable");
         assert!(inspected.report.damage.is_empty(), "{:?}", inspected.report.damage);
-        assert_eq!(inspected.report.founding.as_ref(), foundings.first(), "the same record on every node");
+        assert_eq!(inspected.report.founding.as_ref(), bootstraps.first(), "the same record on every node");
         drop(inspected);
         let found: BTreeMap<Vec<u8>, (u64, Vec<u8>)> = contents(&device, id, backup.last());
         let expected: [(&[u8], u64, &[u8]); 4] =
             [(b"a", 20, b"newer"), (b"b", 21, b"newer"), (b"empty", 40, b""), (b"twice", 31, b"second")];
         assert_eq!(found, expected.iter().map(|(key, version, value)| (key.to_vec(), (*version, value.to_vec()))).collect());
     }
-    let uuids: std::collections::BTreeSet<u128> = foundings[0].members.iter().map(|member| member.uuid).collect();
+    let uuids: std::collections::BTreeSet<u128> = bootstraps[0].members.iter().map(|member| member.uuid).collect();
     assert_eq!(uuids.len(), 3, "each member has its own");
     let others = [
-        open(&file_of(41)).expect("intact").founding(&members()),
-        backup.founding(&members()[..2]),
-        backup.founding(&["localhost:8001,localhost:8002".to_owned()]),
+        open(&file_of(41)).expect("intact").bootstrap_record(&members()),
+        backup.bootstrap_record(&members()[..2]),
+        backup.bootstrap_record(&["localhost:8001,localhost:8002".to_owned()]),
     ];
-    let again = backup.for_time(2).expect("it may be restored again");
-    assert_eq!(goes_on_after(again.last(), again.times).index, 40 + 2 * DISTANCE);
-    for other in others.into_iter().chain([again.founding(&members())]) {
-        assert_ne!(other.cluster, foundings[0].cluster);
+    let again = backup.with_restore_count(2).expect("it may be restored again");
+    assert_eq!(goes_on_after(again.last(), again.restore_count).index, 40 + 2 * DISTANCE);
+    for other in others.into_iter().chain([again.bootstrap_record(&members())]) {
+        assert_ne!(other.cluster, bootstraps[0].cluster);
         assert!(!uuids.contains(&other.members[0].uuid));
     }
 }
@@ -90,7 +90,7 @@ fn contents(device: &Arc<SimulatedDisk>, id: &str, last: EntryId) -> BTreeMap<Ve
     let directory = crate::storage::recovery::directory::Directory::open(device.boot(), id).expect("a member");
     let opened = directory
         .open_log(&crate::storage::Options { segment_bytes: 1 << 20, reserve_bytes: 0 })
-        .and_then(Attempt::or_quarantine)
+        .and_then(OpenOutcome::or_quarantine)
         .expect("intact");
     assert_eq!(
         (opened.commit, opened.hard_state.term),
@@ -131,7 +131,7 @@ fn this_release_reads_a_backup_of_5e1ee27_and_names_a_newer_one() {
 }
 
 #[test]
-fn a_file_with_any_changed_byte_or_of_another_length_is_refused_with_its_place() {
+fn any_changed_byte_or_length_is_refused_with_its_offset() {
     let good = file_of(40);
     for at in 0..good.len() {
         for mask in [0x01, 0x80] {
@@ -154,9 +154,10 @@ fn a_file_with_any_changed_byte_or_of_another_length_is_refused_with_its_place()
 }
 
 #[test]
-fn a_file_that_was_made_on_purpose_is_refused() {
+fn a_crafted_file_is_refused() {
     let highest = 1 << 48;
-    let refused = open(&file_of(highest)).and_then(|backup| backup.for_time(1)).expect_err("no indexes would be left").to_string();
+    let refused =
+        open(&file_of(highest)).and_then(|backup| backup.with_restore_count(1)).expect_err("no indexes would be left").to_string();
     assert!(refused.contains("the highest one is 2^48"), "{refused}");
     let refused = open(&file_of(highest + 1)).expect_err("an index above 2^48").to_string();
     assert!(refused.contains("index 281474976710657") && refused.contains("2^48"), "{refused}");

@@ -1,7 +1,7 @@
 //! Reads a backup sequentially and verifies every byte, for `apexkv check` and `apexkv restore`. It never needs the input's length, so the
 //! input may be a pipe.
 
-use super::streams::Input;
+use super::streams::BackupInput;
 use crate::error::{Error, Result};
 use crate::raft::EntryId;
 use crate::storage::files::data_file::only_operation;
@@ -18,7 +18,7 @@ use std::fs::File;
 use std::io::{BufReader, Read};
 
 /// Size of the read buffer.
-const PART_BYTES: usize = 1 << 20;
+const BUFFER_BYTES: usize = 1 << 20;
 /// Highest accepted term or index. No real cluster reaches it, and a restored cluster that started near `u64::MAX` would overflow.
 const NUMBER_MAX: u64 = 1 << 48;
 const MAGIC: &[u8] = b"ApexKVbk";
@@ -53,17 +53,17 @@ const FOREIGN: [(usize, &[u8], &str); 11] = [
 const SNIFFED_BYTES: usize = 512;
 
 /// Progress callback, called with the bytes done and the total.
-pub(super) type Progress<'a> = &'a dyn Fn(u64, u64);
+pub(super) type ProgressFn<'a> = &'a dyn Fn(u64, u64);
 
 /// The location of a record in the backup.
 #[derive(Debug)]
-pub(super) struct Place {
+pub(super) struct RecordLocation {
     /// The first half of the key's SHA-256. The key itself may be too long to keep in memory.
-    pub(super) key: [u8; 16],
+    pub(super) key_hash: [u8; 16],
     pub(super) version: u64,
     pub(super) offset: u64,
     /// Whether the record is a tombstone.
-    deletes: bool,
+    is_tombstone: bool,
     /// Whether the key is in the reserved key space.
     reserved: bool,
     /// Whether the key is restored under another name.
@@ -71,7 +71,7 @@ pub(super) struct Place {
 }
 
 /// Returns the first half of the key's SHA-256.
-pub(super) fn name_of(key: &[u8]) -> [u8; 16] {
+pub(super) fn hash_key(key: &[u8]) -> [u8; 16] {
     *Sha256::digest(key).first_chunk().expect("SHA-256 has 32 bytes")
 }
 
@@ -89,7 +89,7 @@ pub(super) fn renamed(key: &[u8], is_legacy: bool) -> Result<Cow<'_, [u8]>> {
 
 /// A summary of a verified backup.
 #[derive(Debug)]
-pub(super) struct Contents {
+pub(super) struct BackupContents {
     pub(super) header: Header,
     /// Whether commit 5e1ee27 wrote it.
     pub(super) is_legacy: bool,
@@ -101,10 +101,10 @@ pub(super) struct Contents {
     /// A hash of all records, which only someone who has the file can compute.
     pub(super) secret: [u8; 32],
     /// The locations of the live values, in file order.
-    pub(super) places: Vec<Place>,
+    pub(super) locations: Vec<RecordLocation>,
 }
 
-impl Contents {
+impl BackupContents {
     /// Returns the last entry that the backup's state includes.
     pub(super) fn last(&self) -> EntryId {
         EntryId { term: self.header.term, index: self.header.index }
@@ -112,17 +112,17 @@ impl Contents {
 
     /// Returns the number of user keys.
     pub(super) fn keys(&self) -> usize {
-        self.places.iter().filter(|place| !place.reserved).count()
+        self.locations.iter().filter(|location| !location.reserved).count()
     }
 
     /// Returns the number of keys that a restore renames.
     pub(super) fn renamed(&self) -> usize {
-        self.places.iter().filter(|place| place.renamed).count()
+        self.locations.iter().filter(|location| location.renamed).count()
     }
 
     /// Checks that a cluster would have log indexes left after the file `name` has been restored `restore_count` times.
-    pub(super) fn check_index(&self, name: &str, times: u64) -> Result<()> {
-        match goes_on_after(self.last(), times).index {
+    pub(super) fn check_index(&self, name: &str, restore_count: u64) -> Result<()> {
+        match goes_on_after(self.last(), restore_count).index {
             ..=NUMBER_MAX => Ok(()),
             index => Err(corrupt(name, 36, format!("a cluster cannot continue at index {index}: the highest one is 2^48"))),
         }
@@ -134,7 +134,7 @@ fn corrupt(name: &str, offset: u64, reason: impl Into<String>) -> Error {
 }
 
 /// Reads the header, records and trailer of a backup in order.
-pub(super) struct Records<'a> {
+pub(super) struct RecordReader<'a> {
     reader: BufReader<&'a File>,
     name: &'a str,
     /// The current item: the header, a record or the trailer.
@@ -143,10 +143,10 @@ pub(super) struct Records<'a> {
     at: u64,
 }
 
-impl<'a> Records<'a> {
+impl<'a> RecordReader<'a> {
     /// The input must be at its beginning.
-    pub(super) fn new(input: &'a Input) -> Records<'a> {
-        Records { reader: BufReader::with_capacity(PART_BYTES, &input.file), name: &input.name, bytes: Vec::new(), at: 0 }
+    pub(super) fn new(input: &'a BackupInput) -> RecordReader<'a> {
+        RecordReader { reader: BufReader::with_capacity(BUFFER_BYTES, &input.file), name: &input.name, bytes: Vec::new(), at: 0 }
     }
 
     /// Reads until the current item has `length` bytes. Returns false if the input ends first.
@@ -168,8 +168,8 @@ impl<'a> Records<'a> {
         self.fill(HEADER_BYTES)?;
         let name = self.name;
         let Some(front) = self.bytes.first_chunk::<HEADER_BYTES>().copied() else {
-            let is_cut = !self.bytes.is_empty() && self.bytes.iter().zip(MAGIC).all(|(byte, magic)| byte == magic);
-            return Err(if is_cut { corrupt(name, 0, self.cut()) } else { self.foreign() });
+            let is_truncated = !self.bytes.is_empty() && self.bytes.iter().zip(MAGIC).all(|(byte, magic)| byte == magic);
+            return Err(if is_truncated { corrupt(name, 0, self.truncation_reason()) } else { self.not_a_backup() });
         };
         let is_intact = crc32fast::hash(&[MAGIC, &front[MAGIC.len()..44]].concat()) == LE::read_u32(&front[44..]);
         let header = match (Header::decode(&front), front.starts_with(MAGIC), is_intact) {
@@ -177,18 +177,22 @@ impl<'a> Records<'a> {
             (Err(reason), true, true) => return Err(Error::Directory(format!("{name} is a backup of a newer apexkv: {reason}"))),
             (Err(_), false, false) => {
                 self.fill(SNIFFED_BYTES)?;
-                return Err(self.foreign());
+                return Err(self.not_a_backup());
             }
             (Err(reason), ..) => return Err(corrupt(name, 0, reason)),
         };
         if !(1..=NUMBER_MAX).contains(&header.index) || !(1..=NUMBER_MAX).contains(&header.term) {
-            return Err(corrupt(name, 28, format!("term {} or index {} is out of range: both must be 1 to 2^48", header.term, header.index)));
+            return Err(corrupt(
+                name,
+                28,
+                format!("term {} or index {} is out of range: both must be 1 to 2^48", header.term, header.index),
+            ));
         }
         Ok((header, front))
     }
 
     /// Returns the error for an input that is not a backup, naming its format if the first bytes reveal it.
-    fn foreign(&self) -> Error {
+    fn not_a_backup(&self) -> Error {
         let has = |at: usize, magic: &[u8]| self.bytes.get(at..).is_some_and(|bytes| bytes.starts_with(magic));
         let what = if self.bytes.is_empty() {
             "it is empty; check whether the command that wrote it has failed".to_owned()
@@ -202,7 +206,7 @@ impl<'a> Records<'a> {
         Error::Directory(format!("{} is not an ApexKV backup: {what}", self.name))
     }
 
-    fn cut(&self) -> String {
+    fn truncation_reason(&self) -> String {
         format!("it is truncated after {} bytes; check whether the command that wrote or copied it has failed", self.at)
     }
 
@@ -216,11 +220,11 @@ impl<'a> Records<'a> {
             return Ok(None);
         }
         if !has_header {
-            return Err(corrupt(name, at, self.cut()));
+            return Err(corrupt(name, at, self.truncation_reason()));
         }
         let (length, _) = record::parse_header(&self.bytes).map_err(|bad| corrupt(name, at, format!("invalid record header: {bad:?}")))?;
         if !self.fill(length)? {
-            return Err(corrupt(name, at, self.cut()));
+            return Err(corrupt(name, at, self.truncation_reason()));
         }
         record::parse(&self.bytes).map_err(|bad| corrupt(name, at, format!("invalid record: {bad:?}")))?;
         Ok(Some((at, &self.bytes)))
@@ -232,26 +236,27 @@ impl<'a> Records<'a> {
 /// Fails with [`Error::Corrupt`] and the offset, with [`Error::Directory`] if the input is not a backup or has a newer format, or with
 /// [`Error::Io`].
 pub(super) fn verify(
-    input: &Input,
+    input: &BackupInput,
     sha256: Option<&str>,
     copy: &mut dyn FnMut(&[u8]) -> Result<()>,
-    progress: Progress<'_>,
-) -> Result<Contents> {
-    let (name, mut records) = (&input.name, Records::new(input));
+    progress: ProgressFn<'_>,
+) -> Result<BackupContents> {
+    let (name, mut records) = (&input.name, RecordReader::new(input));
     let (header, front) = records.header()?;
     let is_legacy = LE::read_u32(&front[MAGIC.len()..]) == LEGACY_VERSION;
     let (mut trailer, mut sum) = (Trailer::behind(&front), Sha256::new_with_prefix(front));
-    let (mut secret, mut places) = (Sha256::new_with_prefix(b"apexkv restore").chain_update(front), Vec::new());
+    let (mut secret, mut locations) = (Sha256::new_with_prefix(b"apexkv restore").chain_update(front), Vec::new());
     copy(&front)?;
     while let Some((offset, bytes)) = records.next()? {
         let (record, _) = record::view(bytes);
         let id = record.id;
         let known = (1..=header.index).contains(&id.index) && (1..=header.term).contains(&id.term);
-        let (key, change) =
-            only_operation(&record).filter(|_| known).ok_or_else(|| corrupt(name, offset, format!("record {id} is not valid in a backup")))?;
+        let (key, change) = only_operation(&record)
+            .filter(|_| known)
+            .ok_or_else(|| corrupt(name, offset, format!("record {id} is not valid in a backup")))?;
         let restored = renamed(key, is_legacy)?;
-        let (deletes, reserved, renamed) = (change == Change::Removed, is_reserved(&restored), restored.len() != key.len());
-        places.push(Place { key: name_of(key), version: id.index, offset, deletes, reserved, renamed });
+        let (is_tombstone, reserved, renamed) = (change == Change::Removed, is_reserved(&restored), restored.len() != key.len());
+        locations.push(RecordLocation { key_hash: hash_key(key), version: id.index, offset, is_tombstone, reserved, renamed });
         trailer.add(1, bytes);
         sum.update(bytes);
         secret.update(bytes);
@@ -272,9 +277,9 @@ pub(super) fn verify(
         return Err(corrupt(name, 0, format!("its SHA-256 is {found}, and --sha256 says {expected}")));
     }
     // Keep only the newest record of each key, which sorts first.
-    places.sort_unstable_by_key(|place| (place.key, Reverse((place.version, place.offset))));
-    places.dedup_by_key(|place| place.key);
-    places.retain(|place| !place.deletes);
-    places.sort_unstable_by_key(|place| place.offset);
-    Ok(Contents { header, is_legacy, records: trailer.records, bytes, sha256: found, secret: secret.finalize().into(), places })
+    locations.sort_unstable_by_key(|location| (location.key_hash, Reverse((location.version, location.offset))));
+    locations.dedup_by_key(|location| location.key_hash);
+    locations.retain(|location| !location.is_tombstone);
+    locations.sort_unstable_by_key(|location| location.offset);
+    Ok(BackupContents { header, is_legacy, records: trailer.records, bytes, sha256: found, secret: secret.finalize().into(), locations })
 }

@@ -1,13 +1,13 @@
 //! `apexkv certs`: maintains a directory with a CA and the root secret, and one subdirectory of TLS files per node or user.
 
-use super::output::{Output, Stop};
+use super::output::{EarlyExit, ToolOutput};
 use crate::config::{CLIENT_PORT_OFFSET, ROOT_SECRET, folder_name, members};
 use crate::error::{Error, Result};
-use crate::net::tls::authority::{Authority, CERTIFICATE_TIME, Signed};
+use crate::net::tls::ca::{CERTIFICATE_TIME, CertificateAuthority, Signed};
 use crate::net::tls::names::{hosts_of, nodes_of};
 use crate::storage::files::membership::VOTERS_MAX;
 use apexkv_client::backup_file::replace_file;
-use apexkv_client::tls::files::Authorities;
+use apexkv_client::tls::files::CaBundle;
 use apexkv_client::tls::provider;
 use apexkv_client::user::{ROOT, check_name, new_secret};
 use clap::{Args, Subcommand};
@@ -49,22 +49,22 @@ enum CertsOwner {
 }
 
 /// Creates the files and prints where to copy them.
-pub(super) fn run(arguments: &CertsArguments, output: &mut Output) -> std::result::Result<(), Stop> {
-    let (dir, end) = (&arguments.dir, SystemTime::now() + CERTIFICATE_TIME);
+pub(super) fn run(arguments: &CertsArguments, output: &mut ToolOutput) -> std::result::Result<(), EarlyExit> {
+    let (dir, expires_at) = (&arguments.dir, SystemTime::now() + CERTIFICATE_TIME);
     if let CertsOwner::Nodes { ids, .. } = &arguments.owner {
         members(&ids[0], ids, usize::MAX)?;
     }
-    let (authority, certificate, is_new) = authority(dir)?;
+    let (ca, certificate, is_new) = load_or_create_ca(dir)?;
     if is_new {
         output.line(&format!("{}: the key of the new CA; keep it safe, and do not copy it to any node", dir.join("ca.key").display()))?;
     }
-    let earlier = earlier_nodes(dir)?;
+    let earlier = existing_nodes(dir)?;
     let (ids, also) = match &arguments.owner {
         CertsOwner::Nodes { ids, also } => (ids, also),
         CertsOwner::User { name } => {
             let folder = dir.join(name);
             let is_renewal = folder.join("user.pem").exists();
-            store(&folder, &certificate, &authority.sign_user(name, end)?, ["user.key", "user.pem"])?;
+            store(&folder, &certificate, &ca.sign_user(name, expires_at)?, ["user.key", "user.pem"])?;
             output.line(&format!("{}: copy it to the applications of {name}, for --tls-dir", folder.display()))?;
             return output.line(&match is_renewal {
                 true => "restart these applications; the old certificate stays valid until it expires".to_owned(),
@@ -76,7 +76,7 @@ pub(super) fn run(arguments: &CertsArguments, output: &mut Output) -> std::resul
     let is_first = earlier.is_empty() && !dir.join(ROOT_SECRET).exists();
     let secret = root_secret(&dir.join(ROOT_SECRET))?;
     for id in ids {
-        let (folder, signed) = (dir.join(folder_name(id)), authority.sign_node(id, also, end)?);
+        let (folder, signed) = (dir.join(folder_name(id)), ca.sign_node(id, also, expires_at)?);
         store(&folder, &certificate, &signed, ["node.key", "node.pem"])?;
         write(&folder.join(ROOT_SECRET), &secret)?;
         output.line(&format!("{}: copy it to {id}", folder.display()))?;
@@ -93,9 +93,9 @@ pub(super) fn run(arguments: &CertsArguments, output: &mut Output) -> std::resul
 }
 
 /// The nodes that already have a directory, with the host names in their certificates.
-type Earlier = BTreeMap<String, Vec<String>>;
+type ExistingNodes = BTreeMap<String, Vec<String>>;
 
-fn earlier_nodes(dir: &Path) -> Result<Earlier> {
+fn existing_nodes(dir: &Path) -> Result<ExistingNodes> {
     let folders = fs::read_dir(dir).map_err(Error::io(format!("list {}", dir.display())))?;
     let certificates = folders.flatten().filter_map(|folder| CertificateDer::from_pem_file(folder.path().join("node.pem")).ok());
     Ok(certificates.filter_map(|certificate| Some((nodes_of(&certificate).pop()?, hosts_of(&certificate)))).collect())
@@ -118,7 +118,7 @@ fn bootstrap_advice(dir: &Path, ids: &[String]) -> Vec<String> {
 
 /// Returns the instructions for renewed certificates and for additional nodes. New nodes must list an existing member in `--peers`, or they
 /// would bootstrap a second cluster.
-fn later_advice(dir: &Path, ids: &[String], earlier: &Earlier) -> Vec<String> {
+fn later_advice(dir: &Path, ids: &[String], earlier: &ExistingNodes) -> Vec<String> {
     let (renewed, new): (Vec<String>, Vec<String>) = ids.iter().cloned().partition(|id| earlier.contains_key(id));
     let mut lines = Vec::new();
     if !renewed.is_empty() {
@@ -181,16 +181,16 @@ fn root_secret(path: &Path) -> Result<String> {
 }
 
 /// Loads or creates the CA in `dir`. Returns it with its certificate, and whether it is new.
-fn authority(dir: &Path) -> Result<(Authority, String, bool)> {
+fn load_or_create_ca(dir: &Path) -> Result<(CertificateAuthority, String, bool)> {
     fs::create_dir_all(dir).map_err(Error::io(format!("create {}", dir.display())))?;
     let (certificate_path, key_path) = (dir.join("ca.pem"), dir.join("ca.key"));
     let key = match fs::read_to_string(&key_path) {
         Ok(key) => key,
         Err(error) if error.kind() == ErrorKind::NotFound && !certificate_path.exists() => {
-            let (authority, signed) = Authority::create()?;
+            let (ca, signed) = CertificateAuthority::create()?;
             write(&certificate_path, &signed.certificate)?;
             write(&key_path, &signed.key)?;
-            return Ok((authority, signed.certificate, true));
+            return Ok((ca, signed.certificate, true));
         }
         Err(error) => {
             let remedy = "it signs the certificates: restore it, or use another --dir";
@@ -198,15 +198,15 @@ fn authority(dir: &Path) -> Result<(Authority, String, bool)> {
         }
     };
     let certificate = fs::read_to_string(&certificate_path).map_err(Error::io(format!("read {}", certificate_path.display())))?;
-    let authority = Authority::of_key(&key).map_err(|error| Error::Config(format!("{}: {error}", key_path.display())))?;
-    check_trusted(&authority, dir)?;
-    Ok((authority, certificate, false))
+    let ca = CertificateAuthority::of_key(&key).map_err(|error| Error::Config(format!("{}: {error}", key_path.display())))?;
+    check_trusted(&ca, dir)?;
+    Ok((ca, certificate, false))
 }
 
 /// Fails if `ca.pem` would not verify the certificates that `ca` signs.
-fn check_trusted(authority: &Authority, dir: &Path) -> Result<()> {
-    let roots = Authorities::read(dir).and_then(|authorities| authorities.roots()).map_err(Error::Config)?;
-    let probe = parse(&authority.sign_user("probe", SystemTime::now() + CERTIFICATE_TIME)?);
+fn check_trusted(ca: &CertificateAuthority, dir: &Path) -> Result<()> {
+    let roots = CaBundle::read(dir).and_then(|authorities| authorities.roots()).map_err(Error::Config)?;
+    let probe = parse(&ca.sign_user("probe", SystemTime::now() + CERTIFICATE_TIME)?);
     let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider()).build();
     if verifier.is_ok_and(|verifier| verifier.verify_client_cert(&probe, &[], UnixTime::now()).is_ok()) {
         return Ok(());
@@ -219,9 +219,9 @@ fn check_trusted(authority: &Authority, dir: &Path) -> Result<()> {
 }
 
 /// Writes the directory of a node or user. The last argument holds the file names of the key and the certificate.
-fn store(folder: &Path, authority: &str, signed: &Signed, [key, certificate]: [&str; 2]) -> Result<()> {
+fn store(folder: &Path, ca_certificate: &str, signed: &Signed, [key, certificate]: [&str; 2]) -> Result<()> {
     fs::create_dir_all(folder).map_err(Error::io(format!("create {}", folder.display())))?;
-    write(&folder.join("ca.pem"), authority)?;
+    write(&folder.join("ca.pem"), ca_certificate)?;
     write(&folder.join(key), &signed.key)?;
     write(&folder.join(certificate), &signed.certificate)
 }

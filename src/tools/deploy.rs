@@ -1,6 +1,6 @@
 //! `apexkv deploy`: prints deployment files. They are compiled into the binary, so they always match its version.
 
-use super::output::{Output, Stop};
+use super::output::{EarlyExit, ToolOutput};
 use crate::runtime::log_output;
 use clap::builder::{PossibleValue, PossibleValuesParser};
 use std::path::Path;
@@ -14,7 +14,7 @@ const FILES: [(&str, &str, &str); 4] = [
 ];
 
 /// The path of the server binary in the templates.
-const PROGRAM: &str = "/usr/bin/apexkv";
+const TEMPLATE_PATH: &str = "/usr/bin/apexkv";
 
 /// Directories that the systemd unit hides from the server. A binary in one of them must be copied to `INSTALLED`.
 const HIDDEN: [&str; 5] = ["/home", "/root", "/run/user", "/tmp", "/var/tmp"];
@@ -26,14 +26,14 @@ pub(super) fn names() -> PossibleValuesParser {
 }
 
 /// Prints a file, with the path of this binary filled in.
-pub(super) fn run(name: &str, output: &mut Output) -> Result<(), Stop> {
+pub(super) fn run(name: &str, output: &mut ToolOutput) -> Result<(), EarlyExit> {
     let text = FILES.iter().find(|(known, ..)| *known == name).map_or("", |(_, _, text)| text);
-    let own = std::env::current_exe().unwrap_or_else(|_| PROGRAM.into());
-    let program = installed(&own);
-    if program != own && text.contains(PROGRAM) {
+    let own = std::env::current_exe().unwrap_or_else(|_| TEMPLATE_PATH.into());
+    let binary = installed(&own);
+    if binary != own && text.contains(TEMPLATE_PATH) {
         log_output::say_now(&format!("apexkv: a service cannot see {}: copy it to {INSTALLED} first", own.display()));
     }
-    output.line(text.replace(PROGRAM, &program.display().to_string()).trim_end())
+    output.line(text.replace(TEMPLATE_PATH, &binary.display().to_string()).trim_end())
 }
 
 /// Returns the path at which a service can run the binary `own`.

@@ -1,7 +1,7 @@
 //! `apexkv man` and `apexkv completions`: man pages and shell completions, generated from the command line definition.
 
 use super::arguments::CommandLine;
-use super::output::{Output, Stop};
+use super::output::{EarlyExit, ToolOutput};
 use crate::config::added_flags::server_command;
 use crate::error::Error;
 use clap::{Command, CommandFactory};
@@ -9,19 +9,19 @@ use clap_complete::Shell;
 use std::path::Path;
 
 /// Returns the server's command, with all tools as subcommands.
-fn whole() -> Command {
+fn full_command() -> Command {
     server_command().subcommands(CommandLine::command().get_subcommands().cloned())
 }
 
 /// Writes a page for the server and one for each tool.
-pub(super) fn pages(folder: &Path) -> Result<(), Stop> {
-    let written = std::fs::create_dir_all(folder).and_then(|()| clap_mangen::generate_to(whole(), folder));
-    written.map_err(|error| Stop::Failed(Error::io(format!("write man pages into {}", folder.display()))(error)))
+pub(super) fn pages(folder: &Path) -> Result<(), EarlyExit> {
+    let written = std::fs::create_dir_all(folder).and_then(|()| clap_mangen::generate_to(full_command(), folder));
+    written.map_err(|error| EarlyExit::Failed(Error::io(format!("write man pages into {}", folder.display()))(error)))
 }
 
 /// Prints a completion script.
-pub(super) fn completions(shell: Shell, output: &mut Output) -> Result<(), Stop> {
+pub(super) fn completions(shell: Shell, output: &mut ToolOutput) -> Result<(), EarlyExit> {
     let mut script = Vec::new();
-    clap_complete::generate(shell, &mut whole(), "apexkv", &mut script);
+    clap_complete::generate(shell, &mut full_command(), "apexkv", &mut script);
     output.line(String::from_utf8_lossy(&script).trim_end())
 }

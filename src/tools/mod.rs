@@ -4,12 +4,12 @@
 //! | file | tool | uses |
 //! |---|---|---|
 //! | `backup.rs` | `apexkv backup` | [`crate::storage::inspect`], [`apexkv_client::backup_file`] |
-//! | `certs.rs` | `apexkv certs` | [`crate::net::tls::authority`] |
+//! | `certs.rs` | `apexkv certs` | [`crate::net::tls::ca`] |
 //! | `check.rs` | `apexkv check` | [`crate::storage::inspect`], `backup_reader.rs` |
 //! | `deploy.rs` | `apexkv deploy` | the files in `src/deploy/` |
 //! | `doctor/` | `apexkv doctor` | the settings, and the server's own checks of disk, system and peers |
 //! | `dump.rs` | `apexkv dump` | [`crate::storage::inspect`] |
-//! | `forget.rs` | `apexkv forget` | [`crate::peers::members::marks`] |
+//! | `forget.rs` | `apexkv forget` | [`crate::peers::members::watermarks`] |
 //! | `manual.rs` | `apexkv man`, `apexkv completions` | the command line |
 //! | `restore.rs` | `apexkv restore` | `backup_file.rs`, `backup_reader.rs`, [`crate::storage::recovery::restore`] |
 //! | `arguments.rs`, `output.rs` | | command line definitions; output helpers |
@@ -34,7 +34,7 @@ use crate::runtime::log_output;
 use apexkv_client::input;
 use arguments::{CommandLine, Tool};
 use clap::{CommandFactory, FromArgMatches};
-use output::{Output, Stop};
+use output::{EarlyExit, ToolOutput};
 use std::ffi::OsString;
 
 /// Runs the tool named by the first argument and returns its exit code, or `None` if the argument is not a tool.
@@ -53,7 +53,7 @@ pub(crate) fn run_if_named() -> Option<i32> {
 }
 
 fn run(tool: &Tool, mut all: Vec<OsString>) -> i32 {
-    let mut output = Output::new();
+    let mut output = ToolOutput::new();
     let result = match tool {
         Tool::Backup(arguments) => backup::run(arguments, &mut output),
         Tool::Certs(arguments) => certs::run(arguments, &mut output),
@@ -76,9 +76,9 @@ fn run(tool: &Tool, mut all: Vec<OsString>) -> i32 {
     // Print the results from before the failure first.
     let flushed = output.flush();
     match result.and(flushed) {
-        Ok(()) | Err(Stop::ReaderGone) => 0,
-        Err(Stop::Unfit) => 1,
-        Err(Stop::Failed(error)) => {
+        Ok(()) | Err(EarlyExit::BrokenPipe) => 0,
+        Err(EarlyExit::ChecksFailed) => 1,
+        Err(EarlyExit::Failed(error)) => {
             log_output::say_now(&format!("apexkv: {error}"));
             error.exit_code()
         }

@@ -1,11 +1,11 @@
 //! Output helpers for the tools: results, warnings, progress bars and early exits.
 
 use crate::error::{Error, Result};
-use crate::peers::members::marks;
+use crate::peers::members::watermarks;
 use crate::runtime::system;
 use crate::storage::disk::real::RealDisk;
 use crate::storage::files::reserved;
-use crate::storage::inspect::{Caller, Inspected, inspect};
+use crate::storage::inspect::{InspectHooks, Inspected, inspect};
 use apexkv_client::text::{base64, escape};
 use clap::ValueEnum;
 use indicatif::{ProgressBar, ProgressStyle};
@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 /// The output format of a tool.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(super) enum Format {
+pub(super) enum OutputFormat {
     /// Plain text
     Text,
     /// One JSON object per line
@@ -24,46 +24,46 @@ pub(super) enum Format {
 }
 
 /// The reason why a tool exits early.
-pub(super) enum Stop {
+pub(super) enum EarlyExit {
     /// The reader of the output has closed the pipe.
-    ReaderGone,
+    BrokenPipe,
     /// `doctor` has reported a problem that prevents the node from running.
-    Unfit,
+    ChecksFailed,
     /// The tool failed.
     Failed(Error),
 }
 
-impl From<Error> for Stop {
-    fn from(error: Error) -> Stop {
-        Stop::Failed(error)
+impl From<Error> for EarlyExit {
+    fn from(error: Error) -> EarlyExit {
+        EarlyExit::Failed(error)
     }
 }
 
 /// Standard output, locked and buffered.
-pub(super) struct Output(BufWriter<StdoutLock<'static>>);
+pub(super) struct ToolOutput(BufWriter<StdoutLock<'static>>);
 
-impl Output {
-    pub(super) fn new() -> Output {
-        Output(BufWriter::new(io::stdout().lock()))
+impl ToolOutput {
+    pub(super) fn new() -> ToolOutput {
+        ToolOutput(BufWriter::new(io::stdout().lock()))
     }
 
-    pub(super) fn line(&mut self, line: &str) -> std::result::Result<(), Stop> {
-        writeln!(self.0, "{line}").map_err(stopped)
+    pub(super) fn line(&mut self, line: &str) -> std::result::Result<(), EarlyExit> {
+        writeln!(self.0, "{line}").map_err(write_failed)
     }
 
-    pub(super) fn object(&mut self, object: impl Into<Value>) -> std::result::Result<(), Stop> {
+    pub(super) fn object(&mut self, object: impl Into<Value>) -> std::result::Result<(), EarlyExit> {
         self.line(&object.into().to_string())
     }
 
-    pub(super) fn flush(&mut self) -> std::result::Result<(), Stop> {
-        self.0.flush().map_err(stopped)
+    pub(super) fn flush(&mut self) -> std::result::Result<(), EarlyExit> {
+        self.0.flush().map_err(write_failed)
     }
 }
 
-fn stopped(error: io::Error) -> Stop {
+fn write_failed(error: io::Error) -> EarlyExit {
     match error.kind() {
-        io::ErrorKind::BrokenPipe => Stop::ReaderGone,
-        _ => Stop::Failed(Error::Io { doing: "write to standard output".to_owned(), source: error }),
+        io::ErrorKind::BrokenPipe => EarlyExit::BrokenPipe,
+        _ => EarlyExit::Failed(Error::Io { doing: "write to standard output".to_owned(), source: error }),
     }
 }
 
@@ -81,12 +81,12 @@ pub(super) fn terminal_bar() -> (ProgressBar, impl Fn(u64, u64)) {
 }
 
 /// Inspects a directory, with a progress bar.
-pub(super) fn look(dir: &Path) -> Result<Inspected> {
+pub(super) fn inspect_directory(dir: &Path) -> Result<Inspected> {
     let disk = RealDisk::open_read_only(dir)?;
     // An inspection holds every segment open, and there may be thousands.
     system::raise_open_files();
     let (bar, progress) = terminal_bar();
-    let inspected = inspect(Arc::new(disk), &Caller { marks: &marks::check, progress: &progress });
+    let inspected = inspect(Arc::new(disk), &InspectHooks { marks: &watermarks::check, progress: &progress });
     bar.finish_and_clear();
     inspected
 }

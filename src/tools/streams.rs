@@ -4,7 +4,7 @@ use super::output::note;
 use crate::error::{Error, Result};
 use crate::storage::disk::real::sync_if_regular;
 use apexkv_client::backup::{HEADER_BYTES, Header, TRAILER_BYTES, Trailer};
-use apexkv_client::backup_file::Written;
+use apexkv_client::backup_file::BackupSummary;
 use apexkv_client::text::hex;
 use sha2::{Digest, Sha256};
 use std::fs::{File, OpenOptions};
@@ -24,7 +24,7 @@ pub(super) fn is_standard_input(path: &Path) -> bool {
 
 /// A backup opened for reading.
 #[derive(Debug)]
-pub(super) struct Input {
+pub(super) struct BackupInput {
     pub(super) file: File,
     /// The name to use in messages.
     pub(super) name: String,
@@ -32,9 +32,9 @@ pub(super) struct Input {
     pub(super) length: Option<u64>,
 }
 
-impl Input {
+impl BackupInput {
     /// Opens a file, a pipe or standard input.
-    pub(super) fn open(path: &Path) -> Result<Input> {
+    pub(super) fn open(path: &Path) -> Result<BackupInput> {
         let (name, opened) = match is_standard_input(path) {
             true => ("standard input".to_owned(), io::stdin().as_fd().try_clone_to_owned().map(File::from)),
             false => (path.display().to_string(), File::open(path)),
@@ -51,16 +51,16 @@ impl Input {
             return Err(Error::Directory(format!("{name} is a directory; `apexkv backup {name} FILE` makes a backup of a data directory")));
         }
         let length = (found.is_file() && file.stream_position().is_ok_and(|at| at == 0)).then_some(found.len());
-        Ok(Input { file, name, length })
+        Ok(BackupInput { file, name, length })
     }
 }
 
 /// Standard output or a named pipe, as the target of a backup.
-pub(super) struct Stream(File);
+pub(super) struct BackupPipe(File);
 
-impl Stream {
+impl BackupPipe {
     /// Returns `None` if `path` is neither standard output nor a named pipe.
-    pub(super) fn open(path: &Path) -> Result<Option<Stream>> {
+    pub(super) fn open(path: &Path) -> Result<Option<BackupPipe>> {
         let opened = if STANDARD_OUTPUT.iter().any(|name| path.as_os_str() == *name) {
             io::stdout().as_fd().try_clone_to_owned().map(File::from)
         } else if path.metadata().is_ok_and(|found| found.file_type().is_fifo()) {
@@ -72,7 +72,7 @@ impl Stream {
         if file.is_terminal() {
             return Err(Error::Config("standard output is a terminal, and a backup is binary; redirect it, or name a file".to_owned()));
         }
-        Ok(Some(Stream(file)))
+        Ok(Some(BackupPipe(file)))
     }
 
     /// Writes the header.
@@ -84,7 +84,7 @@ impl Stream {
     }
 }
 
-/// A backup being written to a [`Stream`]. Until [`StreamWriter::finish`] is called it has no trailer, so every reader rejects it.
+/// A backup being written to a [`BackupPipe`]. Until [`StreamWriter::finish`] is called it has no trailer, so every reader rejects it.
 pub(super) struct StreamWriter<'a> {
     out: BufWriter<&'a File>,
     sum: Sha256,
@@ -100,12 +100,12 @@ impl StreamWriter<'_> {
     }
 
     /// Writes the trailer, and syncs the output if it was redirected to a file.
-    pub(super) fn finish(mut self) -> io::Result<Written> {
+    pub(super) fn finish(mut self) -> io::Result<BackupSummary> {
         let end = self.trailer.encode();
         self.out.write_all(&end)?;
         self.out.flush()?;
         sync_if_regular(self.out.get_ref())?;
         let bytes = (HEADER_BYTES + TRAILER_BYTES) as u64 + self.trailer.record_bytes;
-        Ok(Written { records: self.trailer.records, bytes, sha256: hex(&self.sum.chain_update(end).finalize()) })
+        Ok(BackupSummary { records: self.trailer.records, bytes, sha256: hex(&self.sum.chain_update(end).finalize()) })
     }
 }

@@ -18,9 +18,9 @@ const SET_DATA: i32 = 5;
 /// ZooKeeper's error code for a znode that already exists.
 const NODE_EXISTS: i32 = -110;
 /// Maximum size of a response.
-const ANSWER_MAX: usize = 16 << 20;
+const RESPONSE_MAX: usize = 16 << 20;
 /// Size of a response header: request id, transaction id and error code.
-const ANSWER_HEADER: usize = 16;
+const RESPONSE_HEADER: usize = 16;
 
 /// Loads a ZooKeeper ensemble and reports operations per second and latencies.
 #[derive(Clone, Debug, Parser)]
@@ -74,7 +74,7 @@ struct Session {
     socket: TcpStream,
     request: i32,
     output: Vec<u8>,
-    answer: Vec<u8>,
+    response: Vec<u8>,
 }
 
 /// Appends the bytes with a four-byte length prefix.
@@ -93,7 +93,7 @@ impl Session {
         let socket = TcpStream::connect(endpoint)?;
         socket.set_nodelay(true)?;
         socket.set_read_timeout(Some(Duration::from_secs(15)))?;
-        let mut session = Session { socket, request: 0, output: Vec::new(), answer: Vec::new() };
+        let mut session = Session { socket, request: 0, output: Vec::new(), response: Vec::new() };
         // Connect request: protocol 0, no transaction seen, a 30 s session timeout, no previous session or password, not read-only.
         session.output.extend([0; 4 + 8]);
         session.output.extend(30_000i32.to_be_bytes());
@@ -112,11 +112,11 @@ impl Session {
         let mut length = [0; 4];
         self.socket.read_exact(&mut length)?;
         let length = u32::from_be_bytes(length) as usize;
-        if length > ANSWER_MAX {
+        if length > RESPONSE_MAX {
             return Err(io::Error::new(io::ErrorKind::InvalidData, format!("a response announces {length} bytes")));
         }
-        self.answer.resize(length, 0);
-        self.socket.read_exact(&mut self.answer)
+        self.response.resize(length, 0);
+        self.socket.read_exact(&mut self.response)
     }
 
     fn begin(&mut self, operation: i32, path: &[u8]) {
@@ -130,7 +130,7 @@ impl Session {
     /// Sends the request and returns the response's error code; 0 is success.
     fn call(&mut self) -> io::Result<i32> {
         self.exchange()?;
-        let bytes = self.answer.get(12..ANSWER_HEADER).and_then(|bytes| bytes.try_into().ok());
+        let bytes = self.response.get(12..RESPONSE_HEADER).and_then(|bytes| bytes.try_into().ok());
         bytes.map(i32::from_be_bytes).ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "a response without a header"))
     }
 
@@ -162,7 +162,7 @@ impl Session {
             Operation::Get => {
                 self.begin(GET_DATA, &path(key));
                 self.output.push(0);
-                Ok(self.call()? == 0 && self.answer.len() >= ANSWER_HEADER + value.len())
+                Ok(self.call()? == 0 && self.response.len() >= RESPONSE_HEADER + value.len())
             }
         }
     }
@@ -196,14 +196,14 @@ fn create(arguments: &Arguments) -> io::Result<()> {
 /// failures.
 fn load(arguments: &Arguments, mut session: Session, connection: u32, begin: Instant, end: Instant) -> io::Result<(Vec<u64>, u64)> {
     let (value, mut latencies, mut failures) = (value(arguments), Vec::new(), 0);
-    let mut chance = 0x9e37_79b9_7f4a_7c15u64.wrapping_mul(u64::from(connection) + 1);
+    let mut rng = 0x9e37_79b9_7f4a_7c15u64.wrapping_mul(u64::from(connection) + 1);
     loop {
         // Xorshift: fast, and good enough to pick keys.
-        chance ^= chance << 13;
-        chance ^= chance >> 7;
-        chance ^= chance << 17;
+        rng ^= rng << 13;
+        rng ^= rng >> 7;
+        rng ^= rng << 17;
         let sent = Instant::now();
-        let succeeded = session.perform(arguments.operation, chance % arguments.keys, &value)?;
+        let succeeded = session.perform(arguments.operation, rng % arguments.keys, &value)?;
         let now = Instant::now();
         if now >= end {
             return Ok((latencies, failures));
@@ -248,7 +248,7 @@ mod tests {
     use std::net::TcpListener;
 
     /// Reads a frame and responds with this error code. Returns the frame.
-    fn answer(socket: &mut TcpStream, error: i32) -> Vec<u8> {
+    fn respond(socket: &mut TcpStream, error: i32) -> Vec<u8> {
         let mut length = [0; 4];
         socket.read_exact(&mut length).expect("a frame");
         let mut frame = vec![0; u32::from_be_bytes(length) as usize];
@@ -267,7 +267,7 @@ mod tests {
         let endpoint = listener.local_addr().expect("a bound listener").to_string();
         let server = thread::spawn(move || {
             let (mut socket, _) = listener.accept().expect("a connection");
-            [0, 0, NODE_EXISTS, -101].map(|error| answer(&mut socket, error))
+            [0, 0, NODE_EXISTS, -101].map(|error| respond(&mut socket, error))
         });
         let mut session = Session::open(&endpoint).expect("a session");
         assert!(session.perform(Operation::Set, 7, b"v").expect("an answer"));

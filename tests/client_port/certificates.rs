@@ -1,8 +1,8 @@
 //! A CA and the TLS folder of a node, as `apexkv certs` creates them.
 
-use apexkv::net::tls::authority::{Authority, CERTIFICATE_TIME, Signed};
+use apexkv::net::tls::ca::{CERTIFICATE_TIME, CertificateAuthority, Signed};
 use apexkv_client::tls::Tls;
-use apexkv_client::tls::files::{Authorities, Own};
+use apexkv_client::tls::files::{CaBundle, CertificateAndKey};
 use rustls::{ClientConfig, ClientConnection};
 use std::path::Path;
 use std::sync::Arc;
@@ -14,27 +14,27 @@ const HOST: &str = "127.0.0.1";
 pub(crate) const ID: &str = "127.0.0.1:1";
 
 pub(crate) struct Certificates {
-    authority: Authority,
+    ca: CertificateAuthority,
     certificate: String,
     folder: tempfile::TempDir,
 }
 
 impl Certificates {
     pub(crate) fn new() -> Certificates {
-        let (authority, Signed { certificate, .. }) = Authority::create().expect("a CA");
-        let made = Certificates { authority, certificate, folder: tempfile::tempdir().expect("a scratch directory") };
+        let (ca, Signed { certificate, .. }) = CertificateAuthority::create().expect("a CA");
+        let made = Certificates { ca, certificate, folder: tempfile::tempdir().expect("a scratch directory") };
         made.node_until(SystemTime::now() + CERTIFICATE_TIME);
         made
     }
 
     /// Reissues the node's certificate with this expiry time.
-    pub(crate) fn node_until(&self, end: SystemTime) {
-        self.node_as(ID, end);
+    pub(crate) fn node_until(&self, expires_at: SystemTime) {
+        self.node_as(ID, expires_at);
     }
 
     /// Reissues the node's certificate for another node id.
-    pub(crate) fn node_as(&self, id: &str, end: SystemTime) {
-        let signed = self.authority.sign_node(id, &[], end).expect("a certificate");
+    pub(crate) fn node_as(&self, id: &str, expires_at: SystemTime) {
+        let signed = self.ca.sign_node(id, &[], expires_at).expect("a certificate");
         for (name, text) in [("ca.pem", &self.certificate), ("node.pem", &signed.certificate), ("node.key", &signed.key)] {
             std::fs::write(self.folder().join(name), text).expect("the scratch directory is writable");
         }
@@ -57,16 +57,16 @@ impl Certificates {
 
     /// Returns the client side of a new TLS session that presents the certificate of `user`.
     pub(crate) fn session_as(&self, user: &str) -> ClientConnection {
-        let signed = self.authority.sign_user(user, SystemTime::now() + CERTIFICATE_TIME).expect("a certificate");
+        let signed = self.ca.sign_user(user, SystemTime::now() + CERTIFICATE_TIME).expect("a certificate");
         for (name, text) in [("user.pem", &signed.certificate), ("user.key", &signed.key)] {
             std::fs::write(self.folder().join(name), text).expect("the scratch directory is writable");
         }
-        self.session_of(Own::read_user(self.folder()).expect("valid files").as_ref())
+        self.session_of(CertificateAndKey::read_user(self.folder()).expect("valid files").as_ref())
     }
 
-    fn session_of(&self, own: Option<&Own>) -> ClientConnection {
-        let authorities = Authorities::read(self.folder()).expect("the folder is complete");
-        let config: ClientConfig = apexkv_client::tls::client_config(&authorities, own).expect("a valid file");
+    fn session_of(&self, own: Option<&CertificateAndKey>) -> ClientConnection {
+        let trusted = CaBundle::read(self.folder()).expect("the folder is complete");
+        let config: ClientConfig = apexkv_client::tls::client_config(&trusted, own).expect("a valid file");
         ClientConnection::new(Arc::new(config), HOST.try_into().expect("an address")).expect("valid settings")
     }
 }

@@ -11,13 +11,13 @@ use std::sync::atomic::Ordering::SeqCst;
 use std::time::{Duration, Instant};
 
 /// Sends commands together, and returns all their replies.
-fn pipeline(client: &mut Client, lines: &[&str]) -> String {
+fn pipeline(client: &mut RawClient, lines: &[&str]) -> String {
     let sent: Vec<u8> = lines.iter().flat_map(|line| command(line)).collect();
     String::from_utf8_lossy(&client.exchange(&sent, false)).into_owned()
 }
 
 #[track_caller]
-fn expect(client: &mut Client, expected: &str) {
+fn expect(client: &mut RawClient, expected: &str) {
     let mut found = vec![0; expected.len()];
     client.read_exact(&mut found).expect("the bytes arrive");
     assert_eq!(String::from_utf8_lossy(&found), expected);
@@ -25,7 +25,7 @@ fn expect(client: &mut Client, expected: &str) {
 
 /// Whether a transaction commits. One that does not must have no effect.
 #[track_caller]
-fn commits(client: &mut Client) -> bool {
+fn commits(client: &mut RawClient) -> bool {
     match &*pipeline(client, &["MULTI", "SET witness 1", "EXEC", "DEL witness"]) {
         "+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n:1\r\n" => true,
         "+OK\r\n+QUEUED\r\n*-1\r\n:0\r\n" => false,
@@ -48,7 +48,7 @@ fn mget_never_sees_half_an_mset() {
         });
         let reading = scope.spawn(|| {
             let (mut changes, mut before, began) = (0, String::new(), Instant::now());
-            while changes < 100 && began.elapsed() < PATIENCE {
+            while changes < 100 && began.elapsed() < TIMEOUT {
                 let reply = String::from_utf8(reader.exchange(&mget, false)).expect("text");
                 let values: Vec<&str> = reply.lines().filter(|line| !line.starts_with(['*', '$'])).collect();
                 if values.len() != 2 || values[0] != values[1] {
@@ -69,12 +69,12 @@ fn mget_never_sees_half_an_mset() {
 fn a_transaction_runs_again_if_a_key_that_it_only_reads_changes_before_its_entry() {
     let server = server();
     let (mut client, mut other) = (server.connect(), server.connect());
-    server.mode(Mode::Hold);
+    server.mode(RaftMode::Hold);
     other.queue_bytes(&command("SET source new")).flush();
     server.next_batch();
     client.queue_bytes(&["MULTI", "GET source", "SET target v", "EXEC"].map(command).concat()).flush();
     server.next_batch();
-    server.mode(Mode::Prompt);
+    server.mode(RaftMode::Prompt);
     expect(&mut client, "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n$3\r\nnew\r\n+OK\r\n");
 }
 
@@ -82,7 +82,7 @@ fn a_transaction_runs_again_if_a_key_that_it_only_reads_changes_before_its_entry
 fn a_direct_write_waits_for_the_commands_of_its_client_in_the_executor() {
     let server = server();
     let (mut client, mut other) = (server.connect(), server.connect());
-    server.mode(Mode::Hold);
+    server.mode(RaftMode::Hold);
     other.queue_bytes(&command("INCR n")).flush();
     server.next_batch();
     // INCR waits for its key, and SET is too large to piggyback on it.
@@ -91,7 +91,7 @@ fn a_direct_write_waits_for_the_commands_of_its_client_in_the_executor() {
     // Enough time for a SET that does not wait to reach the log.
     let mut bystander = server.connect();
     (0..50).for_each(|_| assert_eq!(bystander.redis("PING"), r"+PONG\r\n"));
-    server.mode(Mode::Prompt);
+    server.mode(RaftMode::Prompt);
     expect(&mut client, ":2\r\n+OK\r\n");
     assert_eq!(client.redis("STRLEN n"), r":5000\r\n");
 }
@@ -100,7 +100,7 @@ fn a_direct_write_waits_for_the_commands_of_its_client_in_the_executor() {
 fn a_long_run_of_plain_writes_leaves_the_executor() {
     let server = server();
     // The executor is always still busy when the next commands are dispatched.
-    server.mode(Mode::Slow(Duration::from_millis(100)));
+    server.mode(RaftMode::Slow(Duration::from_millis(100)));
     let (mut client, lines) = (server.connect(), [vec!["INCR n"], vec!["SET k v"; 3_000]].concat());
     assert_eq!(pipeline(&mut client, &lines), format!(":1\r\n{}", "+OK\r\n".repeat(3_000)));
     // The executor makes one entry of many writes to a key; on the direct path each has its own.
@@ -166,20 +166,20 @@ fn an_expired_key_is_absent_only_once_its_removal_has_committed() {
     let (mut client, mut other) = (server.connect(), server.connect());
     assert_eq!(client.redis("SET k v EX 100"), r"+OK\r\n");
     server.time.publish(1, 1_000_000, Instant::now());
-    server.mode(Mode::HoldWrites);
-    let (held, confirmed) = (server.held(), server.confirmed());
+    server.mode(RaftMode::HoldWrites);
+    let (held, confirmed) = (server.batches_received(), server.confirmed());
     client.queue_bytes(&["MULTI", "GET k", "EXEC"].map(command).concat()).flush();
-    eventually("the transaction has run", || (server.held(), server.confirmed()) != (held, confirmed));
-    assert_eq!((server.held(), server.confirmed()), (held + 1, confirmed), "it needs an entry, not ReadIndex");
+    eventually("the transaction has run", || (server.batches_received(), server.confirmed()) != (held, confirmed));
+    assert_eq!((server.batches_received(), server.confirmed()), (held + 1, confirmed), "it needs an entry, not ReadIndex");
     assert_eq!(pipeline(&mut other, &["GET k", "MGET k"]), "$1\r\nv\r\n*1\r\n$1\r\nv\r\n");
-    server.mode(Mode::Prompt);
+    server.mode(RaftMode::Prompt);
     expect(&mut client, "+OK\r\n+QUEUED\r\n*1\r\n$-1\r\n");
     assert_eq!(other.redis("GET k"), r"$-1\r\n");
 }
 
 #[test]
 fn expired_keys_do_not_make_a_large_read_too_large() {
-    let server = Server::with(ClientLimits { redis_timeout: Duration::from_secs(60), ..ClientLimits::default() });
+    let server = TestServer::with(ClientLimits { redis_timeout: Duration::from_secs(60), ..ClientLimits::default() });
     server.time.publish(1, 1_000, Instant::now());
     server.serve_early();
     let mut client = server.connect();
@@ -191,7 +191,7 @@ fn expired_keys_do_not_make_a_large_read_too_large() {
 
 #[test]
 fn a_script_cannot_store_more_than_the_longest_value() {
-    let server = Server::with(ClientLimits { value_bytes_max: 1_024, ..ClientLimits::default() });
+    let server = TestServer::with(ClientLimits { value_bytes_max: 1_024, ..ClientLimits::default() });
     server.time.publish(1, 1_000, Instant::now());
     server.serve_early();
     let mut client = server.connect();
@@ -206,12 +206,12 @@ fn a_script_cannot_store_more_than_the_longest_value() {
 /// A script releases a lock and notifies the waiters. They must get the message even if the script's own client has timed out.
 #[test]
 fn a_transaction_that_commits_after_its_timeout_still_publishes() {
-    for (end, expected) in [(Mode::Prompt, "late"), (Mode::Refuse(Outcome::NotLeader { leader: None }), "next")] {
-        let server = Server::with(ClientLimits { redis_timeout: Duration::from_secs(1), ..ClientLimits::default() });
+    for (end, expected) in [(RaftMode::Prompt, "late"), (RaftMode::Refuse(Outcome::NotLeader { leader: None }), "next")] {
+        let server = TestServer::with(ClientLimits { redis_timeout: Duration::from_secs(1), ..ClientLimits::default() });
         server.serve_early();
         let (mut subscriber, mut client) = (server.connect(), server.connect());
         subscriber.redis("SUBSCRIBE c");
-        server.mode(Mode::Hold);
+        server.mode(RaftMode::Hold);
         for line in ["MULTI", "SET k 1", "PUBLISH c late"] {
             client.redis(line);
         }
@@ -222,7 +222,7 @@ fn a_transaction_that_commits_after_its_timeout_still_publishes() {
         server.mode(end);
         client.redis("INCR k");
         server.next_batch();
-        server.mode(Mode::Prompt);
+        server.mode(RaftMode::Prompt);
         eventually("a later message is sent", || client.redis("EVAL return(redis.call('publish','c','next')) 0") == r":1\r\n");
         expect(&mut subscriber, &format!("*3\r\n$7\r\nmessage\r\n$1\r\nc\r\n$4\r\n{expected}\r\n"));
     }

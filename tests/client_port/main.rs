@@ -32,7 +32,7 @@ mod limits;
 mod order;
 mod publish;
 mod redis;
-mod redis_programs;
+mod redis_transactions;
 mod relay;
 #[path = "../fuzz/targets/resp.rs"]
 mod resp;

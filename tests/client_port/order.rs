@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::io::Write;
 
 /// Each GET must answer the value of the SET right before it, and no other.
-fn five_hundred_pairs(server: &Server, bytes_at_a_time: usize) {
+fn five_hundred_pairs(server: &TestServer, bytes_at_a_time: usize) {
     let mut client = server.connect();
     let mut frames = Vec::new();
     for round in 0..500 {
@@ -31,20 +31,20 @@ fn five_hundred_pairs(server: &Server, bytes_at_a_time: usize) {
 
 #[test]
 fn five_hundred_pipelined_pairs_on_one_key_in_one_go() {
-    five_hundred_pairs(&Server::start(), usize::MAX);
+    five_hundred_pairs(&TestServer::start(), usize::MAX);
 }
 
 #[test]
 fn five_hundred_pipelined_pairs_on_one_key_in_odd_chunks() {
-    five_hundred_pairs(&Server::start(), 37);
+    five_hundred_pairs(&TestServer::start(), 37);
 }
 
 #[test]
 fn outcomes_may_come_in_any_order() {
     for seed in 0..20 {
         eprintln!("seed {seed}");
-        let server = Server::start();
-        server.mode(Mode::Shuffled(seed));
+        let server = TestServer::start();
+        server.mode(RaftMode::Shuffled(seed));
         five_hundred_pairs(&server, 211);
     }
 }
@@ -53,11 +53,11 @@ fn outcomes_may_come_in_any_order() {
 fn random_pipelines_answer_like_a_map() {
     for seed in 0..20 {
         eprintln!("seed {seed}");
-        let server = Server::start();
+        let server = TestServer::start();
         if seed >= 10 {
             server.serve_early();
         }
-        server.mode(if seed % 2 == 0 { Mode::Prompt } else { Mode::Shuffled(seed) });
+        server.mode(if seed % 2 == 0 { RaftMode::Prompt } else { RaftMode::Shuffled(seed) });
         let mut random = ChaCha8Rng::seed_from_u64(seed);
         let (mut client, mut model) = (server.connect(), BTreeMap::<u8, Vec<u8>>::new());
         for round in 0..30 {
@@ -73,8 +73,8 @@ fn random_pipelines_answer_like_a_map() {
                     }
                     2 => {
                         client.queue(Del, &[key], b"");
-                        let there = model.remove(&key).is_some();
-                        expected.push((if there { Status::Ok } else { Status::NotFound }, None));
+                        let existed = model.remove(&key).is_some();
+                        expected.push((if existed { Status::Ok } else { Status::NotFound }, None));
                     }
                     3 => {
                         client.queue(Ping, b"", &[key; 9]);
@@ -104,8 +104,8 @@ fn random_pipelines_answer_like_a_map() {
 }
 
 #[test]
-fn a_scan_shows_nothing_of_the_writes_behind_it() {
-    let server = Server::start();
+fn a_scan_shows_nothing_of_the_writes_after_it() {
+    let server = TestServer::start();
     let mut client = server.connect();
     for round in 0..50u8 {
         client
@@ -128,9 +128,9 @@ fn a_scan_shows_nothing_of_the_writes_behind_it() {
 
 #[test]
 fn a_read_waits_for_every_earlier_write_of_its_connection() {
-    let server = Server::start();
+    let server = TestServer::start();
     let mut client = server.connect();
-    server.mode(Mode::HoldWrites);
+    server.mode(RaftMode::HoldWrites);
     client.queue(Set, b"k", b"new").flush();
     server.next_batch();
     client.queue(Get, b"k", b"").flush();
@@ -138,22 +138,22 @@ fn a_read_waits_for_every_earlier_write_of_its_connection() {
     // Enough time for a wrong answer: a thread that did not wait would find no such key.
     let mut other = server.connect();
     (0..50).for_each(|_| assert_eq!(other.call(Ping, b"", b""), ok(b"")));
-    server.mode(Mode::Prompt);
+    server.mode(RaftMode::Prompt);
     version(&client.receive());
     assert_eq!(client.receive(), ok(b"new"));
 }
 
 #[test]
 fn writes_are_pipelined_while_earlier_ones_wait() {
-    let server = Server::start();
+    let server = TestServer::start();
     let mut client = server.connect();
-    server.mode(Mode::Hold);
+    server.mode(RaftMode::Hold);
     for round in 0..10u8 {
         client.queue(Set, &[round], b"v").flush();
         assert_eq!(server.next_batch().requests, 1, "submitted although no earlier write has been answered");
     }
     client.queue(Ping, b"", b"last").flush();
-    server.mode(Mode::Prompt);
+    server.mode(RaftMode::Prompt);
     for _ in 0..10 {
         version(&client.receive());
     }
@@ -162,36 +162,36 @@ fn writes_are_pipelined_while_earlier_ones_wait() {
 
 #[test]
 fn one_read_of_the_socket_becomes_one_batch() {
-    let server = Server::start();
+    let server = TestServer::start();
     let mut client = server.connect();
     client.queue(Set, b"a", b"").queue(Get, b"a", b"").queue(Set, b"b", b"").queue(Get, b"b", b"").queue(Get, b"a", b"").flush();
     (0..5).for_each(|_| assert_eq!(client.receive().0, Status::Ok));
     let batch = server.next_batch();
     assert_eq!((batch.requests, batch.barrier), (3, false), "two writes and the read between them");
-    assert_eq!((server.held(), server.confirmed()), (1, 0), "their commit confirms the two last reads");
+    assert_eq!((server.batches_received(), server.confirmed()), (1, 0), "their commit confirms the two last reads");
 }
 
 #[test]
 fn only_the_commit_of_a_write_that_arrived_with_a_read_confirms_it() {
-    let server = Server::start();
+    let server = TestServer::start();
     let mut client = server.connect();
-    server.mode(Mode::Hold);
+    server.mode(RaftMode::Hold);
     client.queue(Set, b"k", b"v").flush();
     server.next_batch();
     client.queue(Get, b"k", b"").flush();
     eventually("the read has arrived", || server.metrics.requests_get.get() == 1);
-    server.mode(Mode::Prompt);
+    server.mode(RaftMode::Prompt);
     version(&client.receive());
     assert_eq!(client.receive(), ok(b"v"));
     assert!(server.next_batch().barrier, "the write may have committed before the read was sent");
-    server.mode(Mode::Refuse(Outcome::NotLeader { leader: None }));
+    server.mode(RaftMode::Refuse(Outcome::NotLeader { leader: None }));
     client.queue(Set, b"k", b"w").queue(Get, b"k", b"").flush();
     assert_eq!([client.receive().0, client.receive().0], [Status::NotLeader; 2], "a write that fails confirms nothing");
 }
 
 #[test]
 fn requests_that_arrive_byte_by_byte_are_answered() {
-    let server = Server::start();
+    let server = TestServer::start();
     let mut client = server.connect();
     let extension = apexkv_client::protocol::Extension { request_id: 77, ..Default::default() };
     client.queue(Set, b"slow", b"motion").queue_extended(Get, b"slow", b"", extension).queue(Ping, b"", b"!").flush_slowly();
@@ -202,13 +202,13 @@ fn requests_that_arrive_byte_by_byte_are_answered() {
 
 #[test]
 fn a_half_closed_socket_still_gets_its_answers() {
-    let server = Server::start();
+    let server = TestServer::start();
     let mut client = server.connect();
-    server.mode(Mode::Hold);
+    server.mode(RaftMode::Hold);
     client.queue(Set, b"k", b"v").queue(Ping, b"", b"x").flush();
     client.finish_sending();
     server.next_batch();
-    server.mode(Mode::Prompt);
+    server.mode(RaftMode::Prompt);
     version(&client.receive());
     assert_eq!(client.receive(), ok(b"x"));
     client.expect_end();
@@ -217,7 +217,7 @@ fn a_half_closed_socket_still_gets_its_answers() {
 /// The Raft thread and the connection's thread update the reply queue concurrently. A lost reply would block all later ones.
 #[test]
 fn no_answer_is_lost_when_two_threads_answer() {
-    let server = Server::start();
+    let server = TestServer::start();
     let mut client = server.connect();
     let mut sender = client.socket.try_clone().expect("a second handle");
     let rounds = 20_000;
@@ -242,7 +242,7 @@ fn no_answer_is_lost_when_two_threads_answer() {
 
 #[test]
 fn many_connections_at_once() {
-    let server = Server::start();
+    let server = TestServer::start();
     std::thread::scope(|scope| {
         for number in 0..16u8 {
             let server = &server;

@@ -7,7 +7,7 @@ use apexkv_client::protocol::Command::Get;
 use std::io::{ErrorKind, Read, Write};
 use std::time::Duration;
 
-impl Client {
+impl RawClient {
     /// Receives exactly these bytes.
     fn expect(&mut self, expected: &str) {
         let mut found = vec![0; expected.len()];
@@ -15,23 +15,23 @@ impl Client {
         assert!(received.is_ok() && found == expected.as_bytes(), "{received:?}: {} instead of {expected:?}", found.escape_ascii());
     }
 
-    fn send(&mut self, line: &str) -> &mut Client {
+    fn send(&mut self, line: &str) -> &mut RawClient {
         self.queue_bytes(&command(line)).flush();
         self
     }
 }
 
 /// Runs `test` with clients of the leader, and again with clients of a follower.
-fn at_both(test: impl Fn(&Server, &dyn Fn() -> Client)) {
+fn at_both(test: impl Fn(&TestServer, &dyn Fn() -> RawClient)) {
     let leader = server();
     test(&leader, &|| leader.connect());
-    let (leader, follower) = (server(), Server::start());
+    let (leader, follower) = (server(), TestServer::start());
     follower.follow(Some(leader.address));
     test(&leader, &|| follower.connect());
 }
 
 #[test]
-fn messages_reach_those_who_listen() {
+fn messages_reach_their_subscribers() {
     at_both(|_, connect| {
         let (mut listener, mut other) = (connect(), connect());
         listener.send("SUBSCRIBE c d").expect("*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n*3\r\n$9\r\nsubscribe\r\n$1\r\nd\r\n:2\r\n");
@@ -82,11 +82,11 @@ fn scripts_and_transactions_send_messages() {
 
 /// A subscriber that is notified of a change must be able to read it.
 #[test]
-fn a_message_leaves_when_earlier_writes_of_its_sender_are_done() {
+fn a_message_is_sent_after_the_earlier_writes_of_its_sender() {
     let server = server();
     let (mut listener, mut sender) = (server.connect(), server.connect());
     listener.send("SUBSCRIBE c").expect("*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n");
-    server.mode(Mode::HoldWrites);
+    server.mode(RaftMode::HoldWrites);
     sender.send("SET k v");
     server.next_batch();
     let before = server.metrics.requests_ping.get();
@@ -95,15 +95,15 @@ fn a_message_leaves_when_earlier_writes_of_its_sender_are_done() {
     listener.socket.set_read_timeout(Some(Duration::from_millis(100))).expect("an option");
     let early = listener.socket.read(&mut [0]);
     assert!(early.as_ref().is_err_and(|error| error.kind() == ErrorKind::WouldBlock), "{early:?}");
-    listener.socket.set_read_timeout(Some(PATIENCE)).expect("an option");
-    server.mode(Mode::Prompt);
+    listener.socket.set_read_timeout(Some(TIMEOUT)).expect("an option");
+    server.mode(RaftMode::Prompt);
     listener.expect("*3\r\n$7\r\nmessage\r\n$1\r\nc\r\n$1\r\nm\r\n");
     assert_eq!(server.connect().call(Get, b"k", b""), ok(b"v"));
 }
 
 #[test]
 fn subscribers_are_closed_when_another_node_leads() {
-    let (old, follower) = (server(), Server::start());
+    let (old, follower) = (server(), TestServer::start());
     follower.follow(Some(old.address));
     let mut clients = [old.connect(), follower.connect()];
     for client in &mut clients {
@@ -123,7 +123,7 @@ fn subscribers_are_closed_when_another_node_leads() {
 
 #[test]
 fn subscribers_that_are_never_silent_learn_of_the_next_leader() {
-    let (old, follower, new) = (server(), Server::start(), server());
+    let (old, follower, new) = (server(), TestServer::start(), server());
     follower.follow(Some(old.address));
     let mut clients = [old.connect(), follower.connect()];
     for client in &mut clients {
@@ -155,8 +155,8 @@ fn a_subscription_changes_nothing_for_watched_keys() {
 
 /// Libraries send UNSUBSCRIBE to clean up a connection.
 #[test]
-fn who_ends_no_subscription_keeps_a_connection_that_outlives_the_leader() {
-    let (old, new, follower) = (server(), server(), Server::start());
+fn an_unsubscribe_without_subscriptions_does_not_tie_the_connection_to_the_leader() {
+    let (old, new, follower) = (server(), server(), TestServer::start());
     follower.follow(Some(old.address));
     let mut client = follower.connect();
     assert_eq!(client.redis("UNSUBSCRIBE"), r"*3\r\n$11\r\nunsubscribe\r\n$-1\r\n:0\r\n");
@@ -166,7 +166,7 @@ fn who_ends_no_subscription_keeps_a_connection_that_outlives_the_leader() {
 }
 
 #[test]
-fn a_message_cuts_no_client_that_takes_a_large_reply() {
+fn a_message_does_not_evict_a_client_that_is_reading_a_large_reply() {
     let server = server();
     let (mut listener, mut sender) = (server.connect(), server.connect());
     assert_eq!(sender.exchange(&array(&[b"SET", b"k", &vec![7; 6_000_000]]), false), b"+OK\r\n");
@@ -181,7 +181,7 @@ fn a_message_cuts_no_client_that_takes_a_large_reply() {
 }
 
 #[test]
-fn a_subscriber_that_takes_nothing_holds_up_no_sender() {
+fn a_subscriber_that_reads_nothing_blocks_no_publisher() {
     let server = server();
     let (mut listener, mut sender) = (server.connect(), server.connect());
     listener.send("SUBSCRIBE c").expect("*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n");

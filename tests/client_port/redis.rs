@@ -34,22 +34,22 @@ pub(crate) fn command(line: &str) -> Vec<u8> {
     if let Some(script) = line.strip_prefix("lua ") {
         return array(&[b"EVAL", script.replace("\\N", "\n").as_bytes(), b"0"]);
     }
-    let (mut words, mut quoted) = (vec![String::new()], false);
+    let (mut args, mut quoted) = (vec![String::new()], false);
     let mut letters = line.chars();
     while let Some(letter) = letters.next() {
         match letter {
-            '\\' => words.last_mut().expect("it has one").extend(letters.next().map(|escaped| if escaped == 'n' { '\n' } else { escaped })),
+            '\\' => args.last_mut().expect("it has one").extend(letters.next().map(|escaped| if escaped == 'n' { '\n' } else { escaped })),
             '"' => quoted = !quoted,
-            ' ' if !quoted => words.push(String::new()),
-            other => words.last_mut().expect("it has one").push(other),
+            ' ' if !quoted => args.push(String::new()),
+            other => args.last_mut().expect("it has one").push(other),
         }
     }
-    array(&words.iter().map(String::as_bytes).collect::<Vec<_>>())
+    array(&args.iter().map(String::as_bytes).collect::<Vec<_>>())
 }
 
-impl Client {
+impl RawClient {
     /// Sends a command and returns its reply. It uses no `MARK`, so it also works in a transaction.
-    pub(crate) fn ask(&mut self, request: &[u8]) -> Vec<u8> {
+    pub(crate) fn request_reply(&mut self, request: &[u8]) -> Vec<u8> {
         self.queue_bytes(request).flush();
         let mut reply = Vec::new();
         loop {
@@ -84,13 +84,13 @@ impl Client {
 
     /// Sends a command line, and returns its reply as escaped text.
     pub(crate) fn redis(&mut self, line: &str) -> String {
-        self.ask(&command(line)).escape_ascii().to_string()
+        self.request_reply(&command(line)).escape_ascii().to_string()
     }
 }
 
 /// Starts a server that leads and has a leader time.
-pub(crate) fn server() -> Server {
-    let server = Server::start();
+pub(crate) fn server() -> TestServer {
+    let server = TestServer::start();
     server.time.publish(1, 1_000, Instant::now());
     server.serve_early();
     server
@@ -114,8 +114,8 @@ fn replay(recorded: &'static str, version: char, count_min: usize) {
         let (expected, ends) = expected.strip_suffix("<closed>").map_or((expected, false), |expected| (expected, true));
         let expected = bytes(expected.strip_prefix(' ').unwrap_or(expected));
         let (number, line) = line.strip_prefix("b| ").map_or((0, *line), |line| (1, line));
-        let (asked, by_kind) = line.strip_prefix("~ ").map_or((line, false), |asked| (asked, true));
-        let found = if let Some(raw) = asked.strip_prefix("raw ") {
+        let (command_line, by_kind) = line.strip_prefix("~ ").map_or((line, false), |asked| (asked, true));
+        let found = if let Some(raw) = command_line.strip_prefix("raw ") {
             server.connect().exchange(&bytes(raw.trim_matches('"')), ends)
         } else {
             let client = clients[number].get_or_insert_with(|| {
@@ -123,7 +123,7 @@ fn replay(recorded: &'static str, version: char, count_min: usize) {
                 client.exchange(&command(&format!("HELLO {version}")), false);
                 client
             });
-            if ends { client.exchange(&command(asked), true) } else { client.ask(&command(asked)) }
+            if ends { client.exchange(&command(command_line), true) } else { client.request_reply(&command(command_line)) }
         };
         count += 1;
         if if by_kind { found.first() != expected.first() } else { found != expected } {
@@ -166,7 +166,7 @@ fn a_command_that_is_missing_names_the_reason_or_the_remedy() {
 /// Libraries read a reply only after they have sent the whole command.
 #[test]
 fn a_value_over_the_limit_is_read_to_its_end_and_refused_with_the_limit() {
-    let server = Server::with(ClientLimits { value_bytes_max: 1 << 20, ..ClientLimits::default() });
+    let server = TestServer::with(ClientLimits { value_bytes_max: 1 << 20, ..ClientLimits::default() });
     let found = server.connect().exchange(&array(&[b"SET", b"k", &vec![7; 10 << 20]]), true);
     assert!(found.starts_with(b"-ERR ") && found.ends_with(b" limit of 1048576 (--max-value-bytes)\r\n"), "{}", found.escape_ascii());
 }
@@ -195,7 +195,7 @@ fn both_protocols_see_the_same_keys() {
 #[test]
 fn pipelined_commands_are_answered_in_their_order_on_all_paths() {
     let server = server();
-    for mode in [Mode::Prompt, Mode::Shuffled(7)] {
+    for mode in [RaftMode::Prompt, RaftMode::Shuffled(7)] {
         server.mode(mode);
         let lines = ["SET n 5", "INCR n", "GET n", "PING", "MGET n none", "SET n 1 XX GET", "TTL n", "DEL n none", "EXISTS n"];
         let sent: Vec<u8> = lines.iter().cycle().take(90).flat_map(|line| command(line)).collect();
@@ -206,7 +206,7 @@ fn pipelined_commands_are_answered_in_their_order_on_all_paths() {
 }
 
 #[test]
-fn plain_and_computed_commands_of_a_pipeline_leave_together() {
+fn blind_writes_and_executor_commands_of_a_pipeline_share_batches() {
     let server = server();
     let sent: Vec<u8> = (0..100).flat_map(|n| [command(&format!("SET k{n} v")), command(&format!("EXPIRE k{n} 9"))].concat()).collect();
     assert_eq!(server.connect().exchange(&sent, false), b"+OK\r\n:1\r\n".repeat(100));
@@ -227,7 +227,7 @@ fn a_long_run_of_plain_commands_returns_to_the_direct_path() {
     let sent = [command("INCR n"), command("SET k v").repeat(3_000)].concat();
     server.connect().exchange(&sent, false);
     // On the direct path each SET is an entry. The executor would write the key once for many of them.
-    let entries: usize = (0..server.held()).map(|_| server.next_batch().requests).sum();
+    let entries: usize = (0..server.batches_received()).map(|_| server.next_batch().requests).sum();
     assert!(entries > 1_500, "{entries}");
 }
 
@@ -236,13 +236,13 @@ fn a_long_run_of_plain_commands_returns_to_the_direct_path() {
 fn a_read_that_shares_a_refused_entry_runs_again_without_one() {
     let server = server();
     let mut client = server.connect();
-    server.mode(Mode::Refuse(Outcome::Busy(Busy::new(Cause::Disk, "full"))));
+    server.mode(RaftMode::Refuse(Outcome::Busy(Busy::new(Cause::Disk, "full"))));
     assert!(client.exchange(&[command("INCR n"), command("GET n")].concat(), false).starts_with(b"-MISCONF "));
     assert!(server.confirmed() > 0, "the GET asks for ReadIndex alone");
 }
 
 #[test]
-fn commands_behind_a_computed_one_mean_the_same_as_alone() {
+fn commands_after_an_executor_command_reply_the_same_as_alone() {
     let server = server();
     let mut client = server.connect();
     client.exchange(&(0..2_500).flat_map(|n| command(&format!("SET k{n} v"))).collect::<Vec<_>>(), false);
@@ -252,8 +252,8 @@ fn commands_behind_a_computed_one_mean_the_same_as_alone() {
     let keys: String = (0..2_500).map(|n| format!(" k{n}")).collect();
     for line in [format!("SCAN {cursor} COUNT 9999"), format!("EXISTS{keys}"), "PUBSUB CHANNELS".to_owned(), "GET k1".to_owned()] {
         let alone = client.exchange(&command(&line), false);
-        let behind = client.exchange(&[command("INCR n"), command(&line)].concat(), false);
-        let (number, reply) = behind.split_at(behind.iter().position(|byte| *byte == b'\n').expect("a number") + 1);
+        let pipelined = client.exchange(&[command("INCR n"), command(&line)].concat(), false);
+        let (number, reply) = pipelined.split_at(pipelined.iter().position(|byte| *byte == b'\n').expect("a number") + 1);
         assert!(number.starts_with(b":"));
         assert_eq!(reply.escape_ascii().to_string(), alone.escape_ascii().to_string(), "{line:.30}");
     }
@@ -285,10 +285,10 @@ fn a_scan_returns_each_key_once_on_any_connection() {
     let (mut cursor, mut found, mut pages) = ("0".to_owned(), Vec::new(), 0);
     loop {
         let page = server.connect().redis(&format!("SCAN {cursor} MATCH a*[0-4] COUNT 100"));
-        let words: Vec<&str> = page.split(r"\r\n").collect();
-        found.extend(words.iter().filter(|word| word.starts_with('a')).map(|word| (*word).to_owned()));
+        let lines: Vec<&str> = page.split(r"\r\n").collect();
+        found.extend(lines.iter().filter(|word| word.starts_with('a')).map(|word| (*word).to_owned()));
         pages += 1;
-        cursor = words[2].to_owned();
+        cursor = lines[2].to_owned();
         if cursor == "0" {
             break;
         }
@@ -333,7 +333,7 @@ fn each_outcome_has_its_own_error() {
     ];
     for (outcome, error) in outcomes {
         let reads = if let Outcome::Unknown(_) = outcome { &[][..] } else { &["GET k", "MGET a b", "TTL k"] };
-        server.mode(Mode::Refuse(outcome));
+        server.mode(RaftMode::Refuse(outcome));
         for line in ["SET k v", "GETSET k v", "INCR k", "MSET a 1 b 2"].iter().chain(reads) {
             let found = client.redis(line);
             assert!(found.starts_with(error), "{line}: {found} instead of {error}");
@@ -342,12 +342,12 @@ fn each_outcome_has_its_own_error() {
             assert!(!repeated.iter().any(|code| found[1..].starts_with(code)), "{found}");
         }
     }
-    server.mode(Mode::Prompt);
+    server.mode(RaftMode::Prompt);
     assert_eq!(client.redis("GET k"), r"$-1\r\n", "the connection stays open");
 }
 
 #[test]
-fn keys_and_sizes_beyond_the_limits_are_refused_and_the_connection_goes_on() {
+fn keys_and_sizes_beyond_the_limits_are_refused_and_the_connection_stays_open() {
     let server = server();
     let mut client = server.connect();
     let long = "k".repeat(70_000);
@@ -361,8 +361,8 @@ fn keys_and_sizes_beyond_the_limits_are_refused_and_the_connection_goes_on() {
     assert_eq!(client.redis(&many("MSET", 8_000)), r"+OK\r\n");
     assert_eq!(client.redis(&many("DEL", 4_000)), r":2000\r\n", "the keys are the even numbers");
     let long = "x".repeat(20_000);
-    let words = ["ECHO", "PING", "CLIENT SETNAME", "CLIENT SETINFO LIB-NAME", "EXPIRE k 1", "KEYS", "SCAN 0 MATCH", "SELECT 0"];
-    for found in words.map(|command| client.redis(&format!("{command} {long}"))) {
+    let commands = ["ECHO", "PING", "CLIENT SETNAME", "CLIENT SETINFO LIB-NAME", "EXPIRE k 1", "KEYS", "SCAN 0 MATCH", "SELECT 0"];
+    for found in commands.map(|command| client.redis(&format!("{command} {long}"))) {
         assert!(found.starts_with("-ERR ") && found.len() < 2_000, "{found}");
     }
     assert_eq!(client.redis("PING"), r"+PONG\r\n");
@@ -373,7 +373,7 @@ fn a_write_that_cannot_read_its_reply_has_no_effect() {
     let server = server();
     let mut client = server.connect();
     client.redis("MSET job a-value-that-rots other v");
-    server.rot(b"a-value-that-rots");
+    server.corrupt(b"a-value-that-rots");
     let found = client.redis("GETDEL job");
     assert!(found.starts_with("-ERR this node cannot read the value"), "{found}");
     assert_eq!(client.redis("EXISTS job"), r":1\r\n");
@@ -382,9 +382,9 @@ fn a_write_that_cannot_read_its_reply_has_no_effect() {
 
 /// Stalls the first command of a pipeline beyond its timeout, and then lets the Raft thread continue in `mode`. Returns the replies, and
 /// how many batches reached that thread.
-fn replies_after_a_stall(mode: Mode) -> (Vec<String>, u64) {
+fn replies_after_a_stall(mode: RaftMode) -> (Vec<String>, u64) {
     let server = server();
-    server.mode(Mode::Hold);
+    server.mode(RaftMode::Hold);
     // Each switch between the two paths starts a new batch, which waits for the previous one.
     let sent: Vec<u8> = ["SET a 1", "INCR n", "DBSIZE", "SET a 2"].iter().flat_map(|line| command(line)).collect();
     let mut client = server.connect();
@@ -392,17 +392,17 @@ fn replies_after_a_stall(mode: Mode) -> (Vec<String>, u64) {
     server.next_batch();
     std::thread::sleep(ClientLimits::default().redis_timeout);
     server.mode(mode);
-    (String::from_utf8_lossy(&client.exchange(b"", false)).lines().map(str::to_owned).collect(), server.held())
+    (String::from_utf8_lossy(&client.exchange(b"", false)).lines().map(str::to_owned).collect(), server.batches_received())
 }
 
 #[test]
 fn the_timeout_of_a_pipelined_command_begins_with_the_success_before_it() {
-    assert_eq!(replies_after_a_stall(Mode::Prompt).0, ["+OK", ":1", ":2", "+OK"]);
+    assert_eq!(replies_after_a_stall(RaftMode::Prompt).0, ["+OK", ":1", ":2", "+OK"]);
 }
 
 #[test]
 fn a_stalled_leader_costs_a_pipeline_one_timeout() {
-    let (replies, batches) = replies_after_a_stall(Mode::Refuse(Outcome::Unknown("why")));
+    let (replies, batches) = replies_after_a_stall(RaftMode::Refuse(Outcome::Unknown("why")));
     assert!(replies.len() == 4 && replies[0].starts_with("-UNKNOWN "), "{replies:?}");
     assert!(replies[1..].iter().all(|reply| reply.starts_with("-OVERLOAD ")), "{replies:?}");
     assert_eq!(batches, 1);
@@ -433,7 +433,7 @@ fn libraries_find_what_they_look_for_when_they_connect() {
 }
 
 #[test]
-fn a_life_is_never_told_to_be_longer_than_it_was_set() {
+fn a_reported_ttl_is_never_longer_than_the_one_that_was_set() {
     let server = server();
     let mut client = server.connect();
     for _ in 0..100 {
@@ -444,8 +444,8 @@ fn a_life_is_never_told_to_be_longer_than_it_was_set() {
     }
     for line in ["SET k v PXAT 9223372036854775807", "PEXPIREAT k 9223372036854775807", "SET k v PX 9223370000000000000"] {
         client.redis(line);
-        for told in ["TTL", "PTTL", "EXPIRETIME", "PEXPIRETIME"].map(|told| client.redis(&format!("{told} k"))) {
-            assert!(told.starts_with(':') && told.len() > 15, "{line}: {told}");
+        for reply in ["TTL", "PTTL", "EXPIRETIME", "PEXPIRETIME"].map(|told| client.redis(&format!("{told} k"))) {
+            assert!(reply.starts_with(':') && reply.len() > 15, "{line}: {reply}");
         }
     }
 }
@@ -463,8 +463,8 @@ fn replies_are_counted_by_their_status() {
 }
 
 #[test]
-fn a_client_without_a_place_learns_it_in_its_own_protocol() {
-    let server = Server::with(ClientLimits { connections_max: 1, idle_time: Duration::from_secs(60), ..ClientLimits::default() });
+fn a_client_over_the_connection_limit_is_told_in_its_own_protocol() {
+    let server = TestServer::with(ClientLimits { connections_max: 1, idle_time: Duration::from_secs(60), ..ClientLimits::default() });
     let mut first = server.connect();
     assert_eq!(first.redis("PING"), r"+PONG\r\n");
     let mut second = server.connect();

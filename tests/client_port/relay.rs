@@ -10,19 +10,19 @@ use std::net::{Shutdown, TcpListener};
 use std::time::{Duration, Instant};
 
 /// Starts a node that follows `leader`.
-fn follower_of(leader: &Server) -> Server {
-    let follower = Server::start();
+fn follower_of(leader: &TestServer) -> TestServer {
+    let follower = TestServer::start();
     follower.follow(Some(leader.address));
     follower
 }
 
 /// Starts a server with this command timeout.
-fn with_timeout(redis_timeout: Duration) -> Server {
-    Server::with(ClientLimits { redis_timeout, ..ClientLimits::default() })
+fn with_timeout(redis_timeout: Duration) -> TestServer {
+    TestServer::with(ClientLimits { redis_timeout, ..ClientLimits::default() })
 }
 
 /// Sends a command, and returns its reply together with all outstanding ones.
-fn replies(client: &mut Client, line: &str) -> String {
+fn replies(client: &mut RawClient, line: &str) -> String {
     client.exchange(&command(line), false).escape_ascii().to_string()
 }
 
@@ -78,7 +78,7 @@ fn exec_runs_only_if_the_leader_has_seen_every_watch() {
     let (leader, next) = (server(), server());
     let follower = follower_of(&leader);
     let mut client = follower.connect();
-    let exec = |client: &mut Client| {
+    let exec = |client: &mut RawClient| {
         let replies = client.exchange(&["MULTI", "SET result 1", "EXEC"].map(command).concat(), false);
         String::from_utf8_lossy(&replies).lines().last().expect("replies").to_owned()
     };
@@ -115,7 +115,7 @@ fn many_and_large_commands_pass_in_both_directions() {
 #[test]
 fn a_command_waits_for_a_leader_until_its_timeout() {
     let leader = server();
-    let follower = Server::start();
+    let follower = TestServer::start();
     let mut client = follower.connect();
     for line in ["INCR n", "GET n"] {
         let began = Instant::now();
@@ -138,7 +138,7 @@ fn a_write_without_an_answer_is_not_sent_again_and_a_read_is() {
         // A read before the write could see it if it were resent.
         (&["GET n", "SET n 1 NX", "GET n"], &["-NOLEADER ", "-UNKNOWN ", "$-1"]),
     ] {
-        old.mode(Mode::Hold);
+        old.mode(RaftMode::Hold);
         follower.follow(Some(old.address));
         let mut client = follower.connect();
         client.queue_bytes(&commands.iter().flat_map(|line| command(line)).collect::<Vec<_>>()).flush();
@@ -153,23 +153,23 @@ fn a_write_without_an_answer_is_not_sent_again_and_a_read_is() {
         assert_eq!(replies.len(), expected.len() + 1, "{commands:?}: {replies:?}");
         assert!(replies.iter().zip(expected).all(|(reply, expected)| reply.starts_with(expected)), "{commands:?}: {replies:?}");
         assert_eq!(replies[expected.len()], r":0\r\n", "the next leader has got no write");
-        old.mode(Mode::Prompt);
+        old.mode(RaftMode::Prompt);
     }
 }
 
 #[test]
-fn a_leader_that_stays_silent_leaves_the_outcome_of_writes_open() {
+fn a_silent_leader_leaves_the_outcome_of_writes_unknown() {
     let leader = server();
     let follower = follower_of(&leader);
     let mut client = follower.connect();
     assert_eq!(client.redis("INCR n"), r":1\r\n");
-    leader.mode(Mode::Hold);
+    leader.mode(RaftMode::Hold);
     let replies = String::from_utf8_lossy(&client.exchange(&["INCR n", "GET n"].map(command).concat(), false)).into_owned();
     let codes: Vec<&str> = replies.lines().filter_map(|reply| reply.split(' ').next()).collect();
     // The read's error depends on whose timeout ends first.
     assert!(matches!(codes[..], ["-UNKNOWN", "-OVERLOAD" | "-NOLEADER"]), "{replies}");
     assert_eq!(leader.metrics.connections_accepted.get(), 1, "both share one timeout, so the read is not sent again");
-    leader.mode(Mode::Prompt);
+    leader.mode(RaftMode::Prompt);
     // The late reply must not be taken for that of a later command.
     assert!(client.redis("GET n").starts_with("$1"));
 }
@@ -179,7 +179,7 @@ fn what_a_leader_refuses_goes_to_the_next_one() {
     let (old, new) = (server(), server());
     let follower = follower_of(&old);
     let mut client = follower.connect();
-    old.mode(Mode::Refuse(Outcome::NotLeader { leader: None }));
+    old.mode(RaftMode::Refuse(Outcome::NotLeader { leader: None }));
     client.queue_bytes(&["INCR n", "INCR n"].map(command).concat()).flush();
     old.next_batch();
     follower.follow(Some(new.address));
@@ -200,7 +200,7 @@ fn a_leader_that_stops_leaves_no_trace() {
             .collect();
         eventually("commands arrive", || old.metrics.responses_ok.get() > 50);
         // As in a leadership transfer: the old leader refuses requests, and exits while the follower still sends to it.
-        old.mode(Mode::Refuse(Outcome::NotLeader { leader: None }));
+        old.mode(RaftMode::Refuse(Outcome::NotLeader { leader: None }));
         drop(old);
         follower.follow(Some(new.address));
         for client in clients {
@@ -214,19 +214,19 @@ fn a_leader_that_stops_leaves_no_trace() {
 
 #[test]
 fn two_nodes_that_take_each_other_for_the_leader_do_not_talk_for_ever() {
-    let (one, other) = (Server::start(), Server::start());
+    let (one, other) = (TestServer::start(), TestServer::start());
     one.follow(Some(other.address));
     other.follow(Some(one.address));
-    one.mode(Mode::Refuse(Outcome::NotLeader { leader: None }));
-    other.mode(Mode::Refuse(Outcome::NotLeader { leader: None }));
+    one.mode(RaftMode::Refuse(Outcome::NotLeader { leader: None }));
+    other.mode(RaftMode::Refuse(Outcome::NotLeader { leader: None }));
     let mut client = one.connect();
     assert!(client.redis("INCR n").starts_with("-NOLEADER "));
     assert_eq!(one.metrics.connections_accepted.get(), 1, "the other node has passed the command back");
 }
 
 #[test]
-fn a_client_learns_that_the_leader_has_no_place() {
-    let leader = Server::with(ClientLimits { connections_max: 1, idle_time: Duration::from_secs(60), ..ClientLimits::default() });
+fn a_client_learns_that_the_leader_is_at_its_connection_limit() {
+    let leader = TestServer::with(ClientLimits { connections_max: 1, idle_time: Duration::from_secs(60), ..ClientLimits::default() });
     leader.serve_early();
     let mut first = leader.connect();
     assert_eq!(first.redis("PING"), r"+PONG\r\n");
@@ -238,7 +238,7 @@ fn a_client_learns_that_the_leader_has_no_place() {
 /// The only case in which the client's connection is closed: half a reply cannot be taken back.
 #[test]
 fn a_reply_that_breaks_off_ends_the_connection() {
-    let (leader, follower) = (with_timeout(PATIENCE), with_timeout(PATIENCE));
+    let (leader, follower) = (with_timeout(TIMEOUT), with_timeout(TIMEOUT));
     leader.serve_early();
     follower.follow(Some(leader.address));
     let value = vec![7; 16_000_000];
@@ -253,9 +253,9 @@ fn a_reply_that_breaks_off_ends_the_connection() {
 
 /// Sending half of such a reply would force a close, and the client's library would resend the write.
 #[test]
-fn a_large_reply_to_a_write_that_breaks_off_leaves_the_connection() {
+fn a_large_reply_to_a_write_that_breaks_off_keeps_the_connection_open() {
     let (leader, next) = (TcpListener::bind("127.0.0.1:0").expect("a port"), server());
-    let follower = Server::start();
+    let follower = TestServer::start();
     follower.follow(Some(leader.local_addr().expect("bound")));
     let mut client = follower.connect();
     client.queue_bytes(&command("GETDEL k")).flush();
@@ -290,7 +290,7 @@ fn a_script_cannot_say_that_it_was_not_run() {
 fn a_watch_outlasts_a_pause() {
     let leader = server();
     let idle_time = Duration::from_millis(50);
-    let follower = Server::with(ClientLimits { idle_time, ..ClientLimits::default() });
+    let follower = TestServer::with(ClientLimits { idle_time, ..ClientLimits::default() });
     follower.follow(Some(leader.address));
     let mut client = follower.connect();
     assert_eq!(client.redis("WATCH w"), r"+OK\r\n");
@@ -302,7 +302,7 @@ fn a_watch_outlasts_a_pause() {
 
 /// A slow network is no reason to refuse commands.
 #[test]
-fn the_time_in_which_a_client_takes_replies_counts_for_no_command() {
+fn the_time_a_client_spends_reading_replies_counts_against_no_timeout() {
     // Far more than the commands themselves take on a busy machine.
     let redis_timeout = Duration::from_secs(3);
     let (leader, follower) = (with_timeout(redis_timeout), with_timeout(redis_timeout));

@@ -5,8 +5,9 @@ use apexkv::clients::limits::{ClientLimits, SentinelPort};
 use apexkv_client::protocol::Command::Set;
 use std::io::Read;
 
-fn sentinel() -> Server {
-    let server = Server::with(ClientLimits { sentinel: Some(SentinelPort { port: 0, name: "kv".to_owned() }), ..ClientLimits::default() });
+fn sentinel() -> TestServer {
+    let server =
+        TestServer::with(ClientLimits { sentinel: Some(SentinelPort { port: 0, name: "kv".to_owned() }), ..ClientLimits::default() });
     server.follow(Some("127.0.0.1:9001".parse().expect("an address")));
     server
 }
@@ -32,7 +33,7 @@ fn it_names_the_leader_and_tells_subscribers_of_the_next_one() {
     client.queue_bytes(b"SENTINEL get-master-addr-by-name kv\r\n").flush();
     eventually("the question arrives", || server.metrics.client_bytes_in.get() > before);
     server.follow(Some("127.0.0.1:9001".parse().expect("an address")));
-    assert_eq!(client.ask(b""), b"*2\r\n$9\r\n127.0.0.1\r\n$4\r\n9001\r\n");
+    assert_eq!(client.request_reply(b""), b"*2\r\n$9\r\n127.0.0.1\r\n$4\r\n9001\r\n");
     client.queue_bytes(b"SUBSCRIBE +switch-master\r\n").flush();
     let expected = [
         &b"*3\r\n$9\r\nsubscribe\r\n$14\r\n+switch-master\r\n:1\r\n"[..],
@@ -58,5 +59,5 @@ fn no_other_protocol_reaches_keys_through_it() {
 
 #[test]
 fn the_port_for_commands_is_no_sentinel() {
-    assert!(Server::start().connect().redis("SENTINEL masters").starts_with("-ERR unknown command"));
+    assert!(TestServer::start().connect().redis("SENTINEL masters").starts_with("-ERR unknown command"));
 }

@@ -21,16 +21,16 @@ fn hello(certificates: &Certificates) -> Vec<u8> {
     bytes
 }
 
-fn client(server: &Server, certificates: &Certificates) -> Client {
-    client_with(server, certificates, PATIENCE)
+fn client(server: &TestServer, certificates: &Certificates) -> Client {
+    client_with(server, certificates, TIMEOUT)
 }
 
 /// A client with a short timeout, for nodes that it must not reach.
-fn hasty_client(server: &Server, certificates: &Certificates) -> Client {
+fn hasty_client(server: &TestServer, certificates: &Certificates) -> Client {
     client_with(server, certificates, Duration::from_millis(300))
 }
 
-fn client_with(server: &Server, certificates: &Certificates, timeout: Duration) -> Client {
+fn client_with(server: &TestServer, certificates: &Certificates, timeout: Duration) -> Client {
     let builder = Client::builder().endpoints([server.address.to_string()]).timeout(timeout);
     builder.tls(certificates.client()).build().expect("good settings")
 }
@@ -46,7 +46,7 @@ fn failure(result: Result<u64, Error>) -> String {
 #[test]
 fn the_client_library_speaks_tls() {
     let certificates = Arc::new(Certificates::new());
-    let server = Server::with_tls(ClientLimits::default(), &certificates, Mode::Require);
+    let server = TestServer::with_tls(ClientLimits::default(), &certificates, Mode::Require);
     let mut client = client(&server, &certificates);
     let value = vec![5; 3 << 20];
     let version = client.set(b"large", &value).expect("the node serves");
@@ -56,8 +56,8 @@ fn the_client_library_speaks_tls() {
 #[test]
 fn a_node_that_does_not_lead_passes_commands_on_through_tls() {
     let certificates = Arc::new(Certificates::new());
-    let leader = Server::with_tls(ClientLimits::default(), &certificates, Mode::Require);
-    let follower = Server::with_tls(ClientLimits::default(), &certificates, Mode::Require);
+    let leader = TestServer::with_tls(ClientLimits::default(), &certificates, Mode::Require);
+    let follower = TestServer::with_tls(ClientLimits::default(), &certificates, Mode::Require);
     leader.serve_early();
     follower.follow(Some(leader.address));
     let mut client = follower.connect();
@@ -71,27 +71,27 @@ fn a_node_that_does_not_lead_passes_commands_on_through_tls() {
 #[test]
 fn a_client_without_tls_learns_that_it_needs_it_or_is_served_if_that_is_allowed() {
     let certificates = Arc::new(Certificates::new());
-    let strict = Server::with_tls(ClientLimits::default(), &certificates, Mode::Require);
+    let strict = TestServer::with_tls(ClientLimits::default(), &certificates, Mode::Require);
     let mut plain = strict.connect_plain();
     let reason = text(plain.call(Ping, b"", b"x"), Status::BadRequest);
     assert!(reason.contains("TLS only") && reason.contains("--tls-dir"), "{reason}");
     plain.expect_end();
-    let patient = Server::with_tls(ClientLimits::default(), &certificates, Mode::Allow);
-    assert_eq!(patient.connect_plain().call(Ping, b"", b"x"), ok(b"x"));
-    assert_eq!(patient.connect().call(Ping, b"", b"x"), ok(b"x"));
-    assert_eq!(patient.metrics.plain_clients.get(), 1);
+    let lenient = TestServer::with_tls(ClientLimits::default(), &certificates, Mode::Allow);
+    assert_eq!(lenient.connect_plain().call(Ping, b"", b"x"), ok(b"x"));
+    assert_eq!(lenient.connect().call(Ping, b"", b"x"), ok(b"x"));
+    assert_eq!(lenient.metrics.plain_clients.get(), 1);
 }
 
 #[test]
-fn certificates_of_strangers_and_expired_ones_open_no_session() {
+fn certificates_of_another_ca_and_expired_ones_open_no_session() {
     let (ours, theirs) = (Arc::new(Certificates::new()), Certificates::new());
-    let server = Server::with_tls(ClientLimits::default(), &ours, Mode::Require);
+    let server = TestServer::with_tls(ClientLimits::default(), &ours, Mode::Require);
     let reason = failure(hasty_client(&server, &theirs).set(b"key", b""));
     assert!(reason.contains("a CA that is not in ca.pem"), "{reason}");
     assert!(client(&server, &ours).get(b"key").is_ok());
     let before = SystemTime::now() - Duration::from_secs(60);
     ours.node_until(before);
-    let old = Server::with_tls(ClientLimits::default(), &ours, Mode::Require);
+    let old = TestServer::with_tls(ClientLimits::default(), &ours, Mode::Require);
     let reason = failure(hasty_client(&old, &ours).set(b"key", b""));
     assert!(reason.contains("expired"), "{reason}");
 }
@@ -99,7 +99,7 @@ fn certificates_of_strangers_and_expired_ones_open_no_session() {
 #[test]
 fn a_handshake_that_ends_at_any_byte_leaves_nothing_behind() {
     let certificates = Arc::new(Certificates::new());
-    let server = Server::with_tls(ClientLimits::default(), &certificates, Mode::Require);
+    let server = TestServer::with_tls(ClientLimits::default(), &certificates, Mode::Require);
     let hello = hello(&certificates);
     for length in 0..hello.len() {
         let mut socket = TcpStream::connect(server.address).expect("connect");
@@ -122,7 +122,7 @@ fn a_handshake_that_ends_at_any_byte_leaves_nothing_behind() {
 fn a_handshake_must_be_complete_in_time_however_it_trickles() {
     let certificates = Arc::new(Certificates::new());
     let limits = ClientLimits { frame_time: Duration::from_millis(400), ..ClientLimits::default() };
-    let server = Server::with_tls(limits, &certificates, Mode::Require);
+    let server = TestServer::with_tls(limits, &certificates, Mode::Require);
     let mut silent = TcpStream::connect(server.address).expect("connect");
     let mut trickling = TcpStream::connect(server.address).expect("connect");
     let hello = hello(&certificates);
@@ -132,7 +132,7 @@ fn a_handshake_must_be_complete_in_time_however_it_trickles() {
         trickling.write_all(&[*byte]).is_ok()
     });
     assert!(!is_taken, "the server closes the connection before the first message is complete");
-    silent.set_read_timeout(Some(PATIENCE)).expect("an option");
+    silent.set_read_timeout(Some(TIMEOUT)).expect("an option");
     // Both a close and a reset are acceptable.
     assert!(silent.read(&mut [0; 100]).is_ok_and(|received| received == 0) || server.metrics.connections_open.get() == 0);
     eventually("both connections are closed", || server.metrics.connections_open.get() == 0);
@@ -142,9 +142,9 @@ fn a_handshake_must_be_complete_in_time_however_it_trickles() {
 #[test]
 fn a_request_may_come_together_with_the_end_of_the_handshake() {
     let certificates = Arc::new(Certificates::new());
-    let server = Server::with_tls(ClientLimits::default(), &certificates, Mode::Require);
+    let server = TestServer::with_tls(ClientLimits::default(), &certificates, Mode::Require);
     for _ in 0..50 {
-        let (mut session, mut socket) = almost_shaken(&server, &certificates);
+        let (mut session, mut socket) = almost_connected(&server, &certificates);
         ping(&mut session, &mut socket, false);
         expect_answer(&mut session, &mut socket);
     }
@@ -154,9 +154,9 @@ fn a_request_may_come_together_with_the_end_of_the_handshake() {
 #[test]
 fn the_end_of_the_requests_may_come_together_with_the_last_one() {
     let certificates = Arc::new(Certificates::new());
-    let server = Server::with_tls(ClientLimits::default(), &certificates, Mode::Require);
+    let server = TestServer::with_tls(ClientLimits::default(), &certificates, Mode::Require);
     for earlier in 0..2 {
-        let (mut session, mut socket) = almost_shaken(&server, &certificates);
+        let (mut session, mut socket) = almost_connected(&server, &certificates);
         for _ in 0..earlier {
             ping(&mut session, &mut socket, false);
             expect_answer(&mut session, &mut socket);
@@ -168,9 +168,9 @@ fn the_end_of_the_requests_may_come_together_with_the_last_one() {
 }
 
 /// Returns a session whose last handshake message has not been sent yet.
-fn almost_shaken(server: &Server, certificates: &Certificates) -> (ClientConnection, TcpStream) {
+fn almost_connected(server: &TestServer, certificates: &Certificates) -> (ClientConnection, TcpStream) {
     let (mut session, mut socket) = (certificates.session(), TcpStream::connect(server.address).expect("connect"));
-    socket.set_read_timeout(Some(PATIENCE)).expect("an option");
+    socket.set_read_timeout(Some(TIMEOUT)).expect("an option");
     while session.is_handshaking() {
         if session.wants_write() {
             session.write_tls(&mut socket).expect("send");
@@ -204,21 +204,21 @@ fn expect_answer(session: &mut ClientConnection, socket: &mut TcpStream) {
 }
 
 #[test]
-fn silent_connections_give_way_to_a_client_with_tls() {
+fn silent_connections_are_evicted_for_a_client_with_tls() {
     let certificates = Arc::new(Certificates::new());
     let limits = ClientLimits { connections_max: 10, idle_time: Duration::from_millis(300), ..ClientLimits::default() };
-    let server = Server::with_tls(limits, &certificates, Mode::Require);
+    let server = TestServer::with_tls(limits, &certificates, Mode::Require);
     let _silent: Vec<_> = (0..10).map(|_| TcpStream::connect(server.address).expect("connect")).collect();
     let mut late = hasty_client(&server, &certificates);
     eventually("a new client is served", || late.set(b"key", b"value").is_ok());
 }
 
 #[test]
-fn new_files_count_for_new_sessions_unless_they_are_wrong() {
+fn reloaded_files_apply_to_new_sessions_unless_they_are_invalid() {
     let certificates = Arc::new(Certificates::new());
-    let server = Server::with_tls(ClientLimits::default(), &certificates, Mode::Require);
+    let server = TestServer::with_tls(ClientLimits::default(), &certificates, Mode::Require);
     let tls = server.tls.as_ref().expect("it speaks TLS");
-    let shown = || almost_shaken(&server, &certificates).0.peer_certificates().expect("the node shows one")[0].clone();
+    let shown = || almost_connected(&server, &certificates).0.peer_certificates().expect("the node shows one")[0].clone();
     let (first, hour) = (shown(), Duration::from_secs(3600));
     assert!(!tls.reload().expect("valid files"), "nothing has changed");
     let mut open = server.connect();

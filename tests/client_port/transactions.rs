@@ -8,12 +8,12 @@ use apexkv_client::protocol::{Extension, Status};
 use apexkv_client::{KeyState, Transacted, Transaction, decode_transacted};
 use std::time::{Duration, Instant};
 
-fn transact(client: &mut Client, transaction: &Transaction) -> Transacted {
+fn transact(client: &mut RawClient, transaction: &Transaction) -> Transacted {
     let response = client.call(Txn, b"", &transaction.encode());
     decode_transacted(response.0, &response.1).unwrap_or_else(|error| panic!("{error}: {:?}", String::from_utf8_lossy(&response.1)))
 }
 
-fn there(version: u64, value: &[u8]) -> KeyState {
+fn existing(version: u64, value: &[u8]) -> KeyState {
     KeyState { version, life: None, value: Some(value.to_vec()) }
 }
 
@@ -21,7 +21,7 @@ const ABSENT: KeyState = KeyState { version: 0, life: None, value: None };
 
 #[test]
 fn a_transaction_takes_effect_whole_or_not_at_all_and_tells_what_it_saw() {
-    let server = Server::start();
+    let server = TestServer::start();
     let mut client = server.connect();
     let first = version(&client.call(Set, b"a", b"one"));
     let transfer =
@@ -30,8 +30,8 @@ fn a_transaction_takes_effect_whole_or_not_at_all_and_tells_what_it_saw() {
     let before = observed();
     let Transacted::Done { version: second, keys } = transact(&mut client, &transfer) else { panic!("no condition fails") };
     assert_eq!(observed(), before + 1, "its time is in the histogram");
-    assert_eq!(keys, [there(first, b"one"), there(second, b"three")]);
-    let refused = Transacted::Refused { condition: 0, current: second, keys: vec![there(second, b"two")] };
+    assert_eq!(keys, [existing(first, b"one"), existing(second, b"three")]);
+    let refused = Transacted::Refused { condition: 0, current: second, keys: vec![existing(second, b"two")] };
     assert_eq!(transact(&mut client, &transfer), refused);
 
     let plain = Transaction::new().present(b"gone").remove(b"a").remove(b"b");
@@ -42,12 +42,12 @@ fn a_transaction_takes_effect_whole_or_not_at_all_and_tells_what_it_saw() {
         panic!("there is no condition")
     };
     assert!(version > second);
-    assert_eq!(keys, [there(second, b"two"), KeyState { value: None, ..there(second, b"") }, ABSENT]);
+    assert_eq!(keys, [existing(second, b"two"), KeyState { value: None, ..existing(second, b"") }, ABSENT]);
 }
 
 #[test]
 fn a_transaction_without_writes_sees_one_state() {
-    let server = Server::start();
+    let server = TestServer::start();
     for early in [false, true] {
         if early {
             server.serve_early();
@@ -55,18 +55,18 @@ fn a_transaction_without_writes_sees_one_state() {
         let mut client = server.connect();
         let versions = [b"a", b"b"].map(|key| version(&client.call(Set, key, key)));
         let reads = Transaction::new().check(b"a", versions[0]).present(b"b").read(b"a").look(b"b").read(b"c").otherwise(b"b");
-        let look = KeyState { value: None, ..there(versions[1], b"") };
-        let seen = Transacted::Done { version: versions[1], keys: vec![there(versions[0], b"a"), look, ABSENT] };
+        let look = KeyState { value: None, ..existing(versions[1], b"") };
+        let seen = Transacted::Done { version: versions[1], keys: vec![existing(versions[0], b"a"), look, ABSENT] };
         assert_eq!(transact(&mut client, &reads), seen, "early: {early}");
         let newest = version(&client.call(Set, b"a", b"new"));
-        let refused = Transacted::Refused { condition: 0, current: newest, keys: vec![there(versions[1], b"b")] };
+        let refused = Transacted::Refused { condition: 0, current: newest, keys: vec![existing(versions[1], b"b")] };
         assert_eq!(transact(&mut client, &reads), refused, "early: {early}");
     }
 }
 
 #[test]
-fn transactions_keep_their_place_in_a_pipeline() {
-    let server = Server::start();
+fn transactions_keep_their_order_in_a_pipeline() {
+    let server = TestServer::start();
     let mut client = server.connect();
     let counter = |number: u8| Transaction::new().replace(b"k", &[number]).encode();
     client.queue(Set, b"k", &[0]);
@@ -79,7 +79,7 @@ fn transactions_keep_their_place_in_a_pipeline() {
     for number in 1..100 {
         let response = client.receive();
         let Ok(Transacted::Done { version, keys }) = decode_transacted(response.0, &response.1) else { panic!("{response:?}") };
-        assert_eq!(keys, [there(before, &[number - 1])]);
+        assert_eq!(keys, [existing(before, &[number - 1])]);
         assert_eq!(client.receive(), ok(&[number]));
         before = version;
     }
@@ -87,15 +87,15 @@ fn transactions_keep_their_place_in_a_pipeline() {
 
 #[test]
 fn large_values_are_streamed_and_corrupt_ones_omitted() {
-    let server = Server::start();
+    let server = TestServer::start();
     let mut client = server.connect();
     let values = [vec![1; 300_000], vec![2; 100], vec![3; 70_000]];
     let versions = [0, 1, 2].map(|at| version(&client.call(Set, &[at as u8], &values[at])));
-    let states: Vec<KeyState> = versions.iter().zip(&values).map(|(version, value)| there(*version, value)).collect();
+    let states: Vec<KeyState> = versions.iter().zip(&values).map(|(version, value)| existing(*version, value)).collect();
     let reads = Transaction::new().set(b"other", b"x").read(&[0]).read(&[1]).read(&[2]);
     let Transacted::Done { keys, .. } = transact(&mut client, &reads) else { panic!("there is no condition") };
     assert_eq!(keys, states);
-    server.rot(&[3; 1000]);
+    server.corrupt(&[3; 1000]);
     let Transacted::Done { keys, .. } = transact(&mut client, &reads) else { panic!("the write has happened") };
     assert_eq!(keys, [states[0].clone(), states[1].clone(), KeyState { value: None, ..states[2].clone() }]);
     let Transacted::Done { keys, .. } = transact(&mut client, &Transaction::new().set(b"other", b"x").read(&[1]).read(&[2])) else {
@@ -106,9 +106,9 @@ fn large_values_are_streamed_and_corrupt_ones_omitted() {
 
 #[test]
 fn an_unknown_outcome_stays_unknown() {
-    let server = Server::start();
+    let server = TestServer::start();
     let mut client = server.connect();
-    server.mode(Mode::Refuse(Outcome::Unknown("who knows")));
+    server.mode(RaftMode::Refuse(Outcome::Unknown("who knows")));
     for transaction in [Transaction::new().set(b"a", b"1"), Transaction::new().set(b"a", b"1").read(b"a")] {
         assert_eq!(client.call(Txn, b"", &transaction.encode()).0, Status::Unknown);
     }
@@ -116,8 +116,8 @@ fn an_unknown_outcome_stays_unknown() {
 }
 
 #[test]
-fn while_clients_take_no_responses_reads_are_refused_and_writes_keep_their_outcome() {
-    let server = Server::with(ClientLimits { unsent_bytes_total: 0, ..ClientLimits::default() });
+fn while_reply_memory_is_exhausted_reads_are_refused_and_writes_keep_their_outcome() {
+    let server = TestServer::with(ClientLimits { unsent_bytes_total: 0, ..ClientLimits::default() });
     let (mut slow, mut client) = (server.connect(), server.connect());
     version(&client.call(Set, b"large", &vec![1; 16 << 20]));
     slow.queue(Get, b"large", b"").queue(Get, b"large", b"");
@@ -136,7 +136,7 @@ fn while_clients_take_no_responses_reads_are_refused_and_writes_keep_their_outco
 
 #[test]
 fn the_conditions_of_a_transaction_count_as_part_of_its_record() {
-    let server = Server::start();
+    let server = TestServer::start();
     let few = Transaction::new().check(&[1; 60_000], 0).set(b"a", b"1").set(b"b", b"2");
     assert!(matches!(transact(&mut server.connect(), &few), Transacted::Done { .. }));
     let many = (0..20).fold(few, |many, key| many.check(&[key; 60_000], 0));
@@ -144,8 +144,8 @@ fn the_conditions_of_a_transaction_count_as_part_of_its_record() {
 }
 
 #[test]
-fn transactions_over_the_limits_are_refused_and_the_connection_goes_on() {
-    let server = Server::with(ClientLimits { key_bytes_max: 100, ..ClientLimits::default() });
+fn transactions_over_the_limits_are_refused_and_the_connection_stays_open() {
+    let server = TestServer::with(ClientLimits { key_bytes_max: 100, ..ClientLimits::default() });
     let mut client = server.connect();
     let reserved = b"\xffapexkv\0\x03";
     let many = (0..1025u16).fold(Transaction::new(), |many, key| many.look(&key.to_le_bytes()));
@@ -175,9 +175,9 @@ fn transactions_over_the_limits_are_refused_and_the_connection_goes_on() {
 
 #[test]
 fn a_malformed_transaction_is_refused_by_a_node_that_does_not_lead() {
-    let follower = Server::start();
-    follower.mode(Mode::Refuse(Outcome::NotLeader { leader: Some(LEADER.0) }));
-    for server in [follower, Server::detached(ClientLimits::default())] {
+    let follower = TestServer::start();
+    follower.mode(RaftMode::Refuse(Outcome::NotLeader { leader: Some(LEADER.0) }));
+    for server in [follower, TestServer::detached(ClientLimits::default())] {
         for value in [Transaction::new().read(b"").encode(), Transaction::new().set(b"", b"1").encode(), vec![0; 7]] {
             text(server.connect().call(Txn, b"", &value), Status::BadRequest);
         }
@@ -185,8 +185,8 @@ fn a_malformed_transaction_is_refused_by_a_node_that_does_not_lead() {
 }
 
 #[test]
-fn a_life_is_counted_from_the_leader_time_and_told_as_the_time_left() {
-    let server = Server::start();
+fn a_ttl_is_counted_from_the_leader_time_and_reported_as_the_time_left() {
+    let server = TestServer::start();
     let mut client = server.connect();
     let hour = Duration::from_secs(3600);
     let set = Transaction::new().set_for(b"a", b"1", hour).set(b"b", b"2").look(b"a").look(b"b");

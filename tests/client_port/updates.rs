@@ -21,7 +21,7 @@ fn computed(response: &Response) -> (u64, i64) {
 
 #[test]
 fn every_addition_of_many_clients_counts_once() {
-    let server = Server::start();
+    let server = TestServer::start();
     let mut results: Vec<(u64, i64)> = std::thread::scope(|scope| {
         let clients = (0..8).map(|_| {
             scope.spawn(|| {
@@ -39,8 +39,8 @@ fn every_addition_of_many_clients_counts_once() {
 }
 
 #[test]
-fn updates_keep_their_place_among_the_requests_of_a_connection() {
-    let server = Server::start();
+fn updates_keep_their_order_among_the_requests_of_a_connection() {
+    let server = TestServer::start();
     let mut client = server.connect();
     for round in 0..20 {
         client.queue(Set, b"n", b"5").queue(Update, b"n", &add(1)).queue(Update, b"other", &[2, b'x']).queue(Ping, b"", b"p");
@@ -59,35 +59,35 @@ fn updates_keep_their_place_among_the_requests_of_a_connection() {
 
 #[test]
 fn an_update_that_is_not_possible_changes_nothing_and_says_why() {
-    let server = Server::start();
+    let server = TestServer::start();
     server.time.publish(1, 1_000, Instant::now());
     let mut client = server.connect();
     let first = version(&client.call(Set, b"text", b"one"));
     let (status, text) = client.call(Update, b"text", &add(1));
     assert!(status == Status::Error && String::from_utf8_lossy(&text).contains("number"), "{status:?}");
-    let live = |life: u64, when: u8| [&[3][..], &life.to_le_bytes(), &[when]].concat();
-    assert_eq!(client.call(Update, b"gone", &live(1_000, 0)).0, Status::NotFound);
-    assert_eq!(client.call(Update, b"text", &live(1_000, 2)), (Status::Conflict, first.to_le_bytes().to_vec()));
+    let expire = |ttl: u64, when: u8| [&[3][..], &ttl.to_le_bytes(), &[when]].concat();
+    assert_eq!(client.call(Update, b"gone", &expire(1_000, 0)).0, Status::NotFound);
+    assert_eq!(client.call(Update, b"text", &expire(1_000, 2)), (Status::Conflict, first.to_le_bytes().to_vec()));
     assert_eq!(client.call(Get, b"text", b""), ok(b"one"));
-    version(&client.call(Update, b"text", &live(3_600_000, 1)));
+    version(&client.call(Update, b"text", &expire(3_600_000, 1)));
     computed(&client.call(Update, b"text", b"\x02 two"));
     let (status, payload) = client.call(Txn, b"", &Transaction::new().read(b"text").encode());
     let Ok(Transacted::Done { keys, .. }) = decode_transacted(status, &payload) else { panic!("{status:?}") };
     assert_eq!(keys[0].value.as_deref(), Some(&b"one two"[..]));
-    assert!(keys[0].life.is_some_and(|life| life > Duration::from_secs(3_000)), "appending keeps the TTL: {keys:?}");
-    for wrong in [&b""[..], b"\x01\x01", b"\x05", &live(1, 5), &live(1 << 63, 0), &live(1, 0)[..9]] {
+    assert!(keys[0].life.is_some_and(|ttl| ttl > Duration::from_secs(3_000)), "appending keeps the TTL: {keys:?}");
+    for wrong in [&b""[..], b"\x01\x01", b"\x05", &expire(1, 5), &expire(1 << 63, 0), &expire(1, 0)[..9]] {
         assert_eq!(client.call(Update, b"text", wrong).0, Status::BadRequest, "{wrong:?}");
     }
-    server.mode(Mode::Refuse(apexkv::replica::outcome::Outcome::NotLeader { leader: None }));
+    server.mode(RaftMode::Refuse(apexkv::replica::outcome::Outcome::NotLeader { leader: None }));
     assert_eq!(client.call(Update, b"text", &add(1)).0, Status::NotLeader);
 }
 
 #[test]
 fn a_peek_tells_the_age_of_its_data_and_refuses_older_data_than_wanted() {
-    let server = Server::start();
+    let server = TestServer::start();
     let mut client = server.connect();
     let newest = version(&client.call(Set, b"k1", b"one"));
-    let peek = |age_max: u32, at_least: u64| [&age_max.to_le_bytes()[..], &at_least.to_le_bytes()].concat();
+    let peek = |age_max: u32, index_min: u64| [&age_max.to_le_bytes()[..], &index_min.to_le_bytes()].concat();
     assert_eq!(client.call(Peek, b"k1", &peek(u32::MAX, 0)).0, Status::Busy, "there is no state to be read");
     server.time.publish_fresh(UNKNOWN_AGE);
     assert_eq!(client.call(Peek, b"k1", &peek(1_000, 0)).0, Status::Busy, "the age is not known");

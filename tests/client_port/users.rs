@@ -19,9 +19,9 @@ const ROOT: &[u8] = b"the secret of root, of more than 32 bytes";
 const SECRET: &[u8] = b"the secret of all other users of these tests";
 
 /// Starts a leader with a root secret.
-fn server() -> Server {
+fn server() -> TestServer {
     let users = Arc::new(Users::new(Some(Hash::of(ROOT)), false));
-    let server = Server::with(ClientLimits { users, ..ClientLimits::default() });
+    let server = TestServer::with(ClientLimits { users, ..ClientLimits::default() });
     server.time.publish(1, 1_000, Instant::now());
     server.serve_early();
     server
@@ -32,19 +32,19 @@ fn grants(grants: &[&str]) -> User {
     User { grants: grants.iter().map(grant).collect(), secrets: vec![Hash::of(SECRET)], ..User::default() }
 }
 
-fn library(server: &Server, name: &str, secret: &[u8]) -> Library {
+fn library(server: &TestServer, name: &str, secret: &[u8]) -> Library {
     Library::builder().endpoints([server.address.to_string()]).login(name, secret).build().expect("good settings")
 }
 
 /// Stores a user, replacing its current record.
-fn put(server: &Server, name: &str, user: &User) {
+fn put(server: &TestServer, name: &str, user: &User) {
     let mut root = library(server, "root", ROOT);
     let version = root.users().expect("root may").iter().find(|known| known.name == name).map_or(0, |known| known.version);
     root.put_user(name, version, user).expect("root may");
 }
 
 /// Connects as a user, or without a login if `name` is empty.
-fn connect(server: &Server, name: &str) -> Client {
+fn connect(server: &TestServer, name: &str) -> RawClient {
     let mut client = server.connect();
     if !name.is_empty() {
         assert_eq!(client.call(Auth, name.as_bytes(), &[&[AUTH_LOGIN], SECRET].concat()), ok(b""), "{name}");
@@ -68,10 +68,10 @@ const USERS: [(&str, &[&str], &str); 7] = [
     ("all", &["read-write:"], "urwla"),
 ];
 
-fn with_users() -> Server {
+fn with_users() -> TestServer {
     let server = server();
-    for (name, rights, _) in &USERS[1..] {
-        put(&server, name, &grants(rights));
+    for (name, permissions, _) in &USERS[1..] {
+        put(&server, name, &grants(permissions));
     }
     put(&server, "admin", &User { admin: true, ..grants(&[]) });
     server
@@ -83,7 +83,7 @@ fn users() -> impl Iterator<Item = (&'static str, &'static str)> {
 }
 
 #[test]
-fn each_command_needs_its_rights() {
+fn each_command_needs_its_permissions() {
     let (server, transaction) = (with_users(), Transaction::new);
     let scan = [0, 0, 0, 0, 0];
     let peek = [&u32::MAX.to_le_bytes()[..], &[0; 8]].concat();
@@ -146,7 +146,7 @@ const REDIS: &str = "
     : hello| auth x| reset| quit| apexkv relay 2";
 
 #[test]
-fn each_command_of_redis_clients_needs_its_rights() {
+fn each_redis_command_needs_its_permissions() {
     let server = with_users();
     let lines = REDIS.lines().filter_map(|line| line.trim().split_once(": ").or(line.trim().strip_prefix(": ").map(|rest| ("", rest))));
     let table: Vec<(&str, &str)> = lines.flat_map(|(needs, lines)| lines.split('|').map(move |line| (needs, line.trim()))).collect();
@@ -180,7 +180,7 @@ fn each_command_of_redis_clients_needs_its_rights() {
 }
 
 #[test]
-fn an_open_connection_loses_its_rights_at_once() {
+fn an_open_connection_loses_its_permissions_immediately() {
     let server = server();
     let full = grants(&["read-write:a/"]);
     let changes: [(&str, User); 4] = [
@@ -218,7 +218,7 @@ fn an_open_connection_loses_its_rights_at_once() {
 
 /// The requests are authorized before the change is applied, and run after it.
 #[test]
-fn what_waits_behind_a_change_of_rights_is_judged_by_the_new_ones() {
+fn requests_queued_after_a_permission_change_use_the_new_permissions() {
     let server = server();
     let full = grants(&["read-write:a/"]);
     put(&server, "user", &full);
@@ -228,14 +228,14 @@ fn what_waits_behind_a_change_of_rights_is_judged_by_the_new_ones() {
     let version = library(&server, "root", ROOT).users().expect("root may")[0].version;
     // Reads must ask the Raft thread.
     server.serve_in(0);
-    let before = server.held();
-    server.mode(Mode::Hold);
+    let before = server.batches_received();
+    server.mode(RaftMode::Hold);
     root.queue(Auth, b"user", &[&[AUTH_PUT][..], &version.to_le_bytes(), &grants(&[]).encode()].concat()).flush();
-    eventually("the change waits", || server.held() == before + 1);
+    eventually("the change waits", || server.batches_received() == before + 1);
     reader.queue(Get, b"a/n", b"").flush();
     adder.queue(Update, b"a/n", &[&[1][..], &1_u64.to_le_bytes()].concat()).flush();
-    eventually("both requests wait after it", || server.held() == before + 3);
-    server.mode(Mode::Prompt);
+    eventually("both requests wait after it", || server.batches_received() == before + 3);
+    server.mode(RaftMode::Prompt);
     assert_eq!(root.receive().0, Status::Ok);
     let (read, added) = (reader.receive(), adder.receive());
     assert_eq!((read.0, added.0), (Status::Busy, Status::Denied), "{read:?} {added:?}");
@@ -243,7 +243,7 @@ fn what_waits_behind_a_change_of_rights_is_judged_by_the_new_ones() {
 }
 
 #[test]
-fn a_subscriber_that_loses_its_rights_hears_nothing_more() {
+fn a_subscriber_that_loses_its_permission_receives_nothing_more() {
     let server = server();
     put(&server, "user", &grants(&["read:a/"]));
     let mut listener = server.connect();
@@ -310,24 +310,24 @@ fn the_memory_for_large_requests_belongs_to_users() {
 }
 
 #[test]
-fn clients_without_a_login_give_way_before_any_user() {
+fn unauthenticated_clients_are_evicted_before_any_user() {
     let (users, idle_time) = (Arc::new(Users::new(Some(Hash::of(ROOT)), false)), Duration::from_secs(3600));
-    let server = Server::with(ClientLimits { users, connections_max: 10, idle_time, ..ClientLimits::default() });
+    let server = TestServer::with(ClientLimits { users, connections_max: 10, idle_time, ..ClientLimits::default() });
     put(&server, "all", &grants(&["read-write:"]));
     let mut user = connect(&server, "all");
     eventually("the user is alone", || server.metrics.connections_open.get() == 1);
-    let mut strangers: Vec<Client> = (1..10).map(|_| server.connect()).collect();
-    strangers.iter_mut().for_each(|stranger| assert_eq!(stranger.call(Ping, b"", b""), ok(b"")));
+    let mut anonymous: Vec<RawClient> = (1..10).map(|_| server.connect()).collect();
+    anonymous.iter_mut().for_each(|client| assert_eq!(client.call(Ping, b"", b""), ok(b"")));
     let _another = connect(&server, "all");
     assert_eq!((server.metrics.connections_replaced.get(), user.call(Ping, b"", b"")), (1, ok(b"")));
 }
 
 #[test]
-fn clients_that_log_in_at_the_same_time_do_not_take_the_places_of_each_other() {
+fn clients_that_log_in_at_the_same_time_do_not_evict_each_other() {
     let (users, idle_time) = (Arc::new(Users::new(Some(Hash::of(ROOT)), false)), Duration::from_millis(100));
-    let server = Server::with(ClientLimits { users, connections_max: 20, idle_time, ..ClientLimits::default() });
+    let server = TestServer::with(ClientLimits { users, connections_max: 20, idle_time, ..ClientLimits::default() });
     put(&server, "all", &grants(&["read-write:"]));
-    let _idle: Vec<Client> = (0..20).map(|_| connect(&server, "all")).collect();
+    let _idle: Vec<RawClient> = (0..20).map(|_| connect(&server, "all")).collect();
     let (mut login, logged_in) = (Vec::new(), |stream: &mut TcpStream| stream.read_exact(&mut [0; 5]).is_ok());
     encode_request(&mut login, Auth, b"all", &[&[AUTH_LOGIN], SECRET]);
     eventually("all of them are in", || {
@@ -340,22 +340,22 @@ fn clients_that_log_in_at_the_same_time_do_not_take_the_places_of_each_other() {
 
 #[test]
 fn many_clients_without_a_login_do_not_fill_the_memory_for_responses() {
-    const STRANGERS: usize = 40;
+    const ANONYMOUS_CLIENTS: usize = 40;
     let (users, stall_time) = (Arc::new(Users::new(Some(Hash::of(ROOT)), false)), Duration::from_secs(3600));
-    let server = Server::with(ClientLimits { users, stall_time, unsent_bytes_total: 1 << 20, ..ClientLimits::default() });
+    let server = TestServer::with(ClientLimits { users, stall_time, unsent_bytes_total: 1 << 20, ..ClientLimits::default() });
     put(&server, "all", &grants(&["read-write:"]));
     let (mut user, mut ping) = (connect(&server, "all"), Vec::new());
     encode_request(&mut ping, Ping, b"", &[&[0; 1_000]]);
-    let mut strangers: Vec<(TcpStream, usize)> = (0..STRANGERS).map(|_| (server.connect_plain().socket, 0)).collect();
-    strangers.iter().for_each(|(stream, _)| stream.set_nonblocking(true).expect("an option"));
+    let mut anonymous: Vec<(TcpStream, usize)> = (0..ANONYMOUS_CLIENTS).map(|_| (server.connect_plain().socket, 0)).collect();
+    anonymous.iter().for_each(|(stream, _)| stream.set_nonblocking(true).expect("an option"));
     // If they were users, only one per second would be evicted.
     eventually("most of them are evicted", || {
-        for (stream, sent) in &mut strangers {
+        for (stream, sent) in &mut anonymous {
             while let Ok(bytes) = stream.write(&ping[*sent % ping.len()..]) {
                 *sent += bytes;
             }
         }
-        server.metrics.connections_cut.get() > STRANGERS as u64 / 2
+        server.metrics.connections_cut.get() > ANONYMOUS_CLIENTS as u64 / 2
     });
     eventually("users are served", || user.call(Get, b"a/k", b"").0 == Status::NotFound);
 }
@@ -385,8 +385,8 @@ fn login(name: &str) -> Vec<u8> {
 }
 
 #[test]
-fn a_command_belongs_to_the_user_that_its_client_was_when_it_came() {
-    let (server, follower) = (with_users(), Server::start());
+fn a_command_runs_as_the_user_that_was_logged_in_when_it_arrived() {
+    let (server, follower) = (with_users(), TestServer::start());
     follower.follow(Some(server.address));
     put(&server, "both", &grants(&["read-write:a/"]));
     for node in [&server, &follower] {
@@ -401,24 +401,24 @@ fn a_command_belongs_to_the_user_that_its_client_was_when_it_came() {
 }
 
 #[test]
-fn a_script_that_waits_keeps_the_rights_of_its_client() {
+fn a_waiting_script_keeps_the_permissions_of_its_client() {
     let server = with_users();
     let (mut other, mut client, before) = (connect(&server, "admin"), server.connect(), server.metrics.requests_auth.get());
-    let held = server.held();
-    server.mode(Mode::Hold);
+    let held = server.batches_received();
+    server.mode(RaftMode::Hold);
     other.queue(Update, b"a/k", &[&[1][..], &1_u64.to_le_bytes()].concat()).flush();
-    eventually("the key is in use", || server.held() > held);
+    eventually("the key is in use", || server.batches_received() > held);
     let script = command("EVAL \"return redis.call('incr', 'a/k')\" 0");
     client.queue_bytes(&[login("reader"), script, login("admin")].concat()).flush();
     eventually("the client is an admin", || server.metrics.requests_auth.get() == before + 2);
-    server.mode(Mode::Prompt);
+    server.mode(RaftMode::Prompt);
     let replies = client.exchange(b"", false).escape_ascii().to_string();
     assert!(replies.starts_with(r"+OK\r\n-NOPERM") && replies.ends_with(r"+OK\r\n"), "{replies}");
 }
 
 /// The denial of one command waits for the Raft thread, while the other command waits for the executor.
 #[test]
-fn a_refusal_behind_a_computed_value_holds_nothing_up() {
+fn a_denial_after_an_executor_command_blocks_nothing() {
     let server = with_users();
     put(&server, "both", &grants(&["read-write:a/"]));
     let mut client = server.connect();
@@ -429,15 +429,15 @@ fn a_refusal_behind_a_computed_value_holds_nothing_up() {
 }
 
 #[test]
-fn an_open_cluster_gets_users_while_its_programs_go_on() {
-    let server = Server::start();
+fn an_open_cluster_gets_users_while_its_applications_keep_running() {
+    let server = TestServer::start();
     server.serve_early();
-    let mut program = server.connect();
+    let mut application = server.connect();
     let mut first = Library::builder().endpoints([server.address.to_string()]).build().expect("good settings");
     assert!(first.put_user("shop", 0, &grants(&["read-write:"])).is_err(), "it could not make the next user");
     assert!(first.put_user("boss", 0, &User { admin: true, ..User::default() }).is_err(), "it could not log in");
     first.put_user("default", 0, &User { admin: true, ..User::default() }).expect("all may do everything");
-    assert_eq!(program.call(Set, b"k", b"v").0, Status::Ok, "it is the user default");
+    assert_eq!(application.call(Set, b"k", b"v").0, Status::Ok, "it is the user default");
     let mut redis = server.connect();
     assert_eq!((redis.redis("AUTH default any"), redis.redis("GET k")), (r"+OK\r\n".to_owned(), r"$1\r\nv\r\n".to_owned()));
     first.put_user("shop", 0, &grants(&["read-write:"])).expect("default is an admin");
@@ -447,12 +447,12 @@ fn an_open_cluster_gets_users_while_its_programs_go_on() {
     first.put_user("admin", 0, &admin).expect("default is an admin");
     let version = first.users().expect("default is an admin").iter().find(|known| known.name == "default").expect("it is there").version;
     library(&server, "admin", SECRET).remove_user("default", version).expect("an admin may");
-    assert_eq!(program.call(Get, b"k", b"").0, Status::Denied);
+    assert_eq!(application.call(Get, b"k", b"").0, Status::Denied);
     assert_eq!(shop.get(b"k").expect("it may read"), Some(b"w".to_vec()));
 }
 
 #[test]
-fn strangers_learn_little_from_status() {
+fn unauthenticated_clients_learn_little_from_status() {
     let server = with_users();
     assert_eq!(server.connect().call(Command::Status, b"", b""), ok(b"{}"));
     assert_eq!(connect(&server, "nothing").call(Command::Status, b"", b""), ok(br#"{"id":"test:1"}"#));
@@ -463,7 +463,7 @@ fn a_certificate_says_who_the_client_is_also_through_another_node() {
     let certificates = Arc::new(Certificates::new());
     let node = || {
         let users = Arc::new(Users::new(Some(Hash::of(ROOT)), false));
-        Server::with_tls(ClientLimits { users, ..ClientLimits::default() }, &certificates, TlsMode::Require)
+        TestServer::with_tls(ClientLimits { users, ..ClientLimits::default() }, &certificates, TlsMode::Require)
     };
     let (leader, follower) = (node(), node());
     leader.serve_early();
@@ -500,10 +500,10 @@ fn a_certificate_says_who_the_client_is_also_through_another_node() {
 }
 
 #[test]
-fn a_node_that_does_not_lead_has_the_leader_judge_its_clients() {
+fn a_follower_has_the_leader_authorize_its_clients() {
     let leader = with_users();
     let users = Arc::new(Users::new(Some(Hash::of(ROOT)), false));
-    let follower = Server::with(ClientLimits { users, ..ClientLimits::default() });
+    let follower = TestServer::with(ClientLimits { users, ..ClientLimits::default() });
     follower.follow(Some(leader.address));
     let (mut client, secret) = (follower.connect(), String::from_utf8_lossy(SECRET));
     assert_eq!(client.redis("GET a/k"), r"-NOAUTH Authentication required.\r\n");

@@ -3,7 +3,7 @@
 #[path = "../compatibility/interface.rs"]
 mod interface;
 
-use crate::harness::node::{Node, PATIENCE};
+use crate::harness::node::{Node, TIMEOUT};
 use crate::harness::redis::{Redis, Reply};
 use crate::harness::tool::run;
 use crate::harness::{Cluster, STEADY, wait_for};
@@ -13,7 +13,7 @@ use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-const PROGRAM: &str = env!("CARGO_BIN_EXE_apexkv");
+const BINARY: &str = env!("CARGO_BIN_EXE_apexkv");
 const TOOLS: [&str; 10] = ["backup", "certs", "check", "completions", "deploy", "doctor", "dump", "forget", "man", "restore"];
 const ROUTES: [&str; 11] = [
     "/",
@@ -35,7 +35,7 @@ fn list(name: &str) -> PathBuf {
 
 #[test]
 fn the_released_command_line_is_kept() {
-    interface::assert_kept(PROGRAM, &list("apexkv-0.1.0.txt"), |program| {
+    interface::assert_kept(BINARY, &list("apexkv-0.1.0.txt"), |program| {
         let tools = TOOLS.iter().flat_map(|tool| interface::command_line(program, &[tool]));
         tools.chain(interface::command_line(program, &[])).collect()
     });
@@ -51,10 +51,10 @@ fn the_released_log_events_are_kept() {
 
 #[test]
 fn the_released_routes_metrics_and_exit_codes_are_kept() {
-    interface::assert_kept(PROGRAM, &list("node-0.1.0.txt"), |program| {
+    interface::assert_kept(BINARY, &list("node-0.1.0.txt"), |program| {
         let mut cluster = with_tls(program);
         let (leader, _) = cluster.wait_leader();
-        cluster.client(PATIENCE).set(b"key", b"value").expect("the cluster serves");
+        cluster.client(TIMEOUT).set(b"key", b"value").expect("the cluster serves");
         cluster.nodes.iter().for_each(Node::wait_ready);
         let mut facts = Facts::new();
         for (role, number) in [("leader", leader), ("follower", (leader + 1) % 3)] {
@@ -68,21 +68,21 @@ fn the_released_routes_metrics_and_exit_codes_are_kept() {
 /// Some metrics exist only with TLS. Plain connections stay allowed, without a login.
 fn with_tls(program: &Path) -> Cluster {
     let mut cluster = Cluster::new(3).with_flags(&STEADY).with_flags(&["--tls-mode", "allow"]);
-    cluster.nodes.iter_mut().for_each(|node| node.program = program.to_owned());
+    cluster.nodes.iter_mut().for_each(|node| node.binary = program.to_owned());
     cluster.certify(program);
     cluster.start_all();
-    cluster.client(PATIENCE).put_user("default", 0, &User { admin: true, ..User::default() }).expect("the cluster serves");
+    cluster.client(TIMEOUT).put_user("default", 0, &User { admin: true, ..User::default() }).expect("the cluster serves");
     cluster
 }
 
 fn of_node(node: &Node) -> Facts {
     // Round trips are known once the nodes have exchanged their statistics, and `default` once its record is applied here.
-    wait_for("both round trips", PATIENCE, || (node.ask("/metrics").1.matches("peer_round_trip_seconds{").count() == 2).then_some(()));
-    let mut facts: Facts = ROUTES.iter().map(|route| format!("GET {route} is {}", node.ask(route).0)).collect();
+    wait_for("both round trips", TIMEOUT, || (node.http_get("/metrics").1.matches("peer_round_trip_seconds{").count() == 2).then_some(()));
+    let mut facts: Facts = ROUTES.iter().map(|route| format!("GET {route} is {}", node.http_get(route).0)).collect();
     for route in ["/status", "/cluster"] {
-        keys(&format!("{route} has "), &serde_json::from_str(&node.ask(route).1).expect("the answer is JSON"), &mut facts);
+        keys(&format!("{route} has "), &serde_json::from_str(&node.http_get(route).1).expect("the answer is JSON"), &mut facts);
     }
-    facts.extend(node.ask("/metrics").1.lines().filter_map(metric));
+    facts.extend(node.http_get("/metrics").1.lines().filter_map(metric));
     let mut redis = Redis::connect(&node.client_address).expect("the node listens");
     let Ok(Reply::Text(info)) = redis.call(&["INFO"]) else { panic!("INFO is text") };
     facts.extend(info.lines().filter_map(|line| Some(format!("INFO has {}", line.split_once(':')?.0))));
@@ -119,7 +119,7 @@ fn metric(line: &str) -> Option<String> {
 
 /// Provokes each exit code, and stops the running `node`. Code 75 needs a failing `exec`; `storage::disk::mapping` tests it.
 fn exit_codes(node: &mut Node) -> Facts {
-    let program = node.program.clone();
+    let program = node.binary.clone();
     let code = |arguments: &[&str]| run(Command::new(&program).args(arguments)).code;
     let server = |id: &str, data: &Path| {
         let mut command = Command::new(&program);
@@ -139,6 +139,6 @@ fn exit_codes(node: &mut Node) -> Facts {
     codes.push(("check of an intact directory", code(&["check", &data])));
     std::fs::write(node.data.join("manifest"), "corrupt").expect("the scratch directory is writable");
     codes.push(("check of a corrupt directory", code(&["check", &data])));
-    codes.push(("a start on a corrupt directory", node.start_in_vain().0));
+    codes.push(("a start on a corrupt directory", node.start_expecting_exit().0));
     codes.into_iter().map(|(case, code)| format!("exit code {}: {case}", code.expect("no signal ended it"))).collect()
 }

@@ -23,7 +23,7 @@ pub(crate) fn assert_kept(program: &str, file: &Path, collect: impl Fn(&Path) ->
     assert!(gone.is_empty(), "a release had these, so they must stay: {gone:#?}");
 }
 
-/// The subcommands, flags, variables, values, defaults and exit codes that the help of `program WORDS` names, and that of its subcommands.
+/// The subcommands, flags, variables, values, defaults and exit codes that the help of `program ARGUMENTS` names, and that of its subcommands.
 pub(crate) fn command_line(program: &Path, words: &[&str]) -> Facts {
     let name = program.file_name().expect("a program has a name").display().to_string();
     let scope = [&[name.as_str()], words].concat().join(" ");

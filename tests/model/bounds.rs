@@ -28,13 +28,13 @@ pub(crate) struct Bounds {
     /// Messages delivered twice.
     pub(crate) duplicates: u8,
     /// How often a leader's heartbeat timer may fire.
-    pub(crate) beats: u8,
+    pub(crate) heartbeat_timeouts: u8,
     /// Number of reads.
     pub(crate) reads: u8,
     /// Maximum messages in flight from one member to another. One more drops the oldest.
     pub(crate) link: usize,
     /// The first two members are partitioned from each other.
-    pub(crate) cut: bool,
+    pub(crate) partitioned: bool,
     /// Whether heartbeats and their replies are delivered. If not, all of them are lost.
     pub(crate) heartbeats: bool,
     /// Term and vote are durable only some time after they are issued.
@@ -44,7 +44,7 @@ pub(crate) struct Bounds {
 }
 
 /// The minimal bounds, on which all other sets are based.
-const CORE: Bounds = Bounds {
+const BASE: Bounds = Bounds {
     name: "",
     nodes: 3,
     voters: 3,
@@ -56,52 +56,52 @@ const CORE: Bounds = Bounds {
     proposals: 0,
     crashes: 0,
     duplicates: 0,
-    beats: 0,
+    heartbeat_timeouts: 0,
     reads: 0,
     link: 1,
-    cut: false,
+    partitioned: false,
     heartbeats: false,
     slow_votes: false,
     slow_writes: false,
 };
 
 /// Targets the bug in which a duplicate of an old append truncates later, acknowledged entries.
-fn old_ones() -> Bounds {
-    Bounds { name: "old ones", terms: 1, candidates: 1, slow_writes: true, proposals: 1, duplicates: 1, link: 2, ..CORE }
+fn stale_appends() -> Bounds {
+    Bounds { name: "old ones", terms: 1, candidates: 1, slow_writes: true, proposals: 1, duplicates: 1, link: 2, ..BASE }
 }
 
 /// Targets committing an entry of an older term by counting replicas (Raft paper, figure 8). Two candidates alternate, with one voter
 /// between them.
 fn figure_8() -> Bounds {
-    Bounds { name: "figure 8", terms: 4, candidates: 2, cut: true, ..CORE }
+    Bounds { name: "figure 8", terms: 4, candidates: 2, partitioned: true, ..BASE }
 }
 
 /// One voter becomes two, and one again.
 fn growth() -> Bounds {
-    Bounds { name: "growth", nodes: 2, voters: 1, changes: 2, terms: 3, crashes: 1, slow_writes: true, ..CORE }
+    Bounds { name: "growth", nodes: 2, voters: 1, changes: 2, terms: 3, crashes: 1, slow_writes: true, ..BASE }
 }
 
 /// Two leaders change the membership in turn, and one of the entries is dropped.
 fn rivals() -> Bounds {
-    Bounds { name: "rivals", voters: 2, changes: 2, led: true, ..CORE }
+    Bounds { name: "rivals", voters: 2, changes: 2, led: true, ..BASE }
 }
 
 /// A voter's disk is lost, and a new member replaces it.
 fn replaced() -> Bounds {
-    Bounds { name: "replaced", nodes: 4, changes: 2, led: true, lost: Some(2), ..CORE }
+    Bounds { name: "replaced", nodes: 4, changes: 2, led: true, lost: Some(2), ..BASE }
 }
 
 /// Returns the sets for ordinary test runs, which are searched completely in a few seconds.
 pub(crate) fn small() -> Vec<Bounds> {
     vec![
-        Bounds { name: "terms", ..CORE },
-        Bounds { name: "votes", candidates: 2, slow_votes: true, ..CORE },
-        Bounds { name: "crashes", terms: 1, crashes: 1, slow_votes: true, ..CORE },
-        Bounds { name: "writes", candidates: 2, slow_writes: true, ..CORE },
-        Bounds { name: "losses", terms: 1, slow_writes: true, proposals: 1, crashes: 1, ..CORE },
-        Bounds { name: "appends", terms: 1, proposals: 1, duplicates: 1, link: 2, ..CORE },
-        Bounds { name: "reads", reads: 1, ..CORE },
-        old_ones(),
+        Bounds { name: "terms", ..BASE },
+        Bounds { name: "votes", candidates: 2, slow_votes: true, ..BASE },
+        Bounds { name: "crashes", terms: 1, crashes: 1, slow_votes: true, ..BASE },
+        Bounds { name: "writes", candidates: 2, slow_writes: true, ..BASE },
+        Bounds { name: "losses", terms: 1, slow_writes: true, proposals: 1, crashes: 1, ..BASE },
+        Bounds { name: "appends", terms: 1, proposals: 1, duplicates: 1, link: 2, ..BASE },
+        Bounds { name: "reads", reads: 1, ..BASE },
+        stale_appends(),
         figure_8(),
         growth(),
         rivals(),
@@ -114,17 +114,17 @@ pub(crate) fn small() -> Vec<Bounds> {
 pub(crate) fn large() -> Vec<Bounds> {
     vec![
         // A vote that is sent or requested before it is durable.
-        Bounds { name: "votes", crashes: 1, slow_votes: true, ..CORE },
-        old_ones(),
-        Bounds { name: "beats", terms: 1, proposals: 1, duplicates: 1, beats: 1, link: 2, ..CORE },
+        Bounds { name: "votes", crashes: 1, slow_votes: true, ..BASE },
+        stale_appends(),
+        Bounds { name: "beats", terms: 1, proposals: 1, duplicates: 1, heartbeat_timeouts: 1, link: 2, ..BASE },
         // A leader that counts its own copy too early; a write completion that covers entries it did not write; a wrong log comparison.
-        Bounds { name: "writes", slow_writes: true, proposals: 1, ..CORE },
-        Bounds { name: "losses", slow_writes: true, crashes: 1, ..CORE },
-        Bounds { name: "appends", proposals: 1, duplicates: 1, ..CORE },
+        Bounds { name: "writes", slow_writes: true, proposals: 1, ..BASE },
+        Bounds { name: "losses", slow_writes: true, crashes: 1, ..BASE },
+        Bounds { name: "appends", proposals: 1, duplicates: 1, ..BASE },
         // Stale reads at a new or deposed leader.
-        Bounds { name: "reads", reads: 1, heartbeats: true, proposals: 1, ..CORE },
+        Bounds { name: "reads", reads: 1, heartbeats: true, proposals: 1, ..BASE },
         // Counting votes from other terms.
-        Bounds { name: "terms", terms: 3, ..CORE },
+        Bounds { name: "terms", terms: 3, ..BASE },
         figure_8(),
         // A membership change before the leader has committed anything in its term (Ongaro, 2015); also with four voters.
         Bounds { terms: 3, crashes: 1, slow_writes: true, ..rivals() },
@@ -137,7 +137,21 @@ pub(crate) fn large() -> Vec<Bounds> {
 
 impl fmt::Display for Bounds {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Bounds { name, nodes, voters, changes, terms, candidates, proposals, crashes, duplicates, beats, reads, link, .. } = self;
+        let Bounds {
+            name,
+            nodes,
+            voters,
+            changes,
+            terms,
+            candidates,
+            proposals,
+            crashes,
+            duplicates,
+            heartbeat_timeouts: beats,
+            reads,
+            link,
+            ..
+        } = self;
         write!(f, "{name:<8} {nodes} nodes, ")?;
         if *changes > 0 {
             write!(f, "{voters} of them vote at first, {changes} changes, ")?;
@@ -147,7 +161,7 @@ impl fmt::Display for Bounds {
         for (flag, text) in [
             (self.led, "starts with a leader"),
             (self.lost.is_some(), "one disk lost"),
-            (self.cut, "two partitioned from each other"),
+            (self.partitioned, "two partitioned from each other"),
             (self.heartbeats, "heartbeats"),
             (self.slow_votes, "slow votes"),
             (self.slow_writes, "slow writes"),

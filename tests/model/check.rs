@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 /// A read that was admitted and not confirmed yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-struct Read {
+struct PendingRead {
     at: NodeId,
     term: u64,
     ticket: ReadTicket,
@@ -18,7 +18,7 @@ struct Read {
 
 /// The history variables that the invariants need.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(crate) struct Memory {
+pub(crate) struct InvariantHistory {
     /// The leader of each term, at index term - 1.
     leaders: Vec<Option<NodeId>>,
     /// The votes that were sent, as (term, voter, candidate), sorted.
@@ -27,7 +27,7 @@ pub(crate) struct Memory {
     committed: Vec<(u64, u64)>,
     /// The voters of the newest committed membership.
     voters: Vec<NodeId>,
-    reads: Vec<Read>,
+    reads: Vec<PendingRead>,
 }
 
 type Result = std::result::Result<(), String>;
@@ -36,14 +36,14 @@ fn ensure(holds: bool, broken: impl FnOnce() -> String) -> Result {
     if holds { Ok(()) } else { Err(broken()) }
 }
 
-impl Memory {
+impl InvariantHistory {
     /// Creates the history of a cluster with these initial voters.
-    pub(crate) fn new(voters: Vec<NodeId>) -> Memory {
-        Memory { voters, ..Memory::default() }
+    pub(crate) fn new(voters: Vec<NodeId>) -> InvariantHistory {
+        InvariantHistory { voters, ..InvariantHistory::default() }
     }
 
     /// Checks that whatever an outgoing message claims is durable at its sender.
-    pub(crate) fn check_leaving(&mut self, host: &Host, envelope: &Envelope) -> Result {
+    pub(crate) fn check_outgoing(&mut self, host: &Host, envelope: &Envelope) -> Result {
         let (id, term, stored) = (envelope.from, envelope.term, host.stored);
         ensure(term <= stored.term, || format!("{id} sends term {term}, its disk has {stored:?}"))?;
         match &envelope.message {
@@ -61,18 +61,18 @@ impl Memory {
         ensure(stored == HardState { term, vote: Some(vote) }, || {
             format!("{id} sends its vote for {vote} in {term}, its disk has {stored:?}")
         })?;
-        let told = (term, id, vote);
+        let sent = (term, id, vote);
         if let Some((_, _, first)) = self.votes.iter().find(|(at, voter, _)| (*at, *voter) == (term, id)) {
             return ensure(*first == vote, || format!("{id} voted for {first} and for {vote} in term {term}"));
         }
-        self.votes.push(told);
+        self.votes.push(sent);
         self.votes.sort_unstable();
         Ok(())
     }
 
     pub(crate) fn read_admitted(&mut self, host: &Host, ticket: ReadTicket) {
         let committed = self.committed.len() as u64;
-        self.reads.push(Read { at: host.node.id(), term: host.node.term(), ticket, committed });
+        self.reads.push(PendingRead { at: host.node.id(), term: host.node.term(), ticket, committed });
     }
 
     /// Checks the reads that the ReadIndex round `confirmed` covers, and forgets the reads of a member that is no longer the leader.
@@ -102,8 +102,8 @@ impl Memory {
         check_durable(host)?;
         for other in hosts.iter().filter(|other| other.node.id() != host.node.id()) {
             check_logs_match(host, other)?;
-            check_votes_can_be_had(host, other)?;
-            check_votes_can_be_had(other, host)?;
+            check_newer_log_gets_vote(host, other)?;
+            check_newer_log_gets_vote(other, host)?;
         }
         self.check_quorums(hosts)
     }
@@ -190,7 +190,7 @@ fn check_logs_match(one: &Host, other: &Host) -> Result {
 }
 
 /// Checks that the member with the more up-to-date log can get the other's vote. Otherwise no leader could be elected.
-fn check_votes_can_be_had(newer: &Host, older: &Host) -> Result {
+fn check_newer_log_gets_vote(newer: &Host, older: &Host) -> Result {
     let (last, other) = (newer.node.last(), older.node.last());
     // The comparison can only go wrong if the longer log is the older one, so skip the other cases to save time.
     if last.term <= other.term || last.index >= other.index || older.node.is_leader() {

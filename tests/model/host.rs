@@ -1,7 +1,7 @@
 //! One member: the core, and a disk that keeps only what was synced. Entries have no payload other than memberships: each term has one
 //! leader, so term and index identify an entry. The host does exactly what the core's contract requires.
 
-use apexkv::raft::{Config, Entries, EntryId, Envelope, EqualSizes, HardState, Message, Node, NodeId, Outline, Recovered, Settings};
+use apexkv::raft::{Config, Entries, EntryId, Envelope, EqualSizes, HardState, LogTerms, Message, Node, NodeId, Recovered, Settings};
 
 use super::bounds::Bounds;
 
@@ -12,7 +12,7 @@ const HEARTBEAT_TICKS: u32 = 2;
 
 /// A log write in flight: it replaces the log from index `from` on with `entries`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Write {
+struct LogWrite {
     from: u64,
     entries: Entries,
 }
@@ -24,9 +24,9 @@ pub(crate) struct Host {
     /// Term and vote on the disk.
     pub(crate) stored: HardState,
     /// The entries on the disk.
-    pub(crate) log: Outline,
+    pub(crate) log: LogTerms,
     /// The log write in flight, if any.
-    write: Option<Write>,
+    write: Option<LogWrite>,
     storing: Option<HardState>,
     /// First index that was not handed to the disk.
     unissued: u64,
@@ -46,18 +46,18 @@ fn settings() -> Settings {
     }
 }
 
-fn boot(id: NodeId, stored: HardState, log: &Outline) -> Node {
+fn boot(id: NodeId, stored: HardState, log: &LogTerms) -> Node {
     Node::new(id, settings(), 0, Recovered { hard_state: stored, outline: log.clone(), commit: 0 })
 }
 
 impl Host {
-    pub(crate) fn new(id: NodeId, founders: Config) -> Host {
-        let (stored, log) = (HardState::default(), Outline::new(EntryId::default(), founders));
+    pub(crate) fn new(id: NodeId, initial_members: Config) -> Host {
+        let (stored, log) = (HardState::default(), LogTerms::new(EntryId::default(), initial_members));
         Host { node: boot(id, stored, &log), stored, log, write: None, storing: None, unissued: 1 }
     }
 
     /// Fires the heartbeat timer.
-    pub(crate) fn beat(&mut self) {
+    pub(crate) fn heartbeat_timeout(&mut self) {
         self.node.tick(HEARTBEAT_TICKS);
     }
 
@@ -102,12 +102,12 @@ impl Host {
         if self.write.is_none() && self.node.may_write() && self.unissued <= last {
             let entries = self.node.outline().entries(self.unissued, last + 1 - self.unissued);
             self.node.issue_write(last);
-            self.write = Some(Write { from: self.unissued, entries });
+            self.write = Some(LogWrite { from: self.unissued, entries });
             self.unissued = last + 1;
         }
     }
 
-    fn land_write(&mut self) {
+    fn persist_write(&mut self) {
         if let Some(write) = self.write.take() {
             self.log.truncate(write.from);
             write.entries.runs.iter().for_each(|run| self.log.extend(run.term, run.count));
@@ -118,7 +118,7 @@ impl Host {
     /// Completes the log write in flight. Returns false if there is none.
     pub(crate) fn finish_write(&mut self) -> bool {
         let any = self.write.is_some();
-        self.land_write();
+        self.persist_write();
         if any {
             self.node.normalise_for_search();
             self.node.synced(1);
@@ -136,14 +136,14 @@ impl Host {
     }
 
     /// Returns whether a log write is in flight, and whether a hard state write is.
-    pub(crate) fn under_way(&self) -> (bool, bool) {
+    pub(crate) fn in_flight(&self) -> (bool, bool) {
         (self.write.is_some(), self.storing.is_some())
     }
 
     /// Crashes and restarts from the disk. `write` and `state` say whether the log write and the hard state write in flight survive.
     pub(crate) fn restart(&mut self, write: bool, state: bool) {
         if write {
-            self.land_write();
+            self.persist_write();
         }
         if let Some(state) = self.storing.filter(|_| state) {
             self.stored = state;
@@ -154,12 +154,12 @@ impl Host {
 
     /// Returns whether this member, if it heard no leader, would grant a pre-vote to a candidate whose log ends in `last`.
     pub(crate) fn would_vote(&self, from: NodeId, last: EntryId) -> bool {
-        let mut asked = self.clone();
-        asked.fall_silent();
-        let message = Message::PreVote { proposed_term: asked.node.term() + 10, last };
-        asked.node.step(Envelope { from, to: asked.node.id(), term: 0, message }, true);
-        let answers = asked.node.ready(&EqualSizes).send;
-        answers.iter().any(|answer| answer.to == from && matches!(answer.message, Message::PreVoteReply { granted: true, .. }))
+        let mut voter = self.clone();
+        voter.fall_silent();
+        let message = Message::PreVote { proposed_term: voter.node.term() + 10, last };
+        voter.node.step(Envelope { from, to: voter.node.id(), term: 0, message }, true);
+        let replies = voter.node.ready(&EqualSizes).send;
+        replies.iter().any(|reply| reply.to == from && matches!(reply.message, Message::PreVoteReply { granted: true, .. }))
     }
 
     /// Returns the term of the entry at `index` in the in-memory log.

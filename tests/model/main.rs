@@ -25,11 +25,11 @@ mod progress;
 mod search;
 mod world;
 
-use progress::{Progress, grouped, peak_memory};
+use progress::{ProgressDisplay, grouped, peak_memory};
 use rand::SeedableRng;
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
-use search::{Found, search};
+use search::{SearchResult, search};
 use std::io::Write;
 use std::time::Instant;
 
@@ -40,9 +40,9 @@ fn setting<T: std::str::FromStr>(name: &str) -> Option<T> {
 
 /// Searches all sets of bounds and prints one line for each.
 #[test]
-fn no_reachable_state_breaks_a_promise() {
+fn no_reachable_state_violates_an_invariant() {
     let full = setting::<String>("APEXKV_MODEL").is_some_and(|value| value == "full");
-    let most = setting("APEXKV_MODEL_STATES").unwrap_or(u64::MAX);
+    let max_states = setting("APEXKV_MODEL_STATES").unwrap_or(u64::MAX);
     let wanted = setting::<String>("APEXKV_MODEL_SETS");
     let wanted = |name: &str| wanted.as_ref().is_none_or(|wanted| wanted.split(',').any(|one| one == name));
     let mut sets = if full { bounds::large() } else { bounds::small() };
@@ -54,8 +54,8 @@ fn no_reachable_state_breaks_a_promise() {
     }
     let (began, mut total, mut deepest) = (Instant::now(), 0, 0);
     for bounds in sets.iter().filter(|bounds| wanted(bounds.name)) {
-        let progress = Progress::new();
-        let Found { states, transitions, depth, complete, took, violation } = search(bounds, most, &progress);
+        let progress = ProgressDisplay::new();
+        let SearchResult { states, transitions, depth, complete, took, violation } = search(bounds, max_states, &progress);
         progress.clear();
         (total, deepest) = (total + states, deepest.max(depth));
         let end = if complete { "all of them" } else { "not all" };

@@ -8,16 +8,16 @@ use std::time::{Duration, Instant};
 const QUIET: Duration = Duration::from_secs(5);
 
 /// A rate-limited progress display.
-pub(crate) struct Progress {
+pub(crate) struct ProgressDisplay {
     began: Instant,
     shown: Mutex<Instant>,
     terminal: bool,
 }
 
-impl Progress {
+impl ProgressDisplay {
     /// Creates the display for a search that starts now.
-    pub(crate) fn new() -> Progress {
-        Progress { began: Instant::now(), shown: Mutex::new(Instant::now()), terminal: std::io::stderr().is_terminal() }
+    pub(crate) fn new() -> ProgressDisplay {
+        ProgressDisplay { began: Instant::now(), shown: Mutex::new(Instant::now()), terminal: std::io::stderr().is_terminal() }
     }
 
     /// Shows the numbers, unless they were shown recently.

@@ -3,7 +3,7 @@
 
 use super::bounds::Bounds;
 use super::host::Host;
-use super::progress::Progress;
+use super::progress::ProgressDisplay;
 use super::world::World;
 use std::collections::{HashMap, HashSet};
 use std::hash::{BuildHasherDefault, Hash, Hasher};
@@ -13,12 +13,12 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 /// Number of states that a thread takes at a time.
-const PART: usize = 128;
+const CHUNK_STATES: usize = 128;
 /// Number of shards of the fingerprint set, each with its own lock.
 const SHARDS: usize = 256;
 
 /// The result of a search.
-pub(crate) struct Found {
+pub(crate) struct SearchResult {
     pub(crate) states: u64,
     pub(crate) transitions: u64,
     pub(crate) depth: usize,
@@ -31,28 +31,28 @@ pub(crate) struct Found {
 
 /// How a state was reached: the index of its predecessor, and of the predecessor's move.
 #[derive(Clone, Copy)]
-struct Step {
+struct ParentLink {
     from: u32,
     chosen: u32,
 }
 
 /// A state that has yet to be expanded, and the index of its `ParentLink`.
-type Waiting = (World, u32);
+type FrontierState = (World, u32);
 
 /// A thread's results from its share of a level.
 #[derive(Default)]
-struct Share {
-    reached: Vec<(World, Step)>,
-    broken: Option<(Step, String)>,
+struct ThreadResults {
+    reached: Vec<(World, ParentLink)>,
+    broken: Option<(ParentLink, String)>,
 }
 
 /// Members by their fingerprints.
-type Hosts = HashMap<u128, Arc<Host>, BuildHasherDefault<Finished>>;
+type Hosts = HashMap<u128, Arc<Host>, BuildHasherDefault<FingerprintHasher>>;
 
 struct Search<'a> {
     bounds: &'a Bounds,
-    most: u64,
-    visited: Vec<Mutex<HashSet<u128, BuildHasherDefault<Finished>>>>,
+    max_states: u64,
+    visited: Vec<Mutex<HashSet<u128, BuildHasherDefault<FingerprintHasher>>>>,
     /// The interned members of all states. There are far fewer of them than states.
     hosts: Vec<Mutex<Hosts>>,
     states: AtomicU64,
@@ -60,20 +60,20 @@ struct Search<'a> {
 }
 
 /// Visits up to about `max_states` states.
-pub(crate) fn search(bounds: &Bounds, most: u64, progress: &Progress) -> Found {
+pub(crate) fn search(bounds: &Bounds, max_states: u64, progress: &ProgressDisplay) -> SearchResult {
     let started = Instant::now();
     let (visited, hosts) = (0..SHARDS).map(|_| (Mutex::default(), Mutex::default())).unzip();
-    let search = Search { bounds, most, visited, hosts, states: AtomicU64::new(0), transitions: AtomicU64::new(0) };
+    let search = Search { bounds, max_states, visited, hosts, states: AtomicU64::new(0), transitions: AtomicU64::new(0) };
     let start = World::new(bounds);
     search.is_new(&start);
-    let mut steps = vec![Step { from: 0, chosen: 0 }];
-    let mut level: Vec<Waiting> = vec![(start, 0)];
+    let mut steps = vec![ParentLink { from: 0, chosen: 0 }];
+    let mut level: Vec<FrontierState> = vec![(start, 0)];
     let mut depth = 0;
     let mut violation = None;
-    while !level.is_empty() && violation.is_none() && search.may_go_on() {
+    while !level.is_empty() && violation.is_none() && search.is_below_limit() {
         let shares = search.level(level, |states| progress.show(bounds.name, depth, states));
         level = Vec::new();
-        let mut broken: Option<(Step, String)> = None;
+        let mut broken: Option<(ParentLink, String)> = None;
         for share in shares {
             broken = broken.or(share.broken);
             for (world, step) in share.reached {
@@ -81,10 +81,10 @@ pub(crate) fn search(bounds: &Bounds, most: u64, progress: &Progress) -> Found {
                 steps.push(step);
             }
         }
-        violation = broken.map(|(step, broken)| story(bounds, &steps, step, &broken));
+        violation = broken.map(|(step, broken)| counterexample(bounds, &steps, step, &broken));
         depth += usize::from(!level.is_empty() || violation.is_some());
     }
-    Found {
+    SearchResult {
         states: search.states.load(Relaxed),
         transitions: search.transitions.load(Relaxed),
         depth,
@@ -95,8 +95,8 @@ pub(crate) fn search(bounds: &Bounds, most: u64, progress: &Progress) -> Found {
 }
 
 impl Search<'_> {
-    fn may_go_on(&self) -> bool {
-        self.states.load(Relaxed) < self.most
+    fn is_below_limit(&self) -> bool {
+        self.states.load(Relaxed) < self.max_states
     }
 
     fn is_new(&self, world: &World) -> bool {
@@ -119,17 +119,18 @@ impl Search<'_> {
     }
 
     /// Expands every state of one level.
-    fn level(&self, level: Vec<Waiting>, show: impl Fn(u64) + Sync) -> Vec<Share> {
-        let threads = std::thread::available_parallelism().map_or(1, usize::from).min(level.len().div_ceil(PART));
+    fn level(&self, level: Vec<FrontierState>, show: impl Fn(u64) + Sync) -> Vec<ThreadResults> {
+        let threads = std::thread::available_parallelism().map_or(1, usize::from).min(level.len().div_ceil(CHUNK_STATES));
         let waiting = Mutex::new(level.into_iter());
         let work = || {
-            let mut share = Share::default();
+            let mut share = ThreadResults::default();
             loop {
-                let part: Vec<Waiting> = waiting.lock().expect("taking from a list does not panic").by_ref().take(PART).collect();
-                if part.is_empty() || share.broken.is_some() || !self.may_go_on() {
+                let part: Vec<FrontierState> =
+                    waiting.lock().expect("taking from a list does not panic").by_ref().take(CHUNK_STATES).collect();
+                if part.is_empty() || share.broken.is_some() || !self.is_below_limit() {
                     return share;
                 }
-                part.into_iter().for_each(|(world, place)| self.expand(&world, place, &mut share));
+                part.into_iter().for_each(|(world, index)| self.expand(&world, index, &mut share));
                 show(self.states.load(Relaxed));
             }
         };
@@ -141,11 +142,11 @@ impl Search<'_> {
         })
     }
 
-    fn expand(&self, world: &World, place: u32, share: &mut Share) {
+    fn expand(&self, world: &World, index: u32, share: &mut ThreadResults) {
         let moves = world.moves(self.bounds);
         self.transitions.fetch_add(moves.len() as u64, Relaxed);
         for (chosen, one) in (0..).zip(&moves) {
-            let step = Step { from: place, chosen };
+            let step = ParentLink { from: index, chosen };
             // The core panics when one of its own invariants is violated.
             let result = catch_unwind(AssertUnwindSafe(|| world.after(one, self.bounds)));
             match result.unwrap_or_else(|panic| Err(text_of(&*panic))) {
@@ -169,39 +170,39 @@ fn text_of(panic: &(dyn std::any::Any + Send)) -> String {
 }
 
 /// Formats the counterexample: the moves from the start to the violation, each with the state before it.
-fn story(bounds: &Bounds, steps: &[Step], last: Step, broken: &str) -> String {
+fn counterexample(bounds: &Bounds, steps: &[ParentLink], last: ParentLink, broken: &str) -> String {
     let mut path = vec![last.chosen];
-    let mut place = last.from;
-    while place > 0 {
-        let step = steps[place as usize];
+    let mut index = last.from;
+    while index > 0 {
+        let step = steps[index as usize];
         path.push(step.chosen);
-        place = step.from;
+        index = step.from;
     }
     let mut world = World::new(bounds);
-    let mut told = format!("BROKEN: {broken}\nafter {} moves:", path.len());
+    let mut text = format!("BROKEN: {broken}\nafter {} moves:", path.len());
     for (left, chosen) in (0..path.len()).zip(path.iter().rev()) {
         let one = world.moves(bounds).swap_remove(*chosen as usize);
-        told.push_str(&format!("\n{world}{}", world.describe(&one)));
+        text.push_str(&format!("\n{world}{}", world.describe(&one)));
         if left + 1 < path.len() {
             world = world.after(&one, bounds).unwrap_or_else(|broken| panic!("the search made this move and found nothing: {broken}"));
         }
     }
-    told
+    text
 }
 
 fn fingerprint(state: &impl Hash) -> u128 {
-    let mut hasher = Wide { low: 0x243f_6a88_85a3_08d3, high: 0x1319_8a2e_0370_7344 };
+    let mut hasher = WideHasher { low: 0x243f_6a88_85a3_08d3, high: 0x1319_8a2e_0370_7344 };
     state.hash(&mut hasher);
     u128::from(hasher.high) << 64 | u128::from(hasher.low)
 }
 
 /// A 128-bit hasher made of two independent multiplicative hashes.
-struct Wide {
+struct WideHasher {
     low: u64,
     high: u64,
 }
 
-impl Hasher for Wide {
+impl Hasher for WideHasher {
     fn write(&mut self, bytes: &[u8]) {
         for chunk in bytes.chunks(8) {
             let mut word = [0; 8];
@@ -240,9 +241,9 @@ impl Hasher for Wide {
 
 /// The hasher for fingerprints, which are already hashes.
 #[derive(Default)]
-struct Finished(u64);
+struct FingerprintHasher(u64);
 
-impl Hasher for Finished {
+impl Hasher for FingerprintHasher {
     fn write(&mut self, _bytes: &[u8]) {
         unreachable!("only fingerprints are kept");
     }

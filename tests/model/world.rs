@@ -1,9 +1,9 @@
 //! A state of the search: the members, the messages in flight, and the possible moves.
 
-use apexkv::raft::{Config, Envelope, Message, NodeId, Outline, quorum};
+use apexkv::raft::{Config, Envelope, LogTerms, Message, NodeId, quorum};
 
 use super::bounds::Bounds;
-use super::check::Memory;
+use super::check::InvariantHistory;
 use super::host::{Host, LONG};
 use std::fmt;
 use std::sync::Arc;
@@ -14,12 +14,12 @@ pub(crate) struct World {
     pub(crate) hosts: Vec<Arc<Host>>,
     /// Messages in flight, sorted by sender and receiver, oldest first. They may be delivered in any order.
     messages: Vec<Arc<Envelope>>,
-    memory: Memory,
+    history: InvariantHistory,
     changes: u8,
     proposals: u8,
     crashes: u8,
     duplicates: u8,
-    beats: u8,
+    heartbeat_timeouts: u8,
     reads: u8,
 }
 
@@ -28,7 +28,7 @@ pub(crate) struct World {
 pub(crate) enum Move {
     /// A message is delivered. If `keep` is set, a duplicate stays in flight.
     Deliver {
-        place: usize,
+        index: usize,
         keep: bool,
     },
     /// An election timeout fires. The members in the bit mask `asks` reply to the pre-vote.
@@ -42,7 +42,7 @@ pub(crate) enum Move {
         config: Config,
     },
     /// A leader's heartbeat is due.
-    Beat {
+    Heartbeat {
         node: usize,
     },
     Propose {
@@ -66,15 +66,15 @@ pub(crate) enum Move {
 }
 
 /// Returns the indexes of the bits that are set in a mask.
-fn places_in(mask: u32) -> impl Iterator<Item = usize> {
-    (0..32).filter(move |place| mask >> place & 1 == 1)
+fn set_bits(mask: u32) -> impl Iterator<Item = usize> {
+    (0..32).filter(move |bit| mask >> bit & 1 == 1)
 }
 
 /// Returns every membership that removes voters or promotes learners. The core decides which of them are safe.
 fn next_configs(now: &Config) -> impl Iterator<Item = Config> {
     let members: Vec<NodeId> = now.voters.iter().chain(&now.learners).copied().collect();
     (1..1_u32 << members.len()).map(move |mask| {
-        let mut voters: Vec<NodeId> = places_in(mask).map(|place| members[place]).collect();
+        let mut voters: Vec<NodeId> = set_bits(mask).map(|index| members[index]).collect();
         voters.sort_unstable();
         let learners = now.learners.iter().filter(|learner| !voters.contains(learner)).copied().collect();
         Config { voters, learners }
@@ -85,14 +85,24 @@ impl World {
     /// Returns the initial state: fresh members or, if `bounds.led` is set, members that have just elected the first one.
     pub(crate) fn new(bounds: &Bounds) -> World {
         let mut ids = (1..=bounds.nodes as u32).map(NodeId);
-        let founders = Config { voters: ids.by_ref().take(bounds.voters).collect(), learners: ids.collect() };
+        let initial_members = Config { voters: ids.by_ref().take(bounds.voters).collect(), learners: ids.collect() };
         let hosts = (1..=bounds.nodes as u32).map(|id| {
-            let mut host = Host::new(NodeId(id), founders.clone());
+            let mut host = Host::new(NodeId(id), initial_members.clone());
             host.flush(bounds);
             Arc::new(host)
         });
-        let (hosts, memory) = (hosts.collect(), Memory::new(founders.voters));
-        let world = World { hosts, messages: vec![], memory, changes: 0, proposals: 0, crashes: 0, duplicates: 0, beats: 0, reads: 0 };
+        let (hosts, history) = (hosts.collect(), InvariantHistory::new(initial_members.voters));
+        let world = World {
+            hosts,
+            messages: vec![],
+            history,
+            changes: 0,
+            proposals: 0,
+            crashes: 0,
+            duplicates: 0,
+            heartbeat_timeouts: 0,
+            reads: 0,
+        };
         if bounds.led { world.with_leader(bounds).expect("a first election breaks nothing") } else { world }
     }
 
@@ -113,10 +123,10 @@ impl World {
     /// Returns the moves that are possible in this state.
     pub(crate) fn moves(&self, bounds: &Bounds) -> Vec<Move> {
         let mut moves = Vec::new();
-        for place in 0..self.messages.len() {
-            moves.push(Move::Deliver { place, keep: false });
+        for index in 0..self.messages.len() {
+            moves.push(Move::Deliver { index, keep: false });
             if self.duplicates < bounds.duplicates {
-                moves.push(Move::Deliver { place, keep: true });
+                moves.push(Move::Deliver { index, keep: true });
             }
         }
         for node in (0..bounds.nodes).filter(|node| bounds.lost != Some(*node)) {
@@ -127,7 +137,7 @@ impl World {
 
     fn moves_of(&self, node: usize, bounds: &Bounds, moves: &mut Vec<Move>) {
         let host = &self.hosts[node];
-        let (write, state) = host.under_way();
+        let (write, state) = host.in_flight();
         if write {
             moves.push(Move::FinishWrite { node });
         }
@@ -138,7 +148,7 @@ impl World {
             let due = [
                 (self.proposals < bounds.proposals, Move::Propose { node }),
                 (self.reads < bounds.reads, Move::Read { node }),
-                (self.beats < bounds.beats, Move::Beat { node }),
+                (self.heartbeat_timeouts < bounds.heartbeat_timeouts, Move::Heartbeat { node }),
             ];
             moves.extend(due.into_iter().filter(|(due, _)| *due).map(|(_, due)| due));
             if self.changes < bounds.changes {
@@ -150,7 +160,7 @@ impl World {
             // ones.
             let first = self.hosts.iter().all(|host| host.node.term() == 0);
             if !first || node == 0 {
-                let majorities = self.asked_by(node, bounds).into_iter().take(if first { 1 } else { usize::MAX });
+                let majorities = self.pre_vote_quorums(node, bounds).into_iter().take(if first { 1 } else { usize::MAX });
                 moves.extend(majorities.map(|asks| Move::TimeOut { node, asks }));
             }
         }
@@ -164,14 +174,14 @@ impl World {
     }
 
     /// Returns the minimal sets of other voters whose pre-votes would let a member campaign, as bit masks.
-    fn asked_by(&self, node: usize, bounds: &Bounds) -> Vec<u32> {
+    fn pre_vote_quorums(&self, node: usize, bounds: &Bounds) -> Vec<u32> {
         let host = &self.hosts[node].node;
         let voters = &host.config().voters;
         if !voters.contains(&host.id()) {
             return Vec::new();
         }
         let others = voters.iter().map(|voter| voter.0 as usize - 1).filter(|other| *other != node && bounds.lost != Some(*other));
-        let others = others.filter(|other| !(bounds.cut && node + other == 1)).fold(0_u32, |mask, other| mask | 1 << other);
+        let others = others.filter(|other| !(bounds.partitioned && node + other == 1)).fold(0_u32, |mask, other| mask | 1 << other);
         let needed = quorum::majority(voters.len()) as u32 - 1;
         (0..=others).filter(|mask| mask & !others == 0 && mask.count_ones() == needed).collect()
     }
@@ -180,8 +190,8 @@ impl World {
     pub(crate) fn after(&self, chosen: &Move, bounds: &Bounds) -> Result<World, String> {
         let mut world = self.clone();
         match *chosen {
-            Move::Deliver { place, keep } => {
-                let envelope = if keep { Arc::clone(&world.messages[place]) } else { world.messages.remove(place) };
+            Move::Deliver { index, keep } => {
+                let envelope = if keep { Arc::clone(&world.messages[index]) } else { world.messages.remove(index) };
                 world.duplicates += u8::from(keep);
                 world.input(envelope.to.0 as usize - 1, bounds, |host| host.step((*envelope).clone()))?;
             }
@@ -192,9 +202,9 @@ impl World {
                 })?;
             }
             Move::TimeOut { node, asks } => world.time_out(node, asks, bounds)?,
-            Move::Beat { node } => {
-                world.beats += 1;
-                world.input(node, bounds, Host::beat)?;
+            Move::Heartbeat { node } => {
+                world.heartbeat_timeouts += 1;
+                world.input(node, bounds, Host::heartbeat_timeout)?;
             }
             Move::Propose { node } => {
                 world.proposals += 1;
@@ -206,7 +216,7 @@ impl World {
                 world.reads += 1;
                 let host = Arc::make_mut(&mut world.hosts[node]);
                 if let Some(ticket) = host.node.read() {
-                    world.memory.read_admitted(host, ticket);
+                    world.history.read_admitted(host, ticket);
                 }
                 world.input(node, bounds, |_| ())?;
             }
@@ -227,46 +237,47 @@ impl World {
         input(host);
         let (sent, confirmed) = host.flush(bounds);
         for envelope in sent {
-            self.memory.check_leaving(host, &envelope)?;
+            self.history.check_outgoing(host, &envelope)?;
             let lost = match envelope.message {
                 Message::Heartbeat { .. } | Message::HeartbeatReply { .. } => !bounds.heartbeats,
                 // Pre-votes and their replies are handled within one move.
                 Message::PreVote { .. } | Message::PreVoteReply { .. } => true,
                 _ => false,
             };
-            let lost = lost || (bounds.cut && envelope.from.0 + envelope.to.0 == 3) || bounds.lost == Some(envelope.to.0 as usize - 1);
+            let lost =
+                lost || (bounds.partitioned && envelope.from.0 + envelope.to.0 == 3) || bounds.lost == Some(envelope.to.0 as usize - 1);
             let link = |message: &Envelope| (message.from, message.to);
             let begin = self.messages.partition_point(|message| link(message) < link(&envelope));
             let end = self.messages.partition_point(|message| link(message) <= link(&envelope));
-            if !lost && !self.messages[begin..end].iter().any(|under_way| **under_way == envelope) {
+            if !lost && !self.messages[begin..end].iter().any(|queued| **queued == envelope) {
                 self.messages.insert(end, Arc::new(envelope));
                 if end - begin == bounds.link {
                     self.messages.remove(begin);
                 }
             }
         }
-        self.memory.check_reads(host, confirmed)?;
-        self.memory.check(&self.hosts, node)
+        self.history.check_reads(host, confirmed)?;
+        self.history.check(&self.hosts, node)
     }
 
     /// Fires the member's election timeout. The members in the mask `asks` have not heard from a leader either, and reply to its pre-vote.
     fn time_out(&mut self, node: usize, asks: u32, bounds: &Bounds) -> Result<(), String> {
         let Host { node: core, stored, .. } = &*self.hosts[node];
         let (from, term, message) = (core.id(), stored.term, Message::PreVote { proposed_term: core.term() + 1, last: core.last() });
-        let mut answers = Vec::new();
-        for place in places_in(asks) {
-            let asked = Arc::make_mut(&mut self.hosts[place]);
+        let mut replies = Vec::new();
+        for index in set_bits(asks) {
+            let voter = Arc::make_mut(&mut self.hosts[index]);
             // Let leaders step down only if the membership can change. With two voters, the other one could otherwise never become leader.
-            if !asked.node.is_leader() || bounds.changes > 0 {
-                asked.fall_silent();
+            if !voter.node.is_leader() || bounds.changes > 0 {
+                voter.fall_silent();
             }
-            asked.step(Envelope { from, to: asked.node.id(), term, message: message.clone() });
-            let (sent, _) = asked.flush(bounds);
-            answers.extend(sent.into_iter().filter(|answer| matches!(answer.message, Message::PreVoteReply { .. })));
+            voter.step(Envelope { from, to: voter.node.id(), term, message: message.clone() });
+            let (sent, _) = voter.flush(bounds);
+            replies.extend(sent.into_iter().filter(|reply| matches!(reply.message, Message::PreVoteReply { .. })));
         }
         self.input(node, bounds, |host| {
             host.node.tick(LONG);
-            answers.into_iter().for_each(|answer| host.step(answer));
+            replies.into_iter().for_each(|reply| host.step(reply));
         })
     }
 
@@ -286,8 +297,8 @@ impl World {
     /// Describes a move made in this state.
     pub(crate) fn describe(&self, chosen: &Move) -> String {
         match chosen {
-            Move::Deliver { place, keep } => {
-                let Envelope { from, to, term, message } = &*self.messages[*place];
+            Move::Deliver { index, keep } => {
+                let Envelope { from, to, term, message } = &*self.messages[*index];
                 format!("{from} to {to}, term {term}: {message:?}{}", if *keep { ", duplicated" } else { "" })
             }
             other => format!("{other:?} (node 0 is n1)"),
@@ -299,7 +310,7 @@ impl fmt::Display for World {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for host in &self.hosts {
             let node = &host.node;
-            let terms = |log: &Outline| (1..=log.last().index).filter_map(|index| log.term_of(index)).collect::<Vec<u64>>();
+            let terms = |log: &LogTerms| (1..=log.last().index).filter_map(|index| log.term_of(index)).collect::<Vec<u64>>();
             let (memory, disk) = (terms(node.outline()), terms(&host.log));
             let voters: Vec<u32> = node.config().voters.iter().map(|voter| voter.0).collect();
             let (id, role, term, stored) = (node.id(), node.role(), node.term(), host.stored);

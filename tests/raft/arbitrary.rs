@@ -4,11 +4,11 @@ use apexkv::raft::{Config, Entries, EntryId, Message, NodeId, TermRun};
 use proptest::collection::vec;
 use proptest::prelude::*;
 
-use super::inputs::{Input, run};
+use super::inputs::{CoreInput, run};
 
 /// Generates a small number, or occasionally `u64::MAX`.
-fn small(greatest: u64) -> impl Strategy<Value = u64> {
-    prop_oneof![20 => 0..=greatest, 1 => Just(u64::MAX)]
+fn small(maximum: u64) -> impl Strategy<Value = u64> {
+    prop_oneof![20 => 0..=maximum, 1 => Just(u64::MAX)]
 }
 
 fn entry_id() -> impl Strategy<Value = EntryId> {
@@ -57,37 +57,37 @@ fn message() -> impl Strategy<Value = Message> {
     ]
 }
 
-fn input() -> impl Strategy<Value = Input> {
+fn input() -> impl Strategy<Value = CoreInput> {
     let from_peer = (0..=6_u64, 1..=4_u32, message(), any::<bool>());
     prop_oneof![
-        30 => from_peer.prop_map(|(term, from, message, room)| Input::Message { term, from, message, room }),
-        4 => (1..=15_u32).prop_map(Input::Tick),
-        3 => (1..=3_u64).prop_map(Input::Propose),
-        1 => Just(Input::Read),
-        1 => (1..=4_u32).prop_map(Input::Transfer),
-        8 => Just(Input::Ready),
-        4 => (1..=2_usize).prop_map(Input::FinishWrites),
-        8 => Just(Input::FinishHardState),
-        1 => Just(Input::FinishInstall),
-        1 => (1..=4_u32, any::<bool>()).prop_map(|(peer, fresh)| Input::LinkUp(peer, fresh)),
-        1 => (1..=4_u32).prop_map(Input::LinkDown),
-        1 => (1..=4_u32).prop_map(Input::Dropped),
-        1 => (any::<bool>(), any::<bool>()).prop_map(|(able, stalled)| Input::Disk(able, stalled)),
-        1 => (1..=9_u64).prop_map(Input::Compact),
-        1 => Just(Input::Restart),
+        30 => from_peer.prop_map(|(term, from, message, has_space)| CoreInput::Message { term, from, message, has_space }),
+        4 => (1..=15_u32).prop_map(CoreInput::Tick),
+        3 => (1..=3_u64).prop_map(CoreInput::Propose),
+        1 => Just(CoreInput::Read),
+        1 => (1..=4_u32).prop_map(CoreInput::Transfer),
+        8 => Just(CoreInput::Ready),
+        4 => (1..=2_usize).prop_map(CoreInput::FinishWrites),
+        8 => Just(CoreInput::FinishHardState),
+        1 => Just(CoreInput::FinishInstall),
+        1 => (1..=4_u32, any::<bool>()).prop_map(|(peer, fresh)| CoreInput::LinkUp(peer, fresh)),
+        1 => (1..=4_u32).prop_map(CoreInput::LinkDown),
+        1 => (1..=4_u32).prop_map(CoreInput::Dropped),
+        1 => (any::<bool>(), any::<bool>()).prop_map(|(able, stalled)| CoreInput::Disk(able, stalled)),
+        1 => (1..=9_u64).prop_map(CoreInput::Compact),
+        1 => Just(CoreInput::Restart),
     ]
 }
 
 /// No leader sends such an append, because it contradicts committed entries. It still must not crash the process.
 #[test]
-fn an_append_with_lower_terms_than_the_snapshot_is_not_taken() {
+fn an_append_with_lower_terms_than_the_snapshot_is_rejected() {
     let runs = vec![TermRun { term: 1, count: 3 }];
     let installed = Message::Snapshot { last: EntryId { term: 6, index: 2 } };
     let append = Message::Append { prev: EntryId::default(), entries: Entries { runs, configs: Vec::new() }, commit: 0, round: 0 };
-    let carried_out = || [Input::Ready, Input::FinishHardState, Input::FinishInstall];
+    let follow_up = || [CoreInput::Ready, CoreInput::FinishHardState, CoreInput::FinishInstall];
     let inputs = [installed, append].into_iter().flat_map(|message| {
-        let arrival = Input::Message { term: 6, from: 1, message, room: true };
-        std::iter::once(arrival).chain(carried_out())
+        let arrival = CoreInput::Message { term: 6, from: 1, message, has_space: true };
+        std::iter::once(arrival).chain(follow_up())
     });
     assert_eq!(run(inputs.collect()), Some(EntryId { term: 6, index: 2 }));
 }

@@ -20,7 +20,7 @@ pub(crate) struct Link {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Network {
     queues: BTreeMap<Link, VecDeque<Packet>>,
-    cut: BTreeSet<Link>,
+    partitioned: BTreeSet<Link>,
 }
 
 impl Network {
@@ -28,7 +28,7 @@ impl Network {
     pub(crate) fn send(&mut self, packet: Packet) -> bool {
         let (from, to) = (packet.envelope.from, packet.envelope.to);
         let link = Link { from, to, bulk: packet.envelope.message.is_bulk() };
-        let open = !self.cut.contains(&link);
+        let open = !self.partitioned.contains(&link);
         if open {
             self.queues.entry(link).or_default().push_back(packet);
         }
@@ -56,24 +56,24 @@ impl Network {
     }
 
     /// Drops all current and future packets on a link, until it is healed.
-    pub(crate) fn cut(&mut self, link: Link) {
-        self.cut.insert(link);
+    pub(crate) fn partition(&mut self, link: Link) {
+        self.partitioned.insert(link);
         self.clear(link);
     }
 
     /// Makes the link carry packets again.
-    pub(crate) fn join(&mut self, link: Link) {
-        self.cut.remove(&link);
+    pub(crate) fn heal(&mut self, link: Link) {
+        self.partitioned.remove(&link);
     }
 
     /// Returns whether the link drops all packets.
-    pub(crate) fn is_cut(&self, link: Link) -> bool {
-        self.cut.contains(&link)
+    pub(crate) fn is_partitioned(&self, link: Link) -> bool {
+        self.partitioned.contains(&link)
     }
 
     /// Makes every link carry packets again.
-    pub(crate) fn join_all(&mut self) {
-        self.cut.clear();
+    pub(crate) fn heal_all(&mut self) {
+        self.partitioned.clear();
     }
 }
 

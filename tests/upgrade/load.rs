@@ -143,12 +143,12 @@ fn add_with_redis(redis: &mut Redis, name: &str, round: usize) -> io::Result<Add
                 reply => reply,
             }
         }
-        way => {
-            if way == 4 && !watch(redis, name)? {
+        method => {
+            if method == 4 && !watch(redis, name)? {
                 return Ok(Added::NotDone);
             }
             if let refusal @ Reply::Error(_) = redis.call(&["MULTI"])? {
-                return Ok(judge(refusal));
+                return Ok(classify(refusal));
             }
             redis.call(&["INCR", COUNTER])?;
             redis.call(&["SET", "session", "x", "EX", "3600"])?;
@@ -160,7 +160,7 @@ fn add_with_redis(redis: &mut Redis, name: &str, round: usize) -> io::Result<Add
             }
         }
     };
-    let added = judge(reply);
+    let added = classify(reply);
     if let Added::Sum(sum) = added
         && let Ok(Reply::Text(read)) = redis.call(&["GET", COUNTER])
     {
@@ -182,7 +182,7 @@ fn watch(redis: &mut Redis, key: &str) -> io::Result<bool> {
     Ok(reply == Reply::Nil && redis.call(&["WATCH", key])? == Reply::ok())
 }
 
-fn judge(reply: Reply) -> Added {
+fn classify(reply: Reply) -> Added {
     match &reply {
         Reply::Number(sum) => Added::Sum(*sum),
         Reply::Error(text) if text.starts_with("UNKNOWN ") => Added::Unknown,

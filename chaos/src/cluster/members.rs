@@ -9,7 +9,7 @@ use std::process::Command;
 
 /// The settings of one node.
 #[derive(Clone, Debug)]
-pub(crate) struct Member {
+pub(crate) struct NodeConfig {
     /// Host of all its addresses.
     pub(crate) host: String,
     /// Peer port. The client and admin ports are derived from it.
@@ -26,7 +26,7 @@ pub(crate) struct Member {
     pub(crate) flags: Vec<String>,
 }
 
-impl Member {
+impl NodeConfig {
     /// Returns the node id, which is also the peer address.
     pub(crate) fn id(&self) -> String {
         format!("{}:{}", self.host, self.port)
@@ -63,8 +63,8 @@ impl Member {
     /// Returns the shell command that starts the node.
     pub(crate) fn command_line(&self, server: &Path) -> String {
         let arguments = self.arguments();
-        let words = std::iter::once(server.as_os_str()).chain(arguments.iter().map(OsString::as_os_str));
-        words.map(|word| quote(&word.to_string_lossy())).collect::<Vec<_>>().join(" ")
+        let argv = std::iter::once(server.as_os_str()).chain(arguments.iter().map(OsString::as_os_str));
+        argv.map(|word| quote(&word.to_string_lossy())).collect::<Vec<_>>().join(" ")
     }
 }
 
@@ -75,9 +75,9 @@ pub(crate) fn quote(word: &str) -> String {
 }
 
 /// Returns one configuration per peer port, with data directories under `data_dir`.
-pub(crate) fn members(host: &str, ports: &[u16], data_dir: &Path) -> Vec<Member> {
+pub(crate) fn members(host: &str, ports: &[u16], data_dir: &Path) -> Vec<NodeConfig> {
     let id = |port: &u16| format!("{host}:{port}");
-    let member = |port: &u16| Member {
+    let member = |port: &u16| NodeConfig {
         host: host.to_owned(),
         port: *port,
         data_dir: data_dir.join(format!("{host}-{port}")),
@@ -90,9 +90,9 @@ pub(crate) fn members(host: &str, ports: &[u16], data_dir: &Path) -> Vec<Member>
 }
 
 /// Generates certificates in `folder` with `apexkv certs` and sets each node's `tls_dir`. Returns the TLS directory for clients.
-pub(crate) fn certify(server: &Path, members: &mut [Member], folder: &Path) -> Result<PathBuf, Error> {
+pub(crate) fn generate_certificates(server: &Path, members: &mut [NodeConfig], folder: &Path) -> Result<PathBuf, Error> {
     let certs = folder.join("certs");
-    let ids = members.iter().map(Member::id);
+    let ids = members.iter().map(NodeConfig::id);
     let made = Command::new(server).args(["certs", "nodes"]).args(ids).arg("--dir").arg(&certs).output();
     let made = made.map_err(|error| Error::local("generate certificates", error))?;
     if !made.status.success() {

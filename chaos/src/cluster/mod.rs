@@ -16,6 +16,6 @@ mod process;
 pub(crate) mod scratch;
 pub(crate) mod status;
 
-pub(crate) use members::{certify, members, quote, server_binary};
+pub(crate) use members::{generate_certificates, members, quote, server_binary};
 pub(crate) use ports::check_free;
-pub(crate) use process::{Cluster, Death, describe, leash};
+pub(crate) use process::{LocalCluster, NodeExit, describe, leash};

@@ -14,16 +14,16 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 /// Maximum number of bytes forwarded in one chunk.
-const PIECE_BYTES: usize = 16 << 10;
+const CHUNK_BYTES: usize = 16 << 10;
 /// Timeout for connecting to a node, which is always local.
-const CONNECT_MAX: Duration = Duration::from_secs(1);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// One direction of a link: the indexes of the sending and the receiving node.
-pub(crate) type Way = (usize, usize);
+pub(crate) type Direction = (usize, usize);
 
 /// A fault that affects one direction of a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Flow {
+pub(crate) enum LinkFault {
     /// Data and connection closes wait until the fault ends, like lost packets that are retransmitted.
     Held,
     /// Each chunk is delayed by this duration.
@@ -34,31 +34,31 @@ pub(crate) enum Flow {
 
 /// The proxies of one cluster. Dropping it closes all connections.
 pub(crate) struct Network {
-    air: Arc<Air>,
+    shared: Arc<SharedNetwork>,
     /// The proxies' addresses.
-    addresses: BTreeMap<Way, SocketAddr>,
+    addresses: BTreeMap<Direction, SocketAddr>,
 }
 
 /// The state that all proxy threads share.
 #[derive(Default)]
-struct Air {
-    state: Mutex<State>,
+struct SharedNetwork {
+    state: Mutex<NetworkState>,
     changed: Condvar,
 }
 
 #[derive(Default)]
-struct State {
+struct NetworkState {
     /// The directions that currently have a fault.
-    flows: BTreeMap<Way, Flow>,
-    ended: bool,
+    faults: BTreeMap<Direction, LinkFault>,
+    stopped: bool,
     /// Open connections by number: the direction in which each was dialed, and its two sockets.
-    connections: BTreeMap<u64, (Way, [Arc<TcpStream>; 2])>,
+    connections: BTreeMap<u64, (Direction, [Arc<TcpStream>; 2])>,
     next_connection: u64,
 }
 
 /// How much of a chunk is forwarded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Passage {
+enum Forward {
     Whole,
     /// Half of it; then the connection is closed.
     Half,
@@ -69,16 +69,16 @@ enum Passage {
 impl Network {
     /// Starts the proxies between the nodes with these peer addresses, without any faults.
     pub(crate) fn start(peers: &[String]) -> Result<Network, Error> {
-        let mut network = Network { air: Arc::default(), addresses: BTreeMap::new() };
+        let mut network = Network { shared: Arc::default(), addresses: BTreeMap::new() };
         let failed = |error| Error::local("start a proxy between two nodes", error);
         for from in 0..peers.len() {
             for to in (0..peers.len()).filter(|to| *to != from) {
                 let listener = TcpListener::bind("127.0.0.1:0").map_err(failed)?;
                 network.addresses.insert((from, to), listener.local_addr().map_err(failed)?);
                 let target = peers[to].parse().map_err(|error| failed(std::io::Error::other(error)))?;
-                let air = Arc::clone(&network.air);
+                let shared = Arc::clone(&network.shared);
                 let name = format!("proxy-{from}-{to}");
-                thread::Builder::new().name(name).spawn(move || accept(&air, &listener, (from, to), target)).map_err(failed)?;
+                thread::Builder::new().name(name).spawn(move || accept(&shared, &listener, (from, to), target)).map_err(failed)?;
             }
         }
         Ok(network)
@@ -90,125 +90,129 @@ impl Network {
     }
 
     /// Replaces the current faults with `faults`. Directions that are not listed work normally.
-    pub(crate) fn set(&self, flows: &[(Way, Flow)]) {
-        self.air.state.lock().flows = flows.iter().copied().collect();
-        self.air.changed.notify_all();
+    pub(crate) fn set(&self, faults: &[(Direction, LinkFault)]) {
+        self.shared.state.lock().faults = faults.iter().copied().collect();
+        self.shared.changed.notify_all();
     }
 
     /// Closes every connection that uses one of these directions.
-    pub(crate) fn break_off(&self, flows: &[(Way, Flow)]) {
-        let uses = |(from, to): Way| flows.iter().any(|(way, _)| *way == (from, to) || *way == (to, from));
-        let state = self.air.state.lock();
-        let struck = state.connections.values().filter(|(way, _)| uses(*way));
-        struck.flat_map(|(_, streams)| streams).for_each(break_off);
+    pub(crate) fn disconnect(&self, faults: &[(Direction, LinkFault)]) {
+        let uses = |(from, to): Direction| faults.iter().any(|(way, _)| *way == (from, to) || *way == (to, from));
+        let state = self.shared.state.lock();
+        let affected = state.connections.values().filter(|(way, _)| uses(*way));
+        affected.flat_map(|(_, streams)| streams).for_each(close);
     }
 }
 
 impl Drop for Network {
     fn drop(&mut self) {
         let connections = {
-            let mut state = self.air.state.lock();
-            state.ended = true;
+            let mut state = self.shared.state.lock();
+            state.stopped = true;
             std::mem::take(&mut state.connections)
         };
-        self.air.changed.notify_all();
-        connections.values().flat_map(|(_, streams)| streams).for_each(break_off);
+        self.shared.changed.notify_all();
+        connections.values().flat_map(|(_, streams)| streams).for_each(close);
         for address in self.addresses.values() {
             // Wake the accepting thread. Ignore errors: the thread may have exited.
-            let _ = TcpStream::connect_timeout(address, CONNECT_MAX);
+            let _ = TcpStream::connect_timeout(address, CONNECT_TIMEOUT);
         }
     }
 }
 
 /// Accepts connections until the `Network` is dropped.
-fn accept(air: &Arc<Air>, listener: &TcpListener, way: Way, target: SocketAddr) {
+fn accept(shared: &Arc<SharedNetwork>, listener: &TcpListener, direction: Direction, target: SocketAddr) {
     for near in listener.incoming() {
-        if air.state.lock().ended {
+        if shared.state.lock().stopped {
             return;
         }
-        let (Ok(near), air) = (near, Arc::clone(air)) else { continue };
+        let (Ok(near), shared) = (near, Arc::clone(shared)) else { continue };
         // If no thread can be started, the connection closes, which is one more fault for the nodes.
-        let _ = thread::Builder::new().name(format!("link-{}-{}", way.0, way.1)).spawn(move || air.carry(near, way, target));
+        let _ = thread::Builder::new()
+            .name(format!("link-{}-{}", direction.0, direction.1))
+            .spawn(move || shared.proxy(near, direction, target));
     }
 }
 
 /// Closes both directions. Ignores errors: the connection may be closed already.
-fn break_off(stream: &Arc<TcpStream>) {
+fn close(stream: &Arc<TcpStream>) {
     let _ = stream.shutdown(Shutdown::Both);
 }
 
-impl Air {
+impl SharedNetwork {
     /// Forwards one connection until it closes. As with a TCP handshake, opening it requires both directions to pass data.
-    fn carry(self: &Arc<Self>, near: TcpStream, way: Way, target: SocketAddr) {
-        let back = (way.1, way.0);
+    fn proxy(self: &Arc<Self>, near: TcpStream, direction: Direction, target: SocketAddr) {
+        let back = (direction.1, direction.0);
         let opened = Instant::now();
-        if [way, back].into_iter().any(|way| self.pass(way, opened) == Passage::None) {
+        if [direction, back].into_iter().any(|way| self.wait_for_link(way, opened) == Forward::None) {
             return;
         }
-        let Ok(far) = TcpStream::connect_timeout(&target, CONNECT_MAX) else { return };
+        let Ok(far) = TcpStream::connect_timeout(&target, CONNECT_TIMEOUT) else { return };
         if near.set_nodelay(true).and_then(|()| far.set_nodelay(true)).is_err() {
             return;
         }
         let (near, far) = (Arc::new(near), Arc::new(far));
-        let Some(number) = self.register(way, [&near, &far]) else { return };
+        let Some(number) = self.register(direction, [&near, &far]) else { return };
         let opened = Instant::now();
         let pump = {
-            let (air, near, far) = (Arc::clone(self), Arc::clone(&near), Arc::clone(&far));
-            thread::Builder::new().name(format!("link-{}-{}-back", way.0, way.1)).spawn(move || air.pump(&far, &near, back, opened))
+            let (shared, near, far) = (Arc::clone(self), Arc::clone(&near), Arc::clone(&far));
+            thread::Builder::new()
+                .name(format!("link-{}-{}-back", direction.0, direction.1))
+                .spawn(move || shared.pump(&far, &near, back, opened))
         };
         if let Ok(pump) = pump {
-            self.pump(&near, &far, way, opened);
+            self.pump(&near, &far, direction, opened);
             pump.join().expect("a panic aborts the process, so the other direction returns");
         }
         self.state.lock().connections.remove(&number);
     }
 
-    fn register(&self, way: Way, streams: [&Arc<TcpStream>; 2]) -> Option<u64> {
+    fn register(&self, direction: Direction, streams: [&Arc<TcpStream>; 2]) -> Option<u64> {
         let mut state = self.state.lock();
-        if state.ended {
+        if state.stopped {
             return None;
         }
         state.next_connection += 1;
         let number = state.next_connection;
-        state.connections.insert(number, (way, streams.map(Arc::clone)));
+        state.connections.insert(number, (direction, streams.map(Arc::clone)));
         Some(number)
     }
 
     /// Forwards one direction. Closing the connection is subject to the same faults as the data.
-    fn pump(&self, from: &Arc<TcpStream>, to: &Arc<TcpStream>, way: Way, opened: Instant) {
-        let mut piece = vec![0; PIECE_BYTES];
-        while let Ok(count @ 1..) = from.as_ref().read(&mut piece) {
-            let passage = self.pass(way, opened);
-            let length = match passage {
-                Passage::Whole => count,
-                Passage::Half => count / 2,
-                Passage::None => 0,
+    fn pump(&self, from: &Arc<TcpStream>, to: &Arc<TcpStream>, direction: Direction, opened: Instant) {
+        let mut chunk = vec![0; CHUNK_BYTES];
+        while let Ok(count @ 1..) = from.as_ref().read(&mut chunk) {
+            let forward = self.wait_for_link(direction, opened);
+            let length = match forward {
+                Forward::Whole => count,
+                Forward::Half => count / 2,
+                Forward::None => 0,
             };
-            if to.as_ref().write_all(&piece[..length]).is_err() || passage != Passage::Whole {
+            if to.as_ref().write_all(&chunk[..length]).is_err() || forward != Forward::Whole {
                 break;
             }
         }
-        self.pass(way, opened);
-        [from, to].into_iter().for_each(break_off);
+        self.wait_for_link(direction, opened);
+        [from, to].into_iter().for_each(close);
     }
 
     /// Waits until data may pass in this direction, on a connection that was opened at `opened`.
-    fn pass(&self, way: Way, opened: Instant) -> Passage {
+    fn wait_for_link(&self, direction: Direction, opened: Instant) -> Forward {
         let arrived = Instant::now();
         let mut state = self.state.lock();
-        while !state.ended {
-            match state.flows.get(&way) {
-                None => return Passage::Whole,
-                Some(Flow::Held) => self.changed.wait(&mut state),
-                Some(Flow::Slow(delay)) if arrived.elapsed() >= *delay => return Passage::Whole,
-                Some(Flow::Slow(delay)) => {
+        while !state.stopped {
+            match state.faults.get(&direction) {
+                None => return Forward::Whole,
+                Some(LinkFault::Held) => self.changed.wait(&mut state),
+                Some(LinkFault::Slow(delay)) if arrived.elapsed() >= *delay => return Forward::Whole,
+                Some(LinkFault::Slow(delay)) => {
                     let until = arrived + *delay;
                     self.changed.wait_until(&mut state, until);
                 }
-                Some(Flow::Breaking(life)) => return if opened.elapsed() < *life { Passage::Whole } else { Passage::Half },
+                Some(LinkFault::Breaking(max_age)) => return if opened.elapsed() < *max_age { Forward::Whole } else { Forward::Half },
             }
         }
-        Passage::None
+        Forward::None
     }
 }
 
@@ -216,8 +220,8 @@ impl Air {
 mod tests {
     use super::*;
 
-    const PATIENCE: Duration = Duration::from_secs(20);
-    const MOMENT: Duration = Duration::from_millis(100);
+    const READ_TIMEOUT: Duration = Duration::from_secs(20);
+    const SHORT_DELAY: Duration = Duration::from_millis(100);
 
     /// Returns a network of two nodes and a connection through it, from the first node to the second.
     fn connected() -> (Network, TcpStream, TcpStream, TcpListener) {
@@ -231,8 +235,8 @@ mod tests {
     fn connect(network: &Network, listener: &TcpListener) -> (TcpStream, TcpStream) {
         let near = TcpStream::connect(network.address(0, 1)).expect("the proxy listens");
         let (far, _) = listener.accept().expect("the proxy connects");
-        near.set_read_timeout(Some(PATIENCE)).expect("a socket");
-        far.set_read_timeout(Some(PATIENCE)).expect("a socket");
+        near.set_read_timeout(Some(READ_TIMEOUT)).expect("a socket");
+        far.set_read_timeout(Some(READ_TIMEOUT)).expect("a socket");
         (near, far)
     }
 
@@ -248,14 +252,14 @@ mod tests {
     }
 
     fn receives_nothing(stream: &mut TcpStream) {
-        stream.set_read_timeout(Some(MOMENT)).expect("a socket");
+        stream.set_read_timeout(Some(SHORT_DELAY)).expect("a socket");
         let heard = stream.read(&mut [0; 1]);
         assert!(heard.is_err(), "heard {heard:?}");
-        stream.set_read_timeout(Some(PATIENCE)).expect("a socket");
+        stream.set_read_timeout(Some(READ_TIMEOUT)).expect("a socket");
     }
 
     #[test]
-    fn an_open_network_forwards_both_directions_and_the_end() {
+    fn a_network_without_faults_forwards_both_directions_and_the_close() {
         let (_network, mut near, mut far, _listener) = connected();
         sends(&mut near, &mut far, b"ping");
         sends(&mut far, &mut near, b"pong");
@@ -266,7 +270,7 @@ mod tests {
     #[test]
     fn held_data_arrives_later_and_the_other_direction_stays_open() {
         let (network, mut near, mut far, _listener) = connected();
-        network.set(&[((0, 1), Flow::Held)]);
+        network.set(&[((0, 1), LinkFault::Held)]);
         near.write_all(b"late").expect("the proxy takes it");
         receives_nothing(&mut far);
         sends(&mut far, &mut near, b"the other way");
@@ -278,10 +282,10 @@ mod tests {
     fn no_connection_opens_while_either_direction_is_held() {
         for way in [(0, 1), (1, 0)] {
             let (network, _near, _far, listener) = connected();
-            network.set(&[(way, Flow::Held)]);
+            network.set(&[(way, LinkFault::Held)]);
             let _waiting = TcpStream::connect(network.address(0, 1)).expect("the proxy listens");
             listener.set_nonblocking(true).expect("a socket");
-            thread::sleep(MOMENT);
+            thread::sleep(SHORT_DELAY);
             assert!(listener.accept().is_err(), "{way:?}");
             listener.set_nonblocking(false).expect("a socket");
             network.set(&[]);
@@ -292,16 +296,16 @@ mod tests {
     #[test]
     fn a_slow_direction_delays_data() {
         let (network, mut near, mut far, _listener) = connected();
-        network.set(&[((0, 1), Flow::Slow(MOMENT))]);
+        network.set(&[((0, 1), LinkFault::Slow(SHORT_DELAY))]);
         let started = Instant::now();
         sends(&mut near, &mut far, b"slow");
-        assert!(started.elapsed() >= MOMENT, "{:?}", started.elapsed());
+        assert!(started.elapsed() >= SHORT_DELAY, "{:?}", started.elapsed());
     }
 
     #[test]
-    fn a_breaking_direction_ends_connections_in_the_middle_of_a_piece() {
+    fn a_breaking_direction_closes_connections_in_the_middle_of_a_chunk() {
         let (network, mut near, mut far, listener) = connected();
-        network.set(&[((0, 1), Flow::Breaking(Duration::ZERO))]);
+        network.set(&[((0, 1), LinkFault::Breaking(Duration::ZERO))]);
         near.write_all(b"half of this").expect("the proxy takes it");
         let mut heard = Vec::new();
         // Ignore errors: a broken connection may end with or without one.
@@ -313,13 +317,13 @@ mod tests {
     }
 
     #[test]
-    fn a_broken_connection_ends_at_once_on_both_sides_even_while_data_is_held() {
+    fn disconnect_closes_both_sides_immediately_even_while_data_is_held() {
         for way in [(0, 1), (1, 0)] {
             let (network, mut near, mut far, listener) = connected();
             sends(&mut near, &mut far, b"the proxy knows the connection");
-            let flows = [(way, Flow::Held)];
+            let flows = [(way, LinkFault::Held)];
             network.set(&flows);
-            network.break_off(&flows);
+            network.disconnect(&flows);
             for end in [&mut near, &mut far] {
                 let heard = end.read(&mut [0; 1]).map_err(|error| error.kind());
                 assert!(matches!(heard, Ok(0) | Err(std::io::ErrorKind::ConnectionReset)), "{way:?}: {heard:?}");
@@ -331,9 +335,9 @@ mod tests {
     }
 
     #[test]
-    fn dropping_the_network_ends_its_connections() {
+    fn dropping_the_network_closes_its_connections() {
         let (network, _near, mut far, _listener) = connected();
-        network.set(&[((0, 1), Flow::Held), ((1, 0), Flow::Held)]);
+        network.set(&[((0, 1), LinkFault::Held), ((1, 0), LinkFault::Held)]);
         drop(network);
         let mut heard = Vec::new();
         let _ = far.read_to_end(&mut heard);

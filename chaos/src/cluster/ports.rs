@@ -1,6 +1,6 @@
 //! Checks whether local ports are free, and finds free ones. A port is checked by binding it briefly.
 
-use super::members::Member;
+use super::members::NodeConfig;
 use crate::arguments::{ADMIN_PORT_OFFSET, CLIENT_PORT_OFFSET};
 use crate::error::Error;
 use rand::RngExt;
@@ -12,7 +12,7 @@ const SCRATCH_PORTS: std::ops::Range<u16> = 20_000..28_000;
 const TRIES_MAX: u32 = 1_000;
 
 /// Returns the error from binding `port`, or `None` if it is free on every address of `host`.
-fn obstacle(host: &str, port: u16) -> Result<Option<io::Error>, Error> {
+fn bind_error(host: &str, port: u16) -> Result<Option<io::Error>, Error> {
     let bare = host.trim_start_matches('[').trim_end_matches(']');
     let addresses = (bare, port).to_socket_addrs().map_err(|error| Error::local(format!("resolve {host}"), error))?;
     for address in addresses {
@@ -27,10 +27,10 @@ fn obstacle(host: &str, port: u16) -> Result<Option<io::Error>, Error> {
 }
 
 /// Fails if a port of the cluster is in use, naming the first one. `remedy` tells the user how to choose other ports.
-pub(crate) fn check_free(members: &[Member], remedy: &str) -> Result<(), Error> {
+pub(crate) fn check_free(members: &[NodeConfig], remedy: &str) -> Result<(), Error> {
     for member in members {
         for (port, purpose) in member.ports() {
-            let Some(error) = obstacle(&member.host, port)? else { continue };
+            let Some(error) = bind_error(&member.host, port)? else { continue };
             let whose = format!("port {port}, the {purpose} port of node {}", member.id());
             return Err(Error::Usage(match error.kind() {
                 io::ErrorKind::AddrInUse => format!(
@@ -46,7 +46,7 @@ pub(crate) fn check_free(members: &[Member], remedy: &str) -> Result<(), Error> 
 
 /// Finds peer ports on 127.0.0.1 whose client and admin ports are also free. Another process may still take one before the nodes start.
 pub(crate) fn find_free(count: usize) -> Result<Vec<u16>, Error> {
-    let mut chance = rand::rng();
+    let mut rng = rand::rng();
     let mut ports = Vec::new();
     // Keep the ports bound until all are found, so that no two nodes get the same one.
     let mut held = Vec::new();
@@ -54,7 +54,7 @@ pub(crate) fn find_free(count: usize) -> Result<Vec<u16>, Error> {
         if ports.len() == count {
             break;
         }
-        let port = chance.random_range(SCRATCH_PORTS);
+        let port = rng.random_range(SCRATCH_PORTS);
         let all = [port, port + CLIENT_PORT_OFFSET, port + ADMIN_PORT_OFFSET];
         let bound: io::Result<Vec<TcpListener>> = all.iter().map(|port| TcpListener::bind(("127.0.0.1", *port))).collect();
         if let Ok(listeners) = bound {

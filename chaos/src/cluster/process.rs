@@ -4,7 +4,7 @@
 //!
 //! The kernel sends that signal when the parent *thread* exits, so only the main thread may start nodes.
 
-use super::members::Member;
+use super::members::NodeConfig;
 use crate::arguments::LeashArguments;
 use crate::error::Error;
 use parking_lot::Mutex;
@@ -18,14 +18,14 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// Environment variables that configure a single node, so the nodes must not inherit them.
-const OWN_SETTINGS: [&str; 6] =
+const PER_NODE_VARIABLES: [&str; 6] =
     ["APEXKV_PEERS", "APEXKV_LISTEN_PEER", "APEXKV_LISTEN_CLIENT", "APEXKV_LISTEN_ADMIN", "APEXKV_ADVERTISE_CLIENT", "APEXKV_DIAL"];
 /// How often to check whether a process has exited.
 const POLL: Duration = Duration::from_millis(10);
 
 /// A node process that exited without being killed through [`LocalCluster::kill`].
 #[derive(Clone, Debug)]
-pub(crate) struct Death {
+pub(crate) struct NodeExit {
     /// The node's index.
     pub(crate) node: usize,
     /// Its exit status.
@@ -34,9 +34,9 @@ pub(crate) struct Death {
 
 /// The process ids of the running nodes, shared with the handler of a second Ctrl-C.
 #[derive(Clone, Default)]
-pub(crate) struct Running(Arc<Mutex<Vec<Pid>>>);
+pub(crate) struct RunningPids(Arc<Mutex<Vec<Pid>>>);
 
-impl Running {
+impl RunningPids {
     /// Kills all of them with SIGKILL.
     pub(crate) fn kill_all(&self) {
         for pid in self.0.lock().drain(..) {
@@ -47,22 +47,22 @@ impl Running {
 }
 
 /// The nodes of one local cluster. Dropping it kills the running ones.
-pub(crate) struct Cluster {
+pub(crate) struct LocalCluster {
     server: PathBuf,
-    members: Vec<Member>,
+    members: Vec<NodeConfig>,
     children: Vec<Option<Child>>,
-    running: Running,
+    running: RunningPids,
 }
 
-impl Cluster {
+impl LocalCluster {
     /// Creates a cluster in which no node is running yet.
-    pub(crate) fn new(server: PathBuf, members: Vec<Member>) -> Cluster {
+    pub(crate) fn new(server: PathBuf, members: Vec<NodeConfig>) -> LocalCluster {
         let children = members.iter().map(|_| None).collect();
-        Cluster { server, members, children, running: Running::default() }
+        LocalCluster { server, members, children, running: RunningPids::default() }
     }
 
     /// Returns the nodes' configurations, by index.
-    pub(crate) fn members(&self) -> &[Member] {
+    pub(crate) fn members(&self) -> &[NodeConfig] {
         &self.members
     }
 
@@ -73,11 +73,11 @@ impl Cluster {
 
     /// Returns the client addresses of all nodes.
     pub(crate) fn endpoints(&self) -> Vec<String> {
-        self.members.iter().map(Member::client).collect()
+        self.members.iter().map(NodeConfig::client).collect()
     }
 
     /// Returns a shared handle to the process ids of the running nodes.
-    pub(crate) fn running(&self) -> Running {
+    pub(crate) fn running(&self) -> RunningPids {
         self.running.clone()
     }
 
@@ -112,7 +112,7 @@ impl Cluster {
         // `/proc/self/exe` is the running binary, even if a build has since replaced the file.
         let mut command = Command::new("/proc/self/exe");
         command.arg("leash").arg(std::process::id().to_string()).arg("--").arg(&self.server).args(self.members[node].arguments());
-        for name in OWN_SETTINGS {
+        for name in PER_NODE_VARIABLES {
             command.env_remove(name);
         }
         command.stdin(Stdio::null()).stdout(out).stderr(errors).process_group(0);
@@ -144,8 +144,8 @@ impl Cluster {
     }
 
     /// Reaps and returns the nodes that have exited on their own since the last call.
-    pub(crate) fn deaths(&mut self) -> Vec<Death> {
-        let mut deaths = Vec::new();
+    pub(crate) fn reap_exited(&mut self) -> Vec<NodeExit> {
+        let mut exited = Vec::new();
         for (node, slot) in self.children.iter_mut().enumerate() {
             let Some(child) = slot else { continue };
             // Hold the lock while reaping: after that, the process id may belong to another process.
@@ -153,11 +153,11 @@ impl Cluster {
             let pid = Pid::from_child(child);
             if let Ok(Some(status)) = child.try_wait() {
                 running.retain(|other| *other != pid);
-                deaths.push(Death { node, status });
+                exited.push(NodeExit { node, status });
                 *slot = None;
             }
         }
-        deaths
+        exited
     }
 
     /// Returns whether any node is running.
@@ -167,25 +167,25 @@ impl Cluster {
 
     /// Sends SIGTERM to all nodes and kills those still running after `timeout`. Returns the nodes that had to be killed, and those that
     /// exited with an error.
-    pub(crate) fn shut_down(&mut self, patience: Duration) -> (Vec<usize>, Vec<Death>) {
+    pub(crate) fn shut_down(&mut self, timeout: Duration) -> (Vec<usize>, Vec<NodeExit>) {
         for node in 0..self.children.len() {
             // A stopped process does not handle SIGTERM until it is continued.
             self.signal(node, Signal::CONT);
             self.signal(node, Signal::TERM);
         }
-        let deadline = Instant::now() + patience;
+        let deadline = Instant::now() + timeout;
         let mut failed = Vec::new();
         while self.any_running() && Instant::now() < deadline {
-            failed.extend(self.deaths().into_iter().filter(|death| !death.status.success()));
+            failed.extend(self.reap_exited().into_iter().filter(|exit| !exit.status.success()));
             std::thread::sleep(POLL);
         }
-        let stubborn: Vec<usize> = (0..self.children.len()).filter(|node| self.children[*node].is_some()).collect();
-        self.kill(&stubborn);
-        (stubborn, failed)
+        let still_running: Vec<usize> = (0..self.children.len()).filter(|node| self.children[*node].is_some()).collect();
+        self.kill(&still_running);
+        (still_running, failed)
     }
 }
 
-impl Drop for Cluster {
+impl Drop for LocalCluster {
     fn drop(&mut self) {
         let all: Vec<usize> = (0..self.children.len()).collect();
         self.kill(&all);

@@ -1,9 +1,9 @@
 //! A scratch cluster: a temporary cluster for one run, on free ports and in a new directory. At the end the nodes are stopped and the
 //! directory is removed, unless the run failed or the user asked to keep it.
 
-use super::members::Member;
-use super::network::{Flow, Network, Way};
-use super::{Cluster, Death, certify, describe, members, ports, server_binary, status};
+use super::members::NodeConfig;
+use super::network::{Direction, LinkFault, Network};
+use super::{LocalCluster, NodeExit, describe, generate_certificates, members, ports, server_binary, status};
 use crate::arguments::ScratchArguments;
 use crate::error::Error;
 use crate::stop::Stop;
@@ -14,16 +14,16 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 /// Timeout for all nodes to start, agree on a leader and catch up with it.
-const READY_MAX: Duration = Duration::from_secs(60);
+const READY_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(20);
 /// Timeout for a graceful shutdown.
-const SHUT_DOWN_MAX: Duration = Duration::from_secs(4);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(4);
 /// How many lines of a dead node's output an error message includes.
 const LAST_LINES: usize = 8;
 
 /// A temporary cluster. Dropping it kills the nodes and, unless `keep` is set, removes the directory.
-pub(crate) struct Scratch {
-    cluster: Cluster,
+pub(crate) struct ScratchCluster {
+    cluster: LocalCluster,
     /// Present if the nodes reach each other through proxies.
     network: Option<Network>,
     folder: PathBuf,
@@ -32,32 +32,32 @@ pub(crate) struct Scratch {
     leaving: Option<usize>,
 }
 
-impl Scratch {
+impl ScratchCluster {
     /// Finds ports, creates the directory and starts all nodes. A second Ctrl-C kills them and removes the directory.
-    pub(crate) fn start(arguments: &ScratchArguments, stop: &Stop) -> Result<Scratch, Error> {
-        Scratch::start_nodes(false, arguments, stop)
+    pub(crate) fn start(arguments: &ScratchArguments, stop: &Stop) -> Result<ScratchCluster, Error> {
+        ScratchCluster::start_nodes(false, arguments, stop)
     }
 
     /// Like [`Self::start`], but puts proxies between the nodes so that link faults can be injected.
-    pub(crate) fn start_with_network(arguments: &ScratchArguments, stop: &Stop) -> Result<Scratch, Error> {
-        Scratch::start_nodes(true, arguments, stop)
+    pub(crate) fn start_with_network(arguments: &ScratchArguments, stop: &Stop) -> Result<ScratchCluster, Error> {
+        ScratchCluster::start_nodes(true, arguments, stop)
     }
 
-    fn start_nodes(with_network: bool, arguments: &ScratchArguments, stop: &Stop) -> Result<Scratch, Error> {
+    fn start_nodes(with_network: bool, arguments: &ScratchArguments, stop: &Stop) -> Result<ScratchCluster, Error> {
         let server = server_binary(arguments.server.as_deref())?;
         let ports = ports::find_free(usize::from(arguments.nodes))?;
-        let folder = make_folder(arguments)?;
+        let folder = create_scratch_dir(arguments)?;
         let keep = arguments.keep.is_some();
         let mut members = members("127.0.0.1", &ports, &folder);
         if arguments.tls {
-            let certs = certify(&server, &mut members, &folder)?;
-            tls::speak(&certs)?;
+            let certs = generate_certificates(&server, &mut members, &folder)?;
+            tls::enable(&certs)?;
             tls::log_in("root", read_secret(&certs.join("root.secret")).map_err(Error::Failed)?);
         }
         // Replace a node that lost its disk much sooner than a production cluster would.
         members.iter_mut().for_each(|member| member.flags.extend(["--replace-after", "1s"].map(str::to_owned)));
         let network = if with_network { Some(connect_through_network(&mut members)?) } else { None };
-        let mut scratch = Scratch { cluster: Cluster::new(server, members), network, folder, keep, leaving: None };
+        let mut scratch = ScratchCluster { cluster: LocalCluster::new(server, members), network, folder, keep, leaving: None };
         let (running, folder) = (scratch.cluster.running(), scratch.folder.clone());
         stop.at_abort(move || {
             running.kill_all();
@@ -119,7 +119,7 @@ impl Scratch {
     }
 
     /// Sets the only node that may exit on its own without failing the run.
-    pub(crate) fn may_end(&mut self, node: Option<usize>) {
+    pub(crate) fn allow_exit(&mut self, node: Option<usize>) {
         self.leaving = node;
     }
 
@@ -144,13 +144,13 @@ impl Scratch {
     }
 
     /// Replaces the current link faults with `faults`.
-    pub(crate) fn set_links(&self, flows: &[(Way, Flow)]) {
-        self.links().set(flows);
+    pub(crate) fn set_links(&self, faults: &[(Direction, LinkFault)]) {
+        self.links().set(faults);
     }
 
     /// Closes the connections that use one of these directions.
-    pub(crate) fn break_links(&self, flows: &[(Way, Flow)]) {
-        self.links().break_off(flows);
+    pub(crate) fn break_links(&self, faults: &[(Direction, LinkFault)]) {
+        self.links().disconnect(faults);
     }
 
     fn links(&self) -> &Network {
@@ -168,36 +168,36 @@ impl Scratch {
 
     /// Fails, quoting the end of its output, if a node has exited unexpectedly since the last call.
     pub(crate) fn check_alive(&mut self) -> Result<(), Error> {
-        let expected = |death: &Death| self.leaving == Some(death.node) && death.status.success();
-        match self.cluster.deaths().iter().find(|death| !expected(death)) {
+        let expected = |exit: &NodeExit| self.leaving == Some(exit.node) && exit.status.success();
+        match self.cluster.reap_exited().iter().find(|exit| !expected(exit)) {
             None => Ok(()),
-            Some(death) => Err(self.death_notice(death)),
+            Some(exit) => Err(self.exit_error(exit)),
         }
     }
 
-    fn death_notice(&self, death: &Death) -> Error {
-        let file = self.log_file(death.node);
+    fn exit_error(&self, exit: &NodeExit) -> Error {
+        let file = self.log_file(exit.node);
         let output = std::fs::read(&file).unwrap_or_default();
         let output = String::from_utf8_lossy(&output);
         let lines: Vec<&str> = output.lines().collect();
         let last = lines[lines.len().saturating_sub(LAST_LINES)..].join("\n    ");
-        let how = describe(death.status);
+        let how = describe(exit.status);
         Error::Failed(format!(
             "node {} exited unexpectedly with {how}; the end of its output in {}:\n    {last}",
-            self.id(death.node),
+            self.id(exit.node),
             file.display()
         ))
     }
 
     /// Waits until all nodes respond, agree on a leader and have caught up with it. Returns false if a stop is requested first.
     pub(crate) fn wait_ready(&mut self, stop: &Stop) -> Result<bool, Error> {
-        let (deadline, mut applied) = (Instant::now() + READY_MAX, None);
+        let (deadline, mut applied) = (Instant::now() + READY_TIMEOUT, None);
         while !self.is_ready(&mut applied) {
             self.check_alive()?;
             if Instant::now() > deadline {
                 let folder = self.folder.display();
                 return Err(Error::Failed(format!(
-                    "the nodes have not agreed on a leader and caught up with it within {READY_MAX:?}; their output is in {folder}"
+                    "the nodes have not agreed on a leader and caught up with it within {READY_TIMEOUT:?}; their output is in {folder}"
                 )));
             }
             if stop.wait(POLL) {
@@ -209,14 +209,14 @@ impl Scratch {
 
     /// `applied` records the leader's applied index when the nodes first agreed on it, so that later writes do not move the target.
     fn is_ready(&self, applied: &mut Option<u64>) -> bool {
-        let answers: Vec<_> = self.endpoints().iter().map_while(|endpoint| status::ask(endpoint).ok()).collect();
-        let leader = answers.first().and_then(|status| status.leader.as_ref());
-        let mut leading = answers.iter().filter(|status| status.leads());
+        let statuses: Vec<_> = self.endpoints().iter().map_while(|endpoint| status::query(endpoint).ok()).collect();
+        let leader = statuses.first().and_then(|status| status.leader.as_ref());
+        let mut leading = statuses.iter().filter(|status| status.is_leader());
         let (Some(leads), None) = (leading.next(), leading.next()) else { return false };
-        answers.len() == self.len()
+        statuses.len() == self.len()
             && leader.is_some()
-            && answers.iter().all(|status| status.leader.as_ref() == leader)
-            && answers.iter().all(|status| status.applied_index >= *applied.get_or_insert(leads.applied_index))
+            && statuses.iter().all(|status| status.leader.as_ref() == leader)
+            && statuses.iter().all(|status| status.applied_index >= *applied.get_or_insert(leads.applied_index))
     }
 
     /// Fails if a node has logged an error that no injected fault explains. No fault corrupts files, so corruption fails the run even if
@@ -234,20 +234,20 @@ impl Scratch {
 
     /// Shuts all nodes down with SIGTERM. Fails unless every node exits successfully.
     pub(crate) fn shut_down(&mut self) -> Result<(), Error> {
-        let (stubborn, failed) = self.cluster.shut_down(SHUT_DOWN_MAX);
-        if let Some(death) = failed.first() {
-            return Err(self.death_notice(death));
+        let (killed, failed) = self.cluster.shut_down(SHUTDOWN_TIMEOUT);
+        if let Some(exit) = failed.first() {
+            return Err(self.exit_error(exit));
         }
-        match stubborn.first() {
+        match killed.first() {
             None => Ok(()),
             Some(node) => {
-                Err(Error::Failed(format!("node {} did not exit within {SHUT_DOWN_MAX:?} of SIGTERM and was killed", self.id(*node))))
+                Err(Error::Failed(format!("node {} did not exit within {SHUTDOWN_TIMEOUT:?} of SIGTERM and was killed", self.id(*node))))
             }
         }
     }
 }
 
-impl Drop for Scratch {
+impl Drop for ScratchCluster {
     fn drop(&mut self) {
         let all: Vec<usize> = (0..self.len()).collect();
         self.cluster.kill(&all);
@@ -258,8 +258,8 @@ impl Drop for Scratch {
 }
 
 /// Starts the proxies and makes every member use them.
-fn connect_through_network(members: &mut [Member]) -> Result<Network, Error> {
-    let ids: Vec<String> = members.iter().map(Member::id).collect();
+fn connect_through_network(members: &mut [NodeConfig]) -> Result<Network, Error> {
+    let ids: Vec<String> = members.iter().map(NodeConfig::id).collect();
     let network = Network::start(&ids)?;
     for (from, member) in members.iter_mut().enumerate() {
         let others = ids.iter().enumerate().filter(|(to, _)| *to != from);
@@ -278,7 +278,7 @@ fn remove(folder: &Path) {
     let _ = std::fs::remove_dir_all(folder);
 }
 
-fn make_folder(arguments: &ScratchArguments) -> Result<PathBuf, Error> {
+fn create_scratch_dir(arguments: &ScratchArguments) -> Result<PathBuf, Error> {
     if let Some(folder) = &arguments.keep {
         let doing = || format!("create the directory {}", folder.display());
         std::fs::create_dir_all(folder).map_err(|error| Error::local(doing(), error))?;
@@ -301,11 +301,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn damage_that_a_node_has_repaired_is_an_error_without_a_cause() {
-        let damage = "[2026-12-24T05:27:20.001Z ERROR] 00000001.log is corrupt at offset 4096";
+    fn repaired_corruption_is_an_unexplained_error() {
+        let corruption = "[2026-12-24T05:27:20.001Z ERROR] 00000001.log is corrupt at offset 4096";
         let refused = "[2026-12-24T05:27:20.002Z ERROR] a peer is refused: its disk is another one";
         let repaired = "[2026-12-24T05:27:20.003Z INFO ] the log has been repaired with 3 entries from the other nodes";
-        assert_eq!(unexplained(&[refused, damage, repaired].join("\n")), Some(damage));
+        assert_eq!(unexplained(&[refused, corruption, repaired].join("\n")), Some(corruption));
         assert_eq!(unexplained(&[refused, repaired].join("\n")), None);
     }
 }

@@ -10,7 +10,7 @@ pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// The fields of STATUS that the chaos tool uses.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Status {
+pub(crate) struct NodeStatus {
     pub(crate) id: String,
     pub(crate) role: String,
     pub(crate) term: u64,
@@ -20,42 +20,42 @@ pub(crate) struct Status {
     /// Process id on the node's machine, if the server reports it.
     pub(crate) pid: Option<u32>,
     /// The members that the node knows.
-    pub(crate) members: Vec<Listed>,
+    pub(crate) members: Vec<MemberStatus>,
 }
 
 /// A cluster member as listed in STATUS.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Listed {
+pub(crate) struct MemberStatus {
     pub(crate) id: String,
     /// The member number. It is tied to one data directory and never reused.
     pub(crate) number: u32,
-    pub(crate) votes: bool,
+    pub(crate) is_voter: bool,
     /// Whether the queried node has heard from it recently.
     pub(crate) live: bool,
     /// `None` for the queried node itself, and for a member that it has never heard from.
     pub(crate) client_address: Option<String>,
 }
 
-fn listed(member: &Value, status: &Value) -> Option<Listed> {
+fn parse_member(member: &Value, status: &Value) -> Option<MemberStatus> {
     let peer = status["peers"].as_array().into_iter().flatten().find(|peer| peer["id"] == member["id"]);
-    Some(Listed {
+    Some(MemberStatus {
         id: member.get("id")?.as_str()?.to_owned(),
         number: member.get("number")?.as_u64().and_then(|number| u32::try_from(number).ok())?,
-        votes: member.get("state")?.as_str()? == "voter",
+        is_voter: member.get("state")?.as_str()? == "voter",
         live: member["live"] != false,
         client_address: peer.and_then(|peer| peer["client_addr"].as_str()).map(str::to_owned),
     })
 }
 
-impl Status {
+impl NodeStatus {
     /// Returns whether the node reports being the leader.
-    pub(crate) fn leads(&self) -> bool {
+    pub(crate) fn is_leader(&self) -> bool {
         self.role == "leader"
     }
 
-    fn parse(text: &str) -> Option<Status> {
+    fn parse(text: &str) -> Option<NodeStatus> {
         let value: Value = serde_json::from_str(text).ok()?;
-        Some(Status {
+        Some(NodeStatus {
             id: value.get("id")?.as_str()?.to_owned(),
             role: value.get("role")?.as_str()?.to_owned(),
             term: value.get("term")?.as_u64()?,
@@ -67,47 +67,47 @@ impl Status {
                 .and_then(Value::as_array)
                 .into_iter()
                 .flatten()
-                .filter_map(|member| listed(member, &value))
+                .filter_map(|member| parse_member(member, &value))
                 .collect(),
         })
     }
 }
 
 /// Queries one node. The error describes why there is no valid response.
-pub(crate) fn ask(endpoint: &str) -> Result<Status, String> {
+pub(crate) fn query(endpoint: &str) -> Result<NodeStatus, String> {
     let builder = tls::client().endpoints([endpoint]).timeout(STATUS_TIMEOUT).connect_timeout(STATUS_TIMEOUT);
     let client = builder.build().map_err(|error| error.to_string())?;
     let text = client.status(endpoint).map_err(|error| error.to_string())?;
-    Status::parse(&text).ok_or_else(|| format!("{endpoint} replied with a STATUS that lacks id, role or term"))
+    NodeStatus::parse(&text).ok_or_else(|| format!("{endpoint} replied with a STATUS that lacks id, role or term"))
 }
 
 /// Returns the leader's index and status. If several nodes claim leadership, the highest term wins; the others are stale.
-pub(crate) fn find_leader(endpoints: &[String]) -> Option<(usize, Status)> {
+pub(crate) fn find_leader(endpoints: &[String]) -> Option<(usize, NodeStatus)> {
     // Query all nodes in parallel, so that several unresponsive nodes cost only one timeout.
-    let answers: Vec<Option<Status>> = thread::scope(|scope| {
-        let asked: Vec<_> = endpoints.iter().map(|endpoint| scope.spawn(|| ask(endpoint).ok())).collect();
-        asked.into_iter().map(|thread| thread.join().expect("a panic aborts the process, so every thread returns")).collect()
+    let statuses: Vec<Option<NodeStatus>> = thread::scope(|scope| {
+        let threads: Vec<_> = endpoints.iter().map(|endpoint| scope.spawn(|| query(endpoint).ok())).collect();
+        threads.into_iter().map(|thread| thread.join().expect("a panic aborts the process, so every thread returns")).collect()
     });
-    newest_leader(answers.into_iter().enumerate().filter_map(|(node, status)| Some((node, status?))))
+    newest_leader(statuses.into_iter().enumerate().filter_map(|(node, status)| Some((node, status?))))
 }
 
-fn newest_leader(answers: impl Iterator<Item = (usize, Status)>) -> Option<(usize, Status)> {
-    answers.filter(|(_, status)| status.leads()).max_by_key(|(_, status)| status.term)
+fn newest_leader(statuses: impl Iterator<Item = (usize, NodeStatus)>) -> Option<(usize, NodeStatus)> {
+    statuses.filter(|(_, status)| status.is_leader()).max_by_key(|(_, status)| status.term)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn status(role: &str, term: u64) -> Status {
+    fn status(role: &str, term: u64) -> NodeStatus {
         let text = format!(r#"{{"id":"localhost:8001","role":"{role}","term":{term},"leader":null,"applied_index":5,"pid":77,"new":[]}}"#);
-        Status::parse(&text).expect("a good STATUS")
+        NodeStatus::parse(&text).expect("a good STATUS")
     }
 
     #[test]
     fn the_used_fields_of_status_are_read() {
         let status = status("leader", 3);
-        assert!(status.leads());
+        assert!(status.is_leader());
         assert_eq!((status.id.as_str(), status.term, status.leader, status.pid), ("localhost:8001", 3, None, Some(77)));
     }
 
@@ -121,12 +121,12 @@ mod tests {
             r#"{"id":1,"role":"leader","term":1}"#,
             r#"{"id":"a","role":"leader","term":-1}"#,
         ] {
-            assert_eq!(Status::parse(text), None, "{text}");
+            assert_eq!(NodeStatus::parse(text), None, "{text}");
         }
     }
 
     #[test]
-    fn of_two_that_claim_to_lead_the_newer_term_counts() {
+    fn of_two_leaders_the_one_with_the_higher_term_is_chosen() {
         let answers = [status("leader", 3), status("follower", 4), status("leader", 4), status("candidate", 5)];
         let (node, found) = newest_leader(answers.into_iter().enumerate()).expect("there are leaders");
         assert_eq!((node, found.term), (2, 4));

@@ -4,8 +4,8 @@
 use super::conclude::{self, command_line};
 use crate::arguments::{AttachArguments, EndpointArguments};
 use crate::error::{EXIT_UNREACHABLE, Error};
-use crate::load::report::Verdict;
-use crate::load::session::Settings;
+use crate::load::report::RunVerdict;
+use crate::load::session::LoadSettings;
 use crate::load::threads::{Evidence, Load};
 use crate::load::verify;
 use crate::screen::{Screen, grouped};
@@ -18,21 +18,21 @@ use std::time::{Duration, Instant};
 /// How often to update the progress line and check whether to stop.
 const TICK: Duration = Duration::from_millis(200);
 /// Timeout for the first acknowledged write.
-const FIRST_WRITE_MAX: Duration = Duration::from_secs(10);
+const FIRST_WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Runs the command and returns the exit code. `seed` decides the order of the operations.
 pub(crate) fn run(arguments: &AttachArguments, seed: u64) -> Result<u8, Error> {
     let EndpointArguments { endpoints, tls_dir, user, secret_file, insecure } = &arguments.endpoints;
-    tls::attach(endpoints, tls_dir.as_deref(), user.as_deref(), secret_file.as_deref(), *insecure)?;
-    conclude::check(&arguments.load, tls_dir.is_some() || user.is_some())?;
+    tls::configure(endpoints, tls_dir.as_deref(), user.as_deref(), secret_file.as_deref(), *insecure)?;
+    conclude::preflight(&arguments.load, tls_dir.is_some() || user.is_some())?;
     let stop = Stop::install()?;
     let screen = Arc::new(Screen::new(Arc::clone(&stop), arguments.load.verbose).with_progress());
     let settings = arguments.load.settings(arguments.endpoints.endpoints.clone(), seed);
     let until = arguments.duration.map_or("until Ctrl-C".to_owned(), |time| format!("for {}", humantime::format_duration(time)));
     screen.line(format_args!("Writing {}-user_0..{} {until}", settings.prefix, grouped(settings.keys - 1)));
     let mut load = Load::start(settings.clone(), &screen)?;
-    let patience = arguments.load.patience;
-    let reached = write(&mut load, &stop, arguments.duration, patience.min(FIRST_WRITE_MAX));
+    let timeout = arguments.load.patience;
+    let reached = write(&mut load, &stop, arguments.duration, timeout.min(FIRST_WRITE_TIMEOUT));
     let mut evidence = load.finish();
     if !reached {
         let refusal = evidence.findings.last_refusal.as_deref().unwrap_or("no attempt has finished yet");
@@ -45,9 +45,9 @@ pub(crate) fn run(arguments: &AttachArguments, seed: u64) -> Result<u8, Error> {
     if arguments.keep {
         screen.line(format_args!("The keys {}-* are kept", settings.prefix));
     } else if !evidence.findings.latencies.is_empty() {
-        remove_keys(&evidence, &settings, &screen, patience);
+        remove_keys(&evidence, &settings, &screen, timeout);
     }
-    verdict.map(Verdict::exit_code)
+    verdict.map(RunVerdict::exit_code)
 }
 
 fn heading(arguments: &AttachArguments, time: Duration) -> Heading {
@@ -72,8 +72,8 @@ fn write(load: &mut Load, stop: &Stop, duration: Option<Duration>, first_write: 
 }
 
 /// Removes the keys of the run, and prints how many may be left.
-fn remove_keys(evidence: &Evidence, settings: &Settings, screen: &Screen, patience: Duration) {
-    let left = verify::remove_keys(evidence, settings, patience);
+fn remove_keys(evidence: &Evidence, settings: &LoadSettings, screen: &Screen, timeout: Duration) {
+    let left = verify::remove_keys(evidence, settings, timeout);
     if left > 0 {
         screen.line(format_args!("{left} keys {}-* could not be removed: no node accepted the deletions in time", settings.prefix));
     }

@@ -3,9 +3,9 @@
 use crate::arguments::LoadArguments;
 use crate::cluster::quote;
 use crate::error::Error;
-use crate::faults::strike::Strike;
-use crate::load::report::{self, Row, Verdict};
-use crate::load::session::Settings;
+use crate::faults::injected::InjectedFault;
+use crate::load::report::{self, ReportRow, RunVerdict};
+use crate::load::session::LoadSettings;
 use crate::load::threads::Evidence;
 use crate::load::{mixed, verify};
 use crate::screen::Screen;
@@ -15,7 +15,7 @@ use std::fs::OpenOptions;
 use std::path::Path;
 
 /// Checks before a run that its clients support the connection settings and that its output files are writable.
-pub(crate) fn check(arguments: &LoadArguments, tls: bool) -> Result<(), Error> {
+pub(crate) fn preflight(arguments: &LoadArguments, tls: bool) -> Result<(), Error> {
     if arguments.redis && tls {
         return Err(Error::Usage("--redis: its clients support neither TLS nor login; omit --redis, or omit TLS and the login".to_owned()));
     }
@@ -30,18 +30,18 @@ pub(crate) fn check(arguments: &LoadArguments, tls: bool) -> Result<(), Error> {
 pub(crate) fn conclude(
     screen: &Screen,
     arguments: &LoadArguments,
-    settings: &Settings,
+    settings: &LoadSettings,
     evidence: &mut Evidence,
-    strikes: Vec<Strike>,
+    injected: Vec<InjectedFault>,
     heading: &Heading,
-) -> Result<Verdict, Error> {
-    let timeline = Timeline::of(evidence, &settings.endpoints, strikes);
+) -> Result<RunVerdict, Error> {
+    let timeline = Timeline::of(evidence, &settings.endpoints, injected);
     let read_back = verify::read_back(evidence, settings, arguments.patience);
     let report = report::compose(settings, evidence, &read_back);
     for (colour, line) in terminal::draw(&timeline) {
         screen.line(colour.map_or(line.clone(), |colour| screen.paint(colour, line)));
     }
-    let available = Row::new("Available", availability_text(timeline.availability()));
+    let available = ReportRow::new("Available", availability_text(timeline.availability()));
     report::print_rows(screen, &[available]);
     report::print(screen, &report);
     let written = write_files(screen, arguments, evidence, || page::render(heading, &report, &timeline));
@@ -80,14 +80,14 @@ pub(crate) fn command_line(seed: Option<u64>) -> String {
     repeat(std::env::args().collect(), seed)
 }
 
-fn repeat(mut words: Vec<String>, seed: Option<u64>) -> String {
-    if let Some(program) = words.first_mut() {
+fn repeat(mut argv: Vec<String>, seed: Option<u64>) -> String {
+    if let Some(program) = argv.first_mut() {
         *program = Path::new(program.as_str()).file_name().map_or("apexkv-chaos".into(), |name| name.to_string_lossy()).into_owned();
     }
-    if let Some(seed) = seed.filter(|_| !words.iter().any(|word| word == "--seed" || word.starts_with("--seed="))) {
-        words.extend(["--seed".to_owned(), seed.to_string()]);
+    if let Some(seed) = seed.filter(|_| !argv.iter().any(|word| word == "--seed" || word.starts_with("--seed="))) {
+        argv.extend(["--seed".to_owned(), seed.to_string()]);
     }
-    words.iter().map(|word| quote(word)).collect::<Vec<_>>().join(" ")
+    argv.iter().map(|word| quote(word)).collect::<Vec<_>>().join(" ")
 }
 
 #[cfg(test)]

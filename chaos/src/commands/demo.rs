@@ -2,9 +2,9 @@
 //! input, and its output fits 80 columns.
 
 use crate::arguments::{LoadArguments, ScratchArguments};
-use crate::cluster::scratch::Scratch;
+use crate::cluster::scratch::ScratchCluster;
 use crate::error::{EXIT_INTERRUPTED, EXIT_OK, Error};
-use crate::load::session::{Settings, client, random_prefix};
+use crate::load::session::{LoadSettings, client, random_prefix};
 use crate::load::threads::Load;
 use crate::load::{report, verify};
 use crate::screen::{Colour, Screen, short_endpoint, short_time};
@@ -14,11 +14,11 @@ use std::time::{Duration, Instant};
 
 const KILLS: usize = 3;
 /// Time between two kills.
-const QUIET: Duration = Duration::from_millis(1_500);
+const KILL_INTERVAL: Duration = Duration::from_millis(1_500);
 /// Timeout for the next acknowledged write after a kill.
-const FAILOVER_MAX: Duration = Duration::from_secs(15);
+const FAILOVER_TIMEOUT: Duration = Duration::from_secs(15);
 const TICK: Duration = Duration::from_millis(5);
-const PATIENCE: Duration = Duration::from_secs(30);
+const READ_BACK_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Runs the command and returns the exit code.
 pub(crate) fn run(arguments: &ScratchArguments) -> Result<u8, Error> {
@@ -28,7 +28,7 @@ pub(crate) fn run(arguments: &ScratchArguments) -> Result<u8, Error> {
     let stop = Stop::install()?;
     let screen = Arc::new(Screen::new(Arc::clone(&stop), false));
     let started = Instant::now();
-    let mut scratch = Scratch::start(arguments, &stop)?;
+    let mut scratch = ScratchCluster::start(arguments, &stop)?;
     let result = show(&mut scratch, &stop, &screen, started);
     if !matches!(result, Ok(EXIT_OK | EXIT_INTERRUPTED)) {
         scratch.keep_folder();
@@ -37,7 +37,7 @@ pub(crate) fn run(arguments: &ScratchArguments) -> Result<u8, Error> {
     result
 }
 
-fn show(scratch: &mut Scratch, stop: &Stop, screen: &Arc<Screen>, started: Instant) -> Result<u8, Error> {
+fn show(scratch: &mut ScratchCluster, stop: &Stop, screen: &Arc<Screen>, started: Instant) -> Result<u8, Error> {
     if !scratch.wait_ready(stop)? {
         return Ok(EXIT_INTERRUPTED);
     }
@@ -48,15 +48,15 @@ fn show(scratch: &mut Scratch, stop: &Stop, screen: &Arc<Screen>, started: Insta
     screen.line(format_args!("{} writers loop over {} keys while leaders are killed:", settings.writers, settings.keys));
     let load = Load::start(settings.clone(), screen)?;
     for kill in 1..=KILLS {
-        if stop.wait(QUIET) {
+        if stop.wait(KILL_INTERVAL) {
             break;
         }
         kill_one_leader(kill, scratch, &load, screen, stop)?;
     }
-    stop.wait(QUIET);
+    stop.wait(KILL_INTERVAL);
     let mut evidence = load.finish();
     scratch.wait_ready(stop)?;
-    let read_back = verify::read_back(&mut evidence, &settings, PATIENCE);
+    let read_back = verify::read_back(&mut evidence, &settings, READ_BACK_TIMEOUT);
     let report = report::compose(&settings, &evidence, &read_back);
     report::print(screen, &report);
     scratch.shut_down()?;
@@ -65,7 +65,7 @@ fn show(scratch: &mut Scratch, stop: &Stop, screen: &Arc<Screen>, started: Insta
     Ok(report.verdict.exit_code())
 }
 
-fn settings(endpoints: Vec<String>) -> Settings {
+fn settings(endpoints: Vec<String>) -> LoadSettings {
     let load = LoadArguments {
         writers: 4,
         mixed: None,
@@ -77,14 +77,14 @@ fn settings(endpoints: Vec<String>) -> Settings {
         depth: 1,
         value_bytes: None,
         attempt_timeout: Duration::from_millis(500),
-        patience: PATIENCE,
+        patience: READ_BACK_TIMEOUT,
         verbose: false,
     };
-    Settings { prefix: random_prefix(), show_events: false, ..load.settings(endpoints, rand::random()) }
+    LoadSettings { prefix: random_prefix(), show_events: false, ..load.settings(endpoints, rand::random()) }
 }
 
 /// Runs a few commands and checks their results.
-fn show_commands(scratch: &Scratch, screen: &Screen) -> Result<(), Error> {
+fn show_commands(scratch: &ScratchCluster, screen: &Screen) -> Result<(), Error> {
     let failed = |error: apexkv_client::Error| Error::Failed(format!("the first commands failed: {error}"));
     let mut client = client(&scratch.endpoints(), Duration::from_secs(5)).build().map_err(failed)?;
     let version = client.set(b"greeting", b"hello").map_err(failed)?;
@@ -105,7 +105,7 @@ fn show_commands(scratch: &Scratch, screen: &Screen) -> Result<(), Error> {
 }
 
 /// Kills the leader, prints how long it took for writes to resume, and restarts the node.
-fn kill_one_leader(kill: usize, scratch: &mut Scratch, load: &Load, screen: &Screen, stop: &Stop) -> Result<(), Error> {
+fn kill_one_leader(kill: usize, scratch: &mut ScratchCluster, load: &Load, screen: &Screen, stop: &Stop) -> Result<(), Error> {
     let Some(victim) = scratch.leader() else {
         return Err(Error::Failed("there is no leader, although no node was killed".to_owned()));
     };
@@ -116,8 +116,11 @@ fn kill_one_leader(kill: usize, scratch: &mut Scratch, load: &Load, screen: &Scr
         if let Some(outage) = load.session().outage_ended_after(killed) {
             break outage;
         }
-        if killed.elapsed() > FAILOVER_MAX {
-            return Err(Error::Failed(format!("no write was acknowledged within {FAILOVER_MAX:?} of the kill of {}", scratch.id(victim))));
+        if killed.elapsed() > FAILOVER_TIMEOUT {
+            return Err(Error::Failed(format!(
+                "no write was acknowledged within {FAILOVER_TIMEOUT:?} of the kill of {}",
+                scratch.id(victim)
+            )));
         }
         scratch.check_alive()?;
         if stop.wait(TICK) {

@@ -2,7 +2,7 @@
 //! pid may belong to an unrelated local process, so the process is verified first.
 
 use crate::arguments::EndpointArguments;
-use crate::cluster::status::{self, Listed, STATUS_TIMEOUT, Status};
+use crate::cluster::status::{self, MemberStatus, NodeStatus, STATUS_TIMEOUT};
 use crate::error::{EXIT_OK, Error, warn};
 use crate::tls;
 use rustix::process::{Pid, Signal, kill_process};
@@ -11,13 +11,13 @@ use std::net::{TcpListener, ToSocketAddrs};
 use std::time::{Duration, Instant};
 
 /// How long to look for a leader, so that an election in progress can finish.
-const SEARCH_MAX: Duration = Duration::from_secs(3);
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(3);
 const POLL: Duration = Duration::from_millis(50);
 
 /// Runs the command and returns the exit code.
 pub(crate) fn run(arguments: &EndpointArguments) -> Result<u8, Error> {
     let EndpointArguments { endpoints, tls_dir, user, secret_file, insecure } = arguments;
-    tls::attach(endpoints, tls_dir.as_deref(), user.as_deref(), secret_file.as_deref(), *insecure)?;
+    tls::configure(endpoints, tls_dir.as_deref(), user.as_deref(), secret_file.as_deref(), *insecure)?;
     let (node, status) = search(endpoints)?;
     let endpoint = &endpoints[node];
     let pid = checked_pid(endpoint, &status)?;
@@ -29,11 +29,11 @@ pub(crate) fn run(arguments: &EndpointArguments) -> Result<u8, Error> {
 }
 
 /// Returns a warning if killing the leader left no majority of voters. `leader` is its last status.
-fn lost_majority(leader: &Status, endpoints: &[String]) -> Option<String> {
+fn lost_majority(leader: &NodeStatus, endpoints: &[String]) -> Option<String> {
     // A new leader reports a node that just died as live for one election timeout, so query the node directly too.
-    let is_gone = |address: &String| endpoints.contains(address) && status::ask(address).is_err();
-    let is_down = |voter: &&Listed| voter.id == leader.id || !voter.live || voter.client_address.as_ref().is_some_and(is_gone);
-    let voters = || leader.members.iter().filter(|member| member.votes);
+    let is_gone = |address: &String| endpoints.contains(address) && status::query(address).is_err();
+    let is_down = |voter: &&MemberStatus| voter.id == leader.id || !voter.live || voter.client_address.as_ref().is_some_and(is_gone);
+    let voters = || leader.members.iter().filter(|member| member.is_voter);
     let down: Vec<&str> = voters().filter(is_down).map(|voter| voter.id.as_str()).collect();
     let (all, needed) = (voters().count(), voters().count() / 2 + 1);
     (all > 0 && all - down.len() < needed).then(|| {
@@ -46,15 +46,15 @@ fn lost_majority(leader: &Status, endpoints: &[String]) -> Option<String> {
     })
 }
 
-fn search(endpoints: &[String]) -> Result<(usize, Status), Error> {
-    let deadline = Instant::now() + SEARCH_MAX;
+fn search(endpoints: &[String]) -> Result<(usize, NodeStatus), Error> {
+    let deadline = Instant::now() + SEARCH_TIMEOUT;
     loop {
         if let Some(found) = status::find_leader(endpoints) {
             return Ok(found);
         }
-        let answers: Vec<_> = endpoints.iter().map(|endpoint| status::ask(endpoint)).collect();
-        if Instant::now() + STATUS_TIMEOUT > deadline || answers.iter().all(Result::is_err) {
-            let reasons: Vec<String> = answers.into_iter().filter_map(Result::err).collect();
+        let statuses: Vec<_> = endpoints.iter().map(|endpoint| status::query(endpoint)).collect();
+        if Instant::now() + STATUS_TIMEOUT > deadline || statuses.iter().all(Result::is_err) {
+            let reasons: Vec<String> = statuses.into_iter().filter_map(Result::err).collect();
             let all = endpoints.join(", ");
             let is_refused = |reason: &String| reason.contains("Connection refused");
             let text = match reasons.len() {
@@ -70,7 +70,7 @@ fn search(endpoints: &[String]) -> Result<(usize, Status), Error> {
 }
 
 /// Returns the leader's pid after verifying that the process is local and is an ApexKV server.
-fn checked_pid(endpoint: &str, status: &Status) -> Result<Pid, Error> {
+fn checked_pid(endpoint: &str, status: &NodeStatus) -> Result<Pid, Error> {
     if !is_local(endpoint) {
         return Err(Error::Usage(format!("the leader {endpoint} is on another machine: kill it there")));
     }

@@ -2,8 +2,8 @@
 //! never restarts them; the user does that.
 
 use crate::arguments::ClusterArguments;
-use crate::cluster::status::{self, Status};
-use crate::cluster::{Cluster, Death, check_free, describe, members, quote, server_binary};
+use crate::cluster::status::{self, NodeStatus};
+use crate::cluster::{LocalCluster, NodeExit, check_free, describe, members, quote, server_binary};
 use crate::error::{EXIT_OK, EXIT_VIOLATION, Error};
 use crate::screen::{Colour, Screen};
 use crate::stop::Stop;
@@ -17,7 +17,7 @@ use std::time::Duration;
 /// How often the nodes are checked.
 const TICK: Duration = Duration::from_millis(100);
 /// Timeout for a graceful shutdown, after which the remaining nodes are killed.
-const SHUT_DOWN_MAX: Duration = Duration::from_secs(4);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(4);
 const NODE_COLOURS: [Colour; 5] = [Colour::Cyan, Colour::Yellow, Colour::Magenta, Colour::Blue, Colour::Green];
 
 /// Runs the command and returns the exit code.
@@ -32,11 +32,11 @@ pub(crate) fn run(arguments: &ClusterArguments) -> Result<u8, Error> {
     check_free(&members, &format!("choose other ports, for example with --base-port {other}"))?;
     let stop = Stop::install()?;
     let screen = Arc::new(Screen::new(Arc::clone(&stop), false));
-    let cluster = Cluster::new(server, members);
+    let cluster = LocalCluster::new(server, members);
     let running = cluster.running();
     stop.at_abort(move || running.kill_all());
     let mut launcher =
-        Launcher { watched: vec![Watched::default(); cluster.members().len()], cluster, screen, leader: None, greeted: false };
+        Launcher { watched: vec![ObservedNode::default(); cluster.members().len()], cluster, screen, leader: None, greeted: false };
     launcher.start_all(&data_dir)?;
     let outcome = launcher.watch(&stop);
     launcher.stop_all(&data_dir);
@@ -45,7 +45,7 @@ pub(crate) fn run(arguments: &ClusterArguments) -> Result<u8, Error> {
 
 /// The observed state of a node.
 #[derive(Clone, Debug, Default)]
-struct Watched {
+struct ObservedNode {
     /// The node has responded to STATUS.
     up: bool,
     /// The process that the launcher started has exited.
@@ -53,9 +53,9 @@ struct Watched {
 }
 
 struct Launcher {
-    cluster: Cluster,
+    cluster: LocalCluster,
     screen: Arc<Screen>,
-    watched: Vec<Watched>,
+    watched: Vec<ObservedNode>,
     /// Index and term of the most recent leader.
     leader: Option<(usize, u64)>,
     greeted: bool,
@@ -91,15 +91,15 @@ impl Launcher {
     /// Reports changes until Ctrl-C, or until no node is left.
     fn watch(&mut self, stop: &Stop) -> u8 {
         while !stop.wait(TICK) {
-            for death in self.cluster.deaths() {
-                self.report_death(&death);
+            for exit in self.cluster.reap_exited() {
+                self.report_exit(&exit);
             }
-            if !self.cluster.any_running() && !self.any_answers() {
+            if !self.cluster.any_running() && !self.any_responds() {
                 self.say(self.screen.paint(Colour::Red, "no node is left; the reasons are above"));
                 return EXIT_VIOLATION;
             }
             for node in 0..self.watched.len() {
-                if let Ok(status) = status::ask(&self.cluster.members()[node].client()) {
+                if let Ok(status) = status::query(&self.cluster.members()[node].client()) {
                     self.report_status(node, &status);
                 } else if self.watched[node].died {
                     self.watched[node].up = false;
@@ -111,35 +111,35 @@ impl Launcher {
     }
 
     /// Returns whether any node responds, such as one that was restarted in another terminal.
-    fn any_answers(&self) -> bool {
-        self.cluster.endpoints().iter().any(|endpoint| status::ask(endpoint).is_ok())
+    fn any_responds(&self) -> bool {
+        self.cluster.endpoints().iter().any(|endpoint| status::query(endpoint).is_ok())
     }
 
-    fn report_death(&mut self, death: &Death) {
-        self.watched[death.node] = Watched { up: false, died: true };
-        let how = describe(death.status);
-        let text = format!("{} exited: {how}; the others continue", self.id(death.node));
+    fn report_exit(&mut self, exit: &NodeExit) {
+        self.watched[exit.node] = ObservedNode { up: false, died: true };
+        let how = describe(exit.status);
+        let text = format!("{} exited: {how}; the others continue", self.id(exit.node));
         self.say(self.screen.paint(Colour::Red, text));
         let left = self.watched.iter().filter(|watched| !watched.died || watched.up).count();
         if 2 * left <= self.watched.len() {
             self.say(format_args!("{left} of {} nodes are left: no majority, so nothing can be read or written", self.watched.len()));
         }
-        let member = &self.cluster.members()[death.node];
-        if death.status.success() {
+        let member = &self.cluster.members()[exit.node];
+        if exit.status.success() {
             let data = quote(&member.data_dir.to_string_lossy());
             self.say(format_args!("if its output above says that it was removed, first run: rm -r {data}"));
         }
         self.say(format_args!("start it again in another terminal with: {}", member.command_line(self.cluster.server())));
     }
 
-    fn report_status(&mut self, node: usize, status: &Status) {
+    fn report_status(&mut self, node: usize, status: &NodeStatus) {
         if !self.watched[node].up {
             let again = if self.watched[node].died { " again" } else { "" };
             self.watched[node].up = true;
             let pid = status.pid.map_or_else(|| "unknown".to_owned(), |pid| pid.to_string());
             self.say(format_args!("{} is up{again}: pid {pid}, clients at {}", self.id(node), self.cluster.members()[node].client()));
         }
-        if status.leads() && self.leader.is_none_or(|(_, term)| term < status.term) {
+        if status.is_leader() && self.leader.is_none_or(|(_, term)| term < status.term) {
             self.leader = Some((node, status.term));
             let pid = status.pid.map_or_else(String::new, |pid| format!(" (pid {pid})"));
             let text = format!("{}{pid} is the leader in term {}", self.id(node), status.term);
@@ -168,16 +168,16 @@ impl Launcher {
         if self.cluster.any_running() {
             self.say("stopping all nodes");
         }
-        let (stubborn, failed) = self.cluster.shut_down(SHUT_DOWN_MAX);
-        for death in failed {
-            self.say(format_args!("{} exited with an error: {}", self.id(death.node), describe(death.status)));
+        let (killed, failed) = self.cluster.shut_down(SHUTDOWN_TIMEOUT);
+        for exit in failed {
+            self.say(format_args!("{} exited with an error: {}", self.id(exit.node), describe(exit.status)));
         }
-        for node in stubborn {
-            self.say(format_args!("{} did not exit within {SHUT_DOWN_MAX:?} and was killed", self.id(node)));
+        for node in killed {
+            self.say(format_args!("{} did not exit within {SHUTDOWN_TIMEOUT:?} and was killed", self.id(node)));
         }
         let mut others = "";
         for member in self.cluster.members() {
-            if let Ok(status) = status::ask(&member.client()) {
+            if let Ok(status) = status::query(&member.client()) {
                 others = " other";
                 let pid = status.pid.map_or_else(String::new, |pid| format!(" (pid {pid})"));
                 self.say(format_args!("{}{pid} was started in another terminal, and still runs: press Ctrl-C there", member.id()));

@@ -4,10 +4,10 @@
 use super::attach;
 use super::conclude::{self, command_line};
 use crate::arguments::{AttachArguments, EndpointArguments, LoadArguments, RunArguments};
-use crate::cluster::scratch::Scratch;
+use crate::cluster::scratch::ScratchCluster;
 use crate::error::{EXIT_INTERRUPTED, EXIT_OK, Error};
 use crate::faults::nemesis::Nemesis;
-use crate::faults::schedule::{Fault, Kind, schedule};
+use crate::faults::schedule::{Fault, FaultType, schedule};
 use crate::load::threads::Load;
 use crate::screen::Screen;
 use crate::stop::Stop;
@@ -32,17 +32,17 @@ pub(crate) fn run(arguments: &RunArguments) -> Result<u8, Error> {
         return attach::run(&AttachArguments { endpoints, duration: Some(arguments.duration), keep: false, load }, seed);
     }
     let kinds = arguments.kinds()?;
-    conclude::check(&load, arguments.scratch.tls)?;
+    conclude::preflight(&load, arguments.scratch.tls)?;
     let stop = Stop::install()?;
     let screen = Arc::new(Screen::new(Arc::clone(&stop), load.verbose).with_progress());
     let faults = schedule(seed, usize::from(arguments.scratch.nodes), arguments.duration, &kinds);
-    let start = if kinds.iter().any(|kind| kind.strikes_links()) { Scratch::start_with_network } else { Scratch::start };
+    let start = if kinds.iter().any(|kind| kind.targets_links()) { ScratchCluster::start_with_network } else { ScratchCluster::start };
     let mut scratch = start(&arguments.scratch, &stop)?;
-    let plan = Plan { arguments, load, seed, kinds, faults };
+    let plan = RunPlan { arguments, load, seed, kinds, faults };
     let (nodes, folder, time) = (scratch.len(), scratch.folder().display(), humantime::format_duration(arguments.duration));
     screen.line(format_args!("Seed {seed}: up to {} faults in {time} on {nodes} nodes", plan.faults.len()));
     screen.line(format_args!("Scratch folder {folder}"));
-    let result = break_and_judge(&plan, &mut scratch, &stop, &screen);
+    let result = inject_and_verify(&plan, &mut scratch, &stop, &screen);
     if !matches!(result, Ok(EXIT_OK | EXIT_INTERRUPTED)) {
         scratch.keep_folder();
         screen.line(format_args!("The scratch folder is kept: {}", scratch.folder().display()));
@@ -52,42 +52,42 @@ pub(crate) fn run(arguments: &RunArguments) -> Result<u8, Error> {
 }
 
 /// The settings of a run.
-struct Plan<'a> {
+struct RunPlan<'a> {
     arguments: &'a RunArguments,
     load: LoadArguments,
     seed: u64,
-    kinds: Vec<Kind>,
+    kinds: Vec<FaultType>,
     faults: Vec<Fault>,
 }
 
-impl Plan<'_> {
-    fn heading(&self, strikes: usize) -> Heading {
+impl RunPlan<'_> {
+    fn heading(&self, injected: usize) -> Heading {
         let kinds: Vec<&str> = self.kinds.iter().map(|kind| kind.name()).collect();
         let facts = vec![
             conclude::now(),
             format!("seed {}", self.seed),
             format!("{} nodes", self.arguments.scratch.nodes),
             conclude::clients(&self.load),
-            format!("{strikes} faults: {}", kinds.join(", ")),
+            format!("{injected} faults: {}", kinds.join(", ")),
         ];
         let subject = format!("ApexKV under faults for {}", humantime::format_duration(self.arguments.duration));
         Heading { subject, facts, command: command_line(Some(self.seed)) }
     }
 }
 
-fn break_and_judge(plan: &Plan<'_>, scratch: &mut Scratch, stop: &Stop, screen: &Arc<Screen>) -> Result<u8, Error> {
+fn inject_and_verify(plan: &RunPlan<'_>, scratch: &mut ScratchCluster, stop: &Stop, screen: &Arc<Screen>) -> Result<u8, Error> {
     if !scratch.wait_ready(stop)? {
         return Ok(EXIT_INTERRUPTED);
     }
     let settings = plan.load.settings(scratch.endpoints(), plan.seed);
     let mut load = Load::start(settings.clone(), screen)?;
-    let (strikes, struck) = Nemesis::new(scratch, &mut load, stop, screen).carry_out(&plan.faults, plan.arguments.duration);
+    let (injected, outcome) = Nemesis::new(scratch, &mut load, stop, screen).execute(&plan.faults, plan.arguments.duration);
     let mut evidence = load.finish();
-    evidence.faults = Some(strikes.len());
-    let heading = plan.heading(strikes.len());
+    evidence.faults = Some(injected.len());
+    let heading = plan.heading(injected.len());
     // A node that exited unexpectedly fails the run. Reading back still shows how much was lost.
-    let settled = struck.and_then(|()| scratch.wait_ready(stop).map(drop));
-    let verdict = conclude::conclude(screen, &plan.load, &settings, &mut evidence, strikes, &heading)?;
+    let settled = outcome.and_then(|()| scratch.wait_ready(stop).map(drop));
+    let verdict = conclude::conclude(screen, &plan.load, &settings, &mut evidence, injected, &heading)?;
     settled.and_then(|()| scratch.shut_down()).and_then(|()| scratch.check_logs())?;
     Ok(verdict.exit_code())
 }

@@ -1,7 +1,7 @@
 //! The `with-cluster` command: runs a child command against a scratch cluster, for benchmarks and tests.
 
 use crate::arguments::WithClusterArguments;
-use crate::cluster::scratch::Scratch;
+use crate::cluster::scratch::ScratchCluster;
 use crate::error::{EXIT_INTERRUPTED, Error};
 use crate::stop::Stop;
 use std::os::unix::process::ExitStatusExt;
@@ -14,7 +14,7 @@ const POLL: Duration = Duration::from_millis(20);
 /// Runs the command and returns the child's exit code.
 pub(crate) fn run(arguments: &WithClusterArguments) -> Result<u8, Error> {
     let stop = Stop::install()?;
-    let mut scratch = Scratch::start(&arguments.scratch, &stop)?;
+    let mut scratch = ScratchCluster::start(&arguments.scratch, &stop)?;
     if !scratch.wait_ready(&stop).inspect_err(|_| scratch.keep_folder())? {
         return Ok(EXIT_INTERRUPTED);
     }
@@ -24,7 +24,7 @@ pub(crate) fn run(arguments: &WithClusterArguments) -> Result<u8, Error> {
     Ok(status.code().or(status.signal().map(|signal| 128 + signal)).and_then(|code| u8::try_from(code).ok()).unwrap_or(1))
 }
 
-fn run_command(arguments: &WithClusterArguments, scratch: &mut Scratch) -> Result<ExitStatus, Error> {
+fn run_command(arguments: &WithClusterArguments, scratch: &mut ScratchCluster) -> Result<ExitStatus, Error> {
     let [program, rest @ ..] = arguments.command.as_slice() else {
         return Err(Error::Usage("there is no command to run; name one after --".to_owned()));
     };
@@ -39,14 +39,14 @@ fn run_command(arguments: &WithClusterArguments, scratch: &mut Scratch) -> Resul
 }
 
 /// Waits for the child, which receives Ctrl-C directly from the terminal. Kills the child if a node dies.
-fn wait(child: &mut Child, scratch: &mut Scratch) -> Result<ExitStatus, Result<Error, std::io::Error>> {
+fn wait(child: &mut Child, scratch: &mut ScratchCluster) -> Result<ExitStatus, Result<Error, std::io::Error>> {
     loop {
         if let Some(status) = child.try_wait().map_err(Err)? {
             return Ok(status);
         }
-        if let Err(death) = scratch.check_alive() {
+        if let Err(error) = scratch.check_alive() {
             child.kill().and_then(|()| child.wait()).map_err(Err)?;
-            return Err(Ok(death));
+            return Err(Ok(error));
         }
         std::thread::sleep(POLL);
     }

@@ -1,25 +1,25 @@
 //! Translates a fault into the link directions that it holds back, delays or breaks. Most faults affect both directions. No I/O.
 
-use super::schedule::Action;
-use crate::cluster::network::{Flow, Way};
+use super::schedule::FaultAction;
+use crate::cluster::network::{Direction, LinkFault};
 
 /// Returns the directions that `action` affects in a cluster of `nodes` nodes. A `victim` of `None` means all nodes. The result is empty
 /// for faults that target processes.
-pub(crate) fn ways(action: Action, victim: Option<usize>, nodes: usize) -> Vec<(Way, Flow)> {
+pub(crate) fn link_faults(action: FaultAction, victim: Option<usize>, nodes: usize) -> Vec<(Direction, LinkFault)> {
     let all = (0..nodes).flat_map(|from| (0..nodes).filter(move |to| *to != from).map(move |to| (from, to)));
-    let touches = |(from, to): Way| victim.is_none_or(|victim| from == victim || to == victim);
-    let flow = |way: Way| match action {
-        Action::Kill | Action::Pause | Action::Members { .. } => None,
-        Action::Partition { size, .. } => is_cut(group(victim, size, nodes), way).then_some(Flow::Held),
-        Action::OneWay { deaf } => {
-            let struck = if deaf { way.1 } else { way.0 };
-            (Some(struck) == victim).then_some(Flow::Held)
+    let touches = |(from, to): Direction| victim.is_none_or(|victim| from == victim || to == victim);
+    let fault_of = |direction: Direction| match action {
+        FaultAction::Kill | FaultAction::Pause | FaultAction::Members { .. } => None,
+        FaultAction::Partition { size, .. } => crosses_partition(group(victim, size, nodes), direction).then_some(LinkFault::Held),
+        FaultAction::OneWay { deaf } => {
+            let affected = if deaf { direction.1 } else { direction.0 };
+            (Some(affected) == victim).then_some(LinkFault::Held)
         }
-        Action::Bridge => is_cut(halves(victim.unwrap_or(0), nodes), way).then_some(Flow::Held),
-        Action::Slow { delay } => touches(way).then_some(Flow::Slow(delay)),
-        Action::Break { life } => touches(way).then_some(Flow::Breaking(life)),
+        FaultAction::Bridge => crosses_partition(halves(victim.unwrap_or(0), nodes), direction).then_some(LinkFault::Held),
+        FaultAction::Slow { delay } => touches(direction).then_some(LinkFault::Slow(delay)),
+        FaultAction::Break { max_age } => touches(direction).then_some(LinkFault::Breaking(max_age)),
     };
-    all.filter_map(|way| flow(way).map(|flow| (way, flow))).collect()
+    all.filter_map(|way| fault_of(way).map(|flow| (way, flow))).collect()
 }
 
 /// Returns the bridge node. It is the node after `victim`, so that a targeted leader is in one of the groups and is not the bridge.
@@ -28,7 +28,7 @@ pub(crate) fn bridge(victim: usize, nodes: usize) -> usize {
 }
 
 /// Returns whether the direction connects nodes of different groups. A node without a group reaches every node.
-fn is_cut(groups: impl Fn(usize) -> Option<usize>, (from, to): Way) -> bool {
+fn crosses_partition(groups: impl Fn(usize) -> Option<usize>, (from, to): Direction) -> bool {
     matches!((groups(from), groups(to)), (Some(from), Some(to)) if from != to)
 }
 
@@ -41,8 +41,8 @@ fn group(victim: Option<usize>, size: usize, nodes: usize) -> impl Fn(usize) -> 
 fn halves(victim: usize, nodes: usize) -> impl Fn(usize) -> Option<usize> {
     move |node| {
         // Counted backwards from the victim, so that the bridge comes last.
-        let place = (victim + nodes - node) % nodes;
-        (node != bridge(victim, nodes)).then_some(usize::from(place < (nodes - 1) / 2))
+        let distance = (victim + nodes - node) % nodes;
+        (node != bridge(victim, nodes)).then_some(usize::from(distance < (nodes - 1) / 2))
     }
 }
 
@@ -51,31 +51,31 @@ mod tests {
     use super::*;
     use std::time::Duration;
 
-    fn held(action: Action, victim: Option<usize>, nodes: usize) -> Vec<Way> {
-        let ways = ways(action, victim, nodes);
-        assert!(ways.iter().all(|(_, flow)| *flow == Flow::Held), "{ways:?}");
+    fn held(action: FaultAction, victim: Option<usize>, nodes: usize) -> Vec<Direction> {
+        let ways = link_faults(action, victim, nodes);
+        assert!(ways.iter().all(|(_, flow)| *flow == LinkFault::Held), "{ways:?}");
         ways.into_iter().map(|(way, _)| way).collect()
     }
 
     #[test]
-    fn a_partition_cuts_both_ways_between_the_group_and_the_others() {
-        assert_eq!(held(Action::Partition { size: 1, abrupt: false }, Some(2), 3), [(0, 2), (1, 2), (2, 0), (2, 1)]);
-        let of_five = held(Action::Partition { size: 2, abrupt: false }, Some(4), 5);
+    fn a_partition_blocks_both_directions_between_the_group_and_the_others() {
+        assert_eq!(held(FaultAction::Partition { size: 1, abrupt: false }, Some(2), 3), [(0, 2), (1, 2), (2, 0), (2, 1)]);
+        let of_five = held(FaultAction::Partition { size: 2, abrupt: false }, Some(4), 5);
         assert_eq!(of_five.len(), 12, "two nodes times three others, both ways");
         assert!(!of_five.contains(&(4, 0)) && !of_five.contains(&(0, 4)), "the group is the victim and the node after it");
-        assert_eq!(held(Action::Partition { size: 1, abrupt: false }, None, 3).len(), 6, "all nodes: no node reaches another");
+        assert_eq!(held(FaultAction::Partition { size: 1, abrupt: false }, None, 3).len(), 6, "all nodes: no node reaches another");
     }
 
     #[test]
-    fn one_way_cuts_what_a_node_sends_or_what_it_receives() {
-        assert_eq!(held(Action::OneWay { deaf: false }, Some(1), 3), [(1, 0), (1, 2)]);
-        assert_eq!(held(Action::OneWay { deaf: true }, Some(1), 3), [(0, 1), (2, 1)]);
+    fn one_way_blocks_what_a_node_sends_or_what_it_receives() {
+        assert_eq!(held(FaultAction::OneWay { deaf: false }, Some(1), 3), [(1, 0), (1, 2)]);
+        assert_eq!(held(FaultAction::OneWay { deaf: true }, Some(1), 3), [(0, 1), (2, 1)]);
     }
 
     #[test]
     fn a_bridge_reaches_both_sides_that_do_not_reach_each_other() {
-        assert_eq!(held(Action::Bridge, Some(0), 3), [(0, 2), (2, 0)]);
-        let of_five = held(Action::Bridge, Some(2), 5);
+        assert_eq!(held(FaultAction::Bridge, Some(0), 3), [(0, 2), (2, 0)]);
+        let of_five = held(FaultAction::Bridge, Some(2), 5);
         assert_eq!(of_five.len(), 8, "two nodes times two, both ways");
         assert!(of_five.iter().all(|(from, to)| *from != 3 && *to != 3), "node 3 is the bridge: {of_five:?}");
         assert!(of_five.iter().any(|(from, _)| *from == 2), "the victim is cut off from a node");
@@ -84,16 +84,16 @@ mod tests {
     #[test]
     fn slow_and_breaking_links_are_those_of_the_victim_or_all() {
         let delay = Duration::from_millis(7);
-        let ways_of_one = ways(Action::Slow { delay }, Some(0), 3);
+        let ways_of_one = link_faults(FaultAction::Slow { delay }, Some(0), 3);
         assert_eq!(ways_of_one.len(), 4);
-        assert!(ways_of_one.iter().all(|((from, to), flow)| (*from == 0 || *to == 0) && *flow == Flow::Slow(delay)));
-        let all = ways(Action::Break { life: delay }, None, 3);
-        assert!(all.len() == 6 && all.iter().all(|(_, flow)| *flow == Flow::Breaking(delay)), "{all:?}");
+        assert!(ways_of_one.iter().all(|((from, to), flow)| (*from == 0 || *to == 0) && *flow == LinkFault::Slow(delay)));
+        let all = link_faults(FaultAction::Break { max_age: delay }, None, 3);
+        assert!(all.len() == 6 && all.iter().all(|(_, flow)| *flow == LinkFault::Breaking(delay)), "{all:?}");
     }
 
     #[test]
     fn faults_of_processes_change_no_link() {
-        assert_eq!(ways(Action::Kill, None, 3), []);
-        assert_eq!(ways(Action::Pause, Some(1), 3), []);
+        assert_eq!(link_faults(FaultAction::Kill, None, 3), []);
+        assert_eq!(link_faults(FaultAction::Pause, Some(1), 3), []);
     }
 }

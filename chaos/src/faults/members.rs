@@ -1,18 +1,18 @@
 //! Membership changes under load, one at a time. Either a node loses its disk and is replaced by an empty one, or it is removed and added
 //! again. A change takes as long as the cluster needs, and other faults continue meanwhile.
 
-use crate::cluster::scratch::Scratch;
+use crate::cluster::scratch::ScratchCluster;
 use crate::cluster::status;
 use crate::error::Error;
 use crate::tls;
-use apexkv_client::MemberOrder;
+use apexkv_client::MemberRequest;
 use std::time::Duration;
 
 /// Timeout of a membership request. It can be short because the request is retried.
-const ORDER_TIMEOUT: Duration = Duration::from_millis(300);
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// A membership change in progress.
-pub(crate) struct Change {
+pub(crate) struct MembershipChange {
     /// The node's index.
     pub(crate) node: usize,
     id: String,
@@ -24,67 +24,67 @@ pub(crate) struct Change {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
     /// The cluster is removing the node, whose process then exits on its own.
-    Leaves,
+    Leaving,
     /// The process was killed, and its disk is lost.
     Down,
     /// The node is running with an empty disk. If `added` is set it was removed and must be added again; otherwise it replaces its old
     /// self.
-    Returns { added: bool },
+    Rejoining { added: bool },
 }
 
-impl Change {
+impl MembershipChange {
     /// Starts a change of a running node. Returns `None` if no leader currently lists the node as a voter.
-    pub(crate) fn begin(scratch: &mut Scratch, node: usize, leaves: bool) -> Result<Option<Change>, Error> {
+    pub(crate) fn begin(scratch: &mut ScratchCluster, node: usize, leaves: bool) -> Result<Option<MembershipChange>, Error> {
         let id = scratch.id(node);
         let members = status::find_leader(&scratch.endpoints()).map(|(_, status)| status.members).unwrap_or_default();
-        let Some(member) = members.into_iter().find(|member| member.id == id && member.votes) else { return Ok(None) };
-        let stage = if leaves { Stage::Leaves } else { Stage::Down };
+        let Some(member) = members.into_iter().find(|member| member.id == id && member.is_voter) else { return Ok(None) };
+        let stage = if leaves { Stage::Leaving } else { Stage::Down };
         if leaves {
-            scratch.may_end(Some(node));
+            scratch.allow_exit(Some(node));
         } else {
             scratch.kill(&[node]);
             scratch.wipe(node)?;
         }
-        Ok(Some(Change { node, id, number: member.number, stage }))
+        Ok(Some(MembershipChange { node, id, number: member.number, stage }))
     }
 
     /// Restarts a node that lost its disk. Does nothing while the node is still being removed.
-    pub(crate) fn start_again(&mut self, scratch: &mut Scratch) -> Result<(), Error> {
+    pub(crate) fn restart_empty(&mut self, scratch: &mut ScratchCluster) -> Result<(), Error> {
         if self.stage == Stage::Down {
             scratch.restart(self.node)?;
-            self.stage = Stage::Returns { added: false };
+            self.stage = Stage::Rejoining { added: false };
         }
         Ok(())
     }
 
     /// Advances the change. Returns true when it is complete: the node is a voter again, with its new disk.
-    pub(crate) fn go_on(&mut self, scratch: &mut Scratch) -> Result<bool, Error> {
+    pub(crate) fn advance(&mut self, scratch: &mut ScratchCluster) -> Result<bool, Error> {
         match self.stage {
-            Stage::Leaves => {
+            Stage::Leaving => {
                 if scratch.pid(self.node) == 0 {
-                    scratch.may_end(None);
+                    scratch.allow_exit(None);
                     scratch.wipe(self.node)?;
                     scratch.restart(self.node)?;
-                    self.stage = Stage::Returns { added: true };
+                    self.stage = Stage::Rejoining { added: true };
                 } else {
-                    give(scratch, &MemberOrder::Remove { number: self.number, consent: true });
+                    send_request(scratch, &MemberRequest::Remove { number: self.number, consent: true });
                 }
                 Ok(false)
             }
             Stage::Down => Ok(false),
-            Stage::Returns { added } => {
+            Stage::Rejoining { added } => {
                 if added {
-                    give(scratch, &MemberOrder::Add { id: self.id.clone(), learner: false });
+                    send_request(scratch, &MemberRequest::Add { id: self.id.clone(), learner: false });
                 }
                 let members = status::find_leader(&scratch.endpoints()).map(|(_, status)| status.members).unwrap_or_default();
-                Ok(members.iter().any(|member| member.id == self.id && member.number > self.number && member.votes))
+                Ok(members.iter().any(|member| member.id == self.id && member.number > self.number && member.is_voter))
             }
         }
     }
 }
 
 /// Sends a membership request and ignores the response: the request is retried until STATUS shows its effect.
-fn give(scratch: &Scratch, order: &MemberOrder) {
-    let client = tls::client().endpoints(scratch.endpoints()).timeout(ORDER_TIMEOUT).build();
-    let _ = client.and_then(|mut client| client.member(order));
+fn send_request(scratch: &ScratchCluster, request: &MemberRequest) {
+    let client = tls::client().endpoints(scratch.endpoints()).timeout(REQUEST_TIMEOUT).build();
+    let _ = client.and_then(|mut client| client.member(request));
 }

@@ -8,8 +8,8 @@
 //! | [`nemesis`] | executes the schedule on a scratch cluster under load |
 //! | [`injected`] | the record of an injected fault, for the timeline; no I/O |
 
+pub(crate) mod injected;
 pub(crate) mod links;
 pub(crate) mod members;
 pub(crate) mod nemesis;
 pub(crate) mod schedule;
-pub(crate) mod strike;

@@ -1,10 +1,10 @@
 //! The nemesis, in Jepsen's sense: executes a fault schedule on a scratch cluster under load, and records each fault.
 
+use super::injected::{InjectedFault, Span};
 use super::links;
-use super::members::Change;
-use super::schedule::{Action, Fault, Kind, Victim};
-use super::strike::{Span, Strike};
-use crate::cluster::scratch::Scratch;
+use super::members::MembershipChange;
+use super::schedule::{Fault, FaultAction, FaultType, Victim};
+use crate::cluster::scratch::ScratchCluster;
 use crate::error::Error;
 use crate::load::threads::Load;
 use crate::screen::{Colour, Screen, short_endpoint};
@@ -15,62 +15,62 @@ use std::time::{Duration, Instant};
 const TICK: Duration = Duration::from_millis(100);
 
 /// Timeout for a node to become a member again once all other faults have ended.
-const CHANGE_MAX: Duration = Duration::from_secs(60);
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How messages refer to the whole cluster.
 const ALL: &str = "all nodes";
 
 /// Executes one schedule.
 pub(crate) struct Nemesis<'a> {
-    scratch: &'a mut Scratch,
+    scratch: &'a mut ScratchCluster,
     load: &'a mut Load,
     stop: &'a Stop,
     screen: &'a Screen,
     started: Instant,
-    strikes: Vec<Strike>,
+    injected: Vec<InjectedFault>,
     /// The active faults, each as its index in the schedule and its index in `injected`.
     active: Vec<(usize, usize)>,
     /// The membership change in progress, and its index in `injected`.
-    change: Option<(Change, usize)>,
+    change: Option<(MembershipChange, usize)>,
 }
 
 /// The start or end of the fault with this index in the schedule. At equal times, an end sorts before a start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Moment {
+enum FaultEvent {
     Heal(usize),
-    Strike(usize),
+    Inject(usize),
 }
 
 impl Nemesis<'_> {
     /// Creates a nemesis for a running cluster and load.
-    pub(crate) fn new<'a>(scratch: &'a mut Scratch, load: &'a mut Load, stop: &'a Stop, screen: &'a Screen) -> Nemesis<'a> {
+    pub(crate) fn new<'a>(scratch: &'a mut ScratchCluster, load: &'a mut Load, stop: &'a Stop, screen: &'a Screen) -> Nemesis<'a> {
         let started = load.session().started;
-        Nemesis { scratch, load, stop, screen, started, strikes: Vec::new(), active: Vec::new(), change: None }
+        Nemesis { scratch, load, stop, screen, started, injected: Vec::new(), active: Vec::new(), change: None }
     }
 
     /// Executes the schedule and waits for the end of the run, then heals any active fault. Returns the faults that were injected, even on
     /// failure. Fails if a node exits unexpectedly or a membership change times out.
-    pub(crate) fn carry_out(mut self, faults: &[Fault], duration: Duration) -> (Vec<Strike>, Result<(), Error>) {
-        let mut outcome = self.follow(faults, duration);
+    pub(crate) fn execute(mut self, faults: &[Fault], duration: Duration) -> (Vec<InjectedFault>, Result<(), Error>) {
+        let mut outcome = self.run_schedule(faults, duration);
         while let Some((fault, _)) = self.active.first().copied() {
             outcome = outcome.and(self.heal(&faults[fault], fault));
         }
         outcome = outcome.and_then(|()| self.complete_change());
-        (self.strikes, outcome)
+        (self.injected, outcome)
     }
 
-    fn follow(&mut self, faults: &[Fault], duration: Duration) -> Result<(), Error> {
-        let ends = faults.iter().enumerate().map(|(number, fault)| (fault.end(), Moment::Heal(number)));
-        let begins = faults.iter().enumerate().map(|(number, fault)| (fault.at, Moment::Strike(number)));
-        let mut moments: Vec<(Duration, Moment)> = begins.chain(ends).collect();
-        moments.sort();
-        for (at, moment) in moments {
+    fn run_schedule(&mut self, faults: &[Fault], duration: Duration) -> Result<(), Error> {
+        let ends = faults.iter().enumerate().map(|(number, fault)| (fault.end(), FaultEvent::Heal(number)));
+        let begins = faults.iter().enumerate().map(|(number, fault)| (fault.at, FaultEvent::Inject(number)));
+        let mut events: Vec<(Duration, FaultEvent)> = begins.chain(ends).collect();
+        events.sort();
+        for (at, event) in events {
             if self.wait_until(self.started + at)? {
                 return Ok(());
             }
-            match moment {
-                Moment::Strike(number) => self.strike(&faults[number], number)?,
-                Moment::Heal(number) => self.heal(&faults[number], number)?,
+            match event {
+                FaultEvent::Inject(number) => self.inject(&faults[number], number)?,
+                FaultEvent::Heal(number) => self.heal(&faults[number], number)?,
             }
         }
         self.wait_until(self.started + duration).map(drop)
@@ -81,7 +81,7 @@ impl Nemesis<'_> {
         loop {
             self.scratch.check_alive()?;
             self.load.show_progress();
-            self.go_on_with_change()?;
+            self.advance_change()?;
             let now = Instant::now();
             if self.stop.is_requested() || now >= instant {
                 return Ok(self.stop.is_requested());
@@ -90,7 +90,7 @@ impl Nemesis<'_> {
         }
     }
 
-    fn strike(&mut self, fault: &Fault, number: usize) -> Result<(), Error> {
+    fn inject(&mut self, fault: &Fault, number: usize) -> Result<(), Error> {
         let nodes = self.scratch.len();
         let leader = self.scratch.leader();
         let aimed_at = match fault.victim {
@@ -101,24 +101,24 @@ impl Nemesis<'_> {
         };
         let mut victims: Vec<usize> = match (aimed_at, fault.action) {
             (None, _) => (0..nodes).collect(),
-            (Some(node), Action::Partition { size, .. }) => (node..node + size).map(|node| node % nodes).collect(),
-            (Some(node), Action::Bridge) => vec![links::bridge(node, nodes)],
+            (Some(node), FaultAction::Partition { size, .. }) => (node..node + size).map(|node| node % nodes).collect(),
+            (Some(node), FaultAction::Bridge) => vec![links::bridge(node, nodes)],
             (Some(node), _) => vec![node],
         };
-        if !fault.action.kind().strikes_links() {
+        if !fault.action.kind().targets_links() {
             // Skip nodes that are down, paused or in a membership change: a node whose disk is being replaced is already down, and one that
             // is down cannot be removed.
             let changing = self.change.as_ref().map(|(change, _)| change.node);
             let paused = |node: &usize| {
-                self.active.iter().any(|(_, at)| self.strikes[*at].kind == Kind::Pause && self.strikes[*at].victims.contains(node))
+                self.active.iter().any(|(_, at)| self.injected[*at].kind == FaultType::Pause && self.injected[*at].victims.contains(node))
             };
             victims.retain(|node| changing != Some(*node) && self.scratch.pid(*node) != 0 && !paused(node));
         }
-        if let Action::Members { leaves } = fault.action {
+        if let FaultAction::Members { leaves } = fault.action {
             // One at a time: two lost disks may hold the only copies of a write.
             let Some(node) = victims.first().filter(|_| self.change.is_none()) else { return Ok(()) };
-            let Some(change) = Change::begin(self.scratch, *node, leaves)? else { return Ok(()) };
-            self.change = Some((change, self.strikes.len()));
+            let Some(change) = MembershipChange::begin(self.scratch, *node, leaves)? else { return Ok(()) };
+            self.change = Some((change, self.injected.len()));
         }
         if victims.is_empty() {
             return Ok(());
@@ -127,45 +127,45 @@ impl Nemesis<'_> {
         let from = self.started.elapsed();
         self.screen.line(self.screen.paint(Colour::Yellow, format!("{:>5.1} s  {what}", from.as_secs_f64())));
         match fault.action {
-            Action::Kill => self.scratch.kill(&victims),
-            Action::Pause => self.scratch.pause(&victims),
-            Action::Members { .. } => {}
+            FaultAction::Kill => self.scratch.kill(&victims),
+            FaultAction::Pause => self.scratch.pause(&victims),
+            FaultAction::Members { .. } => {}
             action => {
-                let ways = links::ways(action, aimed_at, nodes);
-                self.scratch.set_links(&ways);
-                if let Action::Partition { abrupt: true, .. } = action {
-                    self.scratch.break_links(&ways);
+                let link_faults = links::link_faults(action, aimed_at, nodes);
+                self.scratch.set_links(&link_faults);
+                if let FaultAction::Partition { abrupt: true, .. } = action {
+                    self.scratch.break_links(&link_faults);
                 }
             }
         }
-        self.active.push((number, self.strikes.len()));
-        self.strikes.push(Strike { span: Span { from, to: from }, kind: fault.action.kind(), victims, what });
+        self.active.push((number, self.injected.len()));
+        self.injected.push(InjectedFault { span: Span { from, to: from }, kind: fault.action.kind(), victims, description: what });
         Ok(())
     }
 
     /// Heals the fault with this index, if it was injected.
     fn heal(&mut self, fault: &Fault, number: usize) -> Result<(), Error> {
-        let Some(place) = self.active.iter().position(|(active, _)| *active == number) else { return Ok(()) };
-        let (_, strike) = self.active.remove(place);
-        let victims = self.strikes[strike].victims.clone();
+        let Some(position) = self.active.iter().position(|(active, _)| *active == number) else { return Ok(()) };
+        let (_, injected_index) = self.active.remove(position);
+        let victims = self.injected[injected_index].victims.clone();
         let done = match fault.action {
-            Action::Kill => "restart",
-            Action::Pause => "resume",
-            Action::Members { leaves: true } => return Ok(()),
-            Action::Members { leaves: false } => "start with an empty disk",
+            FaultAction::Kill => "restart",
+            FaultAction::Pause => "resume",
+            FaultAction::Members { leaves: true } => return Ok(()),
+            FaultAction::Members { leaves: false } => "start with an empty disk",
             _ => "heal the links of",
         };
         let to = self.started.elapsed();
         self.screen.line(format_args!("{:>5.1} s  {done} {}", to.as_secs_f64(), self.names(&victims, None)));
-        self.strikes[strike].span.to = to;
+        self.injected[injected_index].span.to = to;
         match fault.action {
-            Action::Kill => victims.iter().try_for_each(|node| self.scratch.restart(*node)),
-            Action::Pause => {
+            FaultAction::Kill => victims.iter().try_for_each(|node| self.scratch.restart(*node)),
+            FaultAction::Pause => {
                 self.scratch.resume(&victims);
                 Ok(())
             }
-            Action::Members { .. } => match &mut self.change {
-                Some((change, _)) => change.start_again(self.scratch),
+            FaultAction::Members { .. } => match &mut self.change {
+                Some((change, _)) => change.restart_empty(self.scratch),
                 None => Ok(()),
             },
             // At most one link fault is active at a time, so all links can be healed.
@@ -176,13 +176,13 @@ impl Nemesis<'_> {
         }
     }
 
-    fn go_on_with_change(&mut self) -> Result<(), Error> {
-        let Some((change, strike)) = &mut self.change else { return Ok(()) };
-        if !change.go_on(self.scratch)? {
+    fn advance_change(&mut self) -> Result<(), Error> {
+        let Some((change, injected_index)) = &mut self.change else { return Ok(()) };
+        if !change.advance(self.scratch)? {
             return Ok(());
         }
         let (node, to) = (change.node, self.started.elapsed());
-        self.strikes[*strike].span.to = to;
+        self.injected[*injected_index].span.to = to;
         self.change = None;
         self.screen.line(format_args!("{:>5.1} s  {} is a member again", to.as_secs_f64(), self.names(&[node], None)));
         Ok(())
@@ -190,11 +190,11 @@ impl Nemesis<'_> {
 
     /// Waits for the membership change in progress to complete.
     fn complete_change(&mut self) -> Result<(), Error> {
-        let deadline = Instant::now() + CHANGE_MAX;
+        let deadline = Instant::now() + CHANGE_TIMEOUT;
         while let Some((change, _)) = &self.change {
             if Instant::now() > deadline {
                 let id = self.scratch.id(change.node);
-                return Err(Error::Failed(format!("{id} has not become a member again within {CHANGE_MAX:?}")));
+                return Err(Error::Failed(format!("{id} has not become a member again within {CHANGE_TIMEOUT:?}")));
             }
             if self.wait_until(Instant::now() + TICK)? {
                 return Ok(());
@@ -217,11 +217,11 @@ impl Nemesis<'_> {
 }
 
 /// Describes a fault in one line.
-fn describe(action: Action, names: &str) -> String {
+fn describe(action: FaultAction, names: &str) -> String {
     match action {
-        Action::Kill => format!("kill -9 {names}"),
-        Action::Pause => format!("pause {names}"),
-        Action::Partition { abrupt, .. } => {
+        FaultAction::Kill => format!("kill -9 {names}"),
+        FaultAction::Pause => format!("pause {names}"),
+        FaultAction::Partition { abrupt, .. } => {
             let between = if names == ALL { "any two nodes".to_owned() } else { format!("{names} and others") };
             if abrupt {
                 format!("partition: the links between {between} break")
@@ -229,13 +229,13 @@ fn describe(action: Action, names: &str) -> String {
                 format!("partition: no data passes between {between}")
             }
         }
-        Action::OneWay { deaf: true } => format!("one-way: {names} receives nothing from the others"),
-        Action::OneWay { deaf: false } => format!("one-way: the others receive nothing from {names}"),
-        Action::Bridge => format!("bridge: two groups are connected only through {names}"),
-        Action::Slow { delay } => format!("slow: the links of {names} delay data by {} ms", delay.as_millis()),
-        Action::Members { leaves: true } => format!("members: {names} leaves and comes back empty"),
-        Action::Members { leaves: false } => format!("members: {names} loses its disk"),
-        Action::Break { life } => format!("break: connections of {names} break after {} ms", life.as_millis()),
+        FaultAction::OneWay { deaf: true } => format!("one-way: {names} receives nothing from the others"),
+        FaultAction::OneWay { deaf: false } => format!("one-way: the others receive nothing from {names}"),
+        FaultAction::Bridge => format!("bridge: two groups are connected only through {names}"),
+        FaultAction::Slow { delay } => format!("slow: the links of {names} delay data by {} ms", delay.as_millis()),
+        FaultAction::Members { leaves: true } => format!("members: {names} leaves and comes back empty"),
+        FaultAction::Members { leaves: false } => format!("members: {names} loses its disk"),
+        FaultAction::Break { max_age } => format!("break: connections of {names} break after {} ms", max_age.as_millis()),
     }
 }
 
@@ -247,27 +247,27 @@ mod tests {
     fn faults_are_described_within_the_width_of_a_terminal() {
         let delay = Duration::from_millis(249);
         let actions = [
-            Action::Kill,
-            Action::Pause,
-            Action::Partition { size: 2, abrupt: false },
-            Action::Partition { size: 2, abrupt: true },
-            Action::OneWay { deaf: true },
-            Action::OneWay { deaf: false },
-            Action::Bridge,
-            Action::Slow { delay },
-            Action::Break { life: delay },
-            Action::Members { leaves: true },
-            Action::Members { leaves: false },
+            FaultAction::Kill,
+            FaultAction::Pause,
+            FaultAction::Partition { size: 2, abrupt: false },
+            FaultAction::Partition { size: 2, abrupt: true },
+            FaultAction::OneWay { deaf: true },
+            FaultAction::OneWay { deaf: false },
+            FaultAction::Bridge,
+            FaultAction::Slow { delay },
+            FaultAction::Break { max_age: delay },
+            FaultAction::Members { leaves: true },
+            FaultAction::Members { leaves: false },
         ];
         for action in actions {
             let text = describe(action, ":29001 (leader) :29002");
             assert!(text.contains(":29001 (leader)") && text.len() <= 80 - "100.0 s  ".len(), "{text}");
         }
-        assert!(!describe(Action::Partition { size: 1, abrupt: true }, ALL).contains("others"));
+        assert!(!describe(FaultAction::Partition { size: 1, abrupt: true }, ALL).contains("others"));
     }
 
     #[test]
     fn a_fault_ends_before_the_next_begins_at_the_same_time() {
-        assert!(Moment::Heal(7) < Moment::Strike(0));
+        assert!(FaultEvent::Heal(7) < FaultEvent::Inject(0));
     }
 }

@@ -20,7 +20,7 @@ const GAP_MS: std::ops::Range<u64> = 1_000..2_500;
 /// Delay per chunk on a slow link, in milliseconds. The maximum exceeds an election timeout.
 const DELAY_MS: std::ops::Range<u64> = 5..250;
 /// Age in milliseconds at which a connection breaks.
-const LIFE_MS: std::ops::Range<u64> = 20..300;
+const BREAK_AGE_MS: std::ops::Range<u64> = 20..300;
 /// The RNG stream for link faults; process faults use stream 0.
 const LINKS_STREAM: u64 = 1;
 /// The RNG stream for membership changes.
@@ -28,7 +28,7 @@ const MEMBERS_STREAM: u64 = 2;
 
 /// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Kind {
+pub(crate) enum FaultType {
     /// `SIGKILL`, and a restart on the same data later.
     Kill,
     /// `SIGSTOP`, and `SIGCONT` later.
@@ -47,40 +47,41 @@ pub(crate) enum Kind {
     Members,
 }
 
-impl Kind {
+impl FaultType {
     /// Every kind except `Members`. These leave the membership unchanged.
-    pub(crate) const ALL: [Kind; 7] = [Kind::Kill, Kind::Pause, Kind::Partition, Kind::OneWay, Kind::Bridge, Kind::Slow, Kind::Break];
+    pub(crate) const ALL: [FaultType; 7] =
+        [FaultType::Kill, FaultType::Pause, FaultType::Partition, FaultType::OneWay, FaultType::Bridge, FaultType::Slow, FaultType::Break];
 
     /// Returns the name used in `--faults`.
     pub(crate) fn name(self) -> &'static str {
         match self {
-            Kind::Kill => "kill",
-            Kind::Pause => "pause",
-            Kind::Partition => "partition",
-            Kind::OneWay => "one-way",
-            Kind::Bridge => "bridge",
-            Kind::Slow => "slow",
-            Kind::Break => "break",
-            Kind::Members => "members",
+            FaultType::Kill => "kill",
+            FaultType::Pause => "pause",
+            FaultType::Partition => "partition",
+            FaultType::OneWay => "one-way",
+            FaultType::Bridge => "bridge",
+            FaultType::Slow => "slow",
+            FaultType::Break => "break",
+            FaultType::Members => "members",
         }
     }
 
     /// Returns whether this kind targets links rather than processes.
-    pub(crate) fn strikes_links(self) -> bool {
-        !matches!(self, Kind::Kill | Kind::Pause | Kind::Members)
+    pub(crate) fn targets_links(self) -> bool {
+        !matches!(self, FaultType::Kill | FaultType::Pause | FaultType::Members)
     }
 
     /// Returns the minimum cluster size for this kind.
     pub(crate) fn nodes_min(self) -> usize {
         match self {
-            Kind::Kill | Kind::Pause => 1,
-            Kind::Partition | Kind::OneWay | Kind::Slow | Kind::Break => 2,
-            Kind::Bridge | Kind::Members => 3,
+            FaultType::Kill | FaultType::Pause => 1,
+            FaultType::Partition | FaultType::OneWay | FaultType::Slow | FaultType::Break => 2,
+            FaultType::Bridge | FaultType::Members => 3,
         }
     }
 }
 
-impl fmt::Display for Kind {
+impl fmt::Display for FaultType {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name())
     }
@@ -88,10 +89,10 @@ impl fmt::Display for Kind {
 
 /// A fault with its parameters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Action {
-    /// See [`Kind::Kill`].
+pub(crate) enum FaultAction {
+    /// See [`FaultType::Kill`].
     Kill,
-    /// See [`Kind::Pause`].
+    /// See [`FaultType::Pause`].
     Pause,
     /// The `size` nodes starting at the victim are partitioned from the others. If `abrupt`, their connections are closed, so all nodes
     /// notice immediately; otherwise data silently stops flowing.
@@ -103,23 +104,23 @@ pub(crate) enum Action {
     /// The victim's links delay each chunk.
     Slow { delay: Duration },
     /// The victim's connections break at this age.
-    Break { life: Duration },
+    Break { max_age: Duration },
     /// If `leaves`, the victim is removed and then added again with an empty disk. Otherwise it loses its disk.
     Members { leaves: bool },
 }
 
-impl Action {
+impl FaultAction {
     /// Returns the action's kind.
-    pub(crate) fn kind(self) -> Kind {
+    pub(crate) fn kind(self) -> FaultType {
         match self {
-            Action::Kill => Kind::Kill,
-            Action::Pause => Kind::Pause,
-            Action::Partition { .. } => Kind::Partition,
-            Action::OneWay { .. } => Kind::OneWay,
-            Action::Bridge => Kind::Bridge,
-            Action::Slow { .. } => Kind::Slow,
-            Action::Break { .. } => Kind::Break,
-            Action::Members { .. } => Kind::Members,
+            FaultAction::Kill => FaultType::Kill,
+            FaultAction::Pause => FaultType::Pause,
+            FaultAction::Partition { .. } => FaultType::Partition,
+            FaultAction::OneWay { .. } => FaultType::OneWay,
+            FaultAction::Bridge => FaultType::Bridge,
+            FaultAction::Slow { .. } => FaultType::Slow,
+            FaultAction::Break { .. } => FaultType::Break,
+            FaultAction::Members { .. } => FaultType::Members,
         }
     }
 }
@@ -143,7 +144,7 @@ pub(crate) struct Fault {
     /// How long it lasts.
     pub(crate) length: Duration,
     /// What happens.
-    pub(crate) action: Action,
+    pub(crate) action: FaultAction,
     /// Its target.
     pub(crate) victim: Victim,
 }
@@ -157,59 +158,59 @@ impl Fault {
 
 /// Returns the faults for a run, ordered by start time. All of them end within `duration`. Panics if `kinds` is empty or the cluster is too
 /// small for one of them.
-pub(crate) fn schedule(seed: u64, nodes: usize, duration: Duration, kinds: &[Kind]) -> Vec<Fault> {
+pub(crate) fn schedule(seed: u64, nodes: usize, duration: Duration, kinds: &[FaultType]) -> Vec<Fault> {
     let possible = kinds.iter().all(|kind| kind.nodes_min() <= nodes);
     assert!(possible && !kinds.is_empty(), "a schedule of {kinds:?} for {nodes} nodes");
-    let (of_members, others): (Vec<Kind>, Vec<Kind>) = kinds.iter().partition(|kind| **kind == Kind::Members);
-    let (of_links, of_processes): (Vec<Kind>, Vec<Kind>) = others.iter().partition(|kind| kind.strikes_links());
+    let (of_members, others): (Vec<FaultType>, Vec<FaultType>) = kinds.iter().partition(|kind| **kind == FaultType::Members);
+    let (of_links, of_processes): (Vec<FaultType>, Vec<FaultType>) = others.iter().partition(|kind| kind.targets_links());
     let mut faults = sequence(ChaCha8Rng::seed_from_u64(seed), nodes, duration, &of_processes);
     for (stream, kinds) in [(LINKS_STREAM, of_links), (MEMBERS_STREAM, of_members)] {
-        let mut chance = ChaCha8Rng::seed_from_u64(seed);
-        chance.set_stream(stream);
-        faults.extend(sequence(chance, nodes, duration, &kinds));
+        let mut rng = ChaCha8Rng::seed_from_u64(seed);
+        rng.set_stream(stream);
+        faults.extend(sequence(rng, nodes, duration, &kinds));
     }
     faults.sort_by_key(|fault| fault.at);
     faults
 }
 
 /// Generates one sequence of non-overlapping faults.
-fn sequence(mut chance: ChaCha8Rng, nodes: usize, duration: Duration, kinds: &[Kind]) -> Vec<Fault> {
+fn sequence(mut rng: ChaCha8Rng, nodes: usize, duration: Duration, kinds: &[FaultType]) -> Vec<Fault> {
     let mut faults = Vec::new();
     let mut at = LEAD_IN;
     while !kinds.is_empty() {
-        let kind = kinds[chance.random_range(0..kinds.len() as u64) as usize];
-        let victim = match chance.random_range(0..10u32) {
+        let kind = kinds[rng.random_range(0..kinds.len() as u64) as usize];
+        let victim = match rng.random_range(0..10u32) {
             0..6 => Victim::Leader,
-            6..9 => Victim::Node(chance.random_range(0..nodes as u64) as usize),
+            6..9 => Victim::Node(rng.random_range(0..nodes as u64) as usize),
             // These need a single victim.
-            _ if matches!(kind, Kind::OneWay | Kind::Bridge | Kind::Members) => Victim::Leader,
+            _ if matches!(kind, FaultType::OneWay | FaultType::Bridge | FaultType::Members) => Victim::Leader,
             _ => Victim::All,
         };
-        let length = milliseconds(&mut chance, LENGTH_MS);
+        let length = milliseconds(&mut rng, LENGTH_MS);
         let action = match kind {
-            Kind::Kill => Action::Kill,
-            Kind::Pause => Action::Pause,
-            Kind::Partition => {
-                let size = chance.random_range(1..=(nodes as u64 / 2)) as usize;
-                Action::Partition { size, abrupt: chance.random_bool(0.5) }
+            FaultType::Kill => FaultAction::Kill,
+            FaultType::Pause => FaultAction::Pause,
+            FaultType::Partition => {
+                let size = rng.random_range(1..=(nodes as u64 / 2)) as usize;
+                FaultAction::Partition { size, abrupt: rng.random_bool(0.5) }
             }
-            Kind::OneWay => Action::OneWay { deaf: chance.random_bool(0.5) },
-            Kind::Bridge => Action::Bridge,
-            Kind::Slow => Action::Slow { delay: milliseconds(&mut chance, DELAY_MS) },
-            Kind::Break => Action::Break { life: milliseconds(&mut chance, LIFE_MS) },
-            Kind::Members => Action::Members { leaves: chance.random_bool(0.5) },
+            FaultType::OneWay => FaultAction::OneWay { deaf: rng.random_bool(0.5) },
+            FaultType::Bridge => FaultAction::Bridge,
+            FaultType::Slow => FaultAction::Slow { delay: milliseconds(&mut rng, DELAY_MS) },
+            FaultType::Break => FaultAction::Break { max_age: milliseconds(&mut rng, BREAK_AGE_MS) },
+            FaultType::Members => FaultAction::Members { leaves: rng.random_bool(0.5) },
         };
         if at + length > duration {
             break;
         }
         faults.push(Fault { at, length, action, victim });
-        at += length + milliseconds(&mut chance, GAP_MS);
+        at += length + milliseconds(&mut rng, GAP_MS);
     }
     faults
 }
 
-fn milliseconds(chance: &mut ChaCha8Rng, range: std::ops::Range<u64>) -> Duration {
-    Duration::from_millis(chance.random_range(range))
+fn milliseconds(rng: &mut ChaCha8Rng, range: std::ops::Range<u64>) -> Duration {
+    Duration::from_millis(rng.random_range(range))
 }
 
 #[cfg(test)]
@@ -224,14 +225,14 @@ mod tests {
 
     #[test]
     fn the_seed_alone_decides() {
-        assert_eq!(schedule(7, 3, MINUTE, &Kind::ALL), schedule(7, 3, MINUTE, &Kind::ALL));
-        assert_ne!(schedule(7, 3, MINUTE, &Kind::ALL), schedule(8, 3, MINUTE, &Kind::ALL));
+        assert_eq!(schedule(7, 3, MINUTE, &FaultType::ALL), schedule(7, 3, MINUTE, &FaultType::ALL));
+        assert_ne!(schedule(7, 3, MINUTE, &FaultType::ALL), schedule(8, 3, MINUTE, &FaultType::ALL));
     }
 
     #[test]
-    fn a_longer_run_begins_as_the_shorter_one() {
-        let short = schedule(7, 3, MINUTE, &[Kind::Kill]);
-        let long = schedule(7, 3, 2 * MINUTE, &[Kind::Kill]);
+    fn a_shorter_schedule_is_a_prefix_of_a_longer_one() {
+        let short = schedule(7, 3, MINUTE, &[FaultType::Kill]);
+        let long = schedule(7, 3, 2 * MINUTE, &[FaultType::Kill]);
         assert!(long.len() > short.len());
         assert_eq!(short, long[..short.len()]);
     }
@@ -239,11 +240,11 @@ mod tests {
     #[test]
     fn faults_of_a_sequence_do_not_overlap_and_all_end_within_the_run() {
         for seed in 0..200 {
-            let faults = schedule(seed, 5, MINUTE, &Kind::ALL);
+            let faults = schedule(seed, 5, MINUTE, &FaultType::ALL);
             for of_links in [false, true] {
-                let line: Vec<&Fault> = faults.iter().filter(|fault| fault.action.kind().strikes_links() == of_links).collect();
-                assert!(line.len() >= 10, "seed {seed}: only {} faults", line.len());
-                for pair in line.windows(2) {
+                let sequence: Vec<&Fault> = faults.iter().filter(|fault| fault.action.kind().targets_links() == of_links).collect();
+                assert!(sequence.len() >= 10, "seed {seed}: only {} faults", sequence.len());
+                for pair in sequence.windows(2) {
                     assert!(pair[0].end() + Duration::from_millis(GAP_MS.start) <= pair[1].at, "seed {seed}: {pair:?}");
                 }
             }
@@ -255,7 +256,7 @@ mod tests {
 
     #[test]
     fn processes_and_links_are_broken_at_the_same_time() {
-        let faults = schedule(1, 3, MINUTE, &Kind::ALL);
+        let faults = schedule(1, 3, MINUTE, &FaultType::ALL);
         let overlap = |a: &Fault, b: &Fault| a.at < b.end() && b.at < a.end();
         let pairs = faults.iter().enumerate().flat_map(|(at, a)| faults[at + 1..].iter().map(move |b| (a, b)));
         assert!(pairs.into_iter().any(|(a, b)| overlap(a, b)), "{faults:?}");
@@ -263,44 +264,45 @@ mod tests {
 
     #[test]
     fn leaders_single_nodes_and_all_nodes_are_hit_by_the_chosen_kind_only() {
-        for kind in Kind::ALL {
+        for kind in FaultType::ALL {
             let faults: Vec<Fault> = (0..20).flat_map(|seed| schedule(seed, 3, MINUTE, &[kind])).collect();
             assert!(faults.iter().all(|fault| fault.action.kind() == kind), "{kind}");
             assert!(faults.iter().any(|fault| fault.victim == Victim::Leader), "{kind}");
             assert!(faults.iter().any(|fault| matches!(fault.victim, Victim::Node(_))), "{kind}");
             let all = faults.iter().any(|fault| fault.victim == Victim::All);
-            assert_eq!(all, !matches!(kind, Kind::OneWay | Kind::Bridge), "{kind}");
+            assert_eq!(all, !matches!(kind, FaultType::OneWay | FaultType::Bridge), "{kind}");
         }
     }
 
     #[test]
-    fn all_kinds_come_in_a_run_that_has_all() {
-        let faults: Vec<Fault> = (0..3).flat_map(|seed| schedule(seed, 5, MINUTE, &Kind::ALL)).collect();
-        for kind in Kind::ALL {
+    fn every_enabled_kind_occurs() {
+        let faults: Vec<Fault> = (0..3).flat_map(|seed| schedule(seed, 5, MINUTE, &FaultType::ALL)).collect();
+        for kind in FaultType::ALL {
             assert!(faults.iter().any(|fault| fault.action.kind() == kind), "{kind}");
         }
         for abrupt in [false, true] {
-            assert!(faults.iter().any(|fault| fault.action == Action::Partition { size: 2, abrupt }), "{abrupt}");
+            assert!(faults.iter().any(|fault| fault.action == FaultAction::Partition { size: 2, abrupt }), "{abrupt}");
         }
-        assert!(faults.iter().all(|fault| !matches!(fault.action, Action::Partition { size: 3.., .. })), "at most half of the nodes");
+        assert!(faults.iter().all(|fault| !matches!(fault.action, FaultAction::Partition { size: 3.., .. })), "at most half of the nodes");
     }
 
     #[test]
     fn a_run_too_short_for_a_fault_has_none() {
-        assert_eq!(schedule(1, 3, Duration::from_secs(1), &Kind::ALL), []);
+        assert_eq!(schedule(1, 3, Duration::from_secs(1), &FaultType::ALL), []);
     }
 
     /// If this test has to change, seeds in old bug reports no longer reproduce their schedules.
     #[test]
     fn a_known_seed_gives_a_known_schedule() {
-        let first = schedule(42, 3, MINUTE, &[Kind::Kill, Kind::Pause])[0];
-        assert_eq!((first.at, first.action, first.victim, first.length.as_millis()), (LEAD_IN, Action::Pause, Victim::Leader, 1_612));
-        let of_links = schedule(42, 3, MINUTE, &[Kind::Partition, Kind::OneWay, Kind::Bridge, Kind::Slow, Kind::Break]);
+        let first = schedule(42, 3, MINUTE, &[FaultType::Kill, FaultType::Pause])[0];
+        assert_eq!((first.at, first.action, first.victim, first.length.as_millis()), (LEAD_IN, FaultAction::Pause, Victim::Leader, 1_612));
+        let of_links =
+            schedule(42, 3, MINUTE, &[FaultType::Partition, FaultType::OneWay, FaultType::Bridge, FaultType::Slow, FaultType::Break]);
         let fault = |at, length, action, victim| Fault { at: ms(at), length: ms(length), action, victim };
         let expected = [
-            fault(1_500, 1_097, Action::Slow { delay: ms(26) }, Victim::Node(0)),
-            fault(4_095, 390, Action::Slow { delay: ms(57) }, Victim::Leader),
-            fault(6_307, 1_830, Action::Partition { size: 1, abrupt: false }, Victim::Leader),
+            fault(1_500, 1_097, FaultAction::Slow { delay: ms(26) }, Victim::Node(0)),
+            fault(4_095, 390, FaultAction::Slow { delay: ms(57) }, Victim::Leader),
+            fault(6_307, 1_830, FaultAction::Partition { size: 1, abrupt: false }, Victim::Leader),
         ];
         assert_eq!(of_links[..3], expected);
     }

@@ -31,7 +31,7 @@ mod shrink;
 
 pub use history::{Answer, Call, History, Operation, Returned};
 
-use search::Outcome;
+use search::SearchOutcome;
 use std::collections::BTreeMap;
 
 /// Step limit per key in [`check`]. Histories of tens of thousands of operations by tens of processes need about one step per operation.
@@ -72,32 +72,32 @@ pub fn check_within(history: &History, steps: u64) -> Verdict {
     let mut undecided = None;
     for (key, mut operations) in by_key {
         operations.sort_by_key(|operation| operation.invoked);
-        match judge(&operations, steps) {
-            (Outcome::Linearizable, _) => {}
-            (Outcome::Violation, piece) => return Verdict::Violation { key: key.to_vec(), piece },
-            (Outcome::Undecided, _) => undecided = undecided.or(Some(Verdict::Undecided { key: key.to_vec(), steps })),
+        match check_key(&operations, steps) {
+            (SearchOutcome::Linearizable, _) => {}
+            (SearchOutcome::Violation, counterexample) => return Verdict::Violation { key: key.to_vec(), piece: counterexample },
+            (SearchOutcome::Undecided, _) => undecided = undecided.or(Some(Verdict::Undecided { key: key.to_vec(), steps })),
         }
     }
     undecided.unwrap_or(Verdict::Linearizable)
 }
 
 /// Checks one key's `operations`, which are in call order. For a violation, also returns the shrunk counterexample.
-fn judge(operations: &[&Operation], steps: u64) -> (Outcome, Vec<Operation>) {
+fn check_key(operations: &[&Operation], steps: u64) -> (SearchOutcome, Vec<Operation>) {
     let compiled = model::compile(operations, |_| true);
     let shown = |trusted| shrink::smallest(operations, trusted).into_iter().cloned().collect();
     // A linearizable history rarely needs more steps than this. If the search gets stuck, the contradiction is usually near that point.
     let (mut outcome, stuck) = search::search(&compiled, steps.min(4 * operations.len() as u64 + 1_000));
-    if outcome != Outcome::Linearizable {
-        let behind = operations.partition_point(|operation| operation.invoked <= stuck);
-        if let Some(trusted) = shrink::contradiction_before(operations, behind) {
-            return (Outcome::Violation, shown(trusted));
+    if outcome != SearchOutcome::Linearizable {
+        let end = operations.partition_point(|operation| operation.invoked <= stuck);
+        if let Some(trusted) = shrink::contradiction_before(operations, end) {
+            return (SearchOutcome::Violation, shown(trusted));
         }
     }
-    if outcome == Outcome::Undecided {
+    if outcome == SearchOutcome::Undecided {
         outcome = search::search(&compiled, steps).0;
     }
-    let piece = if outcome == Outcome::Violation { shown(vec![true; operations.len()]) } else { Vec::new() };
-    (outcome, piece)
+    let counterexample = if outcome == SearchOutcome::Violation { shown(vec![true; operations.len()]) } else { Vec::new() };
+    (outcome, counterexample)
 }
 
 #[cfg(test)]

@@ -70,9 +70,9 @@ impl Register {
             Step::Put { value, version } => Register::written(value, version, self.version),
             Step::Delete { version } => {
                 self.value?;
-                let least = self.version.saturating_add(1);
-                let version = version.unwrap_or(least);
-                (version >= least).then_some(Register { value: None, version, exact: true })
+                let minimum = self.version.saturating_add(1);
+                let version = version.unwrap_or(minimum);
+                (version >= minimum).then_some(Register { value: None, version, exact: true })
             }
             Step::CompareAndSet { expected: 0, value, version } => {
                 if self.value.is_some() {
@@ -115,7 +115,7 @@ impl Step {
     }
 
     /// Returns the version that the step created, if it is known.
-    pub(super) fn made(self) -> Option<u64> {
+    pub(super) fn created_version(self) -> Option<u64> {
         match self {
             Step::Put { version, .. } | Step::Delete { version } | Step::CompareAndSet { version, .. } => version,
             _ => None,
@@ -136,7 +136,7 @@ pub(super) fn compile(operations: &[&Operation], trusted: impl Fn(usize) -> bool
             Some(Returned { at, answer }) => {
                 compiled.push(Compiled { invoked, returned: Some(*at), step: answered(&operation.call, answer, &values) });
             }
-            None => compiled.extend(open(&operation.call, &values).map(|(step, returned)| Compiled { invoked, returned, step })),
+            None => compiled.extend(unknown_outcome(&operation.call, &values).map(|(step, returned)| Compiled { invoked, returned, step })),
         }
     }
     compiled
@@ -144,21 +144,21 @@ pub(super) fn compile(operations: &[&Operation], trusted: impl Fn(usize) -> bool
 
 /// The writers and readers of one value.
 #[derive(Default)]
-struct Known {
+struct ValueUses {
     writers: u32,
     /// If the value was read: its number, the earliest return time of such a read, and its version if a response includes it.
     read: Option<(Value, u64, Option<u64>)>,
 }
 
 /// All values of the key. Values that were never read share one number.
-struct Values<'a>(HashMap<&'a [u8], Known>);
+struct Values<'a>(HashMap<&'a [u8], ValueUses>);
 
 /// The number of all values that were never read.
 const NEVER_READ: Value = Value::MAX;
 
 impl<'a> Values<'a> {
     fn of(operations: impl Iterator<Item = (&'a Operation, Option<&'a Returned>)>) -> Values<'a> {
-        let mut values: HashMap<&[u8], Known> = HashMap::new();
+        let mut values: HashMap<&[u8], ValueUses> = HashMap::new();
         let mut next = 0;
         for (operation, returned) in operations {
             if let Call::Put { value } | Call::CompareAndSet { value, .. } = &operation.call {
@@ -166,9 +166,9 @@ impl<'a> Values<'a> {
             }
             if let Some(Returned { at, answer: Answer::Found { version, value } }) = returned {
                 let known = values.entry(value).or_default();
-                let (number, first, told) = known.read.unwrap_or((next, *at, None));
+                let (number, first, known_version) = known.read.unwrap_or((next, *at, None));
                 next += Value::from(number == next);
-                known.read = Some((number, first.min(*at), told.or(*version)));
+                known.read = Some((number, first.min(*at), known_version.or(*version)));
             }
         }
         Values(values)
@@ -208,7 +208,7 @@ fn answered(call: &Call, answer: &Answer, values: &Values<'_>) -> Step {
 
 /// Returns the step for an operation of unknown outcome, or `None` if the operation changes nothing. If a read returned a value that only
 /// this operation can have written, the operation must have taken effect, and the time of that read is returned too.
-fn open(call: &Call, values: &Values<'_>) -> Option<(Step, Option<u64>)> {
+fn unknown_outcome(call: &Call, values: &Values<'_>) -> Option<(Step, Option<u64>)> {
     let witness = |value: &[u8]| values.witness(value).map_or((None, None), |(by, version)| (Some(by), version));
     match call {
         Call::Put { value } => {

@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, HashMap};
 
 /// The result of a search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Outcome {
+pub(super) enum SearchOutcome {
     Linearizable,
     Violation,
     Undecided,
@@ -23,7 +23,7 @@ pub(super) enum Outcome {
 
 /// Searches for at most `steps` steps. `operations` are in call order. Also returns how far the search got: the latest call time of the
 /// operations that it could try next.
-pub(super) fn search(operations: &[Compiled], steps: u64) -> (Outcome, u64) {
+pub(super) fn search(operations: &[Compiled], steps: u64) -> (SearchOutcome, u64) {
     let mut search = Search::new(operations);
     (search.run(steps), search.furthest)
 }
@@ -52,13 +52,13 @@ struct Answered {
 }
 
 /// Open operations with the same effect, in call order. The first `taken` of them are taken.
-struct Open {
+struct OpenGroup {
     step: Step,
     invoked: Vec<u64>,
     taken: usize,
 }
 
-impl Open {
+impl OpenGroup {
     /// Returns whether an operation called at or before `called_by` is not taken yet.
     fn has_one(&self, called_by: u64) -> bool {
         self.invoked.get(self.taken).is_some_and(|invoked| *invoked <= called_by)
@@ -67,11 +67,11 @@ impl Open {
 
 /// The memoisation key: the set of answered operations taken, the register, and the register before an open operation that has yet to be
 /// observed.
-type Place = (u128, Register, Option<Register>);
+type MemoKey = (u128, Register, Option<Register>);
 
 struct Search {
     answered: Vec<Answered>,
-    open: Vec<Open>,
+    open: Vec<OpenGroup>,
     /// The answered operations not yet taken, as a circular doubly linked list in call order. Node n is operation n - 1; node 0 is the
     /// sentinel.
     next: Vec<usize>,
@@ -88,13 +88,13 @@ struct Search {
     /// If the last operation taken is an open one, which the next must observe: the register before it.
     unseen: Option<Register>,
     /// The states already searched, each with the open operations that were taken.
-    been: HashMap<Place, Vec<BTreeMap<usize, usize>>>,
+    visited: HashMap<MemoKey, Vec<BTreeMap<usize, usize>>>,
     furthest: u64,
 }
 
 impl Search {
     fn new(operations: &[Compiled]) -> Search {
-        let (mut answered, mut open): (Vec<Answered>, Vec<Open>) = (Vec::new(), Vec::new());
+        let (mut answered, mut open): (Vec<Answered>, Vec<OpenGroup>) = (Vec::new(), Vec::new());
         let mut alike: HashMap<Step, usize> = HashMap::new();
         for Compiled { invoked, returned, step } in operations.iter().copied() {
             match returned {
@@ -102,18 +102,18 @@ impl Search {
                 None => {
                     let at = *alike.entry(step).or_insert(open.len());
                     if at == open.len() {
-                        open.push(Open { step, invoked: Vec::new(), taken: 0 });
+                        open.push(OpenGroup { step, invoked: Vec::new(), taken: 0 });
                     }
                     open[at].invoked.push(invoked);
                 }
             }
         }
-        let mut by_version: Vec<usize> = (0..answered.len()).filter(|at| answered[*at].step.made().is_some()).collect();
-        by_version.sort_by_key(|at| answered[*at].step.made());
-        let places = answered.len() + 1;
+        let mut by_version: Vec<usize> = (0..answered.len()).filter(|at| answered[*at].step.created_version().is_some()).collect();
+        by_version.sort_by_key(|at| answered[*at].step.created_version());
+        let nodes = answered.len() + 1;
         Search {
-            next: (0..places).map(|place| (place + 1) % places).collect(),
-            previous: (0..places).map(|place| (place + places - 1) % places).collect(),
+            next: (0..nodes).map(|node| (node + 1) % nodes).collect(),
+            previous: (0..nodes).map(|node| (node + nodes - 1) % nodes).collect(),
             answered,
             open,
             by_version,
@@ -122,29 +122,29 @@ impl Search {
             register: Register::EMPTY,
             open_taken: BTreeMap::new(),
             unseen: None,
-            been: HashMap::new(),
+            visited: HashMap::new(),
             furthest: 0,
         }
     }
 
-    fn run(&mut self, steps: u64) -> Outcome {
+    fn run(&mut self, steps: u64) -> SearchOutcome {
         let mut stack = Vec::new();
         let mut left = steps;
         let mut lead: Option<Move> = None;
         loop {
             if left == 0 {
-                return Outcome::Undecided;
+                return SearchOutcome::Undecided;
             }
             left -= 1;
             let mut taken: Vec<Move> = lead.take().into_iter().collect();
-            self.take_what_changes_nothing(&mut taken);
+            self.take_read_only(&mut taken);
             if self.next[0] == 0 {
-                return Outcome::Linearizable;
+                return SearchOutcome::Linearizable;
             }
-            let moves = if self.is_new_here() { self.moves() } else { Vec::new() };
+            let moves = if self.visit() { self.moves() } else { Vec::new() };
             stack.push(Frame { moves: moves.into_iter(), taken, register: self.register, unseen: self.unseen });
             loop {
-                let Some(frame) = stack.last_mut() else { return Outcome::Violation };
+                let Some(frame) = stack.last_mut() else { return SearchOutcome::Violation };
                 if let Some(chosen) = frame.moves.next() {
                     let (register, unseen) = (frame.register, frame.unseen);
                     self.register = register;
@@ -154,14 +154,14 @@ impl Search {
                     break;
                 }
                 let frame = stack.pop();
-                frame.into_iter().flat_map(|frame| frame.taken).rev().for_each(|taken| self.put_back(taken));
+                frame.into_iter().flat_map(|frame| frame.taken).rev().for_each(|taken| self.undo(taken));
             }
         }
     }
 
     /// Records the current state. Returns false if it was already searched with the same or fewer open operations taken.
-    fn is_new_here(&mut self) -> bool {
-        let earlier = self.been.entry((self.taken, self.register, self.unseen)).or_default();
+    fn visit(&mut self) -> bool {
+        let earlier = self.visited.entry((self.taken, self.register, self.unseen)).or_default();
         let now = &self.open_taken;
         let no_more = |taken: &BTreeMap<usize, usize>| taken.iter().all(|(at, count)| now.get(at).is_some_and(|more| more >= count));
         let new = !earlier.iter().any(no_more);
@@ -184,11 +184,11 @@ impl Search {
         self.register = before.after(step).expect("only steps that are possible in this state are taken");
         match operation {
             Move::Answered(at) => {
-                self.taken ^= word(at);
-                let (before, behind) = (self.previous[at + 1], self.next[at + 1]);
-                self.next[before] = behind;
-                self.previous[behind] = before;
-                self.versions_taken += usize::from(step.made().is_some());
+                self.taken ^= zobrist_word(at);
+                let (before, after) = (self.previous[at + 1], self.next[at + 1]);
+                self.next[before] = after;
+                self.previous[after] = before;
+                self.versions_taken += usize::from(step.created_version().is_some());
             }
             Move::Open(at) => {
                 self.open[at].taken += 1;
@@ -199,14 +199,14 @@ impl Search {
     }
 
     /// Undoes [`Search::take`], in reverse order. The caller restores the register.
-    fn put_back(&mut self, operation: Move) {
+    fn undo(&mut self, operation: Move) {
         match operation {
             Move::Answered(at) => {
-                self.taken ^= word(at);
-                let (before, behind) = (self.previous[at + 1], self.next[at + 1]);
+                self.taken ^= zobrist_word(at);
+                let (before, after) = (self.previous[at + 1], self.next[at + 1]);
                 self.next[before] = at + 1;
-                self.previous[behind] = at + 1;
-                self.versions_taken -= usize::from(self.answered[at].step.made().is_some());
+                self.previous[after] = at + 1;
+                self.versions_taken -= usize::from(self.answered[at].step.created_version().is_some());
             }
             Move::Open(at) => {
                 self.open[at].taken -= 1;
@@ -221,16 +221,16 @@ impl Search {
     /// Returns the answered operations that may come next because no other one precedes them, and the latest call time that an operation
     /// may have to come next.
     fn candidates(&self) -> (Vec<usize>, u64) {
-        let (mut found, mut place, mut first_return) = (Vec::new(), self.next[0], u64::MAX);
-        while place != 0 && self.answered[place - 1].invoked <= first_return {
-            found.push(place - 1);
-            first_return = first_return.min(self.answered[place - 1].returned);
-            place = self.next[place];
+        let (mut found, mut node, mut first_return) = (Vec::new(), self.next[0], u64::MAX);
+        while node != 0 && self.answered[node - 1].invoked <= first_return {
+            found.push(node - 1);
+            first_return = first_return.min(self.answered[node - 1].returned);
+            node = self.next[node];
         }
         (found, first_return)
     }
 
-    fn take_what_changes_nothing(&mut self, taken: &mut Vec<Move>) {
+    fn take_read_only(&mut self, taken: &mut Vec<Move>) {
         loop {
             let (candidates, _) = self.candidates();
             let unchanged = |at: &usize| self.register.after(self.answered[*at].step) == Some(self.register);
@@ -256,8 +256,8 @@ impl Search {
         let next_version = self.by_version.get(self.versions_taken).copied();
         let allowed = |at: &usize| {
             let step = self.answered[*at].step;
-            let in_order = step.made().is_none() || next_version == Some(*at);
-            in_order && sees(step, self.register, self.unseen)
+            let in_order = step.created_version().is_none() || next_version == Some(*at);
+            in_order && observes(step, self.register, self.unseen)
         };
         let mut moves: Vec<Move> = candidates.iter().copied().filter(allowed).map(Move::Answered).collect();
         moves.extend(self.open_moves(&candidates, called_by).into_iter().map(Move::Open));
@@ -267,17 +267,17 @@ impl Search {
     /// Returns the open operations that another operation could observe directly.
     fn open_moves(&self, candidates: &[usize], called_by: u64) -> Vec<usize> {
         let may_be_taken = |at: &usize| {
-            let Open { step, .. } = self.open[*at];
+            let OpenGroup { step, .. } = self.open[*at];
             // Of the open operations, only a compare-and-set observes another open one.
             let useless = self.unseen.is_some() && !matches!(step, Step::CompareAndSet { .. });
-            if useless || !self.open[*at].has_one(called_by) || !sees(step, self.register, self.unseen) {
+            if useless || !self.open[*at].has_one(called_by) || !observes(step, self.register, self.unseen) {
                 return false;
             }
             let (register, before) = (self.register.after(step).unwrap_or(self.register), Some(self.register));
-            candidates.iter().any(|candidate| sees(self.answered[*candidate].step, register, before))
+            candidates.iter().any(|candidate| observes(self.answered[*candidate].step, register, before))
                 || self.open.iter().any(|other| {
                     let compares = matches!(other.step, Step::CompareAndSet { .. });
-                    compares && other.has_one(called_by) && sees(other.step, register, before)
+                    compares && other.has_one(called_by) && observes(other.step, register, before)
                 })
         };
         (0..self.open.len()).filter(may_be_taken).collect()
@@ -286,13 +286,13 @@ impl Search {
 
 /// Returns whether a step is possible in `register`. If an open operation led there from `before`, the step must also observe it: its
 /// result must differ from its result in `before`.
-fn sees(step: Step, register: Register, before: Option<Register>) -> bool {
+fn observes(step: Step, register: Register, before: Option<Register>) -> bool {
     let after = register.after(step);
     after.is_some() && before.is_none_or(|before| !step.is_blind() && before.after(step) != after)
 }
 
 /// Returns the pseudo-random word of an operation (SplitMix64's finalizer, twice).
-fn word(at: usize) -> u128 {
+fn zobrist_word(at: usize) -> u128 {
     let mix = |salt: u64| {
         let mut word = (at as u64).wrapping_add(salt).wrapping_mul(0x9e37_79b9_7f4a_7c15);
         word = (word ^ (word >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

@@ -7,7 +7,7 @@
 
 use super::history::{Answer, Call, Operation};
 use super::model::compile;
-use super::search::{Outcome, search};
+use super::search::{SearchOutcome, search};
 use std::collections::HashSet;
 
 /// Maximum number of searches, so that a long history is reported quickly, if with more responses than necessary.
@@ -19,12 +19,12 @@ const NEIGHBOURS_MIN: usize = 16;
 
 /// Looks for a contradiction among the operations just before index `end`, where a search got stuck. Returns which responses the
 /// contradiction uses. `operations` belong to one key and are in call order.
-pub(super) fn contradiction_before(operations: &[&Operation], behind: usize) -> Option<Vec<bool>> {
+pub(super) fn contradiction_before(operations: &[&Operation], end: usize) -> Option<Vec<bool>> {
     let mut width = NEIGHBOURS_MIN;
     loop {
-        let from = behind.saturating_sub(width);
-        let trusted: Vec<bool> = (0..operations.len()).map(|at| at >= from && at < behind).collect();
-        if is_bad(operations, &trusted, 20 * width as u64 + STEPS_MAX) {
+        let from = end.saturating_sub(width);
+        let trusted: Vec<bool> = (0..operations.len()).map(|at| at >= from && at < end).collect();
+        if is_contradictory(operations, &trusted, 20 * width as u64 + STEPS_MAX) {
             return Some(trusted);
         }
         if from == 0 {
@@ -37,12 +37,12 @@ pub(super) fn contradiction_before(operations: &[&Operation], behind: usize) -> 
 /// Shrinks `trusted`, whose responses contradict each other, to a small contradiction. Returns its operations and the writes that they
 /// refer to.
 pub(super) fn smallest<'a>(operations: &[&'a Operation], trusted: Vec<bool>) -> Vec<&'a Operation> {
-    let mut piece = Piece { operations, trusted, searches: SEARCHES_MAX };
-    piece.drop_answers();
-    piece.named()
+    let mut shrinker = Shrinker { operations, trusted, searches: SEARCHES_MAX };
+    shrinker.drop_responses();
+    shrinker.counterexample()
 }
 
-struct Piece<'a, 'b> {
+struct Shrinker<'a, 'b> {
     operations: &'b [&'a Operation],
     /// For each operation, whether its response is still part of the counterexample.
     trusted: Vec<bool>,
@@ -50,17 +50,17 @@ struct Piece<'a, 'b> {
 }
 
 /// Returns whether the trusted responses contradict each other.
-fn is_bad(operations: &[&Operation], trusted: &[bool], steps: u64) -> bool {
+fn is_contradictory(operations: &[&Operation], trusted: &[bool], steps: u64) -> bool {
     let answers = operations.iter().zip(trusted).filter(|(_, trusted)| **trusted).filter_map(|(operation, _)| operation.returned.as_ref());
     let end = answers.map(|returned| returned.at).max().unwrap_or(0);
     // An operation called after the last trusted response cannot explain it.
     let called = operations.partition_point(|operation| operation.invoked <= end);
-    search(&compile(&operations[..called], |at| trusted[at]), steps).0 == Outcome::Violation
+    search(&compile(&operations[..called], |at| trusted[at]), steps).0 == SearchOutcome::Violation
 }
 
-impl<'a> Piece<'a, '_> {
+impl<'a> Shrinker<'a, '_> {
     /// Removes responses, many at a time at first, as long as the rest is still a contradiction.
-    fn drop_answers(&mut self) {
+    fn drop_responses(&mut self) {
         let mut chunk = self.trusted.len().div_ceil(2).max(1);
         loop {
             let counted: Vec<usize> = (0..self.trusted.len()).filter(|at| self.trusted[*at]).collect();
@@ -79,7 +79,7 @@ impl<'a> Piece<'a, '_> {
     fn drop_group(&mut self, group: &[usize]) -> bool {
         let mut trusted = self.trusted.clone();
         group.iter().for_each(|at| trusted[*at] = false);
-        let bad = self.searches > 0 && is_bad(self.operations, &trusted, STEPS_MAX);
+        let bad = self.searches > 0 && is_contradictory(self.operations, &trusted, STEPS_MAX);
         self.searches = self.searches.saturating_sub(1);
         if bad {
             self.trusted = trusted;
@@ -88,7 +88,7 @@ impl<'a> Piece<'a, '_> {
     }
 
     /// Returns the trusted operations, plus the writes whose values or versions they mention.
-    fn named(&self) -> Vec<&'a Operation> {
+    fn counterexample(&self) -> Vec<&'a Operation> {
         let counted = || self.operations.iter().zip(&self.trusted).filter(|(_, trusted)| **trusted).map(|(operation, _)| *operation);
         let mut values: HashSet<&[u8]> = HashSet::new();
         let mut versions: HashSet<u64> = HashSet::new();

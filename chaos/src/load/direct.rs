@@ -9,71 +9,71 @@ use apexkv_client::protocol::{Command, Status};
 use std::time::{Duration, Instant};
 
 /// Response timeout. It is short because a deposed leader soon steps down.
-const ANSWER_MAX: Duration = Duration::from_millis(100);
+const RESPONSE_TIMEOUT: Duration = Duration::from_millis(100);
 /// After a node fails to respond, it gets no writes for this long: their outcomes would probably be unknown too.
-const SILENCE: Duration = Duration::from_millis(500);
+const WRITE_BACKOFF: Duration = Duration::from_millis(500);
 
 /// One connection to each node, opened on first use.
-pub(super) struct Direct {
+pub(super) struct DirectClient {
     endpoints: Vec<String>,
     connections: Vec<Option<Connection>>,
     /// When each node last failed to respond.
     silent: Vec<Option<Instant>>,
 }
 
-impl Direct {
+impl DirectClient {
     /// Creates a client for the nodes with these client addresses.
-    pub(super) fn new(endpoints: &[String]) -> Direct {
+    pub(super) fn new(endpoints: &[String]) -> DirectClient {
         let connections = endpoints.iter().map(|_| None).collect();
-        Direct { endpoints: endpoints.to_vec(), connections, silent: vec![None; endpoints.len()] }
+        DirectClient { endpoints: endpoints.to_vec(), connections, silent: vec![None; endpoints.len()] }
     }
 
     /// Returns whether the node is likely to respond to a write.
-    pub(super) fn expects_answer(&self, node: usize) -> bool {
-        self.silent[node].is_none_or(|since| since.elapsed() >= SILENCE)
+    pub(super) fn is_responsive(&self, node: usize) -> bool {
+        self.silent[node].is_none_or(|since| since.elapsed() >= WRITE_BACKOFF)
     }
 
     /// Performs one operation at one node. Returns `None` if the outcome is unknown.
     pub(super) fn perform(&mut self, node: usize, key: &[u8], call: &Call) -> Option<Answer> {
-        let deadline = Instant::now() + ANSWER_MAX;
+        let deadline = Instant::now() + RESPONSE_TIMEOUT;
         let connection = match self.connections[node].take() {
             Some(connection) => Ok(connection),
-            None => tls::open(&self.endpoints[node], ANSWER_MAX, deadline),
+            None => tls::open(&self.endpoints[node], RESPONSE_TIMEOUT, deadline),
         };
         let Ok(mut connection) = connection else { return Some(Answer::Refused) };
         // A read has no effect, so a missing response is recorded as a refusal.
-        let open = if *call == Call::Get { Some(Answer::Refused) } else { None };
-        match ask(&mut connection, key, call, deadline) {
+        let without_response = if *call == Call::Get { Some(Answer::Refused) } else { None };
+        match send_request(&mut connection, key, call, deadline) {
             Ok((status, payload)) => {
                 self.connections[node] = Some(connection);
-                decode(call, status, &payload).unwrap_or(open)
+                decode(call, status, &payload).unwrap_or(without_response)
             }
-            Err(Failure::Unsent) => Some(Answer::Refused),
-            Err(Failure::Unanswered) => {
+            Err(NoResponse::Unsent) => Some(Answer::Refused),
+            Err(NoResponse::Unanswered) => {
                 self.silent[node] = Some(Instant::now());
-                open
+                without_response
             }
         }
     }
 }
 
 /// Why there is no response.
-enum Failure {
+enum NoResponse {
     /// No byte was sent.
     Unsent,
     /// The request was sent, so it may have taken effect.
     Unanswered,
 }
 
-fn ask(connection: &mut Connection, key: &[u8], call: &Call, deadline: Instant) -> Result<(Status, Vec<u8>), Failure> {
+fn send_request(connection: &mut Connection, key: &[u8], call: &Call, deadline: Instant) -> Result<(Status, Vec<u8>), NoResponse> {
     let sent = match call {
         Call::Put { value } => connection.request(Command::Set, key, &[value], deadline),
         Call::Get => connection.request(Command::Getv, key, &[], deadline),
         Call::Delete => connection.request(Command::Del, key, &[], deadline),
         Call::CompareAndSet { expected, value } => connection.request(Command::Cas, key, &[&expected.to_le_bytes(), value], deadline),
     };
-    sent.map_err(|error| if error.accepted == 0 { Failure::Unsent } else { Failure::Unanswered })?;
-    let response = connection.receive(deadline).map_err(|_| Failure::Unanswered)?;
+    sent.map_err(|error| if error.accepted == 0 { NoResponse::Unsent } else { NoResponse::Unanswered })?;
+    let response = connection.receive(deadline).map_err(|_| NoResponse::Unanswered)?;
     Ok((response.status, response.payload.to_vec()))
 }
 
@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_answer_is_decoded() {
+    fn each_response_is_decoded() {
         let put = Call::Put { value: b"v".to_vec() };
         let seven = 7u64.to_le_bytes();
         let found = [&seven[..], b"text"].concat();
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_outside_the_protocol_is_not_decoded() {
+    fn a_response_that_violates_the_protocol_is_not_decoded() {
         let put = Call::Put { value: b"v".to_vec() };
         assert_eq!(decode(&put, Status::Ok, &[1, 2, 3]), None);
         assert_eq!(decode(&put, Status::NotFound, &[]), None);
@@ -121,7 +121,7 @@ mod tests {
 
     #[test]
     fn an_unreachable_node_counts_as_a_refusal() {
-        let mut direct = Direct::new(&["127.0.0.1:1".to_owned()]);
+        let mut direct = DirectClient::new(&["127.0.0.1:1".to_owned()]);
         assert_eq!(direct.perform(0, b"k", &Call::Delete), Some(Answer::Refused));
     }
 }

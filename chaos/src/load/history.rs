@@ -35,8 +35,8 @@ pub(crate) fn value_of(number: WriteNumber, length: usize) -> String {
 
 /// Returns the write that stored this value, or `None` if no writer can have written it.
 fn number_of(value: &[u8]) -> Option<WriteNumber> {
-    let mut words = std::str::from_utf8(value).ok()?.strip_prefix("data_")?.split(' ');
-    let (number, length) = (words.next()?.parse().ok()?, words.next().map_or(Ok(0), str::parse).ok()?);
+    let mut fields = std::str::from_utf8(value).ok()?.strip_prefix("data_")?.split(' ');
+    let (number, length) = (fields.next()?.parse().ok()?, fields.next().map_or(Ok(0), str::parse).ok()?);
     // Accept only the exact form that writers use: "data_007" was never sent. The length check bounds the allocation in `value_of`.
     (length <= value.len() && value_of(number, length).as_bytes() == value).then_some(number)
 }
@@ -93,7 +93,7 @@ impl fmt::Display for Violation {
 
 /// The history of one key.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct History {
+pub(crate) struct KeyHistory {
     certain: Option<Certain>,
     /// Writes whose outcome is unknown, oldest first.
     open: Vec<WriteNumber>,
@@ -103,7 +103,7 @@ pub(crate) struct History {
     checked: bool,
 }
 
-impl History {
+impl KeyHistory {
     /// Returns whether any write may have taken effect, in which case the key must be read back.
     pub(crate) fn is_touched(&self) -> bool {
         self.certain.is_some() || !self.open.is_empty()
@@ -183,7 +183,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_long_value_tells_its_write_and_its_length() {
+    fn a_padded_value_encodes_its_write_and_its_length() {
         for length in [0, 1, 100, 70_000] {
             let value = value_of(7, length);
             assert!(value.len() >= length && number_of(value.as_bytes()) == Some(7), "{length}");
@@ -192,8 +192,8 @@ mod tests {
     }
 
     /// Write 1 acknowledged as version 10, write 2 as version 20.
-    fn two_acknowledged() -> History {
-        let mut history = History::default();
+    fn two_acknowledged() -> KeyHistory {
+        let mut history = KeyHistory::default();
         assert_eq!(history.acknowledged(1, 10), Ok(()));
         assert_eq!(history.acknowledged(2, 20), Ok(()));
         history
@@ -289,12 +289,12 @@ mod tests {
 
     #[test]
     fn an_unknown_write_that_took_effect_late_is_permitted_and_counted() {
-        let mut history = History::default();
+        let mut history = KeyHistory::default();
         history.unknown(1);
         assert_eq!(history.acknowledged(2, 20), Ok(()));
         assert_eq!(history.read(Some((30, b"data_1"))), Ok(()));
         assert_eq!(history.late(), 1);
-        let mut older = History::default();
+        let mut older = KeyHistory::default();
         older.unknown(1);
         assert_eq!(older.acknowledged(2, 20), Ok(()));
         assert!(older.read(Some((10, b"data_1"))).is_err(), "the acknowledged write is newer");
@@ -302,7 +302,7 @@ mod tests {
 
     #[test]
     fn a_key_that_was_never_acknowledged_may_be_absent() {
-        let mut history = History::default();
+        let mut history = KeyHistory::default();
         assert!(!history.is_touched());
         assert_eq!(history.read(None), Ok(()));
         history.unknown(1);

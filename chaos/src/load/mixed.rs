@@ -6,9 +6,9 @@
 //!
 //! All clients periodically move to a new set of keys, which keeps each key's history short enough to check quickly.
 
-use super::direct::Direct;
+use super::direct::DirectClient;
 use super::record::KEYS;
-use super::session::{Session, Settings, microseconds};
+use super::session::{LoadSession, LoadSettings, microseconds};
 use crate::error::Error as ProgramError;
 use apexkv_chaos::linearizability::{self, Answer, Call, History, Operation, Returned, Verdict};
 use apexkv_client::{Client, Error};
@@ -23,7 +23,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// Operations per set of keys, summed over all clients.
-const OPERATIONS_PER_KEYS: u64 = 8_000;
+const OPERATIONS_PER_KEY_SET: u64 = 8_000;
 /// Maximum pause of a client between two operations.
 const PAUSE_MAX: Duration = Duration::from_millis(3);
 /// Maximum pause of a read-only client. It must read often to catch the short window in which a deposed leader still responds.
@@ -32,10 +32,10 @@ const READER_PAUSE_MAX: Duration = Duration::from_micros(300);
 const REFUSAL_PAUSE: Duration = Duration::from_millis(20);
 
 /// Reads back and checks the history of an old key set. Keeps it for the report unless it is linearizable.
-fn judge_old(session: &Session, client: &mut Client, mut history: History) {
+fn check_old_set(session: &LoadSession, client: &mut Client, mut history: History) {
     for key in keys(&history) {
         // If the read fails, the history is checked without it.
-        let _ = read_at_the_end(&mut history, client, &key, session.started);
+        let _ = final_read(&mut history, client, &key, session.started);
     }
     if linearizability::check(&history) != Verdict::Linearizable {
         session.record.lock().suspicious.append(history);
@@ -43,49 +43,49 @@ fn judge_old(session: &Session, client: &mut Client, mut history: History) {
 }
 
 /// Sends operations until the session ends.
-pub(crate) fn mix(session: &Arc<Session>, number: usize) {
+pub(crate) fn run_client(session: &Arc<LoadSession>, number: usize) {
     let settings = &session.settings;
     let client = session.client(|_| ()).expect("endpoints and timeouts were validated during argument parsing");
     let seed = settings.seed.wrapping_add(0x6d69_7865_6400 + number as u64);
-    let chance = ChaCha8Rng::seed_from_u64(seed);
-    let direct = (number % 2 == 1).then(|| Direct::new(&settings.endpoints));
-    let mut mixer = Mixer { session, client, direct, number, chance, seen: [0; KEYS as usize], keys: 0 };
+    let rng = ChaCha8Rng::seed_from_u64(seed);
+    let direct = (number % 2 == 1).then(|| DirectClient::new(&settings.endpoints));
+    let mut mixed_client = MixedClient { session, client, direct, number, rng, seen: [0; KEYS as usize], key_set: 0 };
     while session.is_writing() {
-        mixer.call_once(session.next_mixed());
+        mixed_client.call_once(session.next_mixed());
     }
 }
 
-struct Mixer<'a> {
-    session: &'a Session,
+struct MixedClient<'a> {
+    session: &'a LoadSession,
     client: Client,
     /// Set if this client sends to random nodes.
-    direct: Option<Direct>,
+    direct: Option<DirectClient>,
     number: usize,
-    chance: ChaCha8Rng,
+    rng: ChaCha8Rng,
     /// The newest version that this client has seen of each current key. The next CAS expects it.
     seen: [u64; KEYS as usize],
     /// The number of the current key set.
-    keys: u64,
+    key_set: u64,
 }
 
-impl Mixer<'_> {
+impl MixedClient<'_> {
     fn call_once(&mut self, operation: u64) {
-        let keys = operation / OPERATIONS_PER_KEYS;
-        if keys != self.keys {
-            (self.keys, self.seen) = (keys, [0; KEYS as usize]);
+        let key_set = operation / OPERATIONS_PER_KEY_SET;
+        if key_set != self.key_set {
+            (self.key_set, self.seen) = (key_set, [0; KEYS as usize]);
             let oldest = self.session.record.lock().take_oldest();
-            oldest.into_iter().for_each(|history| judge_old(self.session, &mut self.client, history));
+            oldest.into_iter().for_each(|history| check_old_set(self.session, &mut self.client, history));
         }
-        let place = self.chance.random_range(0..KEYS);
-        let key = name(&self.session.settings, keys * KEYS + place);
+        let index = self.rng.random_range(0..KEYS);
+        let key = name(&self.session.settings, key_set * KEYS + index);
         let value = || format!("mixed_{operation}").into_bytes();
-        let node = self.chance.random_range(0..self.session.settings.endpoints.len() as u64) as usize;
+        let node = self.rng.random_range(0..self.session.settings.endpoints.len() as u64) as usize;
         let is_reader = self.number % 4 == 1;
-        let only_reads = is_reader || self.direct.as_ref().is_some_and(|direct| !direct.expects_answer(node));
-        let call = match self.chance.random_range(0..10u32) {
+        let only_reads = is_reader || self.direct.as_ref().is_some_and(|direct| !direct.is_responsive(node));
+        let call = match self.rng.random_range(0..10u32) {
             _ if only_reads => Call::Get,
             0..3 => Call::Put { value: value() },
-            3..6 => Call::CompareAndSet { expected: self.seen[place as usize], value: value() },
+            3..6 => Call::CompareAndSet { expected: self.seen[index as usize], value: value() },
             6 => Call::Delete,
             _ => Call::Get,
         };
@@ -94,19 +94,19 @@ impl Mixer<'_> {
         let at = self.session.microseconds();
         match &answer {
             Some(Answer::Written { version } | Answer::Found { version: Some(version), .. } | Answer::Conflict { current: version }) => {
-                self.seen[place as usize] = *version;
+                self.seen[index as usize] = *version;
             }
-            Some(Answer::Absent | Answer::Deleted { .. }) => self.seen[place as usize] = 0,
+            Some(Answer::Absent | Answer::Deleted { .. }) => self.seen[index as usize] = 0,
             _ => {}
         }
         let refused = answer == Some(Answer::Refused);
         if answer.is_some() && !refused {
-            self.session.count_answer();
+            self.session.count_response();
         }
         let returned = answer.map(|answer| Returned { at, answer });
-        self.session.record.lock().push(keys, Operation { process: self.number as u32, key, invoked, call, returned });
+        self.session.record.lock().push(key_set, Operation { process: self.number as u32, key, invoked, call, returned });
         let longest = if is_reader { READER_PAUSE_MAX } else { PAUSE_MAX };
-        let pause = Duration::from_micros(self.chance.random_range(0..longest.as_micros() as u64));
+        let pause = Duration::from_micros(self.rng.random_range(0..longest.as_micros() as u64));
         // A refusal by a randomly chosen node needs no pause: the next node may lead.
         std::thread::sleep(if refused && self.direct.is_none() { REFUSAL_PAUSE } else { pause });
     }
@@ -138,13 +138,13 @@ fn found(found: Option<(u64, Vec<u8>)>) -> Answer {
 }
 
 /// Picks a current key for a read by a Redis client. Returns the number of its key set and its name.
-pub(super) fn next_key(session: &Session, chance: &mut ChaCha8Rng) -> (u64, Vec<u8>) {
-    let set = session.next_mixed() / OPERATIONS_PER_KEYS;
-    (set, name(&session.settings, set * KEYS + chance.random_range(0..KEYS)))
+pub(super) fn next_key(session: &LoadSession, rng: &mut ChaCha8Rng) -> (u64, Vec<u8>) {
+    let set = session.next_mixed() / OPERATIONS_PER_KEY_SET;
+    (set, name(&session.settings, set * KEYS + rng.random_range(0..KEYS)))
 }
 
 /// Returns the name of the key with this number.
-pub(super) fn name(settings: &Settings, number: u64) -> Vec<u8> {
+pub(super) fn name(settings: &LoadSettings, number: u64) -> Vec<u8> {
     format!("{}-mixed_{number}", settings.prefix).into_bytes()
 }
 
@@ -154,7 +154,7 @@ pub(crate) fn keys(history: &History) -> BTreeSet<Vec<u8>> {
 }
 
 /// Reads a key that the clients no longer use, and records the response.
-pub(crate) fn read_at_the_end(history: &mut History, client: &mut Client, key: &[u8], started: Instant) -> Result<(), Error> {
+pub(crate) fn final_read(history: &mut History, client: &mut Client, key: &[u8], started: Instant) -> Result<(), Error> {
     let invoked = microseconds(started);
     let answer = found(client.get_versioned(key)?);
     let returned = Some(Returned { at: microseconds(started), answer });
@@ -209,12 +209,12 @@ mod tests {
     use clap::Parser;
 
     #[test]
-    fn the_first_operations_of_a_long_run_are_judged_and_those_after_them_recorded() {
+    fn a_long_run_checks_its_oldest_operations_and_keeps_recording() {
         let node = MemoryNode::start().expect("a free port");
         let arguments = Arguments::try_parse_from(["apexkv-chaos", "--mixed", "1"]).expect("good flags");
         let settings = arguments.attach.load.settings(vec![node.endpoint()], 1);
         let screen = Arc::new(Screen::new(Arc::new(Stop::default()), false));
-        let session = Arc::new(Session::new(settings, &screen));
+        let session = Arc::new(LoadSession::new(settings, &screen));
         let mut client = session.client(|_| ()).expect("good settings");
         let sets = SETS_MAX as u64 + 2;
         for set in 0..sets {
@@ -225,15 +225,15 @@ mod tests {
         }
         client.delete(&name(&session.settings, KEYS)).expect("an answer");
         let direct = None;
-        let chance = ChaCha8Rng::seed_from_u64(1);
-        let mut mixer = Mixer { session: &session, client, direct, number: 0, chance, seen: [0; KEYS as usize], keys: 0 };
+        let rng = ChaCha8Rng::seed_from_u64(1);
+        let mut mixed_client = MixedClient { session: &session, client, direct, number: 0, rng, seen: [0; KEYS as usize], key_set: 0 };
         // More than a million operations, on two new sets.
-        mixer.call_once(sets * OPERATIONS_PER_KEYS);
-        mixer.call_once((sets + 1) * OPERATIONS_PER_KEYS);
+        mixed_client.call_once(sets * OPERATIONS_PER_KEY_SET);
+        mixed_client.call_once((sets + 1) * OPERATIONS_PER_KEY_SET);
         let record = std::mem::take(&mut *session.record.lock());
         assert_eq!((record.sets.len(), record.sets.first_key_value().map(|(set, _)| *set)), (SETS_MAX + 2, Some(2)));
         assert_eq!(keys(&record.suspicious), [name(&session.settings, KEYS)].into(), "only the second one has lost a write");
-        let (history, counts) = record.end();
+        let (history, counts) = record.finish();
         assert_eq!((counts.operations, counts.keys), (sets + 2, (sets + 2) * KEYS));
         assert!(matches!(linearizability::check(&history), Verdict::Violation { .. }));
     }

@@ -28,7 +28,7 @@ impl Outage {
 
 /// An event that is printed during the run.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Change {
+pub(crate) enum LeaderEvent {
     /// The first acknowledgement of the run.
     Found { leader: String },
     /// An outage has begun.
@@ -40,7 +40,7 @@ pub(crate) enum Change {
 }
 
 #[derive(Debug)]
-struct Leader {
+struct ObservedLeader {
     endpoint: String,
     /// When it was discovered. Responses to earlier attempts are stale.
     found: Instant,
@@ -48,22 +48,22 @@ struct Leader {
 }
 
 #[derive(Debug)]
-struct Down {
+struct OngoingOutage {
     since: Instant,
     noticed: Instant,
 }
 
 /// Tracks the leader and the outages across all writers.
 #[derive(Debug, Default)]
-pub(crate) struct Tracker {
-    leader: Option<Leader>,
-    down: Option<Down>,
+pub(crate) struct OutageTracker {
+    leader: Option<ObservedLeader>,
+    down: Option<OngoingOutage>,
     outages: Vec<Outage>,
     leaders: Vec<(Instant, String)>,
     failovers: u64,
 }
 
-impl Tracker {
+impl OutageTracker {
     /// Returns the finished outages, oldest first.
     pub(crate) fn outages(&self) -> &[Outage] {
         &self.outages
@@ -90,12 +90,12 @@ impl Tracker {
     }
 
     /// Records that `endpoint` acknowledged an attempt that started at `began`.
-    pub(crate) fn acknowledged(&mut self, endpoint: &str, began: Instant, now: Instant) -> Option<Change> {
-        let found = |now| Leader { endpoint: endpoint.to_owned(), found: now, last_acknowledged: now };
+    pub(crate) fn acknowledged(&mut self, endpoint: &str, began: Instant, now: Instant) -> Option<LeaderEvent> {
+        let found = |now| ObservedLeader { endpoint: endpoint.to_owned(), found: now, last_acknowledged: now };
         let Some(leader) = &mut self.leader else {
             self.leader = Some(found(now));
             self.leaders.push((now, endpoint.to_owned()));
-            return Some(Change::Found { leader: endpoint.to_owned() });
+            return Some(LeaderEvent::Found { leader: endpoint.to_owned() });
         };
         if began < leader.found || self.down.as_ref().is_some_and(|down| began < down.noticed) {
             return None;
@@ -113,19 +113,19 @@ impl Tracker {
             leader.found = now;
             let outage = Outage { since: down.since, until: now, old_leader, new_leader: endpoint.to_owned() };
             self.outages.push(outage.clone());
-            return Some(Change::Back(outage));
+            return Some(LeaderEvent::Back(outage));
         }
-        moved.then(|| Change::Moved { old_leader, new_leader: endpoint.to_owned() })
+        moved.then(|| LeaderEvent::Moved { old_leader, new_leader: endpoint.to_owned() })
     }
 
     /// Records that an attempt at `endpoint`, started at `began`, failed in a way that a healthy leader would not cause.
-    pub(crate) fn failed(&mut self, endpoint: &str, began: Instant, now: Instant) -> Option<Change> {
+    pub(crate) fn failed(&mut self, endpoint: &str, began: Instant, now: Instant) -> Option<LeaderEvent> {
         let leader = self.leader.as_ref()?;
         if self.down.is_some() || leader.endpoint != endpoint || began < leader.found {
             return None;
         }
-        self.down = Some(Down { since: began.max(leader.last_acknowledged), noticed: now });
-        Some(Change::Down { leader: endpoint.to_owned() })
+        self.down = Some(OngoingOutage { since: began.max(leader.last_acknowledged), noticed: now });
+        Some(LeaderEvent::Down { leader: endpoint.to_owned() })
     }
 }
 
@@ -143,20 +143,20 @@ mod tests {
     }
 
     /// A tracker that knows the leader a:1 since 10 ms.
-    fn with_leader() -> (Tracker, Clock) {
+    fn with_leader() -> (OutageTracker, Clock) {
         let clock = Clock(Instant::now());
-        let mut tracker = Tracker::default();
-        assert_eq!(tracker.acknowledged("a:1", clock.at(0), clock.at(10)), Some(Change::Found { leader: "a:1".to_owned() }));
+        let mut tracker = OutageTracker::default();
+        assert_eq!(tracker.acknowledged("a:1", clock.at(0), clock.at(10)), Some(LeaderEvent::Found { leader: "a:1".to_owned() }));
         (tracker, clock)
     }
 
     #[test]
     fn an_outage_lasts_from_the_failed_attempt_to_the_next_acknowledgement() {
         let (mut tracker, clock) = with_leader();
-        assert_eq!(tracker.failed("a:1", clock.at(100), clock.at(101)), Some(Change::Down { leader: "a:1".to_owned() }));
+        assert_eq!(tracker.failed("a:1", clock.at(100), clock.at(101)), Some(LeaderEvent::Down { leader: "a:1".to_owned() }));
         assert_eq!(tracker.failed("b:1", clock.at(101), clock.at(102)), None, "reported once");
         assert_eq!(tracker.failed("a:1", clock.at(102), clock.at(103)), None, "reported once");
-        let Some(Change::Back(outage)) = tracker.acknowledged("b:1", clock.at(290), clock.at(300)) else {
+        let Some(LeaderEvent::Back(outage)) = tracker.acknowledged("b:1", clock.at(290), clock.at(300)) else {
             panic!("the outage is over");
         };
         assert_eq!(outage.length(), Duration::from_millis(200));
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_to_an_earlier_attempt_does_not_end_the_outage() {
+    fn a_response_to_an_earlier_attempt_does_not_end_the_outage() {
         let (mut tracker, clock) = with_leader();
         tracker.failed("a:1", clock.at(100), clock.at(110));
         assert_eq!(tracker.acknowledged("a:1", clock.at(105), clock.at(111)), None);
@@ -189,21 +189,21 @@ mod tests {
     fn a_leader_that_comes_back_is_an_outage_without_a_failover() {
         let (mut tracker, clock) = with_leader();
         tracker.failed("a:1", clock.at(100), clock.at(110));
-        assert!(matches!(tracker.acknowledged("a:1", clock.at(150), clock.at(160)), Some(Change::Back(_))));
+        assert!(matches!(tracker.acknowledged("a:1", clock.at(150), clock.at(160)), Some(LeaderEvent::Back(_))));
         assert_eq!(tracker.failovers(), 0);
     }
 
     #[test]
-    fn a_handed_over_leadership_is_a_failover_without_an_outage() {
+    fn a_leadership_transfer_is_a_failover_without_an_outage() {
         let (mut tracker, clock) = with_leader();
         let moved = tracker.acknowledged("b:1", clock.at(20), clock.at(25));
-        assert_eq!(moved, Some(Change::Moved { old_leader: "a:1".to_owned(), new_leader: "b:1".to_owned() }));
+        assert_eq!(moved, Some(LeaderEvent::Moved { old_leader: "a:1".to_owned(), new_leader: "b:1".to_owned() }));
         assert_eq!((tracker.failovers(), tracker.outages().len()), (1, 0));
     }
 
     #[test]
     fn the_search_before_the_first_acknowledgement_is_no_outage() {
-        let mut tracker = Tracker::default();
+        let mut tracker = OutageTracker::default();
         let now = Instant::now();
         assert_eq!(tracker.failed("a:1", now, now), None);
         assert_eq!(tracker.down_since(), None);

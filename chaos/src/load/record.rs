@@ -10,17 +10,17 @@ pub(super) const SETS_MAX: usize = 125;
 
 /// The operations of all clients.
 #[derive(Default)]
-pub(super) struct Record {
+pub(super) struct OperationLog {
     /// The histories, by key set number.
     pub(super) sets: BTreeMap<u64, History>,
     /// Operations of older sets that were not linearizable or were undecided, kept for the report.
     pub(super) suspicious: History,
-    counts: Counts,
+    counts: MixedCounts,
 }
 
 /// Totals for a whole run.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Counts {
+pub(crate) struct MixedCounts {
     pub(crate) operations: u64,
     /// The number of operations that the cluster answered and did not refuse.
     pub(crate) answered: u64,
@@ -29,7 +29,7 @@ pub(crate) struct Counts {
     pub(crate) keys: u64,
 }
 
-impl Record {
+impl OperationLog {
     /// Adds an operation on a set of keys.
     pub(super) fn push(&mut self, set: u64, operation: Operation) {
         let counts = &mut self.counts;
@@ -48,7 +48,7 @@ impl Record {
     }
 
     /// Returns the operations that remain to be checked, and the totals.
-    pub(super) fn end(self) -> (History, Counts) {
+    pub(super) fn finish(self) -> (History, MixedCounts) {
         let mut history = self.suspicious;
         self.sets.into_values().for_each(|set| history.append(set));
         (history, self.counts)

@@ -1,10 +1,10 @@
 //! The text report at the end of a run: statistics, outages and the verdict. It fits 80 columns unless a violation needs more.
 //! [`crate::timeline`] draws the timeline.
 
-use super::bank::Books;
-use super::record::Counts;
+use super::bank::BankLedger;
+use super::record::MixedCounts;
 use super::redis;
-use super::session::Settings;
+use super::session::LoadSettings;
 use super::threads::Evidence;
 use super::verify::ReadBack;
 use crate::error::{EXIT_OK, EXIT_UNREACHABLE, EXIT_VIOLATION};
@@ -18,15 +18,15 @@ const LISTED_MAX: usize = 25;
 
 /// The result of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Verdict {
+pub(crate) enum RunVerdict {
     /// Every key matches its history.
-    Kept,
+    Passed,
     /// This many keys contradict their history.
     Violated { keys: usize },
     /// The history of the mixed clients is not linearizable.
     NotLinearizable,
     /// The bank workload found a violation in a transaction, an increment or a TTL.
-    OutOfBalance,
+    BankViolated,
     /// A Redis client got a wrong reply, missed a message or lost its connection.
     RedisViolated,
     /// This many keys could not be read; all others match.
@@ -37,20 +37,20 @@ pub(crate) enum Verdict {
     Idle { what: &'static str },
 }
 
-impl Verdict {
+impl RunVerdict {
     /// Computes the verdict of a run whose keys have been read back.
-    pub(crate) fn of(settings: &Settings, evidence: &Evidence, read_back: &ReadBack, mixed: &linearizability::Verdict) -> Verdict {
+    pub(crate) fn of(settings: &LoadSettings, evidence: &Evidence, read_back: &ReadBack, mixed: &linearizability::Verdict) -> RunVerdict {
         let wrong: BTreeSet<u64> = evidence.findings.violations.iter().map(|(key, _)| *key).collect();
         let redis = evidence.redis.as_ref();
         match (wrong.len(), read_back.unread) {
-            (0, _) if matches!(mixed, linearizability::Verdict::Violation { .. }) => Verdict::NotLinearizable,
-            (0, _) if !evidence.books.faults.is_empty() => Verdict::OutOfBalance,
-            (0, _) if redis.is_some_and(|redis| !redis.violations.is_empty()) => Verdict::RedisViolated,
-            (0, 0) if redis.is_some_and(|redis| redis.undecided > 0) => Verdict::Undecided,
-            (0, 0) if matches!(mixed, linearizability::Verdict::Undecided { .. }) => Verdict::Undecided,
-            (0, 0) => idle(settings, evidence).map_or(Verdict::Kept, |what| Verdict::Idle { what }),
-            (0, unread) => Verdict::Unproved { unread },
-            (keys, _) => Verdict::Violated { keys },
+            (0, _) if matches!(mixed, linearizability::Verdict::Violation { .. }) => RunVerdict::NotLinearizable,
+            (0, _) if !evidence.ledger.violations.is_empty() => RunVerdict::BankViolated,
+            (0, _) if redis.is_some_and(|redis| !redis.violations.is_empty()) => RunVerdict::RedisViolated,
+            (0, 0) if redis.is_some_and(|redis| redis.undecided > 0) => RunVerdict::Undecided,
+            (0, 0) if matches!(mixed, linearizability::Verdict::Undecided { .. }) => RunVerdict::Undecided,
+            (0, 0) => idle(settings, evidence).map_or(RunVerdict::Passed, |what| RunVerdict::Idle { what }),
+            (0, unread) => RunVerdict::Unproved { unread },
+            (keys, _) => RunVerdict::Violated { keys },
         }
     }
 
@@ -67,21 +67,23 @@ impl Verdict {
     /// Returns the exit code for this verdict.
     pub(crate) fn exit_code(self) -> u8 {
         match self {
-            Verdict::Kept => EXIT_OK,
-            Verdict::Violated { .. } | Verdict::NotLinearizable | Verdict::OutOfBalance | Verdict::RedisViolated => EXIT_VIOLATION,
-            Verdict::Unproved { .. } | Verdict::Undecided | Verdict::Idle { .. } => EXIT_UNREACHABLE,
+            RunVerdict::Passed => EXIT_OK,
+            RunVerdict::Violated { .. } | RunVerdict::NotLinearizable | RunVerdict::BankViolated | RunVerdict::RedisViolated => {
+                EXIT_VIOLATION
+            }
+            RunVerdict::Unproved { .. } | RunVerdict::Undecided | RunVerdict::Idle { .. } => EXIT_UNREACHABLE,
         }
     }
 }
 
 /// Describes something that the run should have done but never did. A client that got no response proves nothing.
-fn idle(settings: &Settings, evidence: &Evidence) -> Option<&'static str> {
-    let (books, mixed) = (&evidence.books, settings.mixed > 0);
+fn idle(settings: &LoadSettings, evidence: &Evidence) -> Option<&'static str> {
+    let (ledger, mixed) = (&evidence.ledger, settings.mixed > 0);
     let idle = [
         (evidence.findings.latencies.is_empty(), "no write was acknowledged"),
         (mixed && evidence.mixed.answered == 0, "no mixed operation was answered"),
-        (mixed && books.transfers == 0, "no transfer of the bank was acknowledged"),
-        (settings.has_bank() && books.added == 0, "no increment of the bank's counter was acknowledged"),
+        (mixed && ledger.transfers == 0, "no transfer of the bank was acknowledged"),
+        (settings.has_bank() && ledger.added == 0, "no increment of the bank's counter was acknowledged"),
         (evidence.faults == Some(0), "no fault was injected"),
     ];
     idle.into_iter().find(|(is_idle, _)| *is_idle).map(|(_, what)| what).or_else(|| evidence.redis.as_ref()?.idle())
@@ -89,7 +91,7 @@ fn idle(settings: &Settings, evidence: &Evidence) -> Option<&'static str> {
 
 /// A labelled row of the report.
 #[derive(Clone, Debug)]
-pub(crate) struct Row {
+pub(crate) struct ReportRow {
     /// At most nine characters.
     pub(crate) label: &'static str,
     /// The text and the lines below it.
@@ -100,50 +102,50 @@ pub(crate) struct Row {
 
 /// The report as text.
 #[derive(Clone, Debug)]
-pub(crate) struct Report {
-    pub(crate) verdict: Verdict,
+pub(crate) struct RunReport {
+    pub(crate) verdict: RunVerdict,
     /// The verdict as one line.
     pub(crate) headline: String,
     /// The violations, or the reason why there is no proof.
     pub(crate) details: Vec<String>,
-    pub(crate) rows: Vec<Row>,
+    pub(crate) rows: Vec<ReportRow>,
 }
 
 /// Computes the verdict and builds the report.
-pub(crate) fn compose(settings: &Settings, evidence: &Evidence, read_back: &ReadBack) -> Report {
+pub(crate) fn compose(settings: &LoadSettings, evidence: &Evidence, read_back: &ReadBack) -> RunReport {
     let mixed = linearizability::check(&evidence.history);
-    let verdict = Verdict::of(settings, evidence, read_back, &mixed);
+    let verdict = RunVerdict::of(settings, evidence, read_back, &mixed);
     let mut rows = numbers(evidence);
-    rows.extend(evidence.faults.map(|faults| Row::new("Faults", format!("{faults} injected"))));
+    rows.extend(evidence.faults.map(|faults| ReportRow::new("Faults", format!("{faults} injected"))));
     rows.push(outages(evidence));
     let late: u64 = evidence.findings.histories.iter().map(|(_, history)| history.late()).sum();
     let late = if late > 0 { format!("; {late} unknown writes took effect late") } else { String::new() };
-    rows.push(Row::new("Read back", format!("{} keys in {}{late}", grouped(read_back.read), short_time(read_back.took))));
+    rows.push(ReportRow::new("Read back", format!("{} keys in {}{late}", grouped(read_back.read), short_time(read_back.took))));
     rows.extend(mixed_row(settings, &evidence.mixed, &mixed));
     if settings.has_bank() {
-        rows.push(bank_row(&evidence.books));
+        rows.push(bank_row(&evidence.ledger));
     }
     rows.extend(evidence.redis.as_ref().map(redis_row));
     let headline = match verdict {
-        Verdict::Kept => "lost = 0: every acknowledged write is there".to_owned(),
-        Verdict::Violated { keys } => format!("VIOLATED: lost = {keys} (keys that contradict their history)"),
-        Verdict::Unproved { unread } => format!("UNPROVED: {} keys could not be read", grouped(unread)),
-        Verdict::NotLinearizable => "VIOLATED: the responses on a shared key contradict each other".to_owned(),
-        Verdict::OutOfBalance => "VIOLATED: a transaction, an increment or a TTL went wrong: see Bank".to_owned(),
-        Verdict::RedisViolated => "VIOLATED: a Redis client got a wrong result: see Redis".to_owned(),
-        Verdict::Undecided => "UNPROVED: a shared key's history could not be decided".to_owned(),
-        Verdict::Idle { what } => format!("UNPROVED: {what}"),
+        RunVerdict::Passed => "lost = 0: every acknowledged write is there".to_owned(),
+        RunVerdict::Violated { keys } => format!("VIOLATED: lost = {keys} (keys that contradict their history)"),
+        RunVerdict::Unproved { unread } => format!("UNPROVED: {} keys could not be read", grouped(unread)),
+        RunVerdict::NotLinearizable => "VIOLATED: the responses on a shared key contradict each other".to_owned(),
+        RunVerdict::BankViolated => "VIOLATED: a transaction, an increment or a TTL went wrong: see Bank".to_owned(),
+        RunVerdict::RedisViolated => "VIOLATED: a Redis client got a wrong result: see Redis".to_owned(),
+        RunVerdict::Undecided => "UNPROVED: a shared key's history could not be decided".to_owned(),
+        RunVerdict::Idle { what } => format!("UNPROVED: {what}"),
     };
     let violations = evidence.findings.violations.iter().take(LISTED_MAX);
     let mut details: Vec<String> = violations.map(|(key, violation)| format!("{}: {violation}", settings.key(*key))).collect();
     let reason = read_back.last_failure.as_ref().filter(|_| read_back.unread > 0);
     let refusal = evidence.findings.last_refusal.as_ref().filter(|_| evidence.findings.latencies.is_empty());
     details.extend(reason.or(refusal).map(|reason| format!("last failure: {reason}")));
-    Report { verdict, headline, details, rows }
+    RunReport { verdict, headline, details, rows }
 }
 
 /// Prints the report.
-pub(crate) fn print(screen: &Screen, report: &Report) {
+pub(crate) fn print(screen: &Screen, report: &RunReport) {
     print_rows(screen, &report.rows);
     let colour = if report.verdict.is_good() {
         Colour::Green
@@ -157,7 +159,7 @@ pub(crate) fn print(screen: &Screen, report: &Report) {
 }
 
 /// Prints rows.
-pub(crate) fn print_rows(screen: &Screen, rows: &[Row]) {
+pub(crate) fn print_rows(screen: &Screen, rows: &[ReportRow]) {
     for row in rows {
         for (number, line) in row.lines.iter().enumerate() {
             let text = format!("{:<10}{line}", if number == 0 { row.label } else { "" });
@@ -166,15 +168,15 @@ pub(crate) fn print_rows(screen: &Screen, rows: &[Row]) {
     }
 }
 
-impl Row {
+impl ReportRow {
     /// Creates a single-line row that reports no violation.
-    pub(crate) fn new(label: &'static str, text: String) -> Row {
-        Row { label, lines: vec![text], is_bad: false }
+    pub(crate) fn new(label: &'static str, text: String) -> ReportRow {
+        ReportRow { label, lines: vec![text], is_bad: false }
     }
 }
 
 /// Builds the row for the mixed clients. Operation times are in microseconds.
-fn mixed_row(settings: &Settings, counts: &Counts, verdict: &linearizability::Verdict) -> Option<Row> {
+fn mixed_row(settings: &LoadSettings, counts: &MixedCounts, verdict: &linearizability::Verdict) -> Option<ReportRow> {
     if settings.mixed == 0 {
         return None;
     }
@@ -185,25 +187,26 @@ fn mixed_row(settings: &Settings, counts: &Counts, verdict: &linearizability::Ve
         linearizability::Verdict::Undecided { steps, .. } => format!("undecided after {} steps", grouped(*steps)),
     };
     let text = format!("{count} operations by {} clients on {keys} keys, {unknown} unknown: {text}", settings.mixed);
-    let mut row = Row::new("Mixed", text);
-    if let linearizability::Verdict::Violation { key, piece } = verdict {
+    let mut row = ReportRow::new("Mixed", text);
+    if let linearizability::Verdict::Violation { key, piece: counterexample } = verdict {
         row.is_bad = true;
         row.lines.push(format!("key {}; these cannot all be true (times in microseconds):", key.escape_ascii()));
-        row.lines.extend(piece.iter().map(ToString::to_string));
+        row.lines.extend(counterexample.iter().map(ToString::to_string));
     }
     Some(row)
 }
 
-fn bank_row(books: &Books) -> Row {
-    let (transfers, views, added) = (grouped(books.transfers), grouped(books.views), grouped(books.added));
-    let mut row = Row::new("Bank", format!("{transfers} transfers, {views} sums, {added} increments, {} unknown", grouped(books.unknown)));
-    row.lines.push(format!("{} keys expired after their TTL", grouped(books.ended)));
-    row.is_bad = !books.faults.is_empty();
-    row.lines.extend(books.faults.iter().take(LISTED_MAX).cloned());
+fn bank_row(ledger: &BankLedger) -> ReportRow {
+    let (transfers, snapshots, added) = (grouped(ledger.transfers), grouped(ledger.snapshots), grouped(ledger.added));
+    let mut row =
+        ReportRow::new("Bank", format!("{transfers} transfers, {snapshots} sums, {added} increments, {} unknown", grouped(ledger.unknown)));
+    row.lines.push(format!("{} keys expired after their TTL", grouped(ledger.expired)));
+    row.is_bad = !ledger.violations.is_empty();
+    row.lines.extend(ledger.violations.iter().take(LISTED_MAX).cloned());
     row
 }
 
-fn redis_row(findings: &redis::findings::Findings) -> Row {
+fn redis_row(findings: &redis::findings::RedisFindings) -> ReportRow {
     let [answered, unknown, watched, scripted, sums] =
         [findings.answered, findings.unknown, findings.watched, findings.scripted, findings.sums].map(grouped);
     let [published, received, subscriptions, disconnected] =
@@ -216,26 +219,26 @@ fn redis_row(findings: &redis::findings::Findings) -> Row {
         format!("{subscriptions} subscriptions, {disconnected} disconnected"),
     ];
     lines.extend(findings.violations.iter().flat_map(|text| text.lines()).map(str::to_owned));
-    Row { label: "Redis", lines, is_bad: !findings.violations.is_empty() }
+    ReportRow { label: "Redis", lines, is_bad: !findings.violations.is_empty() }
 }
 
-fn numbers(evidence: &Evidence) -> Vec<Row> {
+fn numbers(evidence: &Evidence) -> Vec<ReportRow> {
     let findings = &evidence.findings;
     let acknowledged = findings.latencies.len();
     let (unknown, refused) = (grouped(findings.unknown), grouped(findings.refused));
     let writes = format!("{} acknowledged, {unknown} unknown, {refused} refused and retried", grouped(acknowledged));
-    let mut rows = vec![Row::new("Writes", writes)];
+    let mut rows = vec![ReportRow::new("Writes", writes)];
     if acknowledged > 0 {
         let quantile = |quantile| short_time(Duration::from_micros(findings.latencies.value_at_quantile(quantile)));
-        rows.push(Row::new("Latency", format!("p50 {}, p99 {}, max {}", quantile(0.5), quantile(0.99), quantile(1.0))));
+        rows.push(ReportRow::new("Latency", format!("p50 {}, p99 {}, max {}", quantile(0.5), quantile(0.99), quantile(1.0))));
     }
     rows
 }
 
-fn outages(evidence: &Evidence) -> Row {
+fn outages(evidence: &Evidence) -> ReportRow {
     let longest = evidence.outages.iter().map(|outage| outage.length()).max();
     let longest = longest.map_or_else(|| "none".to_owned(), short_time);
-    let mut row = Row::new("Failovers", format!("{}, outages {}, longest {longest}", evidence.failovers, evidence.outages.len()));
+    let mut row = ReportRow::new("Failovers", format!("{}, outages {}, longest {longest}", evidence.failovers, evidence.outages.len()));
     for outage in evidence.outages.iter().take(LISTED_MAX) {
         let at = outage.since.saturating_duration_since(evidence.started).as_secs_f64();
         let (old, new) = (short_endpoint(&outage.old_leader), short_endpoint(&outage.new_leader));
@@ -254,27 +257,27 @@ mod tests {
     use crate::arguments::Arguments;
     use crate::load::history::Violation;
     use crate::load::throughput::Throughput;
-    use crate::load::writer::Findings;
+    use crate::load::writer::WriterFindings;
     use clap::Parser;
     use std::time::Instant;
 
-    fn verdict(writes: u64, unread: u64, wrong_keys: &[u64]) -> Verdict {
-        verdict_with(Books::default(), writes, unread, wrong_keys)
+    fn verdict(writes: u64, unread: u64, wrong_keys: &[u64]) -> RunVerdict {
+        verdict_with(BankLedger::default(), writes, unread, wrong_keys)
     }
 
-    fn verdict_with(books: Books, writes: u64, unread: u64, wrong_keys: &[u64]) -> Verdict {
-        let (evidence, read_back) = evidence(books, writes, unread, wrong_keys);
-        Verdict::of(&settings(0), &evidence, &read_back, &linearizability::Verdict::Linearizable)
+    fn verdict_with(ledger: BankLedger, writes: u64, unread: u64, wrong_keys: &[u64]) -> RunVerdict {
+        let (evidence, read_back) = evidence(ledger, writes, unread, wrong_keys);
+        RunVerdict::of(&settings(0), &evidence, &read_back, &linearizability::Verdict::Linearizable)
     }
 
-    fn settings(mixed: u16) -> Settings {
+    fn settings(mixed: u16) -> LoadSettings {
         let mixed = mixed.to_string();
         let arguments = Arguments::try_parse_from(["apexkv-chaos", "--mixed", &mixed]).expect("good flags");
         arguments.attach.load.settings(Vec::new(), 1)
     }
 
-    fn evidence(books: Books, writes: u64, unread: u64, wrong_keys: &[u64]) -> (Evidence, ReadBack) {
-        let mut findings = Findings::new();
+    fn evidence(ledger: BankLedger, writes: u64, unread: u64, wrong_keys: &[u64]) -> (Evidence, ReadBack) {
+        let mut findings = WriterFindings::new();
         (0..writes).for_each(|_| findings.record_latency(Duration::from_millis(1)));
         let violation = Violation::VersionNotGrown { acknowledged: 1, certain: 2 };
         findings.violations = wrong_keys.iter().map(|key| (*key, violation.clone())).collect();
@@ -283,8 +286,8 @@ mod tests {
         let evidence = Evidence {
             findings,
             history,
-            mixed: Counts::default(),
-            books,
+            mixed: MixedCounts::default(),
+            ledger,
             redis: None,
             faults: None,
             outages: Vec::new(),
@@ -299,19 +302,19 @@ mod tests {
     }
 
     #[test]
-    fn clients_that_could_do_nothing_and_faults_that_never_came_prove_nothing() {
-        let books = Books { transfers: 1, added: 1, ..Books::default() };
-        let (mut evidence, read_back) = evidence(books.clone(), 5, 0, &[]);
+    fn a_run_with_an_idle_workload_or_without_faults_proves_nothing() {
+        let ledger = BankLedger { transfers: 1, added: 1, ..BankLedger::default() };
+        let (mut evidence, read_back) = evidence(ledger.clone(), 5, 0, &[]);
         let code =
-            |evidence: &Evidence| Verdict::of(&settings(4), evidence, &read_back, &linearizability::Verdict::Linearizable).exit_code();
+            |evidence: &Evidence| RunVerdict::of(&settings(4), evidence, &read_back, &linearizability::Verdict::Linearizable).exit_code();
         assert_eq!(code(&evidence), 4, "no mixed operation was answered");
         evidence.mixed.answered = 1;
         assert_eq!(code(&evidence), 0);
-        for idle in [Books { transfers: 0, ..books.clone() }, Books { added: 0, ..books.clone() }] {
-            evidence.books = idle;
-            assert_eq!(code(&evidence), 4, "{:?}", evidence.books);
+        for idle in [BankLedger { transfers: 0, ..ledger.clone() }, BankLedger { added: 0, ..ledger.clone() }] {
+            evidence.ledger = idle;
+            assert_eq!(code(&evidence), 4, "{:?}", evidence.ledger);
         }
-        evidence.books = books;
+        evidence.ledger = ledger;
         for (faults, expected) in [(Some(0), 4), (Some(1), 0)] {
             evidence.faults = faults;
             assert_eq!(code(&evidence), expected, "{faults:?}");
@@ -320,8 +323,8 @@ mod tests {
 
     #[test]
     fn the_findings_of_redis_clients_decide_the_exit_code() {
-        let (mut evidence, read_back) = evidence(Books::default(), 5, 0, &[]);
-        let good = redis::findings::Findings { answered: 1, watched: 1, scripted: 1, sums: 1, received: 1, ..Default::default() };
+        let (mut evidence, read_back) = evidence(BankLedger::default(), 5, 0, &[]);
+        let good = redis::findings::RedisFindings { answered: 1, watched: 1, scripted: 1, sums: 1, received: 1, ..Default::default() };
         let (mut idle, mut undecided, mut violated) = (good.clone(), good.clone(), good.clone());
         (idle.received, undecided.undecided) = (0, 1);
         violated.violation("message 3 arrived twice".to_owned());
@@ -336,12 +339,12 @@ mod tests {
     #[test]
     fn the_verdict_is_good_only_if_every_key_was_read_and_matches() {
         assert_eq!(verdict(5, 0, &[]).exit_code(), 0);
-        assert_eq!(verdict(5, 0, &[3, 3, 4]), Verdict::Violated { keys: 2 });
+        assert_eq!(verdict(5, 0, &[3, 3, 4]), RunVerdict::Violated { keys: 2 });
         assert_eq!(verdict(5, 7, &[3]).exit_code(), 1, "a violation outweighs unread keys");
-        let books = Books { faults: vec!["money has vanished".to_owned()], ..Books::default() };
-        assert_eq!(verdict_with(books, 5, 7, &[]), Verdict::OutOfBalance);
-        assert_eq!(Verdict::OutOfBalance.exit_code(), 1);
-        assert_eq!(verdict(5, 7, &[]), Verdict::Unproved { unread: 7 });
+        let ledger = BankLedger { violations: vec!["money has vanished".to_owned()], ..BankLedger::default() };
+        assert_eq!(verdict_with(ledger, 5, 7, &[]), RunVerdict::BankViolated);
+        assert_eq!(RunVerdict::BankViolated.exit_code(), 1);
+        assert_eq!(verdict(5, 7, &[]), RunVerdict::Unproved { unread: 7 });
         assert_eq!(verdict(5, 7, &[]).exit_code(), 4);
         assert_eq!(verdict(0, 0, &[]).exit_code(), 4, "an empty run proves nothing");
     }

@@ -1,8 +1,8 @@
 //! The state that the threads of one run share: settings, counters and the outage tracker. Starts no threads.
 
 use super::history::{Violation, WriteNumber};
-use super::outage::{Change, Outage, Tracker};
-use super::record::Record;
+use super::outage::{LeaderEvent, Outage, OutageTracker};
+use super::record::OperationLog;
 use super::throughput::Throughput;
 use crate::screen::{Colour, Screen, short_endpoint, short_time};
 use crate::tls;
@@ -17,7 +17,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// The parameters of the load.
 #[derive(Clone, Debug)]
-pub(crate) struct Settings {
+pub(crate) struct LoadSettings {
     /// Client addresses of the nodes.
     pub(crate) endpoints: Vec<String>,
     /// Prefix of all keys of this run.
@@ -44,7 +44,7 @@ pub(crate) struct Settings {
     pub(crate) show_events: bool,
 }
 
-impl Settings {
+impl LoadSettings {
     /// Returns whether the bank workload runs.
     pub(crate) fn has_bank(&self) -> bool {
         self.mixed > 0 || self.redis
@@ -57,7 +57,7 @@ impl Settings {
 
     /// Returns the key as it is stored.
     pub(crate) fn key(&self, number: u64) -> String {
-        format!("{}-{}", self.prefix, Settings::short_key(number))
+        format!("{}-{}", self.prefix, LoadSettings::short_key(number))
     }
 }
 
@@ -67,11 +67,11 @@ pub(crate) fn random_prefix() -> String {
 }
 
 /// Shared by all writers and mixed clients.
-pub(crate) struct Session {
-    pub(crate) settings: Settings,
+pub(crate) struct LoadSession {
+    pub(crate) settings: LoadSettings,
     pub(crate) screen: Arc<Screen>,
     pub(crate) started: Instant,
-    pub(super) tracker: Mutex<Tracker>,
+    pub(super) tracker: Mutex<OutageTracker>,
     pub(super) writing: AtomicBool,
     numbers: AtomicU64,
     acknowledged: AtomicU64,
@@ -79,14 +79,14 @@ pub(crate) struct Session {
     never_up: AtomicBool,
     mixed: AtomicU64,
     /// The operations of the mixed clients.
-    pub(super) record: Mutex<Record>,
+    pub(super) record: Mutex<OperationLog>,
     pub(super) throughput: Mutex<Throughput>,
 }
 
-impl Session {
+impl LoadSession {
     /// Creates a session that starts now.
-    pub(super) fn new(settings: Settings, screen: &Arc<Screen>) -> Session {
-        Session {
+    pub(super) fn new(settings: LoadSettings, screen: &Arc<Screen>) -> LoadSession {
+        LoadSession {
             settings,
             screen: Arc::clone(screen),
             started: Instant::now(),
@@ -131,19 +131,19 @@ impl Session {
     }
 
     /// Counts an acknowledged write or a completed operation of a mixed client, for the throughput plot.
-    pub(crate) fn count_answer(&self) {
+    pub(crate) fn count_response(&self) {
         self.throughput.lock().count(self.started.elapsed());
     }
 
     /// Records that `endpoint` acknowledged a write on an attempt that started at `began`.
     pub(crate) fn write_acknowledged(&self, key: u64, number: WriteNumber, endpoint: &str, began: Instant) {
         self.acknowledged.fetch_add(1, Ordering::Relaxed);
-        self.count_answer();
+        self.count_response();
         let change = self.tracker.lock().acknowledged(endpoint, began, Instant::now());
         self.announce(change);
         if self.settings.show_events {
             let via = short_endpoint(endpoint);
-            self.screen.sample(|| format!("Set {} = {} (via {via})", Settings::short_key(key), super::history::name_of(number)));
+            self.screen.sample(|| format!("Set {} = {} (via {via})", LoadSettings::short_key(key), super::history::name_of(number)));
         }
     }
 
@@ -174,22 +174,22 @@ impl Session {
             Some(leader) => tracker.failed(leader, began, Instant::now()),
             // No leader has been seen yet, so there is no outage to start. Print the message only once.
             None if self.never_up.swap(true, Ordering::Relaxed) => None,
-            None => Some(Change::Down { leader: String::new() }),
+            None => Some(LeaderEvent::Down { leader: String::new() }),
         };
         drop(tracker);
         self.announce(change);
     }
 
-    fn announce(&self, change: Option<Change>) {
+    fn announce(&self, change: Option<LeaderEvent>) {
         let Some(change) = change.filter(|_| self.settings.show_events) else { return };
         let text = match change {
-            Change::Found { leader } => format!("Connected; the leader is {}", short_endpoint(&leader)),
-            Change::Down { .. } => self.screen.paint(Colour::Red, "Cluster Down! Retrying..."),
-            Change::Back(outage) => {
+            LeaderEvent::Found { leader } => format!("Connected; the leader is {}", short_endpoint(&leader)),
+            LeaderEvent::Down { .. } => self.screen.paint(Colour::Red, "Cluster Down! Retrying..."),
+            LeaderEvent::Back(outage) => {
                 let found = format!("Leader found again via {} after {}", short_endpoint(&outage.new_leader), short_time(outage.length()));
                 self.screen.paint(Colour::Green, found)
             }
-            Change::Moved { old_leader, new_leader } => {
+            LeaderEvent::Moved { old_leader, new_leader } => {
                 format!("Leadership moved from {} to {}", short_endpoint(&old_leader), short_endpoint(&new_leader))
             }
         };
@@ -198,7 +198,7 @@ impl Session {
 
     /// Prints a violation.
     pub(crate) fn announce_violation(&self, key: u64, violation: &Violation) {
-        self.screen.line(self.screen.paint(Colour::Red, format!("VIOLATION {}: {violation}", Settings::short_key(key))));
+        self.screen.line(self.screen.paint(Colour::Red, format!("VIOLATION {}: {violation}", LoadSettings::short_key(key))));
     }
 
     /// Returns the first outage that ended after `instant`.

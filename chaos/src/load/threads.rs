@@ -1,11 +1,11 @@
 //! Starts and stops all client threads, and collects what they recorded as [`Evidence`].
 
-use super::bank::{self, Books};
+use super::bank::{self, BankLedger};
 use super::outage::Outage;
-use super::record::Counts;
-use super::session::{Session, Settings};
+use super::record::MixedCounts;
+use super::session::{LoadSession, LoadSettings};
 use super::throughput::Throughput;
-use super::writer::{self, Findings};
+use super::writer::{self, WriterFindings};
 use super::{mixed, redis};
 use crate::error::Error;
 use crate::screen::{Screen, grouped, short_endpoint, short_time};
@@ -16,18 +16,18 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 /// The displayed rate is measured over this time.
-const RATE_OVER: Duration = Duration::from_secs(1);
+const RATE_WINDOW: Duration = Duration::from_secs(1);
 
 /// What a run has recorded, complete when its threads have stopped.
 pub(crate) struct Evidence {
-    pub(crate) findings: Findings,
+    pub(crate) findings: WriterFindings,
     /// The operations of the mixed clients; a long run keeps only the last ones. Their times are relative to `started`.
     pub(crate) history: linearizability::History,
-    pub(crate) mixed: Counts,
+    pub(crate) mixed: MixedCounts,
     /// What the bank clients observed.
-    pub(crate) books: Books,
+    pub(crate) ledger: BankLedger,
     /// What the Redis clients have found; `None` if there were none.
-    pub(crate) redis: Option<redis::findings::Findings>,
+    pub(crate) redis: Option<redis::findings::RedisFindings>,
     /// How many faults were injected; `None` if the command injects none.
     pub(crate) faults: Option<usize>,
     pub(crate) outages: Vec<Outage>,
@@ -45,21 +45,22 @@ pub(crate) struct Evidence {
 
 /// A running load.
 pub(crate) struct Load {
-    session: Arc<Session>,
-    writers: Vec<JoinHandle<Findings>>,
-    mixers: Vec<JoinHandle<()>>,
-    bankers: Vec<JoinHandle<Books>>,
-    redis: Option<redis::clients::Clients>,
+    session: Arc<LoadSession>,
+    writers: Vec<JoinHandle<WriterFindings>>,
+    mixed_clients: Vec<JoinHandle<()>>,
+    bank_clients: Vec<JoinHandle<BankLedger>>,
+    redis: Option<redis::clients::RedisClients>,
     /// When the rate was last computed, the number of writes at that time, and the rate.
     rate: (Instant, u64, f64),
 }
 
 impl Load {
     /// Starts all threads.
-    pub(crate) fn start(settings: Settings, screen: &Arc<Screen>) -> Result<Load, Error> {
-        let session = Arc::new(Session::new(settings, screen));
+    pub(crate) fn start(settings: LoadSettings, screen: &Arc<Screen>) -> Result<Load, Error> {
+        let session = Arc::new(LoadSession::new(settings, screen));
         let now = session.started;
-        let mut load = Load { session, writers: Vec::new(), mixers: Vec::new(), bankers: Vec::new(), redis: None, rate: (now, 0, 0.0) };
+        let mut load =
+            Load { session, writers: Vec::new(), mixed_clients: Vec::new(), bank_clients: Vec::new(), redis: None, rate: (now, 0, 0.0) };
         for number in 0..load.session.settings.writers {
             let session = Arc::clone(&load.session);
             let spawned = thread::Builder::new().name(format!("writer-{number}")).spawn(move || writer::write(&session, number));
@@ -67,22 +68,22 @@ impl Load {
         }
         for number in 0..load.session.settings.mixed {
             let session = Arc::clone(&load.session);
-            let spawned = thread::Builder::new().name(format!("mixed-{number}")).spawn(move || mixed::mix(&session, number));
-            load.mixers.push(spawned.map_err(|error| Error::local("start a client thread", error))?);
+            let spawned = thread::Builder::new().name(format!("mixed-{number}")).spawn(move || mixed::run_client(&session, number));
+            load.mixed_clients.push(spawned.map_err(|error| Error::local("start a client thread", error))?);
         }
         for number in 0..if load.session.settings.mixed > 0 { bank::CLIENTS } else { 0 } {
             let session = Arc::clone(&load.session);
-            let spawned = thread::Builder::new().name(format!("bank-{number}")).spawn(move || bank::trade(&session, number));
-            load.bankers.push(spawned.map_err(|error| Error::local("start a client thread", error))?);
+            let spawned = thread::Builder::new().name(format!("bank-{number}")).spawn(move || bank::run_client(&session, number));
+            load.bank_clients.push(spawned.map_err(|error| Error::local("start a client thread", error))?);
         }
         if load.session.settings.redis {
-            load.redis = Some(redis::clients::Clients::start(&load.session)?);
+            load.redis = Some(redis::clients::RedisClients::start(&load.session)?);
         }
         Ok(load)
     }
 
     /// Returns the state that the threads share.
-    pub(crate) fn session(&self) -> &Session {
+    pub(crate) fn session(&self) -> &LoadSession {
         &self.session
     }
 
@@ -90,7 +91,7 @@ impl Load {
     pub(crate) fn show_progress(&mut self) {
         let (then, before, mut rate) = self.rate;
         let (now, total) = (Instant::now(), self.session.acknowledged_so_far());
-        if now - then >= RATE_OVER || rate == 0.0 {
+        if now - then >= RATE_WINDOW || rate == 0.0 {
             rate = (total - before) as f64 / (now - then).as_secs_f64().max(1e-3);
             self.rate = (now, total, rate);
         }
@@ -109,20 +110,20 @@ impl Load {
     pub(crate) fn finish(self) -> Evidence {
         let ended = Instant::now();
         self.session.writing.store(false, Ordering::Relaxed);
-        let mut findings = Findings::new();
+        let mut findings = WriterFindings::new();
         for writer in self.writers {
             findings.add(writer.join().expect("a panic aborts the process, so every writer returns"));
         }
-        for mixer in self.mixers {
-            mixer.join().expect("a panic aborts the process, so every client returns");
+        for client in self.mixed_clients {
+            client.join().expect("a panic aborts the process, so every client returns");
         }
-        let mut books = Books::default();
-        for banker in self.bankers {
-            books.add(banker.join().expect("a panic aborts the process, so every client returns"));
+        let mut ledger = BankLedger::default();
+        for client in self.bank_clients {
+            ledger.add(client.join().expect("a panic aborts the process, so every client returns"));
         }
-        let (redis, increments) = self.redis.map(redis::clients::Clients::finish).unzip();
-        books.add(increments.unwrap_or_default());
-        let (history, mixed) = std::mem::take(&mut *self.session.record.lock()).end();
+        let (redis, increments) = self.redis.map(redis::clients::RedisClients::finish).unzip();
+        ledger.add(increments.unwrap_or_default());
+        let (history, mixed) = std::mem::take(&mut *self.session.record.lock()).finish();
         self.session.screen.end_progress();
         findings.histories.sort_by_key(|(key, _)| *key);
         let tracker = self.session.tracker.lock();
@@ -130,7 +131,7 @@ impl Load {
             findings,
             history,
             mixed,
-            books,
+            ledger,
             redis,
             faults: None,
             outages: tracker.outages().to_vec(),

@@ -34,7 +34,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers_are_counted_in_their_slice() {
+    fn responses_are_counted_in_their_slice() {
         let mut throughput = Throughput::default();
         for milliseconds in [0, 99, 100, 350] {
             throughput.count(Duration::from_millis(milliseconds));

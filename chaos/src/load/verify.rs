@@ -1,7 +1,7 @@
 //! After the load: reads back and checks every key that may have been written, then removes the keys. The writers must have stopped, so
 //! that each key's history is complete.
 
-use super::session::{Settings, client};
+use super::session::{LoadSettings, client};
 use super::threads::Evidence;
 use super::{bank, mixed, redis};
 use crate::tls;
@@ -29,35 +29,35 @@ pub(crate) struct ReadBack {
 }
 
 /// Reads every key that may have been written and checks it against its history. Gives up when no read has succeeded for `timeout`.
-pub(crate) fn read_back(evidence: &mut Evidence, settings: &Settings, patience: Duration) -> ReadBack {
+pub(crate) fn read_back(evidence: &mut Evidence, settings: &LoadSettings, timeout: Duration) -> ReadBack {
     let started = Instant::now();
     let mut client = build(settings, READ_TIMEOUT);
     let mut result = ReadBack { read: 0, unread: 0, took: Duration::ZERO, last_failure: None };
-    let mut patience = Patience { last_success: started, time: patience };
+    let mut retry = RetryBudget { last_success: started, timeout };
     for (key, history) in evidence.findings.histories.iter_mut().filter(|(_, history)| history.is_touched()) {
         let name = settings.key(*key);
-        let Some(found) = patience.read(&mut result, || client.get_versioned(name.as_bytes())) else { continue };
+        let Some(found) = retry.read(&mut result, || client.get_versioned(name.as_bytes())) else { continue };
         if let Err(violation) = history.read(found.as_ref().map(|(version, value)| (*version, value.as_slice()))) {
             evidence.findings.violations.push((*key, violation));
         }
     }
     for key in mixed::keys(&evidence.history) {
-        patience.read(&mut result, || mixed::read_at_the_end(&mut evidence.history, &mut client, &key, evidence.started));
+        retry.read(&mut result, || mixed::final_read(&mut evidence.history, &mut client, &key, evidence.started));
     }
     if settings.has_bank() {
-        patience.read(&mut result, || evidence.books.close(&mut client, settings));
+        retry.read(&mut result, || evidence.ledger.verify(&mut client, settings));
     }
     result.took = started.elapsed();
     result
 }
 
 /// Limits how long reading back continues without a successful read.
-struct Patience {
+struct RetryBudget {
     last_success: Instant,
-    time: Duration,
+    timeout: Duration,
 }
 
-impl Patience {
+impl RetryBudget {
     /// Retries one read until it succeeds. Returns `None` on timeout; after that, no further key is tried.
     fn read<T>(&mut self, result: &mut ReadBack, mut read: impl FnMut() -> Result<T, apexkv_client::Error>) -> Option<T> {
         while result.unread == 0 {
@@ -69,7 +69,7 @@ impl Patience {
                 }
                 Err(error) => result.last_failure = Some(error.to_string()),
             }
-            if self.last_success.elapsed() >= self.time {
+            if self.last_success.elapsed() >= self.timeout {
                 break;
             }
             std::thread::sleep(PAUSE);
@@ -79,13 +79,13 @@ impl Patience {
     }
 }
 
-fn build(settings: &Settings, timeout: Duration) -> Client {
+fn build(settings: &LoadSettings, timeout: Duration) -> Client {
     client(&settings.endpoints, timeout).build().expect("the writers worked with the same endpoints")
 }
 
 /// Deletes the keys of the run within `timeout`. Returns how many may remain.
-pub(crate) fn remove_keys(evidence: &Evidence, settings: &Settings, time: Duration) -> usize {
-    let deadline = Instant::now() + time;
+pub(crate) fn remove_keys(evidence: &Evidence, settings: &LoadSettings, timeout: Duration) -> usize {
+    let deadline = Instant::now() + timeout;
     let touched = evidence.findings.histories.iter().filter(|(_, history)| history.is_touched());
     let mut left: Vec<Vec<u8>> = touched.map(|(key, _)| settings.key(*key).into_bytes()).collect();
     left.extend((0..evidence.mixed.keys).map(|number| mixed::name(settings, number)));
@@ -93,13 +93,13 @@ pub(crate) fn remove_keys(evidence: &Evidence, settings: &Settings, time: Durati
     if let Some(findings) = &evidence.redis {
         left.extend(redis::registers::keys(settings, findings.rounds).chain(redis::accounts::keys(settings)).map(String::into_bytes));
     }
-    let mut client = build(settings, READ_TIMEOUT.min(time));
+    let mut client = build(settings, READ_TIMEOUT.min(timeout));
     while !left.is_empty() && Instant::now() < deadline {
         // The first deletion goes through the client, which finds the leader. The other deletions go there in a pipeline.
         if left.last().is_some_and(|key| client.delete(key).is_ok()) {
             left.pop();
             if let Some(leader) = client.endpoint() {
-                remove_in_stream(leader, &mut left, deadline);
+                remove_pipelined(leader, &mut left, deadline);
             }
         } else {
             std::thread::sleep(PAUSE);
@@ -109,7 +109,7 @@ pub(crate) fn remove_keys(evidence: &Evidence, settings: &Settings, time: Durati
 }
 
 /// Deletes keys from the end of `left` through a pipeline. Stops at the first refusal.
-fn remove_in_stream(leader: &str, left: &mut Vec<Vec<u8>>, deadline: Instant) {
+fn remove_pipelined(leader: &str, left: &mut Vec<Vec<u8>>, deadline: Instant) {
     let Ok(connection) = tls::open(leader, READ_TIMEOUT, deadline) else { return };
     let mut pipeline = Pipeline::new(connection);
     while !left.is_empty() {

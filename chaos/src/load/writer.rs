@@ -2,8 +2,8 @@
 //! expected version, so it detects whether the previous write was lost. Some writes are followed by a read, which catches transient stale
 //! reads, and then by a plain SET. With `--depth`, many keys are written in a pipeline.
 
-use super::history::{History, Violation, WriteNumber, value_of};
-use super::session::Session;
+use super::history::{KeyHistory, Violation, WriteNumber, value_of};
+use super::session::LoadSession;
 use crate::tls;
 use apexkv_client::protocol::{Command, Status};
 use apexkv_client::{Client, Error, FailedAttempt, Pipeline};
@@ -23,9 +23,9 @@ const REFUSAL_PAUSE: Duration = Duration::from_millis(100);
 const PACE_SLICE: Duration = Duration::from_millis(50);
 
 /// What one writer has recorded, or all writers together.
-pub(crate) struct Findings {
+pub(crate) struct WriterFindings {
     /// Each key's number with its history.
-    pub(crate) histories: Vec<(u64, History)>,
+    pub(crate) histories: Vec<(u64, KeyHistory)>,
     /// Microseconds from the first attempt of a write to its acknowledgement.
     pub(crate) latencies: Histogram<u64>,
     pub(crate) unknown: u64,
@@ -36,9 +36,9 @@ pub(crate) struct Findings {
     pub(crate) last_refusal: Option<String>,
 }
 
-impl Findings {
-    pub(crate) fn new() -> Findings {
-        Findings {
+impl WriterFindings {
+    pub(crate) fn new() -> WriterFindings {
+        WriterFindings {
             histories: Vec::new(),
             latencies: Histogram::new(3).expect("three significant digits are within what a histogram can have"),
             unknown: 0,
@@ -54,7 +54,7 @@ impl Findings {
         self.latencies.record(microseconds).expect("a histogram that resizes itself takes every value");
     }
 
-    pub(super) fn add(&mut self, other: Findings) {
+    pub(super) fn add(&mut self, other: WriterFindings) {
         self.histories.extend(other.histories);
         self.latencies.add(&other.latencies).expect("a histogram that resizes itself takes every value of another one");
         self.unknown += other.unknown;
@@ -65,7 +65,7 @@ impl Findings {
 }
 
 /// Writes until the session ends.
-pub(crate) fn write(session: &Arc<Session>, number: usize) -> Findings {
+pub(crate) fn write(session: &Arc<LoadSession>, number: usize) -> WriterFindings {
     let settings = &session.settings;
     let began = Arc::new(Mutex::new(Instant::now()));
     let observer = {
@@ -77,23 +77,23 @@ pub(crate) fn write(session: &Arc<Session>, number: usize) -> Findings {
     };
     let client = session.client(observer).expect("endpoints and timeouts were validated during argument parsing");
     let own = (number as u64..settings.keys).step_by(settings.writers);
-    let mut findings = Findings::new();
-    findings.histories = own.map(|key| (key, History::default())).collect();
-    let chance = ChaCha8Rng::seed_from_u64(settings.seed.wrapping_add(number as u64));
-    let mut writer = Writer { session, client, pipeline: None, chance, began, findings };
+    let mut findings = WriterFindings::new();
+    findings.histories = own.map(|key| (key, KeyHistory::default())).collect();
+    let rng = ChaCha8Rng::seed_from_u64(settings.seed.wrapping_add(number as u64));
+    let mut writer = Writer { session, client, pipeline: None, rng, began, findings };
     writer.run();
     writer.findings
 }
 
 struct Writer<'a> {
-    session: &'a Session,
+    session: &'a LoadSession,
     client: Client,
     /// A connection to the node that acknowledged the last write.
     pipeline: Option<Pipeline>,
-    chance: ChaCha8Rng,
+    rng: ChaCha8Rng,
     /// When the current attempt began. The observer updates it after each failure.
     began: Arc<Mutex<Instant>>,
-    findings: Findings,
+    findings: WriterFindings,
 }
 
 impl Writer<'_> {
@@ -109,12 +109,12 @@ impl Writer<'_> {
                 next += interval;
             }
             // After a read, the same key gets a plain SET right away. Any later, a plain SET could hide a loss.
-            let any = self.chance.random_range(0..self.findings.histories.len() as u64) as usize;
+            let any = self.rng.random_range(0..self.findings.histories.len() as u64) as usize;
             let position = read.take().unwrap_or(any);
             let number = self.session.next_number();
             self.write_once(position, number);
             if settings.depth > 1 {
-                self.write_together(position);
+                self.write_pipelined(position);
             }
             if number.is_multiple_of(READ_EVERY) {
                 self.read_back(position);
@@ -170,11 +170,11 @@ impl Writer<'_> {
 
     /// Returns a value of random length.
     fn value(&mut self, number: WriteNumber) -> String {
-        value_of(number, self.chance.random_range(0..=self.session.settings.value_bytes as u64) as usize)
+        value_of(number, self.rng.random_range(0..=self.session.settings.value_bytes as u64) as usize)
     }
 
     /// Writes several keys in a pipeline to the node that acknowledged the last write. Nothing is retried.
-    fn write_together(&mut self, first: usize) {
+    fn write_pipelined(&mut self, first: usize) {
         let (session, began) = (self.session, Instant::now());
         let (settings, deadline) = (&session.settings, began + session.settings.attempt_timeout);
         let Some(endpoint) = self.client.endpoint().map(str::to_owned) else { return };
@@ -194,10 +194,10 @@ impl Writer<'_> {
         }
         let mut open = pipeline.flush(deadline).is_ok();
         for (position, number) in sent {
-            let answer = if open { pipeline.receive(deadline).ok() } else { None };
-            let answer = answer.map(|answer| (answer.status, answer.payload.first_chunk().copied().map(u64::from_le_bytes)));
-            open = answer.is_some();
-            match answer {
+            let response = if open { pipeline.receive(deadline).ok() } else { None };
+            let response = response.map(|answer| (answer.status, answer.payload.first_chunk().copied().map(u64::from_le_bytes)));
+            open = response.is_some();
+            match response {
                 Some((Status::Ok, Some(version))) => self.acknowledged(position, number, version, began, began),
                 Some((Status::Conflict, Some(current))) => self.conflict(position, current),
                 Some((Status::NotLeader | Status::Busy | Status::Error, _)) => self.findings.refused += 1,
@@ -216,8 +216,8 @@ impl Writer<'_> {
 
     fn acknowledged(&mut self, position: usize, number: WriteNumber, version: u64, started: Instant, began: Instant) {
         let (key, history) = &mut self.findings.histories[position];
-        let (key, judged) = (*key, history.acknowledged(number, version));
-        self.note(key, judged);
+        let (key, checked) = (*key, history.acknowledged(number, version));
+        self.record_violation(key, checked);
         self.findings.record_latency(started.elapsed());
         self.session.write_acknowledged(key, number, self.client.endpoint().unwrap_or_default(), began);
     }
@@ -225,15 +225,15 @@ impl Writer<'_> {
     /// Checks a conflict, in which the key had a version other than the expected one.
     fn conflict(&mut self, position: usize, current: u64) {
         let (key, history) = &mut self.findings.histories[position];
-        let (key, judged) = (*key, history.conflict(current));
-        if judged.is_ok() {
+        let (key, checked) = (*key, history.conflict(current));
+        if checked.is_ok() {
             self.read_back(position);
         }
-        self.note(key, judged);
+        self.record_violation(key, checked);
     }
 
-    fn note(&mut self, key: u64, judged: Result<(), Violation>) {
-        if let Err(violation) = judged {
+    fn record_violation(&mut self, key: u64, checked: Result<(), Violation>) {
+        if let Err(violation) = checked {
             self.session.announce_violation(key, &violation);
             self.findings.violations.push((key, violation));
         }
@@ -245,7 +245,7 @@ impl Writer<'_> {
         let key = self.findings.histories[position].0;
         let Ok(found) = self.client.get_versioned(self.session.settings.key(key).as_bytes()) else { return };
         let found = found.as_ref().map(|(version, value)| (*version, value.as_slice()));
-        let judged = self.findings.histories[position].1.read(found);
-        self.note(key, judged);
+        let checked = self.findings.histories[position].1.read(found);
+        self.record_violation(key, checked);
     }
 }

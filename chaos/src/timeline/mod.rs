@@ -5,8 +5,8 @@ pub(crate) mod page;
 pub(crate) mod plot;
 pub(crate) mod terminal;
 
-use crate::faults::schedule::Kind;
-use crate::faults::strike::{Span, Strike};
+use crate::faults::injected::{InjectedFault, Span};
+use crate::faults::schedule::FaultType;
 use crate::load::threads::Evidence;
 use crate::load::throughput::SLICE;
 use std::time::{Duration, Instant};
@@ -21,7 +21,7 @@ pub(crate) struct Timeline {
     pub(crate) slices: Vec<u32>,
     /// The index of the leader in each span. Gaps are outages and the time before the first acknowledgement.
     pub(crate) leaders: Vec<(Span, usize)>,
-    pub(crate) faults: Vec<Strike>,
+    pub(crate) faults: Vec<InjectedFault>,
     pub(crate) outages: Vec<Span>,
 }
 
@@ -36,7 +36,7 @@ pub(crate) struct Availability {
 
 impl Timeline {
     /// Builds the timeline of a run. `nodes` are the client addresses, by node index.
-    pub(crate) fn of(evidence: &Evidence, nodes: &[String], faults: Vec<Strike>) -> Timeline {
+    pub(crate) fn of(evidence: &Evidence, nodes: &[String], faults: Vec<InjectedFault>) -> Timeline {
         let at = |instant: Instant| instant.saturating_duration_since(evidence.started);
         let length = at(evidence.ended).max(SLICE);
         let mut outages: Vec<Span> =
@@ -95,8 +95,8 @@ impl Timeline {
     }
 
     /// Returns the distinct kinds of fault in the run.
-    pub(crate) fn kinds(&self) -> Vec<Kind> {
-        Kind::ALL.into_iter().chain([Kind::Members]).filter(|kind| self.faults.iter().any(|fault| fault.kind == *kind)).collect()
+    pub(crate) fn kinds(&self) -> Vec<FaultType> {
+        FaultType::ALL.into_iter().chain([FaultType::Members]).filter(|kind| self.faults.iter().any(|fault| fault.kind == *kind)).collect()
     }
 }
 
@@ -141,9 +141,18 @@ pub(crate) mod tests {
     /// Ten seconds at 100 responses per second. Leader 0 is killed at 2 s, node 1 takes over at 3 s, and all links are slow from 6 to 8 s.
     pub(crate) fn example() -> Timeline {
         let slices = (0..100).map(|slice| if (20..30).contains(&slice) { 0 } else { 10 }).collect();
-        let kill = Strike { span: seconds(2.0, 4.0), kind: Kind::Kill, victims: vec![0], what: "kill -9 :9001 (leader)".to_owned() };
-        let slow =
-            Strike { span: seconds(6.0, 8.0), kind: Kind::Slow, victims: vec![0, 1, 2], what: "slow <everything> & \"all\"".to_owned() };
+        let kill = InjectedFault {
+            span: seconds(2.0, 4.0),
+            kind: FaultType::Kill,
+            victims: vec![0],
+            description: "kill -9 :9001 (leader)".to_owned(),
+        };
+        let slow = InjectedFault {
+            span: seconds(6.0, 8.0),
+            kind: FaultType::Slow,
+            victims: vec![0, 1, 2],
+            description: "slow <everything> & \"all\"".to_owned(),
+        };
         Timeline {
             length: Duration::from_secs(10),
             nodes: ["localhost:9001", "localhost:9002", "localhost:9003"].map(str::to_owned).to_vec(),

@@ -3,7 +3,7 @@
 
 use super::plot::{self, NODE_COLOURS, escape};
 use super::{Timeline, availability_text};
-use crate::load::report::Report;
+use crate::load::report::RunReport;
 use crate::screen::{short_endpoint, short_time};
 use std::fmt::Write;
 
@@ -24,7 +24,7 @@ pub(crate) struct Heading {
 }
 
 /// Renders the page.
-pub(crate) fn render(heading: &Heading, report: &Report, timeline: &Timeline) -> String {
+pub(crate) fn render(heading: &Heading, report: &RunReport, timeline: &Timeline) -> String {
     let outcome = if report.verdict.is_good() {
         "good"
     } else if report.verdict.is_violation() {
@@ -81,7 +81,7 @@ fn faults(timeline: &Timeline) -> String {
     let mut text = format!("<h2>Faults</h2>\n<details>\n<summary>All {}</summary>\n<table>\n", timeline.faults.len());
     text += "<tr><th>at</th><th>for</th><th>what</th></tr>\n";
     for fault in &timeline.faults {
-        let (at, time, what) = (fault.span.from.as_secs_f64(), short_time(fault.span.length()), escape(&fault.what));
+        let (at, time, what) = (fault.span.from.as_secs_f64(), short_time(fault.span.length()), escape(&fault.description));
         writeln!(text, "<tr><td>{at:.1} s</td><td>{time}</td><td>{what}</td></tr>").expect("writing to a string does not fail");
     }
     text + "</table>\n</details>"
@@ -91,11 +91,12 @@ fn faults(timeline: &Timeline) -> String {
 mod tests {
     use super::super::tests::example;
     use super::*;
-    use crate::load::report::{Row, Verdict};
+    use crate::load::report::{ReportRow, RunVerdict};
 
-    fn page(verdict: Verdict) -> String {
-        let rows = vec![Row { label: "Writes", lines: vec!["900 acknowledged".to_owned(), "and <none> lost".to_owned()], is_bad: false }];
-        let report = Report { verdict, headline: "lost = 0".to_owned(), details: vec!["a & b".to_owned()], rows };
+    fn page(verdict: RunVerdict) -> String {
+        let rows =
+            vec![ReportRow { label: "Writes", lines: vec!["900 acknowledged".to_owned(), "and <none> lost".to_owned()], is_bad: false }];
+        let report = RunReport { verdict, headline: "lost = 0".to_owned(), details: vec!["a & b".to_owned()], rows };
         let heading =
             Heading { subject: "A <run>".to_owned(), facts: vec!["seed 7".to_owned()], command: "apexkv-chaos run --seed 7".to_owned() };
         render(&heading, &report, &example())
@@ -123,7 +124,7 @@ mod tests {
 
     #[test]
     fn the_page_is_well_formed_and_complete() {
-        let page = page(Verdict::Kept);
+        let page = page(RunVerdict::Passed);
         check_well_formed(&page);
         for expected in ["A &lt;run&gt;", "seed 7", "verdict good", "lost = 0", "a &amp; b", "and &lt;none&gt; lost", "--seed 7", ":9002"] {
             assert!(page.contains(expected), "{expected} is missing");
@@ -134,7 +135,7 @@ mod tests {
 
     #[test]
     fn the_page_loads_nothing_from_elsewhere() {
-        let page = page(Verdict::Kept);
+        let page = page(RunVerdict::Passed);
         for foreign in ["http", "//", "<script", "<link", "<img", "src=", "href=", "url(", "@import", "@font-face"] {
             assert!(!page.contains(foreign), "{foreign}");
         }
@@ -143,8 +144,8 @@ mod tests {
 
     #[test]
     fn the_colour_of_the_verdict_is_that_of_its_meaning() {
-        assert!(page(Verdict::NotLinearizable).contains("verdict bad"));
-        assert!(page(Verdict::Violated { keys: 1 }).contains("verdict bad"));
-        assert!(page(Verdict::Undecided).contains("verdict open"));
+        assert!(page(RunVerdict::NotLinearizable).contains("verdict bad"));
+        assert!(page(RunVerdict::Violated { keys: 1 }).contains("verdict bad"));
+        assert!(page(RunVerdict::Undecided).contains("verdict open"));
     }
 }

@@ -4,7 +4,7 @@
 
 use super::Timeline;
 use super::terminal::ticks;
-use crate::faults::strike::Span;
+use crate::faults::injected::Span;
 use crate::screen::{grouped, short_endpoint, short_time};
 use std::fmt::{Display, Write};
 use std::time::Duration;
@@ -75,7 +75,7 @@ impl Plot<'_> {
     fn background(&mut self) {
         let timeline = self.timeline;
         for fault in &timeline.faults {
-            self.block("shade", fault.span, ABOVE, BARS, &fault.what);
+            self.block("shade", fault.span, ABOVE, BARS, &fault.description);
         }
         for outage in &timeline.outages {
             self.block("dark", *outage, ABOVE, BARS, &outage_title(*outage));
@@ -83,8 +83,8 @@ impl Plot<'_> {
     }
 
     fn bars(&mut self) {
-        let room = self.width - LEFT - RIGHT;
-        let columns = self.timeline.slices.len().clamp(1, (room / BAR_MIN) as usize);
+        let available = self.width - LEFT - RIGHT;
+        let columns = self.timeline.slices.len().clamp(1, (available / BAR_MIN) as usize);
         let rates = self.timeline.rates(columns);
         let top = round_up(rates.iter().copied().fold(1.0, f64::max));
         for part in [0.0, 0.5, 1.0] {
@@ -94,7 +94,7 @@ impl Plot<'_> {
             self.add(format_args!(r#"<text class="scale" x="{}" y="{}">{label}</text>"#, LEFT - 6.0, y + 4.0));
         }
         for (number, rate) in rates.iter().enumerate() {
-            let (width, height) = (room / columns as f64, rate / top * BARS);
+            let (width, height) = (available / columns as f64, rate / top * BARS);
             let at = self.timeline.length.mul_f64(number as f64 / columns as f64).as_secs_f64();
             let (x, y) = (LEFT + number as f64 * width, ABOVE + BARS - height);
             let title = format!("{} per second at {at:.1} s", grouped(rate.round() as u64));
@@ -114,11 +114,11 @@ impl Plot<'_> {
             let name = short_endpoint(&timeline.nodes[*node]);
             let title = format!("{name} led from {:.1} s for {}", span.from.as_secs_f64(), short_time(span.length()));
             self.block(&format!("node n{}", node % NODE_COLOURS), *span, y, LANE - 6.0, &title);
-            let (x, room) = (self.x(span.from), self.x(span.to) - self.x(span.from));
-            if room > CHARACTER * (name.chars().count() as f64 + 1.0) {
+            let (x, available) = (self.x(span.from), self.x(span.to) - self.x(span.from));
+            if available > CHARACTER * (name.chars().count() as f64 + 1.0) {
                 self.add(format_args!(
                     r#"<text class="name" x="{:.1}" y="{:.1}">{}</text>"#,
-                    x + room / 2.0,
+                    x + available / 2.0,
                     y + LANE / 2.0 + 1.0,
                     escape(name)
                 ));
@@ -129,7 +129,7 @@ impl Plot<'_> {
             self.name_lane(kind.name(), y);
             for fault in timeline.faults.iter().filter(|fault| fault.kind == kind) {
                 let from = fault.span.from.as_secs_f64();
-                let title = format!("{} at {from:.1} s for {}", fault.what, short_time(fault.span.length()));
+                let title = format!("{} at {from:.1} s for {}", fault.description, short_time(fault.span.length()));
                 self.block("fault", fault.span, y, LANE - 6.0, &title);
             }
         }

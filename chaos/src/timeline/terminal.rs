@@ -1,7 +1,7 @@
 //! Draws the timeline as text, 80 columns wide. Returns lines with their colours and prints nothing.
 
 use super::Timeline;
-use crate::faults::strike::Span;
+use crate::faults::injected::Span;
 use crate::screen::{Colour, grouped, short_endpoint};
 use std::time::Duration;
 
@@ -17,20 +17,20 @@ const BAR_LINES: usize = 3;
 const EIGHTHS: [char; 9] = [' ', '▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 const NOTHING: char = '·';
 /// The symbol of each node, by index.
-const MARKS: &[u8] = b"123456789abcdefghijklmnopqrstuvwxyz";
+const SYMBOLS: &[u8] = b"123456789abcdefghijklmnopqrstuvwxyz";
 
 /// A line and its colour.
-pub(crate) type Line = (Option<Colour>, String);
+pub(crate) type ColouredLine = (Option<Colour>, String);
 
 /// Draws a timeline.
-pub(crate) fn draw(timeline: &Timeline) -> Vec<Line> {
+pub(crate) fn draw(timeline: &Timeline) -> Vec<ColouredLine> {
     let mut lines = vec![(None, axis(timeline.length))];
     lines.extend(bars(&timeline.rates(COLUMNS)).into_iter().map(|line| (None, line)));
     lines.push((Some(Colour::Cyan), line("leader", timeline, |column| leader_in(timeline, column))));
     for kind in timeline.kinds() {
         let mark = |column: Span| {
             let fault = timeline.faults.iter().find(|fault| fault.kind == kind && fault.span.overlaps(&column))?;
-            Some(if let [node] = fault.victims[..] { mark_of(node) } else { '*' })
+            Some(if let [node] = fault.victims[..] { symbol_of(node) } else { '*' })
         };
         lines.push((Some(Colour::Yellow), line(kind.name(), timeline, mark)));
     }
@@ -53,11 +53,11 @@ fn line(label: &str, timeline: &Timeline, character: impl Fn(Span) -> Option<cha
 fn leader_in(timeline: &Timeline, column: Span) -> Option<char> {
     let common = |span: &Span| span.to.min(column.to).saturating_sub(span.from.max(column.from));
     let inside = timeline.leaders.iter().filter(|(span, _)| span.overlaps(&column));
-    inside.max_by_key(|(span, _)| common(span)).map(|(_, node)| mark_of(*node))
+    inside.max_by_key(|(span, _)| common(span)).map(|(_, node)| symbol_of(*node))
 }
 
-fn mark_of(node: usize) -> char {
-    MARKS.get(node).map_or('?', |mark| char::from(*mark))
+fn symbol_of(node: usize) -> char {
+    SYMBOLS.get(node).map_or('?', |mark| char::from(*mark))
 }
 
 /// Draws the time axis.
@@ -91,7 +91,7 @@ fn bars(rates: &[f64]) -> Vec<String> {
 /// Draws the legend, which maps symbols to node addresses.
 fn legend(timeline: &Timeline) -> Vec<String> {
     let mut entries: Vec<String> =
-        timeline.nodes.iter().enumerate().map(|(node, endpoint)| format!("{} {}", mark_of(node), short_endpoint(endpoint))).collect();
+        timeline.nodes.iter().enumerate().map(|(node, endpoint)| format!("{} {}", symbol_of(node), short_endpoint(endpoint))).collect();
     if timeline.faults.iter().any(|fault| fault.victims.len() != 1) {
         entries.push("* several".to_owned());
     }

@@ -1,11 +1,11 @@
 //! Tests of the load on a running cluster, and of its verdict.
 
-use crate::fake::Fake;
-use crate::program::{Program, eventually, run};
+use crate::fake::FakeCluster;
+use crate::program::{ChaosProcess, eventually, run};
 
 #[test]
 fn a_cluster_that_keeps_everything_gets_a_good_verdict_and_its_keys_removed() {
-    let fake = Fake::start(3);
+    let fake = FakeCluster::start(3);
     let output = run(&["--endpoints", &fake.endpoints(), "--duration", "1s", "--keys", "20", "--writers", "3"]).expect_code(0);
     for expected in ["Set user_", " = data_", "Latency   p50", "Read back 20 keys", "lost = 0"] {
         assert!(output.contains(expected), "{expected:?} is missing in:\n{output}");
@@ -15,7 +15,7 @@ fn a_cluster_that_keeps_everything_gets_a_good_verdict_and_its_keys_removed() {
 
 #[test]
 fn keys_are_kept_on_request_and_carry_the_prefix_of_the_run() {
-    let fake = Fake::start(1);
+    let fake = FakeCluster::start(1);
     let output = run(&["--endpoints", &fake.endpoints(), "--duration", "300ms", "--keys", "5", "--keep"]).expect_code(0);
     let keys = fake.keys();
     assert!(!keys.is_empty() && keys.len() <= 5, "{keys:?}");
@@ -25,7 +25,7 @@ fn keys_are_kept_on_request_and_carry_the_prefix_of_the_run() {
 
 #[test]
 fn lost_writes_are_found() {
-    let fake = Fake::start(3);
+    let fake = FakeCluster::start(3);
     fake.forget_every(5);
     let output = run(&["--endpoints", &fake.endpoints(), "--duration", "500ms", "--keys", "10"]).expect_code(1);
     assert!(output.contains("VIOLATED") && output.contains("LOST"), "{output}");
@@ -33,8 +33,8 @@ fn lost_writes_are_found() {
 
 #[test]
 fn writes_that_were_lost_once_are_found_although_all_keys_are_written_again() {
-    let fake = Fake::start(3);
-    let program = Program::start(&["--endpoints", &fake.endpoints(), "--keys", "20"]);
+    let fake = FakeCluster::start(3);
+    let program = ChaosProcess::start(&["--endpoints", &fake.endpoints(), "--keys", "20"]);
     let further = |count: u64| {
         let before = fake.writes();
         eventually("writes go on", || fake.writes() >= before + count);
@@ -49,16 +49,16 @@ fn writes_that_were_lost_once_are_found_although_all_keys_are_written_again() {
 
 #[test]
 fn stale_reads_are_found() {
-    let fake = Fake::start(1);
+    let fake = FakeCluster::start(1);
     fake.make_reads_stale();
     let output = run(&["--endpoints", &fake.endpoints(), "--duration", "500ms", "--keys", "3"]).expect_code(1);
     assert!(output.contains("VIOLATION user_") && output.contains("stale"), "{output}");
 }
 
 #[test]
-fn answers_that_never_arrive_are_unknown_and_no_violation() {
-    let fake = Fake::start(3);
-    fake.cut_every(7);
+fn missing_responses_are_unknown_outcomes_and_not_violations() {
+    let fake = FakeCluster::start(3);
+    fake.disconnect_every(7);
     let output = run(&["--endpoints", &fake.endpoints(), "--duration", "1s", "--keys", "10", "--writers", "2"]).expect_code(0);
     let unknown = output.split_once(" acknowledged, ").and_then(|(_, rest)| rest.split_once(" unknown")).expect("the numbers").0;
     assert_ne!(unknown, "0", "{output}");
@@ -66,8 +66,8 @@ fn answers_that_never_arrive_are_unknown_and_no_violation() {
 
 #[test]
 fn an_outage_is_reported_once_and_its_end_with_the_new_leader() {
-    let fake = Fake::start(3);
-    let mut program = Program::start(&["--endpoints", &fake.endpoints(), "--keys", "10", "--writers", "3"]);
+    let fake = FakeCluster::start(3);
+    let mut program = ChaosProcess::start(&["--endpoints", &fake.endpoints(), "--keys", "10", "--writers", "3"]);
     program.wait_for("Set user_");
     fake.set_leader(None);
     program.wait_for("Cluster Down! Retrying...");
@@ -83,8 +83,8 @@ fn an_outage_is_reported_once_and_its_end_with_the_new_leader() {
 
 #[test]
 fn the_first_ctrl_c_ends_with_the_verdict() {
-    let fake = Fake::start(1);
-    let mut program = Program::start(&["--endpoints", &fake.endpoints(), "--rate", "200"]);
+    let fake = FakeCluster::start(1);
+    let mut program = ChaosProcess::start(&["--endpoints", &fake.endpoints(), "--rate", "200"]);
     program.wait_for("Set user_");
     program.signal("INT");
     let output = program.wait().expect_code(0);
@@ -92,9 +92,9 @@ fn the_first_ctrl_c_ends_with_the_verdict() {
 }
 
 #[test]
-fn the_second_ctrl_c_ends_at_once() {
-    let fake = Fake::start(1);
-    let mut program = Program::start(&["--endpoints", &fake.endpoints(), "--patience", "10m"]);
+fn the_second_ctrl_c_exits_immediately() {
+    let fake = FakeCluster::start(1);
+    let mut program = ChaosProcess::start(&["--endpoints", &fake.endpoints(), "--patience", "10m"]);
     program.wait_for("Set user_");
     // Without a leader, reading back continues until `--patience` elapses.
     fake.set_leader(None);
@@ -116,8 +116,8 @@ fn an_unreachable_cluster_is_reported_with_the_remedy() {
 
 #[test]
 fn without_a_cluster_to_read_back_from_nothing_is_proved() {
-    let fake = Fake::start(1);
-    let mut program = Program::start(&["--endpoints", &fake.endpoints(), "--patience", "300ms"]);
+    let fake = FakeCluster::start(1);
+    let mut program = ChaosProcess::start(&["--endpoints", &fake.endpoints(), "--patience", "300ms"]);
     program.wait_for("Set user_");
     fake.set_leader(None);
     program.wait_for("Cluster Down!");
@@ -127,10 +127,10 @@ fn without_a_cluster_to_read_back_from_nothing_is_proved() {
 }
 
 #[test]
-fn the_rate_is_kept() {
+fn the_rate_limit_is_respected() {
     // A slow machine falls short of the rate; no machine may exceed it.
     eventually("a run comes near the rate", || {
-        let (fake, began) = (Fake::start(1), std::time::Instant::now());
+        let (fake, began) = (FakeCluster::start(1), std::time::Instant::now());
         run(&["--endpoints", &fake.endpoints(), "--duration", "1s", "--rate", "50", "--writers", "2"]).expect_code(0);
         let (writes, took) = (fake.writes(), began.elapsed());
         assert!(writes as f64 <= 50.0 * took.as_secs_f64() + 10.0, "{writes} writes in {took:?} at 50 a second");
@@ -140,8 +140,8 @@ fn the_rate_is_kept() {
 
 #[test]
 fn mixed_operations_are_recorded_and_found_linearizable() {
-    let fake = Fake::start(3);
-    fake.cut_every(20);
+    let fake = FakeCluster::start(3);
+    fake.disconnect_every(20);
     let folder = tempfile::tempdir().expect("a scratch folder");
     let path = folder.path().join("history").display().to_string();
     let flags = ["--endpoints", &fake.endpoints(), "--duration", "1s", "--mixed", "4", "--history", &path];
@@ -155,8 +155,8 @@ fn mixed_operations_are_recorded_and_found_linearizable() {
 }
 
 #[test]
-fn answers_that_contradict_each_other_are_shown() {
-    let fake = Fake::start(1);
+fn contradictory_responses_are_shown() {
+    let fake = FakeCluster::start(1);
     fake.make_reads_stale();
     let output =
         run(&["--endpoints", &fake.endpoints(), "--duration", "500ms", "--mixed", "2", "--keys", "1", "--rate", "1"]).expect_code(1);
@@ -166,7 +166,7 @@ fn answers_that_contradict_each_other_are_shown() {
 
 #[test]
 fn a_run_on_a_running_cluster_breaks_nothing_and_writes_the_same_report() {
-    let fake = Fake::start(3);
+    let fake = FakeCluster::start(3);
     let folder = tempfile::tempdir().expect("a scratch folder");
     let path = folder.path().join("report.html").display().to_string();
     let output =
@@ -188,7 +188,7 @@ fn a_run_on_a_running_cluster_breaks_nothing_and_writes_the_same_report() {
 
 #[test]
 fn a_violation_is_in_the_report_with_its_smallest_contradiction() {
-    let fake = Fake::start(1);
+    let fake = FakeCluster::start(1);
     fake.make_reads_stale();
     let folder = tempfile::tempdir().expect("a scratch folder");
     let path = folder.path().join("report.html").display().to_string();
@@ -201,8 +201,8 @@ fn a_violation_is_in_the_report_with_its_smallest_contradiction() {
 
 #[test]
 fn an_outage_is_in_the_timeline_and_in_the_availability() {
-    let fake = Fake::start(3);
-    let mut program = Program::start(&["--endpoints", &fake.endpoints(), "--writers", "3"]);
+    let fake = FakeCluster::start(3);
+    let mut program = ChaosProcess::start(&["--endpoints", &fake.endpoints(), "--writers", "3"]);
     program.wait_for("Set user_");
     fake.set_leader(None);
     program.wait_for("Cluster Down!");

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 /// Shared by the nodes.
 #[derive(Default)]
-struct State {
+struct FakeState {
     map: BTreeMap<Vec<u8>, (u64, Vec<u8>)>,
     version: u64,
     leader: Option<usize>,
@@ -23,7 +23,7 @@ struct State {
     stale_reads: bool,
     before: BTreeMap<Vec<u8>, (u64, Vec<u8>)>,
     /// Every nth write takes effect, but the connection is closed without a response.
-    cut_every: Option<u64>,
+    disconnect_every: Option<u64>,
     pid: u32,
     /// The number of voters that the leader has not heard from recently.
     silent: usize,
@@ -33,19 +33,19 @@ struct State {
 
 /// The fake cluster. Its threads run until the test process exits.
 #[derive(Clone)]
-pub(crate) struct Fake {
-    state: Arc<Mutex<State>>,
+pub(crate) struct FakeCluster {
+    state: Arc<Mutex<FakeState>>,
     bank: Arc<MemoryNode>,
     addresses: Vec<String>,
 }
 
-impl Fake {
+impl FakeCluster {
     /// Starts nodes on free ports. The first one is the leader.
-    pub(crate) fn start(nodes: usize) -> Fake {
+    pub(crate) fn start(nodes: usize) -> FakeCluster {
         let listeners: Vec<TcpListener> = (0..nodes).map(|_| TcpListener::bind("127.0.0.1:0").expect("a free port")).collect();
         let addresses = listeners.iter().map(|listener| listener.local_addr().expect("bound").to_string()).collect();
-        let state = Arc::new(Mutex::new(State { leader: Some(0), ..State::default() }));
-        let fake = Fake { state, bank: Arc::new(MemoryNode::start().expect("a free port")), addresses };
+        let state = Arc::new(Mutex::new(FakeState { leader: Some(0), ..FakeState::default() }));
+        let fake = FakeCluster { state, bank: Arc::new(MemoryNode::start().expect("a free port")), addresses };
         for (node, listener) in listeners.into_iter().enumerate() {
             let fake = fake.clone();
             thread::spawn(move || {
@@ -68,7 +68,7 @@ impl Fake {
         &self.addresses[node]
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, FakeState> {
         self.state.lock().expect("no thread of the fake panics")
     }
 
@@ -85,8 +85,8 @@ impl Fake {
     }
 
     /// Makes every nth write take effect without a response.
-    pub(crate) fn cut_every(&self, count: u64) {
-        self.state().cut_every = Some(count);
+    pub(crate) fn disconnect_every(&self, count: u64) {
+        self.state().disconnect_every = Some(count);
     }
 
     /// Answers reads with the value before the last write.
@@ -132,7 +132,7 @@ impl Fake {
             self.state().connections.push((node, copy));
         }
         while let Some((command, key, value)) = read_request(&mut stream) {
-            let Some((status, payload)) = self.answer(node, command, key, &value) else {
+            let Some((status, payload)) = self.respond(node, command, key, &value) else {
                 let _ = stream.shutdown(Shutdown::Both);
                 return;
             };
@@ -145,7 +145,7 @@ impl Fake {
     }
 
     /// Returns the status and payload of the response, or `None` to close the connection.
-    fn answer(&self, node: usize, command: Command, key: Vec<u8>, value: &[u8]) -> Option<(Status, Vec<u8>)> {
+    fn respond(&self, node: usize, command: Command, key: Vec<u8>, value: &[u8]) -> Option<(Status, Vec<u8>)> {
         let mut state = self.state();
         if command == Command::Status {
             return Some((Status::Ok, self.status(node, &state).into_bytes()));
@@ -186,7 +186,7 @@ impl Fake {
         }
     }
 
-    fn status(&self, node: usize, state: &State) -> String {
+    fn status(&self, node: usize, state: &FakeState) -> String {
         let role = if state.leader == Some(node) { "leader" } else { "follower" };
         let live = self.addresses.len() - state.silent;
         let member = |(at, id)| serde_json::json!({"id": id, "number": at + 1, "state": "voter", "live": at < live});
@@ -197,7 +197,7 @@ impl Fake {
     }
 }
 
-impl State {
+impl FakeState {
     fn next_version(&mut self) -> u64 {
         self.version += 1;
         self.version
@@ -207,11 +207,11 @@ impl State {
         self.writes += 1;
         let version = self.next_version();
         let due = |every: Option<u64>| every.is_some_and(|every| self.writes.is_multiple_of(every));
-        let (forget, cut) = (due(self.forget_every), due(self.cut_every));
+        let (forget, disconnect) = (due(self.forget_every), due(self.disconnect_every));
         if !forget && let Some(old) = self.map.insert(key.clone(), (version, value.to_vec())) {
             self.before.insert(key, old);
         }
-        (!cut).then(|| (Status::Ok, version.to_le_bytes().to_vec()))
+        (!disconnect).then(|| (Status::Ok, version.to_le_bytes().to_vec()))
     }
 }
 

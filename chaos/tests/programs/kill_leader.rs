@@ -1,6 +1,6 @@
 //! Tests of `kill-leader`: it kills only the leader, and only if the process is certainly a local server.
 
-use crate::fake::Fake;
+use crate::fake::FakeCluster;
 use crate::program::{is_alive, run};
 use std::process::{Child, Command};
 
@@ -30,7 +30,7 @@ impl Drop for Sleeper {
 
 #[test]
 fn the_process_of_the_leader_is_killed_and_named() {
-    let fake = Fake::start(3);
+    let fake = FakeCluster::start(3);
     let mut server = Sleeper::start("apexkv");
     fake.set_leader(Some(1));
     fake.set_pid(server.child.id());
@@ -42,7 +42,7 @@ fn the_process_of_the_leader_is_killed_and_named() {
 
 #[test]
 fn a_process_that_is_not_a_server_is_not_killed() {
-    let fake = Fake::start(1);
+    let fake = FakeCluster::start(1);
     let other = Sleeper::start("database");
     fake.set_pid(other.child.id());
     let output = run(&["kill-leader", "--endpoints", &fake.endpoints()]).expect_code(2);
@@ -52,7 +52,7 @@ fn a_process_that_is_not_a_server_is_not_killed() {
 
 #[test]
 fn without_a_leader_nothing_is_killed() {
-    let fake = Fake::start(2);
+    let fake = FakeCluster::start(2);
     fake.set_leader(None);
     let output = run(&["kill-leader", "--endpoints", &fake.endpoints()]).expect_code(4);
     assert!(output.contains("there is no leader"), "{output}");
@@ -65,9 +65,9 @@ fn without_a_cluster_the_remedy_is_printed() {
 }
 
 #[test]
-fn a_kill_that_takes_the_majority_is_carried_out_with_a_warning() {
+fn a_kill_that_loses_the_majority_succeeds_with_a_warning() {
     for (nodes, silent, warns) in [(3, 0, false), (3, 1, true), (5, 1, false)] {
-        let (fake, mut server) = (Fake::start(nodes), Sleeper::start("apexkv"));
+        let (fake, mut server) = (FakeCluster::start(nodes), Sleeper::start("apexkv"));
         fake.set_pid(server.child.id());
         fake.set_silent(silent);
         let output = run(&["kill-leader", "--endpoints", &format!("redis://{},", fake.endpoints())]).expect_code(0);

@@ -1,24 +1,24 @@
 //! Tests of starting, watching and stopping node processes. A shell script stands in for the server, because only the process matters here.
 
-use crate::program::{Program, eventually, is_alive, run, signal};
+use crate::program::{ChaosProcess, eventually, is_alive, run, signal};
 use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::sync::atomic::{AtomicU16, Ordering::Relaxed};
 
 /// A stand-in server script and a directory for the data. The script writes its pid to `pid-$2`, where `$2` is the node id.
-struct Server {
+struct ScriptServer {
     folder: tempfile::TempDir,
     base_port: u16,
 }
 
-impl Server {
-    fn new(script: &str) -> Server {
+impl ScriptServer {
+    fn new(script: &str) -> ScriptServer {
         let folder = tempfile::tempdir().expect("a folder");
         let path = folder.path().join("server");
         std::fs::write(&path, format!("#!/bin/sh\necho $$ > '{}'/\"pid-$2\"\n{script}\n", folder.path().display())).expect("a script");
         std::fs::set_permissions(&path, PermissionsExt::from_mode(0o755)).expect("executable");
-        Server { folder, base_port: free_base_port() }
+        ScriptServer { folder, base_port: free_base_port() }
     }
 
     fn path(&self, name: &str) -> String {
@@ -30,9 +30,10 @@ impl Server {
     }
 
     /// Starts the command `cluster` with three nodes and waits until all have started.
-    fn start_cluster(&self) -> Program {
+    fn start_cluster(&self) -> ChaosProcess {
         let (server, port) = (self.path("server"), self.base_port.to_string());
-        let program = Program::start_in(self.folder.path(), &["cluster", "--server", &server, "--data-dir", "data", "--base-port", &port]);
+        let program =
+            ChaosProcess::start_in(self.folder.path(), &["cluster", "--server", &server, "--data-dir", "data", "--base-port", &port]);
         for node in 0..3 {
             self.pid(node);
         }
@@ -66,11 +67,11 @@ fn free_base_port() -> u16 {
 /// Runs until SIGTERM.
 const WAITS: &str = "echo \"ready id=$2\"\nexec sleep 600";
 /// Ignores SIGTERM.
-const STUBBORN: &str = "trap '' TERM\nwhile true; do sleep 0.1; done";
+const IGNORES_SIGTERM: &str = "trap '' TERM\nwhile true; do sleep 0.1; done";
 
 #[test]
-fn ctrl_c_ends_all_nodes_and_their_output_has_a_prefix() {
-    let server = Server::new(WAITS);
+fn ctrl_c_stops_all_nodes_and_their_output_has_a_prefix() {
+    let server = ScriptServer::new(WAITS);
     let mut program = server.start_cluster();
     program.wait_for(&format!("{}   | ready id=", server.base_port));
     let pids = [0, 1, 2].map(|node| server.pid(node));
@@ -82,7 +83,7 @@ fn ctrl_c_ends_all_nodes_and_their_output_has_a_prefix() {
 
 #[test]
 fn nodes_that_ignore_sigterm_are_killed() {
-    let server = Server::new(STUBBORN);
+    let server = ScriptServer::new(IGNORES_SIGTERM);
     let program = server.start_cluster();
     let pids = [0, 1, 2].map(|node| server.pid(node));
     program.signal("TERM");
@@ -93,7 +94,7 @@ fn nodes_that_ignore_sigterm_are_killed() {
 
 #[test]
 fn a_second_ctrl_c_does_not_wait() {
-    let server = Server::new(STUBBORN);
+    let server = ScriptServer::new(IGNORES_SIGTERM);
     let mut program = server.start_cluster();
     let pids = [0, 1, 2].map(|node| server.pid(node));
     program.signal("INT");
@@ -105,7 +106,7 @@ fn a_second_ctrl_c_does_not_wait() {
 
 #[test]
 fn a_killed_node_is_reported_with_its_command_line_and_the_others_continue() {
-    let server = Server::new(WAITS);
+    let server = ScriptServer::new(WAITS);
     let mut program = server.start_cluster();
     signal(server.pid(1), "KILL");
     program.wait_for(&format!("{} exited: signal 9 (SIGKILL); the others continue", server.id(1)));
@@ -120,26 +121,23 @@ fn a_killed_node_is_reported_with_its_command_line_and_the_others_continue() {
 }
 
 #[test]
-fn when_all_nodes_end_by_themselves_the_command_fails_after_their_output() {
-    let server = Server::new("echo 'apexkv: the folder is locked' >&2\nexit 7");
+fn when_all_nodes_exit_the_command_prints_their_output_and_fails() {
+    let server = ScriptServer::new("echo 'apexkv: the folder is locked' >&2\nexit 7");
     let output = server.start_cluster().wait().expect_code(1);
     assert!(output.contains("exit code 7") && output.contains("| apexkv: the folder is locked"), "{output}");
     assert!(output.contains("no node is left"), "{output}");
 }
 
 #[test]
-fn a_node_that_was_removed_gets_the_command_that_lets_its_machine_in_again() {
-    let server = Server::new("exit 0");
+fn a_removed_node_is_reported_with_the_command_that_lets_it_rejoin() {
+    let server = ScriptServer::new("exit 0");
     let output = server.start_cluster().wait().expect_code(1);
-    assert!(
-        output.contains(&format!("first run: rm -r {}", server.path(&format!("data/{}", server.id(0).replace(':', "-"))))),
-        "{output}"
-    );
+    assert!(output.contains(&format!("first run: rm -r {}", server.path(&format!("data/{}", server.id(0).replace(':', "-"))))), "{output}");
 }
 
 #[test]
-fn nodes_die_with_the_program_even_if_it_is_killed() {
-    let server = Server::new(WAITS);
+fn nodes_die_with_the_chaos_tool_even_if_it_is_killed() {
+    let server = ScriptServer::new(WAITS);
     let program = server.start_cluster();
     let pids = [0, 1, 2].map(|node| server.pid(node));
     program.signal("KILL");
@@ -148,7 +146,7 @@ fn nodes_die_with_the_program_even_if_it_is_killed() {
 
 #[test]
 fn a_busy_port_is_reported_before_any_node_starts() {
-    let server = Server::new(WAITS);
+    let server = ScriptServer::new(WAITS);
     let busy = server.base_port + 1 + 2000;
     let _listener = TcpListener::bind(("localhost", busy)).expect("it was free");
     let (path, data, port) = (server.path("server"), server.path("data"), server.base_port.to_string());
@@ -160,7 +158,7 @@ fn a_busy_port_is_reported_before_any_node_starts() {
 
 #[test]
 fn a_scratch_cluster_whose_node_dies_prints_the_reason_and_keeps_the_folder() {
-    let server = Server::new("echo 'apexkv: out of luck' >&2\nexit 7");
+    let server = ScriptServer::new("echo 'apexkv: out of luck' >&2\nexit 7");
     let folder = server.path("scratch");
     let output = run(&["run", "--server", &server.path("server"), "--scratch-in", &folder, "--duration", "2s"]).expect_code(1);
     assert!(output.contains("exit code 7") && output.contains("apexkv: out of luck"), "{output}");
@@ -170,9 +168,9 @@ fn a_scratch_cluster_whose_node_dies_prints_the_reason_and_keeps_the_folder() {
 
 #[test]
 fn a_cancelled_scratch_cluster_removes_its_folder() {
-    let server = Server::new(WAITS);
+    let server = ScriptServer::new(WAITS);
     let folder = server.path("scratch");
-    let mut program = Program::start(&["run", "--server", &server.path("server"), "--scratch-in", &folder]);
+    let mut program = ChaosProcess::start(&["run", "--server", &server.path("server"), "--scratch-in", &folder]);
     program.wait_for("Scratch folder");
     // The script never answers, so there is nothing to verify.
     program.signal("INT");

@@ -11,19 +11,19 @@ use std::time::{Duration, Instant};
 pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
 
 /// A running chaos tool, killed when dropped.
-pub(crate) struct Program {
+pub(crate) struct ChaosProcess {
     child: Child,
     lines: Receiver<String>,
     seen: Vec<String>,
 }
 
 /// The exit status of a process and its complete output.
-pub(crate) struct Ended {
+pub(crate) struct Exited {
     pub(crate) status: ExitStatus,
     pub(crate) output: String,
 }
 
-impl Ended {
+impl Exited {
     /// Returns the output. Panics, showing it, unless the process exited with this code.
     #[track_caller]
     pub(crate) fn expect_code(self, code: i32) -> String {
@@ -32,14 +32,14 @@ impl Ended {
     }
 }
 
-impl Program {
+impl ChaosProcess {
     /// Starts the chaos tool, without inheriting `APEXKV_ENDPOINTS` and `APEXKV_SERVER`.
-    pub(crate) fn start(arguments: &[&str]) -> Program {
-        Program::start_in(".".as_ref(), arguments)
+    pub(crate) fn start(arguments: &[&str]) -> ChaosProcess {
+        ChaosProcess::start_in(".".as_ref(), arguments)
     }
 
     /// Like `start`, in this working directory.
-    pub(crate) fn start_in(folder: &Path, arguments: &[&str]) -> Program {
+    pub(crate) fn start_in(folder: &Path, arguments: &[&str]) -> ChaosProcess {
         let mut command = Command::new(env!("CARGO_BIN_EXE_apexkv-chaos"));
         command.current_dir(folder).args(arguments).env_remove("APEXKV_ENDPOINTS").env_remove("APEXKV_SERVER").stdin(Stdio::null());
         let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("the program starts");
@@ -54,7 +54,7 @@ impl Program {
                 }
             });
         }
-        Program { child, lines, seen: Vec::new() }
+        ChaosProcess { child, lines, seen: Vec::new() }
     }
 
     /// Process id.
@@ -87,7 +87,7 @@ impl Program {
 
     /// Waits for the process to exit.
     #[track_caller]
-    pub(crate) fn wait(mut self) -> Ended {
+    pub(crate) fn wait(mut self) -> Exited {
         let deadline = Instant::now() + DEADLINE;
         let status = loop {
             if let Some(status) = self.child.try_wait().expect("a child can be waited for") {
@@ -97,11 +97,11 @@ impl Program {
             std::thread::sleep(Duration::from_millis(5));
         };
         self.seen.extend(self.lines.iter());
-        Ended { status, output: self.seen.join("\n") }
+        Exited { status, output: self.seen.join("\n") }
     }
 }
 
-impl Drop for Program {
+impl Drop for ChaosProcess {
     fn drop(&mut self) {
         // Ignore errors: the process has usually exited.
         let _ = self.child.kill();
@@ -111,8 +111,8 @@ impl Drop for Program {
 
 /// Runs the chaos tool to completion.
 #[track_caller]
-pub(crate) fn run(arguments: &[&str]) -> Ended {
-    Program::start(arguments).wait()
+pub(crate) fn run(arguments: &[&str]) -> Exited {
+    ChaosProcess::start(arguments).wait()
 }
 
 /// Sends a signal by name to a process.

@@ -83,7 +83,7 @@ fn a_folder_that_is_in_use_is_not_taken_as_scratch() {
 }
 
 #[test]
-fn input_that_is_probably_a_mistake_is_named() {
+fn likely_input_errors_are_explained() {
     refused(&["run", "--server", "/nonexistent/apexkv", "--duration", "5M"], "--duration: the M in 5M means months");
     refused(&["run", "--server", "/nonexistent/apexkv", "--endpoints", ","], "--endpoints is empty");
     refused(&["kill-leader", "--endpoints", "rediss://127.0.0.1:1"], "--tls-dir does");

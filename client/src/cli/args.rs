@@ -1,10 +1,10 @@
 //! Subcommands and flags with their help texts. Invalid values that can be detected without a connection exit with code 2.
 
 use super::bench::options::BenchOptions;
-use super::cluster::Cluster;
+use super::cluster::ConnectionOptions;
 use super::output::{Format, warn};
 use super::users::UserArguments;
-use super::values::{Life, duration, life};
+use super::values::{Ttl, duration, ttl};
 use apexkv_client::input;
 use clap::builder::Resettable;
 use clap::error::{ContextKind, ContextValue};
@@ -24,7 +24,7 @@ use std::time::Duration;
 #[command(name = "apexkv-client", version, max_term_width = 110, subcommand_required = true, arg_required_else_help = true)]
 pub(crate) struct Arguments {
     #[command(flatten)]
-    pub(crate) cluster: Cluster,
+    pub(crate) cluster: ConnectionOptions,
 
     /// Output format for results and errors
     #[arg(short, long, env = "APEXKV_OUTPUT", global = true, value_name = "FORMAT", value_enum, default_value = "text")]
@@ -67,8 +67,8 @@ pub(crate) enum Command {
         /// The key
         key: OsString,
         /// The new TTL, for example 10s; never removes it
-        #[arg(value_name = "DURATION", value_parser = life)]
-        life: Life,
+        #[arg(value_name = "DURATION", value_parser = ttl)]
+        life: Ttl,
         /// Only if the key has no TTL (endless), has one (ending), or would expire later or earlier than before; otherwise exit with 1
         #[arg(long = "if", value_name = "CONDITION", value_parser = ["endless", "ending", "later", "earlier"])]
         #[arg(ignore_case = true)]
@@ -256,7 +256,7 @@ pub(crate) struct ScanArguments {
 }
 
 /// Subcommands that etcd users may try, each with a hint at the ApexKV equivalent.
-const INSTEAD: [(&str, &str); 9] = [
+const ETCD_HINTS: [(&str, &str); 9] = [
     ("watch", "there are no watches yet; client/examples/config_watch.rs shows how to poll"),
     ("lock", "client/examples/lock.rs shows a lock"),
     ("lease", "`set KEY VALUE --ttl 10s` stores a key that expires"),
@@ -286,8 +286,8 @@ impl Arguments {
         });
         parsed.unwrap_or_else(|mut error| {
             let word = error.get(ContextKind::InvalidSubcommand).map(|word| word.to_string().to_lowercase());
-            if let Some((_, instead)) = INSTEAD.iter().find(|(name, _)| Some(*name) == word.as_deref()) {
-                error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![(*instead).into()]));
+            if let Some((_, hint)) = ETCD_HINTS.iter().find(|(name, _)| Some(*name) == word.as_deref()) {
+                error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![(*hint).into()]));
             }
             error.exit()
         })
@@ -296,7 +296,7 @@ impl Arguments {
 
 impl Command {
     /// Whether the command streams a backup to standard output.
-    pub(crate) fn streams(&self) -> bool {
+    pub(crate) fn streams_to_stdout(&self) -> bool {
         let names = ["-", "/dev/stdout", "/dev/fd/1", "/proc/self/fd/1"].map(Path::new);
         matches!(self, Command::Backup(BackupArguments { file, .. }) if names.contains(&file.as_path()))
     }

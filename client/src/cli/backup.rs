@@ -1,11 +1,11 @@
 //! The `backup` command: streams a backup from the leader to a file or to standard output.
 
 use super::args::BackupArguments;
-use super::exit::{Exit, Trouble};
+use super::exit::{CliError, Exit};
 use super::json;
 use super::output::Output;
 use apexkv_client::backup::{Header, Trailer};
-use apexkv_client::backup_file::{BackupFile, Written};
+use apexkv_client::backup_file::{BackupFile, BackupSummary};
 use apexkv_client::text::hex;
 use apexkv_client::{Client, Error};
 use indicatif::{ProgressBar, ProgressStyle};
@@ -17,81 +17,81 @@ use std::io::{self, IsTerminal, Write};
 /// How many times a backup is restarted after its node fails.
 const RESTARTS_MAX: u32 = 5;
 
-pub(crate) fn run(client: &mut Client, output: &mut Output, arguments: &BackupArguments) -> Result<Exit, Trouble> {
+pub(crate) fn run(client: &mut Client, output: &mut Output, arguments: &BackupArguments) -> Result<Exit, CliError> {
     BackupFile::check(&arguments.file, arguments.force).map_err(Error::Usage)?;
-    let (header, written) = with_restarts(output, |begun| stream(client, arguments, begun))?;
+    let (header, written) = with_restarts(output, |begun| write_to_file(client, arguments, begun))?;
     print(output, arguments, &header, &written)
 }
 
 /// Runs `backup -`. The caller has redirected `output` to standard error.
-pub(crate) fn run_to_output(client: &mut Client, output: &mut Output, arguments: &BackupArguments) -> Result<Exit, Trouble> {
-    let file = output.file().map_err(failed)?;
+pub(crate) fn run_to_stdout(client: &mut Client, output: &mut Output, arguments: &BackupArguments) -> Result<Exit, CliError> {
+    let file = output.file().map_err(write_error)?;
     if file.is_terminal() {
         let reason = "standard output is a terminal, and a backup is binary: pipe it to a program, or name a file";
         return Err(Error::Usage(reason.to_owned()).into());
     }
-    let mut sink = Sink { file, sum: Sha256::new(), bytes: 0 };
+    let mut sink = StdoutSink { file, sha256: Sha256::new(), bytes: 0 };
     let (header, written) = with_restarts(output, |begun| {
-        pipe(client, &mut sink, begun).map_err(|trouble| if sink.bytes == 0 { trouble } else { incomplete(trouble, sink.bytes) })
+        write_to_stdout(client, &mut sink, begun).map_err(|trouble| if sink.bytes == 0 { trouble } else { incomplete(trouble, sink.bytes) })
     })?;
     print(output, arguments, &header, &written)
 }
 
 /// Retries `attempt` whenever its node fails. `attempt` sets its argument to true once a node has opened a backup.
-fn with_restarts<T>(output: &mut Output, mut attempt: impl FnMut(&mut bool) -> Result<T, Trouble>) -> Result<T, Trouble> {
+fn with_restarts<T>(output: &mut Output, mut attempt: impl FnMut(&mut bool) -> Result<T, CliError>) -> Result<T, CliError> {
     let mut restarts = 0;
     loop {
-        let mut begun = false;
-        match attempt(&mut begun) {
+        let mut started = false;
+        match attempt(&mut started) {
             // If no backup was opened, the search for a leader has already timed out, so do not retry.
-            Err(Trouble::Client(error @ Error::Unavailable { .. })) if begun && restarts < RESTARTS_MAX => {
+            Err(CliError::Client(error @ Error::Unavailable { .. })) if started && restarts < RESTARTS_MAX => {
                 restarts += 1;
                 output.note(&format!("apexkv-client: restarting the backup: {error}"))?;
             }
-            ended => return ended,
+            result => return result,
         }
     }
 }
 
-fn failed(error: io::Error) -> Trouble {
-    Trouble::Local("write the backup", error)
+fn write_error(error: io::Error) -> CliError {
+    CliError::LocalIo("write the backup", error)
 }
 
 /// Writes one complete backup to the file.
-fn stream(client: &mut Client, arguments: &BackupArguments, begun: &mut bool) -> Result<(Header, Written), Trouble> {
+fn write_to_file(client: &mut Client, arguments: &BackupArguments, started: &mut bool) -> Result<(Header, BackupSummary), CliError> {
     let mut backup = client.backup()?;
-    *begun = true;
-    let (bar, header) = (bar(backup.bytes()), backup.header());
-    let mut file = BackupFile::create(&arguments.file, arguments.force, &header).map_err(failed)?;
+    *started = true;
+    let (bar, header) = (progress_bar(backup.bytes()), backup.header());
+    let mut file = BackupFile::create(&arguments.file, arguments.force, &header).map_err(write_error)?;
     while let Some((count, records)) = backup.next_records()? {
-        file.add(count, records).map_err(failed)?;
+        file.add(count, records).map_err(write_error)?;
         bar.set_position(file.record_bytes());
     }
-    let written = file.finish().map_err(failed)?;
+    let written = file.finish().map_err(write_error)?;
     bar.finish_and_clear();
     Ok((header, written))
 }
 
 /// Standard output, with the hash and the count of the bytes that may have been written.
-struct Sink {
+struct StdoutSink {
     file: File,
-    sum: Sha256,
+    sha256: Sha256,
     bytes: u64,
 }
 
-impl Sink {
-    fn write(&mut self, bytes: &[u8]) -> Result<(), Trouble> {
-        self.sum.update(bytes);
+impl StdoutSink {
+    fn write(&mut self, bytes: &[u8]) -> Result<(), CliError> {
+        self.sha256.update(bytes);
         self.bytes += bytes.len() as u64;
-        self.file.write_all(bytes).map_err(failed)
+        self.file.write_all(bytes).map_err(write_error)
     }
 }
 
 /// Writes one complete backup to standard output. Writes nothing until the first records arrive, so that it can be restarted until then.
-fn pipe(client: &mut Client, sink: &mut Sink, begun: &mut bool) -> Result<(Header, Written), Trouble> {
+fn write_to_stdout(client: &mut Client, sink: &mut StdoutSink, started: &mut bool) -> Result<(Header, BackupSummary), CliError> {
     let mut backup = client.backup()?;
-    *begun = true;
-    let (bar, header) = (bar(backup.bytes()), backup.header());
+    *started = true;
+    let (bar, header) = (progress_bar(backup.bytes()), backup.header());
     let mut trailer = Trailer::behind(&header.encode());
     let mut next = backup.next_records()?;
     sink.write(&header.encode())?;
@@ -103,31 +103,31 @@ fn pipe(client: &mut Client, sink: &mut Sink, begun: &mut bool) -> Result<(Heade
     }
     sink.write(&trailer.encode())?;
     if sink.file.metadata().is_ok_and(|file| file.is_file()) {
-        sink.file.sync_all().map_err(failed)?;
+        sink.file.sync_all().map_err(write_error)?;
     }
     bar.finish_and_clear();
-    Ok((header, Written { records: trailer.records, bytes: sink.bytes, sha256: hex(&sink.sum.finalize_reset()) }))
+    Ok((header, BackupSummary { records: trailer.records, bytes: sink.bytes, sha256: hex(&sink.sha256.finalize_reset()) }))
 }
 
 /// Builds the error for a backup that failed after partial output. Keeps the exit code of the cause.
-fn incomplete(trouble: Trouble, bytes: u64) -> Trouble {
+fn incomplete(failure: CliError, bytes: u64) -> CliError {
     let text = |cause: String| format!("{cause}; the output is incomplete, with at most {bytes} bytes: discard it, and repeat the command");
-    match trouble {
-        Trouble::Local(doing, error) => Trouble::Local(doing, io::Error::new(error.kind(), text(error.to_string()))),
-        Trouble::Client(error @ Error::Unavailable { .. }) => Trouble::Late(text(format!("the backup was interrupted: {error}"))),
-        other => Trouble::Wrong(text(other.message())),
+    match failure {
+        CliError::LocalIo(action, error) => CliError::LocalIo(action, io::Error::new(error.kind(), text(error.to_string()))),
+        CliError::Client(error @ Error::Unavailable { .. }) => CliError::Unavailable(text(format!("the backup was interrupted: {error}"))),
+        other => CliError::WrongResult(text(other.message())),
     }
 }
 
 /// Returns a progress bar, which is hidden unless standard error is a terminal. `bytes` is an upper bound.
-fn bar(bytes: u64) -> ProgressBar {
+fn progress_bar(bytes: u64) -> ProgressBar {
     let bar = if io::stderr().is_terminal() { ProgressBar::new(bytes) } else { ProgressBar::hidden() };
     let style = ProgressStyle::with_template("{bar:40} {bytes} of at most {total_bytes}, {bytes_per_sec}");
     bar.with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))
 }
 
-fn print(output: &mut Output, arguments: &BackupArguments, header: &Header, written: &Written) -> Result<Exit, Trouble> {
-    let Written { records, bytes, sha256 } = written;
+fn print(output: &mut Output, arguments: &BackupArguments, header: &Header, written: &BackupSummary) -> Result<Exit, CliError> {
+    let BackupSummary { records, bytes, sha256 } = written;
     if output.is_json() {
         let mut object = json::object(true, "OK");
         object.insert("file".to_owned(), json!(arguments.file.display().to_string()));

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 // The connection flags. Not a doc comment, because clap would use that as the binary's help text.
 #[derive(Clone, Debug, Args)]
-pub(crate) struct Cluster {
+pub(crate) struct ConnectionOptions {
     /// Client addresses of the nodes, separated by commas
     #[arg(long, env = "APEXKV_ENDPOINTS", global = true, value_name = "HOST:PORT,...", value_delimiter = ',', value_parser = endpoint)]
     #[arg(default_value = "localhost:9001,localhost:9002,localhost:9003")]
@@ -56,12 +56,12 @@ fn tls(dir: &str) -> Result<Tls, String> {
     Tls::from_dir(&input::path(dir.as_ref())?).map_err(|error| error.to_string())
 }
 
-impl Cluster {
+impl ConnectionOptions {
     /// Determines the login secret once, for all clients built from these options.
     pub(crate) fn choose_secret(&mut self) -> Result<(), Error> {
         let Some(user) = &self.user else { return Ok(()) };
-        let of_file = self.secret_file.take().map(|secret| secret.0);
-        let (secret, warning) = input::login_secret(&self.settings(), user, of_file).map_err(Error::Usage)?;
+        let from_file = self.secret_file.take().map(|secret| secret.0);
+        let (secret, warning) = input::login_secret(&self.settings(), user, from_file).map_err(Error::Usage)?;
         warning.iter().for_each(|text| warn(text));
         self.secret_file = Some(Secret(secret));
         Ok(())
@@ -91,7 +91,7 @@ impl Cluster {
 
     /// Finds the leader within `timeout` by reading a key: only the leader serves reads.
     pub(crate) fn find_leader(&self, timeout: Duration) -> Result<String, Error> {
-        let mut client = Cluster { timeout, ..self.clone() }.client()?;
+        let mut client = ConnectionOptions { timeout, ..self.clone() }.client()?;
         client.get(b"bench:")?;
         Ok(client.endpoint().unwrap_or(&self.endpoints[0]).to_owned())
     }

@@ -21,94 +21,94 @@ pub(crate) enum Exit {
 
 /// Why a command failed.
 #[derive(Debug)]
-pub(crate) enum Trouble {
+pub(crate) enum CliError {
     /// The key is absent.
     NotFound,
     /// An error of the client library.
     Client(Error),
     /// The cluster returned an incorrect result, described by the text.
-    Wrong(String),
+    WrongResult(String),
     /// An I/O error on standard input, standard output or a file, with the action that failed.
-    Local(&'static str, io::Error),
+    LocalIo(&'static str, io::Error),
     /// The operation has not completed yet or is not possible now, for the given reason.
-    Late(String),
+    Unavailable(String),
     /// The reader of standard output has closed it.
-    ReaderGone,
+    BrokenPipe,
 }
 
-impl From<Error> for Trouble {
-    fn from(error: Error) -> Trouble {
-        Trouble::Client(error)
+impl From<Error> for CliError {
+    fn from(error: Error) -> CliError {
+        CliError::Client(error)
     }
 }
 
-impl Trouble {
+impl CliError {
     /// Classifies a failed write to standard output.
-    pub(crate) fn from_output(error: io::Error) -> Trouble {
+    pub(crate) fn from_output(error: io::Error) -> CliError {
         match error.kind() {
-            io::ErrorKind::BrokenPipe => Trouble::ReaderGone,
-            _ => Trouble::Local("write to standard output", error),
+            io::ErrorKind::BrokenPipe => CliError::BrokenPipe,
+            _ => CliError::LocalIo("write to standard output", error),
         }
     }
 
     pub(crate) fn exit(&self) -> Exit {
         match self {
-            Trouble::ReaderGone => Exit::Success,
-            Trouble::Wrong(_) => Exit::Failed,
-            Trouble::NotFound => Exit::NotFound,
-            Trouble::Local(..) => Exit::Local,
-            Trouble::Late(_) | Trouble::Client(Error::Unavailable { .. }) => Exit::Unavailable,
-            Trouble::Client(Error::Refused { status: Status::Denied, .. }) => Exit::Denied,
-            Trouble::Client(Error::Unknown { .. }) => Exit::Unknown,
-            Trouble::Client(Error::Usage(_)) => Exit::Usage,
-            Trouble::Client(_) => Exit::Failed,
+            CliError::BrokenPipe => Exit::Success,
+            CliError::WrongResult(_) => Exit::Failed,
+            CliError::NotFound => Exit::NotFound,
+            CliError::LocalIo(..) => Exit::Local,
+            CliError::Unavailable(_) | CliError::Client(Error::Unavailable { .. }) => Exit::Unavailable,
+            CliError::Client(Error::Refused { status: Status::Denied, .. }) => Exit::Denied,
+            CliError::Client(Error::Unknown { .. }) => Exit::Unknown,
+            CliError::Client(Error::Usage(_)) => Exit::Usage,
+            CliError::Client(_) => Exit::Failed,
         }
     }
 
     /// The status in JSON output: the protocol's name, if there is one.
     pub(crate) fn status(&self) -> &'static str {
         match self {
-            Trouble::ReaderGone => Status::Ok.name(),
-            Trouble::NotFound => Status::NotFound.name(),
-            Trouble::Wrong(_) => "WRONG",
-            Trouble::Local(..) => "LOCAL_IO",
-            Trouble::Client(Error::Conflict { .. }) => Status::Conflict.name(),
-            Trouble::Client(Error::Refused { status, .. }) => status.name(),
-            Trouble::Late(_) | Trouble::Client(Error::Unavailable { .. }) => "UNAVAILABLE",
-            Trouble::Client(Error::Unknown { .. }) => Status::Unknown.name(),
-            Trouble::Client(Error::Usage(_)) => "USAGE",
-            Trouble::Client(_) => Status::Error.name(),
+            CliError::BrokenPipe => Status::Ok.name(),
+            CliError::NotFound => Status::NotFound.name(),
+            CliError::WrongResult(_) => "WRONG",
+            CliError::LocalIo(..) => "LOCAL_IO",
+            CliError::Client(Error::Conflict { .. }) => Status::Conflict.name(),
+            CliError::Client(Error::Refused { status, .. }) => status.name(),
+            CliError::Unavailable(_) | CliError::Client(Error::Unavailable { .. }) => "UNAVAILABLE",
+            CliError::Client(Error::Unknown { .. }) => Status::Unknown.name(),
+            CliError::Client(Error::Usage(_)) => "USAGE",
+            CliError::Client(_) => Status::Error.name(),
         }
     }
 
     /// The message for the user: the cause and the remedy.
     pub(crate) fn message(&self) -> String {
         let lacks_leader = |attempt: &FailedAttempt| attempt.failure == Failure::NotLeader { leader: None };
-        let is_foreign =
+        let has_unknown_ca =
             |attempt: &FailedAttempt| matches!(&attempt.failure, Failure::NotConnected(reason) if reason.contains("not in ca.pem"));
         let remedy = match self {
-            Trouble::Client(Error::Conflict { .. }) => "; read the current version with getv",
-            Trouble::Client(Error::Unavailable { attempts, .. }) if attempts.iter().any(lacks_leader) => {
+            CliError::Client(Error::Conflict { .. }) => "; read the current version with getv",
+            CliError::Client(Error::Unavailable { attempts, .. }) if attempts.iter().any(lacks_leader) => {
                 "; `apexkv-client member list` shows which nodes are missing"
             }
-            Trouble::Client(Error::Unavailable { attempts, .. }) if attempts.iter().any(is_foreign) => {
+            CliError::Client(Error::Unavailable { attempts, .. }) if attempts.iter().any(has_unknown_ca) => {
                 "; --tls-dir must name a directory with the ca.pem of this cluster"
             }
-            Trouble::Client(Error::Unavailable { .. }) => {
+            CliError::Client(Error::Unavailable { .. }) => {
                 "; check that the nodes are running and that --endpoints names their client ports, or raise --timeout"
             }
-            Trouble::Client(Error::Unknown { .. }) => "; read the key before writing it again",
+            CliError::Client(Error::Unknown { .. }) => "; read the key before writing it again",
             _ => "",
         };
         match self {
-            Trouble::ReaderGone => String::new(),
-            Trouble::NotFound => "key not found".to_owned(),
-            Trouble::Wrong(reason) | Trouble::Late(reason) => reason.clone(),
-            Trouble::Local(doing, source) => format!("cannot {doing}: {source}"),
-            Trouble::Client(error @ Error::Unavailable { waited, .. }) if let Some((endpoint, reason)) = busy(error) => {
+            CliError::BrokenPipe => String::new(),
+            CliError::NotFound => "key not found".to_owned(),
+            CliError::WrongResult(reason) | CliError::Unavailable(reason) => reason.clone(),
+            CliError::LocalIo(action, source) => format!("cannot {action}: {source}"),
+            CliError::Client(error @ Error::Unavailable { waited, .. }) if let Some((endpoint, reason)) = busy(error) => {
                 format!("{endpoint} refused for {} ms: {reason}", waited.as_millis())
             }
-            Trouble::Client(error) => format!("{error}{remedy}"),
+            CliError::Client(error) => format!("{error}{remedy}"),
         }
     }
 }
@@ -132,7 +132,7 @@ mod tests {
         let message = |failure: Failure| {
             let other = FailedAttempt { endpoint: "b:1".to_owned(), failure: Failure::NotLeader { leader: Some("a:1".to_owned()) } };
             let attempts = vec![other, FailedAttempt { endpoint: "a:1".to_owned(), failure }];
-            Trouble::Client(Error::Unavailable { waited: Duration::from_secs(5), attempts }).message()
+            CliError::Client(Error::Unavailable { waited: Duration::from_secs(5), attempts }).message()
         };
         assert_eq!(message(Failure::Busy("disk full: remove keys".to_owned())), "a:1 refused for 5000 ms: disk full: remove keys");
         let foreign = "the other side's certificate is refused: it comes from a CA that is not in ca.pem".to_owned();

@@ -24,8 +24,8 @@ pub(crate) fn put_bytes(object: &mut Object, name: &str, bytes: &[u8]) {
 }
 
 /// Adds `ttl_ms`: the remaining TTL in milliseconds, or null if the key does not expire.
-pub(crate) fn put_life(object: &mut Object, life: Option<Duration>) {
-    object.insert("ttl_ms".to_owned(), json!(life.map(|life| life.as_millis() as u64)));
+pub(crate) fn put_ttl(object: &mut Object, ttl: Option<Duration>) {
+    object.insert("ttl_ms".to_owned(), json!(ttl.map(|life| life.as_millis() as u64)));
 }
 
 #[cfg(test)]

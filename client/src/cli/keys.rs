@@ -1,10 +1,10 @@
 //! The single-key commands.
 
 use super::args::{SetArguments, bytes};
-use super::exit::{Exit, Trouble};
+use super::exit::{CliError, Exit};
 use super::json::{self, Object};
 use super::output::Output;
-use super::values::Life;
+use super::values::Ttl;
 use apexkv_client::protocol::LARGEST_VALUE;
 use apexkv_client::{Client, Error, KeyState, Transacted, Transaction, When};
 use serde_json::json;
@@ -13,7 +13,7 @@ use std::ffi::OsStr;
 use std::io::{self, Read};
 use std::time::Duration;
 
-pub(crate) fn set(client: &mut Client, output: &mut Output, arguments: &SetArguments) -> Result<Exit, Trouble> {
+pub(crate) fn set(client: &mut Client, output: &mut Output, arguments: &SetArguments) -> Result<Exit, CliError> {
     let SetArguments { key, value, ttl, keep_ttl, if_absent, if_version } = arguments;
     let (name, value) = (bytes(key), read_value(value)?);
     if *keep_ttl {
@@ -24,8 +24,8 @@ pub(crate) fn set(client: &mut Client, output: &mut Output, arguments: &SetArgum
     let version = match (expected, ttl) {
         (None, None) => client.set(name, &value)?,
         (Some(expected), None) => client.compare_and_set(name, expected, &value)?,
-        (None, Some(life)) => client.set_for(name, &value, *life)?,
-        (Some(expected), Some(life)) => match client.transact(&Transaction::new().check(name, expected).set_for(name, &value, *life))? {
+        (None, Some(ttl)) => client.set_for(name, &value, *ttl)?,
+        (Some(expected), Some(ttl)) => match client.transact(&Transaction::new().check(name, expected).set_for(name, &value, *ttl))? {
             Transacted::Done { version, .. } => version,
             Transacted::Refused { current, .. } => return Err(Error::Conflict { current }.into()),
         },
@@ -33,7 +33,7 @@ pub(crate) fn set(client: &mut Client, output: &mut Output, arguments: &SetArgum
     print_version(client, output, key, version)
 }
 
-pub(crate) fn expire(client: &mut Client, output: &mut Output, key: &OsStr, life: Life, condition: Option<&str>) -> Result<Exit, Trouble> {
+pub(crate) fn expire(client: &mut Client, output: &mut Output, key: &OsStr, ttl: Ttl, condition: Option<&str>) -> Result<Exit, CliError> {
     let when = match condition.map(str::to_ascii_lowercase).as_deref() {
         Some("endless") => When::Endless,
         Some("ending") => When::Ending,
@@ -41,43 +41,43 @@ pub(crate) fn expire(client: &mut Client, output: &mut Output, key: &OsStr, life
         Some("earlier") => When::Earlier,
         _ => When::Always,
     };
-    if client.expire_if(bytes(key), life.0, when)? { finish(client, output, key) } else { Err(Trouble::NotFound) }
+    if client.expire_if(bytes(key), ttl.0, when)? { finish(client, output, key) } else { Err(CliError::NotFound) }
 }
 
 /// Finishes a command that prints nothing in text mode.
-fn finish(client: &Client, output: &mut Output, key: &OsStr) -> Result<Exit, Trouble> {
+fn finish(client: &Client, output: &mut Output, key: &OsStr) -> Result<Exit, CliError> {
     if output.is_json() {
-        output.object(about(client, key))?;
+        output.object(key_object(client, key))?;
     }
     Ok(Exit::Success)
 }
 
-pub(crate) fn time_to_live(client: &mut Client, output: &mut Output, key: &OsStr) -> Result<Exit, Trouble> {
+pub(crate) fn time_to_live(client: &mut Client, output: &mut Output, key: &OsStr) -> Result<Exit, CliError> {
     let state = client.state(bytes(key))?;
     if state.version == 0 {
-        return Err(Trouble::NotFound);
+        return Err(CliError::NotFound);
     }
-    let mut object = about(client, key);
-    json::put_life(&mut object, state.life);
-    print(output, object, &Life(state.life).to_string())
+    let mut object = key_object(client, key);
+    json::put_ttl(&mut object, state.life);
+    print(output, object, &Ttl(state.life).to_string())
 }
 
-pub(crate) fn add(client: &mut Client, output: &mut Output, key: &OsStr, by: i64) -> Result<Exit, Trouble> {
+pub(crate) fn add(client: &mut Client, output: &mut Output, key: &OsStr, by: i64) -> Result<Exit, CliError> {
     let sum = client.add(bytes(key), by)?;
-    let mut object = about(client, key);
+    let mut object = key_object(client, key);
     object.insert("sum".to_owned(), json!(sum));
     print(output, object, &sum.to_string())
 }
 
-pub(crate) fn append(client: &mut Client, output: &mut Output, key: &OsStr, value: &OsStr) -> Result<Exit, Trouble> {
+pub(crate) fn append(client: &mut Client, output: &mut Output, key: &OsStr, value: &OsStr) -> Result<Exit, CliError> {
     let length = client.append(bytes(key), &read_value(value)?)?;
-    let mut object = about(client, key);
+    let mut object = key_object(client, key);
     object.insert("length".to_owned(), json!(length));
     print(output, object, &length.to_string())
 }
 
 /// Prints `object` in JSON mode and `text` otherwise.
-fn print(output: &mut Output, object: Object, text: &str) -> Result<Exit, Trouble> {
+fn print(output: &mut Output, object: Object, text: &str) -> Result<Exit, CliError> {
     if output.is_json() {
         output.object(object)?
     } else {
@@ -92,25 +92,25 @@ pub(crate) fn compare_and_set(
     key: &OsStr,
     expected: u64,
     value: &OsStr,
-) -> Result<Exit, Trouble> {
+) -> Result<Exit, CliError> {
     let value = read_value(value)?;
     let version = client.compare_and_set(bytes(key), expected, &value)?;
     print_version(client, output, key, version)
 }
 
-pub(crate) fn delete(client: &mut Client, output: &mut Output, key: &OsStr) -> Result<Exit, Trouble> {
-    let version = client.delete(bytes(key))?.ok_or(Trouble::NotFound)?;
+pub(crate) fn delete(client: &mut Client, output: &mut Output, key: &OsStr) -> Result<Exit, CliError> {
+    let version = client.delete(bytes(key))?.ok_or(CliError::NotFound)?;
     print_version(client, output, key, version)
 }
 
-pub(crate) fn get(client: &mut Client, output: &mut Output, key: &OsStr, max_age: Option<Duration>) -> Result<Exit, Trouble> {
+pub(crate) fn get(client: &mut Client, output: &mut Output, key: &OsStr, max_age: Option<Duration>) -> Result<Exit, CliError> {
     let value = match max_age {
         Some(max_age) => client.get_recent(bytes(key), max_age)?.map(|(_, value)| value),
         None => client.get(bytes(key))?,
     };
-    let value = value.ok_or(Trouble::NotFound)?;
+    let value = value.ok_or(CliError::NotFound)?;
     if output.is_json() {
-        let mut object = about(client, key);
+        let mut object = key_object(client, key);
         json::put_bytes(&mut object, "value", &value);
         output.object(object)?;
     } else {
@@ -120,27 +120,27 @@ pub(crate) fn get(client: &mut Client, output: &mut Output, key: &OsStr, max_age
     Ok(Exit::Success)
 }
 
-pub(crate) fn get_versioned(client: &mut Client, output: &mut Output, key: &OsStr, ttl: bool) -> Result<Exit, Trouble> {
+pub(crate) fn get_versioned(client: &mut Client, output: &mut Output, key: &OsStr, ttl: bool) -> Result<Exit, CliError> {
     let state = if ttl { Some(client.state(bytes(key))?) } else { None };
     let (version, value) = match &state {
-        Some(KeyState { version: 0, .. }) => return Err(Trouble::NotFound),
+        Some(KeyState { version: 0, .. }) => return Err(CliError::NotFound),
         Some(KeyState { version, value: Some(value), .. }) => (*version, value.clone()),
         // A node omits a value that it cannot read.
-        _ => client.get_versioned(bytes(key))?.ok_or(Trouble::NotFound)?,
+        _ => client.get_versioned(bytes(key))?.ok_or(CliError::NotFound)?,
     };
-    let life = state.map(|state| state.life);
+    let remaining = state.map(|state| state.life);
     if output.is_json() {
-        let mut object = about(client, key);
+        let mut object = key_object(client, key);
         object.insert("version".to_owned(), json!(version));
-        if let Some(life) = life {
-            json::put_life(&mut object, life);
+        if let Some(ttl) = remaining {
+            json::put_ttl(&mut object, ttl);
         }
         json::put_bytes(&mut object, "value", &value);
         output.object(object)?;
     } else {
         output.raw(format!("{version}\t").as_bytes())?;
-        if let Some(life) = life {
-            output.raw(format!("{}\t", Life(life)).as_bytes())?;
+        if let Some(ttl) = remaining {
+            output.raw(format!("{}\t", Ttl(ttl)).as_bytes())?;
         }
         output.raw(&value)?;
         output.newline_on_terminal()?;
@@ -148,9 +148,9 @@ pub(crate) fn get_versioned(client: &mut Client, output: &mut Output, key: &OsSt
     Ok(Exit::Success)
 }
 
-fn print_version(client: &Client, output: &mut Output, key: &OsStr, version: u64) -> Result<Exit, Trouble> {
+fn print_version(client: &Client, output: &mut Output, key: &OsStr, version: u64) -> Result<Exit, CliError> {
     if output.is_json() {
-        let mut object = about(client, key);
+        let mut object = key_object(client, key);
         object.insert("version".to_owned(), json!(version));
         output.object(object)?;
     } else {
@@ -160,7 +160,7 @@ fn print_version(client: &Client, output: &mut Output, key: &OsStr, version: u64
 }
 
 /// The JSON object of a successful command, with the key and the node that answered.
-fn about(client: &Client, key: &OsStr) -> Object {
+fn key_object(client: &Client, key: &OsStr) -> Object {
     let mut object = json::object(true, "OK");
     json::put_bytes(&mut object, "key", bytes(key));
     object.insert("endpoint".to_owned(), json!(client.endpoint()));
@@ -168,7 +168,7 @@ fn about(client: &Client, key: &OsStr) -> Object {
 }
 
 /// Returns the bytes of an argument, or reads standard input for `-`.
-fn read_value(argument: &OsStr) -> Result<Cow<'_, [u8]>, Trouble> {
+fn read_value(argument: &OsStr) -> Result<Cow<'_, [u8]>, CliError> {
     if argument != "-" {
         return Ok(Cow::Borrowed(bytes(argument)));
     }
@@ -177,10 +177,10 @@ fn read_value(argument: &OsStr) -> Result<Cow<'_, [u8]>, Trouble> {
         .lock()
         .take(LARGEST_VALUE as u64 + 1)
         .read_to_end(&mut value)
-        .map_err(|error| Trouble::Local("read standard input", error))?;
+        .map_err(|error| CliError::LocalIo("read standard input", error))?;
     if value.len() > LARGEST_VALUE {
         let reason = format!("standard input has more than {LARGEST_VALUE} bytes, the limit of a value; split it over several keys");
-        return Err(Trouble::Client(Error::Usage(reason)));
+        return Err(CliError::Client(Error::Usage(reason)));
     }
     Ok(Cow::Owned(value))
 }

@@ -1,21 +1,21 @@
 //! Generates man pages and completion scripts from the clap definition.
 
 use super::args::Arguments;
-use super::exit::{Exit, Trouble};
+use super::exit::{CliError, Exit};
 use super::output::Output;
 use clap::CommandFactory;
 use clap_complete::Shell;
 use std::path::Path;
 
 /// Writes one man page for the binary and one for each subcommand.
-pub(crate) fn pages(folder: &Path) -> Result<Exit, Trouble> {
-    let written = std::fs::create_dir_all(folder).and_then(|()| clap_mangen::generate_to(Arguments::command(), folder));
-    written.map_err(|error| Trouble::Local("write the man pages", error))?;
+pub(crate) fn pages(dir: &Path) -> Result<Exit, CliError> {
+    let written = std::fs::create_dir_all(dir).and_then(|()| clap_mangen::generate_to(Arguments::command(), dir));
+    written.map_err(|error| CliError::LocalIo("write the man pages", error))?;
     Ok(Exit::Success)
 }
 
 /// Prints the completion script for `shell`.
-pub(crate) fn completions(output: &mut Output, shell: Shell) -> Result<Exit, Trouble> {
+pub(crate) fn completions(output: &mut Output, shell: Shell) -> Result<Exit, CliError> {
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut Arguments::command(), "apexkv-client", &mut script);
     output.raw(&script)?;

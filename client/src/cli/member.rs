@@ -1,119 +1,119 @@
 //! The `member` and `transfer` commands. They repeat a request until it is complete, and print its progress.
 
 use super::args::MemberCommand;
-use super::exit::{Exit, Trouble, busy};
+use super::exit::{CliError, Exit, busy};
 use super::json;
 use super::output::Output;
-use super::status::{Asked, ask_all};
-use apexkv_client::{Client, Error, MemberOrder, MemberProgress, input};
+use super::status::{EndpointStatus, fetch_statuses};
+use apexkv_client::{Client, Error, MemberProgress, MemberRequest, input};
 use serde_json::{Value, json};
 use std::io::{self, IsTerminal, Write};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 /// The interval between repetitions of a request.
-const PAUSE: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// By default, a node's client port is the port in its id plus this offset.
 const CLIENT_PORT_OFFSET: u16 = 1000;
 
 /// Runs `member …`.
-pub(crate) fn run(client: &mut Client, output: &mut Output, command: &MemberCommand, limit: Duration) -> Result<Exit, Trouble> {
-    let orders = match command {
+pub(crate) fn run(client: &mut Client, output: &mut Output, command: &MemberCommand, timeout: Duration) -> Result<Exit, CliError> {
+    let requests = match command {
         MemberCommand::List => return list(client, output),
         MemberCommand::Add { ids, learner } => {
-            let nodes = ask_all(client);
-            let add = |name: &String| Ok(MemberOrder::Add { id: id_of(&nodes, output, name, Named::NewNode)?, learner: *learner });
-            ids.iter().map(add).collect::<Result<_, Trouble>>()?
+            let nodes = fetch_statuses(client);
+            let add = |name: &String| Ok(MemberRequest::Add { id: id_of(&nodes, output, name, NodeKind::NewNode)?, learner: *learner });
+            ids.iter().map(add).collect::<Result<_, CliError>>()?
         }
-        MemberCommand::Remove { id, yes } => vec![MemberOrder::Remove { number: number_of(client, output, id)?, consent: *yes }],
-        MemberCommand::Promote { id } => vec![MemberOrder::Promote(number_of(client, output, id)?)],
+        MemberCommand::Remove { id, yes } => vec![MemberRequest::Remove { number: number_of(client, output, id)?, consent: *yes }],
+        MemberCommand::Promote { id } => vec![MemberRequest::Promote(number_of(client, output, id)?)],
         MemberCommand::Replace { id, new } => {
-            let new = new.as_deref().map(|name| id_of(&ask_all(client), output, name, Named::NewNode)).transpose()?;
-            vec![MemberOrder::Replace { number: number_of(client, output, id)?, id: new.unwrap_or_default() }]
+            let new = new.as_deref().map(|name| id_of(&fetch_statuses(client), output, name, NodeKind::NewNode)).transpose()?;
+            vec![MemberRequest::Replace { number: number_of(client, output, id)?, id: new.unwrap_or_default() }]
         }
     };
-    carry_out(client, output, orders, limit)
+    run_until_done(client, output, requests, timeout)
 }
 
 /// Runs `transfer`. Without an id, picks the live voter with the longest log.
-pub(crate) fn transfer(client: &mut Client, output: &mut Output, id: Option<&str>, limit: Duration) -> Result<Exit, Trouble> {
+pub(crate) fn transfer(client: &mut Client, output: &mut Output, id: Option<&str>, timeout: Duration) -> Result<Exit, CliError> {
     let number = match id {
         Some(id) => number_of(client, output, id)?,
         None => {
             let status = leader_status(client)?;
-            let fit = |member: &&Value| member["state"] == "voter" && member["live"] == true && member["id"] != status["id"];
-            let furthest = entries(&status, "members").iter().filter(fit).max_by_key(|member| member["match_index"].as_u64());
-            let none = || Trouble::Late("no other node can become leader now; see apexkv-client member list".to_owned());
-            number(furthest.ok_or_else(none)?)
+            let eligible = |member: &&Value| member["state"] == "voter" && member["live"] == true && member["id"] != status["id"];
+            let furthest = entries(&status, "members").iter().filter(eligible).max_by_key(|member| member["match_index"].as_u64());
+            let none = || CliError::Unavailable("no other node can become leader now; see apexkv-client member list".to_owned());
+            member_number(furthest.ok_or_else(none)?)
         }
     };
-    carry_out(client, output, vec![MemberOrder::Transfer(number)], limit)
+    run_until_done(client, output, vec![MemberRequest::Transfer(number)], timeout)
 }
 
 /// Repeats all requests until all are complete in the same round, because two new members may be waiting for each other.
-fn carry_out(client: &mut Client, output: &mut Output, mut orders: Vec<MemberOrder>, limit: Duration) -> Result<Exit, Trouble> {
-    let mut deadline = Instant::now() + limit;
-    let mut told = vec![String::new(); orders.len()];
+fn run_until_done(client: &mut Client, output: &mut Output, mut requests: Vec<MemberRequest>, timeout: Duration) -> Result<Exit, CliError> {
+    let mut deadline = Instant::now() + timeout;
+    let mut last_progress = vec![String::new(); requests.len()];
     loop {
         let mut done = true;
-        for (order, told) in orders.iter_mut().zip(&mut told) {
+        for (request, last_text) in requests.iter_mut().zip(&mut last_progress) {
             // A busy leader cannot evaluate the request yet. The client has already retried for a full operation timeout.
             let under_way = |error: Error| match busy(&error) {
                 Some((_, reason)) => Ok(MemberProgress::UnderWay(reason.to_owned())),
                 None => Err(error),
             };
-            let progress = client.member(order).or_else(under_way)?;
+            let progress = client.member(request).or_else(under_way)?;
             let (is_done, text) = match progress {
                 MemberProgress::Done(text) => (true, text),
                 MemberProgress::UnderWay(text) => (false, text),
                 MemberProgress::NeedsConsent(text) => {
-                    consent(order, &text)?;
+                    confirm(request, &text)?;
                     // Do not count the time spent waiting for the user.
-                    deadline = Instant::now() + limit;
-                    (false, told.clone())
+                    deadline = Instant::now() + timeout;
+                    (false, last_text.clone())
                 }
             };
             done &= is_done;
-            if *told != text && !output.is_json() {
+            if *last_text != text && !output.is_json() {
                 output.line(&apexkv_client::text::escape(text.as_bytes()))?;
                 output.flush()?;
             }
-            *told = text;
+            *last_text = text;
         }
         if done {
             if output.is_json() {
                 let mut object = json::object(true, "OK");
-                object.insert("text".to_owned(), json!(told));
+                object.insert("text".to_owned(), json!(last_progress));
                 output.object(object)?;
             }
             return Ok(Exit::Success);
         }
-        if Instant::now() + PAUSE > deadline {
-            let state = told.join("; ");
-            return Err(Trouble::Late(format!("not done after {} s, and may still complete: {state}", limit.as_secs())));
+        if Instant::now() + POLL_INTERVAL > deadline {
+            let state = last_progress.join("; ");
+            return Err(CliError::Unavailable(format!("not done after {} s, and may still complete: {state}", timeout.as_secs())));
         }
-        sleep(PAUSE);
+        sleep(POLL_INTERVAL);
     }
 }
 
 /// Asks the user on the terminal to confirm that the cluster will tolerate fewer failures.
-fn consent(order: &mut MemberOrder, text: &str) -> Result<(), Trouble> {
-    let refused = |why: &str| Trouble::Client(Error::Usage(format!("{text}. {why}")));
+fn confirm(request: &mut MemberRequest, text: &str) -> Result<(), CliError> {
+    let refused = |why: &str| CliError::Client(Error::Usage(format!("{text}. {why}")));
     if !io::stdin().is_terminal() || !io::stderr().is_terminal() {
         return Err(refused("Use --yes to confirm"));
     }
     let mut line = String::new();
     let asked = write!(io::stderr(), "{text}. Continue? [y/N] ").and_then(|()| io::stdin().read_line(&mut line));
-    asked.map_err(|error| Trouble::Local("ask on the terminal", error))?;
-    match order {
-        MemberOrder::Remove { consent, .. } if matches!(line.trim(), "y" | "Y" | "yes" | "Yes" | "YES") => *consent = true,
+    asked.map_err(|error| CliError::LocalIo("ask on the terminal", error))?;
+    match request {
+        MemberRequest::Remove { consent, .. } if matches!(line.trim(), "y" | "Y" | "yes" | "Yes" | "YES") => *consent = true,
         _ => return Err(refused("Nothing was changed")),
     }
     Ok(())
 }
 
-fn number(member: &Value) -> u32 {
+fn member_number(member: &Value) -> u32 {
     member["number"].as_u64().and_then(|number| u32::try_from(number).ok()).unwrap_or(0)
 }
 
@@ -123,58 +123,60 @@ fn entries<'a>(status: &'a Value, field: &str) -> &'a [Value] {
 
 /// What kind of node an address on the command line refers to.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Named {
+enum NodeKind {
     Member,
     NewNode,
 }
 
 /// Returns the id of the node with this client address, as reported by STATUS or derived from the id. Returns `None` if `address` is itself
 /// an id or is unknown.
-fn owner<'a>(nodes: &'a [Asked], address: &str, named: Named) -> Option<&'a str> {
-    let answers = || nodes.iter().filter_map(|(endpoint, status)| Some((endpoint, status.as_ref().ok()?)));
-    let all = |field: &'static str| answers().flat_map(move |(_, status)| entries(status, field));
+fn id_for_client_address<'a>(nodes: &'a [EndpointStatus], address: &str, kind: NodeKind) -> Option<&'a str> {
+    let statuses = || nodes.iter().filter_map(|(endpoint, status)| Some((endpoint, status.as_ref().ok()?)));
+    let all = |field: &'static str| statuses().flat_map(move |(_, status)| entries(status, field));
     if all("members").any(|member| member["id"] == address) {
         return None;
     }
-    let usual = |member: &Value| {
+    let default_address = |member: &Value| {
         let (host, port) = member["id"].as_str()?.rsplit_once(':')?;
         Some(format!("{host}:{}", port.parse::<u16>().ok()?.checked_add(CLIENT_PORT_OFFSET)?))
     };
     // Do not guess the default client address for a node whose real one is known.
-    let is_elsewhere = |member: &Value| all("peers").any(|peer| peer["id"] == member["id"] && peer["client_addr"].is_string());
-    let asked = answers().find(|(endpoint, _)| *endpoint == address).map(|(_, status)| status);
-    let told = || all("peers").find(|peer| peer["client_addr"] == address);
+    let has_known_address = |member: &Value| all("peers").any(|peer| peer["id"] == member["id"] && peer["client_addr"].is_string());
+    let queried = statuses().find(|(endpoint, _)| *endpoint == address).map(|(_, status)| status);
+    let reported = || all("peers").find(|peer| peer["client_addr"] == address);
     // The id of a new node may equal the default client address of a member that actually uses a different one.
-    let may_be_meant = |member: &Value| named == Named::Member || number(member) == 0;
-    let derived =
-        || all("members").find(|member| may_be_meant(member) && !is_elsewhere(member) && usual(member).as_deref() == Some(address));
-    asked.or_else(told).or_else(derived)?["id"].as_str()
+    let may_be_meant = |member: &Value| kind == NodeKind::Member || member_number(member) == 0;
+    let derived = || {
+        all("members")
+            .find(|member| may_be_meant(member) && !has_known_address(member) && default_address(member).as_deref() == Some(address))
+    };
+    queried.or_else(reported).or_else(derived)?["id"].as_str()
 }
 
 /// Resolves a node id or client address to the node id.
-fn id_of(nodes: &[Asked], output: &mut Output, name: &str, named: Named) -> Result<String, Trouble> {
+fn id_of(nodes: &[EndpointStatus], output: &mut Output, name: &str, kind: NodeKind) -> Result<String, CliError> {
     let name = input::address(name).map_err(|reason| Error::Usage(format!("{name}: {reason}")))?;
-    let Some(id) = owner(nodes, &name, named) else { return Ok(name) };
+    let Some(id) = id_for_client_address(nodes, &name, kind) else { return Ok(name) };
     output.note(&format!("{name} is the client address of {}", apexkv_client::text::escape(id.as_bytes())))?;
     Ok(id.to_owned())
 }
 
 /// Resolves a node id, client address or member number to the member number.
-fn number_of(client: &mut Client, output: &mut Output, name: &str) -> Result<u32, Trouble> {
+fn number_of(client: &mut Client, output: &mut Output, name: &str) -> Result<u32, CliError> {
     if let Ok(number) = name.parse() {
         return Ok(number);
     }
     let status = leader_status(client)?;
-    let (members, applicants): (Vec<&Value>, Vec<&Value>) = entries(&status, "members").iter().partition(|member| number(member) > 0);
+    let (members, joining): (Vec<&Value>, Vec<&Value>) = entries(&status, "members").iter().partition(|member| member_number(member) > 0);
     let is_id = members.iter().any(|member| member["id"] == name);
-    let id = if is_id { name.to_owned() } else { id_of(&ask_all(client), output, name, Named::Member)? };
-    let named: Vec<u32> = members.iter().filter(|member| member["id"] == id).map(|member| number(member)).collect();
-    match named[..] {
+    let id = if is_id { name.to_owned() } else { id_of(&fetch_statuses(client), output, name, NodeKind::Member)? };
+    let numbers: Vec<u32> = members.iter().filter(|member| member["id"] == id).map(|member| member_number(member)).collect();
+    match numbers[..] {
         [number] => Ok(number),
-        [] if applicants.iter().any(|applicant| applicant["id"] == id) => {
-            Err(Error::Usage(format!("{id} is not a member yet, but asks to join: stop it, or admit it with apexkv-client member add {id}"))
-                .into())
-        }
+        [] if joining.iter().any(|node| node["id"] == id) => Err(Error::Usage(format!(
+            "{id} is not a member yet, but asks to join: stop it, or admit it with apexkv-client member add {id}"
+        ))
+        .into()),
         [] => {
             let ids: Vec<&str> = members.iter().filter_map(|member| member["id"].as_str()).collect();
             Err(Error::Usage(format!("there is no member {id}; the members are {}", ids.join(", "))).into())
@@ -185,16 +187,16 @@ fn number_of(client: &mut Client, output: &mut Output, name: &str) -> Result<u32
 }
 
 /// The STATUS of the leader.
-fn leader_status(client: &mut Client) -> Result<Value, Trouble> {
+fn leader_status(client: &mut Client) -> Result<Value, CliError> {
     // Only the leader serves reads.
     client.get(b"any key will do")?;
     let leader = client.endpoint().unwrap_or_default().to_owned();
     let status = client.status(&leader)?;
-    serde_json::from_str(&status).map_err(|error| Trouble::Wrong(format!("{leader} returned a STATUS that is not JSON: {error}")))
+    serde_json::from_str(&status).map_err(|error| CliError::WrongResult(format!("{leader} returned a STATUS that is not JSON: {error}")))
 }
 
 /// Prints all members and pending join requests.
-fn list(client: &mut Client, output: &mut Output) -> Result<Exit, Trouble> {
+fn list(client: &mut Client, output: &mut Output) -> Result<Exit, CliError> {
     let status = match leader_status(client) {
         Ok(status) => status,
         // Without a leader, every node still knows the members.
@@ -242,7 +244,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_client_address_stands_for_the_id_of_its_node() {
+    fn a_client_address_resolves_to_its_node_id() {
         let status = json!({
             "id": "a:8001",
             "members": [{ "id": "a:8001", "number": 1 }, { "id": "b:8001" }, { "id": "c:8001" }, { "id": "b:9001" }],
@@ -250,17 +252,21 @@ mod tests {
         });
         let nodes = [("10.0.0.1:9001".to_owned(), Ok(status))];
         for (address, id) in [("10.0.0.1:9001", "a:8001"), ("a:9001", "a:8001"), ("proxy:1", "b:8001"), ("c:9001", "c:8001")] {
-            assert_eq!(owner(&nodes, address, Named::Member), Some(id), "{address}");
+            assert_eq!(id_for_client_address(&nodes, address, NodeKind::Member), Some(id), "{address}");
         }
         for name in ["a:8001", "b:9001", "d:9001"] {
-            assert_eq!(owner(&nodes, name, Named::Member), None, "{name} is an id, or unknown");
+            assert_eq!(id_for_client_address(&nodes, name, NodeKind::Member), None, "{name} is an id, or unknown");
         }
-        assert_eq!(owner(&nodes, "a:9001", Named::NewNode), None, "a guessed member address must not hide a new node's id");
-        assert_eq!(owner(&nodes, "c:9001", Named::NewNode), Some("c:8001"), "it asks to join");
+        assert_eq!(
+            id_for_client_address(&nodes, "a:9001", NodeKind::NewNode),
+            None,
+            "a guessed member address must not hide a new node's id"
+        );
+        assert_eq!(id_for_client_address(&nodes, "c:9001", NodeKind::NewNode), Some("c:8001"), "it asks to join");
     }
 
     #[test]
-    fn the_table_shows_members_and_applicants() {
+    fn the_table_shows_members_and_joining_nodes() {
         let status = json!({
             "members": [
                 { "number": 1, "id": "n1:8001", "state": "voter", "match_index": 51002, "heard_ms": 0, "reason": "votes, leads" },

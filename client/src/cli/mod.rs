@@ -34,13 +34,13 @@ mod words;
 
 use apexkv_client::{Client, Error, Failure};
 use args::{Arguments, Command};
-use exit::{Exit, Trouble};
+use exit::{CliError, Exit};
 use output::Output;
 use serde_json::Value;
 use std::time::Duration;
 
 /// The minimum timeout of a membership change, which may have to wait for a machine to start and to copy the data.
-const ORDER_TIME: Duration = Duration::from_secs(30);
+const MEMBER_CHANGE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Runs the command line and returns the exit code.
 pub(crate) fn run() -> Exit {
@@ -59,38 +59,37 @@ pub(crate) fn run() -> Exit {
 
 fn output_of(arguments: &Arguments, command: &Command) -> Output {
     let in_shell = matches!(arguments.command, Command::Shell);
-    Output::new(arguments.output).ending_lines(in_shell).on_standard_error(command.streams())
+    Output::new(arguments.output).ending_lines(in_shell).on_standard_error(command.streams_to_stdout())
 }
 
 /// Runs one command and reports its error.
 fn perform(arguments: &Arguments, command: &Command, client: &mut Client) -> Exit {
     let mut output = output_of(arguments, command);
     let result = execute(arguments, command, client, &mut output).and_then(|exit| output.flush().map(|()| exit));
-    let result = result.map_err(|trouble| lost_majority(command, client, &trouble).unwrap_or(trouble));
+    let result = result.map_err(|error| explain_lost_quorum(command, client, &error).unwrap_or(error));
     report(&mut output, command.key(), result)
 }
 
 /// Returns a more specific error than "no leader" if a reachable node reports that fewer than a quorum of voters are alive.
-fn lost_majority(command: &Command, client: &Client, trouble: &Trouble) -> Option<Trouble> {
-    let Trouble::Client(Error::Unavailable { attempts, .. }) = trouble else { return None };
+fn explain_lost_quorum(command: &Command, client: &Client, error: &CliError) -> Option<CliError> {
+    let CliError::Client(Error::Unavailable { attempts, .. }) = error else { return None };
     let node = attempts.iter().find(|attempt| attempt.failure == Failure::NotLeader { leader: None })?;
     let status: Value = serde_json::from_str(&client.status(&node.endpoint).ok()?).ok()?;
     let quorum = &status["quorum"];
     let text = quorum["text"].as_str().filter(|_| quorum["live"].as_u64() < quorum["needed"].as_u64())?;
     let reads = matches!(command, Command::Get { .. } | Command::Scan(_));
-    let remedy =
-        if reads { "; --max-age 1h allows a stale read" } else { "; `apexkv-client member list` shows which nodes are missing" };
-    Some(Trouble::Late(format!("no leader: {text}{remedy}")))
+    let remedy = if reads { "; --max-age 1h allows a stale read" } else { "; `apexkv-client member list` shows which nodes are missing" };
+    Some(CliError::Unavailable(format!("no leader: {text}{remedy}")))
 }
 
-fn report(output: &mut Output, key: Option<&[u8]>, result: Result<Exit, Trouble>) -> Exit {
-    result.unwrap_or_else(|trouble| {
-        output.trouble(&trouble, key);
-        trouble.exit()
+fn report(output: &mut Output, key: Option<&[u8]>, result: Result<Exit, CliError>) -> Exit {
+    result.unwrap_or_else(|error| {
+        output.print_error(&error, key);
+        error.exit()
     })
 }
 
-fn execute(arguments: &Arguments, command: &Command, client: &mut Client, output: &mut Output) -> Result<Exit, Trouble> {
+fn execute(arguments: &Arguments, command: &Command, client: &mut Client, output: &mut Output) -> Result<Exit, CliError> {
     match command {
         Command::Check => check::run(client, output),
         Command::Set(options) => keys::set(client, output, options),
@@ -106,9 +105,9 @@ fn execute(arguments: &Arguments, command: &Command, client: &mut Client, output
         Command::Scan(options) => scan::run(client, output, options),
         Command::Status(options) => status::run(client, output, options),
         Command::Ping => status::ping(client, output),
-        Command::Member(command) => member::run(client, output, command, arguments.cluster.timeout.max(ORDER_TIME)),
-        Command::Transfer { id } => member::transfer(client, output, id.as_deref(), arguments.cluster.timeout.max(ORDER_TIME)),
-        Command::Backup(options) if command.streams() => backup::run_to_output(client, output, options),
+        Command::Member(command) => member::run(client, output, command, arguments.cluster.timeout.max(MEMBER_CHANGE_TIMEOUT)),
+        Command::Transfer { id } => member::transfer(client, output, id.as_deref(), arguments.cluster.timeout.max(MEMBER_CHANGE_TIMEOUT)),
+        Command::Backup(options) if command.streams_to_stdout() => backup::run_to_stdout(client, output, options),
         Command::Backup(options) => backup::run(client, output, options),
         Command::User(options) => users::run(client, output, options),
         Command::Bench(options) => bench::run(&arguments.cluster, output, options),

@@ -1,6 +1,6 @@
 //! All writes to standard output and standard error. Results are printed as text or as JSON, never both.
 
-use super::exit::Trouble;
+use super::exit::CliError;
 use super::json::{self, Object};
 use anstream::stream::RawStream;
 use anstream::{AutoStream, ColorChoice};
@@ -56,20 +56,20 @@ impl Output {
     }
 
     /// Writes bytes unchanged.
-    pub(crate) fn raw(&mut self, bytes: &[u8]) -> Result<(), Trouble> {
-        self.stdout.write_all(bytes).map_err(Trouble::from_output)
+    pub(crate) fn raw(&mut self, bytes: &[u8]) -> Result<(), CliError> {
+        self.stdout.write_all(bytes).map_err(CliError::from_output)
     }
 
     /// Writes a line.
-    pub(crate) fn line(&mut self, line: &str) -> Result<(), Trouble> {
+    pub(crate) fn line(&mut self, line: &str) -> Result<(), CliError> {
         if self.on_standard_error {
             return self.note(line);
         }
-        writeln!(self.stdout, "{line}").map_err(Trouble::from_output)
+        writeln!(self.stdout, "{line}").map_err(CliError::from_output)
     }
 
     /// Writes a line in a colour, if standard output is a terminal and NO_COLOR is not set.
-    pub(crate) fn styled_line(&mut self, style: Style, line: &str) -> Result<(), Trouble> {
+    pub(crate) fn styled_line(&mut self, style: Style, line: &str) -> Result<(), CliError> {
         if style.is_plain() || !coloured(self.stdout.get_ref()) {
             return self.line(line);
         }
@@ -82,37 +82,37 @@ impl Output {
     }
 
     /// Writes the newline after a value on a terminal and in the shell. Otherwise a pipe gets only the value.
-    pub(crate) fn newline_on_terminal(&mut self) -> Result<(), Trouble> {
+    pub(crate) fn newline_on_terminal(&mut self) -> Result<(), CliError> {
         if self.always_end_lines || self.stdout.get_ref().is_terminal() { self.line("") } else { Ok(()) }
     }
 
     /// Writes a JSON object as one line.
-    pub(crate) fn object(&mut self, object: Object) -> Result<(), Trouble> {
+    pub(crate) fn object(&mut self, object: Object) -> Result<(), CliError> {
         self.line(&Value::Object(object).to_string())
     }
 
     /// Writes a message that is not a result to standard error.
-    pub(crate) fn note(&mut self, text: &str) -> Result<(), Trouble> {
-        writeln!(io::stderr(), "{text}").map_err(Trouble::from_output)
+    pub(crate) fn note(&mut self, text: &str) -> Result<(), CliError> {
+        writeln!(io::stderr(), "{text}").map_err(CliError::from_output)
     }
 
-    pub(crate) fn flush(&mut self) -> Result<(), Trouble> {
-        self.stdout.flush().map_err(Trouble::from_output)
+    pub(crate) fn flush(&mut self) -> Result<(), CliError> {
+        self.stdout.flush().map_err(CliError::from_output)
     }
 
     /// Reports an error: as text on standard error, or as a JSON result on standard output. `key` is the key of the command.
-    pub(crate) fn trouble(&mut self, trouble: &Trouble, key: Option<&[u8]>) {
-        if matches!(trouble, Trouble::ReaderGone) {
+    pub(crate) fn print_error(&mut self, trouble: &CliError, key: Option<&[u8]>) {
+        if matches!(trouble, CliError::BrokenPipe) {
             return;
         }
-        if self.is_json() && self.object(describe(trouble, key)).and_then(|()| self.flush()).is_ok() {
+        if self.is_json() && self.object(error_object(trouble, key)).and_then(|()| self.flush()).is_ok() {
             return;
         }
         // Flush earlier results first. Ignore errors: the error being reported matters more.
         let _ = self.flush();
         // A node's message may contain control characters, which must not reach the terminal.
         let message = escape(trouble.message().as_bytes());
-        let absent = key.filter(|_| matches!(trouble, Trouble::NotFound)).map(|key| format!(": {}", escape(key))).unwrap_or_default();
+        let absent = key.filter(|_| matches!(trouble, CliError::NotFound)).map(|key| format!(": {}", escape(key))).unwrap_or_default();
         let style = if coloured(&io::stderr()) { AnsiColor::Red.on_default().bold() } else { Style::new() };
         let _ = writeln!(io::stderr(), "{style}apexkv-client:{style:#} {message}{absent}");
     }
@@ -130,25 +130,25 @@ fn coloured(stream: &impl RawStream) -> bool {
     AutoStream::choice(stream) != ColorChoice::Never
 }
 
-fn describe(trouble: &Trouble, key: Option<&[u8]>) -> Object {
-    let mut object = json::object(false, trouble.status());
+fn error_object(error: &CliError, key: Option<&[u8]>) -> Object {
+    let mut object = json::object(false, error.status());
     if let Some(key) = key {
         json::put_bytes(&mut object, "key", key);
     }
-    match trouble {
-        Trouble::NotFound => return object,
-        Trouble::Client(Error::Conflict { current }) => {
+    match error {
+        CliError::NotFound => return object,
+        CliError::Client(Error::Conflict { current }) => {
             object.insert("current".to_owned(), json!(current));
         }
-        Trouble::Client(Error::Refused { endpoint, .. } | Error::Unknown { endpoint, .. }) => {
+        CliError::Client(Error::Refused { endpoint, .. } | Error::Unknown { endpoint, .. }) => {
             object.insert("endpoint".to_owned(), json!(endpoint));
         }
-        Trouble::Client(Error::Unavailable { attempts, .. }) => {
+        CliError::Client(Error::Unavailable { attempts, .. }) => {
             let tried = attempts.iter().map(|attempt| json!({"endpoint": attempt.endpoint, "error": attempt.failure.to_string()}));
             object.insert("tried".to_owned(), tried.collect());
         }
         _ => {}
     }
-    object.insert("error".to_owned(), json!(trouble.message()));
+    object.insert("error".to_owned(), json!(error.message()));
     object
 }

@@ -1,22 +1,22 @@
 //! The `scan` command: prints one line or JSON object per key, up to `--limit`.
 
 use super::args::{ScanArguments, bytes};
-use super::exit::{Exit, Trouble};
+use super::exit::{CliError, Exit};
 use super::json;
 use super::output::Output;
-use super::values::Life;
+use super::values::Ttl;
 use apexkv_client::protocol::SCAN_DEFAULT_LIMIT;
 use apexkv_client::text::escape_into;
 use apexkv_client::{Client, Pair, ScanOptions, Transacted, Transaction};
 use serde_json::json;
 
-pub(crate) fn run(client: &mut Client, output: &mut Output, arguments: &ScanArguments) -> Result<Exit, Trouble> {
+pub(crate) fn run(client: &mut Client, output: &mut Output, arguments: &ScanArguments) -> Result<Exit, CliError> {
     let limit = arguments.limit.unwrap_or(u64::MAX);
     // Fetch no more keys than needed.
     let page_limit = u32::try_from(limit).unwrap_or(u32::MAX).min(SCAN_DEFAULT_LIMIT);
     let options = ScanOptions { page_limit, keys_only: arguments.keys_only, max_age: arguments.max_age };
     if arguments.ttl {
-        return with_lives(client, output, arguments, options);
+        return scan_with_ttl(client, output, arguments, options);
     }
     let mut printed = 0;
     for pair in client.scan(bytes(&arguments.prefix), options) {
@@ -30,8 +30,8 @@ pub(crate) fn run(client: &mut Client, output: &mut Output, arguments: &ScanArgu
 }
 
 /// Runs `scan --ttl`. Scan pages carry no TTLs, so they are read with a transaction after each page. Keys deleted in between are skipped.
-fn with_lives(client: &mut Client, output: &mut Output, arguments: &ScanArguments, options: ScanOptions) -> Result<Exit, Trouble> {
-    let (mut left, mut after, prefix) = (arguments.limit.unwrap_or(u64::MAX), Vec::new(), bytes(&arguments.prefix));
+fn scan_with_ttl(client: &mut Client, output: &mut Output, arguments: &ScanArguments, options: ScanOptions) -> Result<Exit, CliError> {
+    let (mut remaining, mut after, prefix) = (arguments.limit.unwrap_or(u64::MAX), Vec::new(), bytes(&arguments.prefix));
     loop {
         let mut page = client.scan_page(prefix, options, &after)?;
         let looks = page.pairs.iter().fold(Transaction::new(), |looks, pair| looks.look(&pair.key));
@@ -49,9 +49,9 @@ fn with_lives(client: &mut Client, output: &mut Output, arguments: &ScanArgument
             if pair.version == 0 {
                 continue;
             }
-            print(output, pair, arguments.keys_only, Some(Life(state.life)))?;
-            left -= 1;
-            if left == 0 {
+            print(output, pair, arguments.keys_only, Some(Ttl(state.life)))?;
+            remaining -= 1;
+            if remaining == 0 {
                 return Ok(Exit::Success);
             }
         }
@@ -62,13 +62,13 @@ fn with_lives(client: &mut Client, output: &mut Output, arguments: &ScanArgument
     }
 }
 
-fn print(output: &mut Output, pair: &Pair, keys_only: bool, life: Option<Life>) -> Result<(), Trouble> {
+fn print(output: &mut Output, pair: &Pair, keys_only: bool, ttl: Option<Ttl>) -> Result<(), CliError> {
     if output.is_json() {
         let mut object = json::object(true, "OK");
         json::put_bytes(&mut object, "key", &pair.key);
         object.insert("version".to_owned(), json!(pair.version));
-        if let Some(Life(life)) = life {
-            json::put_life(&mut object, life);
+        if let Some(Ttl(ttl)) = ttl {
+            json::put_ttl(&mut object, ttl);
         }
         if !keys_only {
             json::put_bytes(&mut object, "value", &pair.value);
@@ -78,8 +78,8 @@ fn print(output: &mut Output, pair: &Pair, keys_only: bool, life: Option<Life>) 
     let mut line = String::with_capacity(pair.key.len() + pair.value.len() + 24);
     escape_into(&mut line, &pair.key);
     line.push_str(&format!("\t{}", pair.version));
-    if let Some(life) = life {
-        line.push_str(&format!("\t{life}"));
+    if let Some(ttl) = ttl {
+        line.push_str(&format!("\t{ttl}"));
     }
     if !keys_only {
         line.push('\t');

@@ -1,7 +1,7 @@
 //! Writes the `--secret-to` file. The file is written before the secret is sent to the cluster, so a user never ends up with a secret that
 //! is stored nowhere.
 
-use super::exit::Trouble;
+use super::exit::CliError;
 use apexkv_client::Error;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
@@ -9,12 +9,12 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 /// Durably writes the secret to a new file with mode 0600. Never overwrites a file, which may hold a secret that is in use.
-pub(crate) fn write(path: &Path, secret: &str) -> Result<(), Trouble> {
+pub(crate) fn write(path: &Path, secret: &str) -> Result<(), CliError> {
     if path.as_os_str() == "-" {
         return Err(Error::Usage("--secret-to needs a file; without the flag, the secret goes to standard output".to_owned()).into());
     }
     let failed = |error: io::Error| {
-        Trouble::Local("write the secret", io::Error::new(error.kind(), format!("{}: {error}; nothing was changed", path.display())))
+        CliError::LocalIo("write the secret", io::Error::new(error.kind(), format!("{}: {error}; nothing was changed", path.display())))
     };
     let mut file = match OpenOptions::new().write(true).create_new(true).mode(0o600).open(path) {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
@@ -23,8 +23,8 @@ pub(crate) fn write(path: &Path, secret: &str) -> Result<(), Trouble> {
         }
         opened => opened.map_err(failed)?,
     };
-    let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    let written = writeln!(file, "{secret}").and_then(|()| file.sync_all()).and_then(|()| File::open(folder)?.sync_all());
+    let dir = path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let written = writeln!(file, "{secret}").and_then(|()| file.sync_all()).and_then(|()| File::open(dir)?.sync_all());
     written.inspect_err(|_| discard(path)).map_err(failed)
 }
 

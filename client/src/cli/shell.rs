@@ -1,7 +1,7 @@
 //! The `shell` command: runs each input line as a subcommand over one connection, with history and completion.
 
 use super::args::{Arguments, Command, SetArguments};
-use super::exit::{Exit, Trouble};
+use super::exit::{CliError, Exit};
 use super::output::{Output, warn};
 use super::{perform, words};
 use apexkv_client::input;
@@ -25,13 +25,13 @@ const GREETING: &str = "Type help for the commands, Tab to complete them, Ctrl-D
 /// One line of input.
 #[derive(Debug, Parser)]
 #[command(multicall = true, help_template = "{subcommands}")]
-struct Line {
+struct ShellLine {
     #[command(subcommand)]
-    word: Word,
+    word: ShellCommand,
 }
 
 #[derive(Debug, Subcommand)]
-enum Word {
+enum ShellCommand {
     #[command(flatten)]
     Command(Command),
     /// Leave the shell, as Ctrl-D does
@@ -41,7 +41,7 @@ enum Word {
 
 /// The grammar of a line. Commands that make no sense in a shell are hidden from the help.
 fn grammar() -> clap::Command {
-    ["shell", "man", "completions"].iter().fold(Line::command(), |line, name| line.mut_subcommand(name, |command| command.hide(true)))
+    ["shell", "man", "completions"].iter().fold(ShellLine::command(), |line, name| line.mut_subcommand(name, |command| command.hide(true)))
 }
 
 /// Runs lines until the input ends, and continues after a failed command. Returns success on a terminal; for a script, returns the exit
@@ -50,7 +50,7 @@ pub(crate) fn run(arguments: &Arguments, client: &mut Client) -> Exit {
     let interactive = io::stdin().is_terminal();
     let mut editor = match editor(interactive) {
         Ok(editor) => editor,
-        Err(error) => return complain(arguments, Trouble::Local("set up the terminal", io::Error::other(error))),
+        Err(error) => return report_error(arguments, CliError::LocalIo("set up the terminal", io::Error::other(error))),
     };
     let history = if interactive { history_file() } else { None };
     if let Some(path) = &history {
@@ -69,9 +69,9 @@ pub(crate) fn run(arguments: &Arguments, client: &mut Client) -> Exit {
             Err(ReadlineError::Eof) => break,
             Err(ReadlineError::Io(error)) if error.kind() == io::ErrorKind::InvalidData => {
                 let reason = io::Error::other("a line is not UTF-8: save the script as UTF-8");
-                return complain(arguments, Trouble::Local("read standard input", reason));
+                return report_error(arguments, CliError::LocalIo("read standard input", reason));
             }
-            Err(error) => return complain(arguments, Trouble::Local("read standard input", io::Error::other(error))),
+            Err(error) => return report_error(arguments, CliError::LocalIo("read standard input", io::Error::other(error))),
         };
         if let (Ok(true), Some(path)) = (editor.add_history_entry(line.trim_end()), &history) {
             // Ignore errors: the shell works without a history.
@@ -90,29 +90,28 @@ pub(crate) fn run(arguments: &Arguments, client: &mut Client) -> Exit {
 fn interpret(arguments: &Arguments, client: &mut Client, line: &str) -> Option<Exit> {
     let (words, warnings) = match words::split(line.trim()) {
         Ok(split) => split,
-        Err(reason) => return Some(complain(arguments, Error::Usage(reason.to_owned()).into())),
+        Err(reason) => return Some(report_error(arguments, Error::Usage(reason.to_owned()).into())),
     };
     warnings.iter().for_each(|text| warn(text));
     let Some((name, rest)) = words.split_first() else { return Some(Exit::Success) };
     let words: Vec<OsString> = [name.to_lowercase()].iter().chain(rest).map(OsString::from).collect();
     let parsed = input::parse(&grammar(), &words).and_then(|(matches, warnings)| {
         warnings.iter().for_each(|text| warn(text));
-        <Line as clap::FromArgMatches>::from_arg_matches(&matches)
+        <ShellLine as clap::FromArgMatches>::from_arg_matches(&matches)
     });
     match parsed {
-        Ok(Line { word: Word::Exit }) => None,
-        Ok(Line { word: Word::Command(command) }) if reads_input(&command) => {
-            let reason =
-                "the shell reads its lines from standard input; give the value or the operations as quoted arguments";
-            Some(complain(arguments, Error::Usage(reason.to_owned()).into()))
+        Ok(ShellLine { word: ShellCommand::Exit }) => None,
+        Ok(ShellLine { word: ShellCommand::Command(command) }) if reads_input(&command) => {
+            let reason = "the shell reads its lines from standard input; give the value or the operations as quoted arguments";
+            Some(report_error(arguments, Error::Usage(reason.to_owned()).into()))
         }
-        Ok(Line { word: Word::Command(command) }) if command.streams() => {
-            Some(complain(arguments, Error::Usage("the shell prints its results to standard output; name a file".to_owned()).into()))
+        Ok(ShellLine { word: ShellCommand::Command(command) }) if command.streams_to_stdout() => {
+            Some(report_error(arguments, Error::Usage("the shell prints its results to standard output; name a file".to_owned()).into()))
         }
-        Ok(Line { word: Word::Command(command) }) => Some(perform(arguments, &command, client)),
-        Err(refusal) => {
-            let _ = refusal.print();
-            Some(if refusal.use_stderr() { Exit::Usage } else { Exit::Success })
+        Ok(ShellLine { word: ShellCommand::Command(command) }) => Some(perform(arguments, &command, client)),
+        Err(error) => {
+            let _ = error.print();
+            Some(if error.use_stderr() { Exit::Usage } else { Exit::Success })
         }
     }
 }
@@ -126,16 +125,16 @@ fn reads_input(command: &Command) -> bool {
     }
 }
 
-fn complain(arguments: &Arguments, trouble: Trouble) -> Exit {
-    Output::new(arguments.output).trouble(&trouble, None);
-    trouble.exit()
+fn report_error(arguments: &Arguments, error: CliError) -> Exit {
+    Output::new(arguments.output).print_error(&error, None);
+    error.exit()
 }
 
-fn editor(interactive: bool) -> rustyline::Result<Editor<Words, FileHistory>> {
+fn editor(interactive: bool) -> rustyline::Result<Editor<ShellCompleter, FileHistory>> {
     let config = Config::builder().max_history_size(HISTORY_LINES_MAX)?.history_ignore_space(true).history_ignore_dups(true)?;
     let mut editor = Editor::with_config(config.completion_type(CompletionType::List).build())?;
     if interactive {
-        editor.set_helper(Some(Words(grammar())));
+        editor.set_helper(Some(ShellCompleter(grammar())));
     }
     Ok(editor)
 }
@@ -150,10 +149,10 @@ fn history_file() -> Option<PathBuf> {
 }
 
 /// Completes the names of commands and their flags.
-struct Words(clap::Command);
+struct ShellCompleter(clap::Command);
 
-impl Words {
-    fn candidates(&self, before: &[&str], begun: &str) -> Vec<String> {
+impl ShellCompleter {
+    fn candidates(&self, before: &[&str], prefix: &str) -> Vec<String> {
         let names = || self.0.get_subcommands().filter(|command| !command.is_hide_set()).map(|command| command.get_name().to_owned());
         let mut found: Vec<String> = match before {
             [] => names().chain(["help".to_owned()]).collect(),
@@ -163,30 +162,30 @@ impl Words {
                 None => Vec::new(),
             },
         };
-        found.retain(|candidate| candidate.starts_with(begun));
+        found.retain(|candidate| candidate.starts_with(prefix));
         found.sort();
         found
     }
 }
 
-impl Completer for Words {
+impl Completer for ShellCompleter {
     type Candidate = String;
 
     fn complete(&self, line: &str, position: usize, _: &Context<'_>) -> rustyline::Result<(usize, Vec<String>)> {
         let line = &line[..position];
-        let start = line.char_indices().rfind(|(_, letter)| letter.is_whitespace()).map_or(0, |(at, blank)| at + blank.len_utf8());
+        let start = line.char_indices().rfind(|(_, letter)| letter.is_whitespace()).map_or(0, |(at, space)| at + space.len_utf8());
         let before: Vec<&str> = line[..start].split_whitespace().collect();
         Ok((start, self.candidates(&before, &line[start..])))
     }
 }
 
-impl Hinter for Words {
+impl Hinter for ShellCompleter {
     type Hint = String;
 }
 
-impl Highlighter for Words {}
-impl Validator for Words {}
-impl Helper for Words {}
+impl Highlighter for ShellCompleter {}
+impl Validator for ShellCompleter {}
+impl Helper for ShellCompleter {}
 
 #[cfg(test)]
 mod tests {
@@ -199,7 +198,7 @@ mod tests {
 
     #[test]
     fn commands_and_flags_complete() {
-        let words = Words(grammar());
+        let words = ShellCompleter(grammar());
         assert_eq!(words.candidates(&[], "s"), ["scan", "set", "status"]);
         assert_eq!(words.candidates(&["help"], "get"), ["get", "getv"]);
         assert_eq!(words.candidates(&["scan", "prefix"], "--k"), ["--keys-only"]);

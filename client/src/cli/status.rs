@@ -1,7 +1,7 @@
 //! The `status` and `ping` commands.
 
 use super::args::StatusArguments;
-use super::exit::{Exit, Trouble};
+use super::exit::{CliError, Exit};
 use super::json;
 use super::output::Output;
 use anstyle::{AnsiColor, Style};
@@ -26,15 +26,15 @@ const COLUMNS: [(&str, &str, u8); 10] = [
     ("VERSION", "version", 1),
 ];
 
-pub(super) type Asked = (String, Result<Value, Error>);
+pub(super) type EndpointStatus = (String, Result<Value, Error>);
 
 /// Prints the status of the endpoints and of the other members that they report. Succeeds if at least one node responds and, with
 /// `--wait-leader`, there is a leader.
-pub(crate) fn run(client: &Client, output: &mut Output, arguments: &StatusArguments) -> Result<Exit, Trouble> {
+pub(crate) fn run(client: &Client, output: &mut Output, arguments: &StatusArguments) -> Result<Exit, CliError> {
     if let Some(limit) = arguments.wait_leader {
         wait_leader(client, limit)?;
     }
-    let nodes = ask_all(client);
+    let nodes = fetch_statuses(client);
     if output.is_json() {
         nodes.iter().try_for_each(|(endpoint, status)| print_object(output, endpoint, status))?;
     } else {
@@ -44,23 +44,23 @@ pub(crate) fn run(client: &Client, output: &mut Output, arguments: &StatusArgume
 }
 
 /// Fetches the STATUS of every endpoint, then of any other members that the first responding endpoint reports.
-pub(super) fn ask_all(client: &Client) -> Vec<Asked> {
-    let ask = |endpoint: &str| {
+pub(super) fn fetch_statuses(client: &Client) -> Vec<EndpointStatus> {
+    let fetch = |endpoint: &str| {
         let status = client.status(endpoint).map(|text| serde_json::from_str(&text).unwrap_or(Value::String(text)));
         (endpoint.to_owned(), status)
     };
-    let mut nodes: Vec<Asked> = client.endpoints().iter().map(|endpoint| ask(endpoint)).collect();
-    let named = nodes.iter().find_map(|(_, status)| status.as_ref().ok()?["peers"].as_array().cloned()).unwrap_or_default();
-    for peer in &named {
-        let knows = |(endpoint, status): &Asked| match status {
+    let mut nodes: Vec<EndpointStatus> = client.endpoints().iter().map(|endpoint| fetch(endpoint)).collect();
+    let peers = nodes.iter().find_map(|(_, status)| status.as_ref().ok()?["peers"].as_array().cloned()).unwrap_or_default();
+    for peer in &peers {
+        let is_this_peer = |(endpoint, status): &EndpointStatus| match status {
             Ok(status) => status["id"] == peer["id"],
             Err(_) => peer["client_addr"] == endpoint.as_str(),
         };
-        if nodes.len() > named.len() || nodes.iter().any(knows) {
+        if nodes.len() > peers.len() || nodes.iter().any(is_this_peer) {
             continue;
         }
         nodes.push(match (peer["client_addr"].as_str(), peer["id"].as_str()) {
-            (Some(address), _) => ask(address),
+            (Some(address), _) => fetch(address),
             (None, id) => {
                 let endpoint = id.unwrap_or("?").to_owned();
                 let failure = Failure::NotConnected("the other nodes do not know its client address".to_owned());
@@ -73,16 +73,16 @@ pub(super) fn ask_all(client: &Client) -> Vec<Asked> {
 }
 
 /// Waits until a read succeeds, which proves that a quorum has confirmed the leader. STATUS only reports what one node believes.
-fn wait_leader(client: &Client, limit: Duration) -> Result<(), Error> {
-    let (mut patient, until) = (client.settings().timeout(limit).build()?, Instant::now() + limit);
-    let denied = match patient.get(b"any key will do") {
+fn wait_leader(client: &Client, timeout: Duration) -> Result<(), Error> {
+    let (mut reader, deadline) = (client.settings().timeout(timeout).build()?, Instant::now() + timeout);
+    let denied = match reader.get(b"any key will do") {
         Err(error @ Error::Refused { status: Status::Denied, .. }) => error,
         result => return result.map(drop),
     };
     // This client may not read the key. Fall back to STATUS, which needs no permission.
-    let knows_leader = |(_, status): &Asked| status.as_ref().is_ok_and(|status| !status["leader"].is_null());
-    while !ask_all(client).iter().any(knows_leader) {
-        if Instant::now() > until {
+    let knows_leader = |(_, status): &EndpointStatus| status.as_ref().is_ok_and(|status| !status["leader"].is_null());
+    while !fetch_statuses(client).iter().any(knows_leader) {
+        if Instant::now() > deadline {
             return Err(denied);
         }
         sleep(Duration::from_millis(100));
@@ -90,10 +90,10 @@ fn wait_leader(client: &Client, limit: Duration) -> Result<(), Error> {
     Ok(())
 }
 
-fn print_object(output: &mut Output, endpoint: &str, status: &Result<Value, Error>) -> Result<(), Trouble> {
+fn print_object(output: &mut Output, endpoint: &str, status: &Result<Value, Error>) -> Result<(), CliError> {
     let mut object = match status {
         Ok(_) => json::object(true, "OK"),
-        Err(error) => json::object(false, Trouble::Client(error.clone()).status()),
+        Err(error) => json::object(false, CliError::Client(error.clone()).status()),
     };
     object.insert("endpoint".to_owned(), json!(endpoint));
     match status {
@@ -103,7 +103,7 @@ fn print_object(output: &mut Output, endpoint: &str, status: &Result<Value, Erro
     output.object(object)
 }
 
-fn print_table(output: &mut Output, nodes: &[(String, Result<Value, Error>)]) -> Result<(), Trouble> {
+fn print_table(output: &mut Output, nodes: &[(String, Result<Value, Error>)]) -> Result<(), CliError> {
     for row in table(nodes, output.columns()) {
         let style = match row.role {
             Some("leader") => Style::new().bold(),
@@ -112,45 +112,45 @@ fn print_table(output: &mut Output, nodes: &[(String, Result<Value, Error>)]) ->
         };
         output.styled_line(style, &row.text)?;
     }
-    let answers = || nodes.iter().filter_map(|(_, status)| status.as_ref().ok());
-    if answers().next().is_some_and(|node| node["term"].is_null()) {
+    let statuses = || nodes.iter().filter_map(|(_, status)| status.as_ref().ok());
+    if statuses().next().is_some_and(|node| node["term"].is_null()) {
         output.line("log in with --user to see more")?;
     }
     // The leader knows best how many nodes may fail.
-    let informed = answers().find(|node| node["role"] == "leader").or(answers().next());
+    let informed = statuses().find(|node| node["role"] == "leader").or(statuses().next());
     if let Some(quorum) = informed.and_then(|node| node["quorum"]["text"].as_str()) {
         output.line(&escape(quorum.as_bytes()))?;
     }
     for (endpoint, status) in nodes {
-        if let Some(trouble) = status.as_ref().ok().and_then(|node| node["trouble"].as_str()) {
-            output.styled_line(AnsiColor::Red.on_default(), &format!("{endpoint}: {}", escape(trouble.as_bytes())))?;
+        if let Some(problem) = status.as_ref().ok().and_then(|node| node["trouble"].as_str()) {
+            output.styled_line(AnsiColor::Red.on_default(), &format!("{endpoint}: {}", escape(problem.as_bytes())))?;
         }
     }
     Ok(())
 }
 
 /// A line of the table. `role` is `None` if the node did not respond.
-struct Row<'a> {
+struct StatusRow<'a> {
     role: Option<&'a str>,
     text: String,
 }
 
 /// Formats the table, dropping columns until it fits in `width`.
-fn table(nodes: &[(String, Result<Value, Error>)], width: usize) -> Vec<Row<'_>> {
+fn table(nodes: &[(String, Result<Value, Error>)], width: usize) -> Vec<StatusRow<'_>> {
     let mut columns = COLUMNS.to_vec();
     loop {
         let rows = lines(nodes, &columns);
         // Errors may be wider than the table.
         let widest = rows.iter().filter(|row| row.role.is_some()).map(|row| row.text.chars().count()).max().unwrap_or(0);
-        let least_wanted = columns.iter().filter(|(.., order)| *order > 0).map(|(.., order)| *order).min();
-        match least_wanted {
+        let next_to_drop = columns.iter().filter(|(.., order)| *order > 0).map(|(.., order)| *order).min();
+        match next_to_drop {
             Some(order) if widest > width => columns.retain(|(.., candidate)| *candidate != order),
             _ => return rows,
         }
     }
 }
 
-fn lines<'a>(nodes: &'a [(String, Result<Value, Error>)], columns: &[(&str, &str, u8)]) -> Vec<Row<'a>> {
+fn lines<'a>(nodes: &'a [(String, Result<Value, Error>)], columns: &[(&str, &str, u8)]) -> Vec<StatusRow<'a>> {
     let head = ["ENDPOINT"].into_iter().chain(columns.iter().map(|(head, ..)| *head)).map(str::to_owned).collect();
     let mut cells: Vec<Vec<String>> = vec![head];
     let mut roles = vec![Some("head")];
@@ -164,15 +164,15 @@ fn lines<'a>(nodes: &'a [(String, Result<Value, Error>)], columns: &[(&str, &str
         roles.push(status.as_ref().ok().map(|node| node["role"].as_str().unwrap_or("-")));
     }
     let width = |column: usize| {
-        let in_step = cells.iter().filter(|row| column == 0 || row.len() > 2);
-        in_step.filter_map(|row| row.get(column)).map(|cell| cell.chars().count()).max().unwrap_or(0)
+        let aligned = cells.iter().filter(|row| column == 0 || row.len() > 2);
+        aligned.filter_map(|row| row.get(column)).map(|cell| cell.chars().count()).max().unwrap_or(0)
     };
     let widths: Vec<usize> = (0..=columns.len()).map(width).collect();
     let text = |row: &Vec<String>| {
         let padded: Vec<String> = row.iter().zip(&widths).map(|(cell, width)| format!("{cell:width$}")).collect();
         padded.join("  ").trim_end().to_owned()
     };
-    cells.iter().zip(roles).map(|(row, role)| Row { role, text: text(row) }).collect()
+    cells.iter().zip(roles).map(|(row, role)| StatusRow { role, text: text(row) }).collect()
 }
 
 fn reason(error: &Error) -> String {
@@ -203,7 +203,7 @@ fn megabytes(bytes: u64) -> String {
 }
 
 /// Prints the round-trip time to the first endpoint that responds.
-pub(crate) fn ping(client: &Client, output: &mut Output) -> Result<Exit, Trouble> {
+pub(crate) fn ping(client: &Client, output: &mut Output) -> Result<Exit, CliError> {
     let mut attempts = Vec::new();
     let mut waited_total = Duration::ZERO;
     for endpoint in client.endpoints() {

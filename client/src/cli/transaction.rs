@@ -1,6 +1,6 @@
 //! The `txn` command: parses one operation per line, runs the transaction, and prints the keys that it read.
 
-use super::exit::{Exit, Trouble};
+use super::exit::{CliError, Exit};
 use super::json;
 use super::output::{Output, warn};
 use super::values::duration;
@@ -11,22 +11,22 @@ use serde_json::json;
 use std::ffi::OsString;
 use std::io::{self, Read};
 
-const PARTS: &str = "check KEY VERSION, present KEY, set KEY VALUE [TTL], remove KEY, get KEY, or else KEY";
+const OPERATION_SYNTAX: &str = "check KEY VERSION, present KEY, set KEY VALUE [TTL], remove KEY, get KEY, or else KEY";
 
-pub(crate) fn run(client: &mut Client, output: &mut Output, parts: &[OsString]) -> Result<Exit, Trouble> {
+pub(crate) fn run(client: &mut Client, output: &mut Output, parts: &[OsString]) -> Result<Exit, CliError> {
     let lines = if parts.is_empty() {
         let mut bytes = Vec::new();
         let text = io::stdin().read_to_end(&mut bytes).and_then(|_| input::decode(&bytes).map_err(io::Error::other));
-        text.map_err(|error| Trouble::Local("read standard input", error))?.lines().map(str::to_owned).collect()
+        text.map_err(|error| CliError::LocalIo("read standard input", error))?.lines().map(str::to_owned).collect()
     } else {
         let text = |part: &OsString| part.to_str().map(str::to_owned).ok_or_else(|| Error::Usage(format!("{part:?} is not UTF-8")));
         parts.iter().map(text).collect::<Result<Vec<_>, _>>()?
     };
-    let mut asked = Asked::default();
+    let mut parsed = ParsedTransaction::default();
     for line in lines.iter().filter(|line| !line.trim().is_empty() && !line.starts_with('#')) {
-        asked = asked.add(line).map_err(|reason| Error::Usage(format!("{line:?}: {reason}")))?;
+        parsed = parsed.add(line).map_err(|reason| Error::Usage(format!("{line:?}: {reason}")))?;
     }
-    match client.transact(&asked.transaction)? {
+    match client.transact(&parsed.transaction)? {
         Transacted::Done { version, keys } => {
             if output.is_json() {
                 let mut object = json::object(true, "OK");
@@ -35,11 +35,11 @@ pub(crate) fn run(client: &mut Client, output: &mut Output, parts: &[OsString]) 
             } else {
                 output.line(&version.to_string())?;
             }
-            print(client, output, &asked.reads, &keys)?;
+            print(client, output, &parsed.reads, &keys)?;
             Ok(Exit::Success)
         }
         Transacted::Refused { current, keys, .. } => {
-            print(client, output, &asked.otherwise, &keys)?;
+            print(client, output, &parsed.otherwise, &keys)?;
             Err(Error::Conflict { current }.into())
         }
     }
@@ -47,14 +47,14 @@ pub(crate) fn run(client: &mut Client, output: &mut Output, parts: &[OsString]) 
 
 /// A transaction, with the keys of its reads. The response does not repeat the keys.
 #[derive(Debug, Default)]
-struct Asked {
+struct ParsedTransaction {
     transaction: Transaction,
     reads: Vec<String>,
     otherwise: Vec<String>,
 }
 
-impl Asked {
-    fn add(mut self, line: &str) -> Result<Asked, String> {
+impl ParsedTransaction {
+    fn add(mut self, line: &str) -> Result<ParsedTransaction, String> {
         let (mut words, warnings) = words::split(line)?;
         warnings.iter().for_each(|text| warn(text));
         let Some(name) = words.first_mut() else { return Ok(self) };
@@ -82,14 +82,14 @@ impl Asked {
                 self.otherwise.push(key.to_owned());
                 transaction.otherwise(key.as_bytes())
             }
-            _ => return Err(format!("expected {PARTS}")),
+            _ => return Err(format!("expected {OPERATION_SYNTAX}")),
         };
         Ok(self)
     }
 }
 
 /// Prints the states of keys as `scan` does. Absent keys have version 0.
-fn print(client: &mut Client, output: &mut Output, names: &[String], keys: &[KeyState]) -> Result<(), Trouble> {
+fn print(client: &mut Client, output: &mut Output, names: &[String], keys: &[KeyState]) -> Result<(), CliError> {
     for (name, state) in names.iter().zip(keys) {
         let (version, value) = match &state.value {
             // A node omits a value that does not fit in the response, or that it cannot read.
@@ -100,7 +100,7 @@ fn print(client: &mut Client, output: &mut Output, names: &[String], keys: &[Key
             let mut object = json::object(true, "OK");
             json::put_bytes(&mut object, "key", name.as_bytes());
             object.insert("version".to_owned(), json!(version));
-            json::put_life(&mut object, state.life);
+            json::put_ttl(&mut object, state.life);
             json::put_bytes(&mut object, "value", &value);
             output.object(object)?;
         } else {

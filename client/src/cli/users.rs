@@ -1,10 +1,10 @@
 //! The `user` command: manages users and their permissions.
 
-use super::exit::{Exit, Trouble};
+use super::exit::{CliError, Exit};
 use super::output::{Output, warn};
 use super::{json, secret_file};
 use apexkv_client::text::escape;
-use apexkv_client::user::{Grant, Hash, Known, ROOT, SECRETS_MAX, User, new_secret, read_secret};
+use apexkv_client::user::{Grant, Hash, ROOT, SECRETS_MAX, User, UserEntry, new_secret, read_secret};
 use apexkv_client::{Client, Error, input};
 use clap::{Args, Subcommand, ValueHint};
 use serde_json::json;
@@ -14,11 +14,11 @@ use std::path::{Path, PathBuf};
 #[derive(Debug, Args)]
 pub(crate) struct UserArguments {
     #[command(subcommand)]
-    action: Action,
+    action: UserCommand,
 }
 
 #[derive(Debug, Subcommand)]
-enum Action {
+enum UserCommand {
     /// Create a user; prints its secret, which is stored nowhere else, or writes it to the --secret-to file
     Add {
         /// 1 to 64 letters, digits and characters of ._-@
@@ -52,7 +52,7 @@ enum Action {
         /// The user
         name: String,
         /// Permissions as printed by user list; revoking read:PREFIX from read-write:PREFIX leaves write:PREFIX
-        #[arg(value_name = "MAY:PREFIX", value_parser = right, required = true)]
+        #[arg(value_name = "MAY:PREFIX", value_parser = parse_permission, required = true)]
         grants: Vec<Grant>,
     },
     /// Rotate a secret: add a second one and print it. Once all applications use it, drop the first with --only. Adding a third also drops
@@ -90,17 +90,17 @@ enum Action {
 fn grant(text: &str) -> Result<Grant, String> {
     match text.strip_suffix('*') {
         Some(prefix) => Err(format!("a permission covers all keys that start with PREFIX, without wildcards: write {prefix}")),
-        None => right(text),
+        None => parse_permission(text),
     }
 }
 
-fn right(text: &str) -> Result<Grant, String> {
+fn parse_permission(text: &str) -> Result<Grant, String> {
     let found = text.split_once(':').and_then(|(may, prefix)| Grant::named(may, prefix.as_bytes()));
     found.ok_or_else(|| "expected read:PREFIX, write:PREFIX or read-write:PREFIX".to_owned())
 }
 
 /// Adds a permission to a user, merging it with an existing grant on the same prefix.
-fn give(user: &mut User, new: &Grant) {
+fn add_grant(user: &mut User, new: &Grant) {
     match user.grants.iter_mut().find(|own| own.prefix == new.prefix) {
         Some(own) => (own.read, own.write) = (own.read || new.read, own.write || new.write),
         None => user.grants.push(new.clone()),
@@ -108,15 +108,15 @@ fn give(user: &mut User, new: &Grant) {
 }
 
 /// Removes a permission. Fails unless the user has it on exactly this prefix, because a broader grant could still cover the keys.
-fn take(user: &mut User, old: &Grant) -> Result<(), Trouble> {
+fn revoke_grant(user: &mut User, old: &Grant) -> Result<(), CliError> {
     // The prefix may be given raw, or escaped as `user list` prints it.
-    let is_meant = |own: &&mut Grant| own.prefix == old.prefix || escape(&own.prefix).as_bytes() == old.prefix;
-    let mut meant: Vec<&mut Grant> = user.grants.iter_mut().filter(is_meant).collect();
-    if old.read && !meant.iter().any(|own| own.read) || old.write && !meant.iter().any(|own| own.write) {
+    let is_match = |own: &&mut Grant| own.prefix == old.prefix || escape(&own.prefix).as_bytes() == old.prefix;
+    let mut matching: Vec<&mut Grant> = user.grants.iter_mut().filter(is_match).collect();
+    if old.read && !matching.iter().any(|own| own.read) || old.write && !matching.iter().any(|own| own.write) {
         let text = format!("the user has no permission {}:{}; see user list", old.may(), escape(&old.prefix));
         return Err(Error::Usage(text).into());
     }
-    meant.iter_mut().for_each(|own| (own.read, own.write) = (own.read && !old.read, own.write && !old.write));
+    matching.iter_mut().for_each(|own| (own.read, own.write) = (own.read && !old.read, own.write && !old.write));
     user.grants.retain(|own| own.read || own.write);
     Ok(())
 }
@@ -136,48 +136,48 @@ struct NewSecret<'a> {
     file: Option<&'a Path>,
 }
 
-pub(crate) fn run(client: &mut Client, output: &mut Output, arguments: &UserArguments) -> Result<Exit, Trouble> {
+pub(crate) fn run(client: &mut Client, output: &mut Output, arguments: &UserArguments) -> Result<Exit, CliError> {
     match &arguments.action {
-        Action::Add { name, grants, admin, no_secret, secret_from, secret_to } => {
+        UserCommand::Add { name, grants, admin, no_secret, secret_from, secret_to } => {
             let former = client.users()?.into_iter().find(|known| known.name == *name);
             if former.as_ref().is_some_and(|known| !known.removed) {
                 return Err(Error::Usage(format!("the user {name} already exists; see user grant and user secret")).into());
             }
-            let secret = if *no_secret || secret_from.is_some() { None } else { Some(made()?) };
+            let secret = if *no_secret || secret_from.is_some() { None } else { Some(generate_secret()?) };
             let secrets = secret.iter().map(|secret| Hash::of(secret.as_bytes())).chain(*secret_from).collect();
             let mut user = User { secrets, grants: Vec::new(), admin: *admin, disabled: false };
-            grants.iter().for_each(|new| give(&mut user, new));
+            grants.iter().for_each(|new| add_grant(&mut user, new));
             let secret = secret.as_deref().map(|text| NewSecret { text, file: secret_to.as_deref() });
             store(client, output, name, (former.map_or(0, |known| known.version), &user), secret)
         }
-        Action::Grant { name, grants } => change(client, output, name, |user| grants.iter().for_each(|new| give(user, new))),
-        Action::Revoke { name, grants } => {
+        UserCommand::Grant { name, grants } => change(client, output, name, |user| grants.iter().for_each(|new| add_grant(user, new))),
+        UserCommand::Revoke { name, grants } => {
             let (version, mut user) = find(client, name)?;
-            grants.iter().try_for_each(|old| take(&mut user, old))?;
+            grants.iter().try_for_each(|old| revoke_grant(&mut user, old))?;
             store(client, output, name, (version, &user), None)
         }
-        Action::Secret { name, only: true, .. } => {
+        UserCommand::Secret { name, only: true, .. } => {
             change(client, output, name, |user| drop(user.secrets.drain(..user.secrets.len().saturating_sub(1))))
         }
-        Action::Secret { name, only: false, secret_to } => {
-            let secret = made()?;
+        UserCommand::Secret { name, only: false, secret_to } => {
+            let secret = generate_secret()?;
             let (version, mut user) = find(client, name)?;
             user.secrets.drain(..user.secrets.len().saturating_sub(SECRETS_MAX - 1));
             user.secrets.push(Hash::of(secret.as_bytes()));
             store(client, output, name, (version, &user), Some(NewSecret { text: &secret, file: secret_to.as_deref() }))
         }
-        Action::Disable { name } => change(client, output, name, |user| user.disabled = true),
-        Action::Enable { name } => change(client, output, name, |user| user.disabled = false),
-        Action::Remove { name } => {
+        UserCommand::Disable { name } => change(client, output, name, |user| user.disabled = true),
+        UserCommand::Enable { name } => change(client, output, name, |user| user.disabled = false),
+        UserCommand::Remove { name } => {
             let (version, _) = find(client, name)?;
             client.remove_user(name, version)?;
-            tell(output, name, None)
+            print_result(output, name, None)
         }
-        Action::List => {
+        UserCommand::List => {
             for known in client.users()?.iter().filter(|known| !known.removed) {
                 match &known.user {
                     Some(user) => print(output, (known, user))?,
-                    None => output.note(&newer(&known.name))?,
+                    None => output.note(&newer_release_message(&known.name))?,
                 }
             }
             Ok(Exit::Success)
@@ -185,22 +185,22 @@ pub(crate) fn run(client: &mut Client, output: &mut Output, arguments: &UserArgu
     }
 }
 
-fn made() -> Result<String, Trouble> {
-    new_secret().map_err(|error| Trouble::Local("generate a secret", error))
+fn generate_secret() -> Result<String, CliError> {
+    new_secret().map_err(|error| CliError::LocalIo("generate a secret", error))
 }
 
-fn newer(name: &str) -> String {
+fn newer_release_message(name: &str) -> String {
     format!("the record of the user {name} was written by a newer release: use that release's apexkv-client")
 }
 
 /// Returns the version of a user's record, and the user.
-fn find(client: &mut Client, name: &str) -> Result<(u64, User), Trouble> {
+fn find(client: &mut Client, name: &str) -> Result<(u64, User), CliError> {
     if name == ROOT {
         return Err(Error::Usage("root has no record: its secret is the file root.secret of each node".to_owned()).into());
     }
     let known = client.users()?.into_iter().find(|known| known.name == name && !known.removed);
     let known = known.ok_or_else(|| Error::Usage(format!("there is no user {name}; see user list")))?;
-    Ok((known.version, known.user.ok_or_else(|| Error::Usage(newer(name)))?))
+    Ok((known.version, known.user.ok_or_else(|| Error::Usage(newer_release_message(name)))?))
 }
 
 /// Stores a user and outputs its new secret, if there is one.
@@ -210,7 +210,7 @@ fn store(
     name: &str,
     (version, user): (u64, &User),
     secret: Option<NewSecret<'_>>,
-) -> Result<Exit, Trouble> {
+) -> Result<Exit, CliError> {
     if let Some(NewSecret { text, file: Some(file) }) = secret {
         secret_file::write(file, text)?;
     }
@@ -225,17 +225,17 @@ fn store(
         _ => {}
     }
     stored?;
-    tell(output, name, secret)
+    print_result(output, name, secret)
 }
 
-fn change(client: &mut Client, output: &mut Output, name: &str, change: impl FnOnce(&mut User)) -> Result<Exit, Trouble> {
+fn change(client: &mut Client, output: &mut Output, name: &str, change: impl FnOnce(&mut User)) -> Result<Exit, CliError> {
     let (version, mut user) = find(client, name)?;
     change(&mut user);
     store(client, output, name, (version, &user), None)
 }
 
 /// Prints the result, including the new secret unless it was written to a file.
-fn tell(output: &mut Output, name: &str, secret: Option<NewSecret<'_>>) -> Result<Exit, Trouble> {
+fn print_result(output: &mut Output, name: &str, secret: Option<NewSecret<'_>>) -> Result<Exit, CliError> {
     let file = secret.and_then(|secret| secret.file);
     let printed = secret.filter(|_| file.is_none()).map(|secret| secret.text);
     if output.is_json() {
@@ -253,7 +253,7 @@ fn tell(output: &mut Output, name: &str, secret: Option<NewSecret<'_>>) -> Resul
     Ok(Exit::Success)
 }
 
-fn print(output: &mut Output, (known, user): (&Known, &User)) -> Result<(), Trouble> {
+fn print(output: &mut Output, (known, user): (&UserEntry, &User)) -> Result<(), CliError> {
     let grants = user.grants.iter().map(|grant| format!("{}:{}", grant.may(), escape(&grant.prefix)));
     if output.is_json() {
         let mut object = json::object(true, "OK");
@@ -277,19 +277,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_revoked_right_is_gone_however_it_was_given() {
-        let rights = |all: &[&str]| -> Vec<Grant> { all.iter().map(|text| right(text).expect("valid")).collect() };
+    fn a_revoked_permission_is_gone_however_it_was_granted() {
+        let permissions = |all: &[&str]| -> Vec<Grant> { all.iter().map(|text| parse_permission(text).expect("valid")).collect() };
         // Another client may have stored two grants for the same prefix.
-        let stored = rights(&["read-write:a/", "write:a/", r"read:b\", "write:c*"]);
+        let stored = permissions(&["read-write:a/", "write:a/", r"read:b\", "write:c*"]);
         let mut user = User { secrets: Vec::new(), grants: stored, admin: false, disabled: false };
         for (revoked, left) in
             [("write:a/", &["read:a/", r"read:b\", "write:c*"][..]), (r"read:b\\", &["read:a/", "write:c*"]), ("write:c*", &["read:a/"])]
         {
-            assert!(take(&mut user, &right(revoked).expect("valid")).is_ok(), "{revoked}");
-            assert_eq!(user.grants, rights(left), "without {revoked}");
+            assert!(revoke_grant(&mut user, &parse_permission(revoked).expect("valid")).is_ok(), "{revoked}");
+            assert_eq!(user.grants, permissions(left), "without {revoked}");
         }
-        assert!(take(&mut user, &right("write:a/").expect("valid")).is_err(), "it is gone already");
-        give(&mut user, &right("write:a/").expect("valid"));
-        assert_eq!(user.grants, rights(&["read-write:a/"]));
+        assert!(revoke_grant(&mut user, &parse_permission("write:a/").expect("valid")).is_err(), "it is gone already");
+        add_grant(&mut user, &parse_permission("write:a/").expect("valid"));
+        assert_eq!(user.grants, permissions(&["read-write:a/"]));
     }
 }

@@ -22,17 +22,17 @@ pub(crate) fn duration_or_zero(text: &str) -> Result<Duration, String> {
 
 /// A TTL as the command line reads and prints it; `None` means no expiry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Life(pub(crate) Option<Duration>);
+pub(crate) struct Ttl(pub(crate) Option<Duration>);
 
 /// A duration above zero, or `never`.
-pub(crate) fn life(text: &str) -> Result<Life, String> {
-    if text.trim().eq_ignore_ascii_case("never") { Ok(Life(None)) } else { duration(text).map(|life| Life(Some(life))) }
+pub(crate) fn ttl(text: &str) -> Result<Ttl, String> {
+    if text.trim().eq_ignore_ascii_case("never") { Ok(Ttl(None)) } else { duration(text).map(|ttl| Ttl(Some(ttl))) }
 }
 
-impl std::fmt::Display for Life {
+impl std::fmt::Display for Ttl {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self.0 {
-            Some(life) => write!(f, "{}s", life.as_millis() as f64 / 1000.0),
+            Some(ttl) => write!(f, "{}s", ttl.as_millis() as f64 / 1000.0),
             None => f.write_str("never"),
         }
     }

@@ -10,52 +10,52 @@ pub(crate) fn split(line: &str) -> Result<(Vec<String>, Vec<String>), &'static s
     let line = line.trim_start_matches('\u{feff}');
     let unclosed = "a quote is not closed, or the line ends with a backslash; put a literal quote between quotes of the other kind";
     let words = shlex::split(line).ok_or(unclosed)?;
-    let (mut letters, mut warnings) = (line.char_indices().peekable(), Vec::new());
+    let (mut chars, mut warnings) = (line.char_indices().peekable(), Vec::new());
     if line.trim_end().contains('\r') {
         warnings.push("a CR without LF does not end a line, and is read as part of a word: save the file with LF or CRLF".to_owned());
     }
     for word in &words {
-        while letters.next_if(|(_, letter)| is_blank(*letter)).is_some() {}
-        let start = letters.peek().map_or(line.len(), |(at, _)| *at);
-        if let Some(lost) = scan_word(&mut letters, line[start..].starts_with("--")) {
-            let typed = &line[start..letters.peek().map_or(line.len(), |(at, _)| *at)];
+        while chars.next_if(|(_, letter)| is_blank(*letter)).is_some() {}
+        let start = chars.peek().map_or(line.len(), |(at, _)| *at);
+        if let Some(lost) = scan_word(&mut chars, line[start..].starts_with("--")) {
+            let typed = &line[start..chars.peek().map_or(line.len(), |(at, _)| *at)];
             let remedy = if typed.contains('\'') { "double" } else { "single" };
             warnings.push(format!("{typed} is read as {word}, without its {lost}, as in sh: put it in {remedy} quotes to keep them"));
         }
     }
-    let comment: String = letters.map(|(_, letter)| letter).skip_while(|letter| is_blank(*letter)).collect();
+    let comment: String = chars.map(|(_, letter)| letter).skip_while(|letter| is_blank(*letter)).collect();
     if !words.is_empty() && comment.chars().nth(1).is_some_and(|second| !is_blank(second)) {
         warnings.push(format!("{comment} is read as a comment, as in sh: put it in single quotes to keep it"));
     }
     Ok((words, warnings))
 }
 
-fn is_blank(letter: char) -> bool {
-    matches!(letter, ' ' | '\t' | '\n')
+fn is_blank(ch: char) -> bool {
+    matches!(ch, ' ' | '\t' | '\n')
 }
 
 /// Whether sh or this client treats the character specially when it is not quoted.
-fn is_special(letter: char) -> bool {
-    is_blank(letter) || "\"'\\#$`".contains(letter)
+fn is_special(ch: char) -> bool {
+    is_blank(ch) || "\"'\\#$`".contains(ch)
 }
 
 /// Consumes one word and returns what it unexpectedly loses: backslashes that escape nothing, or quotes in the middle of the word. Quotes
 /// around the end of a word are expected if it needs them (`name='a b'`) or is a flag.
-fn scan_word(letters: &mut Peekable<CharIndices<'_>>, is_flag: bool) -> Option<&'static str> {
+fn scan_word(chars: &mut Peekable<CharIndices<'_>>, is_flag: bool) -> Option<&'static str> {
     let (mut lost, mut has_bare, mut has_quotes) = (None, false, false);
-    while let Some((_, letter)) = letters.next_if(|(_, letter)| !is_blank(*letter)) {
-        match letter {
+    while let Some((_, ch)) = chars.next_if(|(_, letter)| !is_blank(*letter)) {
+        match ch {
             '\\' => {
-                if letters.next().is_some_and(|(_, escaped)| !is_special(escaped)) {
+                if chars.next().is_some_and(|(_, escaped)| !is_special(escaped)) {
                     lost = lost.or(Some("backslashes"));
                 }
             }
             '"' | '\'' => {
                 let mut is_needed = is_flag || !has_bare;
-                while let Some((_, inner)) = letters.next().filter(|(_, inner)| *inner != letter) {
+                while let Some((_, inner)) = chars.next().filter(|(_, inner)| *inner != ch) {
                     is_needed |= is_special(inner);
-                    if inner == '\\' && letter == '"' {
-                        letters.next();
+                    if inner == '\\' && ch == '"' {
+                        chars.next();
                     }
                 }
                 has_quotes = true;
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_value_loses_by_surprise_is_named() {
+    fn unexpectedly_stripped_characters_cause_a_warning() {
         for (typed, read, cause) in [
             (r#"{"a":1}"#, "{a:1}", "quotes"),
             (r#"{"a b":"c d"}"#, "{a b:c d}", "quotes"),

@@ -16,7 +16,7 @@ pub fn address(text: &str) -> Result<String, String> {
     let Some((scheme, rest)) = text.split_once("://") else { return Ok(text.trim_end_matches('/').to_owned()) };
     let (address, database) = rest.split_once('/').unwrap_or((rest, ""));
     let scheme = scheme.to_ascii_lowercase();
-    let fault = if address.contains('@') {
+    let problem = if address.contains('@') {
         "a URL cannot carry a login: write host:port, and log in with --user and --secret-file".to_owned()
     } else if ENCRYPTED.contains(&scheme.as_str()) {
         format!("the scheme {scheme}:// does not turn TLS on, --tls-dir does: write {address}")
@@ -27,7 +27,7 @@ pub fn address(text: &str) -> Result<String, String> {
     } else {
         return Ok(address.to_owned());
     };
-    Err(fault)
+    Err(problem)
 }
 
 #[cfg(test)]
@@ -44,7 +44,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_honoured_is_named() {
+    fn unsupported_forms_are_rejected_with_the_cause() {
         for (text, cause) in [
             ("https://a:1", "--tls-dir does: write a:1"),
             ("rediss://a:1", "--tls-dir does: write a:1"),

@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn an_argument_keeps_its_blanks_and_gets_a_warning() {
+    fn an_argument_keeps_its_whitespace_and_gets_a_warning() {
         for written in ["out ", "out\r", "'out'"].map(Path::new) {
             assert_eq!(path(written).as_deref(), Ok(written));
             assert!(path_warning(written).is_some_and(|text| text.contains("did you mean \"out\"")), "{written:?}");
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn what_only_a_shell_expands_is_named() {
+    fn unexpanded_shell_syntax_gets_a_warning() {
         for written in ["$HOME/kv", "${HOME}/kv", "~other/kv"] {
             assert_eq!(read(written, &[]), (written.to_owned(), true));
         }

@@ -31,8 +31,8 @@ pub fn secret_warning(written: &[u8]) -> Option<String> {
 /// Returns the secret with which `user` logs in, from `--secret-file` or else `APEXKV_SECRET`, and an optional warning. If something was
 /// added to the secret, tries a login with the stripped form to find out which form the cluster accepts. The error is a message for the
 /// user.
-pub fn login_secret(settings: &Builder, user: &str, of_file: Option<Vec<u8>>) -> Result<(Vec<u8>, Option<String>), String> {
-    let written = of_file.or_else(|| std::env::var_os("APEXKV_SECRET").map(std::ffi::OsString::into_encoded_bytes));
+pub fn login_secret(settings: &Builder, user: &str, from_file: Option<Vec<u8>>) -> Result<(Vec<u8>, Option<String>), String> {
+    let written = from_file.or_else(|| std::env::var_os("APEXKV_SECRET").map(std::ffi::OsString::into_encoded_bytes));
     let written = written.ok_or("--user needs the user's secret, in --secret-file or in APEXKV_SECRET")?;
     let Some(clean) = clean_secret(&written) else {
         let warning = written.is_empty().then(|| "APEXKV_SECRET is set, but empty".to_owned());

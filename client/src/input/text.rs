@@ -40,23 +40,23 @@ pub fn variable(name: &std::ffi::OsStr) -> Option<OsString> {
 pub fn misspelt_variables(known: &[&str]) -> Vec<String> {
     let given = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
     let meant = |name: String| {
-        let meant = meant(&name, known)?;
+        let meant = closest_name(&name, known)?;
         Some(format!("there is no setting {} in the environment; did you mean {meant}?", name.escape_default()))
     };
     given.filter_map(meant).collect()
 }
 
 /// Returns the known name that differs from `name` by at most two adjacent characters, ignoring case and a byte order mark.
-fn meant<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
+fn closest_name<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
     let plain = trim(name).to_ascii_uppercase();
     if known.contains(&name) || !plain.starts_with("APEXKV_") {
         return None;
     }
     let is_near = |meant: &&&str| {
         let alike = |(one, other): &(u8, u8)| one == other;
-        let front = plain.bytes().zip(meant.bytes()).take_while(alike).count();
-        let back = plain.bytes().rev().zip(meant.bytes().rev()).take_while(alike).count();
-        front + back + 2 >= plain.len().max(meant.len())
+        let common_prefix = plain.bytes().zip(meant.bytes()).take_while(alike).count();
+        let common_suffix = plain.bytes().rev().zip(meant.bytes().rev()).take_while(alike).count();
+        common_prefix + common_suffix + 2 >= plain.len().max(meant.len())
     };
     known.iter().find(|meant| **meant == plain).or_else(|| known.iter().find(is_near)).copied()
 }
@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn files_of_windows_are_decoded() {
+    fn windows_encodings_are_decoded() {
         for bytes in [&b"a\xc3\xa4"[..], b"\xef\xbb\xbfa\xc3\xa4", b"\xff\xfea\0\xe4\0", b"\xfe\xff\0a\0\xe4"] {
             assert_eq!(decode(bytes).as_deref(), Ok("aä"), "{bytes:?}");
         }
@@ -91,11 +91,11 @@ mod tests {
     fn a_variable_with_a_wrong_letter_or_two_is_misspelt() {
         let known = ["APEXKV_PEERS", "APEXKV_DATA_DIR"];
         for name in ["APEXKV_PEER", "APEXKV_PEESR", "apexkv_peers", "\u{feff}APEXKV_PEERS"] {
-            assert_eq!(meant(name, &known), Some("APEXKV_PEERS"), "{name}");
+            assert_eq!(closest_name(name, &known), Some("APEXKV_PEERS"), "{name}");
         }
-        assert_eq!(meant("APEXKV_DATADIR", &known), Some("APEXKV_DATA_DIR"));
+        assert_eq!(closest_name("APEXKV_DATADIR", &known), Some("APEXKV_DATA_DIR"));
         for name in ["APEXKV_PEERS", "APEXKV_PORT", "PEERS"] {
-            assert_eq!(meant(name, &known), None, "{name}");
+            assert_eq!(closest_name(name, &known), None, "{name}");
         }
     }
 

@@ -12,58 +12,58 @@ use std::time::{Duration, Instant};
 const RESERVED: &[u8] = b"\xffapexkv\0";
 
 /// Status and payload.
-type Answer = (Status, Vec<u8>);
+type StatusAndPayload = (Status, Vec<u8>);
 
 /// A stored value. It is removed once it has expired.
 #[derive(Clone, Debug)]
-struct Stored {
+struct StoredValue {
     version: u64,
     value: Vec<u8>,
-    end: Option<Instant>,
+    expires_at: Option<Instant>,
 }
 
 /// All keys.
 #[derive(Debug, Default)]
-pub(crate) struct Map {
+pub(crate) struct MemoryStore {
     last_version: u64,
-    values: BTreeMap<Vec<u8>, Stored>,
+    values: BTreeMap<Vec<u8>, StoredValue>,
     /// Whether any value may have an expiry time.
-    mortal: bool,
+    may_expire: bool,
 }
 
-fn refused(reason: &str) -> Answer {
+fn bad_request(reason: &str) -> StatusAndPayload {
     (Status::BadRequest, reason.as_bytes().to_vec())
 }
 
-fn end(life: u64) -> Option<Instant> {
+fn expiry_time(ttl_ms: u64) -> Option<Instant> {
     // A TTL that overflows the clock is treated as no expiry.
-    if life == 0 { None } else { Instant::now().checked_add(Duration::from_millis(life)) }
+    if ttl_ms == 0 { None } else { Instant::now().checked_add(Duration::from_millis(ttl_ms)) }
 }
 
-impl Map {
-    pub(crate) fn answer(&mut self, command: Command, key: &[u8], value: &[u8], address: SocketAddr) -> Answer {
+impl MemoryStore {
+    pub(crate) fn handle(&mut self, command: Command, key: &[u8], value: &[u8], address: SocketAddr) -> StatusAndPayload {
         let keyed = !matches!(
             command,
             Command::Ping | Command::Status | Command::Scan | Command::Backup | Command::Txn | Command::Peek | Command::Member
         );
         if keyed == key.is_empty() && !matches!(command, Command::Scan | Command::Peek | Command::Auth) || key.starts_with(RESERVED) {
-            return refused("a key is missing, reserved or not allowed");
+            return bad_request("a key is missing, reserved or not allowed");
         }
         let bare = matches!(command, Command::Get | Command::Getv | Command::Del | Command::Status);
         if bare && !value.is_empty() || command == Command::Set && value.len() > DEFAULT_MAX_VALUE as usize {
-            return refused("a value is not allowed or too long");
+            return bad_request("a value is not allowed or too long");
         }
-        if self.mortal {
+        if self.may_expire {
             let now = Instant::now();
-            self.values.retain(|_, stored| stored.end.is_none_or(|end| end > now));
+            self.values.retain(|_, stored| stored.expires_at.is_none_or(|end| end > now));
         }
         match command {
             Command::Auth if value.first() == Some(&AUTH_LOGIN) => (Status::Ok, vec![]),
             Command::Auth => (Status::Error, b"an in-memory node has no users".to_vec()),
             Command::Backup => (Status::Error, b"an in-memory node does not support backups".to_vec()),
             Command::Member => (Status::Error, b"an in-memory node does not support membership changes".to_vec()),
-            Command::Txn => self.transact(value).unwrap_or_else(|| refused("a malformed TXN")),
-            Command::Update => self.update(key, value).unwrap_or_else(|| refused("a malformed UPDATE")),
+            Command::Txn => self.transact(value).unwrap_or_else(|| bad_request("a malformed TXN")),
+            Command::Update => self.update(key, value).unwrap_or_else(|| bad_request("a malformed UPDATE")),
             Command::Peek => self.peek(key, value),
             Command::Set => self.store(key, value, None),
             Command::Get => self.values.get(key).map_or((Status::NotFound, vec![]), |stored| (Status::Ok, stored.value.clone())),
@@ -71,12 +71,12 @@ impl Map {
             Command::Del if self.values.remove(key).is_none() => (Status::NotFound, vec![]),
             Command::Del => (Status::Ok, self.next_version()),
             Command::Cas => match value.split_first_chunk() {
-                Some((expected, value)) => self.exchange(key, u64::from_le_bytes(*expected), value),
-                None => refused("a CAS begins with a version of 8 bytes"),
+                Some((expected, value)) => self.compare_and_set(key, u64::from_le_bytes(*expected), value),
+                None => bad_request("a CAS begins with a version of 8 bytes"),
             },
             Command::Scan => self.page(key, value, &[]),
             Command::Ping if value.len() <= MAX_PING as usize => (Status::Ok, value.to_vec()),
-            Command::Ping => refused("a PING of more than 1024 bytes"),
+            Command::Ping => bad_request("a PING of more than 1024 bytes"),
             Command::Status => (Status::Ok, self.status(address)),
         }
     }
@@ -90,40 +90,40 @@ impl Map {
         self.values.get(key).map_or(0, |stored| stored.version)
     }
 
-    fn put(&mut self, key: &[u8], value: &[u8], end: Option<Instant>) {
-        self.mortal |= end.is_some();
-        self.values.insert(key.to_vec(), Stored { version: self.last_version, value: value.to_vec(), end });
+    fn put(&mut self, key: &[u8], value: &[u8], expires_at: Option<Instant>) {
+        self.may_expire |= expires_at.is_some();
+        self.values.insert(key.to_vec(), StoredValue { version: self.last_version, value: value.to_vec(), expires_at });
     }
 
-    fn store(&mut self, key: &[u8], value: &[u8], end: Option<Instant>) -> Answer {
+    fn store(&mut self, key: &[u8], value: &[u8], expires_at: Option<Instant>) -> StatusAndPayload {
         let version = self.next_version();
-        self.put(key, value, end);
+        self.put(key, value, expires_at);
         (Status::Ok, version)
     }
 
-    fn exchange(&mut self, key: &[u8], expected: u64, value: &[u8]) -> Answer {
+    fn compare_and_set(&mut self, key: &[u8], expected: u64, value: &[u8]) -> StatusAndPayload {
         let current = self.version(key);
         if current == expected { self.store(key, value, None) } else { (Status::Conflict, current.to_le_bytes().to_vec()) }
     }
 
-    fn versioned(&self, key: &[u8], front: &[u8]) -> Answer {
-        let found = |stored: &Stored| (Status::Ok, [front, &stored.version.to_le_bytes(), &stored.value].concat());
-        self.values.get(key).map_or((Status::NotFound, front.to_vec()), found)
+    fn versioned(&self, key: &[u8], header: &[u8]) -> StatusAndPayload {
+        let found = |stored: &StoredValue| (Status::Ok, [header, &stored.version.to_le_bytes(), &stored.value].concat());
+        self.values.get(key).map_or((Status::NotFound, header.to_vec()), found)
     }
 
     /// Serves a PEEK. A single node's data is never stale, so the age is 0.
-    fn peek(&self, key: &[u8], value: &[u8]) -> Answer {
-        let Some((_, options)) = value.split_at_checked(12) else { return refused("a PEEK has at least 12 bytes of value") };
-        let front = [&self.last_version.to_le_bytes()[..], &[0; 4]].concat();
-        if options.is_empty() { self.versioned(key, &front) } else { self.page(key, options, &front) }
+    fn peek(&self, key: &[u8], value: &[u8]) -> StatusAndPayload {
+        let Some((_, options)) = value.split_at_checked(12) else { return bad_request("a PEEK has at least 12 bytes of value") };
+        let header = [&self.last_version.to_le_bytes()[..], &[0; 4]].concat();
+        if options.is_empty() { self.versioned(key, &header) } else { self.page(key, options, &header) }
     }
 
-    fn page(&self, prefix: &[u8], options: &[u8], front: &[u8]) -> Answer {
+    fn page(&self, prefix: &[u8], options: &[u8], header: &[u8]) -> StatusAndPayload {
         let Some((limit, [flags, cursor @ ..])) = options.split_first_chunk() else {
-            return refused("a SCAN has at least 5 bytes of value");
+            return bad_request("a SCAN has at least 5 bytes of value");
         };
         if *flags & !SCAN_KEYS_ONLY != 0 || !(cursor.is_empty() || cursor.starts_with(prefix)) {
-            return refused("unknown flags, or a cursor without the prefix");
+            return bad_request("unknown flags, or a cursor without the prefix");
         }
         let limit = match u32::from_le_bytes(*limit) {
             0 => SCAN_DEFAULT_LIMIT,
@@ -131,7 +131,7 @@ impl Map {
         };
         let from = if cursor.is_empty() { Included(prefix) } else { Excluded(cursor) };
         let mut pairs = self.values.range::<[u8], _>((from, Unbounded)).take_while(|(key, _)| key.starts_with(prefix));
-        let mut page = [front, &[0]].concat();
+        let mut page = [header, &[0]].concat();
         for (key, stored) in pairs.by_ref().take(limit as usize) {
             let value: &[u8] = if *flags & SCAN_KEYS_ONLY == 0 { &stored.value } else { &[] };
             let lengths = [(key.len() as u32).to_le_bytes(), (value.len() as u32).to_le_bytes()];
@@ -140,14 +140,14 @@ impl Map {
                 break;
             }
         }
-        page[front.len()] = u8::from(pairs.next().is_some());
+        page[header.len()] = u8::from(pairs.next().is_some());
         (Status::Ok, page)
     }
 
     /// Returns `None` if the request is malformed.
-    fn update(&mut self, key: &[u8], value: &[u8]) -> Option<Answer> {
+    fn update(&mut self, key: &[u8], value: &[u8]) -> Option<StatusAndPayload> {
         let (kind, rest) = value.split_first()?;
-        let (present, end_before) = self.values.get(key).map_or((None, None), |stored| (Some(stored.value.clone()), stored.end));
+        let (present, old_expiry) = self.values.get(key).map_or((None, None), |stored| (Some(stored.value.clone()), stored.expires_at));
         let (new, number) = match kind {
             1 => {
                 let by = i64::from_le_bytes(rest.try_into().ok()?);
@@ -166,19 +166,21 @@ impl Map {
                 let length = whole.len() as u64;
                 (whole, Some(length))
             }
-            3 => return self.live(key, rest),
+            3 => return self.set_ttl(key, rest),
             4 => (rest.to_vec(), None),
             _ => return None,
         };
-        let (status, mut payload) = self.store(key, &new, end_before);
+        let (status, mut payload) = self.store(key, &new, old_expiry);
         payload.extend(number.iter().flat_map(|number| number.to_le_bytes()));
         Some((status, payload))
     }
 
-    fn live(&mut self, key: &[u8], rest: &[u8]) -> Option<Answer> {
-        let (life, [when]) = rest.split_first_chunk()? else { return None };
-        let Some(Stored { version, value, end: before }) = self.values.get(key).cloned() else { return Some((Status::NotFound, vec![])) };
-        let new = end(u64::from_le_bytes(*life));
+    fn set_ttl(&mut self, key: &[u8], rest: &[u8]) -> Option<StatusAndPayload> {
+        let (ttl, [when]) = rest.split_first_chunk()? else { return None };
+        let Some(StoredValue { version, value, expires_at: before }) = self.values.get(key).cloned() else {
+            return Some((Status::NotFound, vec![]));
+        };
+        let new = expiry_time(u64::from_le_bytes(*ttl));
         // Order "no expiry" after every expiry time.
         let rank = |end: Option<Instant>| (end.is_none(), end);
         let holds = match when {
@@ -194,33 +196,34 @@ impl Map {
 
     fn state(&self, key: &[u8], with_value: bool, out: &mut Vec<u8>) {
         let stored = self.values.get(key);
-        let left = stored.and_then(|stored| stored.end).map_or(0, |end| end.saturating_duration_since(Instant::now()).as_millis().max(1));
+        let remaining_ms =
+            stored.and_then(|stored| stored.expires_at).map_or(0, |end| end.saturating_duration_since(Instant::now()).as_millis().max(1));
         let value = stored.map(|stored| &stored.value[..]).filter(|_| with_value);
         out.extend(self.version(key).to_le_bytes());
-        out.extend((left as u64).to_le_bytes());
+        out.extend((remaining_ms as u64).to_le_bytes());
         out.extend(value.map_or(NOT_SENT, |value| value.len() as u32).to_le_bytes());
         out.extend(value.unwrap_or_default());
     }
 
     /// Returns `None` if the request is malformed.
-    fn transact(&mut self, mut value: &[u8]) -> Option<Answer> {
+    fn transact(&mut self, mut value: &[u8]) -> Option<StatusAndPayload> {
         let rest = &mut value;
         let counts = [take_u16(rest)?, take_u16(rest)?, take_u16(rest)?, take_u16(rest)?];
-        let mut parts = |group: usize| (0..counts[group]).map(|_| Part::take(rest, group)).collect::<Option<Vec<_>>>();
+        let mut parts = |group: usize| (0..counts[group]).map(|_| TxnPart::take(rest, group)).collect::<Option<Vec<_>>>();
         let [conditions, writes, reads, otherwise] = [parts(0)?, parts(1)?, parts(2)?, parts(3)?];
         if !rest.is_empty() {
             return None;
         }
         let mut all = [&conditions, &writes, &reads, &otherwise].into_iter().flatten();
         if all.clone().count() > TXN_PARTS_MAX || all.any(|part| part.key.is_empty() || part.key.starts_with(RESERVED)) {
-            return Some(refused("a TXN of too many parts, or with a key that is empty or reserved"));
+            return Some(bad_request("a TXN of too many parts, or with a key that is empty or reserved"));
         }
         let bytes: usize = conditions.iter().chain(&writes).map(|part| 17 + part.key.len() + part.value.len()).sum();
         let keys: BTreeSet<&[u8]> = writes.iter().map(|write| write.key).collect();
         if keys.len() < writes.len() || writes.len() > 1 && bytes > TXN_BYTES_MAX {
-            return Some(refused("a TXN that writes a key twice, or too many bytes"));
+            return Some(bad_request("a TXN that writes a key twice, or too many bytes"));
         }
-        let fails = |(number, part): (usize, &Part<'_>)| {
+        let fails = |(number, part): (usize, &TxnPart<'_>)| {
             let current = self.version(part.key);
             let holds = if part.kind == 1 { current == part.number } else { current > 0 };
             (!holds).then_some((number as u16, current))
@@ -236,7 +239,7 @@ impl Map {
                 self.state(write.key, true, &mut out);
             }
             match write.kind & !TXN_RETURNS {
-                1 => self.put(write.key, write.value, end(write.number)),
+                1 => self.put(write.key, write.value, expiry_time(write.number)),
                 _ => drop(self.values.remove(write.key)),
             }
         }
@@ -258,7 +261,7 @@ impl Map {
 }
 
 /// A part of a TXN.
-struct Part<'a> {
+struct TxnPart<'a> {
     kind: u8,
     /// The version of a condition, or the TTL of a write.
     number: u64,
@@ -266,20 +269,20 @@ struct Part<'a> {
     value: &'a [u8],
 }
 
-impl<'a> Part<'a> {
+impl<'a> TxnPart<'a> {
     /// Groups 0 to 3 are conditions, writes, reads and *otherwise* reads.
-    fn take(rest: &mut &'a [u8], group: usize) -> Option<Part<'a>> {
+    fn take(rest: &mut &'a [u8], group: usize) -> Option<TxnPart<'a>> {
         let (kind, key) = (take::<1>(rest)?[0], take_u32(rest)?);
         let value = if group == 1 { take_u32(rest)? } else { 0 };
         let number = if group < 2 { u64::from_le_bytes(take(rest)?) } else { 0 };
-        Some(Part { kind, number, key: take_bytes(rest, key)?, value: take_bytes(rest, value)? })
+        Some(TxnPart { kind, number, key: take_bytes(rest, key)?, value: take_bytes(rest, value)? })
     }
 }
 
 fn take<const N: usize>(rest: &mut &[u8]) -> Option<[u8; N]> {
-    let (front, behind) = rest.split_first_chunk()?;
-    *rest = behind;
-    Some(*front)
+    let (head, tail) = rest.split_first_chunk()?;
+    *rest = tail;
+    Some(*head)
 }
 
 fn take_u16(rest: &mut &[u8]) -> Option<u16> {
@@ -291,7 +294,7 @@ fn take_u32(rest: &mut &[u8]) -> Option<u32> {
 }
 
 fn take_bytes<'a>(rest: &mut &'a [u8], count: u32) -> Option<&'a [u8]> {
-    let (front, behind) = rest.split_at_checked(count as usize)?;
-    *rest = behind;
-    Some(front)
+    let (head, tail) = rest.split_at_checked(count as usize)?;
+    *rest = tail;
+    Some(head)
 }

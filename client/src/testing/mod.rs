@@ -4,7 +4,7 @@
 mod memory;
 
 use crate::protocol::{Command, DEFAULT_MAX_KEY, DEFAULT_MAX_VALUE, RequestHeader, Status, encode_response};
-use memory::Map;
+use memory::MemoryStore;
 use std::io::{self, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -34,7 +34,7 @@ impl MemoryNode {
         let listener = TcpListener::bind("127.0.0.1:0")?;
         let address = listener.local_addr()?;
         let stopped = Arc::new(AtomicBool::new(false));
-        let (stop, map) = (stopped.clone(), Arc::new(Mutex::new(Map::default())));
+        let (stop, map) = (stopped.clone(), Arc::new(Mutex::new(MemoryStore::default())));
         thread::spawn(move || {
             for socket in listener.incoming().flatten() {
                 if stop.load(Ordering::SeqCst) {
@@ -42,7 +42,7 @@ impl MemoryNode {
                 }
                 let map = map.clone();
                 // Ignore errors: the client notices a broken connection itself.
-                thread::spawn(move || converse(socket, address, &map));
+                thread::spawn(move || serve(socket, address, &map));
             }
         });
         Ok(MemoryNode { address, stopped })
@@ -62,14 +62,14 @@ impl Drop for MemoryNode {
     }
 }
 
-fn converse(mut socket: TcpStream, address: SocketAddr, map: &Mutex<Map>) -> io::Result<()> {
+fn serve(mut socket: TcpStream, address: SocketAddr, map: &Mutex<MemoryStore>) -> io::Result<()> {
     socket.set_nodelay(true)?;
     let mut input = BufReader::new(socket.try_clone()?);
     loop {
         let mut head = [0; 9];
         input.read_exact(&mut head)?;
         let mut response = Vec::new();
-        let Some(header) = RequestHeader::parse(&head).filter(fits) else {
+        let Some(header) = RequestHeader::parse(&head).filter(is_within_limits) else {
             encode_response(&mut response, Status::BadRequest, &[b"the request is not a plain frame within the limits"], None);
             return socket.write_all(&response);
         };
@@ -78,7 +78,7 @@ fn converse(mut socket: TcpStream, address: SocketAddr, map: &Mutex<Map>) -> io:
         let (key, value) = body.split_at(header.key_length as usize);
         let mut map = map.lock().unwrap_or_else(PoisonError::into_inner);
         let (status, payload) = match Command::from_byte(header.command) {
-            Some(command) => map.answer(command, key, value, address),
+            Some(command) => map.handle(command, key, value, address),
             None => (Status::BadRequest, b"no such command".to_vec()),
         };
         drop(map);
@@ -87,6 +87,6 @@ fn converse(mut socket: TcpStream, address: SocketAddr, map: &Mutex<Map>) -> io:
     }
 }
 
-fn fits(header: &RequestHeader) -> bool {
+fn is_within_limits(header: &RequestHeader) -> bool {
     header.key_length <= DEFAULT_MAX_KEY && header.value_length <= DEFAULT_MAX_VALUE + 8
 }

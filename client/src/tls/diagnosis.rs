@@ -13,7 +13,7 @@ const UNSUPPORTED_KEYS: [(&[u8], &str); 4] = [
 ];
 
 /// Explains why rustls cannot use a private key.
-pub(super) fn of_key(key: &PrivateKeyDer<'_>) -> String {
+pub(super) fn explain_key(key: &PrivateKeyDer<'_>) -> String {
     let bytes = key.secret_der();
     let known = UNSUPPORTED_KEYS.iter().find(|(identifier, _)| bytes.windows(identifier.len()).any(|window| window == *identifier));
     let cause = match (known, rsa_bits(bytes)) {
@@ -35,7 +35,7 @@ fn rsa_bits(key: &[u8]) -> Option<usize> {
 }
 
 /// Explains why a certificate was rejected.
-pub(super) fn of_certificate(error: &CertificateError) -> String {
+pub(super) fn explain_certificate(error: &CertificateError) -> String {
     let cause = match error {
         CertificateError::UnknownIssuer => {
             "it comes from a CA that is not in ca.pem, or an intermediate certificate is missing; add the CA to ca.pem, or append \
@@ -74,7 +74,7 @@ pub(super) fn of_certificate(error: &CertificateError) -> String {
 }
 
 /// Explains why the two sides of a handshake have no settings in common.
-pub(super) fn of_mismatch(mismatch: &PeerIncompatible) -> String {
+pub(super) fn explain_mismatch(mismatch: &PeerIncompatible) -> String {
     let cause = match mismatch {
         // Only a ClientHello of TLS 1.1 or older lacks the signature algorithms.
         PeerIncompatible::Tls12NotOffered
@@ -96,7 +96,7 @@ pub(super) fn of_mismatch(mismatch: &PeerIncompatible) -> String {
 }
 
 /// Explains a fatal alert from the other side.
-pub(super) fn of_alert(alert: AlertDescription) -> String {
+pub(super) fn explain_alert(alert: AlertDescription) -> String {
     let hint = match alert {
         AlertDescription::UnknownCA => "; it does not trust the CA of this side's certificate, or lacks an intermediate certificate",
         AlertDescription::CertificateExpired => "; this side's certificate has expired or is not valid yet",

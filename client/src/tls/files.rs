@@ -9,14 +9,14 @@ use std::sync::Arc;
 
 /// The CA certificates that a client or node trusts.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Authorities {
+pub struct CaBundle {
     certificates: Vec<CertificateDer<'static>>,
     path: PathBuf,
 }
 
 /// The certificate and private key of a node or a user.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Own {
+pub struct CertificateAndKey {
     /// The leaf certificate, followed by any intermediates.
     pub chain: Vec<CertificateDer<'static>>,
     /// The private key.
@@ -25,50 +25,51 @@ pub struct Own {
     pub path: PathBuf,
 }
 
-impl Authorities {
+impl CaBundle {
     /// Reads `ca.pem` or `ca.crt`.
-    pub fn read(directory: &Path) -> Result<Authorities, String> {
+    pub fn read(directory: &Path) -> Result<CaBundle, String> {
         let path = find(directory, ["ca.pem", "ca.crt"])?;
-        Ok(Authorities { certificates: pem::certificates(&path)?, path })
+        Ok(CaBundle { certificates: pem::certificates(&path)?, path })
     }
 
     /// Returns the CAs as a rustls root store.
     pub fn roots(&self) -> Result<Arc<RootCertStore>, String> {
         let mut roots = RootCertStore::empty();
-        for authority in &self.certificates {
-            roots.add(authority.clone()).map_err(|error| format!("{}: {}", self.path.display(), cause(&error)))?;
+        for ca in &self.certificates {
+            roots.add(ca.clone()).map_err(|error| format!("{}: {}", self.path.display(), cause(&error)))?;
         }
         Ok(Arc::new(roots))
     }
 }
 
-impl Own {
+impl CertificateAndKey {
     /// Reads `node.pem` and `node.key`, or `tls.crt` and `tls.key`.
-    pub fn read(directory: &Path) -> Result<Own, String> {
+    pub fn read(directory: &Path) -> Result<CertificateAndKey, String> {
         let path = find(directory, ["node.pem", "tls.crt"]).map_err(|missing| match directory.join("ca.key").exists() {
             true => format!("{}: this directory has the files for clients; each node has its own subdirectory", directory.display()),
             false => missing,
         })?;
-        Own::of(path, &find(directory, ["node.key", "tls.key"])?)
+        CertificateAndKey::load(path, &find(directory, ["node.key", "tls.key"])?)
     }
 
     /// Reads `user.pem` and `user.key`. Returns `None` if there is no `user.pem`.
-    pub fn read_user(directory: &Path) -> Result<Option<Own>, String> {
+    pub fn read_user(directory: &Path) -> Result<Option<CertificateAndKey>, String> {
         let path = directory.join("user.pem");
         if !path.exists() {
             return Ok(None);
         }
-        Own::of(path, &find(directory, ["user.key", "user.key"])?).map(Some)
+        CertificateAndKey::load(path, &find(directory, ["user.key", "user.key"])?).map(Some)
     }
 
-    fn of(path: PathBuf, key_path: &Path) -> Result<Own, String> {
-        let own = Own { chain: pem::certificates(&path)?, key: pem::key(key_path)?, path };
+    fn load(path: PathBuf, key_path: &Path) -> Result<CertificateAndKey, String> {
+        let own = CertificateAndKey { chain: pem::certificates(&path)?, key: pem::key(key_path)?, path };
         let signer = rustls::crypto::ring::sign::any_supported_type(&own.key);
-        let signer = signer.map_err(|_| format!("{}: {}", key_path.display(), diagnosis::of_key(&own.key)))?;
-        let fits = |certificate: &CertificateDer<'static>| CertifiedKey::new(vec![certificate.clone()], Arc::clone(&signer)).keys_match();
-        match fits(&own.chain[0]) {
+        let signer = signer.map_err(|_| format!("{}: {}", key_path.display(), diagnosis::explain_key(&own.key)))?;
+        let matches_key =
+            |certificate: &CertificateDer<'static>| CertifiedKey::new(vec![certificate.clone()], Arc::clone(&signer)).keys_match();
+        match matches_key(&own.chain[0]) {
             Ok(()) => Ok(own),
-            Err(_) if own.chain[1..].iter().any(|later| fits(later).is_ok()) => Err(format!(
+            Err(_) if own.chain[1..].iter().any(|later| matches_key(later).is_ok()) => Err(format!(
                 "{}: the chain is in the wrong order; the certificate of the key must come first, then its issuer",
                 own.path.display()
             )),
@@ -103,7 +104,11 @@ fn find(directory: &Path, names: [&str; 2]) -> Result<PathBuf, String> {
 
 fn cause(error: &rustls::Error) -> String {
     match error {
-        rustls::Error::InvalidCertificate(wrong) => diagnosis::of_certificate(wrong),
+        rustls::Error::InvalidCertificate(wrong) => diagnosis::explain_certificate(wrong),
         other => other.to_string(),
     }
 }
+
+// Names in release 0.1.0.
+#[doc(hidden)]
+pub use self::{CaBundle as Authorities, CertificateAndKey as Own};

@@ -9,7 +9,7 @@ use std::path::Path;
 
 /// All certificates of a file; at least one.
 pub(super) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
-    read(path, Wanted::Certificate, |text| {
+    read(path, PemKind::Certificate, |text| {
         let all = CertificateDer::pem_slice_iter(text).collect::<Result<Vec<_>, _>>()?;
         if all.is_empty() { Err(pem::Error::NoItemsFound) } else { Ok(all) }
     })
@@ -17,7 +17,7 @@ pub(super) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, 
 
 /// The first private key of a file.
 pub(super) fn key(path: &Path) -> Result<PrivateKeyDer<'static>, String> {
-    read(path, Wanted::Key, PrivateKeyDer::from_pem_slice)
+    read(path, PemKind::Key, PrivateKeyDer::from_pem_slice)
 }
 
 /// The message for a file that cannot be opened.
@@ -31,25 +31,25 @@ pub(super) fn unreadable(path: &Path, error: &io::Error) -> String {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Wanted {
+enum PemKind {
     Certificate,
     Key,
 }
 
-impl Wanted {
+impl PemKind {
     fn name(self) -> &'static str {
         match self {
-            Wanted::Certificate => "certificate",
-            Wanted::Key => "private key",
+            PemKind::Certificate => "certificate",
+            PemKind::Key => "private key",
         }
     }
 }
 
-fn read<T>(path: &Path, wanted: Wanted, parse: impl Fn(&[u8]) -> Result<T, pem::Error>) -> Result<T, String> {
+fn read<T>(path: &Path, wanted: PemKind, parse: impl Fn(&[u8]) -> Result<T, pem::Error>) -> Result<T, String> {
     let bytes = std::fs::read(path).map_err(|error| unreadable(path, &error))?;
     let text = normalize(&bytes);
     parse(text.as_bytes()).map_err(|error| {
-        let cause = binary_format(&bytes, wanted).unwrap_or_else(|| text_fault(&text, wanted, &error));
+        let cause = binary_format(&bytes, wanted).unwrap_or_else(|| explain_text(&text, wanted, &error));
         format!("{}: {cause}", path.display())
     })
 }
@@ -70,24 +70,24 @@ fn normalize(bytes: &[u8]) -> String {
 }
 
 /// Names a binary format, with the command that converts it.
-fn binary_format(bytes: &[u8], wanted: Wanted) -> Option<String> {
+fn binary_format(bytes: &[u8], wanted: PemKind) -> Option<String> {
     if bytes.starts_with(&[0xfe, 0xed, 0xfe, 0xed]) {
         let remedy = "keytool -importkeystore -deststoretype pkcs12, and then with openssl pkcs12";
         return Some(format!("is a Java key store (JKS), not PEM; convert it with {remedy}"));
     }
     let (format, command) = match (der::sequence(bytes)?.first()?, wanted) {
-        ((der::INTEGER, [3]), Wanted::Certificate) => ("PKCS#12", "openssl pkcs12 -nokeys"),
-        ((der::INTEGER, [3]), Wanted::Key) => ("PKCS#12", "openssl pkcs12 -nocerts -nodes"),
-        (_, Wanted::Certificate) => ("DER", "openssl x509 -inform der"),
-        (_, Wanted::Key) => ("DER", "openssl pkey -inform der"),
+        ((der::INTEGER, [3]), PemKind::Certificate) => ("PKCS#12", "openssl pkcs12 -nokeys"),
+        ((der::INTEGER, [3]), PemKind::Key) => ("PKCS#12", "openssl pkcs12 -nocerts -nodes"),
+        (_, PemKind::Certificate) => ("DER", "openssl x509 -inform der"),
+        (_, PemKind::Key) => ("DER", "openssl pkey -inform der"),
     };
     Some(format!("is {format}, not PEM; convert it: {command} -in FILE -out NEW"))
 }
 
 /// Explains why a text has no usable PEM section of the wanted kind.
-fn text_fault(text: &str, wanted: Wanted, error: &pem::Error) -> String {
+fn explain_text(text: &str, wanted: PemKind, error: &pem::Error) -> String {
     let has = |label: &str| text.lines().any(|line| line.starts_with("-----BEGIN ") && line.trim_end().ends_with(&format!("{label}-----")));
-    let (name, is_key) = (wanted.name(), wanted == Wanted::Key);
+    let (name, is_key) = (wanted.name(), wanted == PemKind::Key);
     if is_key && (has("ENCRYPTED PRIVATE KEY") || text.contains("Proc-Type: 4,ENCRYPTED")) {
         return "the key is encrypted with a passphrase; decrypt it: openssl pkey -in FILE -out NEW".to_owned();
     }

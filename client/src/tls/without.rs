@@ -15,12 +15,12 @@ impl Tls {
 }
 
 #[derive(Debug)]
-pub(crate) enum Session {}
+pub(crate) enum ClientSession {}
 
-impl Session {
+impl ClientSession {
     pub(crate) const READ_MIN: usize = 1;
 
-    pub(crate) fn begin(tls: &Tls, _: &str, _: &TcpStream, _: Instant) -> io::Result<Session> {
+    pub(crate) fn handshake(tls: &Tls, _: &str, _: &TcpStream, _: Instant) -> io::Result<ClientSession> {
         match *tls {}
     }
 

@@ -8,7 +8,7 @@
 mod requests;
 
 use crate::text::{base64, from_base64, hex};
-pub use requests::Known;
+pub use requests::UserEntry;
 use serde_json::{Map, Value, json};
 use sha2::{Digest, Sha256};
 use std::fmt;
@@ -222,6 +222,10 @@ pub fn read_secret(path: &Path) -> Result<Vec<u8>, String> {
     let wrong = || format!("{}: a secret has {SECRET_BYTES_MIN} to {SECRET_BYTES_MAX} bytes, this one {}", path.display(), secret.len());
     if fits { Ok(secret) } else { Err(wrong()) }
 }
+
+// The name in release 0.1.0.
+#[doc(hidden)]
+pub use self::UserEntry as Known;
 
 #[cfg(test)]
 mod tests {

@@ -9,7 +9,7 @@ use crate::user::User;
 
 /// One entry of the cluster's user list.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Known {
+pub struct UserEntry {
     /// The name.
     pub name: String,
     /// The version of the record.
@@ -44,7 +44,7 @@ impl Client {
         match put(self) {
             Ok(version) => Ok(version),
             Err(Error::Conflict { current })
-                if self.users().is_ok_and(|all| all.contains(&Known { name: name.to_owned(), version: current, user, removed })) =>
+                if self.users().is_ok_and(|all| all.contains(&UserEntry { name: name.to_owned(), version: current, user, removed })) =>
             {
                 Ok(current)
             }
@@ -53,8 +53,8 @@ impl Client {
     }
 
     /// Returns all users, including removed ones.
-    pub fn users(&mut self) -> Result<Vec<Known>, Error> {
-        let mut all: Vec<Known> = Vec::new();
+    pub fn users(&mut self) -> Result<Vec<UserEntry>, Error> {
+        let mut all: Vec<UserEntry> = Vec::new();
         loop {
             let after = all.last().map_or(String::new(), |user| user.name.clone());
             let decode = |_: Status, payload: &[u8]| decode_page(payload, b"", after.as_bytes());
@@ -62,7 +62,7 @@ impl Client {
             let page = self.perform(Command::Auth, b"", &value, decode)?;
             let known = |pair: Pair| {
                 let name = String::from_utf8_lossy(&pair.key).into_owned();
-                Known { name, version: pair.version, user: User::decode(&pair.value), removed: pair.value.is_empty() }
+                UserEntry { name, version: pair.version, user: User::decode(&pair.value), removed: pair.value.is_empty() }
             };
             all.extend(page.pairs.into_iter().map(known));
             if !page.more {

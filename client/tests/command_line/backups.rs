@@ -1,6 +1,6 @@
 //! The `backup` command: a backup file is either complete or absent.
 
-use crate::fake::{Act, Node, dead_endpoint, response};
+use crate::fake::{Act, FakeNode, dead_endpoint, response};
 use crate::program::{code, command, objects, run, run_to_timeout};
 use apexkv_client::backup::Header;
 use apexkv_client::backup_file::BackupFile;
@@ -21,12 +21,12 @@ fn backup_part(position: u64, records: &[u8]) -> Act {
 }
 
 #[test]
-fn an_interrupted_backup_starts_again_and_is_renamed_when_it_is_complete() {
+fn an_interrupted_backup_restarts_and_is_renamed_when_complete() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let file = dir.path().join("backup");
     let path = file.to_str().expect("a plain name");
     let temporary = dir.path().join("backup.tmp");
-    let node = Node::start(|_, before| match before {
+    let node = FakeNode::start(|_, before| match before {
         0 => backup_opened(7),
         1 => backup_part(1, b"lost"),
         2 => Act::Close,
@@ -53,24 +53,24 @@ fn an_interrupted_backup_starts_again_and_is_renamed_when_it_is_complete() {
     assert_eq!(code(&refused), 2);
     assert!(String::from_utf8_lossy(&refused.stderr).contains("--force"));
     assert_eq!(std::fs::read(&file).expect("it stays"), written);
-    let damaged = Node::start(|_, before| match before {
+    let corrupt = FakeNode::start(|_, before| match before {
         0 => backup_opened(7),
         _ => Act::Send(response(Status::Error, b"00000001.log is corrupt at offset 4096")),
     });
-    let failed = run(&damaged.endpoint, &["backup", path, "--force"]);
+    let failed = run(&corrupt.endpoint, &["backup", path, "--force"]);
     assert_eq!((code(&failed), temporary.exists()), (1, false));
     assert_eq!(std::fs::read(&file).expect("it stays"), written, "a failed backup does not replace the old file");
-    let again = Node::start(|_, before| if before == 0 { backup_opened(7) } else { backup_part(1, b"") });
+    let again = FakeNode::start(|_, before| if before == 0 { backup_opened(7) } else { backup_part(1, b"") });
     assert_eq!(code(&run(&again.endpoint, &["backup", path, "--force"])), 0);
     assert_eq!(std::fs::read(&file).expect("it was replaced").len(), 76);
 }
 
 #[test]
-fn a_backup_replaces_a_temporary_file_of_others_and_only_its_owner_reads_it() {
+fn a_backup_replaces_an_existing_temporary_file_and_has_mode_0600() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let (file, temporary, victim) = (dir.path().join("backup"), dir.path().join("backup.tmp"), dir.path().join("victim"));
     let back_up = || {
-        let node = Node::start(|_, before| if before == 0 { backup_opened(7) } else { backup_part(1, b"") });
+        let node = FakeNode::start(|_, before| if before == 0 { backup_opened(7) } else { backup_part(1, b"") });
         assert_eq!(code(&run(&node.endpoint, &["backup", "--force", file.to_str().expect("a plain name")])), 0);
         let metadata = file.symlink_metadata().expect("it was written");
         assert_eq!((metadata.is_file(), metadata.permissions().mode() & 0o777), (true, 0o600));
@@ -89,13 +89,13 @@ fn a_failed_backup_leaves_no_file() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let file = dir.path().join("backup");
     let path = file.to_str().expect("a plain name");
-    let always_broken = Node::start(|_, before| if before % 2 == 0 { backup_opened(7) } else { Act::Close });
+    let always_broken = FakeNode::start(|_, before| if before % 2 == 0 { backup_opened(7) } else { Act::Close });
     assert_eq!(code(&run_to_timeout(&always_broken.endpoint, &["backup", path])), 4);
-    let malformed = Node::start(|_, before| if before % 2 == 0 { backup_opened(7) } else { backup_part(5, b"x") });
+    let malformed = FakeNode::start(|_, before| if before % 2 == 0 { backup_opened(7) } else { backup_part(5, b"x") });
     assert_eq!(code(&run_to_timeout(&malformed.endpoint, &["backup", path])), 4);
     assert_eq!(code(&run_to_timeout(&dead_endpoint(), &["backup", path])), 4);
     assert_eq!(code(&run(&dead_endpoint(), &["backup", "/dev/null"])), 2);
-    let node = Node::start(|_, _| backup_opened(7));
+    let node = FakeNode::start(|_, _| backup_opened(7));
     assert_eq!(code(&run(&node.endpoint, &["backup", dir.path().join("missing/backup").to_str().expect("a plain name")])), 7);
     assert_eq!(std::fs::read_dir(dir.path()).expect("ours").count(), 0, "no file is left");
 }
@@ -117,7 +117,7 @@ fn a_second_backup_to_one_name_is_refused_while_the_first_is_written() {
 #[test]
 fn a_backup_to_standard_output_has_the_bytes_of_the_file_and_its_summary_on_standard_error() {
     let node = || {
-        Node::start(|_, before| match before {
+        FakeNode::start(|_, before| match before {
             0 | 2 => backup_opened(7),
             1 => Act::Close,
             3 => backup_part(1, b"kept"),
@@ -138,9 +138,9 @@ fn a_backup_to_standard_output_has_the_bytes_of_the_file_and_its_summary_on_stan
 }
 
 #[test]
-fn a_backup_that_breaks_off_after_bytes_have_left_fails_and_does_not_start_again() {
+fn a_backup_interrupted_after_partial_output_fails_without_a_restart() {
     let node = || {
-        Node::start(|_, before| match before % 3 {
+        FakeNode::start(|_, before| match before % 3 {
             0 => backup_opened(7),
             1 => backup_part(1, b"lost"),
             _ => Act::Close,
@@ -159,7 +159,7 @@ fn a_backup_that_breaks_off_after_bytes_have_left_fails_and_does_not_start_again
 
 #[test]
 fn a_backup_does_not_go_to_a_terminal() {
-    let node = Node::start(|_, _| backup_opened(7));
+    let node = FakeNode::start(|_, _| backup_opened(7));
     let terminal = File::options().read(true).write(true).open("/dev/ptmx").expect("a new pseudo-terminal");
     let output = command(&node.endpoint).args(["backup", "-"]).stdout(terminal).output().expect("the binary starts");
     assert!(code(&output) == 2 && String::from_utf8_lossy(&output.stderr).contains("is a terminal"), "{output:?}");

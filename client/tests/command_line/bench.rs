@@ -1,6 +1,6 @@
 //! The `bench` command.
 
-use crate::fake::{Act, Node, eventually, response, version};
+use crate::fake::{Act, FakeNode, eventually, response, version};
 use crate::program::{code, objects, run};
 use apexkv_client::protocol::Status;
 use serde_json::json;
@@ -18,7 +18,7 @@ fn measure(endpoint: &str, arguments: &[&str]) -> Output {
 
 #[test]
 fn bench_reports_what_it_measured() {
-    let node = Node::start(|frame, _| Act::Send(if frame[0] == 1 { version(1) } else { response(Status::Ok, b"value") }));
+    let node = FakeNode::start(|frame, _| Act::Send(if frame[0] == 1 { version(1) } else { response(Status::Ok, b"value") }));
     let short = ["--connections", "2", "--depth", "4", "--keys", "200", "--duration", "200ms", "--warmup", "0s"];
     for workload in ["set", "get", "mixed", "incr", "txn"] {
         let output = measure(&node.endpoint, &[&["bench", "-o", "json", "--workload", workload][..], &short].concat());
@@ -35,7 +35,7 @@ fn bench_reports_what_it_measured() {
 #[test]
 fn a_fixed_rate_is_kept_and_latencies_count_from_when_requests_were_due() {
     // Every response takes 10 ms, so one connection gets at most 100 per second.
-    let node = Node::start(|_, before| {
+    let node = FakeNode::start(|_, before| {
         std::thread::sleep(Duration::from_millis(if before == 0 { 0 } else { 10 }));
         Act::Send(version(1))
     });
@@ -57,7 +57,7 @@ fn a_fixed_rate_is_kept_and_latencies_count_from_when_requests_were_due() {
 
 #[test]
 fn bench_counts_failures_by_kind_and_keeps_them_out_of_the_latencies() {
-    let node = Node::start(|frame, before| match before % 4 {
+    let node = FakeNode::start(|frame, before| match before % 4 {
         _ if frame[0] == 2 => Act::Send(response(Status::NotFound, &[])),
         1 => Act::Send(response(Status::Busy, b"later")),
         2 => Act::Send(response(Status::Unknown, b"who knows")),
@@ -84,7 +84,7 @@ fn all_keys_are_written_before_the_measurement_despite_failures() {
     const KEYS: usize = 300;
     let written = Arc::new(Mutex::new(BTreeSet::new()));
     let (seen, mut sets) = (written.clone(), 0);
-    let node = Node::start(move |frame, _| {
+    let node = FakeNode::start(move |frame, _| {
         if frame[0] != 1 {
             return Act::Send(response(Status::Ok, b"value"));
         }
@@ -104,18 +104,18 @@ fn all_keys_are_written_before_the_measurement_despite_failures() {
     assert_eq!(code(&output), 0, "{}", String::from_utf8_lossy(&output.stderr));
     assert_eq!(written.lock().expect("no script panics").len(), KEYS);
 
-    let full = Node::start(|frame, _| {
+    let full = FakeNode::start(|frame, _| {
         Act::Send(if frame[0] == 1 { response(Status::BadRequest, b"too large") } else { response(Status::Ok, b"value") })
     });
     let output = run(&full.endpoint, &flags);
     assert_ne!(code(&output), 0);
-    let told = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    assert!(told.contains("too large"), "a permanent refusal is not repeated: {told}");
+    let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    assert!(printed.contains("too large"), "a permanent refusal is not repeated: {printed}");
 }
 
 #[test]
-fn bench_prints_csv_with_heads() {
-    let node = Node::always(version(1));
+fn bench_prints_csv_with_a_header() {
+    let node = FakeNode::always(version(1));
     let flags = ["--csv", "--workload", "mixed", "--reads", "95", "--distribution", "zipfian", "--keys", "100"];
     let output = measure(&node.endpoint, &[&["bench", "--duration", "100ms", "--warmup", "0s", "--connections", "2"][..], &flags].concat());
     let text = String::from_utf8_lossy(&output.stdout).into_owned();

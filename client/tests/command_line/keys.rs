@@ -1,6 +1,6 @@
 //! The key commands: the bytes they send and print, and their JSON output.
 
-use crate::fake::{Act, Node, response, version};
+use crate::fake::{Act, FakeNode, response, version};
 use crate::program::{code, command, objects, run};
 use apexkv_client::protocol::Status;
 use apexkv_client::testing::MemoryNode;
@@ -13,7 +13,7 @@ use std::time::Duration;
 
 #[test]
 fn writes_print_the_version() {
-    let node = Node::always(version(42));
+    let node = FakeNode::always(version(42));
     for arguments in [&["set", "k", "v"][..], &["cas", "k", "41", "v"], &["del", "k"]] {
         let output = run(&node.endpoint, arguments);
         assert_eq!((code(&output), &output.stdout[..]), (0, &b"42\n"[..]), "{arguments:?}");
@@ -26,7 +26,7 @@ fn writes_print_the_version() {
 
 #[test]
 fn values_come_out_byte_for_byte() {
-    let node = Node::always(response(Status::Ok, b"\x07\0\0\0\0\0\0\0a\n\xff"));
+    let node = FakeNode::always(response(Status::Ok, b"\x07\0\0\0\0\0\0\0a\n\xff"));
     let output = run(&node.endpoint, &["get", "k"]);
     assert_eq!((code(&output), &output.stdout[..]), (0, &b"\x07\0\0\0\0\0\0\0a\n\xff"[..]));
     let output = run(&node.endpoint, &["getv", "k"]);
@@ -38,7 +38,7 @@ fn values_come_out_byte_for_byte() {
 
 #[test]
 fn keys_and_values_go_in_byte_for_byte() {
-    let node = Node::always(version(1));
+    let node = FakeNode::always(version(1));
     let mut child = command(&node.endpoint)
         .arg("set")
         .arg(OsStr::from_bytes(b"\xfe"))
@@ -69,7 +69,7 @@ fn page(more: u8, pairs: &[(&[u8], &[u8])]) -> Vec<u8> {
 fn a_scan_prints_all_pages_escaped_and_stops_at_its_limit() {
     let first = page(1, &[(b"p\t1", b"a\\b"), (b"p\xff", b"line\nbreak")]);
     let second = page(0, &[(b"p\xff\x01", b"")]);
-    let node = Node::start(move |frame, _| Act::Send(if frame.ends_with(b"\xff") { second.clone() } else { first.clone() }));
+    let node = FakeNode::start(move |frame, _| Act::Send(if frame.ends_with(b"\xff") { second.clone() } else { first.clone() }));
     let output = run(&node.endpoint, &["scan", "p"]);
     let expected = "p\\t1\t1\ta\\\\b\np\\xff\t2\tline\\nbreak\np\\xff\\x01\t1\t\n";
     assert_eq!((code(&output), String::from_utf8_lossy(&output.stdout).as_ref()), (0, expected));
@@ -84,37 +84,37 @@ fn a_scan_prints_all_pages_escaped_and_stops_at_its_limit() {
 }
 
 #[test]
-fn values_that_count_grow_and_end() {
+fn counters_append_and_ttls() {
     let node = MemoryNode::start().expect("a free port");
     let endpoint = node.endpoint();
-    let says = |arguments: &[&str], expected: &str| {
+    let prints = |arguments: &[&str], expected: &str| {
         let output = run(&endpoint, arguments);
         assert_eq!((code(&output), String::from_utf8_lossy(&output.stdout).trim_end()), (0, expected), "{arguments:?}: {output:?}");
     };
-    says(&["incr", "n"], "1");
-    says(&["incr", "n", "-5"], "-4");
-    says(&["append", "n", "2"], "3");
-    says(&["get", "n", "--max-age", "5s"], "-42");
-    says(&["ttl", "n"], "never");
-    says(&["expire", "n", "1h"], "");
-    says(&["set", "once", "v", "--if-absent", "--ttl", "1h"], "5");
+    prints(&["incr", "n"], "1");
+    prints(&["incr", "n", "-5"], "-4");
+    prints(&["append", "n", "2"], "3");
+    prints(&["get", "n", "--max-age", "5s"], "-42");
+    prints(&["ttl", "n"], "never");
+    prints(&["expire", "n", "1h"], "");
+    prints(&["set", "once", "v", "--if-absent", "--ttl", "1h"], "5");
     assert_eq!(code(&run(&endpoint, &["set", "once", "v", "--if-absent"])), 1);
-    says(&["set", "n", "-43", "--keep-ttl"], "");
-    says(&["expire", "n", "1h", "--if", "ending"], "");
+    prints(&["set", "n", "-43", "--keep-ttl"], "");
+    prints(&["expire", "n", "1h", "--if", "ending"], "");
     for condition in ["endless", "later"] {
         assert_eq!(code(&run(&endpoint, &["expire", "n", "1s", "--if", condition])), 1, "{condition}");
     }
-    says(&["scan", "n", "--max-age", "5s"], "n\t7\t-43");
+    prints(&["scan", "n", "--max-age", "5s"], "n\t7\t-43");
     assert_eq!(code(&run(&endpoint, &["set", "once", "v", "--if-version", "4", "--ttl", "1s"])), 1);
-    says(&["set", "once", "w", "--if-version", "5"], "8");
+    prints(&["set", "once", "w", "--if-version", "5"], "8");
     for absent in [&["ttl", "gone"][..], &["expire", "gone", "1s"]] {
         assert_eq!(code(&run(&endpoint, absent)), 3);
     }
-    let lives = run(&endpoint, &["scan", "--ttl", "-o", "json"]);
-    let lives: Vec<Option<u64>> = objects(&lives).iter().map(|object| object["ttl_ms"].as_u64()).collect();
-    assert!(matches!(lives[..], [Some(3_000_000..=3_600_000), None]), "{lives:?}");
-    says(&["getv", "once", "--ttl"], "8\tnever\tw");
-    says(&["expire", "once", "1ms"], "");
+    let scanned = run(&endpoint, &["scan", "--ttl", "-o", "json"]);
+    let ttls: Vec<Option<u64>> = objects(&scanned).iter().map(|object| object["ttl_ms"].as_u64()).collect();
+    assert!(matches!(ttls[..], [Some(3_000_000..=3_600_000), None]), "{ttls:?}");
+    prints(&["getv", "once", "--ttl"], "8\tnever\tw");
+    prints(&["expire", "once", "1ms"], "");
     std::thread::sleep(Duration::from_millis(2));
     assert_eq!(code(&run(&endpoint, &["get", "once"])), 3, "it has expired");
 }
@@ -135,8 +135,8 @@ fn a_transaction_takes_its_parts_as_lines_or_arguments() {
 }
 
 #[test]
-fn a_value_that_the_answer_left_out_is_read_afterwards() {
-    let node = Node::start(|frame, _| {
+fn a_value_omitted_from_the_response_is_read_afterwards() {
+    let node = FakeNode::start(|frame, _| {
         let left_out = [&7_u64.to_le_bytes()[..], &7_u64.to_le_bytes(), &[0; 8], &[0xff; 4]].concat();
         Act::Send(response(Status::Ok, if frame[0] == 5 { b"\x08\0\0\0\0\0\0\0large" } else { &left_out }))
     });

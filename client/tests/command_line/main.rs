@@ -6,10 +6,10 @@ mod program;
 
 mod backups;
 mod bench;
-mod endings;
+mod exit_codes;
 mod keys;
+mod lenient_input;
 mod nodes;
 mod releases;
 mod shell;
-mod typed;
 mod users;

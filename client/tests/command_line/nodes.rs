@@ -1,14 +1,15 @@
 //! The `status`, `ping` and `check` commands.
 
-use crate::fake::{Act, Node, dead_endpoint, response, version};
+use crate::fake::{Act, FakeNode, dead_endpoint, response, version};
 use crate::program::{code, command, objects, run, run_to_timeout};
 use apexkv_client::protocol::Status;
 use apexkv_client::testing::MemoryNode;
 use serde_json::json;
 
 #[test]
-fn status_shows_every_endpoint_also_those_that_do_not_answer() {
-    let node = Node::always(response(Status::Ok, br#"{"role":"leader","term":3,"leader":null,"disk_bytes":1572864,"uptime_ms":61000}"#));
+fn status_shows_every_endpoint_including_unreachable_ones() {
+    let node =
+        FakeNode::always(response(Status::Ok, br#"{"role":"leader","term":3,"leader":null,"disk_bytes":1572864,"uptime_ms":61000}"#));
     let dead = dead_endpoint();
     let both = format!("{},{dead}", node.endpoint);
     let output = run(&both, &["status"]);
@@ -26,9 +27,9 @@ fn status_shows_every_endpoint_also_those_that_do_not_answer() {
 
 #[test]
 fn status_finds_all_nodes_from_any_one_endpoint() {
-    let other = Node::always(response(Status::Ok, br#"{"id":"b:1","role":"follower","trouble":"Its disk is full."}"#));
+    let other = FakeNode::always(response(Status::Ok, br#"{"id":"b:1","role":"follower","trouble":"Its disk is full."}"#));
     let peers = format!(r#"[{{"id":"b:1","client_addr":"{}"}},{{"id":"c:1","client_addr":null}}]"#, other.endpoint);
-    let node = Node::always(response(Status::Ok, format!(r#"{{"id":"a:1","role":"leader","term":1,"peers":{peers}}}"#).as_bytes()));
+    let node = FakeNode::always(response(Status::Ok, format!(r#"{{"id":"a:1","role":"leader","term":1,"peers":{peers}}}"#).as_bytes()));
     let output = run(&node.endpoint, &["status"]);
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     let lines: Vec<&str> = text.lines().skip(1).collect();
@@ -39,11 +40,11 @@ fn status_finds_all_nodes_from_any_one_endpoint() {
 }
 
 #[test]
-fn waiting_for_a_leader_ends_when_one_serves_or_the_time_is_over() {
+fn wait_leader_returns_when_a_leader_serves_or_on_timeout() {
     let node = MemoryNode::start().expect("a free port");
     let output = run(&node.endpoint(), &["status", "--wait-leader", "10s"]);
     assert!(code(&output) == 0 && String::from_utf8_lossy(&output.stdout).contains("leader"), "{output:?}");
-    let leaderless = Node::start(|frame, _| match frame[0] {
+    let leaderless = FakeNode::start(|frame, _| match frame[0] {
         8 => Act::Send(response(Status::Ok, b"{}")),
         _ => Act::Send(response(Status::NotLeader, b"")),
     });
@@ -53,9 +54,9 @@ fn waiting_for_a_leader_ends_when_one_serves_or_the_time_is_over() {
 }
 
 #[test]
-fn without_a_majority_it_says_how_many_nodes_live() {
+fn without_a_quorum_the_error_says_how_many_nodes_are_alive() {
     let status = br#"{"quorum":{"voters":3,"live":1,"needed":2,"text":"3 voters, 1 live, 2 needed: nothing can be written"}}"#;
-    let alone = Node::start(|frame, _| match frame[0] {
+    let alone = FakeNode::start(|frame, _| match frame[0] {
         8 => Act::Send(response(Status::Ok, status)),
         _ => Act::Send(response(Status::NotLeader, b"")),
     });
@@ -75,7 +76,7 @@ fn colours_are_for_terminals_that_want_them() {
 
 #[test]
 fn ping_prints_the_round_trip_to_the_first_that_answers() {
-    let node = Node::start(|frame, _| Act::Send(response(Status::Ok, &frame[9..])));
+    let node = FakeNode::start(|frame, _| Act::Send(response(Status::Ok, &frame[9..])));
     let output = run(&format!("{},{}", dead_endpoint(), node.endpoint), &["ping"]);
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     assert_eq!(code(&output), 0);
@@ -84,10 +85,10 @@ fn ping_prints_the_round_trip_to_the_first_that_answers() {
 }
 
 /// A node that stores one key, or drops every write if `forgets` is set.
-fn one_key_node(forgets: bool) -> Node {
+fn one_key_node(forgets: bool) -> FakeNode {
     let mut stored: Option<Vec<u8>> = None;
     let mut index = 0u64;
-    Node::start(move |frame, _| {
+    FakeNode::start(move |frame, _| {
         index += 1;
         let key_length = frame[1] as usize;
         Act::Send(match (frame[0], &stored) {

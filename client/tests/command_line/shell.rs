@@ -26,7 +26,7 @@ fn a_shell_runs_its_lines() {
 }
 
 #[test]
-fn a_shell_continues_after_a_failure_and_ends_with_its_code() {
+fn a_shell_continues_after_a_failure_and_exits_with_its_code() {
     let node = MemoryNode::start().expect("a free port");
     let (code, printed, complaints) = shell(&node.endpoint(), &[], "get nothing\nset k v\nexit\nset k w\n");
     assert_eq!((code, printed.as_str()), (3, "1\n"), "{complaints}");

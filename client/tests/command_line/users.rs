@@ -1,20 +1,20 @@
 //! The `user` command, including records written by other clients.
 
-use crate::fake::{Act, Node, response, version};
+use crate::fake::{Act, FakeNode, response, version};
 use crate::program::{code, command, run};
 use apexkv_client::protocol::Status;
 use apexkv_client::user::{Hash, User, read_secret};
 use std::os::unix::fs::PermissionsExt;
 
 /// A node that lists the user `shop` with this record, and accepts any update of it.
-fn with_shop(record: &[u8]) -> Node {
+fn with_shop(record: &[u8]) -> FakeNode {
     let lengths = [4_u32.to_le_bytes(), (record.len() as u32).to_le_bytes()].concat();
     let list = [&[0][..], &lengths, &7_u64.to_le_bytes(), b"shop", record].concat();
-    Node::start(move |frame, _| Act::Send(if frame[9..].starts_with(b"shop") { version(8) } else { response(Status::Ok, &list) }))
+    FakeNode::start(move |frame, _| Act::Send(if frame[9..].starts_with(b"shop") { version(8) } else { response(Status::Ok, &list) }))
 }
 
 #[test]
-fn the_secret_to_which_programs_have_changed_over_outlives_the_first_one() {
+fn secret_only_keeps_the_newest_secret() {
     let node = with_shop(&User { secrets: vec![Hash::of(b"first"), Hash::of(b"second")], ..User::default() }.encode());
     let output = run(&node.endpoint, &["user", "secret", "shop", "--only"]);
     assert_eq!((code(&output), output.stdout.len()), (0, 0), "there is no new secret");
@@ -55,10 +55,11 @@ fn a_secret_goes_to_a_new_private_file_before_the_cluster_learns_it() {
 }
 
 #[test]
-fn the_file_of_a_secret_stays_unless_the_cluster_has_certainly_not_stored_it() {
+fn a_secret_file_is_kept_unless_the_cluster_definitely_did_not_store_the_secret() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     for (status, expected, stays) in [(Status::Denied, 5, false), (Status::Unknown, 6, true)] {
-        let node = Node::start(move |_, before| Act::Send(if before == 0 { response(Status::Ok, &[0]) } else { response(status, b"no") }));
+        let node =
+            FakeNode::start(move |_, before| Act::Send(if before == 0 { response(Status::Ok, &[0]) } else { response(status, b"no") }));
         let file = dir.path().join(status.name());
         let output = run(&node.endpoint, &["user", "add", "shop", "--secret-to", file.to_str().expect("a plain name")]);
         assert_eq!((code(&output), file.exists()), (expected, stays), "{output:?}");

@@ -25,24 +25,24 @@ pub(crate) enum Act {
     Silence,
 }
 
-type Script = Arc<Mutex<dyn FnMut(&[u8], usize) -> Act + Send>>;
+type NodeScript = Arc<Mutex<dyn FnMut(&[u8], usize) -> Act + Send>>;
 
 /// A listener with a script. Dropping it stops the listener.
-pub(crate) struct Node {
+pub(crate) struct FakeNode {
     /// Its address.
     pub(crate) endpoint: String,
     frames: Arc<Mutex<Vec<Vec<u8>>>>,
     stopped: Arc<AtomicBool>,
 }
 
-impl Node {
+impl FakeNode {
     /// Starts a node. `script` gets each request and the number of earlier requests on all connections.
-    pub(crate) fn start(script: impl FnMut(&[u8], usize) -> Act + Send + 'static) -> Node {
+    pub(crate) fn start(script: impl FnMut(&[u8], usize) -> Act + Send + 'static) -> FakeNode {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a free port on this machine");
         let endpoint = listener.local_addr().expect("a bound listener has an address").to_string();
         let frames = Arc::new(Mutex::new(Vec::new()));
         let stopped = Arc::new(AtomicBool::new(false));
-        let script: Script = Arc::new(Mutex::new(script));
+        let script: NodeScript = Arc::new(Mutex::new(script));
         let (seen, stop) = (frames.clone(), stopped.clone());
         thread::spawn(move || {
             for socket in listener.incoming() {
@@ -50,15 +50,15 @@ impl Node {
                     return;
                 }
                 let (script, seen) = (script.clone(), seen.clone());
-                thread::spawn(move || socket.map(|socket| converse(socket, &script, &seen)));
+                thread::spawn(move || socket.map(|socket| serve(socket, &script, &seen)));
             }
         });
-        Node { endpoint, frames, stopped }
+        FakeNode { endpoint, frames, stopped }
     }
 
     /// A node that sends the same response to every request.
-    pub(crate) fn always(response: Vec<u8>) -> Node {
-        Node::start(move |_, _| Act::Send(response.clone()))
+    pub(crate) fn always(response: Vec<u8>) -> FakeNode {
+        FakeNode::start(move |_, _| Act::Send(response.clone()))
     }
 
     /// The requests received so far, whole frames.
@@ -67,14 +67,14 @@ impl Node {
     }
 }
 
-impl Drop for Node {
+impl Drop for FakeNode {
     fn drop(&mut self) {
         self.stopped.store(true, Ordering::SeqCst);
         let _ = TcpStream::connect(&self.endpoint);
     }
 }
 
-fn converse(mut socket: TcpStream, script: &Script, seen: &Mutex<Vec<Vec<u8>>>) {
+fn serve(mut socket: TcpStream, script: &NodeScript, seen: &Mutex<Vec<Vec<u8>>>) {
     while let Some(frame) = read_frame(&mut socket) {
         // The empty PING that a client sends on a new connection before a write.
         if frame == b"\x07\0\0\0\0\0\0\0\0" {

@@ -9,13 +9,13 @@ use mlua::{Lua, Table, Value as LuaValue};
 use std::string::FromUtf8Error;
 
 /// Converts the arguments of `redis.call` to bytes.
-pub(super) fn arguments(words: &[LuaValue]) -> Result<Vec<Vec<u8>>, &'static str> {
-    if words.is_empty() {
+pub(super) fn arguments(values: &[LuaValue]) -> Result<Vec<Vec<u8>>, &'static str> {
+    if values.is_empty() {
         return Err("ERR Please specify at least one argument for this redis lib call");
     }
     // Check before copying: every argument may refer to the same long string.
-    let length = |word: &LuaValue| if let LuaValue::String(text) = word { text.as_bytes().len() } else { 0 };
-    if words.iter().map(length).sum::<usize>() > REPLY_BYTES_MAX {
+    let length = |value: &LuaValue| if let LuaValue::String(text) = value { text.as_bytes().len() } else { 0 };
+    if values.iter().map(length).sum::<usize>() > REPLY_BYTES_MAX {
         return Err("ERR the arguments of this redis lib call are too long");
     }
     let word = |word: &LuaValue| match word {
@@ -24,7 +24,7 @@ pub(super) fn arguments(words: &[LuaValue]) -> Result<Vec<Vec<u8>>, &'static str
         LuaValue::Number(number) => Some(decimal(*number).into_bytes()),
         _ => None,
     };
-    words.iter().map(word).collect::<Option<_>>().ok_or("ERR Lua redis lib command arguments must be strings or integers")
+    values.iter().map(word).collect::<Option<_>>().ok_or("ERR Lua redis lib command arguments must be strings or integers")
 }
 
 /// Formats a number like C's `%.17g`, except that whole numbers have no exponent.
@@ -71,15 +71,15 @@ pub(super) fn to_lua(lua: &Lua, reply: Reply<'_>, resp3: bool) -> mlua::Result<L
 }
 
 /// Converts the result of a script to a reply, within the limits on its size.
-pub(super) struct Reader {
+pub(super) struct ResultReader {
     resp3: bool,
     values: usize,
     bytes: usize,
 }
 
-impl Reader {
+impl ResultReader {
     pub(super) fn read(value: &LuaValue, resp3: bool) -> Reply<'static> {
-        let mut reader = Reader { resp3, values: 0, bytes: 0 };
+        let mut reader = ResultReader { resp3, values: 0, bytes: 0 };
         let reply = reader.value(value, 0);
         if reader.is_full(0) { Fault::from("the result of the script is too large").into() } else { reply }
     }
@@ -122,7 +122,7 @@ impl Reader {
     }
 
     /// Calls `read` for each entry of a table. A table may contain itself, so every level stops once the limit is reached.
-    fn entries<T>(&mut self, table: &Table, mut read: impl FnMut(&mut Reader, &LuaValue, &LuaValue) -> T) -> Vec<T> {
+    fn entries<T>(&mut self, table: &Table, mut read: impl FnMut(&mut ResultReader, &LuaValue, &LuaValue) -> T) -> Vec<T> {
         let entries = table.pairs::<LuaValue, LuaValue>().filter_map(Result::ok);
         entries.map_while(|(key, value)| (self.values <= SCRIPT_VALUES_MAX).then(|| read(self, &key, &value))).collect()
     }

@@ -2,10 +2,10 @@
 //! process. Each call gets a fresh environment, built by `prelude.lua`, and is stopped if it exceeds its time or memory limit.
 
 use crate::commands::errors::error_line;
-use crate::commands::lua::convert::{Reader, arguments, to_lua};
-use crate::commands::lua::library::{self, Random, SCRIPT_NAME, message, reply_error};
+use crate::commands::lua::convert::{ResultReader, arguments, to_lua};
+use crate::commands::lua::library::{self, Lrand48, SCRIPT_NAME, message, reply_error};
 use crate::keyspace::cpu_budget::CpuBudget;
-use crate::keyspace::txn::{Answer, Stop};
+use crate::keyspace::txn::{CommandResult, Stop};
 use crate::service::fault::Fault;
 use crate::service::limits::{CACHED_SCRIPTS_MAX, SCRIPT_MEMORY_MAX};
 use crate::service::reply::Reply;
@@ -25,16 +25,16 @@ const KEPT_MAX: usize = 4 << 20;
 /// The time limit is checked after this many instructions.
 const INSTRUCTIONS: u32 = 10;
 /// Above this memory usage, the time is checked after every instruction, since a single one may compare strings of many MiB.
-const LARGE: usize = 8 << 20;
+const LARGE_HEAP_BYTES: usize = 8 << 20;
 /// Lua's out-of-memory error.
 const NO_MEMORY: &str = "not enough memory";
 /// The chunk names of a script and of the prelude, as they appear in messages.
 const NAME: &str = "@user_script";
-const SURROUNDINGS: &str = "=prelude.lua";
+const PRELUDE_NAME: &str = "=prelude.lua";
 
 thread_local! {
     /// The interpreter of this thread. Usually, only the executor's thread has one.
-    static ENGINE: RefCell<Option<Engine>> = const { RefCell::new(None) };
+    static ENGINE: RefCell<Option<LuaEngine>> = const { RefCell::new(None) };
 }
 
 /// The inputs of one script run.
@@ -46,12 +46,12 @@ pub(crate) struct Invocation<'a> {
     /// The CPU time limit.
     pub(crate) limit: Duration,
     /// Implements `redis.call`.
-    pub(crate) command: &'a mut dyn FnMut(&[Vec<u8>]) -> Answer<'static>,
+    pub(crate) command: &'a mut dyn FnMut(&[Vec<u8>]) -> CommandResult<'static>,
 }
 
 /// Runs a script. A script error is returned as a reply. After a [`Stop`], from a command or from a limit, the caller must discard all
 /// effects of the script.
-pub(crate) fn run(script: &Script, call: Invocation<'_>) -> Answer<'static> {
+pub(crate) fn run(script: &Script, call: Invocation<'_>) -> CommandResult<'static> {
     with_engine(|engine| engine.run(script, call))
 }
 
@@ -60,53 +60,53 @@ pub(crate) fn check(script: &Script) -> Result<(), String> {
     with_engine(|engine| engine.load(script).map(drop))
 }
 
-fn with_engine<T>(act: impl FnOnce(&Engine) -> T) -> T {
-    ENGINE.with_borrow_mut(|engine| act(engine.get_or_insert_with(|| Engine::new().expect("Lua starts with its prelude"))))
+fn with_engine<T>(act: impl FnOnce(&LuaEngine) -> T) -> T {
+    ENGINE.with_borrow_mut(|engine| act(engine.get_or_insert_with(|| LuaEngine::new().expect("Lua starts with its prelude"))))
 }
 
 /// Stops a script that exceeds its time limit.
 #[derive(Debug)]
-struct Watch {
+struct Watchdog {
     budget: Cell<CpuBudget>,
-    over: Cell<bool>,
+    has_fired: Cell<bool>,
 }
 
-impl Watch {
+impl Watchdog {
     /// Stops the script if its time is up.
     fn check(self: &Rc<Self>, lua: &Lua) -> mlua::Result<()> {
         if !self.budget.get().is_used_up() {
             return Ok(());
         }
-        Engine::stop(lua, self)?;
+        LuaEngine::stop(lua, self)?;
         Err(Error::runtime("the script was stopped"))
     }
 }
 
-struct Engine {
+struct LuaEngine {
     lua: Lua,
     /// The function that `prelude.lua` returns.
     run: Function,
     explain: Function,
     sha1hex: Function,
-    watch: Rc<Watch>,
-    random: Rc<Random>,
+    watchdog: Rc<Watchdog>,
+    random: Rc<Lrand48>,
     /// The compiled scripts by SHA-1, and their approximate memory usage.
     compiled: RefCell<HashMap<String, Function>>,
     compiled_bytes: Cell<usize>,
     /// The environment of a script between its calls.
-    nothing: Table,
+    empty_environment: Table,
 }
 
-impl Engine {
-    fn new() -> mlua::Result<Engine> {
+impl LuaEngine {
+    fn new() -> mlua::Result<LuaEngine> {
         let lua = Lua::new_with(StdLib::STRING | StdLib::TABLE | StdLib::MATH, LuaOptions::new())?;
         // CVE-2025-49844: Lua 5.1 may free the chunk name while it compiles. Strings are interned, so these registry keys keep the names
         // alive.
-        [NAME, SURROUNDINGS].iter().try_for_each(|name| lua.set_named_registry_value(name, true))?;
-        let random = Rc::new(Random::default());
-        let run = lua.load(include_str!("prelude.lua")).set_name(SURROUNDINGS).call(library::functions(&lua, &random)?)?;
+        [NAME, PRELUDE_NAME].iter().try_for_each(|name| lua.set_named_registry_value(name, true))?;
+        let random = Rc::new(Lrand48::default());
+        let run = lua.load(include_str!("prelude.lua")).set_name(PRELUDE_NAME).call(library::functions(&lua, &random)?)?;
         let explain = lua.create_function(explain)?;
-        let watch = Rc::new(Watch { budget: Cell::new(CpuBudget::new(Duration::ZERO)), over: Cell::new(false) });
+        let watch = Rc::new(Watchdog { budget: Cell::new(CpuBudget::new(Duration::ZERO)), has_fired: Cell::new(false) });
         let watching = Rc::clone(&watch);
         let sha1hex = lua.create_function(move |lua, args: Variadic<LuaValue>| {
             watching.check(lua)?;
@@ -114,7 +114,7 @@ impl Engine {
         })?;
         let (nothing, (compiled, compiled_bytes)) = (lua.create_table()?, Default::default());
         lua.set_memory_limit(SCRIPT_MEMORY_MAX)?;
-        Ok(Engine { lua, run, explain, sha1hex, watch, random, compiled, compiled_bytes, nothing })
+        Ok(LuaEngine { lua, run, explain, sha1hex, watchdog: watch, random, compiled, compiled_bytes, empty_environment: nothing })
     }
 
     fn load(&self, script: &Script) -> Result<Function, String> {
@@ -156,41 +156,41 @@ impl Engine {
     }
 
     /// Raises an error at every instruction from now on. If only some instructions failed, a script that catches errors could run forever.
-    fn stop(lua: &Lua, watch: &Rc<Watch>) -> mlua::Result<()> {
-        watch.over.set(true);
+    fn stop(lua: &Lua, watch: &Rc<Watchdog>) -> mlua::Result<()> {
+        watch.has_fired.set(true);
         // Another kind of hook needs space on the C stack, which a script may have used up.
         lua.set_global_hook(HookTriggers::new().every_nth_instruction(1), |_, _| Err(Error::runtime("the script was stopped")))
     }
 
-    fn watch(&self, limit: Duration) -> mlua::Result<()> {
-        self.watch.budget.set(CpuBudget::new(limit));
-        self.watch.over.set(false);
-        Engine::check_every(INSTRUCTIONS, &self.lua, &self.watch, LARGE + self.compiled_bytes.get())
+    fn start_watchdog(&self, limit: Duration) -> mlua::Result<()> {
+        self.watchdog.budget.set(CpuBudget::new(limit));
+        self.watchdog.has_fired.set(false);
+        LuaEngine::check_every(INSTRUCTIONS, &self.lua, &self.watchdog, LARGE_HEAP_BYTES + self.compiled_bytes.get())
     }
 
-    fn check_every(instructions: u32, lua: &Lua, watch: &Rc<Watch>, large: usize) -> mlua::Result<()> {
+    fn check_every(instructions: u32, lua: &Lua, watch: &Rc<Watchdog>, large: usize) -> mlua::Result<()> {
         let watch = Rc::clone(watch);
         let hook = move |lua: &Lua, _: &Debug| {
             watch.check(lua)?;
             if instructions > 1 && lua.used_memory() > large {
-                Engine::check_every(1, lua, &watch, large)?;
+                LuaEngine::check_every(1, lua, &watch, large)?;
             }
             Ok(VmState::Continue)
         };
         lua.set_global_hook(HookTriggers::new().every_nth_instruction(instructions), hook)
     }
 
-    fn run(&self, script: &Script, call: Invocation<'_>) -> Answer<'static> {
+    fn run(&self, script: &Script, call: Invocation<'_>) -> CommandResult<'static> {
         let function = match self.load(script) {
             Ok(function) => function,
             Err(text) => return Ok(Fault::coded(text).into()),
         };
         self.random.reseed();
         let (halted, limit) = (RefCell::new(None), call.limit);
-        let result = self.watch(limit).and_then(|()| self.call(&function, call, &halted));
+        let result = self.start_watchdog(limit).and_then(|()| self.call(&function, call, &halted));
         self.lua.remove_global_hook();
         // Ignore errors: the next call replaces the environment, too. Until then it would only keep the arguments in memory.
-        let _ = function.set_environment(self.nothing.clone());
+        let _ = function.set_environment(self.empty_environment.clone());
         // Lua's collector would wait until memory usage has doubled.
         if self.lua.used_memory() > KEPT_MAX + 2 * self.compiled_bytes.get() {
             self.collect_garbage();
@@ -198,7 +198,7 @@ impl Engine {
         let refused = |why: &str| Err(Stop::Abort(format!("{why}; nothing was written").into()));
         match (halted.into_inner(), result) {
             (Some(halt), _) => Err(halt),
-            (None, _) if self.watch.over.get() => refused(&format!("script stopped after {} ms", limit.as_millis())),
+            (None, _) if self.watchdog.has_fired.get() => refused(&format!("script stopped after {} ms", limit.as_millis())),
             (None, Err(Error::MemoryError(_))) => refused(NO_MEMORY),
             (None, Ok((false, error))) if lacks_memory(&error) => refused(NO_MEMORY),
             (None, Ok((done, value))) => Ok(if done { value } else { failed(value, script) }),
@@ -209,44 +209,44 @@ impl Engine {
     /// Runs a loaded script. Returns whether it succeeded, and its result or error.
     fn call(&self, function: &Function, call: Invocation<'_>, halted: &RefCell<Option<Stop>>) -> mlua::Result<(bool, Reply<'static>)> {
         let (resp3, command) = (Cell::new(false), RefCell::new(call.command));
-        let list = |words: &[&[u8]]| {
-            let list = self.lua.create_table_with_capacity(words.len(), 0)?;
-            for word in words {
-                self.watch.check(&self.lua)?;
+        let list = |items: &[&[u8]]| {
+            let list = self.lua.create_table_with_capacity(items.len(), 0)?;
+            for item in items {
+                self.watchdog.check(&self.lua)?;
                 // Push one at a time: Lua's stack holds only 8,000 values.
-                list.raw_push(self.lua.create_string(word)?)?;
+                list.raw_push(self.lua.create_string(item)?)?;
             }
             Ok::<_, Error>(list)
         };
-        let carry_out = |lua: &Lua, words: &[LuaValue]| {
+        let run_command = |lua: &Lua, args: &[LuaValue]| {
             if halted.borrow().is_some() {
                 return Err(Error::runtime("the script was stopped"));
             }
-            self.watch.check(lua)?;
-            let value = match arguments(words) {
-                Ok(words) => (command.borrow_mut())(&words),
+            self.watchdog.check(lua)?;
+            let value = match arguments(args) {
+                Ok(args) => (command.borrow_mut())(&args),
                 Err(text) => Ok(Fault::coded(text).into()),
             };
             value.or_else(|halt| {
                 *halted.borrow_mut() = Some(halt);
-                Engine::stop(lua, &self.watch)?;
+                LuaEngine::stop(lua, &self.watchdog)?;
                 Err(Error::runtime("the script was stopped"))
             })
         };
         self.lua.scope(|scope| {
             // Not a wrapper in Lua: a tail call to one would take the script's line off the stack.
-            let raising = scope.create_function(|lua, words: Variadic<LuaValue>| match carry_out(lua, &words)? {
+            let raising = scope.create_function(|lua, args: Variadic<LuaValue>| match run_command(lua, &args)? {
                 Reply::Error(fault) => Err(reply_error(error_line(&fault))),
                 value => to_lua(lua, value, resp3.get()),
             })?;
-            let protected = scope.create_function(|lua, words: Variadic<LuaValue>| to_lua(lua, carry_out(lua, &words)?, resp3.get()))?;
+            let protected = scope.create_function(|lua, args: Variadic<LuaValue>| to_lua(lua, run_command(lua, &args)?, resp3.get()))?;
             let setresp = scope.create_function(|lua, args: Variadic<LuaValue>| {
                 library::resp_version(lua, &args).map(|version| resp3.set(version == 3))
             })?;
             let (keys, arguments) = (list(call.keys)?, list(call.arguments)?);
-            let surroundings = (function, keys, arguments, raising, protected, setresp, &self.sha1hex, &self.explain);
-            let (done, value): (bool, LuaValue) = self.run.call(surroundings)?;
-            Ok((done, Reader::read(&value, resp3.get())))
+            let inputs = (function, keys, arguments, raising, protected, setresp, &self.sha1hex, &self.explain);
+            let (done, value): (bool, LuaValue) = self.run.call(inputs)?;
+            Ok((done, ResultReader::read(&value, resp3.get())))
         })
     }
 }
@@ -270,19 +270,19 @@ fn failed(explained: Reply<'_>, script: &Script) -> Reply<'static> {
     };
     // The line is not known after a tail call to a function of the prelude, which leaves nothing of the caller on the stack.
     let one_line = !script.text.trim_ascii_end().contains(&b'\n');
-    let place = if line > 0 || one_line { format!(":{}", line.max(1)) } else { String::new() };
+    let line_suffix = if line > 0 || one_line { format!(":{}", line.max(1)) } else { String::new() };
     let text = match without_prelude_position(&text) {
         // Lua names the caller of a library function, unless `table.sort` fails to compare.
-        Some(rest) if place.is_empty() || rest.starts_with("attempt to compare") => format!("ERR {rest}"),
-        Some(rest) => format!("ERR {SCRIPT_NAME}{place}: {rest}"),
+        Some(rest) if line_suffix.is_empty() || rest.starts_with("attempt to compare") => format!("ERR {rest}"),
+        Some(rest) => format!("ERR {SCRIPT_NAME}{line_suffix}: {rest}"),
         None => text,
     };
-    Fault::coded(format!("{text} script: {}, on {NAME}{place}.", script.sha)).into()
+    Fault::coded(format!("{text} script: {}, on {NAME}{line_suffix}.", script.sha)).into()
 }
 
 /// Strips the position from an error that was raised in the prelude. Returns `None` for other errors.
 fn without_prelude_position(text: &str) -> Option<&str> {
-    Some(text.strip_prefix("ERR ")?.strip_prefix(&SURROUNDINGS[1..])?.split_once(": ")?.1)
+    Some(text.strip_prefix("ERR ")?.strip_prefix(&PRELUDE_NAME[1..])?.split_once(": ")?.1)
 }
 
 /// The error handler of a script. Returns a list of the text for the client and the line in the script.

@@ -12,14 +12,14 @@ const WRONG_ARGUMENTS: &[u8] = b"ERR wrong number or type of arguments";
 
 /// The generator of `math.random`: POSIX `lrand48`, as in Redis, so that the same seed gives the same numbers.
 #[derive(Debug, Default)]
-pub(super) struct Random(Cell<u64>);
+pub(super) struct Lrand48(Cell<u64>);
 
-impl Random {
+impl Lrand48 {
     const MASK: u64 = (1 << 48) - 1;
 
     /// Starts an unpredictable sequence. Only the effects of a script are replicated, so it need not be repeatable.
     pub(super) fn reseed(&self) {
-        self.0.set(rand::random::<u64>() & Random::MASK);
+        self.0.set(rand::random::<u64>() & Lrand48::MASK);
     }
 
     fn seed(&self, seed: i32) {
@@ -28,7 +28,7 @@ impl Random {
 
     /// Returns a number in `0.0..1.0`.
     fn next(&self) -> f64 {
-        self.0.set(self.0.get().wrapping_mul(0x5_DEEC_E66D).wrapping_add(0xB) & Random::MASK);
+        self.0.set(self.0.get().wrapping_mul(0x5_DEEC_E66D).wrapping_add(0xB) & Lrand48::MASK);
         f64::from((self.0.get() >> 17) as i32 % i32::MAX) / f64::from(i32::MAX)
     }
 
@@ -48,7 +48,7 @@ impl Random {
 }
 
 /// Returns the functions that `prelude.lua` installs, by name.
-pub(super) fn functions(lua: &Lua, random: &Rc<Random>) -> Result<Table> {
+pub(super) fn functions(lua: &Lua, random: &Rc<Lrand48>) -> Result<Table> {
     let (functions, drawn, seeded) = (lua.create_table()?, Rc::clone(random), Rc::clone(random));
     let randomseed = move |lua: &Lua, args: Variadic<Value>| int_argument(lua, &args, 1).map(|seed| seeded.seed(seed));
     functions.set("random", lua.create_function(move |lua, args: Variadic<Value>| drawn.draw(lua, &args))?)?;

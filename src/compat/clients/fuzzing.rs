@@ -3,10 +3,10 @@
 use crate::compat::clients::limits::ClientLimits;
 use crate::connection::protocol::{Context, Protocol};
 use crate::connection::receive::{Pause, decode};
-use crate::dispatch::write::Batch;
+use crate::dispatch::write::WriteBatch;
 use crate::keyspace::command::flags::BLIND;
 use crate::protocols::native::Native;
-use crate::protocols::resp::{Options, Resp};
+use crate::protocols::resp::{Resp, RespOptions};
 use crate::runtime::metrics::Metrics;
 use crate::service::cluster::NodeView;
 use crate::service::users::caller::Caller;
@@ -29,13 +29,13 @@ pub struct Walked {
 
 /// Decodes `bytes` as a connection's thread does, and passes the unsealed records of each batch to `inspect`.
 #[doc(hidden)]
-pub fn walk_requests(bytes: &[u8], limits: &ClientLimits, view: &dyn NodeView, look: &mut dyn FnMut(&[u8])) -> Walked {
+pub fn walk_requests(bytes: &[u8], limits: &ClientLimits, view: &dyn NodeView, inspect: &mut dyn FnMut(&[u8])) -> Walked {
     with_context(limits, view, |context| {
         let (mut protocol, mut walked) = (Native::default(), Walked::default());
         loop {
-            let (frames, used, pause) = take(&mut protocol, &bytes[walked.consumed..], context, &mut |records| {
+            let (frames, used, pause) = decode_and_encode(&mut protocol, &bytes[walked.consumed..], context, &mut |records| {
                 walked.records_max = walked.records_max.max(records.len());
-                look(records);
+                inspect(records);
             });
             walked.consumed += used;
             walked.frames += frames;
@@ -66,13 +66,14 @@ pub struct Heard {
 #[doc(hidden)]
 pub fn hear_redis(bytes: &[u8], step: usize, limits: &ClientLimits, view: &dyn NodeView) -> Heard {
     with_context(limits, view, |context| {
-        let connect = || Resp::new(0, None, &Options::default());
+        let connect = || Resp::new(0, None, &RespOptions::default());
         let (mut protocol, mut heard, mut arrived) = (connect(), Heard::default(), 0_usize);
         while arrived < bytes.len() {
             arrived = arrived.saturating_add(step.max(1)).min(bytes.len());
             loop {
                 let input = &bytes[heard.consumed..arrived];
-                let (requests, used, pause) = take(&mut protocol, input, context, &mut |records| heard.records.extend_from_slice(records));
+                let (requests, used, pause) =
+                    decode_and_encode(&mut protocol, input, context, &mut |records| heard.records.extend_from_slice(records));
                 heard.consumed += used;
                 heard.requests += requests;
                 match pause {
@@ -98,12 +99,17 @@ fn with_context<T>(limits: &ClientLimits, cluster: &dyn NodeView, act: impl FnOn
 }
 
 /// Decodes the next requests, and encodes the writes among them that read nothing. Returns the number of requests, and of their bytes.
-fn take(protocol: &mut dyn Protocol, input: &[u8], context: &Context<'_>, look: &mut dyn FnMut(&[u8])) -> (usize, usize, Pause) {
+fn decode_and_encode(
+    protocol: &mut dyn Protocol,
+    input: &[u8],
+    context: &Context<'_>,
+    inspect: &mut dyn FnMut(&[u8]),
+) -> (usize, usize, Pause) {
     let (requests, used, pause) = decode(protocol, input, context);
     let (mut rest, permissions) = (&requests[..], context.caller.permissions());
     while let Some(write) = rest.iter().position(|request| request.has(BLIND)) {
-        let batch = Batch::build(context.shared, &rest[write..], &permissions);
-        rest = &rest[write + batch.inspect(|batch| look(&batch.records)).map_or(1, |batch| batch.requests.len())..];
+        let batch = WriteBatch::build(context.shared, &rest[write..], &permissions);
+        rest = &rest[write + batch.inspect(|batch| inspect(&batch.records)).map_or(1, |batch| batch.requests.len())..];
     }
     (requests.len() + usize::from(matches!(pause, Pause::Local | Pause::Last(..))), used, pause)
 }

@@ -1,12 +1,12 @@
 //! Client limits, and the cluster information that appears in replies.
 
-use crate::replica::admission::Admission;
+use crate::replica::admission::AdmissionControl;
 use crate::service::input_budget::InputBudget;
 use crate::service::limits::Limits;
-use crate::service::memory::{Memory, Share};
+use crate::service::memory::{ClientMemory, Share};
 use crate::service::pubsub::Channels;
 use crate::service::script_cache::ScriptCache;
-use crate::service::session::Shared;
+use crate::service::session::SharedState;
 use crate::service::users::Users;
 use parking_lot::Mutex;
 use std::net::IpAddr;
@@ -15,7 +15,7 @@ use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
 pub use crate::service::clock::{PublishedTime, machine_clock, machine_time};
-pub use crate::service::cluster::{Facts, NodeView, SentinelPort};
+pub use crate::service::cluster::{NodeInfo, NodeView, SentinelPort};
 
 /// The limit of [`ClientLimits::queued`].
 const SESSION_BYTES_MAX: usize = 512 << 20;
@@ -80,7 +80,7 @@ pub struct ClientLimits {
 }
 
 impl ClientLimits {
-    pub(super) fn shared(&self) -> Shared {
+    pub(super) fn shared(&self) -> SharedState {
         let limits = Limits {
             key_bytes_max: self.key_bytes_max,
             value_bytes_max: self.value_bytes_max,
@@ -100,13 +100,13 @@ impl ClientLimits {
             stop_time: self.stop_time,
         };
         let (time, channels, scripts) = (Arc::clone(&self.time), Arc::clone(&self.channels), Arc::clone(&self.scripts));
-        Shared { limits, time, channels, scripts, ..Shared::default() }
+        SharedState { limits, time, channels, scripts, ..SharedState::default() }
     }
 
-    pub(super) fn memory(&self) -> Memory {
-        Memory {
+    pub(super) fn memory(&self) -> ClientMemory {
+        ClientMemory {
             input: Arc::new(InputBudget::new(self.receive_bytes_total)),
-            in_flight: Arc::new(Admission::new(self.in_flight_bytes)),
+            in_flight: Arc::new(AdmissionControl::new(self.in_flight_bytes)),
             output: Share::new(self.unsent_bytes_total, Arc::default()),
             session: Share::new(SESSION_BYTES_MAX, Arc::clone(&self.queued)),
         }
@@ -146,3 +146,7 @@ impl Default for ClientLimits {
         }
     }
 }
+
+// The name in release 0.1.0.
+#[doc(hidden)]
+pub use self::NodeInfo as Facts;

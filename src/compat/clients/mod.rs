@@ -11,7 +11,11 @@ pub mod apex {}
 pub mod evaluating {
     /// The recipients of the Raft thread's outcomes.
     pub mod asker {
-        pub use crate::executor::inbox::{Asker, Commands, Message, respond};
+        pub use crate::executor::inbox::{Commands, Message, ReplyTo, respond};
+
+        // The name in release 0.1.0.
+        #[doc(hidden)]
+        pub use self::ReplyTo as Asker;
     }
 }
 
@@ -34,11 +38,11 @@ pub mod users {
 
 use crate::compat::clients::limits::ClientLimits;
 use crate::error::Result;
-use crate::executor::inbox::{Asker, RaftInbox};
-use crate::frontend::{Config, Frontend, Protocols};
+use crate::executor::inbox::{RaftInbox, ReplyTo};
+use crate::frontend::{Frontend, FrontendConfig, Protocols};
 use crate::net::tls::Tls;
 use crate::replica::event::Event;
-use crate::replica::reads::ReadGate;
+use crate::replica::reads::ReadIndexQueue;
 use crate::runtime::mailbox::Sender;
 use crate::runtime::metrics::Metrics;
 use crate::service::cluster::NodeView;
@@ -69,19 +73,20 @@ impl ClientPort {
         let (shared, memory) = (limits.shared(), limits.memory());
         let ClientLimits { sentinel, users, members, .. } = limits;
         let protocols = Protocols::new(sentinel, false);
-        Frontend::start(Config { listeners, protocols, tls, users, members, shared, memory, metrics, cluster: view }).map(ClientPort)
+        Frontend::start(FrontendConfig { listeners, protocols, tls, users, members, shared, memory, metrics, cluster: view })
+            .map(ClientPort)
     }
 
     /// Connects the port to the Raft thread and the store. `reads` notifies the Raft thread of reads in `gate`, the ReadIndex queue. It may
     /// overtake `inbox`, because such reads come from connections without pending writes.
     pub fn attach(
         &mut self,
-        inbox: Sender<Event<Asker>>,
-        reads: Sender<Event<Asker>>,
-        gate: Arc<ReadGate<Asker>>,
+        inbox: Sender<Event<ReplyTo>>,
+        reads: Sender<Event<ReplyTo>>,
+        gate: Arc<ReadIndexQueue<ReplyTo>>,
         values: Values,
     ) -> Result<()> {
-        self.0.attach(RaftInbox { events: inbox, reads, gate }, values)
+        self.0.attach(RaftInbox { events: inbox, reads, read_index: gate }, values)
     }
 
     /// Serves backups. Until this is called, they are answered BUSY.

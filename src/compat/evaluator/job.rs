@@ -1,18 +1,18 @@
 //! A command as a job of the scheduler.
 
-use crate::compat::evaluator::program::{Halt, Keys, Program};
+use crate::compat::evaluator::program::{Halt, Keys, Procedure};
 use crate::compat::evaluator::update::{Answer, Update};
-use crate::executor::job::{Job, Verdict};
+use crate::executor::job::{Job, JobOutcome};
 use crate::keyspace::txn::{Stop, Txn};
 use crate::replica::event::Slot;
-use crate::replica::outcome::{Impossible, Outcome, Reply, Value};
-use crate::replica::rights::Rights;
+use crate::replica::outcome::{ComputeError, Outcome, Reply, Value};
+use crate::replica::permissions::Permissions;
 use std::fmt;
 use std::sync::Arc;
 
 /// A command that waits for its result.
 #[derive(Clone, Debug)]
-pub struct Asked<C> {
+pub struct PendingCommand<C> {
     /// The recipient of the reply.
     pub client: C,
     /// Identifies the client's connection. The commands of a connection take effect in order.
@@ -34,7 +34,7 @@ pub struct Asked<C> {
 /// The source of a client's permissions, which may change while a command waits. Each run uses the current ones.
 pub trait Holder: fmt::Debug + Send + Sync {
     /// Returns the permissions according to the applied state.
-    fn rights(&self) -> Rights;
+    fn rights(&self) -> Permissions;
 }
 
 /// What a command does.
@@ -43,20 +43,20 @@ pub enum Command {
     /// Changes one key.
     Update(Update<'static>),
     /// Runs a procedure, which may use any keys.
-    Program(Program),
+    Program(Procedure),
 }
 
-pub(super) struct AskedJob<C> {
-    pub(super) asked: Asked<C>,
+pub(super) struct CommandJob<C> {
+    pub(super) pending: PendingCommand<C>,
     pub(super) value_bytes_max: usize,
 }
 
-impl<C> Job for AskedJob<C> {
+impl<C> Job for CommandJob<C> {
     type Output = Answer;
 
     fn run(&self, txn: &mut Txn<'_>, _: u64) -> Result<Answer, Stop> {
         let keys = &mut Keys::new(txn, self.value_bytes_max);
-        let answer = match (&self.asked.command, self.asked.keys.first()) {
+        let answer = match (&self.pending.command, self.pending.keys.first()) {
             (Command::Program(program), _) => program.run(keys).map(|value| Answer::Told(Arc::new(value), keys.has_changed())),
             (Command::Update(update), Some(key)) => keys.update(key, update),
             (Command::Update(_), None) => Err(Halt::Refused("ERR an update needs its key in the field `keys`".to_owned())),
@@ -64,12 +64,12 @@ impl<C> Job for AskedJob<C> {
         answer.map_err(Halt::into_stop)
     }
 
-    fn permissions(&self) -> Rights {
-        self.asked.holder.as_ref().map_or(Rights::Root, |holder| holder.rights())
+    fn permissions(&self) -> Permissions {
+        self.pending.holder.as_ref().map_or(Permissions::Root, |holder| holder.rights())
     }
 
     fn likely_key(&self) -> Option<&[u8]> {
-        self.asked.keys.first().map(|key| &**key)
+        self.pending.keys.first().map(|key| &**key)
     }
 
     fn memory(answer: &Answer) -> usize {
@@ -77,21 +77,21 @@ impl<C> Job for AskedJob<C> {
     }
 }
 
-impl<C> AskedJob<C> {
-    pub(super) fn reply(self, verdict: Verdict<Answer>) -> Reply<C> {
+impl<C> CommandJob<C> {
+    pub(super) fn reply(self, verdict: JobOutcome<Answer>) -> Reply<C> {
         let outcome = match verdict {
-            Verdict::Done { output: Answer::Told(value, _), messages, .. } if !messages.is_empty() => {
+            JobOutcome::Done { output: Answer::Told(value, _), messages, .. } if !messages.is_empty() => {
                 Outcome::Told(Arc::new(Value::Publishing(Box::new(Arc::unwrap_or_clone(value)), messages)))
             }
-            Verdict::Done { output, version, .. } => output.outcome(version),
-            Verdict::Error(fault) => match Halt::of(Stop::Abort(fault)) {
-                Halt::Unread(reason) => Outcome::Impossible(Impossible::Unread(reason.into())),
-                Halt::Denied => Outcome::Impossible(Impossible::Denied),
+            JobOutcome::Done { output, version, .. } => output.outcome(version),
+            JobOutcome::Error(fault) => match Halt::of(Stop::Abort(fault)) {
+                Halt::Unread(reason) => Outcome::Impossible(ComputeError::Unread(reason.into())),
+                Halt::Denied => Outcome::Impossible(ComputeError::Denied),
                 Halt::Refused(text) => Outcome::Told(Arc::new(Value::Error(text))),
                 Halt::Held(_) => unreachable!("a fault names no key"),
             },
-            Verdict::Failed(outcome) => outcome,
+            JobOutcome::Failed(outcome) => outcome,
         };
-        Reply { client: self.asked.client, slot: self.asked.slot, outcome }
+        Reply { client: self.pending.client, slot: self.pending.slot, outcome }
     }
 }

@@ -22,26 +22,26 @@ pub mod known {
     pub use crate::service::script_cache::ScriptCache as Scripts;
 }
 
-use crate::compat::evaluator::job::AskedJob;
+use crate::compat::evaluator::job::CommandJob;
 use crate::compat::evaluator::source::Adapter;
-use crate::executor::entries::Entries;
-use crate::executor::job::{Finished, Task};
-use crate::executor::scheduler::{Scheduler, Start};
+use crate::executor::entries::BatchEntries;
+use crate::executor::job::{Finished, ScheduledJob};
+use crate::executor::scheduler::{BatchStart, Scheduler};
 use crate::replica::event::{Request, Slot};
 use crate::replica::outcome::{Outcome, Reply};
-use crate::replica::rights::Rights;
-use crate::replica::time::Moment;
+use crate::replica::permissions::Permissions;
+use crate::replica::time::LeaderTimeSample;
 use crate::service::limits::Limits;
-use crate::service::session::Shared;
+use crate::service::session::SharedState;
 use std::collections::BTreeSet;
 use std::fmt;
 
-pub use job::{Asked, Command, Holder};
+pub use job::{Command, Holder, PendingCommand};
 pub use source::{Source, Stored};
 
 /// The log entries of one batch.
 #[derive(Debug)]
-pub struct Burst {
+pub struct ExecutionBatch {
     /// One write for each record.
     pub requests: Vec<Request>,
     /// The unsealed records.
@@ -52,13 +52,13 @@ pub struct Burst {
     pub deadline_ms: u32,
     /// See [`ClientBatch::rights`](crate::replica::event::ClientBatch::rights). Permissions of users are checked by conditions in the
     /// entries.
-    pub rights: Rights,
+    pub rights: Permissions,
 }
 
 /// The executor, with its pending commands. `C` identifies a client.
 pub struct Evaluator<C> {
-    scheduler: Scheduler<AskedJob<C>>,
-    shared: Shared,
+    scheduler: Scheduler<CommandJob<C>>,
+    shared: SharedState,
     value_bytes_max: usize,
 }
 
@@ -67,7 +67,7 @@ impl<C: Clone> Evaluator<C> {
     pub fn new(value_bytes_max: usize) -> Evaluator<C> {
         // The jobs enforce `value_bytes_max` themselves, because sums are exempt from it.
         let limits = Limits { value_bytes_max: u32::MAX, ..Limits::default() };
-        Evaluator { scheduler: Scheduler::new(), shared: Shared { limits, ..Shared::default() }, value_bytes_max }
+        Evaluator { scheduler: Scheduler::new(), shared: SharedState { limits, ..SharedState::default() }, value_bytes_max }
     }
 
     /// Whether no command waits.
@@ -81,25 +81,31 @@ impl<C: Clone> Evaluator<C> {
     }
 
     /// Adds a command.
-    pub fn ask(&mut self, asked: Asked<C>) {
-        let (connection, deadline, has_begun) = (asked.connection, asked.deadline, asked.begun);
-        let mut task = Task::new(AskedJob { asked, value_bytes_max: self.value_bytes_max }, deadline, 0);
+    pub fn ask(&mut self, pending: PendingCommand<C>) {
+        let (connection, deadline, has_begun) = (pending.connection, pending.deadline, pending.begun);
+        let mut task = ScheduledJob::new(CommandJob { pending, value_bytes_max: self.value_bytes_max }, deadline, 0);
         task.has_begun = has_begun;
         self.scheduler.add(connection, task);
     }
 
     /// Runs one batch of the commands whose keys and connections have no entry in flight. Commands that used no key are answered
     /// immediately.
-    pub fn burst(&mut self, source: &mut dyn Source, moment: &Moment, now: u64, replies: &mut Vec<Reply<C>>) -> Option<Burst> {
+    pub fn burst(
+        &mut self,
+        source: &mut dyn Source,
+        moment: &LeaderTimeSample,
+        now: u64,
+        replies: &mut Vec<Reply<C>>,
+    ) -> Option<ExecutionBatch> {
         // With term 0 every group becomes an entry, since the caller has no ReadIndex. No removal can follow the highest index, so versions
         // alone decide an entry.
-        let (start, mut finished) = (Start { term: 0, applied: u64::MAX, time: *moment, expired_at: moment.time }, Vec::new());
+        let (start, mut finished) = (BatchStart { term: 0, applied: u64::MAX, time: *moment, expired_at: moment.time }, Vec::new());
         self.scheduler.set_now(now);
-        let Entries { requests, records, timed, timeout_ms, permissions, .. } =
+        let BatchEntries { requests, records, timed, timeout_ms, permissions, .. } =
             self.scheduler.run(&mut Adapter(source), start, &self.shared, &mut finished)?;
         let has_progressed = !(requests.is_empty() && finished.is_empty());
         reply(finished, replies);
-        has_progressed.then_some(Burst { requests, records, timed, deadline_ms: timeout_ms, rights: permissions })
+        has_progressed.then_some(ExecutionBatch { requests, records, timed, deadline_ms: timeout_ms, rights: permissions })
     }
 
     /// Handles the outcome of an entry.
@@ -118,7 +124,7 @@ impl<C: Clone> Evaluator<C> {
     }
 }
 
-fn reply<C>(finished: Finished<AskedJob<C>>, replies: &mut Vec<Reply<C>>) {
+fn reply<C>(finished: Finished<CommandJob<C>>, replies: &mut Vec<Reply<C>>) {
     replies.extend(finished.into_iter().map(|(job, verdict)| job.reply(verdict)));
 }
 
@@ -128,6 +134,10 @@ impl<C> fmt::Debug for Evaluator<C> {
         f.debug_struct("Evaluator").field("is_idle", &is_idle).field("contested", contested).finish_non_exhaustive()
     }
 }
+
+// Names in release 0.1.0.
+#[doc(hidden)]
+pub use self::{ExecutionBatch as Burst, PendingCommand as Asked};
 
 #[cfg(test)]
 mod program_tests;

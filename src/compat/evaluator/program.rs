@@ -3,10 +3,10 @@
 use crate::commands::errors::error_line;
 use crate::compat::evaluator::update::{Answer, State, Update};
 use crate::keyspace::blind::too_many_keys;
-use crate::keyspace::txn::{Entry, Stop, Txn};
+use crate::keyspace::txn::{KeyEntry, Stop, Txn};
 use crate::replica::outcome::Value;
-use crate::replica::rights::Rights;
-use crate::replica::time::Moment;
+use crate::replica::permissions::Permissions;
+use crate::replica::time::LeaderTimeSample;
 use crate::service::fault::{Fault, FaultKind};
 use crate::service::limits::{DELIVERIES_MAX, WORKING_BYTES_MAX};
 use crate::service::reply::PENDING_VERSION;
@@ -20,16 +20,16 @@ const NAMES_BYTES_MAX: usize = 4 << 20;
 /// How many names are taken from the store at a time.
 const NAMES_PAGE: usize = 1_000;
 
-type Run = dyn Fn(&mut Keys<'_>) -> Result<Value, Halt> + Send + Sync;
+type ProcedureFn = dyn Fn(&mut Keys<'_>) -> Result<Value, Halt> + Send + Sync;
 
 /// A command on any keys. It runs again if its entry is refused, so it must keep no state between runs.
 #[derive(Clone)]
-pub struct Program(Arc<Run>);
+pub struct Procedure(Arc<ProcedureFn>);
 
-impl Program {
+impl Procedure {
     /// Wraps a function as one command.
-    pub fn new(run: impl Fn(&mut Keys<'_>) -> Result<Value, Halt> + Send + Sync + 'static) -> Program {
-        Program(Arc::new(run))
+    pub fn new(run: impl Fn(&mut Keys<'_>) -> Result<Value, Halt> + Send + Sync + 'static) -> Procedure {
+        Procedure(Arc::new(run))
     }
 
     /// Runs it as part of another procedure, which must propagate any [`Halt`].
@@ -38,15 +38,15 @@ impl Program {
     }
 }
 
-impl PartialEq for Program {
-    fn eq(&self, other: &Program) -> bool {
+impl PartialEq for Procedure {
+    fn eq(&self, other: &Procedure) -> bool {
         Arc::ptr_eq(&self.0, &other.0)
     }
 }
 
-impl Eq for Program {}
+impl Eq for Procedure {}
 
-impl fmt::Debug for Program {
+impl fmt::Debug for Procedure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("a program")
     }
@@ -92,7 +92,7 @@ impl Halt {
 /// procedure must propagate it.
 pub struct Keys<'a> {
     txn: Txn<'a>,
-    moment: Moment,
+    moment: LeaderTimeSample,
     value_bytes_max: usize,
     /// The keys that the procedure has used, and whether it has changed them.
     used: BTreeMap<Box<[u8]>, bool>,
@@ -130,10 +130,10 @@ impl Keys<'_> {
     }
 
     /// Notes the use of a key.
-    fn note(&mut self, key: &[u8], entry: Option<&Entry>) -> Result<(), Halt> {
+    fn note(&mut self, key: &[u8], entry: Option<&KeyEntry>) -> Result<(), Halt> {
         if !self.has_met(key) {
             self.used.insert(key.into(), false);
-            self.read_bytes += entry.map_or(0, Entry::len);
+            self.read_bytes += entry.map_or(0, KeyEntry::len);
         }
         if self.read_bytes > WORKING_BYTES_MAX { Err(beyond_limit("too many bytes for one transaction; split it")) } else { Ok(()) }
     }
@@ -165,7 +165,7 @@ impl Keys<'_> {
         let exists = self.txn.exists_to_change(key).map_err(Halt::of)?;
         // The value is in memory even if the client may not read it.
         let mut root = self.txn.nested();
-        root.permissions = &Rights::Root;
+        root.permissions = &Permissions::Root;
         let entry = root.get(key).map_err(Halt::of)?;
         self.note(key, entry.as_ref()).map(|()| exists)
     }
@@ -223,7 +223,7 @@ impl Keys<'_> {
     }
 
     /// Returns the leader time, by which keys expire.
-    pub fn moment(&self) -> Moment {
+    pub fn moment(&self) -> LeaderTimeSample {
         self.moment
     }
 
@@ -256,3 +256,7 @@ impl Keys<'_> {
 fn beyond_limit(what: &str) -> Halt {
     Halt::of(Stop::beyond_limit(what))
 }
+
+// The name in release 0.1.0.
+#[doc(hidden)]
+pub use self::Procedure as Program;

@@ -1,7 +1,7 @@
 //! Procedures that list keys, and procedures that end without an entry.
 
 use super::*;
-use crate::evaluator::program::{Halt, Keys, Program};
+use crate::evaluator::program::{Halt, Keys, Procedure};
 use crate::evaluator::update::State;
 use crate::replica::outcome::Value;
 use rand::{RngExt, SeedableRng};
@@ -34,28 +34,37 @@ impl Source for &Present {
     }
 }
 
-fn ask(evaluator: &mut Evaluator<()>, connection: u64, run: impl Fn(&mut Keys<'_>) -> Result<Value, Halt> + Send + Sync + 'static) {
-    let command = Command::Program(Program::new(run));
-    evaluator.ask(Asked { client: (), connection, slot: 0, keys: Vec::new(), command, deadline: 1_000, begun: false, holder: None });
+fn submit(evaluator: &mut Evaluator<()>, connection: u64, run: impl Fn(&mut Keys<'_>) -> Result<Value, Halt> + Send + Sync + 'static) {
+    let command = Command::Program(Procedure::new(run));
+    evaluator.ask(PendingCommand {
+        client: (),
+        connection,
+        slot: 0,
+        keys: Vec::new(),
+        command,
+        deadline: 1_000,
+        begun: false,
+        holder: None,
+    });
 }
 
 /// No condition covers which keys exist. A newly elected leader may not know all of them yet, and neither may a follower that is elected
 /// before the entry arrives.
 #[test]
-fn what_depends_on_all_keys_counts_only_in_the_term_of_the_state_that_it_was_computed_from() {
-    let programs = [
-        Program::new(|keys| keys.put(b"k", None).map(|()| Value::Null)),
-        Program::new(|keys| keys.names(b"a").map(|_| Value::Null)),
-        Program::new(|keys| keys.some_names(b"", b"", 10).map(|_| Value::Null)),
-        Program::new(|keys| keys.count().map(|_| Value::Null)),
+fn a_result_that_depends_on_all_keys_is_valid_only_in_its_term() {
+    let procedures = [
+        Procedure::new(|keys| keys.put(b"k", None).map(|()| Value::Null)),
+        Procedure::new(|keys| keys.names(b"a").map(|_| Value::Null)),
+        Procedure::new(|keys| keys.some_names(b"", b"", 10).map(|_| Value::Null)),
+        Procedure::new(|keys| keys.count().map(|_| Value::Null)),
     ];
-    for (number, program) in programs.into_iter().enumerate() {
+    for (number, procedure) in procedures.into_iter().enumerate() {
         for term in [0, 7] {
-            let (mut evaluator, moment) = (Evaluator::new(100), Moment { term, time: 5, age: 0 });
-            let program = program.clone();
-            ask(&mut evaluator, 1, move |keys| program.run(keys));
-            let burst = evaluator.burst(&mut &Present::default(), &moment, 0, &mut Vec::new()).expect("a procedure waits");
-            assert_eq!(burst.timed, if number > 0 { moment.timed() } else { 0 }, "procedure {number} in term {term}");
+            let (mut evaluator, moment) = (Evaluator::new(100), LeaderTimeSample { term, time: 5, age: 0 });
+            let procedure = procedure.clone();
+            submit(&mut evaluator, 1, move |keys| procedure.run(keys));
+            let batch = evaluator.burst(&mut &Present::default(), &moment, 0, &mut Vec::new()).expect("a procedure waits");
+            assert_eq!(batch.timed, if number > 0 { moment.timed() } else { 0 }, "procedure {number} in term {term}");
         }
     }
 }
@@ -72,7 +81,7 @@ fn carry_out(changes: &[([u8; 2], bool)], keys: &mut Keys<'_>) -> Result<(), Hal
 
 /// An earlier procedure of the same batch changes keys. So does another connection, whose entry may still fail.
 #[test]
-fn a_program_finds_the_keys_that_its_connection_has_left() {
+fn a_procedure_sees_the_keys_that_its_connection_has_written() {
     let seed: u64 = rand::random();
     eprintln!("seed {seed}");
     let mut random = ChaCha8Rng::seed_from_u64(seed);
@@ -87,9 +96,9 @@ fn a_program_finds_the_keys_that_its_connection_has_left() {
         // Commands that share a key share an entry.
         others.iter_mut().for_each(|(key, there)| (key[1], *there) = (key[1] + 100, true));
         let (after, limit) = ([b'a', random.random_range(0..20)], random.random_range(1..30));
-        ask(&mut evaluator, 2, move |keys| carry_out(&others, keys).map(|()| Value::Null));
-        ask(&mut evaluator, 1, move |keys| carry_out(&before, keys).map(|()| Value::Null));
-        ask(&mut evaluator, 1, move |keys| {
+        submit(&mut evaluator, 2, move |keys| carry_out(&others, keys).map(|()| Value::Null));
+        submit(&mut evaluator, 1, move |keys| carry_out(&before, keys).map(|()| Value::Null));
+        submit(&mut evaluator, 1, move |keys| {
             carry_out(&within, keys)?;
             let (all, some, count) = (keys.names(b"")?, keys.names(b"b")?, keys.count()?);
             assert!(
@@ -100,8 +109,8 @@ fn a_program_finds_the_keys_that_its_connection_has_left() {
             assert!(all.iter().filter(|name| name[..] > after[..]).take(limit).eq(&page), "{limit} after {after:?}: {page:?} of {all:?}");
             Ok(Value::List(all.into_iter().map(|name| Value::Bytes(name.into())).collect()))
         });
-        let burst = evaluator.burst(&mut &present, &Moment::default(), 0, &mut replies).expect("procedures wait");
-        burst.requests.iter().for_each(|request| evaluator.answered(request.slot(), &Outcome::Written { version: 9 }, &mut replies));
+        let batch = evaluator.burst(&mut &present, &LeaderTimeSample::default(), 0, &mut replies).expect("procedures wait");
+        batch.requests.iter().for_each(|request| evaluator.answered(request.slot(), &Outcome::Written { version: 9 }, &mut replies));
         let expected = Value::List(expected.into_iter().map(Value::Bytes).collect());
         let told = |reply: &Reply<()>| matches!(&reply.outcome, Outcome::Told(value) if **value == expected);
         assert!(replies.iter().any(told), "{expected:?} is not in {replies:?}");
@@ -109,32 +118,32 @@ fn a_program_finds_the_keys_that_its_connection_has_left() {
 }
 
 #[test]
-fn a_program_that_ends_without_an_entry_leaves_no_key_contested() {
+fn a_procedure_that_ends_without_an_entry_leaves_no_key_contested() {
     let (mut evaluator, mut replies, runs) = (Evaluator::new(100), Vec::new(), AtomicU64::new(0));
-    ask(&mut evaluator, 1, move |keys| {
+    submit(&mut evaluator, 1, move |keys| {
         keys.put(b"k", None)?;
         if runs.fetch_add(1, Relaxed) < 2 { Ok(Value::Null) } else { Err(Halt::Refused("it took too long".to_owned())) }
     });
     for contested in [0, 1] {
-        let burst = evaluator.burst(&mut &Present::default(), &Moment::default(), 0, &mut replies).expect("a procedure waits");
-        evaluator.answered(burst.requests[0].slot(), &Outcome::Refused { operation: 0, current: 7 }, &mut replies);
+        let batch = evaluator.burst(&mut &Present::default(), &LeaderTimeSample::default(), 0, &mut replies).expect("a procedure waits");
+        evaluator.answered(batch.requests[0].slot(), &Outcome::Refused { operation: 0, current: 7 }, &mut replies);
         assert_eq!(evaluator.contested().len(), contested);
     }
-    evaluator.burst(&mut &Present::default(), &Moment::default(), 0, &mut replies);
+    evaluator.burst(&mut &Present::default(), &LeaderTimeSample::default(), 0, &mut replies);
     assert!(replies.len() == 1 && evaluator.is_idle() && evaluator.contested().is_empty(), "{:?}", evaluator.contested());
 }
 
 /// One of its keys is always busy, like a counter that many clients increment.
 #[test]
-fn a_program_over_busy_keys_gets_its_turn() {
+fn a_procedure_on_busy_keys_gets_its_turn() {
     let (mut evaluator, mut replies, mut open) = (Evaluator::new(100), Vec::new(), VecDeque::new());
     for round in 0..100 {
         let key = [b"a", b"b"][round % 2];
-        ask(&mut evaluator, 1 + round as u64, move |keys| keys.put(key, None).map(|()| Value::Null));
-        let burst = evaluator.burst(&mut &Present::default(), &Moment::default(), 0, &mut replies);
-        open.extend(burst.into_iter().flat_map(|burst| burst.requests));
+        submit(&mut evaluator, 1 + round as u64, move |keys| keys.put(key, None).map(|()| Value::Null));
+        let batch = evaluator.burst(&mut &Present::default(), &LeaderTimeSample::default(), 0, &mut replies);
+        open.extend(batch.into_iter().flat_map(|burst| burst.requests));
         if round == 0 {
-            ask(&mut evaluator, 0, |keys| keys.put(b"a", None).and_then(|()| keys.put(b"b", None)).map(|()| Value::Truth(true)));
+            submit(&mut evaluator, 0, |keys| keys.put(b"a", None).and_then(|()| keys.put(b"b", None)).map(|()| Value::Truth(true)));
         } else if let Some(request) = open.pop_front() {
             evaluator.answered(request.slot(), &Outcome::Written { version: 1 }, &mut replies);
         }
@@ -146,18 +155,19 @@ fn a_program_over_busy_keys_gets_its_turn() {
 /// Runs one procedure on a store with the key `k`, and returns its result.
 fn result(run: impl Fn(&mut Keys<'_>) -> Result<Value, Halt> + Send + Sync + 'static) -> Value {
     let (mut evaluator, mut replies) = (Evaluator::new(100), Vec::new());
-    ask(&mut evaluator, 1, run);
-    let burst = evaluator.burst(&mut &Present([b"k".to_vec()].into()), &Moment::default(), 0, &mut replies).expect("a procedure waits");
-    burst.requests.iter().for_each(|request| evaluator.answered(request.slot(), &Outcome::Written { version: 9 }, &mut replies));
+    submit(&mut evaluator, 1, run);
+    let batch =
+        evaluator.burst(&mut &Present([b"k".to_vec()].into()), &LeaderTimeSample::default(), 0, &mut replies).expect("a procedure waits");
+    batch.requests.iter().for_each(|request| evaluator.answered(request.slot(), &Outcome::Written { version: 9 }, &mut replies));
     let Some(Reply { outcome: Outcome::Told(value), .. }) = replies.pop() else { panic!("the procedure has no result") };
     Arc::unwrap_or_clone(value)
 }
 
 #[test]
-fn a_key_has_its_stored_version_until_the_burst_changes_it() {
+fn a_key_has_its_stored_version_until_the_batch_changes_it() {
     let (mut evaluator, mut replies) = (Evaluator::new(100), Vec::new());
-    ask(&mut evaluator, 1, |keys| keys.put(b"removed", None).map(|()| Value::Null));
-    ask(&mut evaluator, 1, |keys| {
+    submit(&mut evaluator, 1, |keys| keys.put(b"removed", None).map(|()| Value::Null));
+    submit(&mut evaluator, 1, |keys| {
         assert!(!keys.has_met(b"k"));
         assert_eq!([keys.version(b"k")?, keys.version(b"absent")?, keys.version(b"removed")?], [Some(1), Some(0), None]);
         assert!(keys.has_met(b"k") && keys.is_there(b"k")? && !keys.is_there(b"removed")?);
@@ -165,8 +175,8 @@ fn a_key_has_its_stored_version_until_the_burst_changes_it() {
         Ok(Value::Truth(keys.version(b"k")?.is_none()))
     });
     let present = Present([b"k".to_vec(), b"removed".to_vec()].into());
-    let burst = evaluator.burst(&mut &present, &Moment::default(), 0, &mut replies).expect("procedures wait");
-    evaluator.answered(burst.requests[0].slot(), &Outcome::Written { version: 9 }, &mut replies);
+    let batch = evaluator.burst(&mut &present, &LeaderTimeSample::default(), 0, &mut replies).expect("procedures wait");
+    evaluator.answered(batch.requests[0].slot(), &Outcome::Written { version: 9 }, &mut replies);
     assert!(matches!(&replies[1].outcome, Outcome::Told(value) if **value == Value::Truth(true)), "{replies:?}");
 }
 

@@ -31,8 +31,8 @@ pub struct Call<'a> {
 /// Runs a script. A script error is returned as a value. After a [`Halt`], from a command or from a limit, the caller must discard all
 /// effects of the script.
 pub fn run(script: &Script, call: Call<'_>) -> Result<Value, Halt> {
-    let [keys, arguments] = &[call.keys, call.arguments].map(|words| words.iter().map(Vec::as_slice).collect::<Vec<_>>());
-    let command = &mut |words: &[Vec<u8>]| (call.command)(words).map(reply_of).map_err(Halt::into_stop);
+    let [keys, arguments] = &[call.keys, call.arguments].map(|items| items.iter().map(Vec::as_slice).collect::<Vec<_>>());
+    let command = &mut |args: &[Vec<u8>]| (call.command)(args).map(reply_of).map_err(Halt::into_stop);
     lua::run(&rehashed(script), Invocation { keys, arguments, limit: call.limit, command }).map(value_of).map_err(Halt::of)
 }
 
@@ -86,8 +86,8 @@ mod tests {
 
     fn run_with(script: &Script, answer: Result<Value, Halt>, limit_ms: u64) -> Result<Value, Halt> {
         let (keys, arguments) = (&[b"k".to_vec()], &[b"a".to_vec()]);
-        let command = &mut |words: &[Vec<u8>]| {
-            assert_eq!(words, [b"k", b"a"]);
+        let command = &mut |args: &[Vec<u8>]| {
+            assert_eq!(args, [b"k", b"a"]);
             answer.clone()
         };
         run(script, Call { keys, arguments, limit: Duration::from_millis(limit_ms), command })

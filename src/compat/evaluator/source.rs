@@ -1,9 +1,9 @@
 //! The caller's store, as the scheduler reads it.
 
 use crate::compat::evaluator::update::State;
-use crate::executor::scheduler::Node;
+use crate::executor::scheduler::BatchSource;
 use crate::keyspace::overlay;
-use crate::keyspace::txn::{Entry, Stop, Value};
+use crate::keyspace::txn::{EntryValue, KeyEntry, Stop};
 use crate::service::fault::Fault;
 use crate::service::reply;
 use std::sync::Arc;
@@ -34,14 +34,14 @@ pub struct Stored {
 
 pub(super) struct Adapter<'a>(pub(super) &'a mut dyn Source);
 
-impl overlay::Source for Adapter<'_> {
-    fn lookup(&mut self, key: &[u8]) -> Result<Option<Entry>, Stop> {
+impl overlay::KeySource for Adapter<'_> {
+    fn lookup(&mut self, key: &[u8]) -> Result<Option<KeyEntry>, Stop> {
         let Some(Stored { version, state }) = self.0.look(key) else { return Ok(None) };
         let State { value, life } = state.map_err(|reason| Stop::Abort(Fault::failed(reason)))?;
-        Ok(Some(Entry { version, expires_at: life, value: Value::InMemory(Arc::new(value)) }))
+        Ok(Some(KeyEntry { version, expires_at: life, value: EntryValue::InMemory(Arc::new(value)) }))
     }
 
-    fn load(&self, _: &reply::Stored<'_>) -> Result<Vec<u8>, Stop> {
+    fn load(&self, _: &reply::StoredValue<'_>) -> Result<Vec<u8>, Stop> {
         unreachable!("a lookup returns the value in memory")
     }
 
@@ -59,7 +59,7 @@ impl overlay::Source for Adapter<'_> {
     }
 }
 
-impl Node for Adapter<'_> {
+impl BatchSource for Adapter<'_> {
     fn is_late(&self) -> bool {
         self.0.is_late()
     }

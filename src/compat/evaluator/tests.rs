@@ -2,10 +2,10 @@
 //! its entries. Every reply must match the order of the log.
 
 use super::*;
-use crate::evaluator::program::{Keys, Program};
+use crate::evaluator::program::{Keys, Procedure};
 use crate::evaluator::update::{Answer, State, Update, When};
-use crate::replica::outcome::{Impossible, Value};
-use crate::replica::rights::Record;
+use crate::replica::outcome::{ComputeError, Value};
+use crate::replica::permissions::UserRecord;
 use crate::service::limits::OPERATIONS_MAX;
 use crate::storage::files::record::{Change, MAX_OPERATIONS, Operation, check_payload, operations, view};
 use apexkv_client::user::User;
@@ -16,9 +16,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 /// A `Source` that looks keys up with a closure.
-struct Look<F: FnMut(&[u8]) -> Option<Stored>>(F);
+struct FnSource<F: FnMut(&[u8]) -> Option<Stored>>(F);
 
-impl<F: FnMut(&[u8]) -> Option<Stored>> Source for Look<F> {
+impl<F: FnMut(&[u8]) -> Option<Stored>> Source for FnSource<F> {
     fn look(&mut self, key: &[u8]) -> Option<Stored> {
         self.0(key)
     }
@@ -38,12 +38,12 @@ impl<F: FnMut(&[u8]) -> Option<Stored>> Source for Look<F> {
 
 /// The applied state.
 #[derive(Default)]
-struct Log {
+struct ModelStore {
     index: u64,
     values: BTreeMap<Vec<u8>, Stored>,
 }
 
-impl Log {
+impl ModelStore {
     fn version(&self, key: &[u8]) -> u64 {
         self.values.get(key).map_or(0, |stored| stored.version)
     }
@@ -76,17 +76,17 @@ impl Log {
     }
 }
 
-struct World {
+struct TestWorld {
     random: ChaCha8Rng,
-    log: Log,
+    log: ModelStore,
     evaluator: Evaluator<u64>,
-    moment: Moment,
+    moment: LeaderTimeSample,
     /// The entries that are not applied yet, in the order of the log, and the time at which they were computed.
-    entries: VecDeque<(Slot, Vec<u8>, Moment)>,
+    entries: VecDeque<(Slot, Vec<u8>, LeaderTimeSample)>,
     /// The maximum number of entries in flight.
     entries_max: usize,
     /// All commands, by slot.
-    asked: Vec<(&'static [u8], Update<'static>)>,
+    commands: Vec<(&'static [u8], Update<'static>)>,
     /// Whether entries fail, commands time out, and the leader time is sometimes unknown. Only the number and order of replies is checked
     /// then.
     faulty: bool,
@@ -99,8 +99,8 @@ struct World {
 
 const KEYS: [&[u8]; 4] = [b"a", b"b", b"c", b"d"];
 
-impl World {
-    fn ask(&mut self) {
+impl TestWorld {
+    fn submit(&mut self) {
         let (connection, key) = (self.random.random_range(0..5), KEYS[self.random.random_range(0..KEYS.len())]);
         let whens = [When::Always, When::Endless, When::Ending, When::Later, When::Earlier, When::EndingEarlier];
         let when = whens[self.random.random_range(0..whens.len())];
@@ -111,10 +111,10 @@ impl World {
             4 => Update::End(when),
             _ => Update::Add(self.random.random_range(-5..50)),
         };
-        let slot = self.asked.len() as u64;
+        let slot = self.commands.len() as u64;
         let deadline = if self.faulty { self.now + self.random.random_range(1..20) } else { u64::MAX };
-        self.asked.push((key, update.clone()));
-        self.evaluator.ask(asked_by(connection, connection, slot, key, update, deadline));
+        self.commands.push((key, update.clone()));
+        self.evaluator.ask(pending_from(connection, connection, slot, key, update, deadline));
     }
 
     /// Another client writes directly, bypassing the executor.
@@ -126,13 +126,13 @@ impl World {
         self.log.write(&[operation]);
     }
 
-    fn burst(&mut self) {
+    fn run_batch(&mut self) {
         let values = &self.log.values;
-        let moment = if self.faulty && self.random.random_bool(0.1) { Moment::default() } else { self.moment };
-        let look = &mut Look(|key: &[u8]| values.get(key).cloned());
-        let Some(burst) = self.evaluator.burst(look, &moment, self.now, &mut Vec::new()) else { return };
-        let mut records = &burst.records[..];
-        for request in burst.requests {
+        let moment = if self.faulty && self.random.random_bool(0.1) { LeaderTimeSample::default() } else { self.moment };
+        let look = &mut FnSource(|key: &[u8]| values.get(key).cloned());
+        let Some(batch) = self.evaluator.burst(look, &moment, self.now, &mut Vec::new()) else { return };
+        let mut records = &batch.records[..];
+        for request in batch.requests {
             let (record, length) = view(records);
             self.entries.push_back((request.slot(), record.payload.to_vec(), moment));
             records = &records[length..];
@@ -156,7 +156,7 @@ impl World {
         self.evaluator.answered(slot, &outcome, &mut replies);
         self.count(&replies);
         if !self.faulty {
-            self.judge(before, &moment, replies.into_iter());
+            self.check(before, &moment, replies.into_iter());
         }
     }
 
@@ -179,10 +179,10 @@ impl World {
     }
 
     /// Runs the answered commands of an entry one after another, and compares the results.
-    fn judge(&mut self, before: BTreeMap<Vec<u8>, Stored>, moment: &Moment, replies: impl Iterator<Item = Reply<u64>>) {
+    fn check(&mut self, before: BTreeMap<Vec<u8>, Stored>, moment: &LeaderTimeSample, replies: impl Iterator<Item = Reply<u64>>) {
         let (mut state, version, mut answered) = (before, self.log.index, 0);
         for reply in replies {
-            let (key, update) = &self.asked[reply.slot as usize];
+            let (key, update) = &self.commands[reply.slot as usize];
             if state.get(*key).is_some_and(|stored| stored.state.as_ref().is_ok_and(|state| moment.is_over(state.life))) {
                 state.remove(*key);
             }
@@ -203,19 +203,19 @@ impl World {
 }
 
 #[test]
-fn every_answer_is_that_of_the_logs_order() {
+fn every_reply_matches_the_order_of_the_log() {
     let first: u64 = rand::random();
     for seed in (0..100).map(|number| first.wrapping_add(number)) {
         // The test harness shows this when the test fails.
         eprintln!("seed {seed}");
-        let mut world = World {
+        let mut world = TestWorld {
             random: ChaCha8Rng::seed_from_u64(seed),
-            log: Log::default(),
+            log: ModelStore::default(),
             evaluator: Evaluator::new(50),
-            moment: Moment { term: 1, time: 1, age: 0 },
+            moment: LeaderTimeSample { term: 1, time: 1, age: 0 },
             entries: VecDeque::new(),
             entries_max: 0,
-            asked: Vec::new(),
+            commands: Vec::new(),
             faulty: seed % 2 == 0,
             now: 0,
             answered: BTreeSet::new(),
@@ -223,29 +223,38 @@ fn every_answer_is_that_of_the_logs_order() {
             counts: [0; 2],
         };
         for _ in 0..300 {
-            (0..world.random.random_range(0..8)).for_each(|_| world.ask());
+            (0..world.random.random_range(0..8)).for_each(|_| world.submit());
             world.moment.time += world.random.random_range(0..50);
-            world.burst();
+            world.run_batch();
             (0..world.random.random_range(0..4)).for_each(|_| world.apply());
             world.expire();
         }
         while !world.evaluator.is_idle() {
-            world.burst();
+            world.run_batch();
             world.apply();
         }
         assert!(world.evaluator.contested().is_empty() && world.entries_max > 2, "{} entries at a time", world.entries_max);
-        assert_eq!(world.answered.len(), world.asked.len());
+        assert_eq!(world.answered.len(), world.commands.len());
         assert!(world.faulty || world.counts.iter().all(|count| *count > 10), "entries with and without effect: {:?}", world.counts);
     }
 }
 
 /// Returns a command on `key`, from a connection with the same number as the slot.
-fn asked(slot: Slot, key: &[u8], update: Update<'static>, deadline: u64) -> Asked<()> {
-    asked_by((), slot, slot, key, update, deadline)
+fn pending(slot: Slot, key: &[u8], update: Update<'static>, deadline: u64) -> PendingCommand<()> {
+    pending_from((), slot, slot, key, update, deadline)
 }
 
-fn asked_by<C>(client: C, connection: u64, slot: Slot, key: &[u8], update: Update<'static>, deadline: u64) -> Asked<C> {
-    Asked { client, connection, slot, keys: vec![key.into()], command: Command::Update(update), deadline, begun: false, holder: None }
+fn pending_from<C>(client: C, connection: u64, slot: Slot, key: &[u8], update: Update<'static>, deadline: u64) -> PendingCommand<C> {
+    PendingCommand {
+        client,
+        connection,
+        slot,
+        keys: vec![key.into()],
+        command: Command::Update(update),
+        deadline,
+        begun: false,
+        holder: None,
+    }
 }
 
 const REFUSED: Outcome = Outcome::Refused { operation: 0, current: 7 };
@@ -253,22 +262,24 @@ const REFUSED: Outcome = Outcome::Refused { operation: 0, current: 7 };
 #[test]
 fn a_command_that_has_waited_too_long_is_answered_and_never_runs_again() {
     let (mut evaluator, mut replies) = (Evaluator::new(100), Vec::new());
-    evaluator.ask(asked(1, b"k", Update::Add(1), 10));
-    evaluator.ask(asked(2, b"k", Update::Add(1), 1_000));
-    let burst = evaluator.burst(&mut Look(|_: &[u8]| None), &Moment::default(), 0, &mut Vec::new()).expect("two commands wait");
-    assert_eq!((burst.requests.len(), burst.deadline_ms), (1, 1_000));
-    evaluator.ask(asked(3, b"k", Update::Add(1), 10));
+    evaluator.ask(pending(1, b"k", Update::Add(1), 10));
+    evaluator.ask(pending(2, b"k", Update::Add(1), 1_000));
+    let batch =
+        evaluator.burst(&mut FnSource(|_: &[u8]| None), &LeaderTimeSample::default(), 0, &mut Vec::new()).expect("two commands wait");
+    assert_eq!((batch.requests.len(), batch.deadline_ms), (1, 1_000));
+    evaluator.ask(pending(3, b"k", Update::Add(1), 10));
     evaluator.expire(10, &mut replies);
     assert!(matches!(
         &replies[..],
         [Reply { slot: 3, outcome: Outcome::Busy(_), .. }, Reply { slot: 1, outcome: Outcome::Unknown(_), .. }]
     ));
     replies.clear();
-    evaluator.answered(burst.requests[0].slot(), &REFUSED, &mut replies);
+    evaluator.answered(batch.requests[0].slot(), &REFUSED, &mut replies);
     evaluator.expire(20, &mut replies);
     assert!(replies.is_empty());
-    let burst = evaluator.burst(&mut Look(|_: &[u8]| None), &Moment::default(), 20, &mut Vec::new()).expect("one command runs again");
-    evaluator.answered(burst.requests[0].slot(), &Outcome::Written { version: 9 }, &mut replies);
+    let batch =
+        evaluator.burst(&mut FnSource(|_: &[u8]| None), &LeaderTimeSample::default(), 20, &mut Vec::new()).expect("one command runs again");
+    evaluator.answered(batch.requests[0].slot(), &Outcome::Written { version: 9 }, &mut replies);
     assert!(matches!(&replies[..], [Reply { slot: 2, outcome: Outcome::Computed { version: 9, number: 1 }, .. }]));
     assert!(evaluator.is_idle());
 }
@@ -280,19 +291,20 @@ fn a_large_value_has_a_record_of_its_own_and_holds_up_no_other_key() {
     let look = |key: &[u8]| Some(Stored { version: 1, state: Ok(State { value: value(key), life: 0 }) });
     let live = Update::Live { life: 1_000, when: When::Always };
     // The second key of the first connection waits, and so does the second connection.
-    evaluator.ask(asked(1, b"big", live.clone(), 1_000));
-    evaluator.ask(Asked { connection: 1, ..asked(2, b"a", Update::Add(1), 1_000) });
-    evaluator.ask(asked(3, b"big", live, 1_000));
-    evaluator.ask(asked(4, b"b", Update::Add(1), 1_000));
-    let burst = evaluator.burst(&mut Look(look), &Moment::default(), 0, &mut Vec::new()).expect("commands wait");
-    assert_eq!(burst.requests.len(), 1);
-    assert!((20 << 20..21 << 20).contains(&burst.records.len()), "{} bytes", burst.records.len());
-    evaluator.ask(asked(5, b"big", Update::Add(1), 1_000));
-    evaluator.ask(asked(6, b"c", Update::Add(1), 1_000));
-    let next = evaluator.burst(&mut Look(look), &Moment::default(), 0, &mut Vec::new()).expect("keys without an entry in flight");
+    evaluator.ask(pending(1, b"big", live.clone(), 1_000));
+    evaluator.ask(PendingCommand { connection: 1, ..pending(2, b"a", Update::Add(1), 1_000) });
+    evaluator.ask(pending(3, b"big", live, 1_000));
+    evaluator.ask(pending(4, b"b", Update::Add(1), 1_000));
+    let batch = evaluator.burst(&mut FnSource(look), &LeaderTimeSample::default(), 0, &mut Vec::new()).expect("commands wait");
+    assert_eq!(batch.requests.len(), 1);
+    assert!((20 << 20..21 << 20).contains(&batch.records.len()), "{} bytes", batch.records.len());
+    evaluator.ask(pending(5, b"big", Update::Add(1), 1_000));
+    evaluator.ask(pending(6, b"c", Update::Add(1), 1_000));
+    let next =
+        evaluator.burst(&mut FnSource(look), &LeaderTimeSample::default(), 0, &mut Vec::new()).expect("keys without an entry in flight");
     assert!(next.requests.len() == 2 && next.records.len() < 200, "{} bytes", next.records.len());
     let mut replies = Vec::new();
-    for request in burst.requests.iter().chain(&next.requests) {
+    for request in batch.requests.iter().chain(&next.requests) {
         evaluator.answered(request.slot(), &Outcome::Written { version: 2 }, &mut replies);
     }
     let mut slots: Vec<Slot> = replies.iter().map(|reply| reply.slot).collect();
@@ -305,12 +317,13 @@ fn many_long_keys_of_one_group_make_several_records() {
     let mut evaluator = Evaluator::new(64 << 20);
     for slot in 0..300 {
         let key = [&[slot as u8, (slot >> 8) as u8][..], &[b'k'; 60_000]].concat();
-        evaluator.ask(Asked { connection: 1, ..asked(slot, &key, Update::Add(1), 1_000) });
+        evaluator.ask(PendingCommand { connection: 1, ..pending(slot, &key, Update::Add(1), 1_000) });
     }
     for _ in 0..300 {
-        let burst = evaluator.burst(&mut Look(|_: &[u8]| None), &Moment::default(), 0, &mut Vec::new()).expect("commands wait");
-        assert!(burst.requests.len() == 1 && burst.records.len() < 130_000, "{} bytes", burst.records.len());
-        evaluator.answered(burst.requests[0].slot(), &Outcome::Written { version: 2 }, &mut Vec::new());
+        let batch =
+            evaluator.burst(&mut FnSource(|_: &[u8]| None), &LeaderTimeSample::default(), 0, &mut Vec::new()).expect("commands wait");
+        assert!(batch.requests.len() == 1 && batch.records.len() < 130_000, "{} bytes", batch.records.len());
+        evaluator.answered(batch.requests[0].slot(), &Outcome::Written { version: 2 }, &mut Vec::new());
     }
     assert!(evaluator.is_idle());
 }
@@ -318,10 +331,11 @@ fn many_long_keys_of_one_group_make_several_records() {
 #[test]
 fn a_key_is_contested_from_the_second_refusal_until_its_commands_have_run() {
     let mut evaluator = Evaluator::new(100);
-    evaluator.ask(asked(1, b"k", Update::Add(1), 1_000));
+    evaluator.ask(pending(1, b"k", Update::Add(1), 1_000));
     for (outcome, contested) in [(REFUSED, 0), (REFUSED, 1), (REFUSED, 1), (Outcome::Written { version: 2 }, 0)] {
-        let burst = evaluator.burst(&mut Look(|_: &[u8]| None), &Moment::default(), 0, &mut Vec::new()).expect("a command waits");
-        evaluator.answered(burst.requests[0].slot(), &outcome, &mut Vec::new());
+        let batch =
+            evaluator.burst(&mut FnSource(|_: &[u8]| None), &LeaderTimeSample::default(), 0, &mut Vec::new()).expect("a command waits");
+        evaluator.answered(batch.requests[0].slot(), &outcome, &mut Vec::new());
         assert_eq!(evaluator.contested().len(), contested);
     }
 }
@@ -330,11 +344,11 @@ fn a_key_is_contested_from_the_second_refusal_until_its_commands_have_run() {
 fn a_value_that_cannot_be_read_is_an_error_only_at_the_leader() {
     let mut evaluator = Evaluator::new(100);
     for (outcome, expected) in [(Outcome::Written { version: 2 }, "Impossible"), (Outcome::NotLeader { leader: None }, "NotLeader")] {
-        evaluator.ask(asked(1, b"k", Update::Add(1), 1_000));
+        evaluator.ask(pending(1, b"k", Update::Add(1), 1_000));
         let look = |_: &[u8]| Some(Stored { version: 1, state: Err("corrupt".to_owned()) });
-        let (burst, mut replies) =
-            (evaluator.burst(&mut Look(look), &Moment::default(), 0, &mut Vec::new()).expect("a command waits"), Vec::new());
-        evaluator.answered(burst.requests[0].slot(), &outcome, &mut replies);
+        let (batch, mut replies) =
+            (evaluator.burst(&mut FnSource(look), &LeaderTimeSample::default(), 0, &mut Vec::new()).expect("a command waits"), Vec::new());
+        evaluator.answered(batch.requests[0].slot(), &outcome, &mut replies);
         assert!(format!("{:?}", replies[0].outcome).starts_with(expected), "{replies:?}");
     }
 }
@@ -343,7 +357,7 @@ fn a_value_that_cannot_be_read_is_an_error_only_at_the_leader() {
 fn only_plain_decimal_numbers_are_added_to() {
     let add = |value: &[u8], by| {
         let mut state = Some(State { value: value.to_vec(), life: 5 });
-        (Update::Add(by).run(&mut state, Some(1), &Moment::default(), 100), state.expect("it stays"))
+        (Update::Add(by).run(&mut state, Some(1), &LeaderTimeSample::default(), 100), state.expect("it stays"))
     };
     assert_eq!(add(b"-3", 5), (Answer::Number(2), State { value: b"2".to_vec(), life: 5 }));
     for wrong in [&b""[..], b"+1", b"01", b"-0", b" 1", b"1 ", b"1.0", b"9223372036854775808", b"\xff"] {
@@ -354,7 +368,7 @@ fn only_plain_decimal_numbers_are_added_to() {
 
 /// Moves 1 from one account to another.
 fn transfer(from: &'static [u8], to: &'static [u8]) -> Command {
-    Command::Program(Program::new(move |keys| {
+    Command::Program(Procedure::new(move |keys| {
         for (key, by) in [(from, -1), (to, 1)] {
             let balance: i64 = keys.get(key)?.map_or(0, |state| String::from_utf8_lossy(&state.value).parse().expect("a number"));
             keys.put(key, Some(State { value: (balance + by).to_string().into_bytes(), life: 0 }))?;
@@ -366,23 +380,23 @@ fn transfer(from: &'static [u8], to: &'static [u8]) -> Command {
 /// Procedures on two of four keys, with several entries in flight, other writes in between, and refused entries. The total balance must not
 /// change.
 #[test]
-fn a_program_takes_effect_once_and_as_a_whole() {
+fn a_procedure_takes_effect_once_and_atomically() {
     let seed: u64 = rand::random();
     eprintln!("seed {seed}");
     let mut random = ChaCha8Rng::seed_from_u64(seed);
-    let (mut log, mut evaluator, mut replies) = (Log::default(), Evaluator::new(50), Vec::new());
-    let (mut entries, mut asked, mut refused) = (VecDeque::new(), 0, 0);
-    while asked < 2_000 || !evaluator.is_idle() {
-        for _ in 0..if asked < 2_000 { random.random_range(0..6) } else { 0 } {
-            asked += 1;
+    let (mut log, mut evaluator, mut replies) = (ModelStore::default(), Evaluator::new(50), Vec::new());
+    let (mut entries, mut submitted, mut refused) = (VecDeque::new(), 0, 0);
+    while submitted < 2_000 || !evaluator.is_idle() {
+        for _ in 0..if submitted < 2_000 { random.random_range(0..6) } else { 0 } {
+            submitted += 1;
             let [from, to] = [0, 1].map(|_| KEYS[random.random_range(0..KEYS.len())]);
             let connection = random.random_range(0..5);
             // Only some declare their keys in advance.
-            let keys = if asked % 2 == 0 { vec![from.into(), to.into()] } else { Vec::new() };
-            evaluator.ask(Asked {
+            let keys = if submitted % 2 == 0 { vec![from.into(), to.into()] } else { Vec::new() };
+            evaluator.ask(PendingCommand {
                 client: connection,
                 connection,
-                slot: asked,
+                slot: submitted,
                 keys,
                 command: transfer(from, to),
                 deadline: u64::MAX,
@@ -390,10 +404,10 @@ fn a_program_takes_effect_once_and_as_a_whole() {
                 holder: None,
             });
         }
-        let look = &mut Look(|key: &[u8]| log.values.get(key).cloned());
-        if let Some(burst) = evaluator.burst(look, &Moment::default(), 0, &mut replies) {
-            let mut records = &burst.records[..];
-            for request in burst.requests {
+        let look = &mut FnSource(|key: &[u8]| log.values.get(key).cloned());
+        if let Some(batch) = evaluator.burst(look, &LeaderTimeSample::default(), 0, &mut replies) {
+            let mut records = &batch.records[..];
+            for request in batch.requests {
                 let (record, length) = view(records);
                 entries.push_back((request.slot(), record.payload.to_vec()));
                 records = &records[length..];
@@ -417,26 +431,36 @@ fn a_program_takes_effect_once_and_as_a_whole() {
     assert_eq!(log.values.values().map(balance).sum::<i64>(), 0);
     assert!(refused > 20 && evaluator.contested().is_empty(), "{refused} entries were refused");
     let slots: BTreeSet<Slot> = replies.iter().map(|reply| reply.slot).collect();
-    assert_eq!((replies.len() as u64, slots.len() as u64), (asked, asked));
+    assert_eq!((replies.len() as u64, slots.len() as u64), (submitted, submitted));
 }
 
 #[test]
-fn a_program_beyond_the_limits_changes_nothing() {
-    let many = Program::new(|keys| {
+fn a_procedure_beyond_the_limits_changes_nothing() {
+    let many = Procedure::new(|keys| {
         (0..=OPERATIONS_MAX as u32).try_for_each(|number| keys.put(&number.to_le_bytes(), Some(State { value: vec![1], life: 0 })))?;
         Ok(Value::Null)
     });
     // The names that it has set itself count, too.
-    let names = Program::new(|keys| {
+    let names = Procedure::new(|keys| {
         (0..65).try_for_each(|number| keys.put(&[number; 64 << 10], Some(State { value: Vec::new(), life: 0 })))?;
         keys.names(&[]).map(|_| Value::Null)
     });
-    for (program, reason) in [(many, "too many keys"), (names, "the names have more than 4 MiB")] {
+    for (procedure, reason) in [(many, "too many keys"), (names, "the names have more than 4 MiB")] {
         let (mut evaluator, mut replies) = (Evaluator::new(100), Vec::new());
-        let command = Command::Program(program);
-        evaluator.ask(Asked { client: (), connection: 1, slot: 1, keys: Vec::new(), command, deadline: 1_000, begun: false, holder: None });
-        let burst = evaluator.burst(&mut Look(|_: &[u8]| None), &Moment::default(), 0, &mut replies).expect("a command waits");
-        assert!(burst.requests.is_empty() && evaluator.is_idle());
+        let command = Command::Program(procedure);
+        evaluator.ask(PendingCommand {
+            client: (),
+            connection: 1,
+            slot: 1,
+            keys: Vec::new(),
+            command,
+            deadline: 1_000,
+            begun: false,
+            holder: None,
+        });
+        let batch =
+            evaluator.burst(&mut FnSource(|_: &[u8]| None), &LeaderTimeSample::default(), 0, &mut replies).expect("a command waits");
+        assert!(batch.requests.is_empty() && evaluator.is_idle());
         let Outcome::Told(value) = &replies[0].outcome else { panic!("{replies:?}") };
         assert!(matches!(&**value, Value::Error(text) if text.contains(reason)), "{value:?}");
     }
@@ -444,22 +468,22 @@ fn a_program_beyond_the_limits_changes_nothing() {
 
 /// The permissions of one of many users.
 #[derive(Debug)]
-struct Numbered(u64);
+struct NumberedUser(u64);
 
-impl Holder for Numbered {
-    fn rights(&self) -> Rights {
+impl Holder for NumberedUser {
+    fn rights(&self) -> Permissions {
         let user = Some(User { admin: true, ..User::default() });
-        Rights::User(Arc::new(Record { key: format!("user {}", self.0).into_bytes().into(), version: 1, users: 1, user }))
+        Permissions::User(Arc::new(UserRecord { key: format!("user {}", self.0).into_bytes().into(), version: 1, users: 1, user }))
     }
 }
 
 /// A record with more operations than this one would stop the cluster.
 #[test]
-fn programs_of_many_users_over_the_same_keys_fill_a_record_and_no_more() {
+fn procedures_of_many_users_on_the_same_keys_fill_exactly_one_record() {
     let mut evaluator = Evaluator::new(100);
     for slot in 0..1_000 {
         // The first one gives each key a TTL, which takes two operations.
-        let program = Program::new(move |keys| {
+        let procedure = Procedure::new(move |keys| {
             for number in 0..OPERATIONS_MAX as u64 / 2 {
                 let state = keys.get(&number.to_le_bytes())?.cloned();
                 if slot == 0 {
@@ -468,13 +492,22 @@ fn programs_of_many_users_over_the_same_keys_fill_a_record_and_no_more() {
             }
             Ok(Value::Null)
         });
-        let (command, holder) = (Command::Program(program), Some(Arc::new(Numbered(slot)) as Arc<dyn Holder>));
-        evaluator.ask(Asked { client: (), connection: slot, slot, keys: Vec::new(), command, deadline: 1_000, begun: false, holder });
+        let (command, holder) = (Command::Program(procedure), Some(Arc::new(NumberedUser(slot)) as Arc<dyn Holder>));
+        evaluator.ask(PendingCommand {
+            client: (),
+            connection: slot,
+            slot,
+            keys: Vec::new(),
+            command,
+            deadline: 1_000,
+            begun: false,
+            holder,
+        });
     }
     let look = |_: &[u8]| Some(Stored { version: 1, state: Ok(State { value: Vec::new(), life: 0 }) });
-    let burst = evaluator.burst(&mut Look(look), &Moment::default(), 0, &mut Vec::new()).expect("procedures wait");
-    let (record, length) = view(&burst.records);
-    assert_eq!((burst.requests.len(), length, check_payload(&record)), (1, burst.records.len(), Ok(())));
+    let batch = evaluator.burst(&mut FnSource(look), &LeaderTimeSample::default(), 0, &mut Vec::new()).expect("procedures wait");
+    let (record, length) = view(&batch.records);
+    assert_eq!((batch.requests.len(), length, check_payload(&record)), (1, batch.records.len(), Ok(())));
     assert_eq!(operations(record.payload).count(), MAX_OPERATIONS);
 }
 
@@ -482,19 +515,19 @@ fn programs_of_many_users_over_the_same_keys_fill_a_record_and_no_more() {
 fn what_other_nodes_would_refuse_never_enters_the_log() {
     let (mut evaluator, mut replies) = (Evaluator::new(100), Vec::new());
     // No protocol lets an empty key through.
-    let program = Program::new(|keys| keys.put(b"", None).map(|()| Value::Null));
-    evaluator.ask(Asked { command: Command::Program(program), keys: Vec::new(), ..asked(1, b"", Update::Add(1), 1_000) });
-    evaluator.ask(asked(2, b"k", Update::Add(1), 1_000));
-    let burst = evaluator.burst(&mut Look(|_: &[u8]| None), &Moment::default(), 0, &mut replies).expect("commands wait");
+    let procedure = Procedure::new(|keys| keys.put(b"", None).map(|()| Value::Null));
+    evaluator.ask(PendingCommand { command: Command::Program(procedure), keys: Vec::new(), ..pending(1, b"", Update::Add(1), 1_000) });
+    evaluator.ask(pending(2, b"k", Update::Add(1), 1_000));
+    let batch = evaluator.burst(&mut FnSource(|_: &[u8]| None), &LeaderTimeSample::default(), 0, &mut replies).expect("commands wait");
     assert!(matches!(&replies[..], [Reply { slot: 1, outcome: Outcome::Busy(_), .. }]), "{replies:?}");
-    assert_eq!((burst.requests.len(), view(&burst.records).1), (1, burst.records.len()));
-    evaluator.answered(burst.requests[0].slot(), &Outcome::Written { version: 2 }, &mut replies);
+    assert_eq!((batch.requests.len(), view(&batch.records).1), (1, batch.records.len()));
+    evaluator.answered(batch.requests[0].slot(), &Outcome::Written { version: 2 }, &mut replies);
     assert!(replies.len() == 2 && evaluator.is_idle());
 }
 
 /// FLUSHDB is such a procedure.
 #[test]
-fn a_program_that_has_done_a_part_never_says_that_nothing_was_done() {
+fn a_partly_applied_procedure_never_reports_that_nothing_was_done() {
     let put = |keys: &mut Keys<'_>| {
         keys.put(b"k", Some(State { value: vec![1], life: 0 }))?;
         keys.go_on();
@@ -502,12 +535,22 @@ fn a_program_that_has_done_a_part_never_says_that_nothing_was_done() {
     };
     for end in [Some(Outcome::NotLeader { leader: None }), Some(Outcome::Busy("overload".into())), None] {
         let (mut evaluator, mut replies) = (Evaluator::new(100), Vec::new());
-        let command = Command::Program(Program::new(put));
-        evaluator.ask(Asked { client: (), connection: 1, slot: 1, keys: Vec::new(), command, deadline: 1_000, begun: false, holder: None });
+        let command = Command::Program(Procedure::new(put));
+        evaluator.ask(PendingCommand {
+            client: (),
+            connection: 1,
+            slot: 1,
+            keys: Vec::new(),
+            command,
+            deadline: 1_000,
+            begun: false,
+            holder: None,
+        });
         for outcome in [Some(Outcome::Written { version: 1 }), end.clone()] {
             let Some(outcome) = outcome else { continue };
-            let burst = evaluator.burst(&mut Look(|_: &[u8]| None), &Moment::default(), 0, &mut replies).expect("a command waits");
-            let [Request::Write { slot }] = burst.requests[..] else { panic!("{burst:?}") };
+            let batch =
+                evaluator.burst(&mut FnSource(|_: &[u8]| None), &LeaderTimeSample::default(), 0, &mut replies).expect("a command waits");
+            let [Request::Write { slot }] = batch.requests[..] else { panic!("{batch:?}") };
             evaluator.answered(slot, &outcome, &mut replies);
         }
         evaluator.expire(2_000, &mut replies);
@@ -520,24 +563,24 @@ fn a_program_that_has_done_a_part_never_says_that_nothing_was_done() {
 struct Changing(AtomicU64);
 
 impl Holder for Changing {
-    fn rights(&self) -> Rights {
+    fn rights(&self) -> Permissions {
         let version = self.0.fetch_add(1, Relaxed) + 1;
         let user = Some(User { admin: true, ..User::default() });
-        Rights::User(Arc::new(Record { key: (*b"user").into(), version, users: version, user }))
+        Permissions::User(Arc::new(UserRecord { key: (*b"user").into(), version, users: version, user }))
     }
 }
 
 #[test]
-fn an_entry_fails_if_its_first_command_was_judged_by_rights_that_are_over() {
+fn an_entry_fails_if_its_first_command_ran_with_outdated_permissions() {
     let (mut evaluator, holder) = (Evaluator::new(100), Arc::new(Changing::default()));
     for slot in 1..=2 {
         let (command, holder) = (Command::Update(Update::Add(1)), Some(Arc::clone(&holder) as Arc<dyn Holder>));
         let keys = vec![(*b"k").into()];
-        evaluator.ask(Asked { client: (), connection: 1, slot, keys, command, deadline: 1_000, begun: false, holder });
+        evaluator.ask(PendingCommand { client: (), connection: 1, slot, keys, command, deadline: 1_000, begun: false, holder });
     }
-    let burst = evaluator.burst(&mut Look(|_: &[u8]| None), &Moment::default(), 0, &mut Vec::new()).expect("commands wait");
-    let (record, length) = view(&burst.records);
-    assert_eq!((length, holder.0.load(Relaxed)), (burst.records.len(), 2), "both commands are in one entry");
+    let batch = evaluator.burst(&mut FnSource(|_: &[u8]| None), &LeaderTimeSample::default(), 0, &mut Vec::new()).expect("commands wait");
+    let (record, length) = view(&batch.records);
+    assert_eq!((length, holder.0.load(Relaxed)), (batch.records.len(), 2), "both commands are in one entry");
     let checked = operations(record.payload).flatten().find(|operation| operation.key() == b"user");
     assert!(matches!(checked, Some(Operation::Check { version: 1, .. })), "{checked:?}");
 }
@@ -547,11 +590,11 @@ fn all_connections_of_a_user_count_together() {
     let (mut evaluator, holder) = (Evaluator::new(100), Arc::new(Changing::default()));
     for slot in 1..=1_000 {
         let holder = Some(Arc::clone(&holder) as Arc<dyn Holder>);
-        evaluator.ask(Asked { holder, ..asked(slot, b"k", Update::Add(1), 1_000) });
+        evaluator.ask(PendingCommand { holder, ..pending(slot, b"k", Update::Add(1), 1_000) });
     }
-    let mut burst = || evaluator.burst(&mut Look(|_: &[u8]| None), &Moment::default(), 0, &mut Vec::new());
-    assert_eq!(burst().expect("commands wait").requests.len(), 1);
-    assert!(burst().is_none(), "none is left");
+    let mut run_batch = || evaluator.burst(&mut FnSource(|_: &[u8]| None), &LeaderTimeSample::default(), 0, &mut Vec::new());
+    assert_eq!(run_batch().expect("commands wait").requests.len(), 1);
+    assert!(run_batch().is_none(), "none is left");
 }
 
 /// The permissions of a client whose user an admin has removed.
@@ -559,30 +602,36 @@ fn all_connections_of_a_user_count_together() {
 struct Removed;
 
 impl Holder for Removed {
-    fn rights(&self) -> Rights {
-        Rights::User(Arc::new(Record { key: (*b"user").into(), version: 7, users: 7, user: None }))
+    fn rights(&self) -> Permissions {
+        Permissions::User(Arc::new(UserRecord { key: (*b"user").into(), version: 7, users: 7, user: None }))
     }
 }
 
 #[test]
-fn a_program_without_the_right_does_not_even_look_at_the_key() {
+fn a_procedure_without_permission_does_not_even_look_up_the_key() {
     let uses = [
-        Program::new(|keys| keys.get(b"k").map(|_| Value::Null)),
-        Program::new(|keys| keys.put(b"k", None).map(|()| Value::Null)),
-        Program::new(|keys| keys.version(b"k").map(|_| Value::Null)),
-        Program::new(|keys| keys.publish(b"k", b"message", 1).map(|()| Value::Null)),
+        Procedure::new(|keys| keys.get(b"k").map(|_| Value::Null)),
+        Procedure::new(|keys| keys.put(b"k", None).map(|()| Value::Null)),
+        Procedure::new(|keys| keys.version(b"k").map(|_| Value::Null)),
+        Procedure::new(|keys| keys.publish(b"k", b"message", 1).map(|()| Value::Null)),
     ];
-    for program in uses {
+    for procedure in uses {
         let (mut evaluator, mut replies) = (Evaluator::new(100), Vec::new());
-        let command = Command::Program(program);
-        evaluator.ask(Asked { command, keys: Vec::new(), holder: Some(Arc::new(Removed)), ..asked(1, b"", Update::Add(1), 1_000) });
+        let command = Command::Program(procedure);
+        evaluator.ask(PendingCommand {
+            command,
+            keys: Vec::new(),
+            holder: Some(Arc::new(Removed)),
+            ..pending(1, b"", Update::Add(1), 1_000)
+        });
         let look = |key: &[u8]| {
             assert_ne!(key, b"k");
             None
         };
-        let burst = evaluator.burst(&mut Look(look), &Moment::default(), 0, &mut replies).expect("the refusal needs an entry");
-        let checked = operations(view(&burst.records).0.payload).flatten().any(|operation| operation.key() == b"user");
-        evaluator.answered(burst.requests[0].slot(), &Outcome::Written { version: 8 }, &mut replies);
-        assert!(checked && matches!(replies[..], [Reply { outcome: Outcome::Impossible(Impossible::Denied), .. }]), "{replies:?}");
+        let batch =
+            evaluator.burst(&mut FnSource(look), &LeaderTimeSample::default(), 0, &mut replies).expect("the refusal needs an entry");
+        let checked = operations(view(&batch.records).0.payload).flatten().any(|operation| operation.key() == b"user");
+        evaluator.answered(batch.requests[0].slot(), &Outcome::Written { version: 8 }, &mut replies);
+        assert!(checked && matches!(replies[..], [Reply { outcome: Outcome::Impossible(ComputeError::Denied), .. }]), "{replies:?}");
     }
 }

@@ -1,7 +1,7 @@
 //! The operations of UPDATE, as pure functions on a value.
 
-use crate::replica::outcome::{Impossible, Outcome, Value};
-use crate::replica::time::Moment;
+use crate::replica::outcome::{ComputeError, Outcome, Value};
+use crate::replica::time::LeaderTimeSample;
 use std::borrow::Cow;
 use std::sync::Arc;
 
@@ -63,7 +63,7 @@ pub enum Answer {
     /// The condition does not hold. Has the version of the key, or `None` if that will be the version of the entry.
     Conflict(Option<u64>),
     /// The value cannot be computed.
-    Impossible(Impossible),
+    Impossible(ComputeError),
     /// The result of a procedure, and whether it has changed anything.
     Told(Arc<Value>, bool),
     /// A procedure has changed something, and must run again once that has taken effect.
@@ -103,8 +103,8 @@ impl Update<'_> {
     }
 
     /// Applies the command to `state`. `current` is the version of the key, or `None` if this batch has changed it.
-    pub(crate) fn run(&self, state: &mut Option<State>, current: Option<u64>, moment: &Moment, value_bytes_max: usize) -> Answer {
-        let (value, life) = state.as_ref().map_or((&[][..], 0), |state| (&state.value[..], state.life));
+    pub(crate) fn run(&self, state: &mut Option<State>, current: Option<u64>, moment: &LeaderTimeSample, value_bytes_max: usize) -> Answer {
+        let (value, expires_at) = state.as_ref().map_or((&[][..], 0), |state| (&state.value[..], state.life));
         let length = match self {
             Update::Append(bytes) => value.len() + bytes.len(),
             Update::Set(bytes) => bytes.len(),
@@ -112,55 +112,55 @@ impl Update<'_> {
             Update::Add(_) | Update::End(_) => 0,
         };
         if length > value_bytes_max {
-            return Answer::Impossible(Impossible::Length(length, value_bytes_max));
+            return Answer::Impossible(ComputeError::Length(length, value_bytes_max));
         }
-        let (value, life, answer) = match self {
+        let (value, expires_at, answer) = match self {
             Update::Add(by) => match added(value, state.is_some(), *by) {
-                Ok(sum) => (sum.to_string().into_bytes(), life, Answer::Number(sum as u64)),
+                Ok(sum) => (sum.to_string().into_bytes(), expires_at, Answer::Number(sum as u64)),
                 Err(why) => return Answer::Impossible(why),
             },
-            Update::Append(bytes) => ([value, bytes].concat(), life, Answer::Number(length as u64)),
-            Update::Set(bytes) => (bytes.to_vec(), life, Answer::Written),
+            Update::Append(bytes) => ([value, bytes].concat(), expires_at, Answer::Number(length as u64)),
+            Update::Set(bytes) => (bytes.to_vec(), expires_at, Answer::Written),
             Update::Live { .. } | Update::End(_) if state.is_none() => return Answer::Absent,
             // Treat removal as expiry time 1, which is earlier than any real one.
-            Update::End(when) if !when.holds(life, 1) => return Answer::Conflict(current),
+            Update::End(when) if !when.holds(expires_at, 1) => return Answer::Conflict(current),
             Update::End(_) => {
                 *state = None;
                 return Answer::Written;
             }
-            Update::Live { life: left, when } => {
-                let new = if *left == 0 { 0 } else { moment.deadline(*left) };
-                if !when.holds(life, new) {
+            Update::Live { life: ttl, when } => {
+                let new = if *ttl == 0 { 0 } else { moment.deadline(*ttl) };
+                if !when.holds(expires_at, new) {
                     return Answer::Conflict(current);
                 }
                 (value.to_vec(), new, Answer::Written)
             }
         };
-        *state = Some(State { value, life });
+        *state = Some(State { value, life: expires_at });
         answer
     }
 }
 
 impl When {
     /// Whether the expiry time may change from `current` to `new`. 0 means no TTL.
-    pub(crate) fn holds(self, present: u64, new: u64) -> bool {
-        let end = |life: u64| if life == 0 { u64::MAX } else { life };
+    pub(crate) fn holds(self, current: u64, new: u64) -> bool {
+        let or_never = |expires_at: u64| if expires_at == 0 { u64::MAX } else { expires_at };
         match self {
             When::Always => true,
-            When::Endless => present == 0,
-            When::Ending => present != 0,
-            When::Later => end(new) > end(present),
-            When::Earlier => end(new) < end(present),
-            When::EndingEarlier => present != 0 && end(new) < end(present),
+            When::Endless => current == 0,
+            When::Ending => current != 0,
+            When::Later => or_never(new) > or_never(current),
+            When::Earlier => or_never(new) < or_never(current),
+            When::EndingEarlier => current != 0 && or_never(new) < or_never(current),
         }
     }
 }
 
 /// Parses `value` as an integer, or takes 0 if the key is absent, and adds `by`.
-fn added(value: &[u8], there: bool, by: i64) -> Result<i64, Impossible> {
-    let text = if there { std::str::from_utf8(value).unwrap_or_default() } else { "0" };
+fn added(value: &[u8], exists: bool, by: i64) -> Result<i64, ComputeError> {
+    let text = if exists { std::str::from_utf8(value).unwrap_or_default() } else { "0" };
     // Accept only the canonical form: no spaces, plus sign or leading zeros.
     let number = text.parse::<i64>().ok().filter(|number| number.to_string() == text);
-    let number = number.ok_or(Impossible::Number)?;
-    number.checked_add(by).ok_or(Impossible::Sum(number, by))
+    let number = number.ok_or(ComputeError::Number)?;
+    number.checked_add(by).ok_or(ComputeError::Sum(number, by))
 }

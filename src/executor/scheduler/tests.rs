@@ -1,31 +1,31 @@
 //! Messages of commands that commit after their timeout, and watched keys that change while a group is in flight.
 
-use crate::executor::entries::Entries;
-use crate::executor::job::{Finished, Job, Task, Verdict};
-use crate::executor::scheduler::{Node, Scheduler, Start};
-use crate::keyspace::overlay::Source;
-use crate::keyspace::txn::{Entry, Stop, Txn};
+use crate::executor::entries::BatchEntries;
+use crate::executor::job::{Finished, Job, JobOutcome, ScheduledJob};
+use crate::executor::scheduler::{BatchSource, BatchStart, Scheduler};
+use crate::keyspace::overlay::KeySource;
+use crate::keyspace::txn::{KeyEntry, Stop, Txn};
 use crate::replica::outcome::Outcome;
-use crate::replica::rights::Rights;
-use crate::service::reply::Stored;
-use crate::service::session::Shared;
+use crate::replica::permissions::Permissions;
+use crate::service::reply::StoredValue;
+use crate::service::session::SharedState;
 use crate::storage::files::record::bound_index;
 
 const TERM: u64 = 3;
 const APPLIED: u64 = 10;
 const DEADLINE: u64 = 500;
 
-struct Run(fn(&mut Txn<'_>) -> Result<(), Stop>);
+struct TestJob(fn(&mut Txn<'_>) -> Result<(), Stop>);
 
-impl Job for Run {
+impl Job for TestJob {
     type Output = ();
 
     fn run(&self, txn: &mut Txn<'_>, _: u64) -> Result<(), Stop> {
         self.0(txn)
     }
 
-    fn permissions(&self) -> Rights {
-        Rights::Root
+    fn permissions(&self) -> Permissions {
+        Permissions::Root
     }
 
     fn likely_key(&self) -> Option<&[u8]> {
@@ -44,12 +44,12 @@ struct Empty {
     late_removal: u64,
 }
 
-impl Source for Empty {
-    fn lookup(&mut self, _: &[u8]) -> Result<Option<Entry>, Stop> {
+impl KeySource for Empty {
+    fn lookup(&mut self, _: &[u8]) -> Result<Option<KeyEntry>, Stop> {
         Ok(None)
     }
 
-    fn load(&self, _: &Stored<'_>) -> Result<Vec<u8>, Stop> {
+    fn load(&self, _: &StoredValue<'_>) -> Result<Vec<u8>, Stop> {
         unreachable!("no key has a value")
     }
 
@@ -66,7 +66,7 @@ impl Source for Empty {
     }
 }
 
-impl Node for Empty {
+impl BatchSource for Empty {
     fn is_late(&self) -> bool {
         false
     }
@@ -77,11 +77,11 @@ impl Node for Empty {
 }
 
 /// Runs one command, which then waits for its entry or its confirmation.
-fn start(job: Run, mut node: Empty) -> (Scheduler<Run>, Entries) {
+fn start(job: TestJob, mut node: Empty) -> (Scheduler<TestJob>, BatchEntries) {
     let (mut scheduler, mut finished) = (Scheduler::new(), Vec::new());
-    scheduler.add(1, Task::new(job, DEADLINE, 0));
-    let start = Start { term: TERM, applied: APPLIED, ..Start::default() };
-    let entries = scheduler.run(&mut node, start, &Shared::default(), &mut finished).expect("the command runs");
+    scheduler.add(1, ScheduledJob::new(job, DEADLINE, 0));
+    let start = BatchStart { term: TERM, applied: APPLIED, ..BatchStart::default() };
+    let entries = scheduler.run(&mut node, start, &SharedState::default(), &mut finished).expect("the command runs");
     assert!(finished.is_empty());
     (scheduler, entries)
 }
@@ -102,7 +102,7 @@ fn watch(txn: &mut Txn<'_>) -> Result<(), Stop> {
     txn.is_unchanged(b"watched", APPLIED).map(|is_unchanged| assert!(is_unchanged))
 }
 
-fn time_out(scheduler: &mut Scheduler<Run>) -> Finished<Run> {
+fn time_out(scheduler: &mut Scheduler<TestJob>) -> Finished<TestJob> {
     let mut finished = Vec::new();
     scheduler.set_now(DEADLINE);
     scheduler.expire(&mut finished);
@@ -118,9 +118,9 @@ fn a_change_that_commits_after_its_timeout_still_has_its_messages_published() {
         (Outcome::Unknown("another node leads"), Vec::new()),
     ];
     for (outcome, expected) in ends {
-        let (mut scheduler, entries) = start(Run(set_and_publish), Empty::default());
+        let (mut scheduler, entries) = start(TestJob(set_and_publish), Empty::default());
         assert_eq!(entries.timeout_ms, u32::MAX, "the entry has no timeout");
-        assert!(matches!(time_out(&mut scheduler)[..], [(_, Verdict::Failed(Outcome::Unknown(_)))]));
+        assert!(matches!(time_out(&mut scheduler)[..], [(_, JobOutcome::Failed(Outcome::Unknown(_)))]));
         assert!(scheduler.owes_messages() && scheduler.take_late_messages().is_empty());
 
         let mut finished = Vec::new();
@@ -132,13 +132,13 @@ fn a_change_that_commits_after_its_timeout_still_has_its_messages_published() {
 }
 
 #[test]
-fn late_messages_keep_their_place_among_those_of_their_group() {
+fn late_messages_keep_their_order_within_their_group() {
     let (mut scheduler, mut finished) = (Scheduler::new(), Vec::new());
     for (client, deadline) in [(1, 2 * DEADLINE), (2, DEADLINE), (3, 2 * DEADLINE)] {
-        scheduler.add(client, Task::new(Run(set_and_publish), deadline, 0));
+        scheduler.add(client, ScheduledJob::new(TestJob(set_and_publish), deadline, 0));
     }
-    let start = Start { term: TERM, applied: APPLIED, ..Start::default() };
-    let entries = scheduler.run(&mut Empty::default(), start, &Shared::default(), &mut finished).expect("the commands run");
+    let start = BatchStart { term: TERM, applied: APPLIED, ..BatchStart::default() };
+    let entries = scheduler.run(&mut Empty::default(), start, &SharedState::default(), &mut finished).expect("the commands run");
     assert_eq!((entries.requests.len(), time_out(&mut scheduler).len()), (1, 1));
     scheduler.answered(entries.requests[0].slot(), &Outcome::Written { version: APPLIED + 1 }, &mut finished);
     assert_eq!(finished.len(), 2);
@@ -147,7 +147,7 @@ fn late_messages_keep_their_place_among_those_of_their_group() {
 
 #[test]
 fn a_change_or_a_message_alone_ends_with_its_timeout() {
-    for job in [Run(set), Run(publish)] {
+    for job in [TestJob(set), TestJob(publish)] {
         let (mut scheduler, entries) = start(job, Empty::default());
         assert_eq!(u64::from(entries.timeout_ms), DEADLINE);
         assert_eq!(time_out(&mut scheduler).len(), 1);
@@ -158,14 +158,14 @@ fn a_change_or_a_message_alone_ends_with_its_timeout() {
 #[test]
 fn an_entry_that_relies_on_a_watched_absent_key_is_bound_to_the_index_of_its_run() {
     let bound = |job| bound_index(&start(job, Empty::default()).1.records);
-    assert_eq!(bound(Run(|txn| watch(txn).and_then(|()| set(txn)))), Some(APPLIED));
-    assert_eq!(bound(Run(set)), None);
+    assert_eq!(bound(TestJob(|txn| watch(txn).and_then(|()| set(txn)))), Some(APPLIED));
+    assert_eq!(bound(TestJob(set)), None);
 }
 
 #[test]
 fn a_group_without_an_entry_runs_again_if_a_watched_absent_key_was_removed_meanwhile() {
     for (late_removal, confirmations) in [(0, 1), (APPLIED + 1, 0)] {
-        let (scheduler, entries) = start(Run(watch), Empty { late_removal });
+        let (scheduler, entries) = start(TestJob(watch), Empty { late_removal });
         assert_eq!((entries.confirmations.len(), entries.requests.len(), scheduler.is_idle()), (confirmations, 0, false));
     }
 }

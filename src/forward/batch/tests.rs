@@ -4,15 +4,15 @@ use super::*;
 use crate::dispatch::request::Action;
 use crate::keyspace::args::Args;
 use crate::keyspace::command::flags::{READ, WRITE};
-use crate::keyspace::command::{Call, Command, Keys};
-use crate::service::format::Format;
+use crate::keyspace::command::{Call, Command, KeySpec};
+use crate::service::format::ReplyFormat;
 use crate::service::reply_queue::fixture::queue;
 
-static GET: Command = Command::new("get", 1, Keys::None, READ, |_, _| Ok(Reply::Nil));
-static SET: Command = Command::new("set", 1, Keys::None, WRITE, |_, _| Ok(Reply::Nil));
+static GET: Command = Command::new("get", 1, KeySpec::None, READ, |_, _| Ok(Reply::Nil));
+static SET: Command = Command::new("set", 1, KeySpec::None, WRITE, |_, _| Ok(Reply::Nil));
 
 /// One letter for each reply: `n` for not executed, `u` for unknown, `d` for one that the protocol has made.
-const LETTERS: Format = Format::new(
+const LETTERS: ReplyFormat = ReplyFormat::new(
     |out, _, reply| {
         let (letter, status) = match reply {
             Reply::Error(Fault { kind: FaultKind::Unknown, .. }) => (&b"u"[..], Status::Unknown),
@@ -28,18 +28,21 @@ const LETTERS: Format = Format::new(
 
 /// Runs a batch of reads (`r`), writes (`w`) and answered requests (`d`) against the leader's replies (`n` for not executed), which arrive
 /// in chunks of `chunk_size` bytes. Returns what the client received, and how many requests are left for the next attempt.
-fn outcome(requests: &str, leader: &str, end: Option<End>, piece: usize) -> (String, usize) {
+fn outcome(requests: &str, leader: &str, end: Option<BatchEnd>, chunk_size: usize) -> (String, usize) {
     let action = |letter| match letter {
         'd' => Action::Done(Reply::Nil),
         _ => Action::Call(Call { command: if letter == 'w' { &SET } else { &GET }, args: Args::default() }),
     };
     let requests = requests.chars().map(|letter| Request { action: action(letter), format: LETTERS, timeout_ms: 1 }).collect();
     let ((queue, sink), mut sent) = (queue(1), Encoded::default());
-    let replies = Replies { requests, slot: queue.push_owed(), queue, unsent_bytes: 1, term: 1, state: Mutex::default() };
+    let replies = BatchReplies { requests, slot: queue.reserve_slot(), queue, unsent_bytes: 1, term: 1, state: Mutex::default() };
     for letter in leader.bytes() {
-        sent.push(Format { enveloped: true, ..LETTERS }, &if letter == b'n' { Fault::NO_LEADER.into() } else { Reply::bytes([letter; 2]) });
+        sent.push(
+            ReplyFormat { enveloped: true, ..LETTERS },
+            &if letter == b'n' { Fault::NO_LEADER.into() } else { Reply::bytes([letter; 2]) },
+        );
     }
-    let is_complete = sent.bytes.chunks(piece).fold(false, |_, bytes| replies.receive(bytes).expect("valid").0);
+    let is_complete = sent.bytes.chunks(chunk_size).fold(false, |_, bytes| replies.receive(bytes).expect("valid").0);
     assert_eq!(is_complete, end.is_none());
     if let Some(end) = end {
         replies.end(end);
@@ -56,15 +59,19 @@ fn only_what_certainly_had_no_effect_is_sent_again() {
         ("rdwdd", "AB", None, "AAdBBdd", 0),
         ("wdwdr", "Ann", None, "AAd", 3),
         ("rdwr", "nAn", None, "ndAA", 1),
-        ("rr", "", Some(End::Broken), "", 2),
-        ("rrwdrwdr", "A", Some(End::Broken), "AAnudnu", 2),
-        ("wrw", "n", Some(End::Broken), "nnu", 0),
-        ("wr", "n", Some(End::Broken), "", 2),
-        ("wdw", "", Some(End::NotExecuted), "", 3),
+        ("rr", "", Some(BatchEnd::Broken), "", 2),
+        ("rrwdrwdr", "A", Some(BatchEnd::Broken), "AAnudnu", 2),
+        ("wrw", "n", Some(BatchEnd::Broken), "nnu", 0),
+        ("wr", "n", Some(BatchEnd::Broken), "", 2),
+        ("wdw", "", Some(BatchEnd::NotExecuted), "", 3),
     ];
     for (requests, leader, end, replies, left) in cases {
-        for piece in 1..=32 {
-            assert_eq!(outcome(requests, leader, end, piece), (replies.to_owned(), left), "{requests} in chunks of {piece} bytes");
+        for chunk_size in 1..=32 {
+            assert_eq!(
+                outcome(requests, leader, end, chunk_size),
+                (replies.to_owned(), left),
+                "{requests} in chunks of {chunk_size} bytes"
+            );
         }
     }
 }

@@ -1,12 +1,12 @@
 //! How the frames of a voter affect the subscribers of this node, which has not applied any user change.
 
-use crate::dispatch::node::Node;
-use crate::forward::frames::{Kind, SUBSCRIPTIONS_LANE};
-use crate::forward::link::{Frame, Receiver};
-use crate::forward::outbound::{Outbound, Reader};
+use crate::dispatch::node::NodeContext;
+use crate::forward::frames::{FrameKind, SUBSCRIPTIONS_LANE};
+use crate::forward::link::{Frame, FrameHandler};
+use crate::forward::outbound::{Outbound, OutboundReader};
 use crate::raft::NodeId;
 use crate::service::flusher::Flusher;
-use crate::service::memory::Memory;
+use crate::service::memory::ClientMemory;
 use crate::service::pubsub::{self, Subscriber, Subscriptions};
 use crate::service::reply_queue::Outlet;
 use crate::service::reply_queue::fixture::{FORMAT, NoCluster, queue};
@@ -17,18 +17,18 @@ const TERM: u64 = 5;
 
 fn link() -> Outbound {
     let flusher = Flusher::new().expect("a descriptor");
-    let outlet = Arc::new(Outlet { metrics: Arc::default(), cluster: Arc::new(NoCluster), memory: Memory::new(1 << 30), flusher });
+    let outlet = Arc::new(Outlet { metrics: Arc::default(), cluster: Arc::new(NoCluster), memory: ClientMemory::new(1 << 30), flusher });
     let (shared, users, attached, backups, is_stopping) = Default::default();
-    Outbound::new(NodeId(1), Arc::new(Node { shared, outlet, users, tls: None, attached, backups, is_stopping }))
+    Outbound::new(NodeId(1), Arc::new(NodeContext { shared, outlet, users, tls: None, attached, backups, is_stopping }))
 }
 
-fn receive(link: &Outbound, kind: Kind, parts: &[&[u8]]) {
+fn receive(link: &Outbound, kind: FrameKind, parts: &[&[u8]]) {
     let frame = Frame { kind, lane: SUBSCRIPTIONS_LANE, payload: Some(parts.concat().into()), reserved: None };
-    Reader { link, marker: None }.frame(frame).expect("a valid frame");
+    OutboundReader { link, marker: None }.frame(frame).expect("a valid frame");
 }
 
 fn acknowledge(link: &Outbound, sequence: u64, serving: u64, users: u64) {
-    receive(link, Kind::Synced, &[&sequence.to_le_bytes(), &serving.to_le_bytes(), &users.to_le_bytes(), &[0]]);
+    receive(link, FrameKind::Synced, &[&sequence.to_le_bytes(), &serving.to_le_bytes(), &users.to_le_bytes(), &[0]]);
 }
 
 #[test]
@@ -38,16 +38,16 @@ fn a_node_that_lacks_the_last_change_of_a_user_closes_its_subscribers_instead_of
         let subscriber = Subscriber { replies: Arc::clone(&replies), caller: Some(Arc::default()) };
         let (channels, memory) = (Arc::clone(&link.node.shared.channels), link.node.outlet.memory.session.reservation());
         let mut subscriptions = Subscriptions::new(channels, subscriber, memory);
-        subscriptions.add(pubsub::Kind::Channel, &[b"news"[..].into()], FORMAT).expect("within the limits");
+        subscriptions.add(pubsub::TopicKind::Channel, &[b"news"[..].into()], FORMAT).expect("within the limits");
         assert!(subscriptions.confirm(1, link.as_leader(TERM)));
-        receive(&link, Kind::Message, &[&TERM.to_le_bytes(), &users.to_le_bytes(), &4_u32.to_le_bytes(), b"news", b"hello"]);
+        receive(&link, FrameKind::Message, &[&TERM.to_le_bytes(), &users.to_le_bytes(), &4_u32.to_le_bytes(), b"news", b"hello"]);
         let is_open = replies.with(|slots| !slots.is_closed());
         assert_eq!((sink.text().contains("Push"), is_open), (is_delivered, is_delivered), "a user changed at index {users}");
     }
 }
 
 #[test]
-fn a_subscription_is_judged_only_with_the_users_of_the_leader() {
+fn a_subscription_is_authorized_only_with_the_users_of_the_leader() {
     for (sequence, users, is_synced) in [(2, 0, true), (1, 0, false), (2, 7, false)] {
         let link = link();
         acknowledge(&link, sequence, TERM, users);
@@ -59,8 +59,8 @@ fn a_subscription_is_judged_only_with_the_users_of_the_leader() {
 fn a_successor_knew_only_what_it_acknowledged_before_it_served() {
     let link = link();
     acknowledge(&link, 1, 0, 0);
-    assert_eq!(link.as_leader(TERM).knew, 1);
+    assert_eq!(link.as_leader(TERM).known_sequence, 1);
     acknowledge(&link, 2, TERM, 0);
     acknowledge(&link, 3, TERM, 0);
-    assert_eq!([TERM - 1, TERM, TERM + 1].map(|term| link.as_leader(term).knew), [0, 1, 3]);
+    assert_eq!([TERM - 1, TERM, TERM + 1].map(|term| link.as_leader(term).known_sequence), [0, 1, 3]);
 }

@@ -8,17 +8,17 @@
 //! | `reload` | reloads changed files, and warns before the certificate expires |
 //! | [`ca`] | issues certificates, for `apexkv certs` |
 
-pub mod authority;
+pub mod ca;
 pub(crate) mod names;
 mod pins;
-pub(crate) mod upkeep;
+pub(crate) mod reload;
 
 use crate::error::{Error, Result};
 use crate::net::sockets::describe;
 use crate::runtime::metrics::Metrics;
 use crate::runtime::notices::{Notices, Throttle};
-use apexkv_client::tls::files::{Authorities, Own};
-use apexkv_client::tls::seal::{Seal, invalid};
+use apexkv_client::tls::files::{CaBundle, CertificateAndKey};
+use apexkv_client::tls::session::{TlsSession, invalid};
 use apexkv_client::tls::{client_config, provider};
 use parking_lot::Mutex;
 use pins::Pins;
@@ -42,7 +42,7 @@ pub const HANDSHAKE_BYTE: u8 = 0x16;
 pub(crate) const TLS_ONLY: &str = "this port speaks TLS only: see --tls-dir";
 
 /// Upper bound of the search for a certificate's expiry time, in seconds from now: about thirty years.
-const LATEST_END: u64 = 1 << 30;
+const EXPIRY_SEARCH_SECONDS: u64 = 1 << 30;
 
 /// What happens to connections without TLS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -71,10 +71,10 @@ pub struct Tls {
     id: String,
     mode: Mode,
     metrics: Arc<Metrics>,
-    sides: Mutex<Arc<Sides>>,
+    configs: Mutex<Arc<TlsConfigs>>,
     /// One lock per port, held while a handshake uses the CPU. When thousands of clients reconnect together, as after a failover, they
     /// occupy one core and leave the others to the Raft thread.
-    turns: [Mutex<()>; 3],
+    handshake_locks: [Mutex<()>; 3],
     /// The last logged reason why TLS with a node failed, by node id.
     pub(super) notices: Notices,
     /// Rate-limits log lines about failed handshakes, per port.
@@ -84,48 +84,58 @@ pub struct Tls {
 }
 
 /// The rustls configuration for each kind of session.
-struct Sides {
-    authorities: Authorities,
-    own: Own,
+struct TlsConfigs {
+    authorities: CaBundle,
+    own: CertificateAndKey,
     /// Verifies certificates the way other nodes do.
     verifier: Arc<dyn ClientCertVerifier>,
     /// For connections from clients and admins, where a client certificate is optional.
-    of_clients: Arc<ServerConfig>,
+    from_clients: Arc<ServerConfig>,
     /// For connections from other nodes, which must present a certificate.
-    of_peers: Arc<ServerConfig>,
+    from_peers: Arc<ServerConfig>,
     to_peers: Arc<ClientConfig>,
 }
 
 impl Tls {
     /// Loads the files of the node `id`. The error names the file at fault.
     pub fn open(directory: &Path, id: &str, mode: Mode, metrics: &Arc<Metrics>) -> Result<Arc<Tls>> {
-        let sides = Sides::read(directory, id).map_err(wrong)?;
-        let (directory, id, metrics, sides) = (directory.to_owned(), id.to_owned(), Arc::clone(metrics), Mutex::new(Arc::new(sides)));
+        let configs = TlsConfigs::read(directory, id).map_err(config_error)?;
+        let (directory, id, metrics, configs) = (directory.to_owned(), id.to_owned(), Arc::clone(metrics), Mutex::new(Arc::new(configs)));
         let (notices, failures) = (Notices::default(), std::array::from_fn(|_| Throttle::new(Duration::from_secs(1))));
-        Ok(Arc::new(Tls { directory, id, mode, metrics, sides, turns: Default::default(), notices, failures, pins: Pins::default() }))
+        Ok(Arc::new(Tls {
+            directory,
+            id,
+            mode,
+            metrics,
+            configs,
+            handshake_locks: Default::default(),
+            notices,
+            failures,
+            pins: Pins::default(),
+        }))
     }
 
     /// Reloads the files and returns whether they have changed. New sessions then use them; open ones are unaffected. On error, including a
     /// new certificate that other nodes would refuse, the old files stay in use.
     pub fn reload(&self) -> Result<bool> {
-        let newer = Sides::read(&self.directory, &self.id).map_err(wrong)?;
-        let older = self.sides();
+        let newer = TlsConfigs::read(&self.directory, &self.id).map_err(config_error)?;
+        let older = self.configs();
         if newer.own == older.own && newer.authorities == older.authorities {
             return Ok(false);
         }
-        newer.valid_until().map_err(|reason| wrong(format!("has a new certificate, but other nodes would refuse it: {reason}")))?;
-        *self.sides.lock() = Arc::new(newer);
+        newer.valid_until().map_err(|reason| config_error(format!("has a new certificate, but other nodes would refuse it: {reason}")))?;
+        *self.configs.lock() = Arc::new(newer);
         Ok(true)
     }
 
     /// Returns until when other nodes will accept this node's certificate, or why they refuse it now.
     pub fn valid_until(&self) -> std::result::Result<SystemTime, String> {
-        self.sides().valid_until()
+        self.configs().valid_until()
     }
 
     /// The node's own certificate.
     pub(crate) fn certificate(&self) -> CertificateDer<'static> {
-        self.sides().own.chain[0].clone()
+        self.configs().own.chain[0].clone()
     }
 
     /// Whether a client's certificate belongs to a node, which may act on behalf of its own clients.
@@ -135,8 +145,8 @@ impl Tls {
 
     /// Returns the non-fatal problems with the names in this node's certificate, each with its consequence and remedy.
     pub(crate) fn warnings(&self) -> Vec<String> {
-        let (sides, id) = (self.sides(), &self.id);
-        let (certificate, path, required) = (&sides.own.chain[0], sides.own.path.display(), names::required_names(id));
+        let (configs, id) = (self.configs(), &self.id);
+        let (certificate, path, required) = (&configs.own.chain[0], configs.own.path.display(), names::required_names(id));
         let mut warnings = Vec::new();
         if !names::names_node(certificate, id) {
             warnings.push(format!(
@@ -179,15 +189,15 @@ impl Tls {
     }
 
     /// Does the server side of a TLS handshake. Only peers must present a certificate.
-    pub fn shake_hands(&self, callers: Callers, socket: &mut (impl Read + Write)) -> io::Result<Seal> {
-        let sides = self.sides();
-        let config = if callers == Callers::Peers { &sides.of_peers } else { &sides.of_clients };
+    pub fn shake_hands(&self, callers: Callers, socket: &mut (impl Read + Write)) -> io::Result<TlsSession> {
+        let configs = self.configs();
+        let config = if callers == Callers::Peers { &configs.from_peers } else { &configs.from_clients };
         let session = ServerConnection::new(Arc::clone(config)).expect("the settings suit the provider");
         let process = |session: &mut Connection| {
-            let _turn = self.turns[callers as usize].lock();
+            let _guard = self.handshake_locks[callers as usize].lock();
             session.process_new_packets()
         };
-        Seal::shake_hands(session.into(), process, socket)
+        TlsSession::shake_hands(session.into(), process, socket)
     }
 
     /// Whether a plain connection is allowed. Counts it if so, so that an operator can see when nobody needs plain connections any more.
@@ -206,17 +216,17 @@ impl Tls {
     /// Creates the client session for dialing a node, whose certificate must be valid for `host`.
     pub fn session_to(&self, host: &str) -> io::Result<Connection> {
         let name = ServerName::try_from(host.to_owned()).map_err(invalid)?;
-        Ok(ClientConnection::new(Arc::clone(&self.sides().to_peers), name).map_err(invalid)?.into())
+        Ok(ClientConnection::new(Arc::clone(&self.configs().to_peers), name).map_err(invalid)?.into())
     }
 
-    fn sides(&self) -> Arc<Sides> {
-        Arc::clone(&self.sides.lock())
+    fn configs(&self) -> Arc<TlsConfigs> {
+        Arc::clone(&self.configs.lock())
     }
 }
 
-impl Sides {
-    fn read(directory: &Path, id: &str) -> std::result::Result<Sides, String> {
-        let (authorities, own) = (Authorities::read(directory)?, Own::read(directory)?);
+impl TlsConfigs {
+    fn read(directory: &Path, id: &str) -> std::result::Result<TlsConfigs, String> {
+        let (authorities, own) = (CaBundle::read(directory)?, CertificateAndKey::read(directory)?);
         let required = names::required_names(id);
         let remedy = format!("copy the folder that `apexkv certs nodes` has made for this node, or have your CA issue {required}");
         names::check(own.chain.first(), id).map_err(|reason| format!("{}: {reason}; {remedy}", own.path.display()))?;
@@ -224,9 +234,9 @@ impl Sides {
         let verifier = verifier.map_err(|error| format!("{}: {error}", directory.display()))?;
         let users = WebPkiClientVerifier::builder_with_provider(authorities.roots()?, provider()).allow_unauthenticated().build();
         let users = users.map_err(|error| format!("{}: {error}", directory.display()))?;
-        Ok(Sides {
-            of_clients: Arc::new(server_config(&own, users, &[&TLS13, &TLS12])?),
-            of_peers: Arc::new(server_config(&own, Arc::clone(&verifier), &[&TLS13])?),
+        Ok(TlsConfigs {
+            from_clients: Arc::new(server_config(&own, users, &[&TLS13, &TLS12])?),
+            from_peers: Arc::new(server_config(&own, Arc::clone(&verifier), &[&TLS13])?),
             to_peers: Arc::new(client_config(&authorities, Some(&own))?),
             authorities,
             own,
@@ -248,7 +258,7 @@ impl Sides {
         let verified = at(0).and_then(|()| ParsedCertificate::try_from(&self.own.chain[0])).and_then(as_server);
         verified.map_err(|error| self.own.does_not_fit(&error))?;
         // The TLS library does not expose the expiry time, so find it by binary search over verification times.
-        let (mut valid, mut over) = (0, LATEST_END);
+        let (mut valid, mut over) = (0, EXPIRY_SEARCH_SECONDS);
         while over - valid > 1 {
             let middle = valid + (over - valid) / 2;
             if at(middle).is_ok() { valid = middle } else { over = middle }
@@ -257,13 +267,13 @@ impl Sides {
     }
 }
 
-fn wrong(reason: String) -> Error {
+fn config_error(reason: String) -> Error {
     Error::Config(format!("--tls-dir {reason}"))
 }
 
 /// Builds the configuration for the accepting side. `verifier` checks the client's certificate.
 fn server_config(
-    own: &Own,
+    own: &CertificateAndKey,
     verifier: Arc<dyn ClientCertVerifier>,
     versions: &[&'static SupportedProtocolVersion],
 ) -> std::result::Result<ServerConfig, String> {
@@ -284,20 +294,24 @@ impl fmt::Debug for Tls {
     }
 }
 
+// The name in release 0.1.0.
+#[doc(hidden)]
+pub use self::ca as authority;
+
 #[cfg(test)]
 mod files_tests;
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::net::tls::authority::{Authority, CERTIFICATE_TIME};
+    use crate::net::tls::ca::{CERTIFICATE_TIME, CertificateAuthority};
     use std::os::unix::net::UnixStream;
 
     #[test]
-    fn handshakes_of_clients_compute_one_at_a_time_and_hold_up_no_node() {
+    fn client_handshakes_run_one_at_a_time_and_do_not_block_peers() {
         let folder = tempfile::tempdir().expect("a scratch directory");
-        let (authority, own) = Authority::create().expect("a CA");
-        let node = authority.sign_node("127.0.0.1:1", &[], SystemTime::now() + CERTIFICATE_TIME).expect("a certificate");
+        let (ca, own) = CertificateAuthority::create().expect("a CA");
+        let node = ca.sign_node("127.0.0.1:1", &[], SystemTime::now() + CERTIFICATE_TIME).expect("a certificate");
         for (name, text) in [("ca.pem", own.certificate), ("node.pem", node.certificate), ("node.key", node.key)] {
             std::fs::write(folder.path().join(name), text).expect("the scratch directory is writable");
         }
@@ -307,12 +321,12 @@ mod tests {
             let session = tls.session_to("127.0.0.1").expect("an address");
             std::thread::scope(|scope| {
                 let accepted = scope.spawn(|| tls.shake_hands(callers, &mut far).map(drop));
-                Seal::shake_hands(session, Connection::process_new_packets, &mut near).expect("a session");
+                TlsSession::shake_hands(session, Connection::process_new_packets, &mut near).expect("a session");
                 accepted.join().expect("no panic").expect("a session");
             });
         };
         std::thread::scope(|scope| {
-            let turn = tls.turns[Callers::Clients as usize].lock();
+            let turn = tls.handshake_locks[Callers::Clients as usize].lock();
             let client = scope.spawn(|| shake(Callers::Clients));
             // Takes long enough for the client to finish if it were not blocked.
             (0..20).for_each(|_| shake(Callers::Peers));

@@ -41,10 +41,10 @@ fn paths(certificate: &CertificateDer<'_>) -> Vec<String> {
 
 /// Decodes percent-encoding. Malformed text is returned unchanged.
 fn decode(text: &str) -> String {
-    let mut pieces = text.split('%');
-    let mut bytes = pieces.next().unwrap_or_default().as_bytes().to_vec();
-    for piece in pieces {
-        let escape = piece.split_at_checked(2).and_then(|(hex, rest)| Some((u8::from_str_radix(hex, 16).ok()?, rest)));
+    let mut parts = text.split('%');
+    let mut bytes = parts.next().unwrap_or_default().as_bytes().to_vec();
+    for part in parts {
+        let escape = part.split_at_checked(2).and_then(|(hex, rest)| Some((u8::from_str_radix(hex, 16).ok()?, rest)));
         let Some((byte, rest)) = escape else { return text.to_owned() };
         bytes.push(byte);
         bytes.extend_from_slice(rest.as_bytes());
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn a_host_name_stands_for_a_node_on_that_host_but_names_none() {
+    fn a_host_certificate_is_valid_for_any_node_on_that_host_but_names_none() {
         let host = certificate(&["a.example", "10.0.0.1"], &["spiffe://company/web"]);
         assert_eq!((check(Some(&host), "a.example:1"), names_node(&host, "a.example:1")), (Ok(()), false));
         let refusal = "b.example:1 shows a certificate of another host (a.example, 10.0.0.1)";

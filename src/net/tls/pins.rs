@@ -7,7 +7,7 @@ use rustls::pki_types::CertificateDer;
 use std::collections::BTreeMap;
 
 /// Certificates kept per member. During a renewal, handshakes with the old and the new one overlap.
-const KEPT: usize = 2;
+const PINS_PER_MEMBER: usize = 2;
 
 /// The newest certificates of each member, by its number.
 #[derive(Debug, Default)]
@@ -20,7 +20,7 @@ impl Pins {
         let kept = pins.entry(member).or_default();
         kept.retain(|known| *known != certificate);
         kept.insert(0, certificate);
-        kept.truncate(KEPT);
+        kept.truncate(PINS_PER_MEMBER);
     }
 
     /// Forgets the nodes that have left the cluster.

@@ -17,7 +17,7 @@ impl Addresses {
     }
 
     /// Returns all advertised addresses.
-    pub(crate) fn told(&self) -> BTreeMap<NodeId, String> {
+    pub(crate) fn advertised(&self) -> BTreeMap<NodeId, String> {
         self.0.lock().clone()
     }
 

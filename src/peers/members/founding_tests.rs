@@ -10,32 +10,38 @@ fn members() -> Vec<String> {
 }
 
 /// One node: its disk (a uuid and maybe a bootstrap record), and its state machine while it is running and empty.
-struct Node {
+struct SimulatedNode {
     id: &'static str,
     uuid: u128,
-    record: Option<Founding>,
+    record: Option<BootstrapRecord>,
     running: bool,
     empty: Option<EmptyNode>,
-    last: Option<Step>,
+    last: Option<BootstrapStep>,
 }
 
-struct World {
-    nodes: Vec<Node>,
+struct BootstrapWorld {
+    nodes: Vec<SimulatedNode>,
     drawn: u128,
 }
 
-impl World {
-    fn new() -> World {
-        let node =
-            |(at, id): (usize, &&'static str)| Node { id, uuid: 100 + at as u128, record: None, running: false, empty: None, last: None };
-        World { nodes: IDS.iter().enumerate().map(node).collect(), drawn: 0 }
+impl BootstrapWorld {
+    fn new() -> BootstrapWorld {
+        let node = |(at, id): (usize, &&'static str)| SimulatedNode {
+            id,
+            uuid: 100 + at as u128,
+            record: None,
+            running: false,
+            empty: None,
+            last: None,
+        };
+        BootstrapWorld { nodes: IDS.iter().enumerate().map(node).collect(), drawn: 0 }
     }
 
     fn start(&mut self, at: usize) {
         self.drawn += 1;
         let node = &mut self.nodes[at];
         node.running = true;
-        let own = FoundingMember { id: node.id.to_owned(), uuid: node.uuid };
+        let own = InitialMember { id: node.id.to_owned(), uuid: node.uuid };
         node.empty = node.record.is_none().then(|| EmptyNode::new(own, members(), self.drawn));
     }
 
@@ -51,21 +57,22 @@ impl World {
     }
 
     /// Returns the reply of node `at` to a poll by `asker`.
-    fn said_by(&self, at: usize, asker: usize) -> Answer {
+    fn reply_of(&self, at: usize, asker: usize) -> BootstrapReply {
         let (node, asker) = (&self.nodes[at], &self.nodes[asker]);
-        let knows = |record: &Founding| record.members.iter().any(|member| (member.id.as_str(), member.uuid) == (asker.id, asker.uuid));
+        let knows =
+            |record: &BootstrapRecord| record.members.iter().any(|member| (member.id.as_str(), member.uuid) == (asker.id, asker.uuid));
         match (&node.record, node.running) {
-            (_, false) => Answer::Silent("connection refused".to_owned()),
-            (Some(record), true) if knows(record) => Answer::Member(Box::new(Invitation::founded(record.clone()))),
-            (Some(_), true) => Answer::Outside("it lost its disk".to_owned()),
-            (None, true) => Answer::Empty { uuid: node.uuid, members: members() },
+            (_, false) => BootstrapReply::Silent("connection refused".to_owned()),
+            (Some(record), true) if knows(record) => BootstrapReply::Member(Box::new(Invitation::founded(record.clone()))),
+            (Some(_), true) => BootstrapReply::Outside("it lost its disk".to_owned()),
+            (None, true) => BootstrapReply::Empty { uuid: node.uuid, members: members() },
         }
     }
 
     /// One node polls all peers and carries out the resulting step. A record is stored immediately.
     fn round(&mut self, at: usize) {
-        let answers: Vec<(String, Answer)> =
-            (0..3).filter(|other| *other != at).map(|other| (IDS[other].to_owned(), self.said_by(other, at))).collect();
+        let answers: Vec<(String, BootstrapReply)> =
+            (0..3).filter(|other| *other != at).map(|other| (IDS[other].to_owned(), self.reply_of(other, at))).collect();
         let node = &mut self.nodes[at];
         let Some(empty) = &mut node.empty else { return };
         for (peer, answer) in answers {
@@ -73,8 +80,8 @@ impl World {
         }
         let step = empty.step();
         let record = match &step {
-            Step::Found(record) => Some(record),
-            Step::Adopt(invitation) => Some(&invitation.founding),
+            BootstrapStep::Found(record) => Some(record),
+            BootstrapStep::Adopt(invitation) => Some(&invitation.founding),
             _ => None,
         };
         if let Some(record) = record {
@@ -94,19 +101,19 @@ impl World {
         self.nodes.iter().map(|node| node.record.as_ref().map(|record| record.cluster)).collect()
     }
 
-    fn assert_one_cluster(&self, story: &str) {
+    fn assert_one_cluster(&self, context: &str) {
         let mut clusters: Vec<u128> = self.clusters().into_iter().flatten().collect();
         clusters.dedup();
-        assert!(clusters.len() <= 1, "{story}: clusters {:?}", self.clusters());
+        assert!(clusters.len() <= 1, "{context}: clusters {:?}", self.clusters());
     }
 }
 
 const ORDERS: [[usize; 3]; 6] = [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]];
 
 #[test]
-fn every_start_order_founds_one_cluster_of_all() {
+fn every_start_order_bootstraps_one_cluster_of_all_nodes() {
     for order in ORDERS {
-        let mut world = World::new();
+        let mut world = BootstrapWorld::new();
         for at in order {
             world.rounds(3);
             assert_eq!(world.clusters(), [None; 3], "{order:?}: no bootstrap while a node is down");
@@ -122,15 +129,15 @@ fn every_start_order_founds_one_cluster_of_all() {
 
 #[test]
 fn a_waiting_node_names_the_peers_and_the_reasons() {
-    let mut world = World::new();
+    let mut world = BootstrapWorld::new();
     world.start(1);
     world.round(1);
-    let Some(Step::Wait(text)) = &world.nodes[1].last else { panic!("{:?}", world.nodes[1].last) };
+    let Some(BootstrapStep::Wait(text)) = &world.nodes[1].last else { panic!("{:?}", world.nodes[1].last) };
     assert!(text.contains("a:1 (connection refused)") && text.contains("c:1 (connection refused)"), "{text}");
     world.start(0);
     world.start(2);
     world.round(1);
-    assert_eq!(world.nodes[1].last, Some(Step::Wait("a:1 (it bootstraps the cluster)".to_owned())));
+    assert_eq!(world.nodes[1].last, Some(BootstrapStep::Wait("a:1 (it bootstraps the cluster)".to_owned())));
 }
 
 #[test]
@@ -139,7 +146,7 @@ fn a_crash_between_any_two_steps_only_delays() {
     for order in ORDERS {
         for crash_after in 0..4 {
             for victim in 0..3 {
-                let mut world = World::new();
+                let mut world = BootstrapWorld::new();
                 (0..3).for_each(|at| world.start(at));
                 for (step, at) in order.into_iter().chain([order[0]]).enumerate() {
                     world.round(at);
@@ -159,9 +166,9 @@ fn a_crash_between_any_two_steps_only_delays() {
 }
 
 #[test]
-fn wiped_nodes_ask_for_their_place_and_found_nothing() {
+fn wiped_nodes_ask_to_join_and_do_not_bootstrap() {
     for wiped in [vec![0], vec![1], vec![2], vec![0, 1], vec![0, 2], vec![1, 2]] {
-        let mut world = World::new();
+        let mut world = BootstrapWorld::new();
         (0..3).for_each(|at| world.start(at));
         world.rounds(3);
         let before = world.clusters();
@@ -175,79 +182,79 @@ fn wiped_nodes_ask_for_their_place_and_found_nothing() {
         world.rounds(3);
         assert_eq!(world.clusters()[survivor], before[survivor]);
         for at in wiped {
-            assert!(matches!(&world.nodes[at].last, Some(Step::Apply(_))), "{at}: {:?}", world.nodes[at].last);
+            assert!(matches!(&world.nodes[at].last, Some(BootstrapStep::Apply(_))), "{at}: {:?}", world.nodes[at].last);
             assert_eq!(world.clusters()[at], None);
         }
     }
 }
 
 #[test]
-fn differing_command_lines_found_nothing_and_name_both() {
-    let own = FoundingMember { id: "a:1".to_owned(), uuid: 1 };
+fn differing_command_lines_prevent_bootstrap_and_both_are_named() {
+    let own = InitialMember { id: "a:1".to_owned(), uuid: 1 };
     let mut empty = EmptyNode::new(own, members(), 9);
-    empty.answered("b:1", Answer::Empty { uuid: 2, members: vec!["a:1".to_owned(), "b:1".to_owned()] });
-    empty.answered("c:1", Answer::Empty { uuid: 3, members: members() });
-    let Step::Mismatch(text) = empty.step() else { panic!("{:?}", empty.step()) };
+    empty.answered("b:1", BootstrapReply::Empty { uuid: 2, members: vec!["a:1".to_owned(), "b:1".to_owned()] });
+    empty.answered("c:1", BootstrapReply::Empty { uuid: 3, members: members() });
+    let BootstrapStep::Mismatch(text) = empty.step() else { panic!("{:?}", empty.step()) };
     assert!(text.contains("a:1,b:1 ") && text.contains("a:1,b:1,c:1"), "{text}");
-    empty.answered("b:1", Answer::Empty { uuid: 2, members: members() });
-    assert!(matches!(empty.step(), Step::Found(_)), "the cause is gone");
+    empty.answered("b:1", BootstrapReply::Empty { uuid: 2, members: members() });
+    assert!(matches!(empty.step(), BootstrapStep::Found(_)), "the cause is gone");
 }
 
 #[test]
 fn only_the_newest_answer_of_a_peer_counts() {
-    let own = FoundingMember { id: "a:1".to_owned(), uuid: 1 };
+    let own = InitialMember { id: "a:1".to_owned(), uuid: 1 };
     let mut empty = EmptyNode::new(own, members(), 9);
-    empty.answered("b:1", Answer::Empty { uuid: 2, members: members() });
-    empty.answered("b:1", Answer::Silent("connection refused".to_owned()));
-    empty.answered("c:1", Answer::Empty { uuid: 3, members: members() });
-    assert!(matches!(empty.step(), Step::Wait(_)));
+    empty.answered("b:1", BootstrapReply::Empty { uuid: 2, members: members() });
+    empty.answered("b:1", BootstrapReply::Silent("connection refused".to_owned()));
+    empty.answered("c:1", BootstrapReply::Empty { uuid: 3, members: members() });
+    assert!(matches!(empty.step(), BootstrapStep::Wait(_)));
 }
 
 #[test]
-fn a_copied_data_directory_founds_nothing() {
-    let own = FoundingMember { id: "a:1".to_owned(), uuid: 1 };
+fn a_copied_data_directory_prevents_bootstrap() {
+    let own = InitialMember { id: "a:1".to_owned(), uuid: 1 };
     let mut empty = EmptyNode::new(own, members(), 9);
-    empty.answered("b:1", Answer::Empty { uuid: 1, members: members() });
-    empty.answered("c:1", Answer::Empty { uuid: 3, members: members() });
-    assert!(matches!(empty.step(), Step::Mismatch(_)));
+    empty.answered("b:1", BootstrapReply::Empty { uuid: 1, members: members() });
+    empty.answered("c:1", BootstrapReply::Empty { uuid: 3, members: members() });
+    assert!(matches!(empty.step(), BootstrapStep::Mismatch(_)));
 }
 
 #[test]
 fn records_of_two_clusters_are_a_mismatch() {
-    let own = FoundingMember { id: "a:1".to_owned(), uuid: 1 };
+    let own = InitialMember { id: "a:1".to_owned(), uuid: 1 };
     let mut empty = EmptyNode::new(own, members(), 9);
     let invitation = |cluster| {
-        let members = IDS.iter().zip(1..).map(|(id, uuid)| FoundingMember { id: (*id).to_owned(), uuid }).collect();
-        Box::new(Invitation::founded(Founding { cluster, members }))
+        let members = IDS.iter().zip(1..).map(|(id, uuid)| InitialMember { id: (*id).to_owned(), uuid }).collect();
+        Box::new(Invitation::founded(BootstrapRecord { cluster, members }))
     };
-    empty.answered("b:1", Answer::Member(invitation(4)));
-    assert_eq!(empty.step(), Step::Adopt(invitation(4)));
-    empty.answered("unnamed:1", Answer::Outside("it runs".to_owned()));
-    assert_eq!(empty.step(), Step::Adopt(invitation(4)));
-    empty.answered("unnamed:1", Answer::Member(invitation(5)));
-    assert!(matches!(empty.step(), Step::Mismatch(_)));
+    empty.answered("b:1", BootstrapReply::Member(invitation(4)));
+    assert_eq!(empty.step(), BootstrapStep::Adopt(invitation(4)));
+    empty.answered("unnamed:1", BootstrapReply::Outside("it runs".to_owned()));
+    assert_eq!(empty.step(), BootstrapStep::Adopt(invitation(4)));
+    empty.answered("unnamed:1", BootstrapReply::Member(invitation(5)));
+    assert!(matches!(empty.step(), BootstrapStep::Mismatch(_)));
 }
 
 #[test]
 fn a_record_that_gives_this_node_another_uuid_is_not_adopted() {
-    let own = FoundingMember { id: "a:1".to_owned(), uuid: 1 };
+    let own = InitialMember { id: "a:1".to_owned(), uuid: 1 };
     let mut empty = EmptyNode::new(own, members(), 9);
-    let members = IDS.iter().zip(7..).map(|(id, uuid)| FoundingMember { id: (*id).to_owned(), uuid }).collect();
-    empty.answered("b:1", Answer::Member(Box::new(Invitation::founded(Founding { cluster: 4, members }))));
-    assert!(matches!(empty.step(), Step::Mismatch(_)));
+    let members = IDS.iter().zip(7..).map(|(id, uuid)| InitialMember { id: (*id).to_owned(), uuid }).collect();
+    empty.answered("b:1", BootstrapReply::Member(Box::new(Invitation::founded(BootstrapRecord { cluster: 4, members }))));
+    assert!(matches!(empty.step(), BootstrapStep::Mismatch(_)));
 }
 
 #[test]
-fn ten_nodes_found_no_cluster() {
+fn ten_nodes_cannot_bootstrap_a_cluster() {
     let ids: Vec<String> = (0..10).map(|number| format!("n{number}:1")).collect();
-    let mut empty = EmptyNode::new(FoundingMember { id: ids[0].clone(), uuid: 100 }, ids.clone(), 9);
-    ids.iter().zip(100..).for_each(|(id, uuid)| empty.answered(id, Answer::Empty { uuid, members: ids.clone() }));
-    assert!(matches!(empty.step(), Step::Mismatch(text) if text.contains("at most 9")));
+    let mut empty = EmptyNode::new(InitialMember { id: ids[0].clone(), uuid: 100 }, ids.clone(), 9);
+    ids.iter().zip(100..).for_each(|(id, uuid)| empty.answered(id, BootstrapReply::Empty { uuid, members: ids.clone() }));
+    assert!(matches!(empty.step(), BootstrapStep::Mismatch(text) if text.contains("at most 9")));
 }
 
 #[test]
-fn a_node_alone_founds_a_cluster_of_one() {
-    let own = FoundingMember { id: "a:1".to_owned(), uuid: 1 };
+fn a_single_node_bootstraps_a_cluster_of_one() {
+    let own = InitialMember { id: "a:1".to_owned(), uuid: 1 };
     let empty = EmptyNode::new(own.clone(), vec!["a:1".to_owned()], 9);
-    assert_eq!(empty.step(), Step::Found(Founding { cluster: 9, members: vec![own] }));
+    assert_eq!(empty.step(), BootstrapStep::Found(BootstrapRecord { cluster: 9, members: vec![own] }));
 }

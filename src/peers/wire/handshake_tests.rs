@@ -1,10 +1,10 @@
 //! The exact bytes of greetings, what other releases may send, and that nothing after unsupported versions is read.
 
 use super::*;
-use crate::storage::recovery::directory::FoundingMember;
+use crate::storage::recovery::directory::InitialMember;
 
 fn hello() -> Hello {
-    let members = vec![FoundingMember { id: "a:1".into(), uuid: 5 }, FoundingMember { id: "b:2".into(), uuid: u128::MAX }];
+    let members = vec![InitialMember { id: "a:1".into(), uuid: 5 }, InitialMember { id: "b:2".into(), uuid: u128::MAX }];
     Hello {
         versions: (2, 2),
         features: 3,
@@ -22,8 +22,8 @@ fn hello() -> Hello {
         number: NodeId(1),
         address: "a:3".into(),
         proof: Some([7; 16]),
-        wish: Some(Wish::Join),
-        invitation: Some(Box::new(Invitation::founded(Founding { cluster: 0x77, members }))),
+        wish: Some(JoinMode::Join),
+        invitation: Some(Box::new(Invitation::founded(BootstrapRecord { cluster: 0x77, members }))),
         release: "0.1.0".into(),
     }
 }
@@ -46,7 +46,7 @@ fn number(value: u8, size: usize) -> Vec<u8> {
 }
 
 /// The start of a greeting, up to and including the versions.
-fn opening(kind: u8, versions: (u8, u8)) -> Vec<u8> {
+fn preamble(kind: u8, versions: (u8, u8)) -> Vec<u8> {
     [&[kind], &b"ApexPeer"[..], &[versions.0, 0, versions.1, 0]].concat()
 }
 
@@ -64,7 +64,7 @@ fn each_greeting_has_its_golden_bytes() {
     let members = b"\x01\0\x0a\0\x03\0a:1\x03\0b:2".to_vec();
     let release = b"\x0b\0\x05\x000.1.0".to_vec();
     let plain = Hello { number: NodeId(0), address: String::new(), proof: None, wish: None, invitation: None, ..hello() };
-    let said = [opening(1, (2, 2)), fixed.clone(), members.clone(), release.clone()].concat();
+    let said = [preamble(1, (2, 2)), fixed.clone(), members.clone(), release.clone()].concat();
     assert_eq!(head(&Greeting::Hello(Box::new(plain))), said);
 
     let invitation = hello().invitation.expect("it has one");
@@ -73,28 +73,28 @@ fn each_greeting_has_its_golden_bytes() {
     let rest = [item(2, &invitation.founding.encode()), more, item(7, &[7; 16]), item(8, &[1])].concat();
     let record = invitation.members.membership.encode();
     let stated = [&[0; 16][..], &[record.len() as u8, 0], &record].concat();
-    let said = [opening(2, (2, 2)), fixed, members, rest, item(9, &stated), release].concat();
+    let said = [preamble(2, (2, 2)), fixed, members, rest, item(9, &stated), release].concat();
     assert_eq!(head(&Greeting::Welcome(Box::new(hello()))), said);
 
     let refusal = |grounds| head(&Greeting::Refusal(Rejection { text: "no".into(), grounds }));
-    let plain = [opening(3, (2, 2)), b"\x02\0no".to_vec()].concat();
+    let plain = [preamble(3, (2, 2)), b"\x02\0no".to_vec()].concat();
     assert_eq!(refusal(None), plain);
     let entry = EntryId { term: 2, index: 9 };
     let removed = [&plain[..], &item(10, &[&[1][..], &number(2, 8), &number(9, 8), &[5; 16]].concat())].concat();
-    assert_eq!(refusal(Some(Grounds::Removed(entry, [5; 16]))), removed);
+    assert_eq!(refusal(Some(RejectionCause::Removed(entry, [5; 16]))), removed);
     let leader = Some(("a:1".to_owned(), "a:3".to_owned()));
     let led = [&[2][..], &number(5, 16), &number(2, 8), &number(9, 8), b"\x03\0a:1\x03\0a:3"].concat();
-    assert_eq!(refusal(Some(Grounds::NoMember { cluster: 5, entry, leader })), [&plain[..], &item(10, &led)].concat());
+    assert_eq!(refusal(Some(RejectionCause::NoMember { cluster: 5, entry, leader })), [&plain[..], &item(10, &led)].concat());
 }
 
 #[test]
-fn greetings_survive_their_bytes() {
+fn greetings_round_trip() {
     for greeting in [Greeting::Hello(Box::new(hello())), Greeting::Welcome(Box::new(hello()))] {
         assert_eq!(decode(head(&greeting)).expect("just encoded"), greeting);
     }
-    let removed = Grounds::Removed(EntryId { term: 2, index: 9 }, [5; 16]);
-    let no_member = Grounds::NoMember { cluster: 5, entry: EntryId::default(), leader: None };
-    for grounds in [None, Some(removed), Some(no_member), Some(Grounds::Empty([6; 16]))] {
+    let removed = RejectionCause::Removed(EntryId { term: 2, index: 9 }, [5; 16]);
+    let no_member = RejectionCause::NoMember { cluster: 5, entry: EntryId::default(), leader: None };
+    for grounds in [None, Some(removed), Some(no_member), Some(RejectionCause::Empty([6; 16]))] {
         let greeting = Greeting::Refusal(Rejection { text: "we differ".into(), grounds });
         assert_eq!(decode(head(&greeting)).expect("just encoded"), greeting);
     }
@@ -112,9 +112,9 @@ fn a_newer_node_that_speaks_our_version_is_understood_and_its_new_fields_are_ski
 }
 
 #[test]
-fn nothing_behind_foreign_versions_is_read() {
+fn nothing_after_unsupported_versions_is_read() {
     for kind in [1, 2, 3] {
-        let greeting = Frame { head: [opening(kind, (3, 4)), b"anything".to_vec()].concat(), records: Vec::new() };
+        let greeting = Frame { head: [preamble(kind, (3, 4)), b"anything".to_vec()].concat(), records: Vec::new() };
         assert_eq!(versions_of(&greeting).expect("the opening never changes"), (3, 4));
         let refused = Greeting::decode(&greeting).expect_err("no common version").to_string();
         assert!(refused.contains("3 to 4") && refused.contains("2 to 2"), "{refused}");
@@ -129,7 +129,7 @@ fn both_sides_use_the_lower_of_their_newest_versions() {
 }
 
 #[test]
-fn tags_that_do_not_rise_and_items_that_are_cut_are_refused() {
+fn unordered_tags_and_truncated_items_are_refused() {
     let good = head(&Greeting::Hello(Box::new(hello())));
     for tail in [&b"\x0b\0\0\0"[..], b"\x01\0\0\0", b"\x0c\0\x05\0shor", b"\x0c"] {
         assert!(decode([&good, tail].concat()).is_err(), "{tail:?}");

@@ -9,7 +9,7 @@ use sha2::{Digest, Sha256};
 
 /// What is proved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Purpose {
+pub enum ProofPurpose {
     /// In a hello: the dialer belongs to the cluster and wants to reach the node with this uuid.
     Introduction,
     /// In a refusal: a member says that the dialer was removed by this entry.
@@ -19,15 +19,15 @@ pub enum Purpose {
 }
 
 /// Computes the proof of knowing `secret`, the acceptor's uuid, for the handshake that `hello` opens.
-pub fn prove(purpose: Purpose, secret: u128, hello: &Hello) -> Proof {
+pub fn prove(purpose: ProofPurpose, secret: u128, hello: &Hello) -> Proof {
     let mut covered = b"apexkv".to_vec();
     match purpose {
-        Purpose::Introduction => covered.push(1),
-        Purpose::Removal(entry) => {
+        ProofPurpose::Introduction => covered.push(1),
+        ProofPurpose::Removal(entry) => {
             covered.push(2);
             covered.put_entry_id(entry);
         }
-        Purpose::Presence => covered.push(3),
+        ProofPurpose::Presence => covered.push(3),
     }
     covered.put_u128(secret);
     covered.put_u64(hello.nonce);
@@ -36,3 +36,7 @@ pub fn prove(purpose: Purpose, secret: u128, hello: &Hello) -> Proof {
     covered.put_u32(hello.number.0);
     *Sha256::digest(&covered).first_chunk().expect("a SHA-256 has 32 bytes")
 }
+
+// The name in release 0.1.0.
+#[doc(hidden)]
+pub use self::ProofPurpose as Purpose;

@@ -10,19 +10,19 @@ use crate::peers::wire::messages::{self, LinkFrame};
 use crate::peers::wire::repair::{self, RepairFrame};
 use crate::peers::wire::snapshot::{self, Begin, SnapshotFrame};
 use crate::raft::{Entries, EntryId, Envelope, Message, NodeId, TermRun};
-use crate::replica::event::{Note, Standing};
-use crate::storage::compaction::snapshot::Position;
+use crate::replica::event::{DataStatus, ReplicaMessage};
+use crate::storage::compaction::snapshot::SnapshotPosition;
 use crate::storage::files::membership::MembershipEntry;
 use crate::storage::files::record::{Operation, encode_operation, seal};
 use crate::storage::files::state_hash::{Checkpoint, StateHash};
-use crate::storage::recovery::directory::{Founding, FoundingMember};
-use crate::storage::repair::{Missing, Wanted};
+use crate::storage::recovery::directory::{BootstrapRecord, InitialMember};
+use crate::storage::repair::{EntryRequest, MissingReason};
 
 const LAST: EntryId = EntryId { term: 2, index: 9 };
-const POSITION: Position = Position { file: 1, record: 2 };
+const POSITION: SnapshotPosition = SnapshotPosition { file: 1, record: 2 };
 
 /// Encodes a frame and decodes it again. Returns its description and its bytes in hexadecimal.
-fn coded<F: Debug + PartialEq>(
+fn round_trip<F: Debug + PartialEq>(
     frame: &F,
     encode: impl FnOnce(&mut Vec<u8>, &F) -> Result<()>,
     decode: impl FnOnce(Frame) -> Result<F>,
@@ -63,10 +63,10 @@ fn link_frames() -> Vec<LinkFrame> {
     frames.push(LinkFrame::Message { envelope: envelope(message), records });
     let [expected, found] = [7, 8].map(StateHash::from_number);
     let notes = [
-        Note::StateHash(Checkpoint { index: 5, hash: found }),
-        Note::Diverged { index: 5, expected, found },
-        Note::LeaderTime { term: 1, time: 2, commit: 3, stamp: 4 },
-        Note::Heard { stamp: 5 },
+        ReplicaMessage::StateHash(Checkpoint { index: 5, hash: found }),
+        ReplicaMessage::Diverged { index: 5, expected, found },
+        ReplicaMessage::LeaderTime { term: 1, time: 2, commit: 3, stamp: 4 },
+        ReplicaMessage::Heard { stamp: 5 },
     ];
     frames.extend(notes.map(LinkFrame::Note));
     frames.extend([LinkFrame::Keepalive, LinkFrame::Members(members())]);
@@ -77,7 +77,7 @@ fn encode_link(out: &mut Vec<u8>, frame: &LinkFrame) -> Result<()> {
     match frame {
         LinkFrame::Keepalive => messages::encode_keepalive(out),
         LinkFrame::Note(note) => messages::encode_note(out, note),
-        LinkFrame::Vitals(vitals) => messages::encode_vitals(out, vitals),
+        LinkFrame::Vitals(stats) => messages::encode_vitals(out, stats),
         LinkFrame::Members(members) => messages::encode_members(out, members),
         LinkFrame::Message { envelope, records } => messages::encode(out, envelope, |out| {
             out.extend_from_slice(records);
@@ -87,7 +87,7 @@ fn encode_link(out: &mut Vec<u8>, frame: &LinkFrame) -> Result<()> {
 }
 
 fn members() -> MembershipEntry {
-    MembershipEntry::founded(&Founding { cluster: 1, members: vec![FoundingMember { id: "a:1".to_owned(), uuid: 5 }] })
+    MembershipEntry::founded(&BootstrapRecord { cluster: 1, members: vec![InitialMember { id: "a:1".to_owned(), uuid: 5 }] })
 }
 
 fn snapshot_frames() -> [SnapshotFrame; 7] {
@@ -106,23 +106,23 @@ fn snapshot_frames() -> [SnapshotFrame; 7] {
 fn repair_frames() -> Vec<RepairFrame> {
     let mut frames = vec![
         RepairFrame::Look,
-        RepairFrame::Want(Wanted { first: 1, last: 2, terms: vec![3, 4], commit: 5 }),
+        RepairFrame::Want(EntryRequest { first: 1, last: 2, terms: vec![3, 4], commit: 5 }),
         RepairFrame::Records { first: 1, records: vec![2] },
     ];
     frames.extend((0..4).map(|flag| {
         let [running, whole, filled, has_state] = [0, 1, 2, 3].map(|other| other == flag);
-        RepairFrame::Standing(Standing { running, whole, filled, has_state, last: LAST })
+        RepairFrame::Standing(DataStatus { running, whole, filled, has_state, last: LAST })
     }));
-    let reasons = [Missing::Damaged, Missing::Other, Missing::Compacted, Missing::Unsure];
+    let reasons = [MissingReason::Damaged, MissingReason::Other, MissingReason::Compacted, MissingReason::Unsure];
     frames.extend(reasons.map(|why| RepairFrame::Missing { through: 1, why }));
     frames
 }
 
 #[test]
 fn this_release_sends_and_understands_the_frames_of_0_1_0() {
-    let mut frames: Vec<_> = link_frames().iter().map(|frame| coded(frame, encode_link, messages::decode)).collect();
-    frames.extend(snapshot_frames().iter().map(|frame| coded(frame, snapshot::encode, snapshot::decode)));
-    frames.extend(repair_frames().iter().map(|frame| coded(frame, repair::encode, repair::decode)));
+    let mut frames: Vec<_> = link_frames().iter().map(|frame| round_trip(frame, encode_link, messages::decode)).collect();
+    frames.extend(snapshot_frames().iter().map(|frame| round_trip(frame, snapshot::encode, snapshot::decode)));
+    frames.extend(repair_frames().iter().map(|frame| round_trip(frame, repair::encode, repair::decode)));
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/peers/wire/frames_of_0.1.0");
     if std::env::var_os("APEXKV_BLESS").is_some() && !path.exists() {
         std::fs::write(&path, frames.iter().map(|(_, bytes)| format!("{bytes}\n")).collect::<String>()).expect("written");

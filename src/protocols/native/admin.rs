@@ -1,18 +1,18 @@
 //! AUTH and MEMBER: logins, user records, and membership requests.
 
-use crate::connection::client::{Client, Forwarding};
+use crate::connection::client::{ConnectedClient, Forwarding};
 use crate::connection::protocol::Flow;
-use crate::dispatch::admin::give_order;
-use crate::dispatch::node::Node;
+use crate::dispatch::admin::request_membership_change;
+use crate::dispatch::node::NodeContext;
 use crate::dispatch::request::{Action, Request};
 use crate::keyspace::args::Args;
 use crate::keyspace::command::flags::{BLIND, DIRECT, LOGIN, READ};
-use crate::keyspace::command::{Call, Command, Keys};
-use crate::keyspace::txn::{Answer, Txn};
+use crate::keyspace::command::{Call, Command, KeySpec};
+use crate::keyspace::txn::{CommandResult, Txn};
 use crate::protocols::native::commands::{KEY, VALUE, page, version_or_conflict};
 use crate::raft::NodeId;
-use crate::replica::RIGHTS_CHANGED;
-use crate::replica::steward::orders::{Order, Verdict};
+use crate::replica::PERMISSIONS_CHANGED;
+use crate::replica::controller::commands::{CommandVerdict, MembershipCommand};
 use crate::service::fault::Fault;
 use crate::service::reply::Reply;
 use crate::service::reply_queue::Closed;
@@ -27,16 +27,18 @@ use std::sync::Arc;
 /// Longest name of a node.
 const ID_BYTES_MAX: usize = 300;
 
-pub(super) static PUT_USER: Command = Command::new("AUTH", 3, Keys::None, BLIND | DIRECT, put_user).counted_as(Metric::Auth);
-pub(super) static LIST_USERS: Command = Command::new("AUTH", 3, Keys::None, READ | DIRECT, list_users).counted_as(Metric::Auth);
+pub(super) static PUT_USER: Command = Command::new("AUTH", 3, KeySpec::None, BLIND | DIRECT, put_user).counted_as(Metric::Auth);
+pub(super) static LIST_USERS: Command = Command::new("AUTH", 3, KeySpec::None, READ | DIRECT, list_users).counted_as(Metric::Auth);
 
 // A denial depends on a user record, which may be stale on this node. So it is confirmed like a read.
-pub(super) static CHECK_LOGIN: Command = Command::new("AUTH", 0, Keys::None, LOGIN, |txn, _| match txn.permissions.include(Need::User) {
-    true => Ok(Reply::Silent),
-    false => Err(Fault::WRONG_SECRET.into()),
+pub(super) static CHECK_LOGIN: Command =
+    Command::new("AUTH", 0, KeySpec::None, LOGIN, |txn, _| match txn.permissions.include(Need::User) {
+        true => Ok(Reply::Silent),
+        false => Err(Fault::WRONG_SECRET.into()),
+    });
+pub(super) static DENY: Command = Command::new("DENY", 0, KeySpec::None, READ | DIRECT, |txn, _| {
+    txn.require(Need::Admin).and(Err(Fault::overload(PERMISSIONS_CHANGED).into()))
 });
-pub(super) static DENY: Command =
-    Command::new("DENY", 0, Keys::None, READ | DIRECT, |txn, _| txn.require(Need::Admin).and(Err(Fault::overload(RIGHTS_CHANGED).into())));
 
 /// A call without arguments.
 pub(super) fn call(command: &'static Command) -> Action<'static> {
@@ -45,7 +47,7 @@ pub(super) fn call(command: &'static Command) -> Action<'static> {
 
 /// Logs in. Any node accepts a correct secret without asking the leader, because followers also serve PEEK and STATUS.
 pub(super) fn log_in(
-    client: &mut Client,
+    client: &mut ConnectedClient,
     protocol: &mut dyn Forwarding,
     candidate: &Arc<Principal>,
     check: Request<'_>,
@@ -66,7 +68,7 @@ pub(super) fn log_in(
 }
 
 /// Stores a user. The value has the kind, the expected version, and the record; an empty record removes the user.
-fn put_user<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
+fn put_user<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let (expected, record) = args[VALUE][1..].split_at(8);
     txn.as_admin()?.write(
         &[Operation::CompareAndSet { key: &user_key(&args[KEY]), expected: LE::read_u64(expected), value: record }],
@@ -75,14 +77,14 @@ fn put_user<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
 }
 
 /// Lists users. The value has the kind, a limit, and the last name of the previous page.
-fn list_users<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
+fn list_users<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let (limit, cursor) = args[VALUE][1..].split_at(4);
     let limit = LE::read_u32(limit).clamp(1, SCAN_DEFAULT_LIMIT) as usize;
     Ok(page(txn.store(Need::Admin)?.store.scan_users(cursor, limit, SCAN_PAGE_BYTES), Vec::new(), USERS.len(), false))
 }
 
 /// Parses the value of a MEMBER.
-pub(super) fn parse_order(value: &[u8]) -> Result<Order, Fault> {
+pub(super) fn parse_member_request(value: &[u8]) -> Result<MembershipCommand, Fault> {
     let Some((&[action, flags, a, b, c, d], id)) = value.split_first_chunk::<6>() else {
         let shape = "an action and flags (1 byte each), a number (4 bytes) and a name";
         return Err(format!("MEMBER takes {shape}; {} bytes were sent", value.len()).into());
@@ -92,27 +94,27 @@ pub(super) fn parse_order(value: &[u8]) -> Result<Order, Fault> {
     let id = id.ok_or_else(|| format!("the name in a MEMBER must be UTF-8 of at most {ID_BYTES_MAX} bytes"))?.to_owned();
     let order = match (action, flags) {
         (1, 0 | 2) if id.is_empty() => return Err("MEMBER needs the --id of the node to add".into()),
-        (1, 0 | 2) => Order::Add { id, learns: flags == 2 },
-        (2, 0 | 1) => Order::Remove { member, accepts_less: flags == 1 },
-        (3, 0) => Order::Promote(member),
-        (4, 0) => Order::Replace { member, id },
-        (5, 0) => Order::Transfer(member),
+        (1, 0 | 2) => MembershipCommand::Add { id, learns: flags == 2 },
+        (2, 0 | 1) => MembershipCommand::Remove { member, accepts_less: flags == 1 },
+        (3, 0) => MembershipCommand::Promote(member),
+        (4, 0) => MembershipCommand::Replace { member, id },
+        (5, 0) => MembershipCommand::Transfer(member),
         _ => return Err(format!("a MEMBER with action {action} and flags {flags:#04x} is not known to this server").into()),
     };
-    if !matches!(order, Order::Add { .. }) && member.0 == 0 {
+    if !matches!(order, MembershipCommand::Add { .. }) && member.0 == 0 {
         return Err("MEMBER needs the number of the member; see apexkv-client member list".into());
     }
     Ok(order)
 }
 
 /// Runs a MEMBER request. The reply has its progress (0 done, 1 in progress, 2 needs confirmation) and a text.
-pub(super) fn member(node: &Node, order: Order) -> Result<Reply<'static>, Fault> {
-    let (progress, text) = match give_order(node, order)? {
-        Verdict::Done(text) => (0, text),
-        Verdict::Waits(text) | Verdict::Change(_, text) | Verdict::HandOver(_, text) => (1, text),
-        Verdict::Asks(text) => (2, text),
-        Verdict::Busy(text) => return Err(Fault::overload(text)),
-        Verdict::Refused(text) => return Err(Fault::failed(text)),
+pub(super) fn member(node: &NodeContext, order: MembershipCommand) -> Result<Reply<'static>, Fault> {
+    let (progress, text) = match request_membership_change(node, order)? {
+        CommandVerdict::Done(text) => (0, text),
+        CommandVerdict::Waits(text) | CommandVerdict::Change(_, text) | CommandVerdict::HandOver(_, text) => (1, text),
+        CommandVerdict::Asks(text) => (2, text),
+        CommandVerdict::Busy(text) => return Err(Fault::overload(text)),
+        CommandVerdict::Refused(text) => return Err(Fault::failed(text)),
     };
     Ok(Reply::bytes([&[progress], text.as_bytes()].concat()))
 }

@@ -1,11 +1,11 @@
 //! BACKUP. A backup belongs to one connection, whose thread reads the files and builds the parts. The Raft thread only pins the state, once.
 
-use crate::connection::client::Client;
+use crate::connection::client::ConnectedClient;
 use crate::dispatch::admin::pin_state;
-use crate::dispatch::node::Node;
-use crate::error::{Error, OnDamage};
-use crate::replica::RIGHTS_CHANGED;
-use crate::replica::rights::Rights;
+use crate::dispatch::node::NodeContext;
+use crate::error::{Error, OnCorruption};
+use crate::replica::PERMISSIONS_CHANGED;
+use crate::replica::permissions::Permissions;
 use crate::service::fault::Fault;
 use crate::service::limits::BACKUPS_MAX;
 use crate::service::reply::Reply;
@@ -26,9 +26,9 @@ const TIME_MIN: Duration = Duration::from_secs(3600);
 const RATE_MIN: u64 = 1 << 20;
 
 /// Counts as an open backup until it is dropped.
-struct Permit(Arc<Node>);
+struct BackupPermit(Arc<NodeContext>);
 
-impl Drop for Permit {
+impl Drop for BackupPermit {
     fn drop(&mut self) {
         self.0.backups.open.fetch_sub(1, SeqCst);
     }
@@ -41,8 +41,8 @@ pub(super) struct OpenBackup {
     next: u64,
     used: Instant,
     deadline: Instant,
-    on_damage: OnDamage,
-    _permit: Permit,
+    on_corruption: OnCorruption,
+    _permit: BackupPermit,
 }
 
 impl OpenBackup {
@@ -54,29 +54,29 @@ impl OpenBackup {
 /// Opens a backup, replacing the connection's `current` one.
 pub(super) fn open(
     current: &mut Option<OpenBackup>,
-    client: &mut Client,
-    permissions: &Rights,
+    client: &mut ConnectedClient,
+    permissions: &Permissions,
     timeout_ms: u32,
 ) -> Result<Result<Reply<'static>, Fault>, Closed> {
     *current = None;
     let node = Arc::clone(&client.host.node);
-    let (others, _permit) = (node.backups.open.fetch_add(1, SeqCst), Permit(Arc::clone(&node)));
+    let (others, _permit) = (node.backups.open.fetch_add(1, SeqCst), BackupPermit(Arc::clone(&node)));
     let Some(attached) = node.attached.get() else { return Ok(Err(Fault::NO_LEADER)) };
     let Some(maker) = node.backups.maker.get().filter(|_| others < BACKUPS_MAX) else {
         return Ok(Err(Fault::overload("this node has as many open backups as it serves at a time; try again later")));
     };
     let state = match pin_state(&mut client.pipeline, timeout_ms)? {
         Ok(state) if permissions.hold_in(&attached.values.store) => state,
-        Ok(_) => return Ok(Err(Fault::overload(RIGHTS_CHANGED))),
+        Ok(_) => return Ok(Err(Fault::overload(PERMISSIONS_CHANGED))),
         Err(fault) => return Ok(Err(fault)),
     };
     let (id, mut reply) = (node.backups.last_id.fetch_add(1, SeqCst) + 1, Vec::new());
     reply.put_u64(id);
     reply.put_u128(maker.cluster());
     [state.last.term, state.last.index, state.bytes()].into_iter().for_each(|number| reply.put_u64(number));
-    let (used, on_damage) = (Instant::now(), Arc::clone(&attached.values.on_damage));
+    let (used, on_corruption) = (Instant::now(), Arc::clone(&attached.values.on_damage));
     let deadline = used + TIME_MIN + Duration::from_secs(state.bytes() / RATE_MIN);
-    *current = Some(OpenBackup { id, reader: maker.read_state(state), next: 0, used, deadline, on_damage, _permit });
+    *current = Some(OpenBackup { id, reader: maker.read_state(state), next: 0, used, deadline, on_corruption, _permit });
     Ok(Ok(Reply::Bytes(reply.into())))
 }
 
@@ -93,7 +93,7 @@ pub(super) fn part(current: &mut Option<OpenBackup>, id: u64, position: u64) -> 
     let count = backup.reader.read(BACKUP_PART_BYTES, &mut reply).map_err(|error| {
         log::error!(target: "backup_failed", "a backup failed: {error}");
         if let Error::Corrupt { .. } = error {
-            (backup.on_damage)(&error);
+            (backup.on_corruption)(&error);
         }
         let remedy = "it transfers leadership if another node can lead, and repairs its corrupt log automatically; try again";
         Fault::failed(format!("this node cannot be backed up: {error}; {remedy}"))

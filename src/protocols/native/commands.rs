@@ -2,10 +2,10 @@
 
 use crate::keyspace::args::Args;
 use crate::keyspace::command::flags::{BLIND, DIRECT, POINT, READ, STALE};
-use crate::keyspace::command::{Command, Keys};
-use crate::keyspace::txn::{Answer, Entry, RESERVED, Txn};
+use crate::keyspace::command::{Command, KeySpec};
+use crate::keyspace::txn::{CommandResult, KeyEntry, RESERVED, Txn};
 use crate::service::fault::Fault;
-use crate::service::reply::{Decided, Reply};
+use crate::service::reply::{Reply, WriteResult};
 use crate::service::values::Values;
 use crate::storage::files::fields::Put;
 use crate::storage::files::record::Operation;
@@ -23,49 +23,49 @@ pub(super) const VALUE: usize = 2;
 pub(super) const PEEK_BYTES: usize = 12;
 
 // All are `DIRECT`, because their replies contain versions, and a key that was changed in the executor has no version yet.
-pub(super) static GET: Command = Command::new("GET", 3, Keys::First, POINT | DIRECT, get);
-pub(super) static GETV: Command = Command::new("GETV", 3, Keys::First, POINT | DIRECT, getv).counted_as(Metric::Getv);
-pub(super) static SET: Command = Command::new("SET", 3, Keys::First, BLIND | DIRECT, set);
-pub(super) static DEL: Command = Command::new("DEL", 3, Keys::First, BLIND | DIRECT, del).counted_as(Metric::Del);
-pub(super) static CAS: Command = Command::new("CAS", 3, Keys::First, BLIND | DIRECT, cas).counted_as(Metric::Cas);
-pub(super) static SCAN: Command = Command::new("SCAN", 3, Keys::None, READ | DIRECT, scan).counted_as(Metric::Scan);
-pub(super) static PEEK: Command = Command::new("PEEK", 3, Keys::None, STALE, peek).counted_as(Metric::Peek);
+pub(super) static GET: Command = Command::new("GET", 3, KeySpec::First, POINT | DIRECT, get);
+pub(super) static GETV: Command = Command::new("GETV", 3, KeySpec::First, POINT | DIRECT, getv).counted_as(Metric::Getv);
+pub(super) static SET: Command = Command::new("SET", 3, KeySpec::First, BLIND | DIRECT, set);
+pub(super) static DEL: Command = Command::new("DEL", 3, KeySpec::First, BLIND | DIRECT, del).counted_as(Metric::Del);
+pub(super) static CAS: Command = Command::new("CAS", 3, KeySpec::First, BLIND | DIRECT, cas).counted_as(Metric::Cas);
+pub(super) static SCAN: Command = Command::new("SCAN", 3, KeySpec::None, READ | DIRECT, scan).counted_as(Metric::Scan);
+pub(super) static PEEK: Command = Command::new("PEEK", 3, KeySpec::None, STALE, peek).counted_as(Metric::Peek);
 
-fn get<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
+fn get<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     Ok(txn.get(&args[KEY])?.map_or(Reply::Nil, |entry| entry.reply(&args[KEY])))
 }
 
-fn getv<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
+fn getv<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     Ok(txn
         .get(&args[KEY])?
         .map_or(Reply::Nil, |entry| Reply::Tagged(Status::Ok, vec![Reply::Version(entry.version), entry.reply(&args[KEY])])))
 }
 
 /// Replies with the version of a write, or with CONFLICT and the current version of its key.
-pub(super) fn version_or_conflict(decided: Decided) -> Reply<'static> {
+pub(super) fn version_or_conflict(decided: WriteResult) -> Reply<'static> {
     match decided {
-        Decided::Written { version, .. } => Reply::Version(version),
-        Decided::Refused { current, .. } => Reply::Tagged(Status::Conflict, vec![Reply::Version(current)]),
+        WriteResult::Written { version, .. } => Reply::Version(version),
+        WriteResult::Refused { current, .. } => Reply::Tagged(Status::Conflict, vec![Reply::Version(current)]),
     }
 }
 
-fn set<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
+fn set<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     txn.write(&[Operation::Set { key: &args[KEY], value: &args[VALUE] }], version_or_conflict)
 }
 
-fn del<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
-    let reply = |decided| if let Decided::Written { version, .. } = decided { Reply::Version(version) } else { Reply::Nil };
+fn del<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
+    let reply = |decided| if let WriteResult::Written { version, .. } = decided { Reply::Version(version) } else { Reply::Nil };
     txn.write(&[Operation::Delete { key: &args[KEY] }], reply)
 }
 
-fn cas<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
+fn cas<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let (expected, value) = args[VALUE].split_at(8);
     txn.write(&[Operation::CompareAndSet { key: &args[KEY], expected: LE::read_u64(expected), value }], version_or_conflict)
 }
 
 /// The options of a SCAN.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Scan<'a> {
+pub(super) struct ScanRequest<'a> {
     prefix: &'a [u8],
     /// The last key of the previous page; empty for the first page.
     cursor: &'a [u8],
@@ -73,8 +73,8 @@ pub(super) struct Scan<'a> {
     keys_only: bool,
 }
 
-impl<'a> Scan<'a> {
-    pub(super) fn parse(prefix: &'a [u8], options: &'a [u8]) -> Result<Scan<'a>, Fault> {
+impl<'a> ScanRequest<'a> {
+    pub(super) fn parse(prefix: &'a [u8], options: &'a [u8]) -> Result<ScanRequest<'a>, Fault> {
         let Some((&[a, b, c, d, flags], cursor)) = options.split_first_chunk::<5>() else {
             return Err(
                 format!("SCAN needs limit (4 bytes) and flags (1 byte) before the cursor, {} bytes were sent", options.len()).into()
@@ -96,7 +96,7 @@ impl<'a> Scan<'a> {
             0 => SCAN_DEFAULT_LIMIT,
             limit => limit.min(SCAN_MAX_LIMIT),
         };
-        Ok(Scan { prefix, cursor, limit: limit as usize, keys_only: flags & SCAN_KEYS_ONLY != 0 })
+        Ok(ScanRequest { prefix, cursor, limit: limit as usize, keys_only: flags & SCAN_KEYS_ONLY != 0 })
     }
 
     /// The store's lock is held while locations are taken, not while values are copied.
@@ -115,19 +115,19 @@ pub(super) fn page(page: Page, mut head: Vec<u8>, hidden: usize, keys_only: bool
         head.put_u64(located.version);
         head.extend_from_slice(&key[hidden..]);
         if !keys_only {
-            fields.extend([Reply::Bytes(std::mem::take(&mut head).into()), Entry::from(located).reply(key.into_vec())]);
+            fields.extend([Reply::Bytes(std::mem::take(&mut head).into()), KeyEntry::from(located).reply(key.into_vec())]);
         }
     }
     fields.push(Reply::Bytes(head.into()));
     Reply::Tagged(Status::Ok, fields)
 }
 
-fn scan<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
-    Ok(Scan::parse(&args[KEY], &args[VALUE])?.run(txn.store(Need::ReadAll(&args[KEY]))?, Vec::new()))
+fn scan<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
+    Ok(ScanRequest::parse(&args[KEY], &args[VALUE])?.run(txn.store(Need::ReadAll(&args[KEY]))?, Vec::new()))
 }
 
 /// PEEK: a GETV or SCAN of this node's own data, if that is fresh enough.
-fn peek<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
+fn peek<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let (key, (wanted, options)) = (&args[KEY], args[VALUE].split_at(PEEK_BYTES));
     let values = txn.store(if options.is_empty() { Need::Read(key) } else { Need::ReadAll(key) })?;
     // Read both before the lookup, which then sees the same or newer data.
@@ -138,7 +138,7 @@ fn peek<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
     };
     let head = [&index.to_le_bytes()[..], &age.to_le_bytes()].concat();
     if !options.is_empty() {
-        return Ok(Scan::parse(key, options)?.run(values, head));
+        return Ok(ScanRequest::parse(key, options)?.run(values, head));
     }
     Ok(match txn.get(key)? {
         Some(entry) => Reply::Tagged(Status::Ok, vec![Reply::Bytes(head.into()), Reply::Version(entry.version), entry.reply(key)]),
@@ -154,7 +154,7 @@ mod tests {
     fn a_scan_limit_stays_within_the_cap() {
         for (sent, limit) in [(0, 1_000), (1, 1), (10_000, 10_000), (10_001, 10_000), (u32::MAX, 10_000)] {
             let options = [&u32::to_le_bytes(sent)[..], &[SCAN_KEYS_ONLY], b"p1"].concat();
-            assert_eq!(Scan::parse(b"p", &options), Ok(Scan { prefix: b"p", cursor: b"p1", limit, keys_only: true }));
+            assert_eq!(ScanRequest::parse(b"p", &options), Ok(ScanRequest { prefix: b"p", cursor: b"p1", limit, keys_only: true }));
         }
     }
 }

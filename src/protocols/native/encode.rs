@@ -1,7 +1,7 @@
 //! Encodes replies. A response is a status and a payload; the fields of a reply are concatenated without tags or lengths.
 
 use crate::service::fault::FaultKind;
-use crate::service::format::{Format, Output};
+use crate::service::format::{ReplyFormat, ReplyWriter};
 use crate::service::reply::Reply;
 use crate::storage::files::fields::Put;
 use apexkv_client::protocol::{EXTENDED, EXTENDED_RESPONSE_HEADER, RESPONSE_HEADER, Status};
@@ -9,14 +9,14 @@ use byteorder::{ByteOrder, LE};
 use crc32fast::Hasher;
 
 /// Returns the format for a plain request, or for an extended one with this id.
-pub(super) fn format(id: Option<u64>) -> Format {
+pub(super) fn format(id: Option<u64>) -> ReplyFormat {
     match id {
-        None => Format::new(|out, _, reply| encode(out, None, reply), 0),
-        Some(id) => Format::new(|out, id, reply| encode(out, Some(id), reply), id),
+        None => ReplyFormat::new(|out, _, reply| encode(out, None, reply), 0),
+        Some(id) => ReplyFormat::new(|out, id, reply| encode(out, Some(id), reply), id),
     }
 }
 
-fn encode(out: &mut Output<'_>, id: Option<u64>, reply: &Reply<'_>) -> Status {
+fn encode(out: &mut ReplyWriter<'_>, id: Option<u64>, reply: &Reply<'_>) -> Status {
     let status = match reply {
         Reply::Nil => Status::NotFound,
         Reply::Tagged(status, _) => *status,
@@ -47,7 +47,7 @@ fn encode(out: &mut Output<'_>, id: Option<u64>, reply: &Reply<'_>) -> Status {
     status
 }
 
-fn put(out: &mut Output<'_>, reply: &Reply<'_>) {
+fn put(out: &mut ReplyWriter<'_>, reply: &Reply<'_>) {
     match reply {
         Reply::Nil => {}
         Reply::Version(version) => out.bytes.put_u64(*version),

@@ -15,15 +15,15 @@ mod parse;
 mod transaction;
 mod update;
 
-use crate::connection::client::{Client, Forwarding};
-use crate::connection::input::Input;
+use crate::connection::client::{ConnectedClient, Forwarding};
+use crate::connection::input::ReceiveBuffer;
 use crate::connection::protocol::{Context, Decoded, Flow, Protocol};
 use crate::dispatch::pipeline::Scope;
 use crate::dispatch::request::{Action, Request};
 use crate::protocols::native::backup::OpenBackup;
-use crate::protocols::native::parse::{Local, Parsed, Shape};
+use crate::protocols::native::parse::{FrameContent, LocalRequest, Parsed};
 use crate::service::fault::Fault;
-use crate::service::format::Format;
+use crate::service::format::ReplyFormat;
 use crate::service::limits::timeout_ms;
 use crate::service::reply_queue::Closed;
 use std::time::Duration;
@@ -36,7 +36,7 @@ const BACKUP_POLL: Duration = Duration::from_secs(10);
 /// The state of one connection.
 #[derive(Default)]
 pub(crate) struct Native {
-    local: Option<(Local, Format, u32)>,
+    local: Option<(LocalRequest, ReplyFormat, u32)>,
     backup: Option<OpenBackup>,
 }
 
@@ -50,12 +50,12 @@ impl Protocol for Native {
                 context.metrics.requests_refused.increment();
                 return Decoded::Last(self.format_of(input), Fault::from(reason).into(), 0);
             }
-            Parsed::Frame { shape, id, bytes, deadline_ms } => (shape, encode::format(id), bytes, deadline_ms),
+            Parsed::Frame { content: shape, id, bytes, deadline_ms } => (shape, encode::format(id), bytes, deadline_ms),
         };
         let timeout_ms = if deadline_ms > 0 { deadline_ms } else { timeout_ms(context.shared.limits.request_timeout) };
         let action = match shape {
-            Ok(Shape::Action(action)) => action,
-            Ok(Shape::Local(local)) => {
+            Ok(FrameContent::Action(action)) => action,
+            Ok(FrameContent::Local(local)) => {
                 self.local = Some((local, format, timeout_ms));
                 return Decoded::Local(bytes);
             }
@@ -67,10 +67,10 @@ impl Protocol for Native {
         Decoded::Request(Request { action, format, timeout_ms }, bytes)
     }
 
-    fn run_local(&mut self, client: &mut Client, _: &mut Input) -> Result<Flow, Closed> {
+    fn run_local(&mut self, client: &mut ConnectedClient, _: &mut ReceiveBuffer) -> Result<Flow, Closed> {
         let (local, format, timeout_ms) = self.local.take().expect("a local request was decoded");
         let request = |command| Request { action: admin::call(command), format, timeout_ms };
-        if let Local::Login(candidate) = &local {
+        if let LocalRequest::Login(candidate) = &local {
             return admin::log_in(client, self, candidate, request(&admin::CHECK_LOGIN));
         }
         client.pipeline.wait_for_replies()?;
@@ -79,16 +79,16 @@ impl Protocol for Native {
             return client.call(self, request(&admin::DENY), &principal).map(|_| Flow::Continue);
         }
         let reply = match local {
-            Local::Member(order) => admin::member(client.node(), order),
-            Local::OpenBackup => backup::open(&mut self.backup, client, &permissions, timeout_ms)?,
-            Local::BackupPart { id, position } => backup::part(&mut self.backup, id, position),
-            Local::Login(_) => unreachable!("a login needs no permission"),
+            LocalRequest::Member(order) => admin::member(client.node(), order),
+            LocalRequest::OpenBackup => backup::open(&mut self.backup, client, &permissions, timeout_ms)?,
+            LocalRequest::BackupPart { id, position } => backup::part(&mut self.backup, id, position),
+            LocalRequest::Login(_) => unreachable!("a login needs no permission"),
         };
         client.reply(format, reply.unwrap_or_else(Into::into));
         Ok(Flow::Continue)
     }
 
-    fn format_of(&self, input: &[u8]) -> Format {
+    fn format_of(&self, input: &[u8]) -> ReplyFormat {
         encode::format(parse::id_so_far(input))
     }
 
@@ -104,7 +104,7 @@ impl Protocol for Native {
         self.backup.as_ref().map(|_| BACKUP_POLL)
     }
 
-    fn poll(&mut self, _: &Client) {
+    fn poll(&mut self, _: &ConnectedClient) {
         self.backup.take_if(|backup| backup.is_abandoned());
     }
 }

@@ -6,10 +6,10 @@ use crate::keyspace::args::Args;
 use crate::keyspace::command::{Call, Command as Row};
 use crate::keyspace::txn::RESERVED;
 use crate::protocols::native::admin::{self, LIST_USERS, PUT_USER};
-use crate::protocols::native::commands::{CAS, DEL, GET, GETV, PEEK, PEEK_BYTES, SCAN, SET, Scan};
+use crate::protocols::native::commands::{CAS, DEL, GET, GETV, PEEK, PEEK_BYTES, SCAN, SET, ScanRequest};
 use crate::protocols::native::transaction;
-use crate::protocols::native::update::{UPDATE, Update};
-use crate::replica::steward::orders::Order;
+use crate::protocols::native::update::{UPDATE, UpdateOp};
+use crate::replica::controller::commands::MembershipCommand;
 use crate::service::fault::Fault;
 use crate::service::limits::{Limits, USER_RECORD_BYTES_MAX};
 use crate::service::reply::Reply;
@@ -38,7 +38,7 @@ pub(super) enum Parsed<'a> {
     Fatal(String),
     /// A complete frame. The connection stays open even if its content is invalid.
     Frame {
-        shape: Result<Shape<'a>, Fault>,
+        content: Result<FrameContent<'a>, Fault>,
         id: Option<u64>,
         bytes: usize,
         deadline_ms: u32,
@@ -46,16 +46,16 @@ pub(super) enum Parsed<'a> {
 }
 
 #[derive(Debug)]
-pub(super) enum Shape<'a> {
+pub(super) enum FrameContent<'a> {
     Action(Action<'a>),
-    Local(Local),
+    Local(LocalRequest),
 }
 
 /// A request that the connection's thread carries out by itself.
 #[derive(Debug)]
-pub(super) enum Local {
+pub(super) enum LocalRequest {
     Login(Arc<Principal>),
-    Member(Order),
+    Member(MembershipCommand),
     OpenBackup,
     BackupPart { id: u64, position: u64 },
 }
@@ -73,7 +73,7 @@ pub(super) fn parse<'a>(bytes: &'a [u8], context: &Context<'_>) -> Parsed<'a> {
         return Parsed::Fatal("the frame's CRC does not match its bytes; the connection is closed".to_owned());
     }
     let (id, deadline_ms) = (header.extension.map(|it| it.request_id), header.extension.map_or(0, |it| it.deadline_ms));
-    Parsed::Frame { shape: shape(&header, frame, context), id, bytes: frame.len(), deadline_ms }
+    Parsed::Frame { content: parse_content(&header, frame, context), id, bytes: frame.len(), deadline_ms }
 }
 
 /// Whether enough of a frame has arrived to send an error reply to it.
@@ -106,7 +106,7 @@ fn too_long(key_length: u32, value_length: u32, limits: &Limits) -> Option<Strin
     Some(format!("a {what} of {length} bytes is over this server's limit of {limit} (--max-{what}-bytes); the connection is closed"))
 }
 
-fn shape<'a>(header: &RequestHeader, frame: &'a [u8], context: &Context<'_>) -> Result<Shape<'a>, Fault> {
+fn parse_content<'a>(header: &RequestHeader, frame: &'a [u8], context: &Context<'_>) -> Result<FrameContent<'a>, Fault> {
     let Some(command) = Command::from_byte(header.command) else {
         return Err(format!("command {:#04x} is not known to this server (protocol version 1)", header.command).into());
     };
@@ -117,7 +117,7 @@ fn shape<'a>(header: &RequestHeader, frame: &'a [u8], context: &Context<'_>) -> 
     check_fields(command, key, value)?;
     let call = |command: &'static Row| {
         let [key, value, end] = [header.header_bytes(), frame.len() - value.len(), frame.len()].map(|at| at as u32);
-        Shape::Action(Action::Call(Call { command, args: Args::new(frame, smallvec![0..1, key..value, value..end]) }))
+        FrameContent::Action(Action::Call(Call { command, args: Args::new(frame, smallvec![0..1, key..value, value..end]) }))
     };
     let limits = &context.shared.limits;
     let shape = match command {
@@ -126,13 +126,13 @@ fn shape<'a>(header: &RequestHeader, frame: &'a [u8], context: &Context<'_>) -> 
         Command::Set => return check_value(value, limits).map(|()| call(&SET)),
         Command::Del => return Ok(call(&DEL)),
         Command::Cas => return check_cas(value, limits).map(|()| call(&CAS)),
-        Command::Scan => return Scan::parse(key, value).map(|_| call(&SCAN)),
+        Command::Scan => return ScanRequest::parse(key, value).map(|_| call(&SCAN)),
         Command::Peek => return check_peek(key, value).map(|()| call(&PEEK)),
-        Command::Update => return Update::parse(value).map(|_| call(&UPDATE)),
+        Command::Update => return UpdateOp::parse(value).map(|_| call(&UPDATE)),
         Command::Txn => return transaction::command(value, limits).map(call),
         Command::Auth => match (value, key) {
             ([AUTH_LOGIN, secret @ ..], _) if secret.len() <= SECRET_BYTES_MAX => {
-                Shape::Local(Local::Login(context.caller.candidate(check_name(key)?, secret)?))
+                FrameContent::Local(LocalRequest::Login(context.caller.candidate(check_name(key)?, secret)?))
             }
             ([AUTH_PUT, rest @ ..], _) if rest.len() >= 8 => return check_user(key, &rest[8..], context).map(|()| call(&PUT_USER)),
             ([AUTH_LIST, rest @ ..], []) if rest.len() >= 4 => return Ok(call(&LIST_USERS)),
@@ -142,13 +142,13 @@ fn shape<'a>(header: &RequestHeader, frame: &'a [u8], context: &Context<'_>) -> 
                 return Err(format!("AUTH takes {shapes}; {} bytes in another format were sent", value.len()).into());
             }
         },
-        Command::Ping => Shape::Action(Action::Done(Reply::bytes(value))),
+        Command::Ping => FrameContent::Action(Action::Done(Reply::bytes(value))),
         Command::Status => {
             let (cluster, is_user) = (context.cluster, context.caller.permissions().include(Need::User));
-            Shape::Action(Action::Done(Reply::bytes(if is_user { cluster.status_json() } else { cluster.status_for_strangers() })))
+            FrameContent::Action(Action::Done(Reply::bytes(if is_user { cluster.status_json() } else { cluster.status_for_strangers() })))
         }
-        Command::Backup => Shape::Local(parse_backup(value)?),
-        Command::Member => Shape::Local(Local::Member(admin::parse_order(value)?)),
+        Command::Backup => FrameContent::Local(parse_backup(value)?),
+        Command::Member => FrameContent::Local(LocalRequest::Member(admin::parse_member_request(value)?)),
     };
     // Calls are counted by the receive loop; everything else is counted here.
     context.metrics.count_request(command);
@@ -190,7 +190,7 @@ fn check_peek(key: &[u8], value: &[u8]) -> Result<(), Fault> {
         None => Err(format!("PEEK needs the maximum age (4 bytes) and an index (8 bytes), {} bytes were sent", value.len()).into()),
         Some([]) if key.is_empty() => Err("PEEK needs a key, or the options of a SCAN".into()),
         Some([]) => Ok(()),
-        Some(options) => Scan::parse(key, options).map(drop),
+        Some(options) => ScanRequest::parse(key, options).map(drop),
     }
 }
 
@@ -219,11 +219,11 @@ fn check_user(name: &[u8], record: &[u8], context: &Context<'_>) -> Result<(), F
     Ok(())
 }
 
-fn parse_backup(value: &[u8]) -> Result<Local, Fault> {
+fn parse_backup(value: &[u8]) -> Result<LocalRequest, Fault> {
     match value {
-        [BACKUP_OPEN] => Ok(Local::OpenBackup),
+        [BACKUP_OPEN] => Ok(LocalRequest::OpenBackup),
         [BACKUP_NEXT, rest @ ..] if rest.len() == 16 => {
-            Ok(Local::BackupPart { id: LE::read_u64(rest), position: LE::read_u64(&rest[8..]) })
+            Ok(LocalRequest::BackupPart { id: LE::read_u64(rest), position: LE::read_u64(&rest[8..]) })
         }
         _ => {
             let shapes = "a 0 to open one, or a 1, its id and the position (8 bytes each)";
@@ -237,12 +237,13 @@ mod tests {
     use super::*;
     use crate::service::memory::Share;
     use crate::service::reply_queue::fixture::NoCluster;
-    use crate::service::session::Shared;
+    use crate::service::session::SharedState;
     use apexkv_client::protocol::{Extension, encode_extended_request, encode_request};
     use proptest::prelude::*;
 
     fn parsed(bytes: &[u8]) -> Parsed<'_> {
-        let shared = &Shared { limits: Limits { key_bytes_max: 16, value_bytes_max: 64, ..Limits::default() }, ..Shared::default() };
+        let shared =
+            &SharedState { limits: Limits { key_bytes_max: 16, value_bytes_max: 64, ..Limits::default() }, ..SharedState::default() };
         let ((metrics, users, caller), session_memory) = (&Default::default(), &Share::new(0, Arc::default()));
         parse(bytes, &Context { shared, cluster: &NoCluster, metrics, users, caller, session_memory, is_remote: false })
     }
@@ -264,21 +265,21 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_bytes_are_judged_without_panic_or_large_demands(input in prop::collection::vec(any::<u8>(), 0..200)) {
+        fn any_bytes_are_parsed_without_panic_or_large_allocations(input in prop::collection::vec(any::<u8>(), 0..200)) {
             if let Parsed::Incomplete { bytes, .. } = parsed(&input) {
                 prop_assert!(bytes > input.len() && bytes <= EXTENDED_REQUEST_HEADER + 16 + 64 + 8);
             }
         }
 
         #[test]
-        fn a_frame_is_judged_whole_whatever_follows(frame in frame(), rest in prop::collection::vec(any::<u8>(), 0..50)) {
-            let judged = parsed(&frame);
-            prop_assert!(!matches!(judged, Parsed::Incomplete { .. }), "a whole frame was not enough");
-            prop_assert_eq!(format!("{:?}", parsed(&[frame.as_slice(), &rest].concat())), format!("{judged:?}"));
+        fn a_frame_parses_the_same_whatever_follows(frame in frame(), rest in prop::collection::vec(any::<u8>(), 0..50)) {
+            let whole = parsed(&frame);
+            prop_assert!(!matches!(whole, Parsed::Incomplete { .. }), "a whole frame was not enough");
+            prop_assert_eq!(format!("{:?}", parsed(&[frame.as_slice(), &rest].concat())), format!("{whole:?}"));
             for cut in 0..frame.len() {
                 match parsed(&frame[..cut]) {
                     Parsed::Incomplete { bytes, .. } => prop_assert!(bytes > cut && bytes <= frame.len()),
-                    Parsed::Fatal(_) => prop_assert!(matches!(judged, Parsed::Fatal(_)), "fatal only after {cut} bytes"),
+                    Parsed::Fatal(_) => prop_assert!(matches!(whole, Parsed::Fatal(_)), "fatal only after {cut} bytes"),
                     other => prop_assert!(false, "a frame of {} bytes was {other:?} after {cut}", frame.len()),
                 }
             }

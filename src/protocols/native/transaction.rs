@@ -2,13 +2,13 @@
 
 use crate::keyspace::args::Args;
 use crate::keyspace::command::flags::{BLIND, DIRECT, READ};
-use crate::keyspace::command::{Command, Keys};
-use crate::keyspace::txn::{Answer, Entry, RESERVED, Stop, Txn, Value};
+use crate::keyspace::command::{Command, KeySpec};
+use crate::keyspace::txn::{CommandResult, EntryValue, KeyEntry, RESERVED, Stop, Txn};
 use crate::protocols::native::commands::VALUE;
-use crate::replica::event::Looks;
+use crate::replica::event::TransactionReads;
 use crate::service::fault::Fault;
 use crate::service::limits::Limits;
-use crate::service::reply::{Decided, Reply};
+use crate::service::reply::{Reply, WriteResult};
 use crate::storage::files::fields::{Fields, Malformed, Put};
 use crate::storage::files::record::Operation;
 use crate::storage::files::reserved::is_reserved;
@@ -18,12 +18,12 @@ use apexkv_client::user::Need;
 /// The values of a reply are copied immediately up to this many bytes. Further values are only verified, and streamed later.
 const COPIED_BYTES_MAX: usize = 32 << 10;
 
-static READING: Command = Command::new("TXN", 3, Keys::Custom(keys), READ | DIRECT, read);
-static WRITING: Command = Command::new("TXN", 3, Keys::Custom(keys), BLIND | DIRECT, write);
+static READING: Command = Command::new("TXN", 3, KeySpec::Custom(keys), READ | DIRECT, read);
+static WRITING: Command = Command::new("TXN", 3, KeySpec::Custom(keys), BLIND | DIRECT, write);
 
 /// Validates the value of a TXN, and returns the command that runs it.
 pub(super) fn command(value: &[u8], limits: &Limits) -> Result<&'static Command, Fault> {
-    let transaction = Transaction::parse(value).map_err(malformed)?;
+    let transaction = TxnRequest::parse(value).map_err(malformed)?;
     transaction.check(limits)?;
     Ok(if transaction.operations.len() == transaction.conditions { &READING } else { &WRITING })
 }
@@ -34,42 +34,42 @@ fn malformed(Malformed(reason): Malformed) -> Fault {
 
 /// A key whose state is part of the reply.
 #[derive(Clone, Copy, Debug)]
-struct Read<'a> {
+struct TxnRead<'a> {
     key: &'a [u8],
     /// Whether to return the value, not only the version and TTL.
     with_value: bool,
 }
 
 #[derive(Debug, Default)]
-struct Transaction<'a> {
+struct TxnRequest<'a> {
     /// The conditions, followed by the writes. The writes hold TTLs, not yet expiry times.
     operations: Vec<Operation<'a>>,
     conditions: usize,
     /// The reads that return the state before the writes, after the writes, and when a condition fails.
-    before: Vec<Read<'a>>,
-    after: Vec<Read<'a>>,
-    otherwise: Vec<Read<'a>>,
+    before: Vec<TxnRead<'a>>,
+    after: Vec<TxnRead<'a>>,
+    otherwise: Vec<TxnRead<'a>>,
 }
 
-impl<'a> Transaction<'a> {
+impl<'a> TxnRequest<'a> {
     /// Parses a transaction that [`command`] has validated, and checks the permissions for its reads.
-    fn of(args: &'a Args<'_>, txn: &Txn<'_>) -> Result<Transaction<'a>, Stop> {
-        let transaction = Transaction::parse(&args[VALUE]).map_err(malformed)?;
+    fn of(args: &'a Args<'_>, txn: &Txn<'_>) -> Result<TxnRequest<'a>, Stop> {
+        let transaction = TxnRequest::parse(&args[VALUE]).map_err(malformed)?;
         transaction.before.iter().chain(transaction.reads()).try_for_each(|read| txn.require(Need::Read(read.key)))?;
         Ok(transaction)
     }
 
-    fn parse(value: &'a [u8]) -> Result<Transaction<'a>, Malformed> {
+    fn parse(value: &'a [u8]) -> Result<TxnRequest<'a>, Malformed> {
         let mut fields = Fields::new(value);
         let (conditions, writes, reads, otherwise) = (fields.u16()?, fields.u16()?, fields.u16()?, fields.u16()?);
-        let mut transaction = Transaction { conditions: conditions.into(), ..Transaction::default() };
+        let mut transaction = TxnRequest { conditions: conditions.into(), ..TxnRequest::default() };
         for _ in 0..conditions {
             transaction.operations.push(parse_condition(&mut fields)?);
         }
         for _ in 0..writes {
             let (operation, returns) = parse_write(&mut fields)?;
             transaction.operations.push(operation);
-            transaction.before.extend(returns.then_some(Read { key: operation.key(), with_value: true }));
+            transaction.before.extend(returns.then_some(TxnRead { key: operation.key(), with_value: true }));
         }
         transaction.after = (0..reads).map(|_| parse_read(&mut fields)).collect::<Result<_, _>>()?;
         transaction.otherwise = (0..otherwise).map(|_| parse_read(&mut fields)).collect::<Result<_, _>>()?;
@@ -77,7 +77,7 @@ impl<'a> Transaction<'a> {
         Ok(transaction)
     }
 
-    fn reads(&self) -> impl Iterator<Item = &Read<'a>> {
+    fn reads(&self) -> impl Iterator<Item = &TxnRead<'a>> {
         self.after.iter().chain(&self.otherwise)
     }
 
@@ -127,33 +127,33 @@ fn parse_condition<'a>(fields: &mut Fields<'a>) -> Result<Operation<'a>, Malform
 
 /// Parses a write, and whether it asks for the previous value.
 fn parse_write<'a>(fields: &mut Fields<'a>) -> Result<(Operation<'a>, bool), Malformed> {
-    let (kind, key, value, life) = (fields.u8()?, fields.u32()?, fields.u32()?, fields.u64()?);
+    let (kind, key, value, ttl) = (fields.u8()?, fields.u32()?, fields.u32()?, fields.u64()?);
     let (key, value) = (fields.bytes(key as usize)?, fields.bytes(value as usize)?);
-    let operation = match (kind & !TXN_RETURNS, life) {
+    let operation = match (kind & !TXN_RETURNS, ttl) {
         (1, 0) => Operation::Set { key, value },
-        (1, life) if life <= TXN_LIFE_MAX => Operation::SetWithLife { key, value, life },
+        (1, ttl) if ttl <= TXN_LIFE_MAX => Operation::SetWithLife { key, value, life: ttl },
         (2, 0) if value.is_empty() => Operation::Remove { key },
-        (1, life) => return Err(Malformed(format!("a TTL of {life} ms; the maximum is {TXN_LIFE_MAX} ms, and 0 means none"))),
-        _ => return Err(Malformed(format!("a write of kind {kind} with {} bytes of value and a TTL of {life}", value.len()))),
+        (1, ttl) => return Err(Malformed(format!("a TTL of {ttl} ms; the maximum is {TXN_LIFE_MAX} ms, and 0 means none"))),
+        _ => return Err(Malformed(format!("a write of kind {kind} with {} bytes of value and a TTL of {ttl}", value.len()))),
     };
     Ok((operation, kind & TXN_RETURNS != 0))
 }
 
-fn parse_read<'a>(fields: &mut Fields<'a>) -> Result<Read<'a>, Malformed> {
+fn parse_read<'a>(fields: &mut Fields<'a>) -> Result<TxnRead<'a>, Malformed> {
     let (kind, length) = (fields.u8()?, fields.u32()?);
     match (kind, fields.bytes(length as usize)?) {
-        (1 | 2, key) => Ok(Read { key, with_value: kind == 1 }),
+        (1 | 2, key) => Ok(TxnRead { key, with_value: kind == 1 }),
         _ => Err(Malformed(format!("a read of kind {kind}"))),
     }
 }
 
 fn keys(args: &Args<'_>, visit: &mut dyn FnMut(&[u8])) {
-    Transaction::parse(&args[VALUE]).iter().flat_map(Transaction::keys).take(TXN_PARTS_MAX).for_each(visit);
+    TxnRequest::parse(&args[VALUE]).iter().flat_map(TxnRequest::keys).take(TXN_PARTS_MAX).for_each(visit);
 }
 
 /// A transaction without writes: all lookups see one state, whose index is its version.
-fn read<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
-    let transaction = Transaction::of(args, txn)?;
+fn read<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
+    let transaction = TxnRequest::of(args, txn)?;
     let (index, mut checked) = txn.get_all(&transaction.keys().collect::<Vec<_>>())?;
     let mut after = checked.split_off(transaction.conditions);
     let otherwise = after.split_off(transaction.after.len());
@@ -163,13 +163,13 @@ fn read<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
         (!holds).then_some((number, current))
     });
     Ok(match failed {
-        None => answer(txn, Ok(index), transaction.after.into_iter().zip(after)),
-        Some(failed) => answer(txn, Err(failed), transaction.otherwise.into_iter().zip(otherwise)),
+        None => build_reply(txn, Ok(index), transaction.after.into_iter().zip(after)),
+        Some(failed) => build_reply(txn, Err(failed), transaction.otherwise.into_iter().zip(otherwise)),
     })
 }
 
-fn write<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
-    let Transaction { mut operations, before, after, otherwise, .. } = Transaction::of(args, txn)?;
+fn write<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
+    let TxnRequest { mut operations, before, after, otherwise, .. } = TxnRequest::of(args, txn)?;
     for operation in &mut operations {
         if let Operation::SetWithLife { life, .. } = operation {
             *life = txn.now().deadline(*life);
@@ -177,14 +177,17 @@ fn write<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
     }
     if before.is_empty() && after.is_empty() && otherwise.is_empty() {
         return txn.write(&operations, |decided| match decided {
-            Decided::Written { version, .. } => Reply::Version(version),
-            Decided::Refused { operation, current } => Reply::Tagged(Status::Conflict, vec![Reply::bytes(conflict(operation, current))]),
+            WriteResult::Written { version, .. } => Reply::Version(version),
+            WriteResult::Refused { operation, current } => {
+                Reply::Tagged(Status::Conflict, vec![Reply::bytes(conflict(operation, current))])
+            }
         });
     }
-    let keys = |reads: &[Read<'_>]| reads.iter().map(|read| read.key.into()).collect();
-    let done = txn.write_and_read(&operations, Looks { before: keys(&before), after: keys(&after), otherwise: keys(&otherwise) })?;
+    let keys = |reads: &[TxnRead<'_>]| reads.iter().map(|read| read.key.into()).collect();
+    let done =
+        txn.write_and_read(&operations, TransactionReads { before: keys(&before), after: keys(&after), otherwise: keys(&otherwise) })?;
     let reads = if done.result.is_ok() { [before, after].concat() } else { otherwise };
-    Ok(answer(txn, done.result, reads.into_iter().zip(done.found.into_iter().map(|found| found.map(Entry::from)))))
+    Ok(build_reply(txn, done.result, reads.into_iter().zip(done.found.into_iter().map(|found| found.map(KeyEntry::from)))))
 }
 
 fn conflict(condition: u16, current: u64) -> Vec<u8> {
@@ -192,19 +195,23 @@ fn conflict(condition: u16, current: u64) -> Vec<u8> {
 }
 
 /// Builds the reply. A value that cannot be read or does not fit is omitted rather than reported as an error, since the writes took effect.
-fn answer<'a>(txn: &mut Txn<'_>, result: Result<u64, (u16, u64)>, reads: impl Iterator<Item = (Read<'a>, Option<Entry>)>) -> Reply<'a> {
+fn build_reply<'a>(
+    txn: &mut Txn<'_>,
+    result: Result<u64, (u16, u64)>,
+    reads: impl Iterator<Item = (TxnRead<'a>, Option<KeyEntry>)>,
+) -> Reply<'a> {
     let (status, mut bytes) = match result {
         Ok(version) => (Status::Ok, version.to_le_bytes().to_vec()),
         Err((condition, current)) => (Status::Conflict, conflict(condition, current)),
     };
     let (now, mut fields, mut sent) = (txn.now(), Vec::new(), 0);
-    for (Read { key, with_value }, entry) in reads {
+    for (TxnRead { key, with_value }, entry) in reads {
         bytes.put_u64(entry.as_ref().map_or(0, |entry| entry.version));
         bytes.put_u64(entry.as_ref().map_or(0, |entry| now.left(entry.expires_at)));
         let wanted = entry.filter(|entry| with_value && (sent == 0 || sent + entry.len() <= TXN_ANSWER_BYTES));
-        let length = wanted.as_ref().map_or(0, Entry::len);
+        let length = wanted.as_ref().map_or(0, KeyEntry::len);
         let value = wanted.and_then(|entry| match &entry.value {
-            Value::Stored(located) if sent + length > COPIED_BYTES_MAX => {
+            EntryValue::Stored(located) if sent + length > COPIED_BYTES_MAX => {
                 txn.store(Need::User).ok()?.check(key, located, 0..0).ok().map(|_| entry.reply(key))
             }
             _ => txn.value(key, &entry).ok().map(|value| Reply::Bytes(value.into())),

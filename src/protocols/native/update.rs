@@ -3,16 +3,16 @@
 use crate::commands::numbers::parse_integer;
 use crate::keyspace::args::Args;
 use crate::keyspace::command::flags::WRITE;
-use crate::keyspace::command::{Command, Keys};
-use crate::keyspace::txn::{Answer, Txn};
+use crate::keyspace::command::{Command, KeySpec};
+use crate::keyspace::txn::{CommandResult, Txn};
 use crate::protocols::native::commands::{KEY, VALUE};
-use crate::replica::outcome::Impossible;
+use crate::replica::outcome::ComputeError;
 use crate::service::fault::Fault;
 use crate::service::reply::{PENDING_VERSION, Reply};
 use apexkv_client::protocol::{Status, TXN_LIFE_MAX};
 use apexkv_client::user::Need;
 
-pub(super) static UPDATE: Command = Command::new("UPDATE", 3, Keys::First, WRITE, update);
+pub(super) static UPDATE: Command = Command::new("UPDATE", 3, KeySpec::First, WRITE, update);
 
 /// The conditions for setting a TTL, indexed by their codes. They compare the current and the new expiry time; no TTL is `u64::MAX`.
 const CONDITIONS: [fn(u64, u64) -> bool; 5] = [
@@ -24,7 +24,7 @@ const CONDITIONS: [fn(u64, u64) -> bool; 5] = [
 ];
 
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Update<'a> {
+pub(super) enum UpdateOp<'a> {
     Add(i64),
     Append(&'a [u8]),
     /// A TTL in milliseconds, or 0 for none, under a condition.
@@ -33,17 +33,17 @@ pub(super) enum Update<'a> {
     Set(&'a [u8]),
 }
 
-impl Update<'_> {
-    pub(super) fn parse(value: &[u8]) -> Result<Update<'_>, Fault> {
+impl UpdateOp<'_> {
+    pub(super) fn parse(value: &[u8]) -> Result<UpdateOp<'_>, Fault> {
         let shape = "1 and a number (8 bytes), 2 or 4 and a value, or 3, a TTL (8 bytes) and its condition (1 byte)";
         let wrong = || format!("UPDATE takes {shape}; {} bytes in another format were sent", value.len());
         let (kind, rest) = value.split_first().ok_or_else(wrong)?;
         match (kind, rest.split_first_chunk::<8>()) {
-            (1, Some((by, []))) => Ok(Update::Add(i64::from_le_bytes(*by))),
-            (2, _) => Ok(Update::Append(rest)),
-            (4, _) => Ok(Update::Set(rest)),
+            (1, Some((by, []))) => Ok(UpdateOp::Add(i64::from_le_bytes(*by))),
+            (2, _) => Ok(UpdateOp::Append(rest)),
+            (4, _) => Ok(UpdateOp::Set(rest)),
             (3, Some((ttl, [condition]))) => match u64::from_le_bytes(*ttl) {
-                ttl @ ..=TXN_LIFE_MAX => Ok(Update::Expire(ttl, *CONDITIONS.get(usize::from(*condition)).ok_or_else(wrong)?)),
+                ttl @ ..=TXN_LIFE_MAX => Ok(UpdateOp::Expire(ttl, *CONDITIONS.get(usize::from(*condition)).ok_or_else(wrong)?)),
                 ttl => Err(format!("a TTL of {ttl} ms is longer than the maximum, {TXN_LIFE_MAX} ms; 0 means no TTL").into()),
             },
             _ => Err(wrong().into()),
@@ -51,26 +51,26 @@ impl Update<'_> {
     }
 }
 
-fn update<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
-    let (key, impossible) = (&args[KEY], |why: Impossible| Fault::failed(why.to_string()));
+fn update<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
+    let (key, impossible) = (&args[KEY], |why: ComputeError| Fault::failed(why.to_string()));
     txn.require(Need::Write(key))?;
     let entry = txn.get(key)?;
     let current = || entry.as_ref().map(|entry| txn.value(key, entry)).transpose();
     let mut expires_at = entry.as_ref().map_or(0, |entry| entry.expires_at);
-    let (value, number) = match Update::parse(&args[VALUE])? {
-        Update::Add(by) => {
-            let number = current()?.map_or(Some(0), |digits| parse_integer(&digits)).ok_or_else(|| impossible(Impossible::Number))?;
-            let sum = number.checked_add(by).ok_or_else(|| impossible(Impossible::Sum(number, by)))?;
+    let (value, number) = match UpdateOp::parse(&args[VALUE])? {
+        UpdateOp::Add(by) => {
+            let number = current()?.map_or(Some(0), |digits| parse_integer(&digits)).ok_or_else(|| impossible(ComputeError::Number))?;
+            let sum = number.checked_add(by).ok_or_else(|| impossible(ComputeError::Sum(number, by)))?;
             (sum.to_string().into_bytes(), Some(sum))
         }
-        Update::Append(bytes) => {
+        UpdateOp::Append(bytes) => {
             let mut value = current()?.unwrap_or_default();
             value.extend_from_slice(bytes);
             let length = value.len() as i64;
             (value, Some(length))
         }
-        Update::Set(bytes) => (bytes.to_vec(), None),
-        Update::Expire(ttl, holds) => {
+        UpdateOp::Set(bytes) => (bytes.to_vec(), None),
+        UpdateOp::Expire(ttl, holds) => {
             let (Some(value), Some(entry)) = (current()?, &entry) else { return Ok(Reply::Nil) };
             expires_at = if ttl == 0 { 0 } else { txn.now().deadline(ttl) };
             let [current, new] = [entry.expires_at, expires_at].map(|at| if at == 0 { u64::MAX } else { at });
@@ -81,7 +81,7 @@ fn update<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> Answer<'a> {
         }
     };
     if value.len() > txn.value_bytes_max(key) {
-        return Err(impossible(Impossible::Length(value.len(), txn.value_bytes_max(key))).into());
+        return Err(impossible(ComputeError::Length(value.len(), txn.value_bytes_max(key))).into());
     }
     txn.put(key, value, expires_at)?;
     Ok(Reply::Tagged(Status::Ok, [Reply::Version(PENDING_VERSION)].into_iter().chain(number.map(Reply::Int)).collect()))

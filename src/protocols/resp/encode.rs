@@ -2,7 +2,7 @@
 
 use crate::commands::errors::error_line;
 use crate::service::fault::FaultKind;
-use crate::service::format::{Format, Output};
+use crate::service::format::{ReplyFormat, ReplyWriter};
 use crate::service::reply::Reply;
 use apexkv_client::protocol::Status;
 
@@ -10,11 +10,11 @@ use apexkv_client::protocol::Status;
 const ERROR_BYTES_MAX: usize = 1 << 10;
 
 /// Returns the format for this protocol version, which becomes its tag.
-pub(super) fn format(version: u64) -> Format {
-    Format::new(encode, version)
+pub(super) fn format(version: u64) -> ReplyFormat {
+    ReplyFormat::new(encode, version)
 }
 
-fn encode(out: &mut Output<'_>, version: u64, reply: &Reply<'_>) -> Status {
+fn encode(out: &mut ReplyWriter<'_>, version: u64, reply: &Reply<'_>) -> Status {
     put(out, version == 3, reply);
     match reply {
         Reply::Nil => Status::NotFound,
@@ -30,7 +30,7 @@ fn encode(out: &mut Output<'_>, version: u64, reply: &Reply<'_>) -> Status {
     }
 }
 
-fn put(out: &mut Output<'_>, resp3: bool, reply: &Reply<'_>) {
+fn put(out: &mut ReplyWriter<'_>, resp3: bool, reply: &Reply<'_>) {
     let bytes = &mut *out.bytes;
     match reply {
         Reply::Silent => {}

@@ -11,12 +11,12 @@ use crate::commands::{self, scripting};
 use crate::dispatch::request::{Action, Request};
 use crate::keyspace::args::Args;
 use crate::keyspace::command::{Call, flags, has_arity};
-use crate::keyspace::multi::{Multi, Queued, Watched};
+use crate::keyspace::multi::{Multi, QueuedCommand, WatchedKey};
 use crate::protocols::resp::encode::{self, put_request};
-use crate::protocols::resp::parse::{Progress, Split, split};
+use crate::protocols::resp::parse::{ParseProgress, Split, split};
 use crate::service::fault::Fault;
 use crate::service::script_cache::Script;
-use crate::service::session::Shared;
+use crate::service::session::SharedState;
 use crate::storage::files::record::MAX_VALUE;
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -46,16 +46,16 @@ pub(super) fn encode(request: &Request<'_>, with_scripts: bool, out: &mut Vec<u8
     put_request(out, [b"EXEC", count.as_bytes()].into_iter().chain(watched));
     for command in &multi.commands {
         match command {
-            Queued::Call(call) => put_call(call, sent.as_mut(), out),
-            Queued::Answered(_, reply) => put_request(out, [b"ANSWERED", &reply[..]]),
+            QueuedCommand::Call(call) => put_call(call, sent.as_mut(), out),
+            QueuedCommand::Answered(_, reply) => put_request(out, [b"ANSWERED", &reply[..]]),
         }
     }
 }
 
 /// Decodes the requests of a batch. `version` is the RESP version of their replies.
-pub(crate) fn decode<'a>(mut bytes: &'a [u8], version: u64, shared: &Shared) -> Vec<Request<'a>> {
+pub(crate) fn decode<'a>(mut bytes: &'a [u8], version: u64, shared: &SharedState) -> Vec<Request<'a>> {
     let mut next = || loop {
-        let Split::Args(args, length) = split(bytes, &mut Progress::default(), MAX_VALUE) else { return None };
+        let Split::Args(args, length) = split(bytes, &mut ParseProgress::default(), MAX_VALUE) else { return None };
         bytes = &bytes[length..];
         match args.get(1) {
             Some(text) if args.is(0, "TEXT") => shared.scripts.add(&Arc::new(Script::new(text))),
@@ -75,7 +75,7 @@ pub(crate) fn decode<'a>(mut bytes: &'a [u8], version: u64, shared: &Shared) -> 
 }
 
 /// Validates a command again, because the client's node may have different limits or run a later release.
-fn call<'a>(args: Args<'a>, shared: &Shared) -> Result<Call<'a>, Fault> {
+fn call<'a>(args: Args<'a>, shared: &SharedState) -> Result<Call<'a>, Fault> {
     let command = commands::find(&args[0]).or_else(|| [&WATCH, &CHECK_LOGIN].into_iter().find(|command| args.is(0, command.name)));
     let unknown = || format!("the leader does not know the command '{}' in this form; upgrade all nodes", args.text(0));
     let command = command.filter(|command| has_arity(args.len(), command.arity)).ok_or_else(unknown)?;
@@ -90,11 +90,11 @@ fn call<'a>(args: Args<'a>, shared: &Shared) -> Result<Call<'a>, Fault> {
     Ok(call)
 }
 
-fn multi<'a>(head: &Args<'_>, next: &mut dyn FnMut() -> Option<Args<'a>>, shared: &Shared) -> Result<Action<'a>, Fault> {
-    let watched = (3..head.len()).step_by(2).map(|at| Watched { key: head[at - 1].into(), since: head.text(at).parse().ok() }).collect();
+fn multi<'a>(head: &Args<'_>, next: &mut dyn FnMut() -> Option<Args<'a>>, shared: &SharedState) -> Result<Action<'a>, Fault> {
+    let watched = (3..head.len()).step_by(2).map(|at| WatchedKey { key: head[at - 1].into(), since: head.text(at).parse().ok() }).collect();
     let queued = |args: Args<'_>| match args.get(1) {
-        Some(reply) if args.is(0, "ANSWERED") => Ok(Queued::Answered(Args::default(), reply.to_vec())),
-        _ => call(args, shared).map(|call| Queued::Call(call.to_static())),
+        Some(reply) if args.is(0, "ANSWERED") => Ok(QueuedCommand::Answered(Args::default(), reply.to_vec())),
+        _ => call(args, shared).map(|call| QueuedCommand::Call(call.to_static())),
     };
     // Consume all commands of the transaction, even after an invalid one.
     let commands: Vec<_> = std::iter::from_fn(next).take(head.text(1).parse().unwrap_or(0)).map(queued).collect();
@@ -106,7 +106,7 @@ mod tests {
     use super::*;
     use crate::protocols::resp::parse::request_of;
 
-    fn call_at(node: &Shared, args: &[&str]) -> Call<'static> {
+    fn call_at(node: &SharedState, args: &[&str]) -> Call<'static> {
         call(request_of(args.iter().map(|arg| arg.as_bytes())), node).expect("a known command")
     }
 
@@ -118,11 +118,11 @@ mod tests {
 
     #[test]
     fn the_leader_gets_a_script_only_on_request_and_evalsha_keeps_its_name() {
-        let (follower, sha) = (Shared::default(), Script::new(b"return 1").sha);
+        let (follower, sha) = (SharedState::default(), Script::new(b"return 1").sha);
         call_at(&follower, &["SCRIPT", "LOAD", "return 1"]);
         for with_scripts in [false, true] {
             let bytes = wire(Action::Call(call_at(&follower, &["EVALSHA", &sha, "0"])), with_scripts);
-            let requests = decode(&bytes, 2, &Shared::default());
+            let requests = decode(&bytes, 2, &SharedState::default());
             let calls: Vec<_> =
                 requests.iter().map(|request| request.call().map(|call| (call.command.name, call.lacks_script()))).collect();
             assert_eq!(calls, [Some(("evalsha", !with_scripts))]);
@@ -131,16 +131,18 @@ mod tests {
 
     #[test]
     fn a_transaction_arrives_with_its_watches_its_replies_and_each_script_once() {
-        let (follower, sha) = (Shared::default(), Script::new(b"return 1").sha);
+        let (follower, sha) = (SharedState::default(), Script::new(b"return 1").sha);
         call_at(&follower, &["SCRIPT", "LOAD", "return 1"]);
-        let script = Queued::Call(call_at(&follower, &["EVALSHA", &sha, "0"]));
-        let commands = vec![script.clone(), Queued::Answered(Args::default(), b"+PONG\r\n".to_vec()), script];
-        let watched = vec![Watched { key: b"a"[..].into(), since: Some(7) }, Watched { key: b"b"[..].into(), since: None }];
+        let script = QueuedCommand::Call(call_at(&follower, &["EVALSHA", &sha, "0"]));
+        let commands = vec![script.clone(), QueuedCommand::Answered(Args::default(), b"+PONG\r\n".to_vec()), script];
+        let watched = vec![WatchedKey { key: b"a"[..].into(), since: Some(7) }, WatchedKey { key: b"b"[..].into(), since: None }];
         let bytes = wire(Action::Multi(Arc::new(Multi { commands, watched: watched.clone(), ..Multi::default() })), true);
         assert_eq!(bytes.windows(8).filter(|window| window == b"return 1").count(), 1);
-        let requests = decode(&bytes, 2, &Shared::default());
+        let requests = decode(&bytes, 2, &SharedState::default());
         let [Request { action: Action::Multi(multi), .. }] = &requests[..] else { panic!("not one transaction: {requests:?}") };
-        assert!(matches!(&multi.commands[..], [Queued::Call(_), Queued::Answered(_, reply), Queued::Call(_)] if reply == b"+PONG\r\n"));
+        assert!(
+            matches!(&multi.commands[..], [QueuedCommand::Call(_), QueuedCommand::Answered(_, reply), QueuedCommand::Call(_)] if reply == b"+PONG\r\n")
+        );
         assert!(!multi.lacks_script() && multi.watched == watched);
     }
 }

@@ -3,7 +3,7 @@
 use crate::connection::protocol::Context;
 use crate::keyspace::args::Args;
 use crate::service::clock::PublishedTime;
-use crate::service::cluster::Facts;
+use crate::service::cluster::NodeInfo;
 use crate::service::fault::Fault;
 use crate::service::glob::Glob;
 use crate::service::reply::Reply;
@@ -44,21 +44,21 @@ pub(super) fn set(name: &[u8], value: &[u8]) -> Result<(), Fault> {
 }
 
 /// Splits an address into host and port.
-pub(super) fn parts(address: &str) -> (&str, &str) {
+pub(super) fn host_and_port(address: &str) -> (&str, &str) {
     let (host, port) = address.rsplit_once(':').unwrap_or((address, "0"));
     (host.trim_start_matches('[').trim_end_matches(']'), port)
 }
 
-pub(super) fn role(facts: &Facts) -> Reply<'static> {
+pub(super) fn role(facts: &NodeInfo) -> Reply<'static> {
     let commit = Reply::Int(facts.commit as i64);
     if facts.leads {
         let follower = |(address, index): &(String, u64)| {
-            let (host, port) = parts(address);
+            let (host, port) = host_and_port(address);
             Reply::Array(vec![Reply::bytes(host), Reply::bytes(port), Reply::bytes(index.to_string())])
         };
         return Reply::Array(vec![Reply::bytes("master"), commit, Reply::Array(facts.followers.iter().map(follower).collect())]);
     }
-    let (host, port) = parts(facts.leader.as_deref().unwrap_or_default());
+    let (host, port) = host_and_port(facts.leader.as_deref().unwrap_or_default());
     let link = if facts.leader.is_some() { "connected" } else { "connect" };
     Reply::Array(vec![Reply::bytes("slave"), Reply::bytes(host), Reply::Int(port.parse().unwrap_or(0)), Reply::bytes(link), commit])
 }
@@ -87,7 +87,7 @@ pub(super) fn info(
     Reply::Verbatim(wanted.map(|name| format!("# {name}\r\n{}", lines(name))).collect::<Vec<_>>().join("\r\n"))
 }
 
-fn server(facts: &Facts, port: u16) -> String {
+fn server(facts: &NodeInfo, port: u16) -> String {
     let (seconds, process, release) = (facts.uptime.as_secs(), std::process::id(), env!("CARGO_PKG_VERSION"));
     format!(
         "redis_version:{VERSION}\r\napexkv_version:{release}\r\nredis_mode:standalone\r\narch_bits:{}\r\nprocess_id:{process}\r\n\
@@ -110,25 +110,25 @@ fn memory() -> String {
     )
 }
 
-fn replication(facts: &Facts, is_always_master: bool) -> String {
+fn replication(facts: &NodeInfo, is_always_master: bool) -> String {
     let is_master = facts.leads || is_always_master;
     let (role, index) = (if is_master { "master" } else { "slave" }, facts.commit);
     let mut text = format!("role:{role}\r\n");
     if !is_master {
-        let (host, port) = parts(facts.leader.as_deref().unwrap_or_default());
+        let (host, port) = host_and_port(facts.leader.as_deref().unwrap_or_default());
         let link = if facts.leader.is_some() { "up" } else { "down" };
         text += &format!("master_host:{host}\r\nmaster_port:{port}\r\nmaster_link_status:{link}\r\n");
     }
     // Like Redis, omit replicas that are offline. The listed ones have responded within the last second.
     text += &format!("connected_slaves:{}\r\n", facts.followers.len());
     for (number, (address, matched)) in facts.followers.iter().enumerate() {
-        let (host, port) = parts(address);
+        let (host, port) = host_and_port(address);
         text += &format!("slave{number}:ip={host},port={port},state=online,offset={matched},lag=0\r\n");
     }
     text + &format!("master_repl_offset:{index}\r\nraft_role:{}\r\n", if facts.leads { "leader" } else { "follower" })
 }
 
-fn keyspace(facts: &Facts, mean_deadline: Option<u64>, time: &PublishedTime) -> String {
+fn keyspace(facts: &NodeInfo, mean_deadline: Option<u64>, time: &PublishedTime) -> String {
     // Only the leader has the leader time. Redis replicas also report 0.
     let ttl = mean_deadline.filter(|_| facts.leads).map_or(0, |deadline| deadline.saturating_sub(time.moment().deadline(0)));
     let (keys, expiring) = facts.keys;
@@ -141,11 +141,11 @@ mod tests {
 
     #[test]
     fn a_follower_that_poses_as_master_still_tells_its_raft_role() {
-        let facts = Facts { leader: Some("a:1".to_owned()), ..Facts::default() };
+        let facts = NodeInfo { leader: Some("a:1".to_owned()), ..NodeInfo::default() };
         let (start, end) =
             ("role:slave\r\nmaster_host:a\r\nmaster_port:1\r\nmaster_link_status:up\r\n", "connected_slaves:0\r\nmaster_repl_offset:0\r\n");
         assert_eq!(replication(&facts, false), format!("{start}{end}raft_role:follower\r\n"));
         assert_eq!(replication(&facts, true), format!("role:master\r\n{end}raft_role:follower\r\n"));
-        assert_eq!(replication(&Facts { leads: true, ..facts }, false), format!("role:master\r\n{end}raft_role:leader\r\n"));
+        assert_eq!(replication(&NodeInfo { leads: true, ..facts }, false), format!("role:master\r\n{end}raft_role:leader\r\n"));
     }
 }

@@ -3,15 +3,15 @@
 use crate::commands::connection::{CHECK_LOGIN, login_without_users};
 use crate::commands::errors::SYNTAX;
 use crate::commands::numbers::parse_integer;
-use crate::connection::client::Client;
+use crate::connection::client::ConnectedClient;
 use crate::connection::protocol::{Context, Flow};
 use crate::dispatch::pipeline::Scope;
 use crate::keyspace::args::Args;
 use crate::keyspace::command::Call;
-use crate::keyspace::txn::Answer;
+use crate::keyspace::txn::CommandResult;
 use crate::protocols::resp::info::VERSION;
 use crate::protocols::resp::parse::request_of;
-use crate::protocols::resp::state::{Local, Login, Relay, State, bad_subcommand, printable};
+use crate::protocols::resp::state::{LocalCommand, Login, Relay, RespState, bad_subcommand, printable};
 use crate::service::fault::Fault;
 use crate::service::reply::Reply;
 use crate::service::reply_queue::Closed;
@@ -20,7 +20,7 @@ use apexkv_client::protocol::Status;
 use std::sync::Arc;
 
 /// Returns the principal that this login would give, or `None` if the cluster has no users and the login has no effect.
-fn candidate(state: &State, context: &Context<'_>, name: Option<&[u8]>, secret: &[u8]) -> Result<Option<Arc<Principal>>, Fault> {
+fn candidate(state: &RespState, context: &Context<'_>, name: Option<&[u8]>, secret: &[u8]) -> Result<Option<Arc<Principal>>, Fault> {
     // A follower may not have applied the first user yet.
     let may_have_users = context.caller.must_log_in() || context.is_remote && state.transaction.queue.is_none();
     if !may_have_users || state.sentinel.is_some() {
@@ -30,7 +30,7 @@ fn candidate(state: &State, context: &Context<'_>, name: Option<&[u8]>, secret: 
     Ok(Some(context.caller.candidate(&name, secret)?))
 }
 
-pub(super) fn auth(state: &mut State, context: &Context<'_>, args: &Args<'_>) -> Answer<'static> {
+pub(super) fn auth(state: &mut RespState, context: &Context<'_>, args: &Args<'_>) -> CommandResult<'static> {
     if state.transaction.queue.is_some() && context.caller.must_log_in() {
         return Err("AUTH is not possible in a transaction".into());
     }
@@ -40,11 +40,11 @@ pub(super) fn auth(state: &mut State, context: &Context<'_>, args: &Args<'_>) ->
         _ => return Err(SYNTAX.into()),
     };
     let login = |candidate| Login { candidate, is_default: name.is_none(), version: state.version, name: None, reply: Reply::OK };
-    state.local = candidate(state, context, name, secret)?.map(|candidate| Local::Login(Box::new(login(candidate))));
+    state.local = candidate(state, context, name, secret)?.map(|candidate| LocalCommand::Login(Box::new(login(candidate))));
     Ok(Reply::OK)
 }
 
-pub(super) fn hello(state: &mut State, context: &Context<'_>, args: &Args<'_>) -> Answer<'static> {
+pub(super) fn hello(state: &mut RespState, context: &Context<'_>, args: &Args<'_>) -> CommandResult<'static> {
     // The protocol version would change in the middle of the transaction's reply.
     if state.transaction.queue.is_some() {
         return Err("HELLO is not possible in a transaction".into());
@@ -75,7 +75,7 @@ pub(super) fn hello(state: &mut State, context: &Context<'_>, args: &Args<'_>) -
     ];
     let reply = Reply::Map(facts.into_iter().filter_map(|(name, fact)| Some((Reply::bytes(name), fact?))).collect());
     if let Some(candidate) = principal {
-        state.local = Some(Local::Login(Box::new(Login { candidate, is_default: false, version, name, reply })));
+        state.local = Some(LocalCommand::Login(Box::new(Login { candidate, is_default: false, version, name, reply })));
         return Ok(Reply::Silent);
     }
     state.set_version(version);
@@ -84,7 +84,7 @@ pub(super) fn hello(state: &mut State, context: &Context<'_>, args: &Args<'_>) -
 }
 
 /// Completes a login. The leader verifies the secret, and this node counts the failures. A failed login changes nothing.
-pub(super) fn finish(state: &mut State, client: &mut Client, login: Login) -> Result<Flow, Closed> {
+pub(super) fn finish(state: &mut RespState, client: &mut ConnectedClient, login: Login) -> Result<Flow, Closed> {
     let (caller, is_remote) = (Arc::clone(&client.session.caller), client.is_remote());
     if is_remote || !caller.try_log_in(&login.candidate) {
         let name = login.candidate.identity.name().filter(|_| !login.is_default);
@@ -102,13 +102,13 @@ pub(super) fn finish(state: &mut State, client: &mut Client, login: Login) -> Re
     Ok(Flow::Continue)
 }
 
-pub(super) fn reset(state: &mut State, _: &Context<'_>, _: &Args<'_>) -> Answer<'static> {
-    (state.version, state.name, state.transaction.queue, state.local) = (2, String::new(), None, Some(Local::Reset));
+pub(super) fn reset(state: &mut RespState, _: &Context<'_>, _: &Args<'_>) -> CommandResult<'static> {
+    (state.version, state.name, state.transaction.queue, state.local) = (2, String::new(), None, Some(LocalCommand::Reset));
     state.discard_watches();
     Ok(Reply::Silent)
 }
 
-pub(super) fn run_reset(state: &mut State, client: &mut Client) {
+pub(super) fn run_reset(state: &mut RespState, client: &mut ConnectedClient) {
     client.session.caller.log_out();
     state.subscriptions = None;
     client.reply(state.format(), Reply::simple("RESET"));
@@ -119,20 +119,20 @@ pub(super) fn run_reset(state: &mut State, client: &mut Client) {
 /// * `APEXKV RELAY 3`: the client uses RESP3.
 /// * `APEXKV RELAY 3 NAME`: the client has presented the certificate of this user.
 /// * `APEXKV RELAY-OPEN 3`: the client's connection is unencrypted, so its secrets must be refused.
-pub(super) fn relay(state: &mut State, _: &Context<'_>, args: &Args<'_>) -> Answer<'static> {
+pub(super) fn relay(state: &mut RespState, _: &Context<'_>, args: &Args<'_>) -> CommandResult<'static> {
     match (&*args.option(1), parse_integer(&args[2])) {
         (how @ ("RELAY" | "RELAY-OPEN"), Some(version @ 2..=3))
             if !state.is_relay && state.transaction.queue.is_none() && args.len() <= 4 =>
         {
             let user = args.get(3).map(|_| args.text(3).into_owned());
-            state.local = Some(Local::Relay(Relay { version: version as u64, user, is_exposed: how == "RELAY-OPEN" }));
+            state.local = Some(LocalCommand::Relay(Relay { version: version as u64, user, is_exposed: how == "RELAY-OPEN" }));
             Ok(Reply::Silent)
         }
         _ => Err(bad_subcommand(args, &[])),
     }
 }
 
-pub(super) fn run_relay(state: &mut State, client: &mut Client, relay: &Relay) {
+pub(super) fn run_relay(state: &mut RespState, client: &mut ConnectedClient, relay: &Relay) {
     let caller = &client.session.caller;
     if relay.user.as_ref().is_some_and(|user| !caller.act_for(user)) {
         return client.reply(state.format(), Fault::from("only a node speaks for other clients: it shows its certificate"));

@@ -23,20 +23,20 @@ mod subscribe;
 mod transaction;
 
 use crate::commands::{self, scripting};
-use crate::connection::client::{Client, Forwarding};
-use crate::connection::input::Input;
+use crate::connection::client::{ConnectedClient, Forwarding};
+use crate::connection::input::ReceiveBuffer;
 use crate::connection::protocol::{Context, Decoded, Flow, Protocol};
 use crate::dispatch::pipeline::Scope;
 use crate::dispatch::request::{Action, Request};
 use crate::keyspace::args::Args;
 use crate::keyspace::command::{Call, Command, flags, has_arity, wrong_arity};
-use crate::keyspace::multi::Queued;
+use crate::keyspace::multi::QueuedCommand;
 use crate::keyspace::txn::Stop;
-use crate::protocols::resp::parse::{Progress, Split, split};
-use crate::protocols::resp::session::Row;
-use crate::protocols::resp::state::{Local, State};
+use crate::protocols::resp::parse::{ParseProgress, Split, split};
+use crate::protocols::resp::session::SessionCommand;
+use crate::protocols::resp::state::{LocalCommand, RespState};
 use crate::service::fault::Fault;
-use crate::service::format::Format;
+use crate::service::format::ReplyFormat;
 use crate::service::limits::LONG_TIMEOUT_MS;
 use crate::service::reply::Reply;
 use crate::service::reply_queue::Closed;
@@ -47,7 +47,7 @@ use std::time::Duration;
 
 pub(crate) use forwarded::decode as decode_forwarded;
 pub(crate) use parse::begins_redis;
-pub(crate) use state::Options;
+pub(crate) use state::RespOptions;
 
 /// The error for a connection over the connection limit.
 pub(crate) const NO_SLOT: &[u8] = b"-ERR max number of clients reached\r\n";
@@ -59,14 +59,14 @@ const SUBSCRIBER_POLL: Duration = Duration::from_millis(500);
 
 /// One connection.
 pub(crate) struct Resp {
-    progress: Progress,
-    state: State,
+    progress: ParseProgress,
+    state: RespState,
 }
 
 impl Resp {
     /// Creates the state of a connection. `addresses` are those of the client and of this node.
-    pub(crate) fn new(id: u64, addresses: Option<(SocketAddr, SocketAddr)>, options: &Options) -> Resp {
-        Resp { progress: Progress::default(), state: State::new(id, addresses, options) }
+    pub(crate) fn new(id: u64, addresses: Option<(SocketAddr, SocketAddr)>, options: &RespOptions) -> Resp {
+        Resp { progress: ParseProgress::default(), state: RespState::new(id, addresses, options) }
     }
 
     /// Handles a command that needs the leader.
@@ -79,16 +79,16 @@ impl Resp {
             scripting::resolve(&mut call, &context.shared.scripts).map_err(Stop::Abort)?;
         }
         if let Some(queue) = &mut self.state.transaction.queue {
-            return Ok(Action::Done(queue.push(Queued::Call(call.to_static()))?));
+            return Ok(Action::Done(queue.push(QueuedCommand::Call(call.to_static()))?));
         }
         if command.has(flags::NO_SCRIPT) && scripting::is_flush(&call.args) {
-            self.state.local = Some(Local::FlushScripts(call.to_static()));
+            self.state.local = Some(LocalCommand::FlushScripts(call.to_static()));
         }
         Ok(Action::Call(call))
     }
 
     /// Handles a command that this node answers itself. After MULTI it still runs immediately, but its reply is queued until EXEC.
-    fn answer<'a>(&mut self, row: &Row, args: &Args<'_>, context: &Context<'_>) -> Result<Action<'a>, Stop> {
+    fn answer<'a>(&mut self, row: &SessionCommand, args: &Args<'_>, context: &Context<'_>) -> Result<Action<'a>, Stop> {
         // EXEC and DISCARD end a transaction even if the user has lost all permissions.
         let (is_queueing, ends_transaction) = (self.state.transaction.queue.is_some(), matches!(row.name, "exec" | "discard"));
         self.check(row.name, row.arity, args)?;
@@ -104,7 +104,7 @@ impl Resp {
             Err(Stop::Error(fault)) => fault.into(),
             other => other?,
         };
-        Ok(Action::Done(queue.push(Queued::Answered(args.to_static(), format.to_bytes(&reply)))?))
+        Ok(Action::Done(queue.push(QueuedCommand::Answered(args.to_static(), format.to_bytes(&reply)))?))
     }
 
     fn check(&self, name: &str, arity: isize, args: &Args<'_>) -> Result<(), Stop> {
@@ -147,7 +147,7 @@ impl Protocol for Resp {
         let action = match action {
             Ok(action) => {
                 if matches!(action, Action::Done(_)) {
-                    context.metrics.count_request(self.state.local.as_ref().map_or(Metric::Ping, Local::metric));
+                    context.metrics.count_request(self.state.local.as_ref().map_or(Metric::Ping, LocalCommand::metric));
                 }
                 action
             }
@@ -166,15 +166,15 @@ impl Protocol for Resp {
         Decoded::Request(request, bytes)
     }
 
-    fn run_local(&mut self, client: &mut Client, input: &mut Input) -> Result<Flow, Closed> {
+    fn run_local(&mut self, client: &mut ConnectedClient, input: &mut ReceiveBuffer) -> Result<Flow, Closed> {
         let state = &mut self.state;
         match state.local.take().expect("a local request was decoded") {
-            Local::Login(login) => return login::finish(state, client, *login),
-            Local::Subscribe(args) => return subscribe::run(state, client, input, &args),
-            Local::Watch(call) => transaction::run_watch(state, client, call)?,
-            Local::Reset => login::run_reset(state, client),
-            Local::Relay(relay) => login::run_relay(state, client, &relay),
-            Local::FlushScripts(call) => {
+            LocalCommand::Login(login) => return login::finish(state, client, *login),
+            LocalCommand::Subscribe(args) => return subscribe::run(state, client, input, &args),
+            LocalCommand::Watch(call) => transaction::run_watch(state, client, call)?,
+            LocalCommand::Reset => login::run_reset(state, client),
+            LocalCommand::Relay(relay) => login::run_relay(state, client, &relay),
+            LocalCommand::FlushScripts(call) => {
                 let principal = client.session.caller.principal();
                 if state.call(client, call, &principal)?.status == Status::Ok {
                     client.node().shared.scripts.clear();
@@ -184,7 +184,7 @@ impl Protocol for Resp {
         Ok(Flow::Continue)
     }
 
-    fn format_of(&self, _: &[u8]) -> Format {
+    fn format_of(&self, _: &[u8]) -> ReplyFormat {
         self.state.format()
     }
 
@@ -200,9 +200,9 @@ impl Protocol for Resp {
         self.state.is_subscribed().then_some(SUBSCRIBER_POLL)
     }
 
-    fn poll(&mut self, client: &Client) {
+    fn poll(&mut self, client: &ConnectedClient) {
         match &mut self.state.sentinel {
-            Some(sentinel) => sentinel.look(client.node().outlet.cluster.as_ref()),
+            Some(sentinel) => sentinel.publish_events(client.node().outlet.cluster.as_ref()),
             None => client.node().shared.channels.follow(client.host.leader()),
         }
     }
@@ -211,8 +211,8 @@ impl Protocol for Resp {
         self.state.remote.shrink();
     }
 
-    fn farewell(&self) -> &'static [u8] {
-        if self.state.is_relay && !self.state.is_subscribed() { legacy_relay::FAREWELL } else { &[] }
+    fn trailer(&self) -> &'static [u8] {
+        if self.state.is_relay && !self.state.is_subscribed() { legacy_relay::CLOSED_TRAILER } else { &[] }
     }
 }
 

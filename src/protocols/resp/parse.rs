@@ -27,14 +27,14 @@ pub(super) enum Split<'a> {
 
 /// How far an incomplete array has been parsed. Without it, a long array would be parsed from the start for each packet.
 #[derive(Debug, Default)]
-pub(super) struct Progress {
+pub(super) struct ParseProgress {
     /// Where the next argument begins; 0 if nothing has been read.
     at: usize,
     left: usize,
 }
 
 /// Splits the request at the start of `bytes`.
-pub(super) fn split<'a>(bytes: &'a [u8], progress: &mut Progress, value_bytes_max: usize) -> Split<'a> {
+pub(super) fn split<'a>(bytes: &'a [u8], progress: &mut ParseProgress, value_bytes_max: usize) -> Split<'a> {
     match bytes.first() {
         None => Split::Incomplete(1),
         Some(b'*') => array(bytes, progress, value_bytes_max).unwrap_or_else(Split::Fault),
@@ -42,7 +42,7 @@ pub(super) fn split<'a>(bytes: &'a [u8], progress: &mut Progress, value_bytes_ma
     }
 }
 
-fn array<'a>(bytes: &'a [u8], progress: &mut Progress, value_bytes_max: usize) -> Result<Split<'a>, Cow<'static, str>> {
+fn array<'a>(bytes: &'a [u8], progress: &mut ParseProgress, value_bytes_max: usize) -> Result<Split<'a>, Cow<'static, str>> {
     let resumed = progress.at > 0;
     if !resumed {
         let Some((count, next)) = line(bytes, 1).ok_or("too big mbulk count string")? else {
@@ -52,7 +52,7 @@ fn array<'a>(bytes: &'a [u8], progress: &mut Progress, value_bytes_max: usize) -
         if count <= 0 {
             return Ok(Split::Nothing(next));
         }
-        *progress = Progress { at: next, left: count as usize };
+        *progress = ParseProgress { at: next, left: count as usize };
     }
     let (bytes_max, mut spans) = (value_bytes_max + REQUEST_EXTRA_BYTES, Spans::new());
     // Many arguments may follow: let the buffer double.
@@ -75,7 +75,7 @@ fn array<'a>(bytes: &'a [u8], progress: &mut Progress, value_bytes_max: usize) -
         if !resumed {
             spans.push(start as u32..(end - 2) as u32);
         }
-        *progress = Progress { at: end, left: progress.left - 1 };
+        *progress = ParseProgress { at: end, left: progress.left - 1 };
     }
     let end = std::mem::take(progress).at;
     // The request is complete: one more pass finds the arguments of the earlier packets.
@@ -104,11 +104,11 @@ fn inline(bytes: &[u8], value_bytes_max: usize) -> Result<Split<'static>, Cow<'s
     let Some(end) = bytes.iter().take(LINE_BYTES_MAX).position(|byte| *byte == b'\n') else {
         return if bytes.len() < LINE_BYTES_MAX { Ok(Split::Incomplete(bytes.len() + 1)) } else { Err("too big inline request".into()) };
     };
-    let words = words_of(&bytes[..end]).ok_or("unbalanced quotes in request")?;
-    match words.iter().find(|word| word.len() > value_bytes_max) {
-        Some(word) => Err(too_long(word.len(), value_bytes_max)),
-        None if words.is_empty() => Ok(Split::Nothing(end + 1)),
-        None => Ok(Split::Args(request_of(words.iter().map(Vec::as_slice)), end + 1)),
+    let args = split_line(&bytes[..end]).ok_or("unbalanced quotes in request")?;
+    match args.iter().find(|arg| arg.len() > value_bytes_max) {
+        Some(arg) => Err(too_long(arg.len(), value_bytes_max)),
+        None if args.is_empty() => Ok(Split::Nothing(end + 1)),
+        None => Ok(Split::Args(request_of(args.iter().map(Vec::as_slice)), end + 1)),
     }
 }
 
@@ -131,8 +131,8 @@ fn is_space(byte: u8) -> bool {
 }
 
 /// Splits a line into arguments, handling quotes and escapes. Returns `None` if a quote is not closed, or does not end an argument.
-fn words_of(mut line: &[u8]) -> Option<Vec<Vec<u8>>> {
-    let mut words = Vec::new();
+fn split_line(mut line: &[u8]) -> Option<Vec<Vec<u8>>> {
+    let mut args = Vec::new();
     loop {
         while let [first, rest @ ..] = line
             && is_space(*first)
@@ -140,25 +140,25 @@ fn words_of(mut line: &[u8]) -> Option<Vec<Vec<u8>>> {
             line = rest;
         }
         if line.is_empty() {
-            return Some(words);
+            return Some(args);
         }
-        let mut word = Vec::new();
+        let mut arg = Vec::new();
         while let [first, rest @ ..] = line
             && !is_space(*first)
         {
             line = rest;
             if matches!(first, b'"' | b'\'') {
-                line = quoted(line, *first, &mut word)?;
+                line = quoted(line, *first, &mut arg)?;
                 break;
             }
-            word.push(*first);
+            arg.push(*first);
         }
-        words.push(word);
+        args.push(arg);
     }
 }
 
 /// Appends the text before the closing quote to `arg`, and returns the rest of the line.
-fn quoted<'a>(mut line: &'a [u8], quote: u8, word: &mut Vec<u8>) -> Option<&'a [u8]> {
+fn quoted<'a>(mut line: &'a [u8], quote: u8, arg: &mut Vec<u8>) -> Option<&'a [u8]> {
     loop {
         let (byte, rest) = match (line, quote) {
             ([b'\\', b'x', high, low, rest @ ..], b'"') if high.is_ascii_hexdigit() && low.is_ascii_hexdigit() => {
@@ -178,7 +178,7 @@ fn quoted<'a>(mut line: &'a [u8], quote: u8, word: &mut Vec<u8>) -> Option<&'a [
             ([first, rest @ ..], _) => (*first, rest),
             ([], _) => return None,
         };
-        word.push(byte);
+        arg.push(byte);
         line = rest;
     }
 }
@@ -190,11 +190,11 @@ mod tests {
     const LIMIT: usize = 100;
 
     fn whole(bytes: &[u8]) -> Split<'_> {
-        split(bytes, &mut Progress::default(), LIMIT)
+        split(bytes, &mut ParseProgress::default(), LIMIT)
     }
 
     #[test]
-    fn a_request_cut_anywhere_is_the_same_request() {
+    fn a_request_split_anywhere_is_the_same_request() {
         let requests = [
             &b"*1\r\n$4\r\nPING\r\n"[..],
             b"*3\r\n$3\r\nSET\r\n$0\r\n\r\n$12\r\na\r\n$3\r\n*1\r\nb\r\n",
@@ -205,17 +205,17 @@ mod tests {
             b"PING\n",
         ];
         for request in requests {
-            let (judged, mut progress) = (whole(request), Progress::default());
-            assert!(!matches!(judged, Split::Incomplete(_) | Split::Fault(_)), "{judged:?}");
+            let (expected, mut progress) = (whole(request), ParseProgress::default());
+            assert!(!matches!(expected, Split::Incomplete(_) | Split::Fault(_)), "{expected:?}");
             for cut in 0..request.len() {
-                for progress in [&mut Progress::default(), &mut progress] {
+                for progress in [&mut ParseProgress::default(), &mut progress] {
                     let partly = split(&request[..cut], progress, LIMIT);
                     assert!(matches!(partly, Split::Incomplete(bytes) if bytes > cut), "{partly:?} after {cut} bytes");
                 }
             }
             let longer = [request, b"*1\r\n"].concat();
-            assert_eq!(split(&longer, &mut progress, LIMIT), judged);
-            assert_eq!(whole(&longer), judged);
+            assert_eq!(split(&longer, &mut progress, LIMIT), expected);
+            assert_eq!(whole(&longer), expected);
         }
     }
 
@@ -232,7 +232,7 @@ mod tests {
         let count = 50_000;
         let mut bytes = format!("*{count}\r\n").into_bytes();
         (0..count).for_each(|_| bytes.extend_from_slice(b"$1\r\nx\r\n"));
-        let mut progress = Progress::default();
+        let mut progress = ParseProgress::default();
         // Byte by byte: if each call started from the beginning, this would take hours.
         for end in 0..bytes.len() {
             assert!(matches!(split(&bytes[..end], &mut progress, LIMIT), Split::Incomplete(_)));
@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_are_named_as_redis_names_them() {
+    fn protocol_errors_have_the_texts_of_redis() {
         let long = "x".repeat(LINE_BYTES_MAX);
         let cases = [
             ("*x\r\n".to_owned(), "invalid multibulk length"),

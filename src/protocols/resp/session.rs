@@ -7,8 +7,8 @@ use crate::commands::numbers::integer;
 use crate::connection::protocol::Context;
 use crate::keyspace::args::Args;
 use crate::keyspace::command::wrong_arity;
-use crate::keyspace::txn::Answer;
-use crate::protocols::resp::state::{State, bad_subcommand, printable};
+use crate::keyspace::txn::CommandResult;
+use crate::protocols::resp::state::{RespState, bad_subcommand, printable};
 use crate::protocols::resp::{info, login, sentinel, subscribe, transaction};
 use crate::service::fault::Fault;
 use crate::service::limits::ECHO_BYTES_MAX;
@@ -21,26 +21,26 @@ pub(super) const NOT_QUEUED: u8 = 1 << 1;
 /// The command is also available on the Sentinel port.
 const SENTINEL: u8 = 1 << 2;
 
-type Run = fn(&mut State, &Context<'_>, &Args<'_>) -> Answer<'static>;
+type SessionFn = fn(&mut RespState, &Context<'_>, &Args<'_>) -> CommandResult<'static>;
 
-pub(super) struct Row {
+pub(super) struct SessionCommand {
     pub(super) name: &'static str,
     pub(super) arity: isize,
     flags: u8,
-    pub(super) run: Run,
+    pub(super) run: SessionFn,
 }
 
-impl Row {
+impl SessionCommand {
     pub(super) fn has(&self, flag: u8) -> bool {
         self.flags & flag != 0
     }
 }
 
-const fn row(name: &'static str, arity: isize, flags: u8, run: Run) -> Row {
-    Row { name, arity, flags, run }
+const fn row(name: &'static str, arity: isize, flags: u8, run: SessionFn) -> SessionCommand {
+    SessionCommand { name, arity, flags, run }
 }
 
-static TABLE: &[Row] = &[
+static TABLE: &[SessionCommand] = &[
     row("multi", 1, NOT_QUEUED, transaction::multi),
     row("exec", 1, NOT_QUEUED, transaction::exec),
     row("discard", 1, NOT_QUEUED, transaction::discard),
@@ -73,7 +73,7 @@ static TABLE: &[Row] = &[
 ];
 
 /// The commands that the Sentinel port has of its own.
-static SENTINEL_TABLE: &[Row] = &[
+static SENTINEL_TABLE: &[SessionCommand] = &[
     row("sentinel", -2, SENTINEL, |state, context, args| {
         sentinel(state).command(args, context).unwrap_or_else(|| Err(bad_subcommand(args, &[])))
     }),
@@ -81,11 +81,11 @@ static SENTINEL_TABLE: &[Row] = &[
     row("role", 1, SENTINEL, |state, _, _| Ok(sentinel(state).role())),
 ];
 
-fn sentinel(state: &State) -> &sentinel::Sentinel {
+fn sentinel(state: &RespState) -> &sentinel::Sentinel {
     state.sentinel.as_ref().expect("only the Sentinel port has this command")
 }
 
-pub(super) fn find(name: &[u8], is_sentinel: bool) -> Option<&'static Row> {
+pub(super) fn find(name: &[u8], is_sentinel: bool) -> Option<&'static SessionCommand> {
     let rows = SENTINEL_TABLE.iter().filter(|_| is_sentinel).chain(TABLE.iter().filter(|row| !is_sentinel || row.has(SENTINEL)));
     rows.into_iter().find(|row| row.name.as_bytes().eq_ignore_ascii_case(name))
 }
@@ -117,7 +117,7 @@ pub(super) fn unknown_command(args: &Args<'_>) -> Fault {
     format!("{}; {instead}", text.trim_end()).into()
 }
 
-fn ping(state: &mut State, context: &Context<'_>, args: &Args<'_>) -> Answer<'static> {
+fn ping(state: &mut RespState, context: &Context<'_>, args: &Args<'_>) -> CommandResult<'static> {
     let echoed = match args.len() {
         1 => None,
         2 => Some(echo(state, context, args)?),
@@ -129,14 +129,14 @@ fn ping(state: &mut State, context: &Context<'_>, args: &Args<'_>) -> Answer<'st
     })
 }
 
-fn echo(_: &mut State, _: &Context<'_>, args: &Args<'_>) -> Answer<'static> {
+fn echo(_: &mut RespState, _: &Context<'_>, args: &Args<'_>) -> CommandResult<'static> {
     if args[1].len() > ECHO_BYTES_MAX {
         return Err(format!("this server sends back at most {ECHO_BYTES_MAX} bytes").into());
     }
     Ok(Reply::bytes(&args[1]))
 }
 
-fn client(state: &mut State, _: &Context<'_>, args: &Args<'_>) -> Answer<'static> {
+fn client(state: &mut RespState, _: &Context<'_>, args: &Args<'_>) -> CommandResult<'static> {
     match (&*args.option(1), args.len()) {
         ("ID", 2) => return Ok(Reply::Int(state.id as i64)),
         ("GETNAME", 2) => return Ok(if state.name.is_empty() { Reply::Nil } else { Reply::bytes(&state.name) }),
@@ -147,7 +147,7 @@ fn client(state: &mut State, _: &Context<'_>, args: &Args<'_>) -> Answer<'static
         ("NO-EVICT" | "NO-TOUCH", 3) if args.is(2, "ON") || args.is(2, "OFF") => {}
         ("NO-EVICT" | "NO-TOUCH", 3) => return Err(SYNTAX.into()),
         ("INFO" | "LIST", _) => {
-            let State { id, name, library_name, library_version, version, .. } = state;
+            let RespState { id, name, library_name, library_version, version, .. } = state;
             let address = state.addresses.map_or(String::new(), |(client, _)| client.to_string());
             let line =
                 format!("id={id} addr={address} name={name} db=0 lib-name={library_name} lib-ver={library_version} resp={version}\n");
@@ -158,7 +158,7 @@ fn client(state: &mut State, _: &Context<'_>, args: &Args<'_>) -> Answer<'static
     Ok(Reply::OK)
 }
 
-fn config(_: &mut State, _: &Context<'_>, args: &Args<'_>) -> Answer<'static> {
+fn config(_: &mut RespState, _: &Context<'_>, args: &Args<'_>) -> CommandResult<'static> {
     match (&*args.option(1), args.len()) {
         ("GET", 3..) => Ok(info::settings(args.from(2))),
         ("SET", count @ 4..) if count.is_multiple_of(2) => {
@@ -169,7 +169,7 @@ fn config(_: &mut State, _: &Context<'_>, args: &Args<'_>) -> Answer<'static> {
     }
 }
 
-fn command(state: &mut State, _: &Context<'_>, args: &Args<'_>) -> Answer<'static> {
+fn command(state: &mut RespState, _: &Context<'_>, args: &Args<'_>) -> CommandResult<'static> {
     match (&*args.option(1), args.len()) {
         ("", _) => Ok(Reply::Array(Vec::new())),
         ("COUNT", 2) => Ok(Reply::count(TABLE.len() + commands::TABLE.len())),
@@ -185,12 +185,12 @@ fn command(state: &mut State, _: &Context<'_>, args: &Args<'_>) -> Answer<'stati
 }
 
 /// WAIT: returns the number of followers that are guaranteed to have every acknowledged write.
-fn wait(_: &mut State, context: &Context<'_>, args: &Args<'_>) -> Answer<'static> {
+fn wait(_: &mut RespState, context: &Context<'_>, args: &Args<'_>) -> CommandResult<'static> {
     args.from(1).try_for_each(|arg| integer(arg).map(drop))?;
     Ok(Reply::count(context.cluster.facts().members / 2))
 }
 
-fn function(_: &mut State, _: &Context<'_>, args: &Args<'_>) -> Answer<'static> {
+fn function(_: &mut RespState, _: &Context<'_>, args: &Args<'_>) -> CommandResult<'static> {
     match &*args.option(1) {
         "FLUSH" => Ok(Reply::OK),
         "LIST" => Ok(Reply::Array(Vec::new())),
@@ -198,7 +198,7 @@ fn function(_: &mut State, _: &Context<'_>, args: &Args<'_>) -> Answer<'static> 
     }
 }
 
-fn no_cluster(_: &mut State, _: &Context<'_>, _: &Args<'_>) -> Answer<'static> {
+fn no_cluster(_: &mut RespState, _: &Context<'_>, _: &Args<'_>) -> CommandResult<'static> {
     Err("This instance has cluster support disabled".into())
 }
 

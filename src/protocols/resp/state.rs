@@ -1,17 +1,17 @@
 //! The state of one connection.
 
-use crate::connection::client::Client;
+use crate::connection::client::ConnectedClient;
 use crate::dispatch::request::{Action, Request};
 use crate::keyspace::args::Args;
 use crate::keyspace::command::Call;
-use crate::keyspace::multi::{Multi, Queued, Watched};
+use crate::keyspace::multi::{Multi, QueuedCommand, WatchedKey};
 use crate::keyspace::txn::Stop;
 use crate::protocols::resp::encode;
 use crate::protocols::resp::legacy_relay::Remote;
 use crate::protocols::resp::sentinel::Sentinel;
 use crate::service::cluster::SentinelPort;
 use crate::service::fault::Fault;
-use crate::service::format::{Format, Summary};
+use crate::service::format::{ReplyFormat, ReplySummary};
 use crate::service::limits::{Limits, QUEUED_BYTES_MAX, QUEUED_COMMANDS_MAX, timeout_ms};
 use crate::service::memory::Reservation;
 use crate::service::pubsub::Subscriptions;
@@ -29,20 +29,20 @@ const RELAY_MARGIN: Duration = Duration::from_millis(100);
 
 /// The settings of this protocol.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Options {
+pub(crate) struct RespOptions {
     pub(crate) sentinel: Option<SentinelPort>,
     /// `--redis-role master`.
     pub(crate) is_always_master: bool,
 }
 
-impl Options {
+impl RespOptions {
     /// Returns the Sentinel configuration if the connection is to the Sentinel port. `addresses` are those of the client and of this node.
     pub(crate) fn sentinel_at(&self, addresses: Option<(SocketAddr, SocketAddr)>) -> Option<&SentinelPort> {
         self.sentinel.as_ref().filter(|sentinel| addresses.is_some_and(|(_, own)| own.port() == sentinel.port))
     }
 }
 
-pub(super) struct State {
+pub(super) struct RespState {
     pub(super) id: u64,
     pub(super) addresses: Option<(SocketAddr, SocketAddr)>,
     pub(super) is_always_master: bool,
@@ -55,14 +55,14 @@ pub(super) struct State {
     pub(super) is_relay: bool,
     pub(super) sentinel: Option<Sentinel>,
     pub(super) subscriptions: Option<Subscriptions>,
-    pub(super) transaction: Transaction,
+    pub(super) transaction: MultiState,
     pub(super) remote: Remote,
     /// The remaining work for the command that was decoded last. If it is set, that command's provisional reply is discarded.
-    pub(super) local: Option<Local>,
+    pub(super) local: Option<LocalCommand>,
 }
 
 /// A command that changes the connection after its earlier commands were dispatched.
-pub(super) enum Local {
+pub(super) enum LocalCommand {
     Login(Box<Login>),
     Reset,
     Relay(Relay),
@@ -71,9 +71,9 @@ pub(super) enum Local {
     FlushScripts(Call<'static>),
 }
 
-impl Local {
+impl LocalCommand {
     pub(super) fn metric(&self) -> Metric {
-        if let Local::Login(_) = self { Metric::Auth } else { Metric::Ping }
+        if let LocalCommand::Login(_) = self { Metric::Auth } else { Metric::Ping }
     }
 }
 
@@ -98,15 +98,15 @@ pub(super) struct Relay {
 
 /// The state of MULTI and WATCH.
 #[derive(Default)]
-pub(super) struct Transaction {
-    pub(super) queue: Option<Queue>,
-    pub(super) watched: Vec<Watched>,
+pub(super) struct MultiState {
+    pub(super) queue: Option<MultiQueue>,
+    pub(super) watched: Vec<WatchedKey>,
     pub(super) watched_memory: Option<Reservation>,
     /// What the EXEC that was decoded last has to run.
     pub(super) executed: Option<Arc<Multi>>,
 }
 
-impl Transaction {
+impl MultiState {
     /// Returns the error for a refused command. As in Redis, a command that could never run also makes EXEC fail.
     pub(super) fn refuse(&mut self, stop: Stop) -> Fault {
         if let (Stop::Abort(_), Some(queue)) = (&stop, &mut self.queue) {
@@ -121,20 +121,20 @@ impl Transaction {
 }
 
 /// The commands after MULTI.
-pub(super) struct Queue {
+pub(super) struct MultiQueue {
     /// `None` once a command was refused.
-    pub(super) commands: Option<Vec<Queued>>,
+    pub(super) commands: Option<Vec<QueuedCommand>>,
     /// The SHA-1 of each script that the commands hold, so that each is charged once.
     pub(super) scripts: HashSet<String>,
     pub(super) memory: Reservation,
 }
 
-impl Queue {
-    pub(super) fn push(&mut self, command: Queued) -> Result<Reply<'static>, Stop> {
+impl MultiQueue {
+    pub(super) fn push(&mut self, command: QueuedCommand) -> Result<Reply<'static>, Stop> {
         if let Some(commands) = &mut self.commands {
             // The vector's capacity may be twice its length.
             let script = command.args().script.as_ref().filter(|script| self.scripts.insert(script.sha.clone()));
-            let bytes = command.memory() + size_of::<Queued>() + script.map_or(0, |script| script.text.len());
+            let bytes = command.memory() + size_of::<QueuedCommand>() + script.map_or(0, |script| script.text.len());
             if commands.len() >= QUEUED_COMMANDS_MAX || self.memory.bytes() + bytes > QUEUED_BYTES_MAX {
                 let mib = QUEUED_BYTES_MAX >> 20;
                 return Err(Stop::Abort(
@@ -150,10 +150,10 @@ impl Queue {
     }
 }
 
-impl State {
-    pub(super) fn new(id: u64, addresses: Option<(SocketAddr, SocketAddr)>, options: &Options) -> State {
+impl RespState {
+    pub(super) fn new(id: u64, addresses: Option<(SocketAddr, SocketAddr)>, options: &RespOptions) -> RespState {
         let (name, library_name, library_version, subscriptions, transaction, remote, local) = Default::default();
-        State {
+        RespState {
             id,
             addresses,
             is_always_master: options.is_always_master,
@@ -177,7 +177,7 @@ impl State {
         }
     }
 
-    pub(super) fn format(&self) -> Format {
+    pub(super) fn format(&self) -> ReplyFormat {
         encode::format(self.version)
     }
 
@@ -190,14 +190,19 @@ impl State {
     }
 
     /// Runs a command on the leader on behalf of a local request, and waits for its outcome.
-    pub(super) fn call(&mut self, client: &mut Client, call: Call<'_>, principal: &Arc<Principal>) -> Result<Summary, Closed> {
+    pub(super) fn call(
+        &mut self,
+        client: &mut ConnectedClient,
+        call: Call<'_>,
+        principal: &Arc<Principal>,
+    ) -> Result<ReplySummary, Closed> {
         let request =
             Request { action: Action::Call(call), format: self.format(), timeout_ms: self.timeout_ms(&client.node().shared.limits) };
         client.call(&mut self.remote, request, principal)
     }
 
     /// Clears all watches, and returns them.
-    pub(super) fn unwatch(&mut self) -> Vec<Watched> {
+    pub(super) fn unwatch(&mut self) -> Vec<WatchedKey> {
         self.transaction.watched_memory = None;
         std::mem::take(&mut self.transaction.watched)
     }

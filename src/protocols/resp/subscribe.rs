@@ -1,18 +1,18 @@
 //! SUBSCRIBE, PSUBSCRIBE, UNSUBSCRIBE and PUNSUBSCRIBE. A client that has the reply to a subscription misses no later message, and no
 //! message overtakes that reply.
 
-use crate::connection::client::Client;
-use crate::connection::input::Input;
+use crate::connection::client::ConnectedClient;
+use crate::connection::input::ReceiveBuffer;
 use crate::connection::protocol::{Context, Flow};
 use crate::dispatch::pipeline::Scope;
 use crate::forward::forwarder::Route;
 use crate::keyspace::args::Args;
-use crate::keyspace::txn::Answer;
-use crate::protocols::resp::state::{Local, State};
+use crate::keyspace::txn::CommandResult;
+use crate::protocols::resp::state::{LocalCommand, RespState};
 use crate::service::fault::Fault;
-use crate::service::format::{Encoded, Format};
-use crate::service::glob::literal;
-use crate::service::pubsub::{Kind, Subscriber, Subscriptions};
+use crate::service::format::{Encoded, ReplyFormat};
+use crate::service::glob::literal_prefix;
+use crate::service::pubsub::{Subscriber, Subscriptions, TopicKind};
 use crate::service::reply::Reply;
 use crate::service::reply_queue::Closed;
 use apexkv_client::user::Need;
@@ -22,7 +22,7 @@ use std::time::Duration;
 const NO_ROOT_SECRET: &str = "NOAUTH the leader requires a login, which this node cannot check; start it with --root-secret-file";
 
 /// Restricts the commands of a RESP2 subscriber, which could not tell other replies from messages.
-pub(super) fn check_allowed(state: &State, command: &str) -> Result<(), Fault> {
+pub(super) fn check_allowed(state: &RespState, command: &str) -> Result<(), Fault> {
     let allowed = ["subscribe", "psubscribe", "unsubscribe", "punsubscribe", "ping", "quit", "reset"];
     if state.version == 3 || !state.is_subscribed() || allowed.contains(&command) {
         return Ok(());
@@ -31,16 +31,16 @@ pub(super) fn check_allowed(state: &State, command: &str) -> Result<(), Fault> {
         .into())
 }
 
-pub(super) fn command(state: &mut State, _: &Context<'_>, args: &Args<'_>) -> Answer<'static> {
+pub(super) fn command(state: &mut RespState, _: &Context<'_>, args: &Args<'_>) -> CommandResult<'static> {
     if state.transaction.queue.is_some() {
         return Err("a transaction cannot change subscriptions".into());
     }
-    state.local = Some(Local::Subscribe(args.to_static()));
+    state.local = Some(LocalCommand::Subscribe(args.to_static()));
     Ok(Reply::Silent)
 }
 
 /// Builds one confirmation per name, with the number of subscriptions after it.
-fn confirmations<'a>(format: Format, command: &str, names: impl Iterator<Item = (Option<&'a [u8]>, usize)>) -> Reply<'static> {
+fn confirmations<'a>(format: ReplyFormat, command: &str, names: impl Iterator<Item = (Option<&'a [u8]>, usize)>) -> Reply<'static> {
     let mut all = Encoded::default();
     for (name, count) in names {
         all.push(format, &Reply::Push(vec![Reply::bytes(command), name.map_or(Reply::Nil, Reply::bytes), Reply::count(count)]));
@@ -48,9 +48,9 @@ fn confirmations<'a>(format: Format, command: &str, names: impl Iterator<Item = 
     Reply::Encoded(all.bytes)
 }
 
-pub(super) fn run(state: &mut State, client: &mut Client, input: &mut Input, args: &Args<'_>) -> Result<Flow, Closed> {
+pub(super) fn run(state: &mut RespState, client: &mut ConnectedClient, input: &mut ReceiveBuffer, args: &Args<'_>) -> Result<Flow, Closed> {
     let (command, format) = (args.text(0).to_lowercase(), state.format());
-    let kind = if command.starts_with('p') { Kind::Pattern } else { Kind::Channel };
+    let kind = if command.starts_with('p') { TopicKind::Pattern } else { TopicKind::Channel };
     let names: Vec<Box<[u8]>> = args.from(1).map(Box::from).collect();
     client.pipeline.wait_for_replies()?;
     if command.ends_with("unsubscribe") {
@@ -60,7 +60,7 @@ pub(super) fn run(state: &mut State, client: &mut Client, input: &mut Input, arg
     }
     let timeout = Duration::from_millis(state.timeout_ms(&client.node().shared.limits).into());
     if let Some(sentinel) = &mut state.sentinel {
-        sentinel.look(client.node().outlet.cluster.as_ref());
+        sentinel.publish_events(client.node().outlet.cluster.as_ref());
     } else {
         let is_relayed = client.pipeline.scope != Scope::Forwardable;
         match if is_relayed { client.host.route() } else { client.wait_for_route(timeout) } {
@@ -72,16 +72,16 @@ pub(super) fn run(state: &mut State, client: &mut Client, input: &mut Input, arg
             _ => return Ok(close_without_leader(client, format)),
         }
         // Check permissions only after this node has the leader's users. They are checked again for each message.
-        let is_denied = |client: &Client| {
+        let is_denied = |client: &ConnectedClient| {
             let permissions = client.session.caller.permissions();
-            !names
-                .iter()
-                .all(|name| permissions.include(if kind == Kind::Pattern { Need::ReadAll(literal(name)) } else { Need::Read(name) }))
+            !names.iter().all(|name| {
+                permissions.include(if kind == TopicKind::Pattern { Need::ReadAll(literal_prefix(name)) } else { Need::Read(name) })
+            })
         };
         if !client.sync_subscriptions(None, timeout) {
             return Ok(close_without_leader(client, format));
         }
-        if !client.session.caller.must_log_in() && matches!(client.host.route(), Route::Link(link, _) if link.demands_login()) {
+        if !client.session.caller.must_log_in() && matches!(client.host.route(), Route::Link(link, _) if link.requires_login()) {
             client.reply(format, Fault::coded(NO_ROOT_SECRET));
             return Ok(Flow::Continue);
         }
@@ -98,7 +98,7 @@ pub(super) fn run(state: &mut State, client: &mut Client, input: &mut Input, arg
         Subscriptions::new(Arc::clone(channels), subscriber, node.outlet.memory.session.reservation())
     });
     // Messages wait for this slot.
-    let (slot, mut encoded) = (client.session.replies.push_owed(), Encoded::default());
+    let (slot, mut encoded) = (client.session.replies.reserve_slot(), Encoded::default());
     let (reply, flow) = match subscriptions.add(kind, &names, format) {
         Err(fault) => (fault.into(), Flow::Continue),
         Ok(_) if state.sentinel.is_none() && !client.sync_subscriptions(Some(subscriptions), timeout) => {
@@ -113,7 +113,7 @@ pub(super) fn run(state: &mut State, client: &mut Client, input: &mut Input, arg
 }
 
 /// Replies with an error and closes. Libraries resubscribe after a disconnect, but few do after an error.
-fn close_without_leader(client: &mut Client, format: Format) -> Flow {
+fn close_without_leader(client: &mut ConnectedClient, format: ReplyFormat) -> Flow {
     client.reply(format, Fault::NO_LEADER);
     Flow::Close
 }
@@ -121,9 +121,9 @@ fn close_without_leader(client: &mut Client, format: Format) -> Flow {
 /// Unsubscribes from `names`, or from all names of this kind if `names` is empty.
 fn unsubscribe(
     mut subscriptions: Option<&mut Subscriptions>,
-    kind: Kind,
+    kind: TopicKind,
     mut names: Vec<Box<[u8]>>,
-    format: Format,
+    format: ReplyFormat,
     command: &str,
 ) -> Reply<'static> {
     if let Some(subscriptions) = subscriptions.as_ref().filter(|_| names.is_empty()) {

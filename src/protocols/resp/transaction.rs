@@ -3,13 +3,13 @@
 
 use crate::commands::connection::WATCH;
 use crate::commands::scripting;
-use crate::connection::client::Client;
+use crate::connection::client::ConnectedClient;
 use crate::connection::protocol::Context;
 use crate::keyspace::args::Args;
 use crate::keyspace::command::{Call, check_key};
-use crate::keyspace::multi::{Multi, Queued, Watched};
-use crate::keyspace::txn::{Answer, Stop};
-use crate::protocols::resp::state::{Local, Queue, State, Transaction};
+use crate::keyspace::multi::{Multi, QueuedCommand, WatchedKey};
+use crate::keyspace::txn::{CommandResult, Stop};
+use crate::protocols::resp::state::{LocalCommand, MultiQueue, MultiState, RespState};
 use crate::service::fault::Fault;
 use crate::service::limits::{WATCHED_BYTES_MAX, WATCHED_KEYS_MAX};
 use crate::service::reply::{PENDING_VERSION, Reply};
@@ -18,31 +18,31 @@ use apexkv_client::protocol::Status;
 use std::collections::HashSet;
 use std::sync::Arc;
 
-pub(super) fn multi(state: &mut State, context: &Context<'_>, _: &Args<'_>) -> Answer<'static> {
+pub(super) fn multi(state: &mut RespState, context: &Context<'_>, _: &Args<'_>) -> CommandResult<'static> {
     if state.transaction.queue.is_some() {
         return Err("MULTI calls can not be nested".into());
     }
     state.transaction.queue =
-        Some(Queue { commands: Some(Vec::new()), scripts: HashSet::new(), memory: context.session_memory.reservation() });
+        Some(MultiQueue { commands: Some(Vec::new()), scripts: HashSet::new(), memory: context.session_memory.reservation() });
     Ok(Reply::OK)
 }
 
-pub(super) fn exec(state: &mut State, context: &Context<'_>, _: &Args<'_>) -> Answer<'static> {
-    let Queue { commands, memory, .. } = state.transaction.queue.take().ok_or("EXEC without MULTI")?;
+pub(super) fn exec(state: &mut RespState, context: &Context<'_>, _: &Args<'_>) -> CommandResult<'static> {
+    let MultiQueue { commands, memory, .. } = state.transaction.queue.take().ok_or("EXEC without MULTI")?;
     let Some(mut commands) = commands else {
         state.discard_watches();
         return Ok(Fault::coded("EXECABORT Transaction discarded because of previous errors.").into());
     };
     // Another connection may have loaded a script meanwhile.
     for command in &mut commands {
-        if let Queued::Call(call) = command
+        if let QueuedCommand::Call(call) = command
             && call.lacks_script()
         {
             scripting::resolve(call, &context.shared.scripts)?;
         }
     }
     // The leader clears only its own cache.
-    let is_flush = |command: &Queued| scripting::is_flush(command.args());
+    let is_flush = |command: &QueuedCommand| scripting::is_flush(command.args());
     if context.is_remote && commands.iter().any(is_flush) {
         context.shared.scripts.clear();
     }
@@ -50,13 +50,13 @@ pub(super) fn exec(state: &mut State, context: &Context<'_>, _: &Args<'_>) -> An
     Ok(Reply::Silent)
 }
 
-pub(super) fn discard(state: &mut State, _: &Context<'_>, _: &Args<'_>) -> Answer<'static> {
+pub(super) fn discard(state: &mut RespState, _: &Context<'_>, _: &Args<'_>) -> CommandResult<'static> {
     state.transaction.queue.take().ok_or("DISCARD without MULTI")?;
     state.discard_watches();
     Ok(Reply::OK)
 }
 
-pub(super) fn unwatch(state: &mut State, _: &Context<'_>, _: &Args<'_>) -> Answer<'static> {
+pub(super) fn unwatch(state: &mut RespState, _: &Context<'_>, _: &Args<'_>) -> CommandResult<'static> {
     // After MULTI this changes nothing: by the time it would run, EXEC has checked the watched keys.
     if state.transaction.queue.is_none() {
         state.discard_watches();
@@ -64,27 +64,27 @@ pub(super) fn unwatch(state: &mut State, _: &Context<'_>, _: &Args<'_>) -> Answe
     Ok(Reply::OK)
 }
 
-pub(super) fn watch(state: &mut State, context: &Context<'_>, args: &Args<'_>) -> Answer<'static> {
+pub(super) fn watch(state: &mut RespState, context: &Context<'_>, args: &Args<'_>) -> CommandResult<'static> {
     let transaction = &mut state.transaction;
     if transaction.queue.is_some() {
         return Err("WATCH inside MULTI is not allowed".into());
     }
     if let Err(stop) = reserve_watches(transaction, context, args) {
         // The client may ignore this error, so make EXEC fail: replace all watches with one that counts as changed.
-        (transaction.watched, transaction.watched_memory) = (vec![Watched { key: Box::default(), since: None }], None);
+        (transaction.watched, transaction.watched_memory) = (vec![WatchedKey { key: Box::default(), since: None }], None);
         return Err(stop);
     }
-    state.local = Some(Local::Watch(Call { command: &WATCH, args: args.to_static() }));
+    state.local = Some(LocalCommand::Watch(Call { command: &WATCH, args: args.to_static() }));
     Ok(Reply::Silent)
 }
 
 /// Returns the distinct keys of a WATCH that are not watched yet.
-fn new_keys<'a>(watched: &[Watched], args: &'a Args<'_>) -> Vec<&'a [u8]> {
+fn new_keys<'a>(watched: &[WatchedKey], args: &'a Args<'_>) -> Vec<&'a [u8]> {
     let mut known: HashSet<&[u8]> = watched.iter().map(|watched| &*watched.key).collect();
     args.from(1).filter(|key| known.insert(key)).take(WATCHED_KEYS_MAX + 1).collect()
 }
 
-fn reserve_watches(transaction: &mut Transaction, context: &Context<'_>, args: &Args<'_>) -> Result<(), Stop> {
+fn reserve_watches(transaction: &mut MultiState, context: &Context<'_>, args: &Args<'_>) -> Result<(), Stop> {
     args.from(1).try_for_each(|key| check_key(key, &context.shared.limits))?;
     let keys = new_keys(&transaction.watched, args);
     let (count, bytes) = (transaction.watched.len() + keys.len(), keys.iter().map(|key| key.len()).sum::<usize>());
@@ -95,14 +95,14 @@ fn reserve_watches(transaction: &mut Transaction, context: &Context<'_>, args: &
         return Err(format!("the keys that a connection watches have at most {WATCHED_BYTES_MAX} bytes").into());
     }
     let memory = transaction.watched_memory.get_or_insert_with(|| context.session_memory.reservation());
-    if !memory.try_grow(bytes + keys.len() * 2 * size_of::<Watched>()) {
+    if !memory.try_grow(bytes + keys.len() * 2 * size_of::<WatchedKey>()) {
         return Err(Fault::overload("the memory for open transactions is exhausted; try again later").into());
     }
     Ok(())
 }
 
 /// Runs WATCH as a read that returns the applied index. If it fails, the next EXEC does nothing.
-pub(super) fn run_watch(state: &mut State, client: &mut Client, call: Call<'static>) -> Result<(), Closed> {
+pub(super) fn run_watch(state: &mut RespState, client: &mut ConnectedClient, call: Call<'static>) -> Result<(), Closed> {
     let keys: Vec<Box<[u8]>> = new_keys(&state.transaction.watched, &call.args).into_iter().map(Box::from).collect();
     let principal = client.session.caller.principal();
     let outcome = state.call(client, call, &principal)?;
@@ -111,6 +111,6 @@ pub(super) fn run_watch(state: &mut State, client: &mut Client, call: Call<'stat
         state.transaction.watched.iter_mut().for_each(|watched| watched.since = None);
     }
     state.remote.note_watch(state.transaction.watched.len(), state.transaction.watched.len() + keys.len());
-    state.transaction.watched.extend(keys.into_iter().map(|key| Watched { key, since }));
+    state.transaction.watched.extend(keys.into_iter().map(|key| WatchedKey { key, since }));
     Ok(())
 }

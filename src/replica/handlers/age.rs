@@ -24,11 +24,11 @@ impl<C: Clone> Replica<C> {
             }
             0 => self.age.fresh_at(self.applier.applied()).max(UNKNOWN_AGE),
             _ => {
-                let (age, patience) = (&mut self.age, self.node.patience());
+                let (age, timeout) = (&mut self.age, self.node.patience());
                 // This value is used after the node steps down: another leader may have committed entries since this node last heard from a
                 // majority.
-                age.fresh_at = age.now.saturating_sub(patience);
-                LEADS | (age.now + patience)
+                age.fresh_at = age.now.saturating_sub(timeout);
+                LEADS | (age.now + timeout)
             }
         }
     }

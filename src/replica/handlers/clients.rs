@@ -2,14 +2,14 @@
 
 use crate::raft::EntryId;
 use crate::replica::event::ClientBatch;
-use crate::replica::hold::{Held, Reason, Refusal};
+use crate::replica::hold::{HeldBatch, RefusalReason, WriteRefusal};
 use crate::replica::outcome::{Busy, Cause, Outcome};
-use crate::replica::preparing::FEWER;
+use crate::replica::preparing::TOO_MANY_DELETES;
 use crate::replica::time::HANDOVER;
-use crate::replica::waiting::Waiting;
-use crate::replica::{RIGHTS_CHANGED, Replica, bound};
+use crate::replica::waiting::PendingRequests;
+use crate::replica::{PERMISSIONS_CHANGED, Replica, bound};
 use crate::storage::files::record;
-use crate::storage::log::Room;
+use crate::storage::log::LogSpace;
 use crate::storage::log::spare::Purpose;
 
 const OTHER_TERM: &str = "the leader has changed since the request was sent; try again";
@@ -17,11 +17,11 @@ const OTHER_TERM: &str = "the leader has changed since the request was sent; try
 impl<C: Clone> Replica<C> {
     pub(crate) fn on_client(&mut self, batch: ClientBatch<C>) {
         if let Some(outcome) = self.refusal() {
-            return Waiting::refuse(&batch, &outcome, true, &mut self.actions.replies);
+            return PendingRequests::refuse(&batch, &outcome, true, &mut self.actions.replies);
         }
         let deadline = self.now + u64::from(batch.deadline_ms);
         if let Some(refusal) = self.held.blocker().cloned() {
-            self.held.push_back(Held { batch, deadline, refusal });
+            self.held.push_back(HeldBatch { batch, deadline, refusal });
         } else {
             self.submit(batch, deadline);
         }
@@ -29,10 +29,10 @@ impl<C: Clone> Replica<C> {
 
     /// Retries the held batches, oldest first.
     pub(crate) fn retry_held(&mut self) {
-        for Held { batch, deadline, .. } in self.held.take_aside() {
+        for HeldBatch { batch, deadline, .. } in self.held.take_aside() {
             self.submit(batch, deadline);
         }
-        while let Some(Held { batch, deadline, .. }) = self.held.pop_front() {
+        while let Some(HeldBatch { batch, deadline, .. }) = self.held.pop_front() {
             if !self.submit(batch, deadline) {
                 break;
             }
@@ -42,15 +42,15 @@ impl<C: Clone> Replica<C> {
 
     /// Refuses the held batches whose deadline has passed.
     pub(crate) fn expire_held(&mut self) {
-        for Held { batch, refusal, .. } in self.held.take_expired(self.now) {
+        for HeldBatch { batch, refusal, .. } in self.held.take_expired(self.now) {
             self.refuse(&batch, refusal, true);
         }
     }
 
     /// Fails all held batches without executing them, because this node is stopping or is no longer the leader.
-    pub(crate) fn return_held(&mut self, outcome: &Outcome) {
+    pub(crate) fn fail_held(&mut self, outcome: &Outcome) {
         for held in self.held.take_expired(u64::MAX) {
-            Waiting::refuse(&held.batch, outcome, true, &mut self.actions.replies);
+            PendingRequests::refuse(&held.batch, outcome, true, &mut self.actions.replies);
         }
     }
 
@@ -58,10 +58,10 @@ impl<C: Clone> Replica<C> {
     fn submit(&mut self, mut batch: ClientBatch<C>, deadline: u64) -> bool {
         match self.write(&mut batch, deadline) {
             Ok(()) => {}
-            Err(refusal) if self.admission_control && refusal.is_passing() => {
-                return !self.held.push_front(Held { batch, deadline, refusal });
+            Err(refusal) if self.admission_control && refusal.is_temporary() => {
+                return !self.held.push_front(HeldBatch { batch, deadline, refusal });
             }
-            Err(refusal) if refusal.reason == Reason::OtherTerm => {
+            Err(refusal) if refusal.reason == RefusalReason::OtherTerm => {
                 self.refuse(&batch, refusal, true);
                 return true;
             }
@@ -75,25 +75,25 @@ impl<C: Clone> Replica<C> {
         true
     }
 
-    fn refuse(&mut self, batch: &ClientBatch<C>, refusal: Refusal, with_barrier: bool) {
+    fn refuse(&mut self, batch: &ClientBatch<C>, refusal: WriteRefusal, with_barrier: bool) {
         if let Some(counter) = refusal.counter {
             counter(&self.metrics).increment();
         }
-        Waiting::refuse(batch, &Outcome::Busy(refusal.busy), with_barrier, &mut self.actions.replies);
+        PendingRequests::refuse(batch, &Outcome::Busy(refusal.busy), with_barrier, &mut self.actions.replies);
     }
 
     /// Proposes the writes of a batch. If that fails because of a temporary shortage, the batch is unchanged.
-    fn write(&mut self, batch: &mut ClientBatch<C>, deadline: u64) -> Result<(), Refusal> {
+    fn write(&mut self, batch: &mut ClientBatch<C>, deadline: u64) -> Result<(), WriteRefusal> {
         if batch.records.is_empty() {
             return Ok(());
         }
         if record::bound_term(&batch.records).is_some_and(|term| term != self.node.term()) {
-            return Err(Refusal::new(Reason::OtherTerm, Busy::new(Cause::Leader, OTHER_TERM)));
+            return Err(WriteRefusal::new(RefusalReason::OtherTerm, Busy::new(Cause::Leader, OTHER_TERM)));
         }
         if !batch.rights.hold(self.applier.users(), |key| self.applier.user_version(key)) {
-            return Err(Refusal::new(Reason::Lasting, Busy::new(Cause::Load, RIGHTS_CHANGED)));
+            return Err(WriteRefusal::new(RefusalReason::Persistent, Busy::new(Cause::Load, PERMISSIONS_CHANGED)));
         }
-        let clock = self.clock_record_for(batch.timed).map_err(|busy| Refusal::new(Reason::Lasting, busy))?;
+        let clock = self.clock_record_for(batch.timed).map_err(|busy| WriteRefusal::new(RefusalReason::Persistent, busy))?;
         self.admit(&batch.records, batch.records.len() + clock.as_ref().map_or(0, Vec::len))?;
         bound::refuse_stale(batch, &self.applier, &mut self.actions.replies);
         let (clocks, writes) = (u64::from(clock.is_some()), batch.write_count());
@@ -101,7 +101,7 @@ impl<C: Clone> Replica<C> {
             return Ok(());
         }
         let Some(EntryId { term, index }) = self.node.propose(clocks + writes) else {
-            return Err(Refusal::new(Reason::Lasting, Busy::new(Cause::Leader, HANDOVER)).counted(|all| &all.busy_no_leader));
+            return Err(WriteRefusal::new(RefusalReason::Persistent, Busy::new(Cause::Leader, HANDOVER)).counted(|all| &all.busy_no_leader));
         };
         let mut records = std::mem::take(&mut batch.records);
         if let Some(clock) = clock {
@@ -114,11 +114,11 @@ impl<C: Clone> Replica<C> {
     }
 
     /// Checks whether these client records may be staged now. `bytes` is their size, including any clock record before them.
-    fn admit(&mut self, records: &[u8], bytes: usize) -> Result<(), Refusal> {
+    fn admit(&mut self, records: &[u8], bytes: usize) -> Result<(), WriteRefusal> {
         // Earlier writes may still add or delete the key, so every write that could add a key counts as if it did.
         if self.applier.index_bytes() >= self.limits.index_bytes && record::may_add_values(records) {
             let text = "the index of keys has reached --max-index-bytes; delete keys, or restart the nodes with a higher limit";
-            return Err(Refusal::new(Reason::Lasting, Busy::new(Cause::Index, text)).counted(|all| &all.busy_index));
+            return Err(WriteRefusal::new(RefusalReason::Persistent, Busy::new(Cause::Index, text)).counted(|all| &all.busy_index));
         }
         let backlog = self.check_backlog(bytes);
         // Check the space even if there is a backlog: a batch must not be held only to fail afterwards.
@@ -129,7 +129,7 @@ impl<C: Clone> Replica<C> {
     }
 
     /// Checks whether the leader's clock or expiry records may be staged now. They may use the same space as clients' deletes.
-    pub(crate) fn admit_own(&mut self, records: &[u8]) -> Result<(), Refusal> {
+    pub(crate) fn admit_own(&mut self, records: &[u8]) -> Result<(), WriteRefusal> {
         // Held batches keep the backlog at its limit, so skip that check. The leader has at most one group of its own records in flight.
         if !self.admission_control {
             self.check_backlog(records.len())?;
@@ -138,11 +138,11 @@ impl<C: Clone> Replica<C> {
     }
 
     /// Checks whether `bytes` more may wait for the disk and for a majority.
-    fn check_backlog(&self, bytes: usize) -> Result<(), Refusal> {
+    fn check_backlog(&self, bytes: usize) -> Result<(), WriteRefusal> {
         let staged = self.log.staged_bytes();
         if staged > 0 && staged + bytes as u64 > self.limits.stage_clients_bytes {
             let text = "the leader's disk is too slow: too much data waits to be written; try again";
-            return Err(Refusal::new(Reason::Backlog, text.into()).counted(|all| &all.busy_disk));
+            return Err(WriteRefusal::new(RefusalReason::Backlog, text.into()).counted(|all| &all.busy_disk));
         }
         // The disk is often faster than the network: a long uncommitted log could grow, and the next leader would inherit it.
         let (commit, last) = (self.node.commit(), self.node.last().index);
@@ -150,26 +150,27 @@ impl<C: Clone> Replica<C> {
         let waiting = || self.log.bytes(commit + 1, last - commit).max(self.applier.pending_bytes());
         if last > commit && waiting() + bytes as u64 > self.limits.uncommitted_bytes {
             let text = "too much data waits for a majority: the disks or links of the other nodes are too slow; try again";
-            return Err(Refusal::new(Reason::Backlog, text.into()).counted(|all| &all.busy_quorum));
+            return Err(WriteRefusal::new(RefusalReason::Backlog, text.into()).counted(|all| &all.busy_quorum));
         }
         Ok(())
     }
 
     /// Checks whether this log and enough others have space for `bytes`. `removes` tells whether the records only delete keys, which is
     /// allowed on a full disk.
-    fn check_space(&mut self, records: &[u8], bytes: usize, removes: impl Fn() -> bool) -> Result<(), Refusal> {
-        self.nodes_take(records, &removes).map_err(|busy| Refusal::new(Reason::Lasting, busy).counted(|all| &all.busy_nodes))?;
-        let room = self.log.room(bytes);
-        if let Room::Oversized(min_bytes) = room {
+    fn check_space(&mut self, records: &[u8], bytes: usize, removes: impl Fn() -> bool) -> Result<(), WriteRefusal> {
+        self.check_cluster_space(records, &removes)
+            .map_err(|busy| WriteRefusal::new(RefusalReason::Persistent, busy).counted(|all| &all.busy_nodes))?;
+        let space = self.log.room(bytes);
+        if let LogSpace::Oversized(min_bytes) = space {
             self.preparing.want(min_bytes);
         }
-        let may_remove = self.preparing.is_short() && removes();
-        let fits = if may_remove { self.log.spare_takes(bytes, Purpose::Remove, false) } else { room == Room::Yes };
+        let may_remove = self.preparing.is_disk_full() && removes();
+        let fits = if may_remove { self.log.spare_takes(bytes, Purpose::Remove, false) } else { space == LogSpace::Yes };
         if fits {
             return Ok(());
         }
-        let reason = if self.preparing.has_failed(room, self.now) { Reason::Lasting } else { Reason::NoSegment };
-        let busy = if may_remove { Busy::new(Cause::Disk, FEWER) } else { self.preparing.refuse(room) };
-        Err(Refusal::new(reason, busy).counted(|all| &all.busy_room))
+        let reason = if self.preparing.has_failed(space, self.now) { RefusalReason::Persistent } else { RefusalReason::NoSegment };
+        let busy = if may_remove { Busy::new(Cause::Disk, TOO_MANY_DELETES) } else { self.preparing.refuse(space) };
+        Err(WriteRefusal::new(reason, busy).counted(|all| &all.busy_room))
     }
 }

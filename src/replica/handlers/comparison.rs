@@ -3,14 +3,14 @@
 use crate::error::Error;
 use crate::raft::NodeId;
 use crate::replica::Replica;
-use crate::replica::comparison::{Verdict, judge};
-use crate::replica::event::Note;
+use crate::replica::comparison::{HashVerdict, compare_hashes};
+use crate::replica::event::ReplicaMessage;
 use crate::storage::files::state_hash::{Checkpoint, StateHash};
 use std::collections::BTreeMap;
 
 /// Interval at which a node resends its latest checkpoint, in case the leader has changed or the message was lost. A node that has applied
 /// nothing for this long counts as idle.
-const TELL_AGAIN_MS: u64 = 1_000;
+const RESEND_MS: u64 = 1_000;
 
 impl<C: Clone> Replica<C> {
     /// On the leader, compares the new checkpoints. On any other node, reports them to the leader.
@@ -18,9 +18,9 @@ impl<C: Clone> Replica<C> {
         let newest = self.applier.checkpoints().newest();
         if !self.node.is_leader() {
             // The next leader collects its own checkpoints.
-            self.comparison.told.clear();
+            self.comparison.reported.clear();
             self.comparison.alarm = None;
-            return self.tell(newest);
+            return self.report_checkpoints(newest);
         }
         let Some(newest) = newest.filter(|newest| newest.index != self.comparison.newest) else { return };
         let fresh: Vec<Checkpoint> = self.applier.checkpoints().after(self.comparison.newest).collect();
@@ -29,22 +29,24 @@ impl<C: Clone> Replica<C> {
     }
 
     /// Reports new checkpoints to the leader, and periodically resends the latest.
-    fn tell(&mut self, newest: Option<Checkpoint>) {
+    fn report_checkpoints(&mut self, newest: Option<Checkpoint>) {
         let Some(leader) = self.node.leader() else { return };
-        let again = self.now >= self.comparison.tell_again_at;
+        let is_resend_due = self.now >= self.comparison.resend_at;
         let newest_index = newest.map_or(0, |newest| newest.index);
-        if newest_index != self.comparison.newest || again {
-            let told = self.comparison.newest.min(newest_index.saturating_sub(1));
-            self.actions.notes.extend(self.applier.checkpoints().after(told).map(|checkpoint| (leader, Note::StateHash(checkpoint))));
+        if newest_index != self.comparison.newest || is_resend_due {
+            let reported = self.comparison.newest.min(newest_index.saturating_sub(1));
+            self.actions
+                .notes
+                .extend(self.applier.checkpoints().after(reported).map(|checkpoint| (leader, ReplicaMessage::StateHash(checkpoint))));
             self.comparison.newest = newest_index;
         }
-        if again {
-            let present = Checkpoint { index: self.applier.applied(), hash: self.applier.hash() };
-            let at_rest = std::mem::replace(&mut self.comparison.applied, present.index) == present.index;
-            if at_rest && present.index > newest_index && present.hash.is_known() {
-                self.actions.notes.push((leader, Note::StateHash(present)));
+        if is_resend_due {
+            let current = Checkpoint { index: self.applier.applied(), hash: self.applier.hash() };
+            let is_idle = std::mem::replace(&mut self.comparison.applied, current.index) == current.index;
+            if is_idle && current.index > newest_index && current.hash.is_known() {
+                self.actions.notes.push((leader, ReplicaMessage::StateHash(current)));
             }
-            self.comparison.tell_again_at = self.now + TELL_AGAIN_MS;
+            self.comparison.resend_at = self.now + RESEND_MS;
         }
     }
 
@@ -55,16 +57,16 @@ impl<C: Clone> Replica<C> {
     }
 
     /// Handles a peer's message about state hashes or leader time.
-    pub(crate) fn on_note(&mut self, from: NodeId, note: Note) {
+    pub(crate) fn on_replica_message(&mut self, from: NodeId, note: ReplicaMessage) {
         match note {
-            Note::StateHash(checkpoint) if self.node.is_leader() => {
-                self.comparison.told.entry(from).or_default().push(checkpoint);
+            ReplicaMessage::StateHash(checkpoint) if self.node.is_leader() => {
+                self.comparison.reported.entry(from).or_default().push(checkpoint);
                 self.compare_at(checkpoint.index);
             }
-            Note::StateHash(_) => {}
-            Note::LeaderTime { term, time, commit, stamp } => self.on_leader_time(from, (term, time), (commit, stamp)),
-            Note::Heard { stamp } => self.age.heard(from, stamp),
-            Note::Diverged { index, expected, found } => {
+            ReplicaMessage::StateHash(_) => {}
+            ReplicaMessage::LeaderTime { term, time, commit, stamp } => self.on_leader_time(from, (term, time), (commit, stamp)),
+            ReplicaMessage::Heard { stamp } => self.age.record_stamp(from, stamp),
+            ReplicaMessage::Diverged { index, expected, found } => {
                 // The leader may have compared an older state: from before a snapshot was installed, or of an earlier process of this node.
                 if self.hash_at(index) == Some(found) && expected != found {
                     self.actions.fatal = Some(diverged(index, expected, found));
@@ -79,26 +81,26 @@ impl<C: Clone> Replica<C> {
         // Ignore the hashes of removed nodes.
         let config = self.node.config();
         let is_member = |peer: &NodeId| config.voters.contains(peer) || config.learners.contains(peer);
-        self.comparison.told.retain(|peer, _| is_member(peer));
-        let told = self.comparison.told.iter().map(|(peer, checkpoints)| (*peer, checkpoints.at(index)));
-        let known = told.chain([own]).filter_map(|(node, hash)| Some((node, hash?)));
+        self.comparison.reported.retain(|peer, _| is_member(peer));
+        let reported = self.comparison.reported.iter().map(|(peer, checkpoints)| (*peer, checkpoints.at(index)));
+        let known = reported.chain([own]).filter_map(|(node, hash)| Some((node, hash?)));
         let hashes: BTreeMap<NodeId, StateHash> = known.collect();
-        match judge(&self.node.config().voters, &hashes) {
-            Verdict::Agreed { majority: false } => {}
-            Verdict::Agreed { majority: true } => {
+        match compare_hashes(&self.node.config().voters, &hashes) {
+            HashVerdict::Agreed { majority: false } => {}
+            HashVerdict::Agreed { majority: true } => {
                 self.comparison.alarm.take_if(|alarm| alarm.index <= index);
             }
-            Verdict::Split => self.comparison.raise_alarm(index, &hashes),
-            Verdict::Diverged { expected, differing } => {
+            HashVerdict::Split => self.comparison.raise_alarm(index, &hashes),
+            HashVerdict::Diverged { expected, differing } => {
                 self.comparison.alarm.take_if(|alarm| alarm.index <= index);
                 for (node, found) in differing {
-                    self.end_differing(node, index, found, expected);
+                    self.stop_diverged_node(node, index, found, expected);
                 }
             }
         }
     }
 
-    fn end_differing(&mut self, node: NodeId, index: u64, found: StateHash, expected: StateHash) {
+    fn stop_diverged_node(&mut self, node: NodeId, index: u64, found: StateHash, expected: StateHash) {
         if node == self.node.id() {
             self.actions.fatal = Some(diverged(index, expected, found));
             return;
@@ -108,8 +110,8 @@ impl<C: Clone> Replica<C> {
             "node {node} is told to exit: its state after entry {index} has the hash {found}, a majority has {expected}"
         );
         // If the node keeps running, it will report the same hash again. After a restart its state may be correct.
-        self.comparison.told.remove(&node);
-        self.actions.notes.push((node, Note::Diverged { index, expected, found }));
+        self.comparison.reported.remove(&node);
+        self.actions.notes.push((node, ReplicaMessage::Diverged { index, expected, found }));
     }
 }
 

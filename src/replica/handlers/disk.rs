@@ -4,7 +4,7 @@ use crate::replica::Replica;
 use crate::storage::log::jobs::Completion;
 
 /// A node may lead only if its log has space for this many bytes of records: its no-op and a few more.
-const ROOM_TO_LEAD: usize = 4096;
+const SPACE_TO_LEAD: usize = 4096;
 
 impl<C: Clone> Replica<C> {
     pub(crate) fn issue_write(&mut self) {
@@ -27,7 +27,7 @@ impl<C: Clone> Replica<C> {
             }
             Completion::Listed(segment) => {
                 self.log.add_prepared(segment);
-                self.preparing.made();
+                self.preparing.succeeded();
                 // Expiry records get the new segment before held batches can fill it.
                 self.clock.retry_now();
             }
@@ -39,29 +39,29 @@ impl<C: Clone> Replica<C> {
                     self.node.synced(sequence);
                 }
             }
-            completion => self.kept_up(completion),
+            completion => self.on_maintenance_done(completion),
         }
     }
 
-    pub(crate) fn ask_for_segment(&mut self) {
-        self.actions.prepare = self.preparing.ask(self.now, self.log.prepared(), self.log.spares());
+    pub(crate) fn request_segment(&mut self) {
+        self.actions.prepare = self.preparing.next_request(self.now, self.log.prepared(), self.log.spares());
     }
 
     pub(crate) fn on_not_prepared(&mut self, reason: String) {
         self.preparing.failed(reason, self.now, self.limits.prepare_retry_ms);
     }
 
-    pub(crate) fn watch_disk(&mut self) {
+    pub(crate) fn report_disk_health(&mut self) {
         let since = [self.disk.hard_state_since, self.disk.write_since].into_iter().flatten().min();
         let waited = since.map_or(0, |since| self.now - since);
-        let room = self.has_room_to_lead(ROOM_TO_LEAD);
-        let full = !room && self.preparing.is_short();
+        let has_space = self.has_space_to_lead(SPACE_TO_LEAD);
+        let full = !has_space && self.preparing.is_disk_full();
         let stall = self.limits.disk_stall_ms;
         let stalled = waited >= stall || self.preparing.is_stalled(self.now, stall, self.log.usual_bytes());
-        let able = room && !self.snapshots.is_installing() && waited < self.limits.disk_slow_ms && !stalled;
+        let able = has_space && !self.snapshots.is_installing() && waited < self.limits.disk_slow_ms && !stalled;
         self.node.set_disk(able, full || stalled);
         // A follower without space for one large value cannot accept the entries after it either. The leader must know that.
         let refuses = !self.node.is_leader() && self.preparing.reason(self.now).is_some();
-        self.node.set_short(self.preparing.is_short() || refuses);
+        self.node.set_short(self.preparing.is_disk_full() || refuses);
     }
 }

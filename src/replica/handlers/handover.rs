@@ -1,10 +1,10 @@
 //! Planned handovers and shutdown. In a handover the leader closes admission, waits until no request is in flight (the *drain*), and then
 //! starts a leadership transfer. So no request fails: each one either completes on this leader, or has not started and goes to the next.
 
-use crate::raft::{NodeId, Refused};
+use crate::raft::{ConfigChangeError, NodeId};
 use crate::replica::Replica;
-use crate::replica::admission::State;
-use crate::replica::handover::Phase;
+use crate::replica::admission::AdmissionState;
+use crate::replica::handover::HandoverPhase;
 
 /// Maximum duration of a drain in milliseconds, enough for the longest script.
 const DRAIN_MS: u64 = 600;
@@ -13,30 +13,30 @@ const STOP_WAIT_MS: u64 = 1_000;
 
 impl<C: Clone> Replica<C> {
     /// The state that the host must publish, after the result of [`Replica::serving`].
-    pub(crate) fn admission(&self) -> State {
+    pub(crate) fn admission(&self) -> AdmissionState {
         if self.is_handing_over() {
-            State::Closed
+            AdmissionState::Closed
         } else if self.held.blocker().is_some() {
-            State::WritesPaused
+            AdmissionState::WritesPaused
         } else {
-            State::Open
+            AdmissionState::Open
         }
     }
 
     /// Whether a drain, or the leadership transfer after it, is in progress.
     pub(crate) fn is_handing_over(&self) -> bool {
-        matches!(self.handover.phase, Phase::Draining { .. } | Phase::Transferring { .. })
+        matches!(self.handover.phase, HandoverPhase::Draining { .. } | HandoverPhase::Transferring { .. })
     }
 
     /// Whether the replica waits for [`Replica::note_in_flight`].
     pub(crate) fn is_draining(&self) -> bool {
-        matches!(self.handover.phase, Phase::Draining { .. })
+        matches!(self.handover.phase, HandoverPhase::Draining { .. })
     }
 
     /// Reports the bytes in flight, as read *after* [`AdmissionState::Closed`] was published. Returns true if that completes a drain, so
     /// that a flush is due.
     pub(crate) fn note_in_flight(&mut self, bytes: usize) -> bool {
-        let Phase::Draining { to, .. } = self.handover.phase else { return false };
+        let HandoverPhase::Draining { to, .. } = self.handover.phase else { return false };
         let drained = bytes == 0;
         if drained {
             self.begin_transfer(to, true);
@@ -54,7 +54,7 @@ impl<C: Clone> Replica<C> {
         if !self.admission_control {
             self.node.transfer(to);
         } else if self.node.is_leader() && !self.is_handing_over() {
-            self.handover.phase = Phase::Draining { to, until: self.now + DRAIN_MS };
+            self.handover.phase = HandoverPhase::Draining { to, until: self.now + DRAIN_MS };
         }
     }
 
@@ -71,38 +71,40 @@ impl<C: Clone> Replica<C> {
             self.save_clock();
         }
         self.node.transfer(to);
-        self.handover.phase = Phase::Transferring { drained };
+        self.handover.phase = HandoverPhase::Transferring { drained };
     }
 
     /// Advances the handover when a phase has finished or timed out.
     pub(crate) fn tick_handover(&mut self) {
         match self.handover.phase {
-            Phase::Draining { to, until } if self.now >= until => self.begin_transfer(to, false),
+            HandoverPhase::Draining { to, until } if self.now >= until => self.begin_transfer(to, false),
             // A stopping node does not reopen admission: it could not complete the requests.
-            Phase::Transferring { .. } if self.handover.stopping => {
+            HandoverPhase::Transferring { .. } if self.handover.stopping => {
                 self.handover.give_up_at.get_or_insert(self.now + STOP_WAIT_MS);
                 if !self.is_transferring() {
                     self.node.transfer(None);
                 }
             }
-            Phase::Transferring { .. } if !self.is_transferring() => self.handover.phase = Phase::Idle,
-            Phase::AwaitingSuccessor { until } if self.now >= until || self.node.leader().is_some() => self.handover.phase = Phase::Idle,
+            HandoverPhase::Transferring { .. } if !self.is_transferring() => self.handover.phase = HandoverPhase::Idle,
+            HandoverPhase::AwaitingSuccessor { until } if self.now >= until || self.node.leader().is_some() => {
+                self.handover.phase = HandoverPhase::Idle
+            }
             _ => {}
         }
     }
 
     /// Whether this leader's core rejects proposals, as it does during a leadership transfer.
     fn is_transferring(&self) -> bool {
-        self.node.may_change() == Err(Refused::NotLeading)
+        self.node.may_change() == Err(ConfigChangeError::NotLeading)
     }
 
     /// Called when this node is no longer the leader of `term`.
     pub(crate) fn end_handover(&mut self, term: u64) {
-        let Phase::Transferring { drained } = std::mem::take(&mut self.handover.phase) else { return };
+        let HandoverPhase::Transferring { drained } = std::mem::take(&mut self.handover.phase) else { return };
         self.handover.completed = drained.then_some(term);
         // If the term is unchanged, the node stepped down for lack of a majority, and there is no next leader to wait for.
         if self.node.term() > term {
-            self.handover.phase = Phase::AwaitingSuccessor { until: self.now + STOP_WAIT_MS };
+            self.handover.phase = HandoverPhase::AwaitingSuccessor { until: self.now + STOP_WAIT_MS };
         }
     }
 
@@ -111,13 +113,13 @@ impl<C: Clone> Replica<C> {
     pub(crate) fn has_stopped(&self) -> bool {
         self.handover.stopping
             && match self.handover.phase {
-                Phase::Idle => true,
-                Phase::Draining { .. } => false,
-                Phase::Transferring { .. } => {
+                HandoverPhase::Idle => true,
+                HandoverPhase::Draining { .. } => false,
+                HandoverPhase::Transferring { .. } => {
                     self.node.config().voters.len() < 2 && self.is_clock_saved()
                         || self.handover.give_up_at.is_some_and(|at| self.now >= at)
                 }
-                Phase::AwaitingSuccessor { .. } => self.node.leader().is_some(),
+                HandoverPhase::AwaitingSuccessor { .. } => self.node.leader().is_some(),
             }
     }
 }

@@ -13,18 +13,18 @@ impl<C: Clone> Replica<C> {
             Message::Append { prev, commit, .. } => (prev.index + 1, Some(*commit)),
             _ => (0, None),
         };
-        let room = records.is_empty() || !self.snapshots.is_installing() && self.has_room_for_leader(first_sent, &records);
-        let take = self.node.step(envelope, room);
+        let has_space = records.is_empty() || !self.snapshots.is_installing() && self.has_space_for_append(first_sent, &records);
+        let plan = self.node.step(envelope, has_space);
         if self.node.leader() == Some(from) {
             self.to_apply = self.to_apply.or(commit);
         }
-        let Some(take) = take else { return };
-        if let Some(from) = take.truncate_from {
+        let Some(plan) = plan else { return };
+        if let Some(from) = plan.truncate_from {
             self.log.truncate(from);
             self.applier.truncate(from);
         }
         let mut skip = 0;
-        for _ in first_sent..take.first {
+        for _ in first_sent..plan.first {
             skip += record::length_unchecked(&records[skip..]);
         }
         records.drain(..skip);

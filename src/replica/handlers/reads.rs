@@ -9,23 +9,23 @@ use crate::replica::reads::EarlyRead;
 impl<C: Clone> Replica<C> {
     /// Dequeues the reads from the ReadIndex queue. A round that is already in progress cannot confirm them, so during one they stay queued
     /// and do not wake the Raft thread. `force` dequeues them even then, so that they time out if the round never completes.
-    pub(crate) fn gather_reads(&mut self, anyway: bool) {
+    pub(crate) fn dequeue_reads(&mut self, force: bool) {
         let confirming = self.node.is_confirming();
-        if confirming && !anyway {
+        if confirming && !force {
             return;
         }
-        let Some(gate) = &self.gate else { return };
-        let reads = gate.attend(confirming);
+        let Some(queue) = &self.read_queue else { return };
+        let reads = queue.attend(confirming);
         if !reads.is_empty() {
             self.on_reads(reads);
         } else if !confirming {
-            self.gate = None;
+            self.read_queue = None;
         }
     }
 
     /// Whether the ReadIndex queue may hold reads that will not wake the Raft thread.
-    pub(crate) fn has_reads_to_gather(&self) -> bool {
-        self.gate.is_some() && !self.node.is_confirming()
+    pub(crate) fn may_have_queued_reads(&self) -> bool {
+        self.read_queue.is_some() && !self.node.is_confirming()
     }
 
     /// Registers early reads, which share one ReadIndex round. A read whose value was looked up in another term is refused, because the
@@ -35,12 +35,12 @@ impl<C: Clone> Replica<C> {
             return self.refuse_reads(reads, &outcome);
         }
         let term = self.node.term();
-        let (sound, old): (Vec<_>, Vec<_>) = reads.into_iter().partition(|read| read.term == term);
-        for EarlyRead { client, slot, deadline_ms, .. } in sound {
+        let (current, stale): (Vec<_>, Vec<_>) = reads.into_iter().partition(|read| read.term == term);
+        for EarlyRead { client, slot, deadline_ms, .. } in current {
             let ticket = self.node.read().expect("a leader admits reads");
             self.waiting.add_read(client, slot, ReadTicket { index: 0, ..ticket }, self.now + u64::from(deadline_ms), None);
         }
-        self.refuse_reads(old, &Outcome::Busy(Busy::new(Cause::Leader, "leadership changed while the value was read; try again")));
+        self.refuse_reads(stale, &Outcome::Busy(Busy::new(Cause::Leader, "leadership changed while the value was read; try again")));
     }
 
     pub(crate) fn refuse_reads(&mut self, reads: Vec<EarlyRead<C>>, outcome: &Outcome) {

@@ -3,9 +3,9 @@
 use crate::raft::{Envelope, Message, NodeId};
 use crate::replica::Replica;
 use crate::replica::actions::{Outgoing, OutgoingSnapshot};
-use crate::replica::snapshots::Transfer;
+use crate::replica::snapshots::SnapshotTransfer;
 use crate::runtime::mailbox::Sender;
-use crate::storage::compaction::snapshot::Received;
+use crate::storage::compaction::snapshot::ReceivedSnapshot;
 use crate::storage::log::jobs::Job;
 
 /// A snapshot that did not reach the follower is sent again after this long.
@@ -16,15 +16,16 @@ impl<C: Clone> Replica<C> {
     /// soon as it had installed one, and would never catch up.
     pub(crate) fn pinned_log(&mut self) -> u64 {
         let (now, node, retain) = (self.now, &self.node, self.limits.retain_log_bytes);
-        let leaving = self.log.next_retirement(retain, u64::MAX).map_or(0, |retirement| retirement.last());
-        self.snapshots.transfers.retain(|peer, transfer| transfer.is_pinning(node.matched(*peer), leaving, now));
-        if self.preparing.is_short() {
+        let compactable = self.log.next_retirement(retain, u64::MAX).map_or(0, |retirement| retirement.last());
+        self.snapshots.transfers.retain(|peer, transfer| transfer.is_pinning(node.matched(*peer), compactable, now));
+        if self.preparing.is_disk_full() {
             return u64::MAX;
         }
         // Always allow a few segments, even if the log's retention limit is lower.
-        let (log_bytes, most) = (self.log.log_bytes(), retain.max(self.log.usual_bytes()).saturating_mul(self.limits.pinned_log_factor));
-        let kept = self.snapshots.transfers.values().filter(|transfer| log_bytes <= most.saturating_add(transfer.bytes));
-        kept.map(Transfer::needed).min().unwrap_or(u64::MAX)
+        let (log_bytes, max_bytes) =
+            (self.log.log_bytes(), retain.max(self.log.usual_bytes()).saturating_mul(self.limits.pinned_log_factor));
+        let kept = self.snapshots.transfers.values().filter(|transfer| log_bytes <= max_bytes.saturating_add(transfer.bytes));
+        kept.map(SnapshotTransfer::needed).min().unwrap_or(u64::MAX)
     }
 
     // ---- sending ----
@@ -39,7 +40,9 @@ impl<C: Clone> Replica<C> {
             let Some(snapshot) = (!waits).then(|| self.log.snapshot()).flatten() else { continue };
             let (from, term, last) = (self.node.id(), self.node.term(), snapshot.last);
             let (reached, bytes) = (last.index, snapshot.bytes());
-            self.snapshots.transfers.insert(peer, Transfer { last: last.index, reached, moved: self.now, bytes, ended: None });
+            self.snapshots
+                .transfers
+                .insert(peer, SnapshotTransfer { last: last.index, reached, advanced_at: self.now, bytes, ended: None });
             // A follower that already has the snapshot's last entry replies to this message. It would not reply to the files, because it
             // discards them.
             let message = Message::Snapshot { last };
@@ -51,8 +54,8 @@ impl<C: Clone> Replica<C> {
     // ---- receiving ----
 
     /// Handles a snapshot that has been received completely.
-    pub(crate) fn on_received(&mut self, received: Received, term: u64, unwanted: Sender<()>) {
-        if !self.snapshots.is_installing() && self.wants(&received, term) {
+    pub(crate) fn on_received(&mut self, received: ReceivedSnapshot, term: u64, unwanted: Sender<()>) {
+        if !self.snapshots.is_installing() && self.needs_snapshot(&received, term) {
             self.snapshots.received = Some((received, term));
         } else {
             self.actions.discard.add(received.discard());
@@ -67,7 +70,7 @@ impl<C: Clone> Replica<C> {
 
     /// Whether this node needs the snapshot: it comes from the current term's leader, it ends after this node's commit index, and the log
     /// lacks its last entry, so that appends could not continue the log.
-    fn wants(&self, received: &Received, term: u64) -> bool {
+    fn needs_snapshot(&self, received: &ReceivedSnapshot, term: u64) -> bool {
         let last = received.last;
         let held = self.node.outline().contains(last) || last.index <= self.node.commit();
         // The log does not know the corrupt files, so a snapshot could not replace them. They are quarantined at the next startup.
@@ -77,12 +80,12 @@ impl<C: Clone> Replica<C> {
 
     /// Installs the received snapshot as soon as no other work is running.
     pub(crate) fn install(&mut self) {
-        let idle = self.upkeep.is_idle() && self.log.may_install() && self.disk.write_since.is_none();
+        let idle = self.maintenance.is_idle() && self.log.may_install() && self.disk.write_since.is_none();
         if !idle || !self.node.may_write() || self.snapshots.installing {
             return;
         }
         let Some((received, term)) = self.snapshots.received.take() else { return };
-        if !self.wants(&received, term) {
+        if !self.needs_snapshot(&received, term) {
             self.snapshots.release_senders();
             self.actions.discard.add(received.discard());
             return;
@@ -92,7 +95,7 @@ impl<C: Clone> Replica<C> {
     }
 
     /// Called when the snapshot has replaced all files of this node.
-    pub(crate) fn installed(&mut self) {
+    pub(crate) fn on_installed(&mut self) {
         log::info!(target: "begins_anew", "a snapshot has replaced the data of this node: restarting to load it");
         self.actions.begin_anew = true;
     }

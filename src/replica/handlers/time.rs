@@ -2,19 +2,19 @@
 
 use crate::raft::{EntryId, NodeId};
 use crate::replica::Replica;
-use crate::replica::event::Note;
+use crate::replica::event::ReplicaMessage;
 use crate::replica::outcome::{Busy, Cause};
-use crate::replica::time::{Clock, HANDOVER, TIME_UNKNOWN};
+use crate::replica::time::{HANDOVER, LeaderClock, TIME_UNKNOWN};
 use crate::storage::files::record::{Operation, encode_operation};
 use crate::storage::files::reserved::CLOCK;
 
 /// Interval at which the leader broadcasts its time, in milliseconds.
-const TELL_EVERY: u64 = 50;
+const BROADCAST_INTERVAL_MS: u64 = 50;
 /// Maximum number of keys, and of key bytes, that the leader expires in one group. Each group waits for the previous one, so with smaller
 /// groups clients could write keys faster than they expire.
-const ENDS_MAX: (usize, usize) = (4096, 1 << 20);
+const EXPIRY_GROUP_MAX: (usize, usize) = (4096, 1 << 20);
 /// The limit on full disks, where the log continues in small segments. Longer keys expire once there is space again.
-const ENDS_MAX_FULL: (usize, usize) = (64, 16 << 10);
+const EXPIRY_GROUP_MAX_DISK_FULL: (usize, usize) = (64, 16 << 10);
 /// Delay before clock and expiry records are retried if the log had no space for them, in milliseconds.
 const RETRY_AFTER: u64 = 100;
 /// While a key is overdue, the time for expiry on access is refreshed this often, in milliseconds.
@@ -34,9 +34,9 @@ impl<C: Clone> Replica<C> {
         }
         if let Some(noop) = self.node.leads_from() {
             let last_term = self.node.outline().term_of(noop - 1).unwrap_or(0);
-            self.clock = Clock { time: self.clock.time, ..Clock::default() };
+            self.clock = LeaderClock { time: self.clock.time, ..LeaderClock::default() };
             self.clock.time.lead(last_term);
-            self.age.lead();
+            self.age.become_leader();
         }
     }
 
@@ -44,15 +44,15 @@ impl<C: Clone> Replica<C> {
     /// each flush, with [`ReadIndexQueue::set_overdue`](crate::replica::reads::ReadIndexQueue::set_overdue).
     pub(crate) fn overdue(&self) -> u64 {
         let time = self.clock.time.now();
-        if self.applier.store().next_end().is_some_and(|end| end <= time) && self.serving() > 0 { time } else { 0 }
+        if self.applier.store().next_end().is_some_and(|expires_at| expires_at <= time) && self.serving() > 0 { time } else { 0 }
     }
 
     /// Returns the milliseconds until a key expires, or until [`Replica::overdue`] must be refreshed.
-    pub(crate) fn ms_to_end(&self) -> u64 {
+    pub(crate) fn ms_to_expiry(&self) -> u64 {
         let (time, clock) = (self.clock.time.now(), &self.clock);
-        let Some(end) = self.applier.store().next_end().filter(|_| time > 0) else { return u64::MAX };
-        let waits = clock.ending > self.applier.applied() || self.now < clock.retry_at || !self.held.may_overtake();
-        match end.saturating_sub(time) {
+        let Some(expires_at) = self.applier.store().next_end().filter(|_| time > 0) else { return u64::MAX };
+        let waits = clock.last_expiry > self.applier.applied() || self.now < clock.retry_at || !self.held.may_overtake();
+        match expires_at.saturating_sub(time) {
             _ if waits && !self.admission_control => u64::MAX,
             0 if waits => OVERDUE_EVERY,
             left => left,
@@ -67,39 +67,40 @@ impl<C: Clone> Replica<C> {
     }
 
     /// On the leader: broadcasts the time, refreshes the clock record, and expires the keys that are due.
-    pub(crate) fn keep_time(&mut self) {
+    pub(crate) fn maintain_time(&mut self) {
         if self.refusal().is_some() {
             return;
         }
         let (term, time) = (self.node.term(), self.clock.time.now());
-        if self.now >= self.clock.tell_at {
-            self.clock.tell_at = self.now + TELL_EVERY;
+        if self.now >= self.clock.broadcast_at {
+            self.clock.broadcast_at = self.now + BROADCAST_INTERVAL_MS;
             let peers = self.node.config().voters.iter().chain(&self.node.config().learners).filter(|peer| **peer != self.node.id());
             let (commit, age) = (self.node.commit(), &self.age);
             // Until its no-op is applied, a leader's commit index may not cover everything that was committed.
             let stamp = |peer| if time > 0 { age.stamp_of(peer) } else { 0 };
-            self.actions.notes.extend(peers.map(|peer| (*peer, Note::LeaderTime { term, time, commit, stamp: stamp(*peer) })));
+            self.actions.notes.extend(peers.map(|peer| (*peer, ReplicaMessage::LeaderTime { term, time, commit, stamp: stamp(*peer) })));
         }
-        let Some(end) = self.applier.store().next_end().filter(|_| time > 0 && self.now >= self.clock.retry_at) else { return };
-        if self.record_clock().and_then(|()| if end <= time { self.end_values(time) } else { Ok(()) }).is_err() {
+        let Some(expires_at) = self.applier.store().next_end().filter(|_| time > 0 && self.now >= self.clock.retry_at) else { return };
+        if self.record_clock().and_then(|()| if expires_at <= time { self.expire_keys(time) } else { Ok(()) }).is_err() {
             self.clock.retry_at = self.now + RETRY_AFTER;
         }
     }
 
     /// Proposes the expiry of the next group of keys that are due, unless the previous group is not applied yet.
-    fn end_values(&mut self, time: u64) -> Result<(), Busy> {
-        if self.clock.ending > self.applier.applied() || !self.held.may_overtake() {
+    fn expire_keys(&mut self, time: u64) -> Result<(), Busy> {
+        if self.clock.last_expiry > self.applier.applied() || !self.held.may_overtake() {
             return Ok(());
         }
         let mut records = Vec::new();
-        let most = if self.preparing.is_short() || self.node.is_obstructed(false) { ENDS_MAX_FULL } else { ENDS_MAX };
-        let ended = self.applier.store().ended(time, most);
-        for (key, version) in &ended {
-            let end = Operation::End { key, version: *version };
-            encode_operation(&mut records, &end);
+        let limits =
+            if self.preparing.is_disk_full() || self.node.is_obstructed(false) { EXPIRY_GROUP_MAX_DISK_FULL } else { EXPIRY_GROUP_MAX };
+        let expired = self.applier.store().ended(time, limits);
+        for (key, version) in &expired {
+            let expiry = Operation::End { key, version: *version };
+            encode_operation(&mut records, &expiry);
         }
-        let first = self.propose_own(records, ended.len() as u64)?;
-        self.clock.ending = first.index + ended.len() as u64 - 1;
+        let first = self.propose_own(records, expired.len() as u64)?;
+        self.clock.last_expiry = first.index + expired.len() as u64 - 1;
         self.held.note_overtaken();
         Ok(())
     }
@@ -119,19 +120,19 @@ impl<C: Clone> Replica<C> {
 
     /// At shutdown, the leader proposes a clock record if any key has a TTL. If the log refuses it, keys merely expire later.
     pub(crate) fn save_clock(&mut self) {
-        let has_news = self.leader_time().is_some_and(|(_, time)| time > self.clock.recorded);
-        if has_news
+        let has_advanced = self.leader_time().is_some_and(|(_, time)| time > self.clock.recorded);
+        if has_advanced
             && self.applier.store().next_end().is_some()
             && let Ok(entry) = self.propose_own(self.clock.record(), 1)
         {
             self.clock.note_record();
-            self.clock.last_record = entry.index;
+            self.clock.shutdown_record = entry.index;
         }
     }
 
     /// Whether the record of [`Replica::save_clock`], if there is one, is durable on this node.
     pub(crate) fn is_clock_saved(&self) -> bool {
-        self.node.durable() >= self.clock.last_record
+        self.node.durable() >= self.clock.shutdown_record
     }
 
     /// Proposes `count` of the leader's own records, if the log would accept as many bytes from a client that deletes keys.
@@ -152,14 +153,14 @@ impl<C: Clone> Replica<C> {
     }
 
     /// Handles the leader's broadcast: its term and time, and its commit index with the echo of this node's timestamp.
-    pub(crate) fn on_leader_time(&mut self, from: NodeId, (term, time): (u64, u64), known: (u64, u64)) {
+    pub(crate) fn on_leader_time(&mut self, from: NodeId, (term, time): (u64, u64), echo: (u64, u64)) {
         if self.node.is_leader() {
             return;
         }
         self.clock.time.hear(term, time, self.node.last().term);
         if term == self.node.term() {
-            self.age.told(known);
-            self.actions.notes.push((from, Note::Heard { stamp: self.age.now }));
+            self.age.record_echo(echo);
+            self.actions.notes.push((from, ReplicaMessage::Heard { stamp: self.age.now }));
         }
     }
 }

@@ -1,8 +1,8 @@
 //! The subscribers of each channel, on this node and on others, and message delivery.
 
 use crate::raft::NodeId;
-use crate::service::format::Format;
-use crate::service::glob::{Glob, literal};
+use crate::service::format::ReplyFormat;
+use crate::service::glob::{Glob, literal_prefix};
 use crate::service::pubsub::feed::{Feed, Leader, Subscriber};
 use crate::service::reply::Reply;
 use apexkv_client::user::Need;
@@ -12,14 +12,14 @@ use std::sync::Arc;
 
 /// Whether a subscription names a channel or a pattern.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum TopicKind {
     Channel,
     Pattern,
 }
 
 /// A published message.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Message<'a> {
+pub(crate) struct ChannelMessage<'a> {
     pub(crate) channel: &'a [u8],
     pub(crate) payload: &'a [u8],
 }
@@ -27,13 +27,13 @@ pub(crate) struct Message<'a> {
 /// A node with subscribers, as seen by the leader.
 pub(crate) trait RemoteNode: Send + Sync {
     /// Sends the node a message that this node published as leader of `term`. Never blocks.
-    fn send(&self, term: u64, message: Message<'_>);
+    fn send(&self, term: u64, message: ChannelMessage<'_>);
 }
 
 /// The current leader or a possible successor, as seen by a node with subscribers. No method blocks.
 pub(crate) trait Voter: Send + Sync {
     /// Tells the voter that this node now has `count` subscribers for `name`.
-    fn announce(&self, kind: Kind, name: &[u8], count: usize);
+    fn announce(&self, kind: TopicKind, name: &[u8], count: usize);
     /// Asks the voter to acknowledge all announcements so far with this sequence number.
     fn sync(&self, sequence: u64);
 }
@@ -42,7 +42,7 @@ pub(crate) trait Voter: Send + Sync {
 struct Topic {
     pattern: Option<Arc<Glob>>,
     /// The subscribers on this node, by connection id.
-    local: BTreeMap<u64, (Arc<Subscriber>, Format)>,
+    local: BTreeMap<u64, (Arc<Subscriber>, ReplyFormat)>,
     /// The subscriber counts of other nodes, by link id.
     remote: BTreeMap<u64, (Arc<dyn RemoteNode>, usize)>,
 }
@@ -67,9 +67,9 @@ struct Tables {
 }
 
 impl Tables {
-    fn change(&mut self, kind: Kind, name: &[u8], change: impl FnOnce(&mut Topic)) -> usize {
+    fn change(&mut self, kind: TopicKind, name: &[u8], change: impl FnOnce(&mut Topic)) -> usize {
         let topics = Arc::make_mut(&mut self.topics[kind as usize]);
-        let new = || Arc::new(Topic { pattern: (kind == Kind::Pattern).then(|| Arc::new(Glob::new(name))), ..Topic::default() });
+        let new = || Arc::new(Topic { pattern: (kind == TopicKind::Pattern).then(|| Arc::new(Glob::new(name))), ..Topic::default() });
         let topic = Arc::make_mut(topics.entry(name.into()).or_insert_with(new));
         change(topic);
         let local = topic.local.len();
@@ -79,7 +79,7 @@ impl Tables {
         local
     }
 
-    fn change_local(&mut self, kind: Kind, name: &[u8], change: impl FnOnce(&mut Topic)) {
+    fn change_local(&mut self, kind: TopicKind, name: &[u8], change: impl FnOnce(&mut Topic)) {
         let count = self.change(kind, name, change);
         self.voters.values().for_each(|voter| voter.announce(kind, name, count));
     }
@@ -99,8 +99,9 @@ impl Channels {
             let [channels, patterns] = &self.tables.lock().topics;
             (channels.get(channel).cloned(), Arc::clone(patterns))
         };
-        let matches =
-            |name: &[u8], topic: &Topic| channel.starts_with(literal(name)) && topic.pattern.iter().any(|glob| glob.matches(channel));
+        let matches = |name: &[u8], topic: &Topic| {
+            channel.starts_with(literal_prefix(name)) && topic.pattern.iter().any(|glob| glob.matches(channel))
+        };
         let patterns = patterns.iter().filter(|(name, topic)| matches(name, topic));
         named.map(|topic| (None, topic)).into_iter().chain(patterns.map(|(name, topic)| (Some(name.clone()), Arc::clone(topic)))).collect()
     }
@@ -111,7 +112,7 @@ impl Channels {
     }
 
     /// Sends a message to the subscribers on all nodes, and returns their number. This node must be the leader of `term`.
-    pub(crate) fn publish(&self, term: u64, message: Message<'_>) -> usize {
+    pub(crate) fn publish(&self, term: u64, message: ChannelMessage<'_>) -> usize {
         let topics = self.matching(message.channel);
         let nodes: BTreeMap<_, _> = topics.iter().flat_map(|(_, topic)| &topic.remote).collect();
         nodes.values().for_each(|(node, _)| node.send(term, message));
@@ -122,7 +123,7 @@ impl Channels {
     }
 
     /// Delivers a message from another node to the local subscribers.
-    pub(crate) fn receive(&self, leader: Leader, message: Message<'_>) {
+    pub(crate) fn receive(&self, leader: Leader, message: ChannelMessage<'_>) {
         if self.feed.follow(leader) {
             deliver(&self.matching(message.channel), message);
         }
@@ -153,7 +154,7 @@ impl Channels {
 
     /// Returns the channels that have subscribers and match `pattern`, or `None` if their names exceed `bytes_max`.
     pub(crate) fn names(&self, pattern: &[u8], bytes_max: usize) -> Option<Vec<Box<[u8]>>> {
-        let (channels, pattern) = (Arc::clone(&self.tables.lock().topics[Kind::Channel as usize]), Glob::new(pattern));
+        let (channels, pattern) = (Arc::clone(&self.tables.lock().topics[TopicKind::Channel as usize]), Glob::new(pattern));
         let mut bytes = 0;
         let within = |name: &[u8]| {
             bytes += size_of::<Box<[u8]>>() + name.len();
@@ -164,20 +165,20 @@ impl Channels {
 
     /// Returns the number of subscribers of a channel, not counting pattern subscriptions.
     pub(crate) fn subscribers(&self, channel: &[u8]) -> usize {
-        self.tables.lock().topics[Kind::Channel as usize].get(channel).map_or(0, |topic| topic.count())
+        self.tables.lock().topics[TopicKind::Channel as usize].get(channel).map_or(0, |topic| topic.count())
     }
 
     pub(crate) fn patterns(&self) -> usize {
-        self.tables.lock().topics[Kind::Pattern as usize].len()
+        self.tables.lock().topics[TopicKind::Pattern as usize].len()
     }
 
-    pub(super) fn add(&self, kind: Kind, name: &[u8], subscriber: &Arc<Subscriber>, format: Format) {
+    pub(super) fn add(&self, kind: TopicKind, name: &[u8], subscriber: &Arc<Subscriber>, format: ReplyFormat) {
         self.tables
             .lock()
             .change_local(kind, name, |topic| _ = topic.local.insert(subscriber.replies.id(), (Arc::clone(subscriber), format)));
     }
 
-    pub(super) fn remove(&self, kind: Kind, name: &[u8], subscriber: &Subscriber) {
+    pub(super) fn remove(&self, kind: TopicKind, name: &[u8], subscriber: &Subscriber) {
         self.tables.lock().change_local(kind, name, |topic| _ = topic.local.remove(&subscriber.replies.id()));
     }
 
@@ -192,7 +193,7 @@ impl Channels {
     /// Announces all local subscriptions to a voter, and then every change until [`Channels::remove_voter`].
     pub(crate) fn add_voter(&self, link: u64, voter: Arc<dyn Voter>) {
         let mut tables = self.tables.lock();
-        for kind in [Kind::Channel, Kind::Pattern] {
+        for kind in [TopicKind::Channel, TopicKind::Pattern] {
             let local = tables.topics[kind as usize].iter().filter(|(_, topic)| !topic.local.is_empty());
             local.for_each(|(name, topic)| voter.announce(kind, name, topic.local.len()));
         }
@@ -205,7 +206,7 @@ impl Channels {
     }
 
     /// Records that the node at the other end of `link` now has `count` subscribers for `name`.
-    pub(crate) fn set_remote(&self, (link, node): (u64, Arc<dyn RemoteNode>), kind: Kind, name: &[u8], count: usize) {
+    pub(crate) fn set_remote(&self, (link, node): (u64, Arc<dyn RemoteNode>), kind: TopicKind, name: &[u8], count: usize) {
         self.tables.lock().change(kind, name, |topic| {
             _ = if count == 0 { topic.remote.remove(&link) } else { topic.remote.insert(link, (node, count)) };
         });
@@ -214,7 +215,7 @@ impl Channels {
     /// Forgets the subscribers of a node whose link has ended.
     pub(crate) fn remove_remote(&self, link: u64) {
         let mut tables = self.tables.lock();
-        for kind in [Kind::Channel, Kind::Pattern] {
+        for kind in [TopicKind::Channel, TopicKind::Pattern] {
             let topics = tables.topics[kind as usize].iter().filter(|(_, topic)| topic.remote.contains_key(&link));
             let names: Vec<Box<[u8]>> = topics.map(|(name, _)| name.clone()).collect();
             names.iter().for_each(|name| _ = tables.change(kind, name, |topic| _ = topic.remote.remove(&link)));
@@ -223,7 +224,7 @@ impl Channels {
 }
 
 /// Queues a message for each local subscriber that still has permission to read its channel.
-fn deliver(topics: &[Match], Message { channel, payload }: Message<'_>) {
+fn deliver(topics: &[Match], ChannelMessage { channel, payload }: ChannelMessage<'_>) {
     let mut closed = BTreeSet::new();
     for (pattern, topic) in topics {
         let head: &[&[u8]] = &match pattern {

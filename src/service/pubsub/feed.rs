@@ -34,23 +34,23 @@ pub(crate) struct Leader {
     pub(crate) node: Option<NodeId>,
     pub(crate) term: u64,
     /// The sequence number up to which it knew this node's subscriptions before it began to serve.
-    pub(crate) knew: u64,
+    pub(crate) known_sequence: u64,
 }
 
 impl Leader {
     pub(crate) fn this_node(term: u64) -> Leader {
-        Leader { node: None, term, knew: u64::MAX }
+        Leader { node: None, term, known_sequence: u64::MAX }
     }
 }
 
 #[derive(Default)]
 pub(super) struct Feed {
-    state: Mutex<State>,
+    state: Mutex<FeedState>,
     changed: Condvar,
 }
 
 #[derive(Default)]
-struct State {
+struct FeedState {
     node: Option<NodeId>,
     term: u64,
     has_ended: bool,
@@ -59,10 +59,10 @@ struct State {
     subscribers: BTreeMap<u64, (Arc<Subscriber>, u64)>,
 }
 
-impl State {
+impl FeedState {
     fn switch_to(&mut self, leader: Leader) {
         if leader.term > self.term {
-            self.close_after(if leader.term == self.term + 1 && self.has_ended { leader.knew } else { 0 });
+            self.close_after(if leader.term == self.term + 1 && self.has_ended { leader.known_sequence } else { 0 });
             (self.node, self.term, self.has_ended) = (leader.node, leader.term, false);
         }
     }
@@ -85,7 +85,8 @@ impl Feed {
         let mut state = self.state.lock();
         if leader.term > state.term {
             let deadline = Instant::now() + MARKER_TIMEOUT;
-            let may_survive = |state: &State| leader.term == state.term + 1 && leader.knew > 0 && !state.subscribers.is_empty();
+            let may_survive =
+                |state: &FeedState| leader.term == state.term + 1 && leader.known_sequence > 0 && !state.subscribers.is_empty();
             while may_survive(&state) && !state.has_ended && !self.changed.wait_until(&mut state, deadline).timed_out() {}
             state.switch_to(leader);
             self.changed.notify_all();
@@ -144,7 +145,7 @@ mod tests {
     use super::*;
     use crate::service::reply_queue::fixture::queue;
 
-    const OLD: Leader = Leader { node: Some(NodeId(1)), term: 5, knew: 0 };
+    const OLD: Leader = Leader { node: Some(NodeId(1)), term: 5, known_sequence: 0 };
 
     /// Which of two subscribers, with the sequence numbers 1 and 2, are open after `events`.
     fn survivors(events: impl FnOnce(&Feed)) -> [bool; 2] {
@@ -159,13 +160,13 @@ mod tests {
     #[test]
     fn a_subscriber_survives_only_a_complete_handover_to_a_successor_that_knew_it() {
         let cases = [(true, 6, 2, [true, true]), (true, 6, 1, [true, false]), (true, 7, 2, [false; 2]), (false, 6, 2, [false; 2])];
-        for (has_marker, term, knew, expected) in cases {
+        for (has_marker, term, known_sequence, expected) in cases {
             let open = survivors(|feed| {
                 feed.end(if has_marker { OLD } else { Leader { term: OLD.term - 1, ..OLD } });
-                assert!(feed.follow(Leader { node: Some(NodeId(2)), term, knew }));
+                assert!(feed.follow(Leader { node: Some(NodeId(2)), term, known_sequence }));
                 assert!(!feed.follow(OLD), "a late message of the old leader is dropped");
             });
-            assert_eq!(open, expected, "marker: {has_marker}, term {term}, knew {knew}");
+            assert_eq!(open, expected, "marker: {has_marker}, term {term}, known_sequence {known_sequence}");
         }
     }
 

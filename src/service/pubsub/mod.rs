@@ -12,6 +12,6 @@ mod feed;
 mod subscriptions;
 
 pub(crate) use channels::Channels;
-pub(crate) use channels::{Kind, Message, RemoteNode, Voter};
+pub(crate) use channels::{ChannelMessage, RemoteNode, TopicKind, Voter};
 pub(crate) use feed::{Leader, Subscriber};
 pub(crate) use subscriptions::Subscriptions;

@@ -1,13 +1,13 @@
 //! The subscriptions of one connection, and their limits.
 
 use crate::service::fault::Fault;
-use crate::service::format::Format;
+use crate::service::format::ReplyFormat;
 use crate::service::limits::{
     CHANNEL_BYTES_MAX, CHANNEL_PATTERN_BYTES_MAX, CHANNEL_PATTERNS_MAX, SENTINEL_SUBSCRIPTIONS_MAX, SUBSCRIPTION_OVERHEAD,
     SUBSCRIPTIONS_BYTES_MAX,
 };
 use crate::service::memory::Reservation;
-use crate::service::pubsub::channels::{Channels, Kind};
+use crate::service::pubsub::channels::{Channels, TopicKind};
 use crate::service::pubsub::feed::{Leader, Subscriber};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -30,19 +30,19 @@ impl Subscriptions {
         self.names.iter().map(BTreeSet::len).sum()
     }
 
-    pub(crate) fn names(&self, kind: Kind) -> Vec<Box<[u8]>> {
+    pub(crate) fn names(&self, kind: TopicKind) -> Vec<Box<[u8]>> {
         self.names[kind as usize].iter().cloned().collect()
     }
 
     /// Subscribes to all `names` or to none. Returns the number of subscriptions after each. Messages are queued from now on.
-    pub(crate) fn add(&mut self, kind: Kind, names: &[Box<[u8]>], format: Format) -> Result<Vec<usize>, Fault> {
-        let longest = if kind == Kind::Pattern { CHANNEL_PATTERN_BYTES_MAX } else { CHANNEL_BYTES_MAX };
+    pub(crate) fn add(&mut self, kind: TopicKind, names: &[Box<[u8]>], format: ReplyFormat) -> Result<Vec<usize>, Fault> {
+        let longest = if kind == TopicKind::Pattern { CHANNEL_PATTERN_BYTES_MAX } else { CHANNEL_BYTES_MAX };
         if let Some(name) = names.iter().find(|name| name.len() > longest) {
             return Err(format!("the name has {} bytes; the limit is {longest}", name.len()).into());
         }
         let new: BTreeSet<&[u8]> = names.iter().map(|name| &**name).filter(|name| !self.names[kind as usize].contains(*name)).collect();
         let bytes = new.iter().map(|name| SUBSCRIPTION_OVERHEAD + name.len()).sum();
-        let too_many = kind == Kind::Pattern && self.channels.patterns() + new.len() > CHANNEL_PATTERNS_MAX
+        let too_many = kind == TopicKind::Pattern && self.channels.patterns() + new.len() > CHANNEL_PATTERNS_MAX
             || self.subscriber.caller.is_none() && self.count() + new.len() > SENTINEL_SUBSCRIPTIONS_MAX
             || self.memory.bytes() + bytes > SUBSCRIPTIONS_BYTES_MAX;
         if too_many || !self.memory.try_grow(bytes) {
@@ -64,13 +64,13 @@ impl Subscriptions {
     }
 
     /// Sets the format of later messages.
-    pub(crate) fn set_format(&self, format: Format) {
-        for kind in [Kind::Channel, Kind::Pattern] {
+    pub(crate) fn set_format(&self, format: ReplyFormat) {
+        for kind in [TopicKind::Channel, TopicKind::Pattern] {
             self.names[kind as usize].iter().for_each(|name| self.channels.add(kind, name, &self.subscriber, format));
         }
     }
 
-    pub(crate) fn remove(&mut self, kind: Kind, name: &[u8]) {
+    pub(crate) fn remove(&mut self, kind: TopicKind, name: &[u8]) {
         if self.names[kind as usize].remove(name) {
             self.memory.resize(self.memory.bytes() - SUBSCRIPTION_OVERHEAD - name.len());
             self.channels.remove(kind, name, &self.subscriber);
@@ -81,7 +81,7 @@ impl Subscriptions {
     }
 
     pub(crate) fn clear(&mut self) {
-        for kind in [Kind::Channel, Kind::Pattern] {
+        for kind in [TopicKind::Channel, TopicKind::Pattern] {
             self.names(kind).iter().for_each(|name| self.remove(kind, name));
         }
     }
@@ -112,25 +112,25 @@ mod tests {
     fn patterns_count_for_all_connections_until_they_end() {
         let channels = Arc::default();
         let [mut one, mut other] = [1, 2].map(|id| connection(&channels, id, true));
-        assert!(one.add(Kind::Pattern, &names(0..CHANNEL_PATTERNS_MAX, 1), FORMAT).is_ok());
-        assert!(other.add(Kind::Pattern, &names(0..1, 9), FORMAT).is_err());
+        assert!(one.add(TopicKind::Pattern, &names(0..CHANNEL_PATTERNS_MAX, 1), FORMAT).is_ok());
+        assert!(other.add(TopicKind::Pattern, &names(0..1, 9), FORMAT).is_err());
         drop(one);
-        assert_eq!(other.add(Kind::Pattern, &names(0..1, 9), FORMAT), Ok(vec![1]));
+        assert_eq!(other.add(TopicKind::Pattern, &names(0..1, 9), FORMAT), Ok(vec![1]));
     }
 
     #[test]
-    fn clients_without_a_login_listen_to_a_few_names() {
+    fn sentinel_clients_get_only_a_few_subscriptions() {
         let mut one = connection(&Arc::default(), 1, false);
-        assert!(one.add(Kind::Channel, &names(0..SENTINEL_SUBSCRIPTIONS_MAX + 1, 1), FORMAT).is_err());
-        assert!(one.add(Kind::Channel, &names(0..SENTINEL_SUBSCRIPTIONS_MAX, 1), FORMAT).is_ok());
-        assert!(one.add(Kind::Pattern, &names(0..1, 1), FORMAT).is_err(), "both kinds count together");
+        assert!(one.add(TopicKind::Channel, &names(0..SENTINEL_SUBSCRIPTIONS_MAX + 1, 1), FORMAT).is_err());
+        assert!(one.add(TopicKind::Channel, &names(0..SENTINEL_SUBSCRIPTIONS_MAX, 1), FORMAT).is_ok());
+        assert!(one.add(TopicKind::Pattern, &names(0..1, 1), FORMAT).is_err(), "both kinds count together");
     }
 
     #[test]
     fn a_list_of_channels_is_short_or_an_error() {
         let channels = Arc::<Channels>::default();
         let mut one = connection(&channels, 1, true);
-        assert!(one.add(Kind::Channel, &names(0..1_000, 1_000), FORMAT).is_ok());
+        assert!(one.add(TopicKind::Channel, &names(0..1_000, 1_000), FORMAT).is_ok());
         assert_eq!(channels.names(b"*", 100_000), None);
         assert_eq!(channels.names(b"*77", 100_000).map(|names| names.len()), Some(10));
     }

@@ -3,16 +3,17 @@
 use crate::raft::NodeId;
 use crate::service::cluster::NodeView;
 use crate::service::flusher::Flusher;
-use crate::service::format::Format;
-use crate::service::memory::Memory;
-use crate::service::reply_queue::{Outlet, ReplyQueue, Sink};
+use crate::service::format::ReplyFormat;
+use crate::service::memory::ClientMemory;
+use crate::service::reply_queue::{Outlet, ReplyQueue, ReplySink};
 use apexkv_client::protocol::Status;
 use parking_lot::Mutex;
 use std::io::{self, Write};
 use std::sync::Arc;
 
 /// Writes replies as their debug text.
-pub(crate) const FORMAT: Format = Format::new(|out, _, reply| write!(out.bytes, "{reply:?};").map_or(Status::Error, |()| Status::Ok), 0);
+pub(crate) const FORMAT: ReplyFormat =
+    ReplyFormat::new(|out, _, reply| write!(out.bytes, "{reply:?};").map_or(Status::Error, |()| Status::Ok), 0);
 
 /// A sink that accepts and records everything.
 #[derive(Default)]
@@ -24,7 +25,7 @@ impl Collected {
     }
 }
 
-impl Sink for Collected {
+impl ReplySink for Collected {
     fn offer(&self, bytes: &[u8]) -> io::Result<(usize, bool)> {
         self.0.lock().extend_from_slice(bytes);
         Ok((bytes.len(), true))
@@ -47,7 +48,7 @@ impl NodeView for NoCluster {
 
 pub(crate) fn queue(id: u64) -> (Arc<ReplyQueue>, Arc<Collected>) {
     let flusher = Flusher::new().expect("a descriptor");
-    let outlet = Outlet { metrics: Arc::default(), cluster: Arc::new(NoCluster), memory: Memory::new(1 << 30), flusher };
+    let outlet = Outlet { metrics: Arc::default(), cluster: Arc::new(NoCluster), memory: ClientMemory::new(1 << 30), flusher };
     let sink = Arc::new(Collected::default());
     (Arc::new(ReplyQueue::new(id, sink.clone(), Arc::new(outlet))), sink)
 }

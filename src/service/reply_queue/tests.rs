@@ -2,25 +2,25 @@
 
 use super::fixture::{FORMAT, queue};
 use super::*;
-use crate::runtime::slow::KeyStart;
-use crate::service::reply::Decided;
-use crate::service::slots::Pending;
+use crate::runtime::slow::KeyPrefix;
+use crate::service::reply::WriteResult;
+use crate::service::slots::PendingRequest;
 
-fn write(queue: &ReplyQueue) -> Slot {
+fn write(queue: &ReplyQueue) -> ReplySlot {
     queue.outlet.memory.in_flight.try_enter(1, true).expect("nothing else is in flight");
-    let reply = |decided| if let Decided::Written { version, .. } = decided { Reply::Version(version) } else { Reply::Nil };
-    Slot::Write(Pending { cost: 1, arrived: Instant::now(), key: KeyStart::of(b"key") }, FORMAT, reply)
+    let reply = |decided| if let WriteResult::Written { version, .. } = decided { Reply::Version(version) } else { Reply::Nil };
+    ReplySlot::Write(PendingRequest { cost: 1, arrived: Instant::now(), key: KeyPrefix::of(b"key") }, FORMAT, reply)
 }
 
 #[test]
 fn a_thread_that_finds_the_queue_locked_does_not_wait_and_the_holder_sends() {
     let (queue, sink) = queue(1);
-    assert_eq!(queue.push([write(&queue)], Slots::front), Some(0));
+    assert_eq!(queue.push([write(&queue)], ReplySlots::front), Some(0));
     queue.with(|_| {
         std::thread::scope(|scope| {
             scope.spawn(|| {
                 queue.complete([(0, Outcome::Written { version: 7 })]);
-                assert_eq!(queue.push([write(&queue)], Slots::front), None, "the queue is locked");
+                assert_eq!(queue.push([write(&queue)], ReplySlots::front), None, "the queue is locked");
                 queue.complete([(1, Outcome::Written { version: 8 })]);
             });
         });

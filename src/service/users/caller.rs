@@ -1,11 +1,11 @@
 //! The identity and login state of a connection. Each login creates a new [`Principal`]; a pending command keeps the principal under which
 //! it arrived. Permissions always come from the user's current record, so revoking them also affects open connections immediately.
 
-use crate::replica::rights::Rights;
+use crate::replica::permissions::Permissions;
 use crate::service::fault::Fault;
 use crate::service::limits::LOGIN_FAILURES_MAX;
 use crate::service::users::Users;
-use crate::service::users::identity::Identity;
+use crate::service::users::identity::ClientIdentity;
 use apexkv_client::user::{Need, ROOT, check_name};
 use parking_lot::Mutex;
 use std::fmt;
@@ -18,24 +18,24 @@ const EXPOSED: &str = "this secret came over the network unencrypted: replace it
 /// An identity, and its permissions.
 pub(crate) struct Principal {
     users: Arc<Users>,
-    pub(crate) identity: Identity,
+    pub(crate) identity: ClientIdentity,
     /// Valid until any user changes.
-    cached: Mutex<Rights>,
+    cached: Mutex<Permissions>,
 }
 
 impl Principal {
-    pub(crate) fn new(users: &Arc<Users>, identity: Identity) -> Arc<Principal> {
+    pub(crate) fn new(users: &Arc<Users>, identity: ClientIdentity) -> Arc<Principal> {
         Arc::new(Principal { users: Arc::clone(users), identity, cached: Mutex::default() })
     }
 
     /// Returns the permissions according to the applied state.
-    pub(crate) fn permissions(&self) -> Rights {
-        if !self.users.are_on() {
-            return Rights::Open;
+    pub(crate) fn permissions(&self) -> Permissions {
+        if !self.users.require_login() {
+            return Permissions::Open;
         }
-        let (changes, mut cached) = (self.users.changes(), self.cached.lock());
-        if !matches!(&*cached, Rights::User(record) if record.users == changes) {
-            *cached = self.users.rights_of(&self.identity, changes);
+        let (changes, mut cached) = (self.users.last_change(), self.cached.lock());
+        if !matches!(&*cached, Permissions::User(record) if record.users == changes) {
+            *cached = self.users.permissions_of(&self.identity, changes);
         }
         cached.clone()
     }
@@ -60,10 +60,10 @@ impl fmt::Debug for Principal {
 /// The login state of a connection.
 pub(crate) struct Caller {
     users: Arc<Users>,
-    state: Mutex<State>,
+    state: Mutex<LoginState>,
 }
 
-struct State {
+struct LoginState {
     principal: Arc<Principal>,
     /// The principal without a login: the user in the client's certificate, or anonymous.
     certified: Arc<Principal>,
@@ -74,7 +74,7 @@ struct State {
     failures: u32,
 }
 
-impl State {
+impl LoginState {
     fn certify(&mut self, principal: Arc<Principal>) {
         (self.principal, self.certified) = (Arc::clone(&principal), principal);
     }
@@ -88,13 +88,13 @@ impl Default for Caller {
 
 impl Caller {
     pub(crate) fn new(users: Arc<Users>, address: IpAddr) -> Caller {
-        Caller::of(Principal::new(&users, Identity::Anonymous), !users.trusts(address, false))
+        Caller::of(Principal::new(&users, ClientIdentity::Anonymous), !users.trusts(address, false))
     }
 
     /// Creates a caller whose identity is already known.
     pub(crate) fn of(principal: Arc<Principal>, is_exposed: bool) -> Caller {
         let users = Arc::clone(&principal.users);
-        let state = State { principal: Arc::clone(&principal), certified: principal, is_exposed, is_node: false, failures: 0 };
+        let state = LoginState { principal: Arc::clone(&principal), certified: principal, is_exposed, is_node: false, failures: 0 };
         Caller { users, state: Mutex::new(state) }
     }
 
@@ -104,26 +104,26 @@ impl Caller {
     }
 
     /// Returns the current permissions. Takes a lock only if authentication is required.
-    pub(crate) fn permissions(&self) -> Rights {
-        if self.users.are_on() { self.principal().permissions() } else { Rights::Open }
+    pub(crate) fn permissions(&self) -> Permissions {
+        if self.users.require_login() { self.principal().permissions() } else { Permissions::Open }
     }
 
     /// Whether authentication is required and the client has not logged in.
     pub(crate) fn is_unauthenticated(&self) -> bool {
-        let may_be = self.users.are_on() && self.users.has_state() && self.principal().identity.name().is_none();
+        let may_be = self.users.require_login() && self.users.has_state() && self.principal().identity.name().is_none();
         may_be && !self.permissions().include(Need::User)
     }
 
     /// Whether this node requires authentication.
     pub(crate) fn must_log_in(&self) -> bool {
-        self.users.are_on()
+        self.users.require_login()
     }
 
     /// Records a completed TLS handshake. The client's certificate may name a user or a node.
     pub(crate) fn encrypt(&self, user: Option<String>, is_node: bool) {
         let mut state = self.state.lock();
         (state.is_exposed, state.is_node) = (false, is_node);
-        state.certify(Principal::new(&self.users, user.map_or(Identity::Anonymous, Identity::Certified)));
+        state.certify(Principal::new(&self.users, user.map_or(ClientIdentity::Anonymous, ClientIdentity::Certified)));
     }
 
     pub(crate) fn is_exposed(&self) -> bool {
@@ -137,7 +137,7 @@ impl Caller {
 
     /// Returns the principal that a login with this name and secret would give. Fails if the secret was exposed on the network.
     pub(crate) fn candidate(&self, name: &str, secret: &[u8]) -> Result<Arc<Principal>, &'static str> {
-        if self.is_exposed() { Err(EXPOSED) } else { Ok(Principal::new(&self.users, Identity::logged_in(name, secret))) }
+        if self.is_exposed() { Err(EXPOSED) } else { Ok(Principal::new(&self.users, ClientIdentity::logged_in(name, secret))) }
     }
 
     /// Logs in if the secret is correct according to this node's own state. While there are no users, every secret is accepted, so that the
@@ -175,7 +175,7 @@ impl Caller {
         let mut state = self.state.lock();
         let may = state.is_node && is_certifiable(name);
         if may {
-            state.certify(Principal::new(&self.users, Identity::Certified(name.to_owned())));
+            state.certify(Principal::new(&self.users, ClientIdentity::Certified(name.to_owned())));
         }
         may
     }

@@ -7,7 +7,7 @@ pub(super) const DEFAULT: &str = "default";
 
 /// A client's identity.
 #[derive(Clone, Default, PartialEq, Eq)]
-pub(crate) enum Identity {
+pub(crate) enum ClientIdentity {
     /// The client has not logged in.
     #[default]
     Anonymous,
@@ -17,27 +17,27 @@ pub(crate) enum Identity {
     LoggedIn { name: String, secret: Vec<u8>, hash: Hash },
 }
 
-impl Identity {
+impl ClientIdentity {
     /// Creates the identity of a login. An overlong secret cannot match any user, and is truncated.
-    pub(super) fn logged_in(name: &str, secret: &[u8]) -> Identity {
+    pub(super) fn logged_in(name: &str, secret: &[u8]) -> ClientIdentity {
         let secret = &secret[..secret.len().min(SECRET_BYTES_MAX + 1)];
-        Identity::LoggedIn { name: name.to_owned(), secret: secret.to_vec(), hash: Hash::of(secret) }
+        ClientIdentity::LoggedIn { name: name.to_owned(), secret: secret.to_vec(), hash: Hash::of(secret) }
     }
 
     pub(crate) fn name(&self) -> Option<&str> {
         match self {
-            Identity::Anonymous => None,
-            Identity::Certified(name) | Identity::LoggedIn { name, .. } => Some(name),
+            ClientIdentity::Anonymous => None,
+            ClientIdentity::Certified(name) | ClientIdentity::LoggedIn { name, .. } => Some(name),
         }
     }
 
     /// Whether the credentials match one of `secrets`. A certificate needs no secret.
     pub(super) fn has_secret(&self, secrets: &[Hash]) -> bool {
         match self {
-            Identity::Anonymous => secrets.is_empty(),
-            Identity::Certified(_) => true,
-            Identity::LoggedIn { name, .. } if secrets.is_empty() => name == DEFAULT,
-            Identity::LoggedIn { hash, .. } => secrets.iter().fold(false, |found, secret| found | (secret == hash)),
+            ClientIdentity::Anonymous => secrets.is_empty(),
+            ClientIdentity::Certified(_) => true,
+            ClientIdentity::LoggedIn { name, .. } if secrets.is_empty() => name == DEFAULT,
+            ClientIdentity::LoggedIn { hash, .. } => secrets.iter().fold(false, |found, secret| found | (secret == hash)),
         }
     }
 }

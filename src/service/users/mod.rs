@@ -10,8 +10,8 @@
 pub(crate) mod caller;
 pub(crate) mod identity;
 
-use crate::replica::rights::{Record, Rights};
-use crate::service::users::identity::{DEFAULT, Identity};
+use crate::replica::permissions::{Permissions, UserRecord};
+use crate::service::users::identity::{ClientIdentity, DEFAULT};
 use crate::storage::files::reserved::user_key;
 use crate::storage::index::store::Store;
 use apexkv_client::input::clean_secret;
@@ -50,7 +50,7 @@ impl Users {
     }
 
     /// Returns the index of the last applied entry that changed a user, or 0.
-    pub(crate) fn changes(&self) -> u64 {
+    pub(crate) fn last_change(&self) -> u64 {
         self.store.get().map_or(0, |store| store.users())
     }
 
@@ -60,28 +60,28 @@ impl Users {
     }
 
     /// Whether clients must log in.
-    pub(crate) fn are_on(&self) -> bool {
-        self.root.is_some() || self.changes() > 0
+    pub(crate) fn require_login(&self) -> bool {
+        self.root.is_some() || self.last_change() > 0
     }
 
     /// Whether a secret may be sent over a connection with this address: it is encrypted or local, or `--insecure` is set.
-    fn trusts(&self, address: IpAddr, is_sealed: bool) -> bool {
-        is_sealed || self.insecure || address.to_canonical().is_loopback()
+    fn trusts(&self, address: IpAddr, is_encrypted: bool) -> bool {
+        is_encrypted || self.insecure || address.to_canonical().is_loopback()
     }
 
     /// Whether `user` may be stored. Without a root secret, the first user must be an admin who can log in, or nobody could create the
     /// next.
     pub(crate) fn may_store(&self, name: &str, user: &User) -> bool {
         let can_log_in = !user.disabled && (!user.secrets.is_empty() || name == DEFAULT);
-        user.admin && can_log_in || self.are_on()
+        user.admin && can_log_in || self.require_login()
     }
 
     /// Returns the permissions of `identity`. `last_change` is the result of [`Users::last_change`] from before the lookup.
-    fn rights_of(&self, identity: &Identity, changes: u64) -> Rights {
+    fn permissions_of(&self, identity: &ClientIdentity, last_change: u64) -> Permissions {
         let name = identity.name().unwrap_or(DEFAULT);
         if name == ROOT {
             let is_root = self.root.as_ref().is_some_and(|root| identity.has_secret(&*root.lock()));
-            return if is_root { Rights::Root } else { Rights::Stranger };
+            return if is_root { Permissions::Root } else { Permissions::Stranger };
         }
         let (key, mut version, mut user) = (user_key(name.as_bytes()), 0, None);
         if let Some((store, found)) = self.store.get().and_then(|store| Some((store, store.lookup(&key)?))) {
@@ -93,6 +93,6 @@ impl Users {
             version = found.version;
         }
         let user = user.filter(|user| !user.disabled && identity.has_secret(&user.secrets));
-        Rights::User(Arc::new(Record { key, version, users: changes, user }))
+        Permissions::User(Arc::new(UserRecord { key, version, users: last_change, user }))
     }
 }

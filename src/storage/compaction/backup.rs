@@ -5,13 +5,13 @@
 
 use crate::error::Result;
 use crate::raft::EntryId;
-use crate::storage::compaction::snapshot::{Position, Snapshot, SnapshotMaker, SnapshotReader};
+use crate::storage::compaction::snapshot::{Snapshot, SnapshotMaker, SnapshotPosition, SnapshotReader};
 use crate::storage::files::{data_file, record};
 use crate::storage::index::applier::Applier;
-use crate::storage::log::{Log, Piece};
+use crate::storage::log::{Log, LogSlice};
 
 /// Log entries are pinned, and later read, in slices of about this size.
-const PIECE_BYTES: u64 = 1 << 20;
+const SLICE_BYTES: u64 = 1 << 20;
 
 /// The state after one log entry, pinned.
 #[derive(Debug)]
@@ -20,7 +20,7 @@ pub struct StateAt {
     pub last: EntryId,
     snapshot: Option<Snapshot>,
     /// The entries after the snapshot.
-    pieces: Vec<Piece>,
+    slices: Vec<LogSlice>,
     /// For each of these entries, whether its operations took effect.
     effects: Vec<bool>,
 }
@@ -28,7 +28,7 @@ pub struct StateAt {
 impl StateAt {
     /// Returns an upper estimate of the number of bytes that a reader will read.
     pub fn bytes(&self) -> u64 {
-        self.snapshot.as_ref().map_or(0, Snapshot::bytes) + self.pieces.iter().map(Piece::bytes).sum::<u64>()
+        self.snapshot.as_ref().map_or(0, Snapshot::bytes) + self.slices.iter().map(LogSlice::bytes).sum::<u64>()
     }
 }
 
@@ -37,15 +37,15 @@ impl Log {
     pub fn state_at(&self, applier: &Applier) -> StateAt {
         let (applied, hinted) = (applier.applied(), self.hinted());
         assert!(hinted <= applied, "hints cover the entries up to {hinted}, but only {applied} is applied");
-        let mut pieces = Vec::new();
+        let mut slices = Vec::new();
         let mut next = hinted + 1;
         while next <= applied {
-            let count = self.fit(next, applied, PIECE_BYTES);
-            pieces.extend(self.pieces(next, count));
+            let count = self.fit(next, applied, SLICE_BYTES);
+            slices.extend(self.pieces(next, count));
             next += count;
         }
         let effects = if applied > hinted { applier.effects(hinted + 1, applied) } else { Vec::new() };
-        StateAt { last: EntryId { term: self.term_of(applied), index: applied }, snapshot: self.snapshot(), pieces, effects }
+        StateAt { last: EntryId { term: self.term_of(applied), index: applied }, snapshot: self.snapshot(), slices, effects }
     }
 }
 
@@ -57,8 +57,8 @@ impl SnapshotMaker {
 
     /// Returns a reader for a pinned state of this node.
     pub fn read_state(&self, state: StateAt) -> StateReader {
-        let snapshot = state.snapshot.map(|snapshot| self.read(snapshot, Position::default()));
-        StateReader { snapshot, pieces: state.pieces.into_iter(), effects: state.effects.into_iter(), entries: Vec::new() }
+        let snapshot = state.snapshot.map(|snapshot| self.read(snapshot, SnapshotPosition::default()));
+        StateReader { snapshot, slices: state.slices.into_iter(), effects: state.effects.into_iter(), entries: Vec::new() }
     }
 }
 
@@ -66,7 +66,7 @@ impl SnapshotMaker {
 #[derive(Debug)]
 pub struct StateReader {
     snapshot: Option<SnapshotReader>,
-    pieces: std::vec::IntoIter<Piece>,
+    slices: std::vec::IntoIter<LogSlice>,
     effects: std::vec::IntoIter<bool>,
     /// Buffer for the entries of one log slice.
     entries: Vec<u8>,
@@ -88,8 +88,8 @@ impl StateReader {
                     Some((_, records)) => count += records,
                     None => self.snapshot = None,
                 }
-            } else if let Some(piece) = self.pieces.next() {
-                count += self.take_effects(&piece, out)?;
+            } else if let Some(slice) = self.slices.next() {
+                count += self.append_effective_ops(&slice, out)?;
             } else {
                 break;
             }
@@ -97,15 +97,15 @@ impl StateReader {
         Ok(count)
     }
 
-    fn take_effects(&mut self, piece: &Piece, out: &mut Vec<u8>) -> Result<u32> {
+    fn append_effective_ops(&mut self, slice: &LogSlice, out: &mut Vec<u8>) -> Result<u32> {
         self.entries.clear();
-        piece.write_to(&mut self.entries)?;
+        slice.write_to(&mut self.entries)?;
         let (mut rest, mut count) = (&self.entries[..], 0);
         while !rest.is_empty() {
             let (entry, bytes) = record::view(rest);
             rest = &rest[bytes..];
-            let took = self.effects.next().unwrap_or_else(|| panic!("it is unknown whether {} took effect", entry.id));
-            if !took {
+            let took_effect = self.effects.next().unwrap_or_else(|| panic!("it is unknown whether {} took effect", entry.id));
+            if !took_effect {
                 continue;
             }
             for operation in record::operations(entry.payload).flatten() {

@@ -11,7 +11,7 @@ use std::path::Path;
 
 const BTRFS: FsWord = 0x9123_683e;
 /// File systems on which ApexKV cannot turn copy-on-write off: magic number, name and remedy.
-const ALWAYS: [(FsWord, &str, &str); 3] = [
+const ALWAYS_COPY_ON_WRITE: [(FsWord, &str, &str); 3] = [
     (0x2fc1_2fc1, "ZFS", "give the dataset a `reservation` and no `quota`, and keep free space in it"),
     (0xca45_1a4e, "bcachefs", "set its option `nocow` on the empty directory"),
     (0x3434, "NILFS", "keep free space on it"),
@@ -31,10 +31,10 @@ fn has_nocow(file: impl AsFd) -> bool {
 pub(crate) fn turn_off(file: impl AsFd, path: &Path) -> Result<(), String> {
     let Ok(system) = fstatfs(&file) else { return Ok(()) };
     let set = || Ok(ioctl_setflags(&file, ioctl_getflags(&file)? | IFlags::NOCOW)?);
-    judge(system.f_type, path, || if has_nocow(&file) { Ok(()) } else { set() })
+    turn_off_or_warn(system.f_type, path, || if has_nocow(&file) { Ok(()) } else { set() })
 }
 
-fn judge(file_system: FsWord, path: &Path, set_nocow: impl FnOnce() -> io::Result<()>) -> Result<(), String> {
+fn turn_off_or_warn(file_system: FsWord, path: &Path, set_nocow: impl FnOnce() -> io::Result<()>) -> Result<(), String> {
     let path = path.display();
     let warning = |name: &str, remedy: &str| {
         format!(
@@ -46,7 +46,7 @@ fn judge(file_system: FsWord, path: &Path, set_nocow: impl FnOnce() -> io::Resul
         let remedy = |error| format!("NOCOW cannot be set ({error}): turn compression off and NOCOW on with `chattr -c +C {path}`");
         return set_nocow().map_err(|error| warning("btrfs", &remedy(error)));
     }
-    ALWAYS.iter().find(|(number, ..)| *number == file_system).map_or(Ok(()), |(_, name, remedy)| Err(warning(name, remedy)))
+    ALWAYS_COPY_ON_WRITE.iter().find(|(number, ..)| *number == file_system).map_or(Ok(()), |(_, name, remedy)| Err(warning(name, remedy)))
 }
 
 /// Whether overwriting `file` needs new space, while overwriting a fresh copy in `directory` would not. That is the case if the file
@@ -54,7 +54,7 @@ fn judge(file_system: FsWord, path: &Path, set_nocow: impl FnOnce() -> io::Resul
 pub(super) fn needs_copy(file: impl AsFd, directory: impl AsFd) -> bool {
     match fstatfs(&directory).map(|system| system.f_type) {
         Ok(BTRFS) => has_nocow(directory) && (!has_nocow(&file) || shares_blocks(file.as_fd())),
-        Ok(other) => ALWAYS.iter().all(|(number, ..)| *number != other) && shares_blocks(file.as_fd()),
+        Ok(other) => ALWAYS_COPY_ON_WRITE.iter().all(|(number, ..)| *number != other) && shares_blocks(file.as_fd()),
         Err(_) => false,
     }
 }
@@ -71,12 +71,13 @@ mod tests {
     #[test]
     fn a_warning_names_the_file_system_and_the_remedy_where_copy_on_write_stays() {
         let (path, ext4) = (Path::new("/data"), 0xef53);
-        assert_eq!(judge(ext4, path, || panic!("only btrfs has the attribute")), Ok(()));
-        assert_eq!(judge(BTRFS, path, || Ok(())), Ok(()));
+        assert_eq!(turn_off_or_warn(ext4, path, || panic!("only btrfs has the attribute")), Ok(()));
+        assert_eq!(turn_off_or_warn(BTRFS, path, || Ok(())), Ok(()));
         for (file_system, name, remedy) in
             [(BTRFS, "btrfs", "chattr -c +C /data"), (0x2fc1_2fc1, "ZFS", "reservation"), (0xca45_1a4e, "bcachefs", "nocow")]
         {
-            let warning = judge(file_system, path, || Err(io::ErrorKind::InvalidInput.into())).expect_err("copy-on-write stays on");
+            let warning =
+                turn_off_or_warn(file_system, path, || Err(io::ErrorKind::InvalidInput.into())).expect_err("copy-on-write stays on");
             assert!(warning.contains(&format!("/data is on {name}")) && warning.contains(remedy), "{warning}");
         }
     }

@@ -7,21 +7,21 @@ use std::sync::Arc;
 
 /// A read-only file that is reopened for each call. It must not be renamed or removed while in use.
 #[derive(Debug)]
-pub(in crate::storage) struct Reopened {
+pub(in crate::storage) struct ReopenedFile {
     disk: Arc<dyn Disk>,
     name: String,
 }
 
-impl Reopened {
+impl ReopenedFile {
     /// Creates the handle without opening the file.
-    pub(in crate::storage) fn new(disk: &Arc<dyn Disk>, name: &str) -> Reopened {
-        Reopened { disk: Arc::clone(disk), name: name.to_owned() }
+    pub(in crate::storage) fn new(disk: &Arc<dyn Disk>, name: &str) -> ReopenedFile {
+        ReopenedFile { disk: Arc::clone(disk), name: name.to_owned() }
     }
 }
 
-impl DiskFile for Reopened {
+impl DiskFile for ReopenedFile {
     fn write_at(&self, _: &[&[u8]], _: u64) -> io::Result<()> {
-        refused()
+        read_only_error()
     }
 
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
@@ -33,11 +33,11 @@ impl DiskFile for Reopened {
     }
 
     fn allocate(&self, _: u64) -> io::Result<()> {
-        refused()
+        read_only_error()
     }
 
     fn sync(&self) -> io::Result<()> {
-        refused()
+        read_only_error()
     }
 
     fn drop_cache(&self, offset: u64) -> io::Result<()> {
@@ -50,6 +50,6 @@ impl DiskFile for Reopened {
 }
 
 /// The error for every attempt to modify a read-only file or directory.
-pub(super) fn refused<T>() -> io::Result<T> {
+pub(super) fn read_only_error<T>() -> io::Result<T> {
     Err(io::Error::new(ErrorKind::ReadOnlyFilesystem, "it is open for reading only"))
 }

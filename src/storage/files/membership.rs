@@ -20,7 +20,7 @@
 
 use crate::raft::{Config, EntryId, NodeId};
 use crate::storage::files::fields::{Fields, Malformed, Put};
-use crate::storage::files::identity::Founding;
+use crate::storage::files::identity::BootstrapRecord;
 use std::sync::Arc;
 
 /// Maximum number of members, learners included.
@@ -88,8 +88,8 @@ pub struct Membership {
 
 impl Membership {
     /// The initial membership of a cluster: the members of the bootstrap record, numbered in order, all of them voters.
-    pub fn founded(founding: &Founding) -> Membership {
-        let member = |(number, member): (u32, &crate::storage::files::identity::FoundingMember)| Member {
+    pub fn founded(bootstrap: &BootstrapRecord) -> Membership {
+        let member = |(number, member): (u32, &crate::storage::files::identity::InitialMember)| Member {
             number: NodeId(number),
             role: Role::Voter,
             plan: Plan::Stay,
@@ -98,7 +98,7 @@ impl Membership {
             id: member.id.clone(),
             address: member.id.clone(),
         };
-        let members: Vec<Member> = (1..).zip(&founding.members).map(member).collect();
+        let members: Vec<Member> = (1..).zip(&bootstrap.members).map(member).collect();
         Membership { level: LEVEL, last_number: members.len() as u32, members }
     }
 
@@ -197,8 +197,8 @@ pub struct MembershipEntry {
 
 impl MembershipEntry {
     /// The initial membership of a cluster.
-    pub fn founded(founding: &Founding) -> MembershipEntry {
-        MembershipEntry { id: EntryId::default(), membership: Arc::new(Membership::founded(founding)) }
+    pub fn founded(bootstrap: &BootstrapRecord) -> MembershipEntry {
+        MembershipEntry { id: EntryId::default(), membership: Arc::new(Membership::founded(bootstrap)) }
     }
 
     /// Whether this is the initial membership.

@@ -4,36 +4,36 @@ use crate::runtime::system;
 use crate::storage::files::hint::{self, Hint, HintKey};
 use crate::storage::files::location::Location;
 use crate::storage::files::segment::Segment;
-use crate::storage::index::keydir::Value;
+use crate::storage::index::keydir::ValueEntry;
 use crate::storage::index::store::Store;
 use std::sync::Arc;
 
 /// Hints are buffered until they exceed this size or one `HINT_MEMORY_DIVISOR`th of the memory; then their keys are loaded. The limit is
 /// small in tests, which have small files.
-const HINT_BYTES_AT_ONCE: u64 = if cfg!(test) { 1 << 10 } else { 512 << 20 };
-const HINT_PART: u64 = 16;
+const HINT_BUFFER_BYTES: u64 = if cfg!(test) { 1 << 10 } else { 512 << 20 };
+const HINT_MEMORY_DIVISOR: u64 = 16;
 
 /// Buffers hints and loads their keys in rounds.
 pub(in crate::storage) struct Loader<'a> {
     store: &'a Store,
     hints: Vec<(u32, Hint)>,
     bytes: u64,
-    most: u64,
+    max_bytes: u64,
     /// Number of rounds loaded so far.
-    portions: usize,
+    rounds: usize,
 }
 
 impl<'a> Loader<'a> {
     pub(in crate::storage) fn new(store: &'a Store) -> Loader<'a> {
-        let most = HINT_BYTES_AT_ONCE.min(system::memory() / HINT_PART);
-        Loader { store, hints: Vec::new(), bytes: 0, most, portions: 0 }
+        let max_bytes = HINT_BUFFER_BYTES.min(system::memory() / HINT_MEMORY_DIVISOR);
+        Loader { store, hints: Vec::new(), bytes: 0, max_bytes, rounds: 0 }
     }
 
     pub(in crate::storage) fn add(&mut self, segment: &Arc<Segment>, hint: Hint) {
         self.store.register_segment(Arc::clone(segment));
         self.bytes += hint.bytes() as u64;
         self.hints.push((segment.id(), hint));
-        if self.bytes > self.most {
+        if self.bytes > self.max_bytes {
             self.load(0);
         }
     }
@@ -42,23 +42,27 @@ impl<'a> Loader<'a> {
     /// applied again, because a later round may have resurrected older values of their keys.
     pub(in crate::storage) fn finish(mut self, more: usize) -> bool {
         self.load(more);
-        self.portions > 1
+        self.rounds > 1
     }
 
     fn load(&mut self, more: usize) {
-        self.store.load(hint::newest(&self.hints).map(placed), more);
+        self.store.load(hint::newest(&self.hints).map(index_entry), more);
         (self.hints, self.bytes) = (Vec::new(), 0);
-        self.portions += 1;
+        self.rounds += 1;
     }
 }
 
 /// Applies the tombstones of a hint, except where the index has a newer value.
-pub(in crate::storage) fn delete(store: &Store, hint: &Hint) {
-    store.load(hint.keys().filter(|key| key.value_bytes.is_none()).map(|key| placed((0, key))), 0);
+pub(in crate::storage) fn apply_tombstones(store: &Store, hint: &Hint) {
+    store.load(hint.keys().filter(|key| key.value_bytes.is_none()).map(|key| index_entry((0, key))), 0);
 }
 
 /// Converts a key of a hint to its form in the index: key, version, and the value with its expiry time (`None` for a tombstone).
-fn placed((segment, key): (u32, HintKey<'_>)) -> (&[u8], u64, Option<(Value, u64)>) {
+fn index_entry((segment, key): (u32, HintKey<'_>)) -> (&[u8], u64, Option<(ValueEntry, u64)>) {
     let location = Location { segment, offset: key.offset, bytes: key.record_bytes };
-    (key.key, key.version, key.value_bytes.map(|value_bytes| (Value::new(key.version, location, value_bytes, key.life > 0), key.life)))
+    (
+        key.key,
+        key.version,
+        key.value_bytes.map(|value_bytes| (ValueEntry::new(key.version, location, value_bytes, key.expires_at > 0), key.expires_at)),
+    )
 }

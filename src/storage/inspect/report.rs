@@ -4,10 +4,10 @@ use crate::error::{Error, Result};
 use crate::raft::{EntryId, HardState};
 use crate::storage::REMEDY;
 use crate::storage::disk::Disk;
-use crate::storage::disk::read_only::ReadOnly;
+use crate::storage::disk::read_only::ReadOnlyDisk;
 use crate::storage::files::manifest::Manifest;
 use crate::storage::files::membership::MembershipEntry;
-use crate::storage::recovery::directory::{Founding, Identity};
+use crate::storage::recovery::directory::{BootstrapRecord, Identity};
 use std::{fmt, io};
 
 /// A finding about a file.
@@ -40,7 +40,7 @@ pub struct Report {
     /// The node's identity and its id.
     pub node: Option<(Identity, String)>,
     /// The bootstrap record of the node's cluster.
-    pub founding: Option<Founding>,
+    pub founding: Option<BootstrapRecord>,
     /// The node's term and vote.
     pub hard_state: Option<HardState>,
     /// The node's log; `None` if there is none or corruption hides it.
@@ -79,7 +79,7 @@ pub struct LogReport {
 }
 
 /// The callbacks of an inspection.
-pub struct Caller<'a> {
+pub struct InspectHooks<'a> {
     /// Checks the payload of the peer watermarks file, whose format is unknown to storage.
     pub marks: &'a dyn Fn(&[u8]) -> Result<()>,
     /// Called after each file with the bytes checked so far and the total bytes.
@@ -87,8 +87,8 @@ pub struct Caller<'a> {
 }
 
 pub(super) struct Inspection<'a> {
-    pub(super) disk: &'a ReadOnly,
-    pub(super) caller: &'a Caller<'a>,
+    pub(super) disk: &'a ReadOnlyDisk,
+    pub(super) hooks: &'a InspectHooks<'a>,
     pub(super) names: Vec<String>,
     pub(super) done: u64,
     pub(super) report: Report,
@@ -102,7 +102,7 @@ impl Inspection<'_> {
     }
 
     /// Reports an error as corruption in the file that it names, or else in `file`. Each offset is reported only once.
-    pub(super) fn damage(&mut self, file: &str, error: Error) {
+    pub(super) fn corruption(&mut self, file: &str, error: Error) {
         let finding = finding(file, error);
         let known = |other: &Finding| other.file == finding.file && other.offset == finding.offset && finding.offset.is_some();
         if !self.report.damage.iter().any(known) {
@@ -121,7 +121,7 @@ impl Inspection<'_> {
     /// Reports the progress after a file.
     pub(super) fn finished(&mut self, name: &str) {
         self.done += self.length(name);
-        (self.caller.progress)(self.done.min(self.report.bytes), self.report.bytes);
+        (self.hooks.progress)(self.done.min(self.report.bytes), self.report.bytes);
     }
 }
 

@@ -16,7 +16,7 @@ pub(in crate::storage) struct LogSegment {
     /// Where each entry's record starts.
     pub(in crate::storage) offsets: Vec<u32>,
     /// Where each batch with entries starts.
-    pub(in crate::storage) bases: Vec<u32>,
+    pub(in crate::storage) batch_offsets: Vec<u32>,
     /// Where the last record ends, or the closing batch after it.
     pub(in crate::storage) end: u64,
     /// Set once the seal is durable: an upper bound for the sequence numbers of the segment's batches.
@@ -30,8 +30,8 @@ pub(in crate::storage) struct LogSegment {
 impl LogSegment {
     /// Creates an empty segment whose first entry will be `first`.
     pub(in crate::storage) fn new(segment: Arc<Segment>, first: u64) -> LogSegment {
-        let (offsets, bases, hash) = (Vec::new(), Vec::new(), StateHash::UNKNOWN);
-        LogSegment { segment, first, offsets, bases, end: HEADER_BLOCK, sealed: None, hinted: false, hash }
+        let (offsets, batch_offsets, hash) = (Vec::new(), Vec::new(), StateHash::UNKNOWN);
+        LogSegment { segment, first, offsets, batch_offsets, end: HEADER_BLOCK, sealed: None, hinted: false, hash }
     }
 
     /// One more than the index of the last entry.
@@ -54,6 +54,6 @@ impl LogSegment {
     pub(in crate::storage) fn end_before(&self, index: u64) -> u64 {
         let offset = self.offsets[(index - self.first) as usize];
         let base = offset - batch::HEADER_BYTES as u32;
-        u64::from(if self.bases.binary_search(&base).is_ok() { base } else { offset })
+        u64::from(if self.batch_offsets.binary_search(&base).is_ok() { base } else { offset })
     }
 }

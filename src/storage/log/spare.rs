@@ -51,17 +51,17 @@ impl Log {
     ///
     /// Half of the last spare segment is kept for new leaders. Records that add values never continue from one spare segment into the next,
     /// or a leader with free space would use them all up.
-    pub fn spare_takes(&self, bytes: usize, purpose: Purpose, leaves: bool) -> bool {
+    pub fn spare_takes(&self, bytes: usize, purpose: Purpose, after_truncation: bool) -> bool {
         let whole = bytes as u64 + batch::overhead(bytes as u64);
         let need = whole + if purpose == Purpose::Lead { 0 } else { self.half_spare() };
-        let active = self.segments.back().filter(|_| self.active && !leaves);
-        let is_spare = active.is_some_and(|active| self.keeps_for_spare(&active.segment));
+        let active = self.segments.back().filter(|_| self.active && !after_truncation);
+        let is_spare = active.is_some_and(|active| self.is_usable_spare(&active.segment));
         let fits_active = active.is_some_and(|active| batch::align(active.end) + need <= active.segment.length());
         let next_takes = |need| self.spares.front().is_some_and(|spare| need <= spare.capacity());
         match purpose {
             Purpose::Lead => fits_active || next_takes(need),
             // Deletes may fill the next spare segment if another one is left for a new leader.
-            Purpose::Remove => fits_active || self.may_go_on() && next_takes(whole) || active.is_none() && next_takes(need),
+            Purpose::Remove => fits_active || self.may_start_spare() && next_takes(whole) || active.is_none() && next_takes(need),
             Purpose::Add => {
                 if is_spare {
                     fits_active
@@ -74,7 +74,7 @@ impl Log {
 
     /// Whether this segment is treated as a spare one. A spare from before a restart with larger segments is too short for that, so the log
     /// uses it up like a regular one.
-    pub(super) fn keeps_for_spare(&self, segment: &Segment) -> bool {
+    pub(super) fn is_usable_spare(&self, segment: &Segment) -> bool {
         segment.length() == self.spare_length
     }
 
@@ -84,7 +84,7 @@ impl Log {
     }
 
     /// Whether deletes may start the next spare segment.
-    fn may_go_on(&self) -> bool {
+    fn may_start_spare(&self) -> bool {
         self.spares.len() >= SPARES_READY && !self.has_many_spares()
     }
 
@@ -104,13 +104,13 @@ impl Log {
     pub fn end_early(&mut self) -> bool {
         let earlier_hinted = self.segments.iter().rev().nth(1).is_none_or(|before| before.hinted);
         let holds_entries = self.segments.back().is_some_and(|last| !last.offsets.is_empty());
-        if !self.active || !holds_entries || !earlier_hinted || self.prepared.is_empty() && !self.may_go_on() {
+        if !self.active || !holds_entries || !earlier_hinted || self.prepared.is_empty() && !self.may_start_spare() {
             return false;
         }
         self.close_batch();
         let edit = self.seal_of_last();
         self.stage.push_seal(edit.into_iter().collect());
-        (self.active, self.unproved) = (false, false);
+        (self.active, self.needs_closing_batch) = (false, false);
         true
     }
 

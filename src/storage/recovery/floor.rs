@@ -6,7 +6,7 @@ use crate::error::Result;
 use crate::raft::{EntryId, HardState};
 use crate::storage::disk::Disk;
 use crate::storage::files::fields::NUMBER_MAX;
-use crate::storage::files::manifest::{Manifest, State};
+use crate::storage::files::manifest::{FileState, Manifest};
 use crate::storage::files::segment::{HEADER_BLOCK, Segment};
 use crate::storage::files::{batch, record};
 use crate::storage::recovery::scan::{check_term, header_at, open_listed};
@@ -25,10 +25,10 @@ pub(in crate::storage) fn last_held(
     node: u128,
     hard_state: &HardState,
 ) -> Result<EntryId> {
-    let (mut last, mut untold) = (manifest.base, 0);
+    let (mut last, mut unknown) = (manifest.base, 0);
     for listed in &manifest.segments {
         let end = listed.state.in_log().map(|extent| extent.last);
-        if end.is_none() && listed.state != State::Open {
+        if end.is_none() && listed.state != FileState::Open {
             continue;
         }
         let found = open_listed(disk, listed, cluster, node).and_then(|segment| end_of(&segment, end.is_some()));
@@ -37,19 +37,19 @@ pub(in crate::storage) fn last_held(
             (Some(end), Ok(Some(found))) if found.index >= end => last = last.max(EntryId { index: end, ..found }),
             (Some(end), _) => last = last.max(EntryId { term: hard_state.term, index: end }),
             // No real log reaches such an index, so this header is corrupt too.
-            (None, Ok(Some(found))) if found.index > NUMBER_MAX => untold += listed.length / record::HEADER_BYTES as u64,
+            (None, Ok(Some(found))) if found.index > NUMBER_MAX => unknown += listed.length / record::HEADER_BYTES as u64,
             (None, Ok(Some(found))) => last = last.max(found),
             (None, Ok(None)) => {}
-            (None, Err(_)) => untold += listed.length / record::HEADER_BYTES as u64,
+            (None, Err(_)) => unknown += listed.length / record::HEADER_BYTES as u64,
         }
     }
     check_term(last, hard_state)?;
     // A log has no entries before the first term, so only fill is corrupt in that case.
-    if untold == 0 || hard_state.term == 0 {
+    if unknown == 0 || hard_state.term == 0 {
         return Ok(last);
     }
     // The entries without a readable header follow the highest known index.
-    let index = last_index(manifest).max(last.index).saturating_add(untold);
+    let index = last_index(manifest).max(last.index).saturating_add(unknown);
     Ok(EntryId { term: hard_state.term, index: index.min(NUMBER_MAX) })
 }
 
@@ -75,7 +75,7 @@ fn end_of(segment: &Segment, sealed: bool) -> Result<Option<EntryId>> {
         }
     }
     if !sealed {
-        tail::judge(segment, at.min(segment.length()), None)?;
+        tail::classify(segment, at.min(segment.length()), None)?;
     }
     Ok(last)
 }

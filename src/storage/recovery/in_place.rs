@@ -5,17 +5,17 @@
 
 use crate::error::{Error, Result};
 use crate::storage::disk::{Disk, DiskFile};
-use crate::storage::files::manifest::{self, Manifest, State};
-use crate::storage::files::reserve::give_up_for;
-use crate::storage::files::segment::{PART, file_name};
+use crate::storage::files::manifest::{self, FileState, Manifest};
+use crate::storage::files::reserve::retry_without_reserve;
+use crate::storage::files::segment::{READ_AHEAD, file_name};
 use crate::storage::files::slots;
 use std::io;
 
 /// Returns those `slot_files` and open segments that are copy-on-write, provided that a copy would not be. Changes nothing.
 pub(in crate::storage) fn copy_on_write(disk: &dyn Disk, slot_files: &[&str]) -> Vec<String> {
     // Ignore errors: an empty node has no manifest, and recovery reports a corrupt one.
-    let manifest = slots::look(disk, manifest::NAME).and_then(|found| Manifest::decode(&found.payload)).unwrap_or_default();
-    let open = manifest.segments.iter().filter(|listed| listed.state == State::Open).map(|listed| file_name(listed.id));
+    let manifest = slots::read_contents(disk, manifest::NAME).and_then(|found| Manifest::decode(&found.payload)).unwrap_or_default();
+    let open = manifest.segments.iter().filter(|listed| listed.state == FileState::Open).map(|listed| file_name(listed.id));
     slot_files.iter().map(|name| (*name).to_owned()).chain(open).filter(|name| disk.needs_copy(name)).collect()
 }
 
@@ -27,7 +27,7 @@ pub(in crate::storage) fn replace(disk: &dyn Disk, names: &[String]) -> Result<(
         // Copy what is on disk, not what a killed process left in the page cache.
         let file = disk.open(name).map_err(Error::io(doing("open")))?;
         file.sync().and_then(|()| file.drop_cache(0)).map_err(Error::io(doing("sync")))?;
-        let copied = give_up_for(disk, || copy(disk, &*file, name).map_err(Error::io(doing("copy"))));
+        let copied = retry_without_reserve(disk, || copy(disk, &*file, name).map_err(Error::io(doing("copy"))));
         // The old file's space is free for the next copy only once it is closed and its removal is durable.
         drop(file);
         disk.sync_directory().map_err(Error::io(format!("sync directory {path}")))?;
@@ -46,9 +46,9 @@ fn copy(disk: &dyn Disk, file: &dyn DiskFile, name: &str) -> io::Result<()> {
     let write = || {
         let (copy, length) = (disk.create(&temporary)?, file.length()?);
         copy.allocate(length)?;
-        let mut buffer = vec![0; PART as usize];
-        for at in (0..length).step_by(PART as usize) {
-            let part = &mut buffer[..PART.min(length - at) as usize];
+        let mut buffer = vec![0; READ_AHEAD as usize];
+        for at in (0..length).step_by(READ_AHEAD as usize) {
+            let part = &mut buffer[..READ_AHEAD.min(length - at) as usize];
             file.read_at(part, at)?;
             copy.write_at(&[part], at)?;
         }

@@ -12,14 +12,14 @@ use crate::error::{Error, Result};
 use crate::raft::EntryId;
 use crate::storage::disk::Disk;
 use crate::storage::files::batch::BatchHeader;
-use crate::storage::files::manifest::{Listed, Manifest, State};
+use crate::storage::files::manifest::{FileState, Manifest, ManifestEntry};
 use crate::storage::files::record::{self, Kind};
 use crate::storage::files::reserved::{RENAMED, is_reserved};
 use crate::storage::files::state_hash::StateHash;
 use crate::storage::files::{data_file, hint};
 use crate::storage::log::writer::LogWriter;
 use crate::storage::recovery::scan::{first_header, open_listed};
-use crate::storage::recovery::walk::{Batch, Visitor, Walk};
+use crate::storage::recovery::walk::{Visitor, Walk, WalkedBatch};
 use apexkv_client::text::escape;
 
 /// The maximum number of key bytes in an error message.
@@ -32,8 +32,8 @@ const KEY_SHOWN: usize = 64;
 ///
 /// Reads the hints, and the segments that have none. Corrupt parts are skipped, because recovery reports them.
 pub(in crate::storage) fn reserved_key(disk: &dyn Disk, cluster: u128, manifest: &Manifest) -> Result<Option<String>> {
-    let mut search = Search::default();
-    for listed in manifest.segments.iter().filter(|listed| !matches!(listed.state, State::Dropped | State::Quarantined)) {
+    let mut search = ReservedKeySearch::default();
+    for listed in manifest.segments.iter().filter(|listed| !matches!(listed.state, FileState::Dropped | FileState::Quarantined)) {
         match search.file(disk, cluster, listed) {
             Ok(()) | Err(Error::Corrupt { .. }) => {}
             Err(error) => return Err(error),
@@ -52,14 +52,14 @@ pub(in crate::storage) fn reserved_key(disk: &dyn Disk, cluster: u128, manifest:
 
 /// The result of searching files for reserved keys.
 #[derive(Default)]
-struct Search {
+struct ReservedKeySearch {
     /// The first reserved key.
     reserved: Option<Vec<u8>>,
     is_corrupt: bool,
 }
 
-impl Search {
-    fn file(&mut self, disk: &dyn Disk, cluster: u128, listed: &Listed) -> Result<()> {
+impl ReservedKeySearch {
+    fn file(&mut self, disk: &dyn Disk, cluster: u128, listed: &ManifestEntry) -> Result<()> {
         let segment = open_listed(disk, listed, cluster, listed.node)?;
         let hint = if listed.state.has_hint() { hint::read(disk, segment.header())?.ok() } else { None };
         if let Some(hint) = hint {
@@ -81,7 +81,7 @@ impl Search {
     }
 }
 
-impl Visitor for Search {
+impl Visitor for ReservedKeySearch {
     fn entry(&mut self, _: EntryId, _: u64, record: Option<&[u8]>) -> Result<()> {
         if let Some((record, _)) = record.map(record::view).filter(|(record, _)| record.kind == Kind::Command) {
             self.keys(record::operations(record.payload).flatten().map(|operation| operation.key()));
@@ -93,20 +93,21 @@ impl Visitor for Search {
         Ok(())
     }
 
-    fn batch(&mut self, _: &BatchHeader, _: u32, _: Batch) -> Result<()> {
+    fn batch(&mut self, _: &BatchHeader, _: u32, _: WalkedBatch) -> Result<()> {
         Ok(())
     }
 
-    fn damage(&mut self, _: Error) -> Result<()> {
+    fn corruption(&mut self, _: Error) -> Result<()> {
         self.is_corrupt = true;
         Ok(())
     }
 }
 
 /// Returns false for a hinted segment that recovery could not read in full.
-fn is_intact(disk: &dyn Disk, cluster: u128, listed: &Listed) -> Result<bool> {
-    let State::Hinted(extent) = listed.state else { return Ok(true) };
-    let (seal, last, mut search) = (Some((extent.last, extent.end)), EntryId { term: 0, index: extent.first - 1 }, Search::default());
+fn is_intact(disk: &dyn Disk, cluster: u128, listed: &ManifestEntry) -> Result<bool> {
+    let FileState::Hinted(extent) = listed.state else { return Ok(true) };
+    let (seal, last, mut search) =
+        (Some((extent.last, extent.end)), EntryId { term: 0, index: extent.first - 1 }, ReservedKeySearch::default());
     let walked = open_listed(disk, listed, cluster, listed.node)
         .and_then(|segment| Walk { segment: &segment, cluster, seal, last, sequence: 0, previous: None }.run(&mut search).map(drop));
     match walked {
@@ -122,7 +123,8 @@ pub(in crate::storage) fn finish(writer: &mut LogWriter) -> Result<()> {
         hint::migrate(&*writer.disk, listed.id)?;
     }
     // Legacy state hashes are invalid. Recovery recomputes them if it can replay every entry since the start of the hash.
-    let is_needed = |listed: &Listed| matches!(listed.state, State::Hinted(extent) if extent.first <= manifest.decided);
+    let is_needed =
+        |listed: &ManifestEntry| matches!(listed.state, FileState::Hinted(extent) if extent.first <= manifest.hints_required_through);
     let mut has_hash = manifest.base_hash.is_known() && !manifest.segments.iter().any(is_needed);
     for listed in &manifest.segments {
         has_hash = has_hash && is_intact(&*writer.disk, writer.cluster, listed)?;
@@ -132,8 +134,8 @@ pub(in crate::storage) fn finish(writer: &mut LogWriter) -> Result<()> {
         manifest.base_hash = StateHash::UNKNOWN;
     }
     for listed in manifest.segments.iter_mut().filter(|_| has_hash) {
-        if let State::Hinted(extent) = listed.state {
-            listed.state = State::Sealed(extent);
+        if let FileState::Hinted(extent) = listed.state {
+            listed.state = FileState::Sealed(extent);
         }
     }
     writer.write_manifest()?;

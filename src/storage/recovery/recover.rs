@@ -10,10 +10,10 @@ use crate::storage::compaction::merge::Merger;
 use crate::storage::compaction::scrub::Scrubber;
 use crate::storage::compaction::snapshot::SnapshotMaker;
 use crate::storage::disk::{Disk, remove_all};
-use crate::storage::files::data_file::{Numbers, Owner, ValueFile};
+use crate::storage::files::data_file::{FileNumbers, FileOwner, ValueFile};
 use crate::storage::files::hint::HintLog;
-use crate::storage::files::identity::{Admission, Founding, Identity};
-use crate::storage::files::manifest::{Listed, Manifest, State};
+use crate::storage::files::identity::{Admission, BootstrapRecord, Identity};
+use crate::storage::files::manifest::{FileState, Manifest, ManifestEntry};
 use crate::storage::files::membership::{Membership, MembershipEntry};
 use crate::storage::files::reserve::Reserve;
 use crate::storage::files::segment::{HEADER_BLOCK, Segment, data_id_of, data_name, file_name, id_of, spare_length};
@@ -28,8 +28,8 @@ use crate::storage::log::preparer::Preparer;
 use crate::storage::log::segment::LogSegment;
 use crate::storage::log::stage::Stage;
 use crate::storage::log::writer::LogWriter;
-use crate::storage::recovery::directory::{Lock, Unopened};
-use crate::storage::recovery::scan::{Scan, check_term, first_header, open_listed};
+use crate::storage::recovery::directory::{Lock, UnopenedLog};
+use crate::storage::recovery::scan::{LogScan, check_term, first_header, open_listed};
 use crate::storage::recovery::tail::{self, Tail};
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -51,7 +51,7 @@ pub struct Workers {
 
 /// Everything that storage hands to a starting server.
 #[derive(Debug)]
-pub struct Opened {
+pub struct OpenedStorage {
     /// The directory's files.
     pub disk: Arc<dyn Disk>,
     /// Keeps other processes out. Must be held as long as this process may write.
@@ -59,7 +59,7 @@ pub struct Opened {
     /// The identity of this node.
     pub identity: Identity,
     /// The bootstrap record of this node's cluster.
-    pub founding: Founding,
+    pub founding: BootstrapRecord,
     /// This node's admission to its cluster, including its Raft node id.
     pub admission: Admission,
     /// The newest membership that this node has seen, even if its log has lost that entry.
@@ -87,15 +87,15 @@ pub struct Opened {
 }
 
 /// A recovered log, or the corruption that prevented recovery.
-pub(in crate::storage) type Recovery = std::result::Result<Opened, (Unopened, Error)>;
+pub(in crate::storage) type Recovery = std::result::Result<OpenedStorage, (UnopenedLog, Error)>;
 
 /// The segments in the manifest, grouped by state.
 #[derive(Default)]
-pub(in crate::storage) struct Sorted {
+pub(in crate::storage) struct SegmentsByState {
     /// Retired segments and data files.
     pub(in crate::storage) files: Vec<ValueFile>,
     /// Sealed segments, in log order.
-    pub(in crate::storage) sealed: Vec<(Arc<Segment>, Listed)>,
+    pub(in crate::storage) sealed: Vec<(Arc<Segment>, ManifestEntry)>,
     /// The open segment that holds batches.
     pub(in crate::storage) tail: Option<Arc<Segment>>,
     /// Open segments that were never written to.
@@ -105,22 +105,22 @@ pub(in crate::storage) struct Sorted {
 }
 
 /// The result of reading the files, before recovery changes anything.
-struct Found {
-    sorted: Sorted,
-    scan: Scan,
+struct ScanResult {
+    sorted: SegmentsByState,
+    scan: LogScan,
     /// Manifest edits that seal or drop segments with a torn write.
     edits: Vec<Edit>,
     /// Whether appending continues in the last segment.
     active: bool,
 }
 
-impl Unopened {
+impl UnopenedLog {
     /// Recovers the log. If it is corrupt, returns `self` with the corruption, and nothing on disk has changed.
     ///
     /// Fails on I/O errors, and if the directory is unusable whatever the other nodes have.
     pub(in crate::storage) fn recover(self) -> Result<Recovery> {
         if !self.writer.manifest.distrusted || self.is_sole_voter() {
-            return self.recover_by(Unopened::read);
+            return self.recover_by(UnopenedLog::read);
         }
         // Recovery trusts hints instead of reading their segments, so it could miss the corruption that was found at run time.
         let reason = "corruption was found while this node was running".to_owned();
@@ -128,35 +128,35 @@ impl Unopened {
     }
 
     /// Like `recover`, but ignores the corruption flag in the manifest. Reads of corrupt values fail later.
-    pub(in crate::storage) fn recover_distrusted(self) -> Result<Recovery> {
-        self.recover_by(Unopened::read)
+    pub(in crate::storage) fn recover_despite_corruption(self) -> Result<Recovery> {
+        self.recover_by(UnopenedLog::read)
     }
 
     /// Recovers only the log, for when corrupt hints or files outside the log have lost part of the state. The store then holds only the
     /// effects of the log, and clients must not read it.
     pub(in crate::storage) fn recover_log(self) -> Result<Recovery> {
-        self.recover_by(Unopened::read_log)
+        self.recover_by(UnopenedLog::read_log)
     }
 
-    fn recover_by(mut self, read: impl FnOnce(&mut Unopened) -> Result<Found>) -> Result<Recovery> {
+    fn recover_by(mut self, read: impl FnOnce(&mut UnopenedLog) -> Result<ScanResult>) -> Result<Recovery> {
         // Quarantine cannot resolve an unlisted segment with a batch: the file would remain, and may hold acknowledged entries.
         let unlisted = find_unlisted(&self.writer)?;
         let manifest = self.writer.manifest.clone();
         match read(&mut self) {
-            Err(damage @ Error::Corrupt { .. }) => {
+            Err(corruption @ Error::Corrupt { .. }) => {
                 self.writer.manifest = manifest;
-                Ok(Err((self, damage)))
+                Ok(Err((self, corruption)))
             }
             found => self.assemble(found?, &unlisted).map(Ok),
         }
     }
 
     /// Reads only the log. All its entries must be intact.
-    fn read_log(&mut self) -> Result<Found> {
-        let sorted = sort(&self.writer, self.identity.uuid, false)?;
+    fn read_log(&mut self) -> Result<ScanResult> {
+        let sorted = open_segments(&self.writer, self.identity.uuid, false)?;
         let (store, &Manifest { base, applied, .. }) = (Arc::new(Store::default()), &self.writer.manifest);
         let applier = Applier::new(Arc::clone(&store), base.index, StateHash::UNKNOWN);
-        let mut scan = Scan::new(self.writer.cluster, base, applied, store, applier);
+        let mut scan = LogScan::new(self.writer.cluster, base, applied, store, applier);
         for (segment, listed) in &sorted.sealed {
             scan.sealed(segment, &listed.state)?;
         }
@@ -165,7 +165,7 @@ impl Unopened {
 
     /// Returns the newest membership that this node knows without its log.
     pub(in crate::storage) fn members(&self) -> Arc<Membership> {
-        self.writer.manifest.seen(&self.founding).membership
+        self.writer.manifest.seen(&self.bootstrap).membership
     }
 
     /// Whether this node is the only voter, in which case the cluster cannot continue without its log.
@@ -174,27 +174,27 @@ impl Unopened {
     }
 
     /// Reads and checks the log and the state.
-    fn read(&mut self) -> Result<Found> {
+    fn read(&mut self) -> Result<ScanResult> {
         let writer = &mut self.writer;
-        let mut sorted = sort(writer, self.identity.uuid, true)?;
-        let (scan, believed) = scan_sealed(&*writer.disk, writer.cluster, &writer.manifest, &mut sorted)?;
-        for (segment, listed) in &sorted.sealed[believed..] {
-            if let State::Hinted(extent) = listed.state {
-                writer.manifest.find(segment.id()).state = State::Sealed(extent);
+        let mut sorted = open_segments(writer, self.identity.uuid, true)?;
+        let (scan, hints_used) = scan_sealed(&*writer.disk, writer.cluster, &writer.manifest, &mut sorted)?;
+        for (segment, listed) in &sorted.sealed[hints_used..] {
+            if let FileState::Hinted(extent) = listed.state {
+                writer.manifest.find(segment.id()).state = FileState::Sealed(extent);
             }
         }
         self.read_tail(sorted, scan)
     }
 
     /// Reads the open segment after the sealed ones.
-    fn read_tail(&self, sorted: Sorted, mut scan: Scan) -> Result<Found> {
+    fn read_tail(&self, sorted: SegmentsByState, mut scan: LogScan) -> Result<ScanResult> {
         let mut edits: Vec<Edit> = sorted.torn.iter().map(|id| Edit::Drop { id: *id }).collect();
         let mut active = false;
         if let Some(segment) = &sorted.tail {
             match scan.tail(segment)?.expect("recovery stops at corruption") {
                 Tail::Untouched => active = true,
                 Tail::Torn => {
-                    edits.push(end_of(scan.segments.back(), segment));
+                    edits.push(torn_write_edit(scan.segments.back(), segment));
                     let last_batch = scan.chain.sequence;
                     if let Some(torn) = scan.segments.back_mut().filter(|last| last.segment.id() == segment.id()) {
                         torn.sealed = Some(last_batch);
@@ -205,32 +205,32 @@ impl Unopened {
         active &= scan.segments.back().is_some();
         check_commit(&scan, &self.writer.manifest)?;
         check_term(scan.last, &self.hard_state)?;
-        Ok(Found { sorted, scan, edits, active })
+        Ok(ScanResult { sorted, scan, edits, active })
     }
 
     /// Seals torn writes, removes unused files, and assembles the result.
-    fn assemble(self, found: Found, unlisted: &Unlisted) -> Result<Opened> {
-        let Unopened { lock, identity, founding, admission, hard_state, options, mut writer } = self;
-        let Found { sorted, scan, edits, active } = found;
+    fn assemble(self, found: ScanResult, unlisted: &UnlistedFiles) -> Result<OpenedStorage> {
+        let UnopenedLog { lock, identity, bootstrap, admission, hard_state, options, mut writer } = self;
+        let ScanResult { sorted, scan, edits, active } = found;
         let (base, base_hash) = (writer.manifest.base, writer.manifest.base_hash);
         let (last, store) = (scan.last, Arc::clone(scan.store()));
-        let Scan { segments, terms, memberships, applier, chain, commit, unproved, .. } = scan;
+        let LogScan { segments, terms, memberships, applier, chain, commit, needs_closing_batch, .. } = scan;
         writer.chain = chain;
         let base_membership = writer.manifest.base_membership.clone();
-        let base_membership = base_membership.unwrap_or_else(|| MembershipEntry::founded(&founding));
+        let base_membership = base_membership.unwrap_or_else(|| MembershipEntry::founded(&bootstrap));
         let memberships: Vec<MembershipEntry> = std::iter::once(base_membership).chain(memberships).collect();
         let seen = newest_seen(&writer.manifest, &memberships, commit, admission.number);
         if !edits.is_empty() || seen != writer.manifest.seen {
             writer.manifest.seen = seen;
             writer.edit(&edits, commit)?;
         }
-        sweep(&mut writer, &unlisted.removable)?;
+        remove_unused_files(&mut writer, &unlisted.removable)?;
         let next_id = writer.manifest.last_id.max(unlisted.highest) + 1;
-        let (disk, cluster, numbers) = (Arc::clone(&writer.disk), writer.cluster, Arc::new(Numbers::new(next_id)));
+        let (disk, cluster, numbers) = (Arc::clone(&writer.disk), writer.cluster, Arc::new(FileNumbers::new(next_id)));
         let reserve = Reserve::open(Arc::clone(&disk), options.reserve_bytes)?;
         let mut log = Log {
             store: Arc::clone(&store),
-            usual_capacity: options.segment_bytes.saturating_sub(HEADER_BLOCK + batch::HEADER_BYTES),
+            regular_capacity: options.segment_bytes.saturating_sub(HEADER_BLOCK + batch::HEADER_BYTES),
             base,
             base_hash,
             terms,
@@ -238,9 +238,9 @@ impl Unopened {
             segments,
             files: sorted.files.into_iter().map(|file| (file.segment.id(), file)).collect(),
             merging: MergeState::default(),
-            leaving: Vec::new(),
+            dropped: Vec::new(),
             active,
-            unproved: unproved && active,
+            needs_closing_batch: needs_closing_batch && active,
             durable: last.index,
             in_flight: 0,
             prepared: VecDeque::new(),
@@ -250,9 +250,9 @@ impl Unopened {
         };
         sorted.prepared.into_iter().for_each(|segment| log.add_prepared(segment));
         let (node, segment_bytes) = (identity.uuid, options.segment_bytes);
-        let owner = Owner { disk: Arc::clone(&disk), cluster, node, numbers: Arc::clone(&numbers) };
+        let owner = FileOwner { disk: Arc::clone(&disk), cluster, node, numbers: Arc::clone(&numbers) };
         let snapshots = SnapshotMaker { owner: owner.clone(), reserve: Arc::clone(&reserve), file_bytes: segment_bytes };
-        let (floor, seen) = (writer.manifest.floor, writer.manifest.seen(&founding));
+        let (floor, seen) = (writer.manifest.floor, writer.manifest.seen(&bootstrap));
         let workers = Workers {
             hinter: Hinter { disk: Arc::clone(&disk), reserve: Arc::clone(&reserve) },
             merger: Merger { owner, store: Arc::clone(&store), reserve: Arc::clone(&reserve) },
@@ -260,11 +260,11 @@ impl Unopened {
             preparer: Preparer { disk: Arc::clone(&disk), cluster, node, segment_bytes, numbers, reserve },
             writer,
         };
-        Ok(Opened {
+        Ok(OpenedStorage {
             disk,
             lock,
             identity,
-            founding,
+            founding: bootstrap,
             admission,
             seen,
             hard_state,
@@ -287,32 +287,37 @@ impl Unopened {
 /// committed at its index, or it makes this node (`own`) the only voter, so that only this node could have committed it.
 fn newest_seen(manifest: &Manifest, memberships: &[MembershipEntry], commit: u64, own: NodeId) -> Option<MembershipEntry> {
     let is_lost = |seen: &MembershipEntry| memberships.iter().all(|entry| entry.id != seen.id);
-    let is_dead = |seen: &&MembershipEntry| is_lost(seen) && (seen.id.index <= commit || seen.membership.is_sole_voter(own));
-    let seen = manifest.seen.iter().filter(|seen| !is_dead(seen));
+    let is_obsolete = |seen: &&MembershipEntry| is_lost(seen) && (seen.id.index <= commit || seen.membership.is_sole_voter(own));
+    let seen = manifest.seen.iter().filter(|seen| !is_obsolete(seen));
     seen.chain(memberships).filter(|entry| !entry.is_first()).max_by_key(|entry| entry.id).cloned()
 }
 
 /// Recovers the log up to the open segment: from hints as long as they are usable, then from the segments. Also returns the number of hints
 /// used.
-pub(in crate::storage) fn scan_sealed(disk: &dyn Disk, cluster: u128, manifest: &Manifest, sorted: &mut Sorted) -> Result<(Scan, usize)> {
+pub(in crate::storage) fn scan_sealed(
+    disk: &dyn Disk,
+    cluster: u128,
+    manifest: &Manifest,
+    sorted: &mut SegmentsByState,
+) -> Result<(LogScan, usize)> {
     let store = Arc::new(Store::default());
-    let Loaded { logs, last_batch } = load_hints(disk, manifest, sorted, &store)?;
+    let LoadedHints { logs, last_batch } = load_hints(disk, manifest, sorted, &store)?;
     let (hinted, hash) = logs.last().map_or((manifest.base.index, manifest.base_hash), |hint| (hint.last, hint.hash));
     let applier = Applier::new(Arc::clone(&store), hinted, hash);
-    let mut scan = Scan::new(cluster, manifest.base, manifest.applied, store, applier);
+    let mut scan = LogScan::new(cluster, manifest.base, manifest.applied, store, applier);
     scan.chain.sequence = last_batch;
-    let believed = logs.len();
+    let hints_used = logs.len();
     for (hint, (segment, _)) in logs.into_iter().zip(&sorted.sealed) {
         scan.hinted(segment, hint)?;
     }
-    for (segment, listed) in &sorted.sealed[believed..] {
+    for (segment, listed) in &sorted.sealed[hints_used..] {
         scan.sealed(segment, &listed.state)?;
     }
-    Ok((scan, believed))
+    Ok((scan, hints_used))
 }
 
 /// The contents of the hints, except for the keys.
-struct Loaded {
+struct LoadedHints {
     /// The hints of the first segments of the log.
     logs: Vec<HintLog>,
     /// The highest batch number in files outside the log.
@@ -324,25 +329,25 @@ struct Loaded {
 ///
 /// If a hint in the log is unusable, its segment and all later ones are scanned and get new hints. That is impossible once a merge has
 /// removed the records that their conditional writes were evaluated against.
-fn load_hints(disk: &dyn Disk, manifest: &Manifest, sorted: &mut Sorted, store: &Store) -> Result<Loaded> {
+fn load_hints(disk: &dyn Disk, manifest: &Manifest, sorted: &mut SegmentsByState, store: &Store) -> Result<LoadedHints> {
     let mut loader = Loader::new(store);
-    let mut loaded = Loaded { logs: Vec::new(), last_batch: 0 };
-    let mut deleting = Vec::new();
+    let mut loaded = LoadedHints { logs: Vec::new(), last_batch: 0 };
+    let mut with_tombstones = Vec::new();
     for file in &mut sorted.files {
         let hint = file.hint(disk)?;
-        let deletions = hint.deletion_bytes();
-        file.deletions = if file.segment.header().data { deletions } else { 0 };
+        let tombstone_bytes = hint.tombstone_bytes();
+        file.tombstone_bytes = if file.segment.header().data { tombstone_bytes } else { 0 };
         file.segment.publish_written(batch::align(file.end));
         loaded.last_batch = loaded.last_batch.max(hint.log.last_batch);
         loader.add(&file.segment, hint);
-        if deletions > 0 {
-            deleting.push(&*file);
+        if tombstone_bytes > 0 {
+            with_tombstones.push(&*file);
         }
     }
     let mut hash_known = manifest.base_hash.is_known();
     for (segment, listed) in &sorted.sealed {
-        let State::Hinted(extent) = listed.state else { break };
-        let needed = extent.first <= manifest.decided;
+        let FileState::Hinted(extent) = listed.state else { break };
+        let needed = extent.first <= manifest.hints_required_through;
         let reason = match hint::read_sealed(disk, segment.header(), extent, needed)? {
             // A scan of the segment computes the missing state hash.
             Ok(hint) if hash_known && !hint.log.hash.is_known() && !needed => "its hint does not know the state hash".to_owned(),
@@ -362,8 +367,8 @@ fn load_hints(disk: &dyn Disk, manifest: &Manifest, sorted: &mut Sorted, store: 
     if loader.finish(entries_in(unread, &loaded.logs)) {
         // Rereading these hints takes less memory than remembering the deleted keys. The log's hints need no second pass, because all older
         // values are loaded before them.
-        for file in deleting {
-            load::delete(store, &file.hint(disk)?);
+        for file in with_tombstones {
+            load::apply_tombstones(store, &file.hint(disk)?);
         }
     }
     Ok(loaded)
@@ -376,7 +381,7 @@ fn entries_in(bytes: u64, logs: &[HintLog]) -> usize {
 }
 
 /// Returns the manifest edit for a segment with a torn write: a seal after its last valid batch, or a drop if it has none.
-pub(in crate::storage) fn end_of(scanned: Option<&LogSegment>, segment: &Segment) -> Edit {
+pub(in crate::storage) fn torn_write_edit(scanned: Option<&LogSegment>, segment: &Segment) -> Edit {
     match scanned.filter(|scanned| scanned.segment.id() == segment.id()) {
         Some(scanned) => Edit::Seal { id: segment.id(), extent: scanned.extent() },
         None => Edit::Drop { id: segment.id() },
@@ -384,21 +389,21 @@ pub(in crate::storage) fn end_of(scanned: Option<&LogSegment>, segment: &Segment
 }
 
 /// Opens all listed segments, syncs the open ones, and groups them by state. Includes the files outside the log only if `files` is set.
-fn sort(writer: &LogWriter, node: u128, files: bool) -> Result<Sorted> {
-    let mut sorted = Sorted::default();
-    let open = |listed: &Listed| -> Result<Arc<Segment>> {
+fn open_segments(writer: &LogWriter, node: u128, files: bool) -> Result<SegmentsByState> {
+    let mut sorted = SegmentsByState::default();
+    let open = |listed: &ManifestEntry| -> Result<Arc<Segment>> {
         let mut segment = open_listed(&*writer.disk, listed, writer.cluster, node)?;
         // An unreadable page in one of these files may have killed the previous process, so avoid the memory maps.
         if let Some(segment) = Arc::get_mut(&mut segment).filter(|_| writer.manifest.distrusted) {
             segment.avoid_map();
         }
         if listed.state.has_hint() {
-            segment.release(&writer.disk);
+            segment.close_descriptor(&writer.disk);
         }
         Ok(segment)
     };
     for listed in &writer.manifest.segments {
-        if let State::Dropped | State::Quarantined = listed.state {
+        if let FileState::Dropped | FileState::Quarantined = listed.state {
             continue;
         }
         if let Some(extent) = listed.state.outside_log() {
@@ -424,7 +429,7 @@ fn sort(writer: &LogWriter, node: u128, files: bool) -> Result<Sorted> {
     Ok(sorted)
 }
 
-impl Sorted {
+impl SegmentsByState {
     /// Adds a segment that is not sealed.
     pub(in crate::storage) fn add_open(&mut self, segment: Arc<Segment>) -> Result<()> {
         if first_header(&segment)?.is_some() {
@@ -435,7 +440,7 @@ impl Sorted {
             self.tail = Some(segment);
             return Ok(());
         }
-        match tail::judge(&segment, HEADER_BLOCK, None)? {
+        match tail::classify(&segment, HEADER_BLOCK, None)? {
             Tail::Untouched => self.prepared.push_back(segment),
             Tail::Torn => self.torn.push(segment.id()),
         }
@@ -445,7 +450,7 @@ impl Sorted {
 
 /// Files that the manifest does not list.
 #[derive(Default)]
-struct Unlisted {
+struct UnlistedFiles {
     /// Files without any needed data.
     removable: Vec<String>,
     /// The highest number of an unlisted file.
@@ -454,10 +459,10 @@ struct Unlisted {
 
 /// Finds segments and data files that the manifest does not list, because the process died before it listed them. A segment is always
 /// listed before its first batch, so an unlisted segment with a batch is corruption.
-fn find_unlisted(writer: &LogWriter) -> Result<Unlisted> {
+fn find_unlisted(writer: &LogWriter) -> Result<UnlistedFiles> {
     let names = writer.disk.list().map_err(Error::io(format!("list {}", writer.disk.path())))?;
     let listed = |id| writer.manifest.segments.iter().any(|listed| listed.id == id);
-    let mut unlisted = Unlisted::default();
+    let mut unlisted = UnlistedFiles::default();
     for name in names {
         if let Some(id) = data_id_of(&name).filter(|id| !listed(*id)) {
             // A merge was interrupted. Its inputs still hold everything that it copied.
@@ -469,14 +474,14 @@ fn find_unlisted(writer: &LogWriter) -> Result<Unlisted> {
         unlisted.highest = unlisted.highest.max(id);
         match may_be_removed(&*writer.disk, id, writer.cluster)? {
             Ok(()) => unlisted.removable.push(name),
-            Err(reason) => log::warn!(target: "file_unknown", "{name} is ignored, because {LEFT_ALONE}: {reason}"),
+            Err(reason) => log::warn!(target: "file_unknown", "{name} is ignored, because {NEVER_WRITTEN}: {reason}"),
         }
     }
     Ok(unlisted)
 }
 
 /// Explains why an unlisted segment that cannot be opened is harmless.
-pub(in crate::storage) const LEFT_ALONE: &str = "this node has never listed it and so never written to it";
+pub(in crate::storage) const NEVER_WRITTEN: &str = "this node has never listed it and so never written to it";
 
 /// Checks that an unlisted segment holds no batch, so that it can be removed.
 ///
@@ -498,7 +503,7 @@ pub(in crate::storage) fn may_be_removed(disk: &dyn Disk, id: u32, cluster: u128
 }
 
 /// Checks that the log holds all entries that were known to be committed.
-pub(in crate::storage) fn check_commit(scan: &Scan, manifest: &Manifest) -> Result<()> {
+pub(in crate::storage) fn check_commit(scan: &LogScan, manifest: &Manifest) -> Result<()> {
     if scan.commit > scan.last.index {
         let known = format!("entry {} was known to be committed, {} applied", scan.commit, manifest.applied);
         return Err(storage::corrupt(manifest::NAME, 0, format!("{known}, but the log ends at {}", scan.last)));
@@ -508,19 +513,19 @@ pub(in crate::storage) fn check_commit(scan: &Scan, manifest: &Manifest) -> Resu
 
 /// Removes unused files: dropped segments (and then their manifest entries), unlisted segments, unlisted hints, and an outdated list of
 /// quarantined files.
-fn sweep(writer: &mut LogWriter, unlisted: &[String]) -> Result<()> {
+fn remove_unused_files(writer: &mut LogWriter, unlisted: &[String]) -> Result<()> {
     let names = writer.disk.list().map_err(Error::io(format!("list {}", writer.disk.path())))?;
-    let dropped = writer.manifest.segments.iter().filter(|listed| listed.state == State::Dropped);
+    let dropped = writer.manifest.segments.iter().filter(|listed| listed.state == FileState::Dropped);
     let dropped: Vec<String> = dropped.flat_map(|listed| [file_name(listed.id), data_name(listed.id)]).collect();
     // A hint is valid only once the manifest lists it.
     let hinted = |id| writer.manifest.segments.iter().any(|listed| listed.id == id && listed.state.has_hint());
     let stray = |name: &String| hint::id_of(name).is_some_and(|id| !hinted(id));
     // The list was removed together with the quarantined files, but a power cut may have undone that.
-    let outdated = |name: &String| name == manifest::ASIDE && writer.manifest.floor == EntryId::default();
+    let outdated = |name: &String| name == manifest::BEFORE_QUARANTINE && writer.manifest.floor == EntryId::default();
     let present = names.iter().filter(|name| dropped.contains(name) || unlisted.contains(name) || stray(name) || outdated(name));
     remove_all(&*writer.disk, &present.map(String::as_str).collect::<Vec<_>>())?;
     if !dropped.is_empty() {
-        writer.manifest.segments.retain(|listed| listed.state != State::Dropped);
+        writer.manifest.segments.retain(|listed| listed.state != FileState::Dropped);
         writer.write_manifest()?;
     }
     Ok(())

@@ -12,7 +12,7 @@ use crate::raft::EntryId;
 use crate::storage::files::batch::{self, ALIGNMENT, BatchHeader, HEADER_BYTES};
 use crate::storage::files::fields::NUMBER_MAX;
 use crate::storage::files::record::{self, BadRecord};
-use crate::storage::files::segment::{HEADER_BLOCK, Segment, Window};
+use crate::storage::files::segment::{HEADER_BLOCK, ReadWindow, Segment};
 use crate::storage::recovery::tail::{self, Tail};
 use std::ops::ControlFlow::{self, Break, Continue};
 
@@ -25,22 +25,22 @@ pub(in crate::storage) trait Visitor {
     fn lost(&mut self, next: u64, at: u64) -> Result<()>;
 
     /// Reports the end of a batch with a valid header, whose CRC is `crc`. Its last records may lie past the seal.
-    fn batch(&mut self, header: &BatchHeader, crc: u32, found: Batch) -> Result<()>;
+    fn batch(&mut self, header: &BatchHeader, crc: u32, found: WalkedBatch) -> Result<()>;
 
     /// Reports corruption in the segment.
-    fn damage(&mut self, damage: Error) -> Result<()>;
+    fn corruption(&mut self, damage: Error) -> Result<()>;
 }
 
 /// What a walk found out about a batch.
-pub(in crate::storage) struct Batch {
+pub(in crate::storage) struct WalkedBatch {
     /// The offset of the next batch, or of the seal.
     pub(in crate::storage) end: u64,
     /// Whether the records fail their CRC.
-    pub(in crate::storage) damaged: bool,
+    pub(in crate::storage) corrupt: bool,
 }
 
 /// The offset of the next batch, or the result of the walk.
-type Step = ControlFlow<Option<Tail>, u64>;
+type WalkStep = ControlFlow<Option<Tail>, u64>;
 
 /// A walk over one segment.
 pub(in crate::storage) struct Walk<'a> {
@@ -63,7 +63,7 @@ impl Walk<'_> {
     pub(in crate::storage) fn run(mut self, visitor: &mut impl Visitor) -> Result<Option<Tail>> {
         let segment = self.segment;
         let limit = self.seal.map_or(segment.length(), |(_, offset)| offset);
-        let (mut window, mut at) = (Window::until(segment, limit), HEADER_BLOCK);
+        let (mut window, mut at) = (ReadWindow::until(segment, limit), HEADER_BLOCK);
         while at < limit && at + HEADER_BYTES <= segment.length() {
             let decoded = BatchHeader::decode(window.get(at, HEADER_BYTES)?, segment.seed());
             let step = match decoded.filter(|(header, _)| self.belongs(at, header)) {
@@ -94,45 +94,52 @@ impl Walk<'_> {
         let entries = last_index.checked_add(1).and_then(|next| next.checked_sub(first_index));
         let fits = entries.is_some_and(|count| (count == 0) == (body == 0) && count <= u64::from(body) / record::HEADER_BYTES as u64);
         let inside = at + HEADER_BYTES + u64::from(body) <= self.segment.length();
-        let place = (header.cluster, header.segment, u64::from(header.offset)) == (self.cluster, self.segment.id(), at);
-        place && numbers && fits && inside && commit <= last_index
+        let is_here = (header.cluster, header.segment, u64::from(header.offset)) == (self.cluster, self.segment.id(), at);
+        is_here && numbers && fits && inside && commit <= last_index
     }
 
     /// Checks a batch. Returns the offset of the next one, or the torn write that ends an open segment.
-    fn batch(&mut self, window: &mut Window<'_>, at: u64, header: &BatchHeader, crc: u32, visitor: &mut impl Visitor) -> Result<Step> {
-        self.follow(at, header, visitor)?;
+    fn batch(
+        &mut self,
+        window: &mut ReadWindow<'_>,
+        at: u64,
+        header: &BatchHeader,
+        crc: u32,
+        visitor: &mut impl Visitor,
+    ) -> Result<WalkStep> {
+        self.check_chain(at, header, visitor)?;
         let (start, end) = (at + HEADER_BYTES, at + HEADER_BYTES + u64::from(header.body));
         // If the seal falls inside the batch, its CRC also covers discarded records, so a mismatch is not corruption by itself.
-        let cut = self.seal.filter(|(_, offset)| *offset < end);
+        let inner_seal = self.seal.filter(|(_, offset)| *offset < end);
         let matches = crc32fast::hash(window.get(start, u64::from(header.body))?) == header.body_crc;
-        let damaged = cut.is_none() && !matches;
-        if damaged && let Some(tail) = self.judge(at, Some(header), visitor)? {
+        let corrupt = inner_seal.is_none() && !matches;
+        if corrupt && let Some(tail) = self.classify(at, Some(header), visitor)? {
             return Ok(Break(Some(tail)));
         }
-        let (last, stop) = cut.unwrap_or((header.last_index, end));
+        let (last, stop) = inner_seal.unwrap_or((header.last_index, end));
         let reached = self.records(window, start, stop, last, true, visitor)?;
-        let ends_well = reached == stop && self.last.index == last && (cut.is_some() || self.last.term == header.last_term);
+        let ends_well = reached == stop && self.last.index == last && (inner_seal.is_some() || self.last.term == header.last_term);
         if !ends_well {
-            let damage = self.corrupt(at, format!("its records end with {}, but entry {last} should be the last", self.last));
+            let corruption = self.corrupt(at, format!("its records end with {}, but entry {last} should be the last", self.last));
             if matches {
-                return Err(damage);
+                return Err(corruption);
             }
-            visitor.damage(damage)?;
+            visitor.corruption(corruption)?;
         }
-        self.lose(last + 1, reached, visitor)?;
-        let next = if cut.is_some() { stop } else { batch::align(end).min(self.seal.map_or(u64::MAX, |(_, offset)| offset)) };
+        self.report_lost(last + 1, reached, visitor)?;
+        let next = if inner_seal.is_some() { stop } else { batch::align(end).min(self.seal.map_or(u64::MAX, |(_, offset)| offset)) };
         let (padding, length) = batch::padding(self.segment.seed(), end);
-        if cut.is_none() && *window.get(end, next - end)? != padding[..length.min((next - end) as usize)] {
-            visitor.damage(self.corrupt(end, "the padding after this batch has changed"))?;
+        if inner_seal.is_none() && *window.get(end, next - end)? != padding[..length.min((next - end) as usize)] {
+            visitor.corruption(self.corrupt(end, "the padding after this batch has changed"))?;
         }
-        self.last.term = self.last.term.max(if cut.is_none() { header.last_term } else { 0 });
+        self.last.term = self.last.term.max(if inner_seal.is_none() { header.last_term } else { 0 });
         (self.previous, self.sequence) = (Some(crc), header.sequence);
-        visitor.batch(header, crc, Batch { end: next, damaged })?;
+        visitor.batch(header, crc, WalkedBatch { end: next, corrupt })?;
         Ok(Continue(next))
     }
 
     /// Checks that a batch follows the one before it.
-    fn follow(&mut self, at: u64, header: &BatchHeader, visitor: &mut impl Visitor) -> Result<()> {
+    fn check_chain(&mut self, at: u64, header: &BatchHeader, visitor: &mut impl Visitor) -> Result<()> {
         if header.first_index != self.last.index + 1 {
             return Err(self.corrupt(at, format!("it begins with entry {}, the one before is {}", header.first_index, self.last)));
         }
@@ -142,24 +149,24 @@ impl Walk<'_> {
             return Ok(());
         };
         let first = at == HEADER_BLOCK;
-        let counts = if first { header.sequence > self.sequence } else { header.sequence == self.sequence + 1 };
-        if header.previous != previous || !counts || (first && header.body == 0) {
-            visitor.damage(self.corrupt(at, format!("batch {} does not follow batch {}", header.sequence, self.sequence)))?;
+        let in_sequence = if first { header.sequence > self.sequence } else { header.sequence == self.sequence + 1 };
+        if header.previous != previous || !in_sequence || (first && header.body == 0) {
+            visitor.corruption(self.corrupt(at, format!("batch {} does not follow batch {}", header.sequence, self.sequence)))?;
         }
         Ok(())
     }
 
     /// Classifies bytes that are not an intact batch. Returns what follows the last batch of an open segment, or `None` after corruption.
     /// Everything before a seal was durable, so bad bytes there are always corruption.
-    fn judge(&self, at: u64, header: Option<&BatchHeader>, visitor: &mut impl Visitor) -> Result<Option<Tail>> {
+    fn classify(&self, at: u64, header: Option<&BatchHeader>, visitor: &mut impl Visitor) -> Result<Option<Tail>> {
         let what = if header.is_some() { "the records of this batch do not match their CRC" } else { "no valid batch header begins here" };
-        let judged = match self.seal {
+        let classified = match self.seal {
             Some((_, offset)) => Err(self.corrupt(at, format!("{what}, but the segment was sealed at {offset}"))),
-            None => tail::judge(self.segment, at, header),
+            None => tail::classify(self.segment, at, header),
         };
-        match judged {
-            Err(damage @ Error::Corrupt { .. }) => visitor.damage(damage).map(|()| None),
-            judged => judged.map(Some),
+        match classified {
+            Err(corruption @ Error::Corrupt { .. }) => visitor.corruption(corruption).map(|()| None),
+            classified => classified.map(Some),
         }
     }
 
@@ -167,17 +174,17 @@ impl Walk<'_> {
     /// of the last one read. Unless `header_intact` is set, the batch header is corrupt and any bytes may follow it.
     fn records(
         &mut self,
-        window: &mut Window<'_>,
+        window: &mut ReadWindow<'_>,
         mut at: u64,
         stop: u64,
         last: u64,
-        whole: bool,
+        header_intact: bool,
         visitor: &mut impl Visitor,
     ) -> Result<u64> {
         while self.last.index < last && at + record::HEADER_BYTES as u64 <= stop {
             let header = window.get(at, record::HEADER_BYTES as u64)?;
             // Without a batch header the length may be anything.
-            if !whole && record::parse_header(header).is_err_and(|bad| bad != BadRecord::Unknown) {
+            if !header_intact && record::parse_header(header).is_err_and(|bad| bad != BadRecord::Unknown) {
                 return Ok(at);
             }
             let length = (record::length_unchecked(header) as u64).min(stop - at);
@@ -196,21 +203,21 @@ impl Walk<'_> {
                     let what = "a record that this version does not know: start a newer apexkv";
                     return Err(Error::Directory(format!("{} holds at offset {at} {what}", self.segment.name())));
                 }
-                Ok((id, sound)) if id.index == self.last.index + 1 && id.term >= self.last.term.max(1) => {
-                    if !sound {
-                        visitor.damage(self.corrupt(at, format!("the payload of entry {id} is corrupt")))?;
+                Ok((id, intact)) if id.index == self.last.index + 1 && id.term >= self.last.term.max(1) => {
+                    if !intact {
+                        visitor.corruption(self.corrupt(at, format!("the payload of entry {id} is corrupt")))?;
                     }
-                    visitor.entry(id, at, sound.then_some(bytes))?;
+                    visitor.entry(id, at, intact.then_some(bytes))?;
                     self.last = id;
                     at += length;
                 }
-                _ if !whole => return Ok(at),
+                _ if !header_intact => return Ok(at),
                 Ok((id, _)) => {
-                    visitor.damage(self.corrupt(at, format!("record {id} does not follow {}", self.last)))?;
+                    visitor.corruption(self.corrupt(at, format!("record {id} does not follow {}", self.last)))?;
                     return Ok(at);
                 }
                 Err(bad) => {
-                    visitor.damage(self.corrupt(at, format!("no valid record begins here: {bad:?}")))?;
+                    visitor.corruption(self.corrupt(at, format!("no valid record begins here: {bad:?}")))?;
                     return Ok(at);
                 }
             }
@@ -219,8 +226,8 @@ impl Walk<'_> {
     }
 
     /// Handles bytes at `at` that are not a batch header.
-    fn gap(&mut self, window: &mut Window<'_>, at: u64, visitor: &mut impl Visitor) -> Result<Step> {
-        if let Some(tail) = self.judge(at, None, visitor)? {
+    fn gap(&mut self, window: &mut ReadWindow<'_>, at: u64, visitor: &mut impl Visitor) -> Result<WalkStep> {
+        if let Some(tail) = self.classify(at, None, visitor)? {
             return Ok(Break(Some(tail)));
         }
         let (stop, last) = match (self.find(window, at + ALIGNMENT)?, self.seal) {
@@ -234,12 +241,12 @@ impl Walk<'_> {
         }
         self.previous = None;
         let reached = self.records(window, at + HEADER_BYTES, stop, last, false, visitor)?;
-        self.lose(last + 1, reached.min(stop), visitor)?;
+        self.report_lost(last + 1, reached.min(stop), visitor)?;
         Ok(Continue(stop))
     }
 
     /// Returns the next valid header at or after `from`.
-    fn find(&self, window: &mut Window<'_>, mut from: u64) -> Result<Option<(u64, BatchHeader)>> {
+    fn find(&self, window: &mut ReadWindow<'_>, mut from: u64) -> Result<Option<(u64, BatchHeader)>> {
         let limit = self.seal.map_or(u64::MAX, |(_, offset)| offset);
         while let Some(at) = tail::find_batch(self.segment, from)?.filter(|at| *at < limit) {
             let decoded = BatchHeader::decode(window.get(at, HEADER_BYTES)?, self.segment.seed());
@@ -252,7 +259,7 @@ impl Walk<'_> {
     }
 
     /// Reports the entries before `next` that were not visited, if any, as lost.
-    fn lose(&mut self, next: u64, at: u64, visitor: &mut impl Visitor) -> Result<()> {
+    fn report_lost(&mut self, next: u64, at: u64, visitor: &mut impl Visitor) -> Result<()> {
         if self.last.index + 1 >= next {
             return Ok(());
         }

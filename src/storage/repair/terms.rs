@@ -8,7 +8,7 @@ use crate::raft::EntryId;
 
 /// The first and the last known index of a term. All entries between them are of that term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Run {
+struct KnownTermRun {
     term: u64,
     first: u64,
     last: u64,
@@ -16,18 +16,18 @@ struct Run {
 
 /// The known terms of a log, in ascending order of term and index.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Terms {
-    runs: Vec<Run>,
+pub(super) struct KnownTerms {
+    runs: Vec<KnownTermRun>,
 }
 
-impl Terms {
+impl KnownTerms {
     /// Adds an entry of the log. Returns false and changes nothing if the entry contradicts the known ones.
     #[must_use]
     pub(super) fn note(&mut self, id: EntryId) -> bool {
         let EntryId { term, index } = id;
         let at = self.runs.partition_point(|run| run.term < term);
         let known = self.runs.get(at).filter(|run| run.term == term);
-        let run = known.map_or(Run { term, first: index, last: index }, |run| Run {
+        let run = known.map_or(KnownTermRun { term, first: index, last: index }, |run| KnownTermRun {
             first: run.first.min(index),
             last: run.last.max(index),
             ..*run
@@ -50,10 +50,10 @@ impl Terms {
 
     /// Returns up to `max` terms of known entries at or after `index`, in ascending order: the nearest ones and the newest. Any of them
     /// identifies the entry at `index`, so more terms make it likelier that another log matches.
-    pub(super) fn proofs(&self, index: u64, most: usize) -> Vec<u64> {
+    pub(super) fn proofs(&self, index: u64, max: usize) -> Vec<u64> {
         let later = &self.runs[self.runs.partition_point(|run| run.last < index)..];
-        let mut terms: Vec<u64> = later.iter().map(|run| run.term).take(most).collect();
-        if let (true, Some(newest), Some(last)) = (later.len() > most, later.last(), terms.last_mut()) {
+        let mut terms: Vec<u64> = later.iter().map(|run| run.term).take(max).collect();
+        if let (true, Some(newest), Some(last)) = (later.len() > max, later.last(), terms.last_mut()) {
             *last = newest.term;
         }
         terms
@@ -97,8 +97,8 @@ mod tests {
     }
 
     #[test]
-    fn what_is_known_of_a_log_with_holes() {
-        let mut terms = Terms::default();
+    fn known_entries_bound_the_terms_of_the_holes() {
+        let mut terms = KnownTerms::default();
         for known in [id(2, 3), id(2, 7), id(5, 12), id(5, 10), id(3, 8)] {
             assert!(terms.note(known), "{known}");
         }
@@ -113,8 +113,8 @@ mod tests {
     }
 
     #[test]
-    fn what_contradicts_is_refused_and_changes_nothing() {
-        let mut terms = Terms::default();
+    fn a_contradictory_entry_is_rejected_and_changes_nothing() {
+        let mut terms = KnownTerms::default();
         assert!(terms.note(id(2, 3)) && terms.note(id(4, 9)));
         let before = terms.clone();
         for wrong in [id(4, 3), id(3, 3), id(3, 9), id(2, 9), id(1, 3), id(5, 8), id(0, 1), id(1, 4)] {

@@ -23,7 +23,7 @@ fn written() -> (Arc<SimulatedDisk>, Contents) {
     (device, contents)
 }
 
-fn assert_whole(device: &SimulatedDisk, contents: &Contents, what: &str) {
+fn assert_intact(device: &SimulatedDisk, contents: &Contents, what: &str) {
     let mut engine = Engine::open(device.boot()).unwrap_or_else(|error| panic!("{what}: {error}"));
     engine.apply();
     assert!(engine.hard_state.term == 1 && engine.contents() == *contents, "{what}");
@@ -42,7 +42,7 @@ fn a_power_cut_at_any_operation_leaves_the_file_or_its_copy() {
         for policy in policies(&device.unsynced()) {
             device.restore(off.clone());
             device.crash(&policy);
-            assert_whole(&device, &contents, &format!("operation {nth}, {policy:?}"));
+            assert_intact(&device, &contents, &format!("operation {nth}, {policy:?}"));
         }
         if done {
             assert!(nth > 12, "two copies take more than {nth} operations");
@@ -52,7 +52,7 @@ fn a_power_cut_at_any_operation_leaves_the_file_or_its_copy() {
 }
 
 #[test]
-fn a_full_disk_costs_the_reserve_and_then_only_the_copy() {
+fn a_full_disk_uses_the_reserve_and_then_skips_the_copy() {
     let (device, contents) = written();
     for copies in [2, 0] {
         device.set_free_bytes(Some(0));
@@ -62,7 +62,7 @@ fn a_full_disk_costs_the_reserve_and_then_only_the_copy() {
         assert_eq!(renames.count(), copies);
         assert!(device.list().expect("listed").iter().all(|name| name != "reserve" && !name.ends_with(".tmp")));
     }
-    assert_whole(&device, &contents, "on a full disk");
+    assert_intact(&device, &contents, "on a full disk");
 }
 
 /// A disk on which every file is copy-on-write. It records the targets of renames.
@@ -114,5 +114,5 @@ fn a_start_replaces_the_slot_files_and_the_open_segments() {
     let segments = device.list().expect("listed").into_iter().filter(|name| name.ends_with(".log"));
     let expected: Vec<String> = ["identity", "hardstate", "marks", "manifest"].map(str::to_owned).into_iter().chain(segments).collect();
     assert_eq!(*disk.1.lock(), expected);
-    assert_whole(&device, &contents, "after the copies");
+    assert_intact(&device, &contents, "after the copies");
 }

@@ -6,8 +6,8 @@ use crate::storage::disk::simulated::CrashPolicy;
 use crate::storage::files::identity::Admission;
 use crate::storage::files::membership::Role;
 use crate::storage::recovery::directory::note_removal;
-use crate::storage::repair::Attempt;
-use crate::storage::tests::repair::founded_as_one_of_three;
+use crate::storage::repair::OpenOutcome;
+use crate::storage::tests::repair::bootstrap_as_one_of_three;
 
 const CHANGE: EntryId = EntryId { term: 1, index: 4 };
 
@@ -23,7 +23,7 @@ fn changing(device: &SimulatedDisk) -> Result<Engine> {
 }
 
 #[test]
-fn a_membership_is_noted_before_its_entry_can_be_durable() {
+fn a_membership_is_in_the_manifest_before_its_entry_can_be_durable() {
     for nth in 1.. {
         let device = SimulatedDisk::new(nth);
         let mut engine = changing(&device).expect("staged");
@@ -44,7 +44,7 @@ fn a_membership_is_noted_before_its_entry_can_be_durable() {
 }
 
 #[test]
-fn a_log_without_its_old_entries_knows_who_was_a_member_then() {
+fn a_compacted_log_keeps_the_membership_of_its_retired_entries() {
     for nth in 1.. {
         let device = SimulatedDisk::new(nth);
         let mut engine = changing(&device).expect("staged");
@@ -74,10 +74,10 @@ fn a_log_without_its_old_entries_knows_who_was_a_member_then() {
 fn an_empty_node_becomes_the_member_that_a_committed_membership_names() {
     let device = SimulatedDisk::new(1);
     let mut directory = Directory::open(device.boot(), ID).expect("opened");
-    let founding = Founding { cluster: 7, members: vec![FoundingMember { id: "other:1".to_owned(), uuid: 1 }] };
-    let founders = MembershipEntry::founded(&founding);
-    assert!(directory.admit(&founding, &founders).is_err(), "it names another node only");
-    let mut membership = (*founders.membership).clone();
+    let bootstrap = BootstrapRecord { cluster: 7, members: vec![InitialMember { id: "other:1".to_owned(), uuid: 1 }] };
+    let initial = MembershipEntry::founded(&bootstrap);
+    assert!(directory.admit(&bootstrap, &initial).is_err(), "it names another node only");
+    let mut membership = (*initial.membership).clone();
     let own = crate::storage::files::membership::Member {
         number: NodeId(6),
         uuid: directory.identity().uuid,
@@ -87,7 +87,7 @@ fn an_empty_node_becomes_the_member_that_a_committed_membership_names() {
     membership.members.push(own);
     membership.last_number = 6;
     let admitted = MembershipEntry { id: CHANGE, membership: Arc::new(membership) };
-    directory.admit(&founding, &admitted).expect("it names this node");
+    directory.admit(&bootstrap, &admitted).expect("it names this node");
     drop(directory);
     device.crash(&CrashPolicy::LoseAll);
     let opened = |device: &SimulatedDisk| {
@@ -96,7 +96,7 @@ fn an_empty_node_becomes_the_member_that_a_committed_membership_names() {
     };
     let member = opened(&device);
     assert_eq!((member.admission, &member.seen), (Admission::new(NodeId(6), CHANGE), &admitted));
-    assert_eq!(member.log.memberships(), [founders], "its log is empty");
+    assert_eq!(member.log.memberships(), [initial], "its log is empty");
 
     let removed = EntryId { term: 2, index: 9 };
     note_removal(&member.disk, removed).expect("written");
@@ -107,8 +107,8 @@ fn an_empty_node_becomes_the_member_that_a_committed_membership_names() {
 
 /// Returns the log of one of three initial members. Its last entry, which is not written yet, leaves this node as the only voter, with
 /// `learners` learners.
-fn left_with(learners: usize, device: &SimulatedDisk) -> Engine {
-    founded_as_one_of_three(device);
+fn becoming_sole_voter(learners: usize, device: &SimulatedDisk) -> Engine {
+    bootstrap_as_one_of_three(device);
     let mut engine = Engine::open(device.boot()).expect("opened");
     engine.set_term(1).expect("stored");
     (1..CHANGE.index).try_for_each(|index| engine.set(&[index as u8], b"before").map(drop)).expect("staged");
@@ -120,25 +120,25 @@ fn left_with(learners: usize, device: &SimulatedDisk) -> Engine {
     engine
 }
 
-fn start(device: &SimulatedDisk) -> Result<Attempt> {
+fn start(device: &SimulatedDisk) -> Result<OpenOutcome> {
     Directory::open(device.boot(), ID)?.open_log(&Options { segment_bytes: SEGMENT, reserve_bytes: 0 })
 }
 
 #[test]
-fn a_node_that_has_outlived_the_other_founders_starts_in_spite_of_a_damaged_value() {
+fn the_last_remaining_member_starts_despite_a_corrupt_value() {
     let device = SimulatedDisk::new(1);
-    let mut engine = left_with(0, &device);
+    let mut engine = becoming_sole_voter(0, &device);
     engine.flush().expect("flushed");
     engine.writer.run(Job::Distrust).expect("noted");
     drop(engine);
     device.crash(&CrashPolicy::LoseAll);
-    assert!(matches!(start(&device), Ok(Attempt::Opened(_))), "it waits for nodes that have left");
+    assert!(matches!(start(&device), Ok(OpenOutcome::Opened(_))), "it waits for nodes that have left");
 }
 
 #[test]
 fn a_node_counts_on_the_others_if_the_entry_that_removed_them_was_lost() {
     let device = SimulatedDisk::new(1);
-    let mut engine = left_with(0, &device);
+    let mut engine = becoming_sole_voter(0, &device);
     assert!(engine.run_job().expect("written"), "the manifest is written before the entry");
     drop(engine);
     device.crash(&CrashPolicy::LoseAll);
@@ -149,14 +149,14 @@ fn a_node_counts_on_the_others_if_the_entry_that_removed_them_was_lost() {
     drop(engine);
     device.crash(&CrashPolicy::LoseAll);
     assert!(seen().is_first());
-    assert!(matches!(start(&device), Ok(Attempt::Damaged(_))), "the others can repair it");
+    assert!(matches!(start(&device), Ok(OpenOutcome::Damaged(_))), "the others can repair it");
 }
 
 #[test]
 fn the_only_voter_asks_learners_for_lost_entries_and_refuses_if_entries_do_not_help() {
-    for is_whole in [false, true] {
+    for lose_segment in [false, true] {
         let device = SimulatedDisk::new(1);
-        let mut engine = left_with(1, &device);
+        let mut engine = becoming_sole_voter(1, &device);
         engine.flush().expect("flushed");
         engine.log.close_when_idle();
         engine.flush().expect("closed");
@@ -165,11 +165,11 @@ fn the_only_voter_asks_learners_for_lost_entries_and_refuses_if_entries_do_not_h
         drop(engine);
         device.crash(&CrashPolicy::LoseAll);
         // Without the last segment, the end of the log is unknown.
-        if is_whole { device.delete(&name) } else { device.rot(&name, record + 9, 1) }.expect("it is there");
+        if lose_segment { device.delete(&name) } else { device.rot(&name, record + 9, 1) }.expect("it is there");
         match start(&device) {
-            Ok(Attempt::Damaged(damaged)) if !is_whole => assert!(damaged.obstacle().is_none() && !damaged.wanted().is_empty()),
-            Err(Error::Corrupt { .. }) if is_whole => {}
-            other => panic!("all of {name}: {is_whole}, {other:?}"),
+            Ok(OpenOutcome::Damaged(corrupt)) if !lose_segment => assert!(corrupt.obstacle().is_none() && !corrupt.wanted().is_empty()),
+            Err(Error::Corrupt { .. }) if lose_segment => {}
+            other => panic!("all of {name}: {lose_segment}, {other:?}"),
         }
     }
 }

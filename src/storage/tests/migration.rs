@@ -6,8 +6,8 @@ use crate::raft::NodeId;
 use crate::storage::disk::simulated::{CrashPolicy, Errno, OperationKind};
 use crate::storage::files::state_hash::StateHash;
 use crate::storage::files::{fill, hint, slots};
-use crate::storage::inspect::{Caller, Inspected, inspect};
-use crate::storage::repair::Attempt;
+use crate::storage::inspect::{InspectHooks, Inspected, inspect};
+use crate::storage::repair::OpenOutcome;
 
 /// The fixtures that can be migrated, and how many nodes each has.
 const CLUSTERS: [(&str, usize); 4] = [("whole", 3), ("compacted", 3), ("small", 1), ("restored", 1)];
@@ -21,7 +21,7 @@ fn device(name: &str, number: usize) -> Arc<SimulatedDisk> {
 /// Opens the log, which must need no repair.
 fn open(device: &SimulatedDisk, number: usize) -> Result<Engine> {
     let directory = Directory::open(device.boot(), &fixtures::legacy_id(number))?;
-    let Attempt::Opened(opened) = directory.open_log(&Options { segment_bytes: 1 << 20, reserve_bytes: 1 << 20 })? else {
+    let OpenOutcome::Opened(opened) = directory.open_log(&Options { segment_bytes: 1 << 20, reserve_bytes: 1 << 20 })? else {
         panic!("node {number} considers its log corrupt")
     };
     assert_eq!(opened.admission.number, NodeId(number as u32));
@@ -34,19 +34,19 @@ fn state(mut engine: Engine) -> (EntryId, HardState, Contents, StateHash) {
     (engine.last(), engine.hard_state, engine.contents(), engine.applier.hash())
 }
 
-fn look(device: &SimulatedDisk) -> Inspected {
-    inspect(device.boot(), &Caller { marks: &crate::peers::members::marks::check, progress: &|_, _| {} }).expect("inspected")
+fn inspect_device(device: &SimulatedDisk) -> Inspected {
+    inspect(device.boot(), &InspectHooks { marks: &crate::peers::members::watermarks::check, progress: &|_, _| {} }).expect("inspected")
 }
 
 /// Returns the node with the longest log in a cluster.
 fn leader(name: &str, count: usize) -> usize {
-    (1..=count).max_by_key(|number| look(&device(name, *number)).report.log.expect("a log").last).expect("a node")
+    (1..=count).max_by_key(|number| inspect_device(&device(name, *number)).report.log.expect("a log").last).expect("a node")
 }
 
 /// Asserts that only the format versions of 0.1.0 are left after a power cut, so that 0.1.0 can open the directory too.
 fn assert_migrated(device: &SimulatedDisk, what: &str) {
     device.crash(&CrashPolicy::LoseAll);
-    let version = |name: &str| slots::look(&*device.boot(), name).expect("readable").payload[0];
+    let version = |name: &str| slots::read_contents(&*device.boot(), name).expect("readable").payload[0];
     assert_eq!((version("identity"), version("manifest")), (2, 5), "{what}");
     for name in device.list().expect("listed").iter().filter(|name| hint::id_of(name).is_some()) {
         assert_eq!(device.durable(name).expect("it is there")[8], 3, "{what}: {name}");
@@ -145,7 +145,7 @@ fn a_power_cut_a_kill_or_a_failed_sync_at_any_operation_loses_nothing() {
 #[test]
 fn a_torn_write_is_sealed_off_and_a_corrupt_hint_is_not_made_valid() {
     let torn = device("restored", 1);
-    let (name, end) = look(&torn).report.log.and_then(|log| log.open).expect("an open segment");
+    let (name, end) = inspect_device(&torn).report.log.and_then(|log| log.open).expect("an open segment");
     let seed = u64::from_le_bytes(*torn.durable(&name).expect("it is there")[60..68].as_array().expect("eight bytes"));
     assert!(fill::is_fill(seed, end, &torn.durable(&name).expect("it is there")[end as usize..]));
     torn.overwrite(&name, end.next_multiple_of(512) + 512, &[7; 512]).expect("it is there");
@@ -184,7 +184,7 @@ fn segments_and_reserve_do_not_shrink_below_the_existing_files() {
 fn an_inspection_reads_a_legacy_directory_and_changes_nothing() {
     for (name, count) in CLUSTERS {
         let device = device(name, leader(name, count));
-        let mut inspected = look(&device);
+        let mut inspected = inspect_device(&device);
         assert!(inspected.report.damage.is_empty() && inspected.unmigratable.is_none(), "{inspected:?}");
         assert!(inspected.report.notes.iter().any(|note| note.text.contains("a start migrates")), "{inspected:?}");
         inspected.commit_all().expect("a log");
@@ -209,7 +209,7 @@ fn a_directory_with_a_reserved_key_is_refused_unchanged() {
         assert!(device.durable(&name).expect("it is there") == content, "{name}");
     }
     device.kill();
-    assert_eq!(look(&device).unmigratable, Some(refused));
+    assert_eq!(inspect_device(&device).unmigratable, Some(refused));
 }
 
 #[test]

@@ -5,15 +5,15 @@ use super::*;
 use crate::runtime::sample;
 use crate::storage::disk::simulated::{CrashPolicy, DiskImage, Effect, Fault, OperationKind};
 use crate::storage::files::segment::HEADER_BLOCK;
-use crate::storage::repair::{Attempt, Damaged, Found, Missing, Wanted};
-use crate::storage::tests::damage::is_worth_flipping;
+use crate::storage::repair::{CorruptLog, EntryRequest, EntryResponse, MissingReason, OpenOutcome};
+use crate::storage::tests::corruption::is_worth_flipping;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 const SMALL: u64 = 12 << 10;
 
 /// A member of a three-node cluster. Its log has sealed segments, a segment truncated by a conflict, and an open segment.
-struct Member {
+struct SampleMember {
     image: DiskImage,
     records: Vec<Vec<u8>>,
     contents: Contents,
@@ -29,24 +29,24 @@ enum Hints {
     Needed,
 }
 
-type Damage<'a> = &'a dyn Fn(&SimulatedDisk);
+type Corrupter<'a> = &'a dyn Fn(&SimulatedDisk);
 
 fn options() -> Options {
     Options { segment_bytes: SMALL, reserve_bytes: 0 }
 }
 
-pub(super) fn founded_as_one_of_three(device: &SimulatedDisk) {
+pub(super) fn bootstrap_as_one_of_three(device: &SimulatedDisk) {
     let mut directory = Directory::open(device.boot(), ID).expect("opened");
-    let member = |id: &str, uuid| FoundingMember { id: id.into(), uuid };
+    let member = |id: &str, uuid| InitialMember { id: id.into(), uuid };
     let members = vec![member(ID, directory.identity().uuid), member("localhost:8002", 2), member("localhost:8003", 3)];
-    directory.found(&Founding { cluster: 0xC1, members }).expect("bootstrapped");
+    directory.found(&BootstrapRecord { cluster: 0xC1, members }).expect("bootstrapped");
     drop(directory);
     device.kill();
 }
 
-fn member(closed: bool, hints: Hints) -> Member {
+fn member(closed: bool, hints: Hints) -> SampleMember {
     let device = SimulatedDisk::new(1);
-    founded_as_one_of_three(&device);
+    bootstrap_as_one_of_three(&device);
     let mut engine = Engine::open_with(device.boot(), SMALL).expect("opened");
     engine.set_term(1).expect("stored");
     if hints == Hints::Needed {
@@ -97,10 +97,10 @@ fn member(closed: bool, hints: Hints) -> Member {
     let (records, contents) = (engine.records(), engine.contents());
     drop(engine);
     device.kill();
-    Member { image: device.snapshot(), records, contents, ends }
+    SampleMember { image: device.snapshot(), records, contents, ends }
 }
 
-impl Member {
+impl SampleMember {
     fn device(&self) -> Arc<SimulatedDisk> {
         let device = SimulatedDisk::new(1);
         device.restore(self.image.clone());
@@ -112,24 +112,24 @@ impl Member {
     }
 
     /// Returns the response of an intact node with the same log.
-    fn give(&self, wanted: &Wanted) -> Found {
+    fn respond(&self, request: &EntryRequest) -> EntryResponse {
         let id = |record: &Vec<u8>| record::parse(record).expect("valid").0.id;
-        let is_proved = |id: &EntryId| wanted.terms.contains(&id.term) || id.index <= wanted.commit;
+        let is_proved = |id: &EntryId| request.terms.contains(&id.term) || id.index <= request.commit;
         let proved = self.records.iter().map(id).filter(is_proved).map(|id| id.index).max().unwrap_or(0);
-        if wanted.first < self.first() {
-            return Found::Missing { through: wanted.last.min(self.first() - 1), why: Missing::Compacted };
+        if request.first < self.first() {
+            return EntryResponse::Missing { through: request.last.min(self.first() - 1), why: MissingReason::Compacted };
         }
-        if wanted.first > proved {
-            return Found::Missing { through: wanted.last, why: Missing::Other };
+        if request.first > proved {
+            return EntryResponse::Missing { through: request.last, why: MissingReason::Other };
         }
-        let range = (wanted.first - self.first()) as usize..=(wanted.last.min(proved) - self.first()) as usize;
-        Found::Records(self.records[range].concat())
+        let range = (request.first - self.first()) as usize..=(request.last.min(proved) - self.first()) as usize;
+        EntryResponse::Records(self.records[range].concat())
     }
 
-    fn fill(&self, damaged: &mut Damaged) {
-        for wanted in damaged.wanted() {
-            let Found::Records(records) = self.give(&wanted) else { panic!("{wanted:?} is there") };
-            assert_eq!(damaged.take(&wanted, &records).expect("the right records"), wanted.last + 1);
+    fn fill(&self, corrupt: &mut CorruptLog) {
+        for wanted in corrupt.wanted() {
+            let EntryResponse::Records(records) = self.respond(&wanted) else { panic!("{wanted:?} is there") };
+            assert_eq!(corrupt.take(&wanted, &records).expect("the right records"), wanted.last + 1);
         }
     }
 
@@ -150,23 +150,23 @@ impl Member {
     }
 }
 
-fn attempt(device: &SimulatedDisk) -> Result<Attempt> {
+fn open_log(device: &SimulatedDisk) -> Result<OpenOutcome> {
     Directory::open(device.boot(), ID)?.open_log(&options())
 }
 
 /// Repairs the log if possible. Returns false if there is an obstacle.
-fn try_repair(member: &Member, device: &SimulatedDisk, what: &str) -> bool {
-    let mut damaged = match attempt(device).unwrap_or_else(|error| panic!("{what}: {error}")) {
-        Attempt::Opened(_) => return true,
-        Attempt::Damaged(damaged) => damaged,
+fn try_repair(member: &SampleMember, device: &SimulatedDisk, what: &str) -> bool {
+    let mut corrupt = match open_log(device).unwrap_or_else(|error| panic!("{what}: {error}")) {
+        OpenOutcome::Opened(_) => return true,
+        OpenOutcome::Damaged(corrupt) => corrupt,
     };
-    if damaged.obstacle().is_some() {
+    if corrupt.obstacle().is_some() {
         return false;
     }
-    member.fill(&mut damaged);
-    match damaged.repair().unwrap_or_else(|error| panic!("{what}: {error}")) {
-        Attempt::Opened(_) => true,
-        Attempt::Damaged(damaged) => panic!("{what}: repaired, but corrupt again: {}, {:?}", damaged.cause(), damaged.wanted()),
+    member.fill(&mut corrupt);
+    match corrupt.repair().unwrap_or_else(|error| panic!("{what}: {error}")) {
+        OpenOutcome::Opened(_) => true,
+        OpenOutcome::Damaged(corrupt) => panic!("{what}: repaired, but corrupt again: {}, {:?}", corrupt.cause(), corrupt.wanted()),
     }
 }
 
@@ -198,19 +198,19 @@ fn any_flipped_bit_is_repaired_if_a_later_entry_proves_the_lost_one() {
 }
 
 #[test]
-fn missing_cut_and_unreadable_files_are_repaired_if_entries_follow() {
+fn missing_truncated_and_overwritten_files_are_repaired_if_entries_follow() {
     let member = member(true, Hints::None);
     let last = member.ends.len() - 1;
     for (number, (name, end)) in member.ends.iter().enumerate() {
-        let damages: [(&str, Damage<'_>); 4] = [
+        let corrupters: [(&str, Corrupter<'_>); 4] = [
             ("missing", &|device| device.delete(name).expect("deleted")),
             ("empty", &|device| device.truncate(name, 0).expect("truncated")),
             ("truncated", &|device| device.truncate(name, HEADER_BLOCK + 700).expect("truncated")),
             ("overwritten", &|device| device.overwrite(name, HEADER_BLOCK, &vec![7; (*end - HEADER_BLOCK) as usize]).expect("overwritten")),
         ];
-        for (how, damage) in damages {
+        for (how, corrupt) in corrupters {
             let device = member.device();
-            damage(&device);
+            corrupt(&device);
             let what = format!("{name} is {how}");
             let repaired = try_repair(&member, &device, &what);
             assert_eq!(repaired, number < last, "{what}");
@@ -222,7 +222,7 @@ fn missing_cut_and_unreadable_files_are_repaired_if_entries_follow() {
 }
 
 #[test]
-fn hints_that_cannot_be_made_again_are_kept_with_the_repaired_segment() {
+fn hints_that_cannot_be_rebuilt_are_kept_with_the_repaired_segment() {
     let member = member(true, Hints::Needed);
     for distrusted in [false, true] {
         for (number, (name, end)) in member.ends.iter().enumerate() {
@@ -250,7 +250,7 @@ fn hints_that_cannot_be_made_again_are_kept_with_the_repaired_segment() {
 }
 
 #[test]
-fn several_damages_at_once_are_repaired_together_and_an_alarm_without_damage_is_forgotten() {
+fn several_corruptions_are_repaired_together_and_a_false_alarm_is_cleared() {
     let member = member(true, Hints::Made);
     let device = member.device();
     for (name, _) in &member.ends {
@@ -259,9 +259,9 @@ fn several_damages_at_once_are_repaired_together_and_an_alarm_without_damage_is_
     assert!(try_repair(&member, &device, "everywhere"));
     member.check(&device, "everywhere");
     let device = member.device();
-    let Attempt::Damaged(damaged) = attempt(&device).expect("surveyed") else { panic!("it is marked corrupt") };
-    assert!(damaged.is_complete() && damaged.wanted().is_empty());
-    assert!(matches!(damaged.repair().expect("nothing to do"), Attempt::Opened(_)));
+    let OpenOutcome::Damaged(corrupt) = open_log(&device).expect("surveyed") else { panic!("it is marked corrupt") };
+    assert!(corrupt.is_complete() && corrupt.wanted().is_empty());
+    assert!(matches!(corrupt.repair().expect("nothing to do"), OpenOutcome::Opened(_)));
     member.check(&device, "a false alarm");
 }
 
@@ -276,13 +276,13 @@ fn a_power_cut_at_any_operation_of_a_repair_leaves_a_repaired_log_or_a_repairabl
             device.overwrite(name, *end - 500, &[9; 300]).expect("overwritten");
         }
         device.delete(&member.ends[1].0).expect("deleted");
-        let Attempt::Damaged(mut damaged) = attempt(&device).expect("surveyed") else { panic!("it is corrupt") };
+        let OpenOutcome::Damaged(mut corrupt) = open_log(&device).expect("surveyed") else { panic!("it is corrupt") };
         device.power_off_at(nth);
-        let filled = damaged.wanted().into_iter().try_for_each(|wanted| match member.give(&wanted) {
-            Found::Records(records) => damaged.take(&wanted, &records).map(drop),
+        let filled = corrupt.wanted().into_iter().try_for_each(|wanted| match member.respond(&wanted) {
+            EntryResponse::Records(records) => corrupt.take(&wanted, &records).map(drop),
             other => panic!("{other:?}"),
         });
-        let done = filled.and_then(|()| damaged.repair().map(drop)).is_ok();
+        let done = filled.and_then(|()| corrupt.repair().map(drop)).is_ok();
         device.clear_faults();
         let off = device.snapshot();
         for policy in [CrashPolicy::LoseAll, CrashPolicy::KeepAll, CrashPolicy::Random, CrashPolicy::Random] {
@@ -300,14 +300,14 @@ fn a_power_cut_at_any_operation_of_a_repair_leaves_a_repaired_log_or_a_repairabl
 }
 
 #[test]
-fn a_write_that_was_interrupted_stays_torn_beside_damage_that_is_repaired() {
+fn a_torn_write_is_still_sealed_off_when_other_corruption_is_repaired() {
     let member = member(true, Hints::None);
     let device = member.device();
     let mut engine = Engine::open_with(device.boot(), SMALL).expect("intact");
     engine.set(b"torn", &[7; 600]).expect("staged");
-    let place =
+    let last_record =
         |held: &crate::storage::log::segment::LogSegment| (held.segment.name().to_owned(), u64::from(held.offsets[held.offsets.len() - 1]));
-    let (name, start) = engine.log.segments.back().map(place).expect("a tail");
+    let (name, start) = engine.log.segments.back().map(last_record).expect("a tail");
     device.power_off_at(2);
     engine.log.freeze();
     engine.run_job().expect_err("the power is off");
@@ -320,28 +320,38 @@ fn a_write_that_was_interrupted_stays_torn_beside_damage_that_is_repaired() {
 }
 
 #[test]
-fn what_a_damaged_log_still_holds_it_gives_and_what_it_cannot_prove_it_does_not() {
+fn a_corrupt_log_serves_only_readable_entries_that_match_the_request() {
     let member = member(true, Hints::None);
     let device = member.device();
     let (name, end) = &member.ends[1];
     device.overwrite(name, HEADER_BLOCK + 100, &vec![9; (end - HEADER_BLOCK - 100) as usize]).expect("overwritten");
-    let Attempt::Damaged(damaged) = attempt(&device).expect("surveyed") else { panic!("it is corrupt") };
-    let lost = damaged.wanted();
+    let OpenOutcome::Damaged(corrupt) = open_log(&device).expect("surveyed") else { panic!("it is corrupt") };
+    let lost = corrupt.wanted();
     let last = member.first() + member.records.len() as u64 - 1;
-    let newest = damaged.last().expect("its end is known");
+    let newest = corrupt.last().expect("its end is known");
     assert_eq!(newest.index, last);
     for index in member.first()..=last {
         let is_lost = lost.iter().any(|wanted| (wanted.first..=wanted.last).contains(&index));
-        let found = damaged.look(&Wanted { first: index, last: index, terms: vec![newest.term], commit: 0 }).expect("read");
+        let found = corrupt.look(&EntryRequest { first: index, last: index, terms: vec![newest.term], commit: 0 }).expect("read");
         match found {
-            Found::Records(records) => assert!(!is_lost && records == member.records[(index - member.first()) as usize], "{index}"),
-            other => assert!(is_lost && other == Found::Missing { through: index, why: Missing::Damaged }, "{index}: {other:?}"),
+            EntryResponse::Records(records) => assert!(!is_lost && records == member.records[(index - member.first()) as usize], "{index}"),
+            other => {
+                assert!(is_lost && other == EntryResponse::Missing { through: index, why: MissingReason::Damaged }, "{index}: {other:?}")
+            }
         }
     }
-    let other = |first, last, term| damaged.look(&Wanted { first, last, terms: vec![term], commit: 0 }).expect("read");
-    assert_eq!(other(last, last + 5, newest.term + 1), Found::Missing { through: last + 5, why: Missing::Other }, "a newer term");
-    assert_eq!(other(last + 1, last + 2, newest.term), Found::Missing { through: last + 2, why: Missing::Other }, "after the end");
-    assert_eq!(other(last, last, 1), Found::Missing { through: last, why: Missing::Other }, "a different term");
+    let other = |first, last, term| corrupt.look(&EntryRequest { first, last, terms: vec![term], commit: 0 }).expect("read");
+    assert_eq!(
+        other(last, last + 5, newest.term + 1),
+        EntryResponse::Missing { through: last + 5, why: MissingReason::Other },
+        "a newer term"
+    );
+    assert_eq!(
+        other(last + 1, last + 2, newest.term),
+        EntryResponse::Missing { through: last + 2, why: MissingReason::Other },
+        "after the end"
+    );
+    assert_eq!(other(last, last, 1), EntryResponse::Missing { through: last, why: MissingReason::Other }, "a different term");
 }
 
 #[test]
@@ -349,8 +359,8 @@ fn records_that_cannot_be_the_lost_ones_are_refused() {
     let member = member(true, Hints::None);
     let device = member.device();
     device.overwrite(&member.ends[0].0, HEADER_BLOCK + 100, &[9; 900]).expect("overwritten");
-    let Attempt::Damaged(mut damaged) = attempt(&device).expect("surveyed") else { panic!("it is corrupt") };
-    let wanted = damaged.wanted()[0].clone();
+    let OpenOutcome::Damaged(mut corrupt) = open_log(&device).expect("surveyed") else { panic!("it is corrupt") };
+    let wanted = corrupt.wanted()[0].clone();
     let right = member.records[(wanted.first - member.first()) as usize].clone();
     let with = |id: EntryId| sealed_operation(id, &Operation::Set { key: b"k", value: b"v" });
     let mut rotten = right.clone();
@@ -363,23 +373,23 @@ fn records_that_cannot_be_the_lost_ones_are_refused() {
         sealed(EntryId { term: 1, index: wanted.first }, Kind::Command, b"\x01no operation"),
     ];
     for records in wrong {
-        assert!(matches!(damaged.take(&wanted, &records), Err(Error::Protocol(_))));
+        assert!(matches!(corrupt.take(&wanted, &records), Err(Error::Protocol(_))));
     }
-    assert_eq!(damaged.wanted()[0], wanted);
+    assert_eq!(corrupt.wanted()[0], wanted);
     // A wrong record with a plausible term is caught by the CRC of its batch.
     let forged: Vec<u8> = (wanted.first..=wanted.last).flat_map(|index| with(EntryId { term: 1, index })).collect();
-    damaged.take(&wanted, &forged).expect("each is well formed");
-    let others: Vec<Wanted> = damaged.wanted();
+    corrupt.take(&wanted, &forged).expect("each is well formed");
+    let others: Vec<EntryRequest> = corrupt.wanted();
     for wanted in others {
-        let Found::Records(records) = member.give(&wanted) else { panic!("{wanted:?} is there") };
-        damaged.take(&wanted, &records).expect("right");
+        let EntryResponse::Records(records) = member.respond(&wanted) else { panic!("{wanted:?} is there") };
+        corrupt.take(&wanted, &records).expect("right");
     }
-    let error = damaged.repair().expect_err("other bytes than were written").to_string();
+    let error = corrupt.repair().expect_err("other bytes than were written").to_string();
     assert!(error.contains("00000001.log") && error.contains("differ from those written here"), "{error}");
 }
 
 #[test]
-fn a_sector_that_cannot_be_read_is_repaired_wherever_it_is_also_where_nothing_was_written() {
+fn an_unreadable_sector_is_repaired_even_where_nothing_was_written() {
     let member = member(true, Hints::None);
     let device = member.device();
     let mut engine = Engine::open_with(device.boot(), SMALL).expect("intact");
@@ -406,13 +416,13 @@ fn a_sector_that_cannot_be_read_is_repaired_wherever_it_is_also_where_nothing_wa
 }
 
 #[test]
-fn a_lack_of_descriptors_is_no_damage() {
+fn a_lack_of_descriptors_is_not_corruption() {
     let member = member(true, Hints::Made);
     for (name, _) in &member.ends {
         let device = member.device();
         device.overwrite(&member.ends[0].0, HEADER_BLOCK + 40, &[0; 600]).expect("overwritten");
         device.refuse_to_open(Some((name, rustix::io::Errno::MFILE)));
-        assert!(matches!(attempt(&device), Err(Error::Io { .. })), "{name}");
+        assert!(matches!(open_log(&device), Err(Error::Io { .. })), "{name}");
         device.refuse_to_open(None);
         device.kill();
         assert!(try_repair(&member, &device, name), "{name}");
@@ -421,7 +431,7 @@ fn a_lack_of_descriptors_is_no_damage() {
 }
 
 #[test]
-fn new_damage_after_interrupted_repairs_is_repaired() {
+fn new_corruption_after_interrupted_repairs_is_repaired() {
     let seed: u64 = std::env::var("APEXKV_SEED").map_or_else(|_| rand::random(), |text| text.parse().expect("a number"));
     eprintln!("APEXKV_SEED={seed}");
     let mut random = ChaCha8Rng::seed_from_u64(seed);
@@ -432,18 +442,18 @@ fn new_damage_after_interrupted_repairs_is_repaired() {
         for part in [0, 1, 2].map(|_| random.random_range(0..member.ends.len())) {
             // Ignore errors: an earlier repair may have replaced the file.
             let _ = device.overwrite(&member.ends[part].0, HEADER_BLOCK + 40, &[round as u8; 600]);
-            let Some(mut damaged) = distrusted(&device) else { continue };
-            assert!(damaged.obstacle().is_none(), "{what}: {:?}", damaged.obstacle());
+            let Some(mut corrupt) = open_or_mark_corrupt(&device) else { continue };
+            assert!(corrupt.obstacle().is_none(), "{what}: {:?}", corrupt.obstacle());
             device.power_off_at(random.random_range(1..40));
-            let filled = damaged.wanted().into_iter().try_for_each(|wanted| match member.give(&wanted) {
-                Found::Records(records) => damaged.take(&wanted, &records).map(drop),
+            let filled = corrupt.wanted().into_iter().try_for_each(|wanted| match member.respond(&wanted) {
+                EntryResponse::Records(records) => corrupt.take(&wanted, &records).map(drop),
                 other => panic!("{what}: {other:?}"),
             });
-            let _ = filled.and_then(|()| damaged.repair().map(drop));
+            let _ = filled.and_then(|()| corrupt.repair().map(drop));
             device.clear_faults();
             device.crash(&CrashPolicy::Random);
         }
-        drop(distrusted(&device));
+        drop(open_or_mark_corrupt(&device));
         device.kill();
         assert!(try_repair(&member, &device, &what), "{what}");
         member.check(&device, &what);
@@ -451,10 +461,10 @@ fn new_damage_after_interrupted_repairs_is_repaired() {
 }
 
 /// Returns the corrupt log. If recovery trusted the hints and missed the corruption, marks the files as corrupt and returns `None`.
-fn distrusted(device: &SimulatedDisk) -> Option<Box<Damaged>> {
-    match attempt(device).expect("the directory is usable") {
-        Attempt::Damaged(damaged) => Some(damaged),
-        Attempt::Opened(mut opened) => {
+fn open_or_mark_corrupt(device: &SimulatedDisk) -> Option<Box<CorruptLog>> {
+    match open_log(device).expect("the directory is usable") {
+        OpenOutcome::Damaged(corrupt) => Some(corrupt),
+        OpenOutcome::Opened(mut opened) => {
             opened.workers.writer.run(Job::Distrust).expect("remembered");
             drop(opened);
             device.kill();
@@ -477,19 +487,19 @@ fn a_full_disk_is_repaired_in_the_space_of_the_reserve() {
             for (name, _) in &member.ends {
                 device.overwrite(name, HEADER_BLOCK + 40, &[0; 600]).expect("overwritten");
             }
-            let Attempt::Damaged(mut damaged) = attempt(&device).expect("surveyed") else { panic!("it is corrupt") };
+            let OpenOutcome::Damaged(mut corrupt) = open_log(&device).expect("surveyed") else { panic!("it is corrupt") };
             // A repair needs space only for temporary files; slot files are preallocated.
             let effect = Effect::Fail(rustix::io::Errno::NOSPC);
             device.inject(Fault { kind: Some(kind), name: ".tmp".to_owned(), nth, lasting: false, effect });
-            let filled = damaged.wanted().into_iter().try_for_each(|wanted| match member.give(&wanted) {
-                Found::Records(records) => damaged.take(&wanted, &records).map(drop),
+            let filled = corrupt.wanted().into_iter().try_for_each(|wanted| match member.respond(&wanted) {
+                EntryResponse::Records(records) => corrupt.take(&wanted, &records).map(drop),
                 other => panic!("{other:?}"),
             });
-            let repaired = filled.and_then(|()| damaged.repair());
+            let repaired = filled.and_then(|()| corrupt.repair());
             let what = format!("{kind:?} {nth}, reserve {reserve}");
             match repaired {
-                Ok(Attempt::Opened(_)) => {}
-                Ok(Attempt::Damaged(_)) => panic!("{what}: repaired, but corrupt again"),
+                Ok(OpenOutcome::Opened(_)) => {}
+                Ok(OpenOutcome::Damaged(_)) => panic!("{what}: repaired, but corrupt again"),
                 Err(error) => assert!(!reserve && matches!(error, Error::Io { .. }), "{what}: {error}"),
             }
             device.clear_faults();
@@ -501,7 +511,7 @@ fn a_full_disk_is_repaired_in_the_space_of_the_reserve() {
 }
 
 #[test]
-fn a_segment_of_a_newer_program_is_no_damage() {
+fn a_segment_of_a_newer_version_is_not_corruption() {
     let member = member(true, Hints::Made);
     for (name, _) in &member.ends {
         let device = member.device();
@@ -511,20 +521,20 @@ fn a_segment_of_a_newer_program_is_no_damage() {
         let crc = crc32fast::hash(&[&block[..12], &block[16..]].concat());
         block[12..16].copy_from_slice(&crc.to_le_bytes());
         device.overwrite(name, 0, &block).expect("overwritten");
-        let error = attempt(&device).expect_err("its format is not known").to_string();
+        let error = open_log(&device).expect_err("its format is not known").to_string();
         assert!(error.contains(name) && error.contains("start a newer apexkv"), "{error}");
     }
 }
 
-fn damaged(device: &SimulatedDisk) -> Box<Damaged> {
-    match attempt(device).expect("surveyed") {
-        Attempt::Damaged(damaged) => damaged,
-        Attempt::Opened(_) => panic!("the corruption was not noticed"),
+fn open_corrupt(device: &SimulatedDisk) -> Box<CorruptLog> {
+    match open_log(device).expect("surveyed") {
+        OpenOutcome::Damaged(corrupt) => corrupt,
+        OpenOutcome::Opened(_) => panic!("the corruption was not noticed"),
     }
 }
 
 #[test]
-fn a_node_with_a_damaged_value_outside_its_log_serves_all_others() {
+fn a_node_with_a_corrupt_value_outside_its_log_serves_all_other_values() {
     let member = member(true, Hints::Needed);
     let device = member.device();
     let mut engine = Engine::open_with(device.boot(), SMALL).expect("intact");
@@ -535,9 +545,9 @@ fn a_node_with_a_damaged_value_outside_its_log_serves_all_others() {
     drop((located, engine));
     device.kill();
     device.make_unreadable(&name, sector).expect("there");
-    let damaged = damaged(&device);
-    assert!(damaged.has_log() && !damaged.is_complete());
-    let Attempt::Opened(opened) = damaged.open_log().expect("the log is intact") else { panic!("no entry is lost") };
+    let corrupt = open_corrupt(&device);
+    assert!(corrupt.has_log() && !corrupt.is_complete());
+    let OpenOutcome::Opened(opened) = corrupt.open_log().expect("the log is intact") else { panic!("no entry is lost") };
     assert!(opened.has_state && opened.damage.as_ref().is_some_and(|text| text.contains(&name)), "{:?}", opened.damage);
     let page = opened.store.scan(b"", b"", usize::MAX, usize::MAX, false);
     assert_eq!(page.entries.len(), member.contents.len());
@@ -550,17 +560,17 @@ fn a_node_with_a_damaged_value_outside_its_log_serves_all_others() {
 }
 
 #[test]
-fn an_entry_lost_between_the_survey_and_the_opening_of_a_log_begins_the_repair_anew() {
+fn an_entry_lost_between_the_survey_and_the_opening_of_a_log_restarts_the_repair() {
     let member = member(true, Hints::Needed);
     let device = member.device();
     device.rot(&member.ends[0].0.replace(".log", ".hint"), 100, 1).expect("rotted");
-    let Attempt::Opened(opened) = damaged(&device).open_log().expect("the log is intact") else { panic!("no entry is lost") };
+    let OpenOutcome::Opened(opened) = open_corrupt(&device).open_log().expect("the log is intact") else { panic!("no entry is lost") };
     assert_eq!((opened.has_state, opened.log.last().index), (false, member.first() + member.records.len() as u64 - 1));
     drop(opened);
     device.kill();
-    let whole = damaged(&device);
-    assert!(whole.has_log() && whole.wanted().is_empty());
+    let surveyed = open_corrupt(&device);
+    assert!(surveyed.has_log() && surveyed.wanted().is_empty());
     device.overwrite(&member.ends[1].0, member.ends[1].1 - 1_000, &[9; 700]).expect("overwritten");
-    let Attempt::Damaged(again) = whole.open_log().expect("other nodes have the entry") else { panic!("an entry is lost") };
+    let OpenOutcome::Damaged(again) = surveyed.open_log().expect("other nodes have the entry") else { panic!("an entry is lost") };
     assert!(!again.has_log() && !again.wanted().is_empty(), "{}", again.cause());
 }

@@ -1,6 +1,6 @@
 //! Checks of the data directory: permissions, file system, free space and fsync latency.
 
-use super::finding::Finding;
+use super::finding::DoctorFinding;
 use crate::config::Config;
 use crate::error::Result;
 use crate::storage::disk::real::{RealDisk, nearest_existing, open_directory, time_syncs, unnamed_file, write_remedy};
@@ -28,7 +28,7 @@ const SYNC_REAL: Duration = Duration::from_micros(20);
 const SEGMENTS_MIN: u64 = 8;
 
 /// Unsuitable file systems: magic number, name, and the problem.
-const UNFIT: [(FsWord, &str, &str); 6] = [
+const UNSUITABLE: [(FsWord, &str, &str); 6] = [
     (0x0102_1994, "tmpfs", "is held in memory, so a reboot loses all data"),
     (0x8584_58f6, "ramfs", "is held in memory, so a reboot loses all data"),
     (0x794c_7630, "overlay", "is deleted with its container: mount a volume"),
@@ -38,95 +38,95 @@ const UNFIT: [(FsWord, &str, &str); 6] = [
 ];
 
 /// Checks permissions, file system and free space.
-pub(super) fn directory(config: &Config) -> Vec<Finding> {
+pub(super) fn directory(config: &Config) -> Vec<DoctorFinding> {
     let path = nearest_existing(&config.data_dir);
-    let kind = statfs(path).ok().and_then(|system| UNFIT.iter().find(|(number, ..)| *number == system.f_type));
+    let kind = statfs(path).ok().and_then(|system| UNSUITABLE.iter().find(|(number, ..)| *number == system.f_type));
     let unfit = |(_, name, reason): &(FsWord, &str, &str)| {
-        Finding::bad(format!("file system: {} is on {name}, which {reason}; name a local disk with --data-dir", path.display()))
+        DoctorFinding::bad(format!("file system: {} is on {name}, which {reason}; name a local disk with --data-dir", path.display()))
     };
-    let room = room(path, config).unwrap_or_else(|error| Finding::warning(format!("disk space: {error}")));
-    [rights(path, config)].into_iter().chain(kind.map(unfit)).chain(overwrites(path, config)).chain([room]).collect()
+    let space = disk_space(path, config).unwrap_or_else(|error| DoctorFinding::warning(format!("disk space: {error}")));
+    [permissions(path, config)].into_iter().chain(kind.map(unfit)).chain(overwrites(path, config)).chain([space]).collect()
 }
 
 /// Checks that the node can overwrite its files on a full disk. Returns `None` on file systems where that always works.
-fn overwrites(path: &Path, config: &Config) -> Option<Finding> {
+fn overwrites(path: &Path, config: &Config) -> Option<DoctorFinding> {
     // Probing with an unnamed file shows what startup can do, and changes nothing.
     let (probe, wanted) = (unnamed_file(path).ok()?, config.data_dir.display());
     if let Err(warning) = copy_on_write::turn_off(&probe, &config.data_dir) {
-        return Some(Finding::warning(format!("file system: {warning}")));
+        return Some(DoctorFinding::warning(format!("file system: {warning}")));
     }
     let disk = RealDisk::open_read_only(path).ok()?;
     let has_run = path == config.data_dir && matches!(directory::owner(&disk), Ok(Some(_)));
     let effect = "if the disk fills up, this node exits";
     if has_run && File::open(path).is_ok_and(copy_on_write::lacks_nocow) {
         let remedy = "restart it while there is free space: a start sets NOCOW and copies the files that need it";
-        return Some(Finding::warning(format!("file system: {wanted} is on btrfs without NOCOW: {effect}; {remedy}")));
+        return Some(DoctorFinding::warning(format!("file system: {wanted} is on btrfs without NOCOW: {effect}; {remedy}")));
     }
     let files = if has_run { directory::copy_on_write_files(&disk) } else { Vec::new() };
     if !files.is_empty() {
-        return Some(Finding::warning(format!(
+        return Some(DoctorFinding::warning(format!(
             "file system: {} in {wanted} are copy-on-write, because they share blocks with a snapshot or a copy, or are older than NOCOW: \
              {effect}; restart it while there is free space, which copies them, and exclude the directory from snapshots",
             files.join(", ")
         )));
     }
     let good = format!("file system: btrfs, on which the node sets NOCOW; a snapshot of {wanted} would undo that until the next start");
-    copy_on_write::is_on_btrfs(&probe).then(|| Finding::good(good))
+    copy_on_write::is_on_btrfs(&probe).then(|| DoctorFinding::good(good))
 }
 
-fn rights(path: &Path, config: &Config) -> Finding {
+fn permissions(path: &Path, config: &Config) -> DoctorFinding {
     let (wanted, user) = (config.data_dir.display(), geteuid());
     if path != config.data_dir {
         let found = path.display();
         return match access(path, Access::WRITE_OK | Access::EXEC_OK) {
-            Ok(()) => Finding::good(format!("data directory: {wanted} will be created in {found}")),
+            Ok(()) => DoctorFinding::good(format!("data directory: {wanted} will be created in {found}")),
             Err(error) => {
                 let remedy =
                     write_remedy(&error.into(), "create the directory and give it to this user, or name another one with --data-dir");
-                Finding::bad(format!("data directory: this user cannot create {wanted} in {found} ({error}): {remedy}"))
+                DoctorFinding::bad(format!("data directory: this user cannot create {wanted} in {found} ({error}): {remedy}"))
             }
         };
     }
     // Root often runs this for a service that runs as another user.
     if let Some(owner) = path.metadata().ok().map(|data| data.uid()).filter(|owner| user.is_root() && *owner != 0) {
         let remedy = format!("run this command as that user to test its permissions: sudo -u '#{owner}' apexkv doctor …");
-        return Finding::warning(format!(
+        return DoctorFinding::warning(format!(
             "data directory: {wanted} belongs to user {owner}, and only that user can run this node; {remedy}"
         ));
     }
     match open_directory(path) {
-        Ok((_, None)) => Finding::good(format!("data directory: {wanted} belongs to this user alone")),
-        Ok((_, Some(warning))) => Finding::warning(warning),
-        Err(error) => Finding::bad(error.to_string()),
+        Ok((_, None)) => DoctorFinding::good(format!("data directory: {wanted} belongs to this user alone")),
+        Ok((_, Some(warning))) => DoctorFinding::warning(warning),
+        Err(error) => DoctorFinding::bad(error.to_string()),
     }
 }
 
-fn room(path: &Path, config: &Config) -> Result<Finding> {
+fn disk_space(path: &Path, config: &Config) -> Result<DoctorFinding> {
     let disk = RealDisk::open_read_only(path)?;
     let stored = if path == config.data_dir { directory::owner(&disk)? } else { None };
     let suitable = stored.map_or_else(|| directory::segment_bytes(&disk), |(_, segment_bytes)| Ok(segment_bytes))?;
     let (free, segment) = (disk.free_bytes().unwrap_or(u64::MAX), config.sizes(suitable).segment_bytes);
     let text = format!("disk space: {} free", HumanBytes(free));
     if free >= SEGMENTS_MIN * segment {
-        return Ok(Finding::good(text));
+        return Ok(DoctorFinding::good(text));
     }
     let needed = HumanBytes(SEGMENTS_MIN * segment);
-    Ok(Finding::warning(format!("{text}; with less than {needed}, the node will soon refuse writes: free some space")))
+    Ok(DoctorFinding::warning(format!("{text}; with less than {needed}, the node will soon refuse writes: free some space")))
 }
 
 /// Measures the fsync latency.
-pub(super) fn syncs(config: &Config) -> Vec<Finding> {
+pub(super) fn syncs(config: &Config) -> Vec<DoctorFinding> {
     let path = nearest_existing(&config.data_dir);
     vec![match time_syncs(path, SYNCS, SYNCS_TIME) {
-        Ok(times) => judge_syncs(times),
+        Ok(times) => rate_syncs(times),
         Err(error) => {
             let remedy = if error.kind() == ErrorKind::PermissionDenied { ": run this as the user of the node" } else { "" };
-            Finding::warning(format!("disk: it cannot be tested in {} ({error}){remedy}", path.display()))
+            DoctorFinding::warning(format!("disk: it cannot be tested in {} ({error}){remedy}", path.display()))
         }
     }]
 }
 
-fn judge_syncs(mut times: Vec<Duration>) -> Finding {
+fn rate_syncs(mut times: Vec<Duration>) -> DoctorFinding {
     times.sort_unstable();
     let quantile = |part: usize| times.get(times.len() * part / 100).copied().unwrap_or_default();
     let (median, slow) = (quantile(50), quantile(99));
@@ -135,13 +135,13 @@ fn judge_syncs(mut times: Vec<Duration>) -> Finding {
     let text = format!("disk: about {rate} syncs per second; median {}, p99 {}", milliseconds(median), milliseconds(slow));
     match () {
         () if slow > SYNC_BAD => {
-            Finding::bad(format!("{text}: each write waits for a sync, so use a faster disk, or one without other load"))
+            DoctorFinding::bad(format!("{text}: each write waits for a sync, so use a faster disk, or one without other load"))
         }
-        () if slow > SYNC_GOOD => Finding::warning(format!("{text}: clients will notice; a dedicated SSD is better")),
-        () if median < SYNC_REAL => {
-            Finding::warning(format!("{text}: that is too fast for a real disk; make sure that it keeps synced data in a power failure"))
-        }
-        () => Finding::good(text),
+        () if slow > SYNC_GOOD => DoctorFinding::warning(format!("{text}: clients will notice; a dedicated SSD is better")),
+        () if median < SYNC_REAL => DoctorFinding::warning(format!(
+            "{text}: that is too fast for a real disk; make sure that it keeps synced data in a power failure"
+        )),
+        () => DoctorFinding::good(text),
     }
 }
 
@@ -150,15 +150,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_disk_is_judged_by_its_slowest_and_its_usual_syncs() {
-        let judged = |usual: u64, slow: u64| {
+    fn a_disk_is_rated_by_its_p99_and_median_sync_latency() {
+        let rated = |usual: u64, slow: u64| {
             let times = (0..500).map(|number| Duration::from_micros(if number % 50 == 7 { slow } else { usual })).collect();
-            judge_syncs(times).to_string()
+            rate_syncs(times).to_string()
         };
         let cases = [(70, 200, "[+]"), (1_000, 11_000, "[!]"), (1_000, 101_000, "[-]"), (5, 10, "[!]"), (5, 101_000, "[-]")];
         for (usual, slow, mark) in cases {
-            assert!(judged(usual, slow).starts_with(mark), "{usual} and {slow}: {}", judged(usual, slow));
+            assert!(rated(usual, slow).starts_with(mark), "{usual} and {slow}: {}", rated(usual, slow));
         }
-        assert!(judged(500, 600).contains("about 2000 syncs per second; median 0.50 ms, p99 0.60 ms"));
+        assert!(rated(500, 600).contains("about 2000 syncs per second; median 0.50 ms, p99 0.60 ms"));
     }
 }

@@ -4,7 +4,7 @@ use std::fmt;
 
 /// The severity of a finding, in ascending order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Mark {
+pub(super) enum Severity {
     Good,
     Warning,
     Bad,
@@ -12,33 +12,33 @@ pub(super) enum Mark {
 
 /// The result of a check. Unless it is good, the text ends with the remedy.
 #[derive(Debug)]
-pub(super) struct Finding {
-    pub(super) mark: Mark,
+pub(super) struct DoctorFinding {
+    pub(super) severity: Severity,
     text: String,
 }
 
-impl Finding {
-    pub(super) fn good(text: impl Into<String>) -> Finding {
-        Finding { mark: Mark::Good, text: text.into() }
+impl DoctorFinding {
+    pub(super) fn good(text: impl Into<String>) -> DoctorFinding {
+        DoctorFinding { severity: Severity::Good, text: text.into() }
     }
 
     /// The node can run, but not as well as it could.
-    pub(super) fn warning(text: impl Into<String>) -> Finding {
-        Finding { mark: Mark::Warning, text: text.into() }
+    pub(super) fn warning(text: impl Into<String>) -> DoctorFinding {
+        DoctorFinding { severity: Severity::Warning, text: text.into() }
     }
 
     /// The node cannot run, or would lose data.
-    pub(super) fn bad(text: impl Into<String>) -> Finding {
-        Finding { mark: Mark::Bad, text: text.into() }
+    pub(super) fn bad(text: impl Into<String>) -> DoctorFinding {
+        DoctorFinding { severity: Severity::Bad, text: text.into() }
     }
 }
 
-impl fmt::Display for Finding {
+impl fmt::Display for DoctorFinding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mark = match self.mark {
-            Mark::Good => '+',
-            Mark::Warning => '!',
-            Mark::Bad => '-',
+        let mark = match self.severity {
+            Severity::Good => '+',
+            Severity::Warning => '!',
+            Severity::Bad => '-',
         };
         write!(f, "[{mark}] {}", self.text)
     }

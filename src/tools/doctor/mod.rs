@@ -15,46 +15,46 @@ mod machine;
 mod node;
 mod peers;
 
-use super::{Output, Stop};
+use super::{EarlyExit, ToolOutput};
 use crate::config::sources::{Settings, misspelt_variables};
 use crate::config::{Config, preflight};
 use crate::error::Result;
 use crate::runtime::threads::spawn;
-use finding::{Finding, Mark};
+use finding::{DoctorFinding, Severity};
 use std::ffi::OsString;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
 /// Timeout for determining the node's id, which may need DNS, and then again for all checks together.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Prints one line per finding, then a summary. `arguments` are the server's arguments.
-pub(super) fn run(arguments: Vec<OsString>, output: &mut Output) -> std::result::Result<(), Stop> {
+pub(super) fn run(arguments: Vec<OsString>, output: &mut ToolOutput) -> std::result::Result<(), EarlyExit> {
     let read = move || Settings::read(arguments).and_then(|settings| Ok((settings.own()?, preflight::warnings(&settings))));
-    let findings = match Check::begin("the settings", read)?.end(Instant::now() + PATIENCE) {
+    let findings = match RunningCheck::start("the settings", read)?.wait(Instant::now() + TIMEOUT) {
         Ok(Ok((config, warnings))) => {
-            let warnings = misspelt_variables().into_iter().chain(warnings).map(|text| Finding::warning(format!("settings: {text}")));
-            warnings.chain(examine(&Arc::new(config))?).collect()
+            let warnings = misspelt_variables().into_iter().chain(warnings).map(|text| DoctorFinding::warning(format!("settings: {text}")));
+            warnings.chain(run_checks(&Arc::new(config))?).collect()
         }
-        Ok(Err(error)) => vec![Finding::bad(format!("settings: {error}"))],
+        Ok(Err(error)) => vec![DoctorFinding::bad(format!("settings: {error}"))],
         Err(late) => vec![late],
     };
     findings.iter().try_for_each(|finding| output.line(&finding.to_string()))?;
-    let worst = findings.iter().map(|finding| finding.mark).max();
+    let worst = findings.iter().map(|finding| finding.severity).max();
     output.line(match worst {
-        Some(Mark::Bad) => "This node is not ready to run: fix the problems marked [-], then run this command again.",
-        Some(Mark::Warning) => "This node can run: start it, and address the warnings marked [!] when you have time.",
+        Some(Severity::Bad) => "This node is not ready to run: fix the problems marked [-], then run this command again.",
+        Some(Severity::Warning) => "This node can run: start it, and address the warnings marked [!] when you have time.",
         _ => "All checks passed: this node can run with these settings.",
     })?;
-    if worst == Some(Mark::Bad) { Err(Stop::Unfit) } else { Ok(()) }
+    if worst == Some(Severity::Bad) { Err(EarlyExit::ChecksFailed) } else { Ok(()) }
 }
 
 /// Runs all checks in parallel.
-fn examine(config: &Arc<Config>) -> Result<Vec<Finding>> {
-    let check = |what: &str, look: fn(&Config) -> Vec<Finding>| {
+fn run_checks(config: &Arc<Config>) -> Result<Vec<DoctorFinding>> {
+    let check = |what: &str, run: fn(&Config) -> Vec<DoctorFinding>| {
         let config = Arc::clone(config);
-        Check::begin(what, move || look(&config))
+        RunningCheck::start(what, move || run(&config))
     };
     let mut checks = vec![
         check("the name of this node", node::name)?,
@@ -69,31 +69,31 @@ fn examine(config: &Arc<Config>) -> Result<Vec<Finding>> {
     ];
     for peer in config.members.iter().filter(|member| **member != config.id) {
         let (config, id) = (Arc::clone(config), peer.clone());
-        checks.push(Check::begin(peer, move || peers::peer(&config, &id))?);
+        checks.push(RunningCheck::start(peer, move || peers::peer(&config, &id))?);
     }
-    let deadline = Instant::now() + PATIENCE;
-    Ok(checks.into_iter().flat_map(|check| check.end(deadline).unwrap_or_else(|late| vec![late])).collect())
+    let deadline = Instant::now() + TIMEOUT;
+    Ok(checks.into_iter().flat_map(|check| check.wait(deadline).unwrap_or_else(|late| vec![late])).collect())
 }
 
 /// A check running in its own thread. If it hangs, the process exits without waiting for it.
-struct Check<T> {
+struct RunningCheck<T> {
     what: String,
     result: Receiver<T>,
 }
 
-impl<T: Send + 'static> Check<T> {
-    fn begin(what: &str, look: impl FnOnce() -> T + Send + 'static) -> Result<Check<T>> {
+impl<T: Send + 'static> RunningCheck<T> {
+    fn start(what: &str, run: impl FnOnce() -> T + Send + 'static) -> Result<RunningCheck<T>> {
         let (sender, result) = channel();
         // Ignore send errors: the check may have timed out.
-        spawn("check", move || drop(sender.send(look())))?;
-        Ok(Check { what: what.to_owned(), result })
+        spawn("check", move || drop(sender.send(run())))?;
+        Ok(RunningCheck { what: what.to_owned(), result })
     }
 
-    fn end(self, deadline: Instant) -> std::result::Result<T, Finding> {
+    fn wait(self, deadline: Instant) -> std::result::Result<T, DoctorFinding> {
         let left = deadline.saturating_duration_since(Instant::now());
         self.result.recv_timeout(left).map_err(|_| {
             let remedy = "a disk or a DNS server is not responding; fix that first";
-            Finding::bad(format!("{}: no result within {} s: {remedy}", self.what, PATIENCE.as_secs()))
+            DoctorFinding::bad(format!("{}: no result within {} s: {remedy}", self.what, TIMEOUT.as_secs()))
         })
     }
 }

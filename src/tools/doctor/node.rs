@@ -1,6 +1,6 @@
 //! Checks of the node itself: its name, ports, certificates and forwarding link.
 
-use super::finding::Finding;
+use super::finding::DoctorFinding;
 use super::peers::get;
 use crate::config::{Config, own_id, preflight, protection};
 use crate::net::accept::{all_families, is_foreign, try_address};
@@ -14,38 +14,40 @@ fn addresses(id: &str) -> std::io::Result<Vec<IpAddr>> {
 }
 
 /// Checks that other machines can reach this node by its name.
-pub(super) fn name(config: &Config) -> Vec<Finding> {
+pub(super) fn name(config: &Config) -> Vec<DoctorFinding> {
     let id = &config.id;
     let own = match addresses(id) {
         Ok(own) => own,
         Err(error) => {
-            return vec![Finding::bad(format!("name: {id} does not resolve ({error}): add it to DNS or /etc/hosts, or correct --id"))];
+            return vec![DoctorFinding::bad(format!(
+                "name: {id} does not resolve ({error}): add it to DNS or /etc/hosts, or correct --id"
+            ))];
         }
     };
     let members: Vec<IpAddr> = config.members.iter().filter_map(|member| addresses(member).ok()).flatten().collect();
     // Do not complain if the operator chose the listen address explicitly.
     if let Some(reason) = own_id::unreachable(id, &own, &members).filter(|_| config.listen_peer == *id) {
-        return vec![Finding::bad(format!("name: {reason}"))];
+        return vec![DoctorFinding::bad(format!("name: {reason}"))];
     }
     let own: Vec<String> = own.iter().map(IpAddr::to_string).collect();
-    vec![Finding::good(format!("name: this node is {id}, which resolves to {}", own.join(" and ")))]
+    vec![DoctorFinding::good(format!("name: this node is {id}, which resolves to {}", own.join(" and ")))]
 }
 
 /// Checks that the data directory does not belong to another node. An unreadable directory is reported by `disk::directory`.
-pub(super) fn owner(config: &Config) -> Vec<Finding> {
-    preflight::other_owner(config).into_iter().map(Finding::bad).collect()
+pub(super) fn owner(config: &Config) -> Vec<DoctorFinding> {
+    preflight::other_owner(config).into_iter().map(DoctorFinding::bad).collect()
 }
 
 /// Checks that this node can listen on its ports.
-pub(super) fn ports(config: &Config) -> Vec<Finding> {
+pub(super) fn ports(config: &Config) -> Vec<DoctorFinding> {
     let process = running_process(config);
     let ports = preflight::listen_addresses(config);
-    let mut findings: Vec<Finding> = ports.iter().flat_map(|(flag, name)| port(flag, name, process.is_some())).collect();
-    findings.extend(preflight::distinct_sockets(config).err().map(|error| Finding::bad(format!("ports: {error}"))));
+    let mut findings: Vec<DoctorFinding> = ports.iter().flat_map(|(flag, name)| port(flag, name, process.is_some())).collect();
+    findings.extend(preflight::distinct_sockets(config).err().map(|error| DoctorFinding::bad(format!("ports: {error}"))));
     if !findings.is_empty() {
         return findings;
     }
-    vec![Finding::good(match process {
+    vec![DoctorFinding::good(match process {
         Some(process) => format!("ports: this node is already running, as process {process}"),
         None => {
             let [peer, client, admin] = [0, 1, 2].map(|at| ports[at].1.rsplit(':').next().unwrap_or_default());
@@ -55,33 +57,37 @@ pub(super) fn ports(config: &Config) -> Vec<Finding> {
 }
 
 /// Checks the node's TLS files and its root secret.
-pub(super) fn certificates(config: &Config) -> Vec<Finding> {
+pub(super) fn certificates(config: &Config) -> Vec<DoctorFinding> {
     let open = protection::open_address(config).map(|open| match protection::check(config) {
-        Ok(()) => Finding::warning(format!("protection: other machines can reach {open} without TLS or without authentication (--insecure)")),
-        Err(error) => Finding::bad(format!("protection: {error}")),
+        Ok(()) => DoctorFinding::warning(format!(
+            "protection: other machines can reach {open} without TLS or without authentication (--insecure)"
+        )),
+        Err(error) => DoctorFinding::bad(format!("protection: {error}")),
     });
-    let root = preflight::root_secret(config).err().map(|error| Finding::bad(format!("users: {error}")));
+    let root = preflight::root_secret(config).err().map(|error| DoctorFinding::bad(format!("users: {error}")));
     let Some(directory) = &config.flags.tls_dir else { return open.into_iter().chain(root).collect() };
     let opened = Tls::open(directory, &config.id, config.tls_mode, &Arc::default()).map_err(|error| error.to_string());
     let warnings = opened.as_ref().map_or(Vec::new(), |tls| tls.warnings());
     let files = match opened.and_then(|tls| tls.valid_until()) {
-        Ok(_) => Finding::good(format!("TLS: the files in {} are valid", directory.display())),
-        Err(reason) if config.members.len() > 1 => Finding::bad(format!("TLS: {reason}; the other nodes are tested once this is fixed")),
-        Err(reason) => Finding::bad(format!("TLS: {reason}")),
+        Ok(_) => DoctorFinding::good(format!("TLS: the files in {} are valid", directory.display())),
+        Err(reason) if config.members.len() > 1 => {
+            DoctorFinding::bad(format!("TLS: {reason}; the other nodes are tested once this is fixed"))
+        }
+        Err(reason) => DoctorFinding::bad(format!("TLS: {reason}")),
     };
-    let warnings = warnings.into_iter().map(|text| Finding::warning(format!("TLS: {text}")));
+    let warnings = warnings.into_iter().map(|text| DoctorFinding::warning(format!("TLS: {text}")));
     open.into_iter().chain([files]).chain(warnings).chain(root).collect()
 }
 
 /// Checks the running node's forwarding link to the leader. This queries the node's STATUS, because no other process may open such a link.
-pub(super) fn forwarding(config: &Config) -> Vec<Finding> {
+pub(super) fn forwarding(config: &Config) -> Vec<DoctorFinding> {
     let Some(status) = running_status(config) else { return Vec::new() };
     let text = |key: &str| status["forward"][key].as_str().unwrap_or_default();
     let (leader, cause) = (text("leader"), text("cause"));
     vec![match text("state") {
-        "up" => Finding::good(format!("forwarding: the link to the leader {leader} is open")),
-        "unsupported" => Finding::good(format!("forwarding: the leader {leader} runs 0.1.0, so requests go to its client port")),
-        "down" => Finding::bad(format!(
+        "up" => DoctorFinding::good(format!("forwarding: the link to the leader {leader} is open")),
+        "unsupported" => DoctorFinding::good(format!("forwarding: the leader {leader} runs 0.1.0, so requests go to its client port")),
+        "down" => DoctorFinding::bad(format!(
             "forwarding: no link to the leader {leader} ({cause}), so this node cannot serve Redis clients: let each proxy and firewall \
              on the way to the leader's peer port pass several long-lived connections from this node, and read the leader's log"
         )),
@@ -90,19 +96,19 @@ pub(super) fn forwarding(config: &Config) -> Vec<Finding> {
 }
 
 /// Checks one listen address by the same rules as the server's `addresses::listen`. If the node `is_running`, ports in use are its own.
-fn port(flag: &str, name: &str, runs: bool) -> Vec<Finding> {
+fn port(flag: &str, name: &str, is_running: bool) -> Vec<DoctorFinding> {
     let Ok(addresses) = name.to_socket_addrs() else {
-        return vec![Finding::bad(format!("ports: {name} does not resolve: name an address of this machine with {flag}"))];
+        return vec![DoctorFinding::bad(format!("ports: {name} does not resolve: name an address of this machine with {flag}"))];
     };
     let (mut findings, mut foreign, mut local) = (Vec::new(), Vec::new(), false);
     for address in all_families(addresses.collect()) {
         match try_address(address) {
             Ok(()) => local = true,
-            Err(error) if runs && error.kind() == ErrorKind::AddrInUse => local = true,
+            Err(error) if is_running && error.kind() == ErrorKind::AddrInUse => local = true,
             Err(error) if is_foreign(&error) => foreign.push(address.ip()),
             Err(error) => {
                 local = true;
-                findings.push(Finding::bad(match error.kind() {
+                findings.push(DoctorFinding::bad(match error.kind() {
                     ErrorKind::AddrInUse => {
                         format!("ports: another process listens on {address}: stop it, or choose another port with {flag}")
                     }
@@ -116,10 +122,11 @@ fn port(flag: &str, name: &str, runs: bool) -> Vec<Finding> {
     let foreign: Vec<String> = foreign.iter().map(IpAddr::to_string).collect();
     let foreign = foreign.join(" and ");
     match local {
-        false => findings.push(Finding::bad(format!("ports: {name} resolves to {foreign}, not this machine: name a local address with {flag}"))),
+        false => findings
+            .push(DoctorFinding::bad(format!("ports: {name} resolves to {foreign}, not this machine: name a local address with {flag}"))),
         true if misleads => {
             let remedy = "correct DNS or /etc/hosts, or others may try it first";
-            findings.push(Finding::warning(format!("ports: {name} also resolves to {foreign}, which is not this machine: {remedy}")));
+            findings.push(DoctorFinding::warning(format!("ports: {name} also resolves to {foreign}, which is not this machine: {remedy}")));
         }
         true => {}
     }

@@ -1,10 +1,10 @@
 //! Checks of the other nodes. They are asked only for their protocol versions and the time, which disturbs neither a running node nor a
 //! bootstrap.
 
-use super::finding::Finding;
+use super::finding::DoctorFinding;
 use crate::config::{ADMIN_PORT_OFFSET, Config};
 use crate::error::Error;
-use crate::net::sockets::{Limited, Timing, describe_error};
+use crate::net::sockets::{Timing, WithDeadline, describe_error};
 use crate::net::stream::Stream;
 use crate::net::tls::Tls;
 use crate::peers::exchange::ask_versions;
@@ -16,13 +16,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 /// Timeout for a peer's response.
-const ANSWER_TIME: Duration = Duration::from_secs(1);
-const ANSWER_BYTES_MAX: u64 = 1 << 20;
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
+const RESPONSE_BYTES_MAX: u64 = 1 << 20;
 /// With a larger clock skew, the logs of two nodes are hard to compare.
-const CLOCKS_APART_MAX: Duration = Duration::from_secs(2);
+const CLOCK_SKEW_MAX: Duration = Duration::from_secs(2);
 
 /// Checks the node `id`. Skipped if this node's own TLS files are unusable, which `node::certificates` reports.
-pub(super) fn peer(config: &Config, id: &str) -> Vec<Finding> {
+pub(super) fn peer(config: &Config, id: &str) -> Vec<DoctorFinding> {
     if !tls(config).is_ok_and(|tls| tls.is_none_or(|tls| tls.valid_until().is_ok())) {
         return Vec::new();
     }
@@ -35,57 +35,57 @@ pub(super) fn peer(config: &Config, id: &str) -> Vec<Finding> {
             } else {
                 "start the node there; if it is running, open this port in the firewall"
             };
-            return vec![Finding::warning(format!("{id} is not reachable at {address} ({reason}): {remedy}"))];
+            return vec![DoctorFinding::warning(format!("{id} is not reachable at {address} ({reason}): {remedy}"))];
         }
     };
     let asked = Instant::now();
-    let versions = match ask_versions(&stream, ANSWER_TIME) {
+    let versions = match ask_versions(&stream, RESPONSE_TIMEOUT) {
         Ok(versions) => versions,
         Err(error) => {
             let reason = if let Error::Protocol(_) = error { "another service listens there".to_owned() } else { describe_error(&error) };
             let remedy = "correct the port in --peers, or check whether the node there hangs";
-            return vec![Finding::warning(format!("{id} does not answer as a node ({reason}): {remedy}"))];
+            return vec![DoctorFinding::warning(format!("{id} does not answer as a node ({reason}): {remedy}"))];
         }
     };
     let round_trip = asked.elapsed();
     if let Err(reason) = common_version(versions) {
-        return vec![Finding::bad(format!("{id} cannot talk to this release: {reason}"))];
+        return vec![DoctorFinding::bad(format!("{id} cannot talk to this release: {reason}"))];
     }
-    let mut findings = vec![judge_round_trip(id, round_trip, config.flags.election_timeout)];
+    let mut findings = vec![rate_round_trip(id, round_trip, config.flags.election_timeout)];
     findings.extend(clock(config, id));
     findings
 }
 
-fn judge_round_trip(id: &str, round_trip: Duration, election_timeout: Duration) -> Finding {
+fn rate_round_trip(id: &str, round_trip: Duration, election_timeout: Duration) -> DoctorFinding {
     let milliseconds = round_trip.as_secs_f64() * 1e3;
     if round_trip <= election_timeout / 3 {
-        return Finding::good(format!("{id} answers in {milliseconds:.1} ms"));
+        return DoctorFinding::good(format!("{id} answers in {milliseconds:.1} ms"));
     }
     // Suggest a round number with some margin above three round trips.
     let needed = (round_trip.as_millis() * 4).next_multiple_of(50);
-    Finding::warning(format!(
+    DoctorFinding::warning(format!(
         "{id} answers in {milliseconds:.0} ms, too slowly for --election-timeout {election_timeout:?}: give all nodes \
          --election-timeout {needed}ms"
     ))
 }
 
 /// Returns a warning if the clock of the node `id` differs from ours, and `None` if it agrees or cannot be read.
-fn clock(config: &Config, id: &str) -> Option<Finding> {
+fn clock(config: &Config, id: &str) -> Option<DoctorFinding> {
     let (host, port) = id.rsplit_once(':')?;
     let port = port.parse::<u16>().ok()?.checked_add(ADMIN_PORT_OFFSET)?;
     let (head, _) = get(config, id, &format!("{host}:{port}"), "/livez")?;
     let date = head.lines().find_map(|line| line.strip_prefix("Date: "))?;
     let (theirs, ours) = (httpdate::parse_http_date(date).ok()?, SystemTime::now());
     // The `Date` header has a resolution of one second.
-    let (apart, word) = match ours.duration_since(theirs) {
+    let (skew, direction) = match ours.duration_since(theirs) {
         Ok(behind) => (behind.saturating_sub(Duration::from_secs(1)), "behind"),
         Err(ahead) => (ahead.duration(), "ahead of"),
     };
     let text = || {
         let remedy = "run a time service such as chrony on both, or logs are hard to compare";
-        format!("the clock of {id} is {} s {word} this one: {remedy}", apart.as_secs())
+        format!("the clock of {id} is {} s {direction} this one: {remedy}", skew.as_secs())
     };
-    (apart > CLOCKS_APART_MAX).then(|| Finding::warning(text()))
+    (skew > CLOCK_SKEW_MAX).then(|| DoctorFinding::warning(text()))
 }
 
 fn tls(config: &Config) -> crate::error::Result<Option<Arc<Tls>>> {
@@ -100,14 +100,14 @@ fn dial(config: &Config, id: &str, address: &str) -> Result<Arc<Stream>, String>
 /// Sends a GET request to the admin port of the node `id`. Returns the head and the body of the response.
 pub(super) fn get(config: &Config, id: &str, address: &str, path: &str) -> Option<(String, String)> {
     let stream = dial(config, id, address).ok()?;
-    let mut limited = Limited::new(&*stream, ANSWER_TIME);
+    let mut limited = WithDeadline::new(&*stream, RESPONSE_TIMEOUT);
     // Never send the root secret to another node.
     let secret = config.root_secret_file.as_deref().filter(|_| id == config.id).and_then(|file| read_secret(file).ok());
     let login = secret.map(|secret| format!("Authorization: Basic {}\r\n", base64(&[b"root:", &*secret].concat())));
     write!(limited, "GET {path} HTTP/1.1\r\nHost: localhost\r\n{}\r\n", login.unwrap_or_default()).ok()?;
-    let mut answer = String::new();
-    limited.take(ANSWER_BYTES_MAX).read_to_string(&mut answer).ok()?;
-    answer.split_once("\r\n\r\n").map(|(head, body)| (head.to_owned(), body.to_owned()))
+    let mut response = String::new();
+    limited.take(RESPONSE_BYTES_MAX).read_to_string(&mut response).ok()?;
+    response.split_once("\r\n\r\n").map(|(head, body)| (head.to_owned(), body.to_owned()))
 }
 
 #[cfg(test)]
@@ -116,8 +116,8 @@ mod tests {
 
     #[test]
     fn a_slow_link_is_told_which_timeout_suits_it() {
-        let judged = |milliseconds| judge_round_trip("a:1", Duration::from_millis(milliseconds), Duration::from_millis(150)).to_string();
-        assert_eq!(judged(50), "[+] a:1 answers in 50.0 ms");
-        assert!(judged(51).starts_with("[!] a:1 answers in 51 ms") && judged(51).ends_with("--election-timeout 250ms"), "{}", judged(51));
+        let rated = |milliseconds| rate_round_trip("a:1", Duration::from_millis(milliseconds), Duration::from_millis(150)).to_string();
+        assert_eq!(rated(50), "[+] a:1 answers in 50.0 ms");
+        assert!(rated(51).starts_with("[!] a:1 answers in 51 ms") && rated(51).ends_with("--election-timeout 250ms"), "{}", rated(51));
     }
 }

@@ -1,8 +1,8 @@
 //! The follower of the minimal write path: receives a batch, checksums it, syncs it and acknowledges it.
 
-use super::log::Log;
+use super::log::PreallocatedLog;
 use super::print;
-use super::process::end_with_parent;
+use super::process::exit_with_parent;
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::Path;
@@ -11,10 +11,10 @@ use std::path::Path;
 pub(crate) const HEADER: usize = 12;
 
 pub(crate) fn run(file: &Path) -> io::Result<()> {
-    let mut log = Log::create(file)?;
+    let mut log = PreallocatedLog::create(file)?;
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
     print(&listener.local_addr()?.port())?;
-    end_with_parent();
+    exit_with_parent();
     let (mut socket, _) = listener.accept()?;
     socket.set_nodelay(true)?;
     let mut batch = Vec::new();

@@ -1,8 +1,8 @@
 //! Measures bare group commit. Threads append records to a buffer and wait; one writer thread writes and syncs the buffer, then wakes them.
 
 use super::load::Measured;
-use super::log::Log;
-use super::{LoadArguments, REQUEST, print};
+use super::log::PreallocatedLog;
+use super::{LoadArguments, REQUEST_BYTES, print};
 use serde_json::json;
 use std::io;
 use std::sync::{Condvar, Mutex, PoisonError};
@@ -10,71 +10,71 @@ use std::thread;
 use std::time::Duration;
 
 /// How long the writer waits for records before checking whether to stop.
-const LOOK: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 #[derive(Default)]
-struct Gathered {
+struct PendingBatch {
     bytes: Vec<u8>,
     added: u64,
     durable: u64,
     syncs: u64,
-    over: bool,
+    stopped: bool,
 }
 
 #[derive(Default)]
-struct Group {
-    gathered: Mutex<Gathered>,
+struct GroupCommit {
+    pending: Mutex<PendingBatch>,
     added: Condvar,
     durable: Condvar,
 }
 
-impl Group {
-    fn lock(&self) -> std::sync::MutexGuard<'_, Gathered> {
-        self.gathered.lock().unwrap_or_else(PoisonError::into_inner)
+impl GroupCommit {
+    fn lock(&self) -> std::sync::MutexGuard<'_, PendingBatch> {
+        self.pending.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Adds a record and returns when it is durable.
     fn commit(&self, record: &[u8]) {
-        let mut gathered = self.lock();
-        gathered.bytes.extend_from_slice(record);
-        gathered.added += 1;
-        let own = gathered.added;
+        let mut pending = self.lock();
+        pending.bytes.extend_from_slice(record);
+        pending.added += 1;
+        let own = pending.added;
         self.added.notify_one();
-        while gathered.durable < own {
-            gathered = self.durable.wait(gathered).unwrap_or_else(PoisonError::into_inner);
+        while pending.durable < own {
+            pending = self.durable.wait(pending).unwrap_or_else(PoisonError::into_inner);
         }
     }
 
-    fn write(&self, mut log: Log) -> io::Result<()> {
+    fn write(&self, mut log: PreallocatedLog) -> io::Result<()> {
         let mut batch = Vec::new();
         loop {
-            let mut gathered = self.lock();
-            while gathered.bytes.is_empty() {
-                if gathered.over {
+            let mut pending = self.lock();
+            while pending.bytes.is_empty() {
+                if pending.stopped {
                     return Ok(());
                 }
-                gathered = self.added.wait_timeout(gathered, LOOK).unwrap_or_else(PoisonError::into_inner).0;
+                pending = self.added.wait_timeout(pending, POLL_INTERVAL).unwrap_or_else(PoisonError::into_inner).0;
             }
-            std::mem::swap(&mut gathered.bytes, &mut batch);
-            let last = gathered.added;
-            drop(gathered);
+            std::mem::swap(&mut pending.bytes, &mut batch);
+            let last = pending.added;
+            drop(pending);
             log.append(&batch)?;
             batch.clear();
-            let mut gathered = self.lock();
-            gathered.durable = last;
-            gathered.syncs += 1;
-            drop(gathered);
+            let mut pending = self.lock();
+            pending.durable = last;
+            pending.syncs += 1;
+            drop(pending);
             self.durable.notify_all();
         }
     }
 }
 
 pub(crate) fn run(arguments: &LoadArguments) -> io::Result<()> {
-    let log = Log::create(&arguments.dir.join("group"))?;
-    let group = Group::default();
+    let log = PreallocatedLog::create(&arguments.dir.join("group"))?;
+    let group = GroupCommit::default();
     let measured = thread::scope(|scope| {
         let writer = scope.spawn(|| group.write(log));
-        let record = [0x5a; REQUEST];
+        let record = [0x5a; REQUEST_BYTES];
         let measured = Measured::run(arguments.connections, arguments.time(), || {
             let group = &group;
             Ok(move || {
@@ -82,7 +82,7 @@ pub(crate) fn run(arguments: &LoadArguments) -> io::Result<()> {
                 Ok(())
             })
         });
-        group.lock().over = true;
+        group.lock().stopped = true;
         writer.join().map_err(|_| io::Error::other("the writer panicked"))??;
         measured
     })?;

@@ -3,9 +3,9 @@
 //! thread that notices this responds to the clients.
 
 use super::follower::HEADER;
-use super::log::Log;
-use super::process::end_with_parent;
-use super::{ANSWER, REQUEST, print};
+use super::log::PreallocatedLog;
+use super::process::exit_with_parent;
+use super::{REQUEST_BYTES, RESPONSE_BYTES, print};
 use std::collections::VecDeque;
 use std::io::{self, BufReader, Read, Write};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
@@ -15,10 +15,10 @@ use std::thread;
 
 /// Size of a record header: checksum, term and index.
 const RECORD_HEADER: usize = 18;
-const RECORD: usize = REQUEST + RECORD_HEADER;
+const RECORD: usize = REQUEST_BYTES + RECORD_HEADER;
 const COPIES: usize = 3;
 /// Records that all replicas hold are dropped from memory once there are this many.
-const KEPT: u64 = 65_536;
+const TRIM_THRESHOLD: u64 = 65_536;
 
 /// A request that is waiting for its response.
 struct Waiter {
@@ -27,7 +27,7 @@ struct Waiter {
 }
 
 #[derive(Default)]
-struct State {
+struct LeaderState {
     /// The records after number `base`.
     log: Vec<u8>,
     base: u64,
@@ -42,12 +42,12 @@ struct State {
 
 #[derive(Default)]
 struct Leader {
-    state: Mutex<State>,
+    state: Mutex<LeaderState>,
     added: Condvar,
 }
 
 impl Leader {
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, LeaderState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -88,7 +88,7 @@ impl Leader {
         let committed = state.committed;
         let ready = state.waiters.iter().take_while(|waiter| waiter.record <= committed).count();
         let ready: Vec<Waiter> = state.waiters.drain(..ready).collect();
-        if by_all - state.base > KEPT {
+        if by_all - state.base > TRIM_THRESHOLD {
             let unneeded = (by_all - state.base) as usize * RECORD;
             state.log.drain(..unneeded);
             state.base = by_all;
@@ -96,23 +96,23 @@ impl Leader {
         drop(state);
         for waiter in ready {
             // Ignore errors: a client that has disconnected needs no response.
-            let _ = (&*waiter.socket).write_all(&[b'k'; ANSWER]);
+            let _ = (&*waiter.socket).write_all(&[b'k'; RESPONSE_BYTES]);
         }
     }
 }
 
 pub(crate) fn run(file: &Path, followers: &[u16]) -> io::Result<()> {
-    let mut log = Log::create(file)?;
+    let mut log = PreallocatedLog::create(file)?;
     let leader = Arc::new(Leader::default());
     for (number, port) in followers.iter().enumerate() {
         let socket = TcpStream::connect((Ipv4Addr::LOCALHOST, *port))?;
         socket.set_nodelay(true)?;
         let leader = Arc::clone(&leader);
-        thread::spawn(move || end_process(&replicate(&leader, number + 1, socket)));
+        thread::spawn(move || exit_process(&replicate(&leader, number + 1, socket)));
     }
     let writer = Arc::clone(&leader);
     thread::spawn(move || {
-        end_process(&(|| -> io::Result<()> {
+        exit_process(&(|| -> io::Result<()> {
             let (mut from, mut batch) = (0, Vec::new());
             loop {
                 batch.clear();
@@ -124,7 +124,7 @@ pub(crate) fn run(file: &Path, followers: &[u16]) -> io::Result<()> {
     });
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
     print(&listener.local_addr()?.port())?;
-    end_with_parent();
+    exit_with_parent();
     for socket in listener.incoming() {
         let (leader, socket) = (Arc::clone(&leader), Arc::new(socket?));
         // Ignore the thread's result: the client sees a broken connection itself.
@@ -134,7 +134,7 @@ pub(crate) fn run(file: &Path, followers: &[u16]) -> io::Result<()> {
 }
 
 /// Exits the process, because the results would be wrong without the calling thread.
-fn end_process(result: &io::Result<()>) {
+fn exit_process(result: &io::Result<()>) {
     if let Err(error) = result {
         let _ = writeln!(io::stderr(), "limits: the minimal write path failed: {error}");
     }

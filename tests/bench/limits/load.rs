@@ -1,6 +1,6 @@
 //! Closed-loop clients, one thread each, and their measurements.
 
-use super::{ANSWER, LoadArguments, REQUEST};
+use super::{LoadArguments, REQUEST_BYTES, RESPONSE_BYTES};
 use serde_json::{Value, json};
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
@@ -21,12 +21,12 @@ impl Measured {
         R: FnMut() -> io::Result<()> + Send,
     {
         let rounds: Vec<R> = (0..connections).map(|_| prepare()).collect::<io::Result<_>>()?;
-        let over = AtomicBool::new(false);
+        let stopped = AtomicBool::new(false);
         let began = Instant::now();
         thread::scope(|scope| {
-            let threads: Vec<_> = rounds.into_iter().map(|round| scope.spawn(|| repeat(round, &over))).collect();
+            let threads: Vec<_> = rounds.into_iter().map(|round| scope.spawn(|| repeat(round, &stopped))).collect();
             thread::sleep(time);
-            over.store(true, Ordering::Relaxed);
+            stopped.store(true, Ordering::Relaxed);
             let mut latencies = Vec::new();
             for thread in threads {
                 latencies.extend(thread.join().map_err(|_| io::Error::other("a thread panicked"))??);
@@ -50,9 +50,9 @@ impl Measured {
     }
 }
 
-fn repeat(mut round: impl FnMut() -> io::Result<()>, over: &AtomicBool) -> io::Result<Vec<u64>> {
+fn repeat(mut round: impl FnMut() -> io::Result<()>, stopped: &AtomicBool) -> io::Result<Vec<u64>> {
     let mut latencies = Vec::with_capacity(1 << 16);
-    while !over.load(Ordering::Relaxed) {
+    while !stopped.load(Ordering::Relaxed) {
         let began = Instant::now();
         round()?;
         latencies.push(began.elapsed().as_nanos() as u64);
@@ -71,9 +71,9 @@ pub(crate) fn over_tcp(arguments: &LoadArguments, port: u16) -> io::Result<Measu
     Measured::run(arguments.connections, arguments.time(), || {
         let mut socket = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
         socket.set_nodelay(true)?;
-        let requests = vec![1; REQUEST * usize::from(arguments.depth)];
-        let mut answers = vec![0; ANSWER * usize::from(arguments.depth)];
-        Ok(move || socket.write_all(&requests).and_then(|()| socket.read_exact(&mut answers)))
+        let requests = vec![1; REQUEST_BYTES * usize::from(arguments.depth)];
+        let mut responses = vec![0; RESPONSE_BYTES * usize::from(arguments.depth)];
+        Ok(move || socket.write_all(&requests).and_then(|()| socket.read_exact(&mut responses)))
     })
 }
 
@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn quantiles_are_of_what_is_there() {
+    fn quantiles_are_measured_values() {
         assert_eq!(quantile(&[], 0.99).to_bits(), 0.0f64.to_bits());
         let hundred: Vec<u64> = (1..=100).map(|number| number * 1_000).collect();
         assert_eq!((quantile(&hundred, 0.5), quantile(&hundred, 0.99), quantile(&hundred, 1.0)), (51.0, 100.0, 100.0));

@@ -9,13 +9,13 @@ use std::path::Path;
 const BYTES: u64 = 64 << 20;
 
 /// The log file. It is unlinked once open, so nothing is left behind however the process exits.
-pub(crate) struct Log {
+pub(crate) struct PreallocatedLog {
     file: File,
     end: u64,
 }
 
-impl Log {
-    pub(crate) fn create(path: &Path) -> io::Result<Log> {
+impl PreallocatedLog {
+    pub(crate) fn create(path: &Path) -> io::Result<PreallocatedLog> {
         let file = File::create(path)?;
         std::fs::remove_file(path)?;
         let fill = vec![0xa5; 1 << 20];
@@ -23,7 +23,7 @@ impl Log {
             file.write_all_at(&fill, offset)?;
         }
         file.sync_all()?;
-        Ok(Log { file, end: 0 })
+        Ok(PreallocatedLog { file, end: 0 })
     }
 
     /// Appends the bytes and returns when they are durable.

@@ -25,9 +25,9 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 /// Size of a request: about that of a SET with a 16-byte key and a 256-byte value.
-const REQUEST: usize = 281;
+const REQUEST_BYTES: usize = 281;
 /// Size of a response: a status, a length and a version.
-const ANSWER: usize = 13;
+const RESPONSE_BYTES: usize = 13;
 
 /// Measures this machine's limits: durable writes, group commit, a minimal replicated write path, TCP round trips.
 #[derive(Debug, Parser)]
@@ -49,7 +49,7 @@ enum Command {
     Echo(LoadArguments),
     /// A child process of one of the other commands
     #[command(hide = true, subcommand)]
-    Part(Part),
+    Part(PartCommand),
 }
 
 #[derive(Clone, Debug, Args)]
@@ -88,7 +88,7 @@ impl LoadArguments {
 }
 
 #[derive(Debug, Subcommand)]
-enum Part {
+enum PartCommand {
     /// A writer process of `sync`
     Sync { file: PathBuf, seconds: u64 },
     /// A follower of `raft-path`
@@ -105,10 +105,10 @@ fn main() -> ExitCode {
         Command::Group(arguments) => group::run(arguments),
         Command::RaftPath(arguments) => raft_path::run(arguments),
         Command::Echo(arguments) => echo::run(arguments),
-        Command::Part(Part::Sync { file, seconds }) => sync::part(file, Duration::from_secs(*seconds)),
-        Command::Part(Part::Follower { file }) => follower::run(file),
-        Command::Part(Part::Leader { file, followers }) => leader::run(file, followers),
-        Command::Part(Part::EchoServer) => echo::serve(),
+        Command::Part(PartCommand::Sync { file, seconds }) => sync::part(file, Duration::from_secs(*seconds)),
+        Command::Part(PartCommand::Follower { file }) => follower::run(file),
+        Command::Part(PartCommand::Leader { file, followers }) => leader::run(file, followers),
+        Command::Part(PartCommand::EchoServer) => echo::serve(),
     };
     match result {
         Ok(()) => ExitCode::SUCCESS,

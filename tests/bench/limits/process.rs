@@ -9,21 +9,21 @@ use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 const TICKS: f64 = 100.0;
 
 /// A running child process. It is killed when dropped, and exits on its own when its standard input closes.
-pub(crate) struct Part {
+pub(crate) struct ChildProcess {
     child: Child,
     output: BufReader<ChildStdout>,
     /// Kept open for as long as the child should run.
     input: ChildStdin,
 }
 
-impl Part {
-    pub(crate) fn start<S: AsRef<OsStr>>(arguments: &[S]) -> io::Result<Part> {
+impl ChildProcess {
+    pub(crate) fn start<S: AsRef<OsStr>>(arguments: &[S]) -> io::Result<ChildProcess> {
         let mut command = Command::new(std::env::current_exe()?);
         let mut child = command.arg("part").args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
         let (input, output) = (child.stdin.take(), child.stdout.take());
         let missing = || io::Error::other("a child process was started without its pipes");
         let output = BufReader::new(output.ok_or_else(missing)?);
-        Ok(Part { child, output, input: input.ok_or_else(missing)? })
+        Ok(ChildProcess { child, output, input: input.ok_or_else(missing)? })
     }
 
     /// Sends the line that a child is waiting for before it starts.
@@ -41,7 +41,7 @@ impl Part {
     }
 
     /// Returns the CPU time that the child has used, in seconds.
-    pub(crate) fn processor_seconds(&self) -> io::Result<f64> {
+    pub(crate) fn cpu_seconds(&self) -> io::Result<f64> {
         let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.child.id()))?;
         // Skip the process name, which may contain anything, including spaces and parentheses.
         let fields: Vec<&str> = stat.rsplit(')').next().unwrap_or_default().split_whitespace().collect();
@@ -51,7 +51,7 @@ impl Part {
     }
 }
 
-impl Drop for Part {
+impl Drop for ChildProcess {
     fn drop(&mut self) {
         // Ignore errors: it may have exited already.
         let _ = self.child.kill();
@@ -60,7 +60,7 @@ impl Drop for Part {
 }
 
 /// Called in a child: exits the process when its parent is gone.
-pub(crate) fn end_with_parent() {
+pub(crate) fn exit_with_parent() {
     std::thread::spawn(|| {
         // Nothing is ever sent, so this returns only at EOF.
         let _ = io::stdin().read_line(&mut String::new());

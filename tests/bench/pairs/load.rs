@@ -151,7 +151,7 @@ pub(crate) struct Clients {
 
 /// The reply counts of a run.
 #[derive(Default)]
-pub(crate) struct Replies {
+pub(crate) struct ReplyCounts {
     pub(crate) succeeded: u64,
     pub(crate) failed: u64,
 }
@@ -164,17 +164,17 @@ impl Clients {
     }
 
     /// Sends requests until `count` are sent or `time` has passed, at least one pipeline on each connection, and waits for all replies.
-    pub(crate) fn run(&mut self, count: u64, time: Duration) -> Result<Replies> {
+    pub(crate) fn run(&mut self, count: u64, time: Duration) -> Result<ReplyCounts> {
         let (load, deadline) = (self.load, Instant::now() + time);
-        let (mut replies, mut sent, mut bytes) = (Replies::default(), 0, Vec::new());
+        let (mut replies, mut sent, mut bytes) = (ReplyCounts::default(), 0, Vec::new());
         let mut in_flight = vec![0; self.connections.len()];
         while sent == 0 || replies.succeeded + replies.failed < sent {
-            let goes_on = sent == 0 || Instant::now() < deadline;
+            let keep_sending = sent == 0 || Instant::now() < deadline;
             for (connection, in_flight) in self.connections.iter_mut().zip(&mut in_flight) {
                 for _ in 0..*in_flight {
                     *(if connection.receive(load.protocol)? { &mut replies.succeeded } else { &mut replies.failed }) += 1;
                 }
-                *in_flight = if goes_on { load.depth.min(count - sent) } else { 0 };
+                *in_flight = if keep_sending { load.depth.min(count - sent) } else { 0 };
                 bytes.clear();
                 (sent..sent + *in_flight).try_for_each(|number| load.encode(&mut bytes, number, &self.sha))?;
                 connection.stream.get_mut().write_all(&bytes)?;

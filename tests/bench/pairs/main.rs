@@ -86,14 +86,14 @@ fn rows() -> Vec<Row> {
 }
 
 #[derive(Default)]
-struct Run {
+struct Measurement {
     succeeded: u64,
     failed: u64,
     time: Duration,
     cpu: Duration,
 }
 
-impl Run {
+impl Measurement {
     fn rate(&self) -> f64 {
         self.succeeded as f64 / self.time.as_secs_f64()
     }
@@ -105,14 +105,14 @@ impl Run {
 
 /// Measures one side of a row. GET and DEL need existing keys and SET NX needs absent ones. DEL and SET NX use their keys up, so the keys
 /// are prepared again, outside the measured time.
-fn measure(servers: &Servers, at_leader: bool, load: Load, time: Duration) -> Result<Run> {
+fn measure(servers: &Servers, at_leader: bool, load: Load, time: Duration) -> Result<Measurement> {
     let (preparation, count) = match load.request {
         Request::Get => (Some(Request::Set), u64::MAX),
         Request::SetNxPx => (Some(Request::Del), KEYS),
         Request::Del => (Some(Request::Set), KEYS),
         Request::Set | Request::Incr | Request::IncrGet | Request::EvalSha => (None, u64::MAX),
     };
-    let (mut clients, mut run) = (Clients::connect(servers.address(at_leader)?, load)?, Run::default());
+    let (mut clients, mut run) = (Clients::connect(servers.address(at_leader)?, load)?, Measurement::default());
     // Warms each connection up.
     clients.run(count, Duration::ZERO)?;
     while run.time < time {
@@ -138,11 +138,11 @@ fn spread(values: impl Iterator<Item = f64>) -> [f64; 3] {
     [values[0], values[last / 2].midpoint(values[last.div_ceil(2)]), values[last]]
 }
 
-fn print(row: &Row, pairs: &[[Run; 2]]) {
-    let medians = |of: fn(&Run) -> f64| [0, 1].map(|side| spread(pairs.iter().map(|pair| of(&pair[side])))[1]);
-    let ratios = |of: fn(&Run) -> f64| spread(pairs.iter().map(|[new, base]| of(new) / of(base)));
-    let ([new, base], [low, ratio, high]) = (medians(Run::rate), ratios(Run::rate));
-    let ([new_cpu, base_cpu], [_, cpu_ratio, _]) = (medians(Run::cpu_microseconds), ratios(Run::cpu_microseconds));
+fn print(row: &Row, pairs: &[[Measurement; 2]]) {
+    let medians = |of: fn(&Measurement) -> f64| [0, 1].map(|side| spread(pairs.iter().map(|pair| of(&pair[side])))[1]);
+    let ratios = |of: fn(&Measurement) -> f64| spread(pairs.iter().map(|[new, base]| of(new) / of(base)));
+    let ([new, base], [low, ratio, high]) = (medians(Measurement::rate), ratios(Measurement::rate));
+    let ([new_cpu, base_cpu], [_, cpu_ratio, _]) = (medians(Measurement::cpu_microseconds), ratios(Measurement::cpu_microseconds));
     let [new_failed, base_failed] = [0, 1].map(|side| pairs.iter().map(|pair| pair[side].failed).sum::<u64>());
     let (Row { name, target, .. }, mark) = (row, if ratio < row.target { '!' } else { ' ' });
     println!(
@@ -175,7 +175,7 @@ fn compare(options: &Options) -> Result<()> {
         let sides = [(&systems[&System::New], !row.at_follower), (&systems[&row.base], true)];
         let mut pairs = Vec::new();
         for round in 0..usize::from(options.rounds) {
-            let mut pair = [Run::default(), Run::default()];
+            let mut pair = [Measurement::default(), Measurement::default()];
             for side in [round % 2, 1 - round % 2] {
                 pair[side] = measure(sides[side].0, sides[side].1, row.load, options.seconds)?;
             }

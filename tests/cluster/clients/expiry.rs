@@ -1,6 +1,6 @@
 //! A key whose TTL has passed is absent for every command, also while many other keys wait for their removal.
 
-use crate::harness::node::PATIENCE;
+use crate::harness::node::TIMEOUT;
 use crate::harness::redis::Reply;
 use crate::harness::{Cluster, wait_for};
 use std::time::{Duration, Instant};
@@ -13,7 +13,7 @@ const HOUR_MS: u128 = 3_600_000;
 #[test]
 fn an_expired_key_is_absent_while_many_others_expire() {
     let cluster = Cluster::for_redis(1, &["--segment-bytes", "8MiB"]);
-    let (mut redis, mut native) = (cluster.nodes[0].redis(), cluster.client(PATIENCE));
+    let (mut redis, mut native) = (cluster.nodes[0].redis(), cluster.client(TIMEOUT));
     let started = Instant::now();
     let left_ms = || LOADING.saturating_sub(started.elapsed()).as_millis() + 1;
     for first in (0..OTHER_KEYS_MAX).step_by(1_000).take_while(|_| started.elapsed() < LOADING * 3 / 4) {
@@ -40,7 +40,7 @@ fn an_expired_key_is_absent_while_many_others_expire() {
     // This key shows the node's own clock, so the test does not depend on the speed of the machine.
     assert_eq!(redis.run(&format!("SET clock v PX {}", ttl + HOUR_MS)), Reply::ok());
     let has_passed = |reply| matches!(reply, Reply::Number(left) if u128::try_from(left).is_ok_and(|left| left + 10 < HOUR_MS));
-    wait_for("the TTL has passed", PATIENCE, || has_passed(redis.run("PTTL clock")).then_some(()));
+    wait_for("the TTL has passed", TIMEOUT, || has_passed(redis.run("PTTL clock")).then_some(()));
     // The Raft thread reads the clock when it handles a write.
     assert_eq!(redis.run("SET later v"), Reply::ok());
 

@@ -1,9 +1,9 @@
 //! Redis clients connected to followers. They are served wherever Raft works, with their own permissions, and do not block each other.
 
-use crate::harness::node::{Node, PATIENCE};
+use crate::harness::node::{Node, TIMEOUT};
 use crate::harness::redis::{Redis, Reply, is_closed};
 use crate::harness::tool::tool;
-use crate::harness::{Cluster, REDIS_PATIENT, STEADY, wait_for};
+use crate::harness::{Cluster, LONG_REDIS_TIMEOUTS, STEADY, wait_for};
 use apexkv_client::user::{Grant, Hash, User};
 use std::path::Path;
 use std::thread;
@@ -12,7 +12,7 @@ const SECRET: &str = "the-secret-of-the-users-of-these-tests";
 
 /// Three nodes, not yet started, that advertise client addresses at which nothing listens.
 fn with_wrong_addresses() -> Cluster {
-    let mut cluster = Cluster::new(3).with_flags(&STEADY).with_flags(&REDIS_PATIENT);
+    let mut cluster = Cluster::new(3).with_flags(&STEADY).with_flags(&LONG_REDIS_TIMEOUTS);
     for number in 0..3 {
         let closed = format!("127.0.0.1:{}", cluster.spare_port(number));
         cluster.nodes[number].advertise_client(closed);
@@ -69,7 +69,7 @@ fn every_node_serves_and_counts_subscribers_although_the_advertised_addresses_ar
     }
     subscribers.truncate(3);
     let mut redis = cluster.nodes[0].redis();
-    wait_for("closed subscribers are not counted", PATIENCE, || (redis.run("PUBSUB NUMSUB news") == counted(3)).then_some(()));
+    wait_for("closed subscribers are not counted", TIMEOUT, || (redis.run("PUBSUB NUMSUB news") == counted(3)).then_some(()));
 }
 
 #[test]
@@ -81,7 +81,7 @@ fn with_tls_followers_serve_users_with_their_own_permissions() {
     assert_eq!(made.code, Some(0), "{}", made.err);
     cluster.start_all();
     let (leader, _) = cluster.wait_leader();
-    let mut root = cluster.nodes[leader].client(PATIENCE);
+    let mut root = cluster.nodes[leader].client(TIMEOUT);
     let grants = Grant::named("read-write", b"own:").into_iter().collect();
     let user = User { secrets: vec![Hash::of(SECRET.as_bytes())], grants, ..User::default() };
     let versions = ["named", "certified"].map(|name| (name, root.put_user(name, 0, &user).expect("root may")));

@@ -2,7 +2,7 @@
 //! threads.
 
 use crate::harness::files::set_mode;
-use crate::harness::node::{Node, PATIENCE};
+use crate::harness::node::{Node, TIMEOUT};
 use crate::harness::{Cluster, STEADY, wait_for};
 use apexkv_client::Error;
 use apexkv_client::protocol::{Command, Status};
@@ -24,29 +24,29 @@ fn crowd(address: &str) -> Vec<TcpStream> {
 }
 
 #[test]
-fn running_out_of_file_descriptors_costs_no_processor_time_and_passes() {
+fn running_out_of_file_descriptors_does_not_spin_and_recovers() {
     let mut cluster = Cluster::new(1);
     cluster.nodes[0].open_files = Some(OPEN_FILES);
     cluster.start_all();
     let node = &mut cluster.nodes[0];
     let mut early = node.connect();
     let crowd = crowd(&node.client_address);
-    node.wait_says(EXHAUSTED);
+    node.wait_logged(EXHAUSTED);
 
-    let (before, began) = (node.processor_ticks(), Instant::now());
-    let deadline = began + PATIENCE;
+    let (before, began) = (node.cpu_ticks(), Instant::now());
+    let deadline = began + TIMEOUT;
     while began.elapsed() < Duration::from_secs(2) {
         early.request(Command::Set, b"key", &[b"value"], deadline).expect("a connection that was there before");
         assert_eq!(early.receive(deadline).expect("an answer").status, Status::Ok);
         std::thread::sleep(Duration::from_millis(50));
     }
-    let spent = node.processor_ticks() - before;
+    let spent = node.cpu_ticks() - before;
     assert!(spent < 50, "{spent} hundredths of a second of processor time were spent in two seconds of waiting");
-    assert_eq!(node.count_said(EXHAUSTED), 1, "said again and again:\n{}", node.output());
+    assert_eq!(node.count_logged(EXHAUSTED), 1, "said again and again:\n{}", node.output());
 
     drop(crowd);
     assert!(node.is_running());
-    let mut client = node.client(PATIENCE);
+    let mut client = node.client(TIMEOUT);
     client.set(b"key", b"after").expect("the node serves again");
     assert_eq!(client.get(b"key").expect("the node serves again"), Some(b"after".to_vec()));
 }
@@ -66,7 +66,7 @@ fn clients_leave_a_node_the_threads_for_its_peers() {
     let node = &mut cluster.nodes[0];
     std::fs::create_dir(&node.data).expect("the scratch directory is writable");
     std::os::unix::fs::chown(&node.data, Some(USER), Some(USER)).expect("root may do it");
-    (node.user, node.threads, node.program) = (Some(USER), Some(150), program);
+    (node.user, node.threads, node.binary) = (Some(USER), Some(150), program);
     cluster.start_all();
     let _crowd = crowd(&cluster.nodes[0].client_address);
     for number in [1, 2] {
@@ -76,14 +76,14 @@ fn clients_leave_a_node_the_threads_for_its_peers() {
         cluster.nodes[number].start();
     }
     let limited = &cluster.nodes[0];
-    wait_for("the node is linked with its restarted peers", PATIENCE, || {
+    wait_for("the node is linked with its restarted peers", TIMEOUT, || {
         let alive = |peer: &Value| peer["id"] == limited.id.as_str() && peer["alive"] == true;
         cluster.nodes[1..].iter().filter_map(Node::status).find(|status| {
             let sees_it = status.0["peers"].as_array().is_some_and(|peers| peers.iter().any(alive));
             sees_it || status.text("leader") == limited.client_address
         })
     });
-    assert_eq!(limited.count_said("ulimit -u"), 1, "it says why it serves fewer clients");
+    assert_eq!(limited.count_logged("ulimit -u"), 1, "it says why it serves fewer clients");
 }
 
 #[test]
@@ -95,11 +95,11 @@ fn a_log_that_cannot_open_its_next_segment_refuses_writes_until_it_can() {
     let mut client = node.client(Duration::from_secs(3));
     client.set(b"key 0", b"opens the connection").expect("the node works");
     let crowd = crowd(&node.client_address);
-    node.wait_says(EXHAUSTED);
+    node.wait_logged(EXHAUSTED);
 
     let value = vec![7; 100_000];
     let mut kept = Vec::new();
-    let refused = wait_for("a write is refused", PATIENCE, || {
+    let refused = wait_for("a write is refused", TIMEOUT, || {
         let key = format!("key {}", kept.len());
         match client.set(key.as_bytes(), &value) {
             Ok(_) => {
@@ -110,18 +110,18 @@ fn a_log_that_cannot_open_its_next_segment_refuses_writes_until_it_can() {
         }
     });
     assert!(matches!(refused, Error::Unavailable { .. }), "a refused write must have had no effect: {refused}");
-    node.wait_says("no new log segment");
+    node.wait_logged("no new log segment");
     assert!(node.is_running());
 
     drop(crowd);
-    let mut client = node.client(PATIENCE);
+    let mut client = node.client(TIMEOUT);
     client.set(b"after", &value).expect("the node serves again");
     for key in &kept {
         assert!(client.get(key.as_bytes()).expect("the node serves again").as_ref() == Some(&value), "{key} comes back changed");
     }
     cluster.nodes[0].kill();
     cluster.start_all();
-    let mut client = cluster.client(PATIENCE);
+    let mut client = cluster.client(TIMEOUT);
     for key in &kept {
         assert!(client.get(key.as_bytes()).expect("the node works").as_ref() == Some(&value), "{key} comes back changed");
     }
@@ -136,9 +136,9 @@ fn three_nodes_without_file_descriptors_keep_their_leader() {
     let (leader, before) = cluster.wait_leader();
     let mut early = cluster.nodes[leader].connect();
     let crowds: Vec<_> = cluster.nodes.iter().map(|node| crowd(&node.client_address)).collect();
-    cluster.nodes.iter().for_each(|node| node.wait_says(EXHAUSTED));
+    cluster.nodes.iter().for_each(|node| node.wait_logged(EXHAUSTED));
     let began = Instant::now();
-    let deadline = began + PATIENCE;
+    let deadline = began + TIMEOUT;
     while began.elapsed() < Duration::from_secs(5) {
         early.request(Command::Set, b"key", &[b"value"], deadline).expect("a connection that was there before");
         assert_eq!(early.receive(deadline).expect("an answer").status, Status::Ok);

@@ -15,15 +15,15 @@
 //! | `bulk` | backpressure, and the limits of one Redis command |
 //! | `role` | `--redis-role` |
 
-mod border;
 mod bulk;
 mod expiry;
 mod forwarding;
+mod hostile;
 mod limits;
+mod outsiders;
 mod role;
 mod root_secret;
 mod sizes;
-mod strangers;
 mod tls;
 mod transactions;
 mod users;

@@ -26,7 +26,7 @@ fn with_the_flag_a_follower_calls_itself_master_and_still_tells_its_raft_role() 
     let node = &mut cluster.nodes[flagged];
     node.stop();
     node.flags.extend(["--redis-role", "master"].map(str::to_owned).into_iter().chain(sentinel));
-    let (code, said) = node.start_in_vain();
+    let (code, said) = node.start_expecting_exit();
     assert!(code == Some(2) && said.contains("--redis-role") && said.contains("--listen-sentinel"), "{code:?} {said}");
     node.flags.truncate(node.flags.len() - 2);
     node.start();

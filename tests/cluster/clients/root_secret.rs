@@ -1,13 +1,13 @@
 //! A node started without the root secret must not let clients bypass the leader's authentication.
 
 use crate::harness::redis::Reply;
-use crate::harness::{Cluster, REDIS_PATIENT, STEADY};
+use crate::harness::{Cluster, LONG_REDIS_TIMEOUTS, STEADY};
 
 const ROOT: &str = "the-secret-of-root-of-more-than-32-bytes";
 
 #[test]
-fn a_follower_without_the_secret_of_root_serves_no_subscriber_while_the_leader_has_one() {
-    let mut cluster = Cluster::new(3).with_flags(&STEADY).with_flags(&REDIS_PATIENT);
+fn a_follower_without_the_root_secret_serves_no_subscriber_while_the_leader_has_one() {
+    let mut cluster = Cluster::new(3).with_flags(&STEADY).with_flags(&LONG_REDIS_TIMEOUTS);
     let file = cluster.scratch().join("root.secret");
     std::fs::write(&file, ROOT).expect("the scratch directory is writable");
     let without = cluster.nodes[0].flags.len();

@@ -1,7 +1,7 @@
 //! Values larger than a segment, lowered limits, and pipelines that fill a socket buffer.
 
 use crate::harness::Cluster;
-use crate::harness::node::PATIENCE;
+use crate::harness::node::TIMEOUT;
 use apexkv_client::protocol::{Command, Status};
 use apexkv_client::{Connection, Error, Pipeline};
 use std::time::{Duration, Instant};
@@ -17,9 +17,9 @@ fn pattern(bytes: usize, seed: u8) -> Vec<u8> {
 fn each_read_of_a_pipeline_sees_exactly_the_write_before_it() {
     let cluster = Cluster::steady(3);
     let (leader, _) = cluster.wait_leader();
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     for round in 0..3 {
-        let connection = Connection::open(&cluster.nodes[leader].client_address, PATIENCE, deadline).expect("the client port is open");
+        let connection = Connection::open(&cluster.nodes[leader].client_address, TIMEOUT, deadline).expect("the client port is open");
         let mut pipeline = Pipeline::new(connection);
         for pair in 0..PAIRS {
             pipeline.push(Command::Set, b"key", &[format!("round {round} pair {pair}").as_bytes()]);
@@ -74,7 +74,7 @@ fn a_value_larger_than_a_segment_is_kept_and_outlives_a_lowered_limit() {
     for _ in 0..3 {
         let (leader, _) = cluster.wait_leader();
         cluster.wait_caught_up(leader);
-        assert!(cluster.nodes[leader].client(PATIENCE).get(b"largest").expect("readable").as_ref() == Some(&largest));
+        assert!(cluster.nodes[leader].client(TIMEOUT).get(b"largest").expect("readable").as_ref() == Some(&largest));
         cluster.nodes[leader].stop();
         cluster.nodes[leader].start();
     }
@@ -83,14 +83,14 @@ fn a_value_larger_than_a_segment_is_kept_and_outlives_a_lowered_limit() {
 #[test]
 fn a_log_of_many_segments_is_recovered_whole() {
     let mut cluster = Cluster::started(1);
-    let mut client = cluster.client(PATIENCE);
+    let mut client = cluster.client(TIMEOUT);
     for number in 0..60_u8 {
         client.set(&[b'k', number], &pattern(100_000, number)).expect("the node works");
     }
     assert!(cluster.nodes[0].segments().len() >= 6, "6 MB do not fit fewer segments of 1 MiB: {:?}", cluster.nodes[0].segments());
     cluster.nodes[0].kill();
     cluster.start_all();
-    let mut client = cluster.client(PATIENCE);
+    let mut client = cluster.client(TIMEOUT);
     for number in 0..60_u8 {
         assert!(client.get(&[b'k', number]).expect("readable") == Some(pattern(100_000, number)), "value {number} comes back changed");
     }
@@ -104,7 +104,7 @@ fn the_change_to_a_new_segment_holds_up_no_write_even_with_a_node_down() {
     cluster.start_all();
     let (leader, _) = cluster.wait_leader();
     cluster.nodes[(leader + 1) % 3].kill();
-    let mut client = cluster.client(PATIENCE);
+    let mut client = cluster.client(TIMEOUT);
     let value = pattern(10_000, 4);
     for number in 0..500 {
         client.set(format!("key {number}").as_bytes(), &value).expect("two of three are up");

@@ -1,7 +1,7 @@
 //! Clusters with TLS: certificates from `apexkv certs`, nodes that present the wrong one, reloading without a restart, and moving a running
 //! cluster from plaintext to TLS.
 
-use crate::harness::node::{Node, PATIENCE};
+use crate::harness::node::{Node, TIMEOUT};
 use crate::harness::tool::tool;
 use crate::harness::{Cluster, wait_for};
 use apexkv_client::Error;
@@ -32,16 +32,16 @@ fn folder_of(folder: &Path, node: &Node) -> String {
 }
 
 /// Configures the node to use TLS from its next start.
-fn give(node: &mut Node, folder: &Path, mode: &str) {
+fn enable_tls(node: &mut Node, folder: &Path, mode: &str) {
     node.flags.extend(["--tls-dir".to_owned(), folder_of(folder, node), "--tls-mode".to_owned(), mode.to_owned()]);
     node.tls = Some(Tls::from_dir(folder).expect("the CA is there"));
     node.root = Some(read_secret(&folder.join("root.secret")).expect("it was made with the CA"));
 }
 
 /// Gives unauthenticated clients all permissions.
-fn let_strangers_in(cluster: &Cluster) {
+fn allow_unauthenticated(cluster: &Cluster) {
     let everything = User { admin: true, ..User::default() };
-    cluster.client(PATIENCE).put_user("default", 0, &everything).expect("the cluster serves");
+    cluster.client(TIMEOUT).put_user("default", 0, &everything).expect("the cluster serves");
 }
 
 fn copy(from: &str, to: &str) {
@@ -54,10 +54,10 @@ fn copy(from: &str, to: &str) {
 fn a_cluster_with_tls_serves_and_survives_its_leader_and_python_agrees() {
     let mut cluster = Cluster::new(3);
     let folder = certify(&cluster);
-    cluster.nodes.iter_mut().for_each(|node| give(node, &folder, "require"));
+    cluster.nodes.iter_mut().for_each(|node| enable_tls(node, &folder, "require"));
     cluster.start_all();
     let (leader, _) = cluster.wait_leader();
-    let mut client = cluster.client(PATIENCE);
+    let mut client = cluster.client(TIMEOUT);
     client.set(b"before", &[1; 1 << 20]).expect("the cluster serves");
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/python/tls.py");
     let (address, port) = (&cluster.nodes[leader].client_address, cluster.nodes[leader].id.rsplit_once(':').expect("a port").1);
@@ -73,7 +73,7 @@ fn a_cluster_with_tls_serves_and_survives_its_leader_and_python_agrees() {
     for port in ["client", "admin"] {
         let start = format!("{port} port: the TLS handshake with 127.0.0.1:");
         let is_cause = |line: &str| line.contains(&start) && line.contains("no cipher suite in common");
-        wait_for(&start, PATIENCE, || cluster.nodes[leader].output().lines().any(is_cause).then_some(()));
+        wait_for(&start, TIMEOUT, || cluster.nodes[leader].output().lines().any(is_cause).then_some(()));
     }
     cluster.nodes[leader].kill();
     client.set(b"after", b"2").expect("the others go on");
@@ -86,30 +86,30 @@ fn a_cluster_with_tls_serves_and_survives_its_leader_and_python_agrees() {
 fn a_node_never_uses_the_certificate_of_another_one() {
     let mut cluster = Cluster::new(3);
     let folder = certify(&cluster);
-    cluster.nodes.iter_mut().for_each(|node| give(node, &folder, "require"));
+    cluster.nodes.iter_mut().for_each(|node| enable_tls(node, &folder, "require"));
     let (own, other) = (folder_of(&folder, &cluster.nodes[2]), folder_of(&folder, &cluster.nodes[1]));
     cluster.start_all();
     copy(&other, &own);
     cluster.nodes[2].signal(Signal::HUP);
-    cluster.nodes[2].wait_says("the old files stay in use");
+    cluster.nodes[2].wait_logged("the old files stay in use");
     cluster.wait_caught_up(0);
     cluster.nodes[2].stop();
-    let (code, said) = cluster.nodes[2].start_in_vain();
+    let (code, said) = cluster.nodes[2].start_expecting_exit();
     let reason = format!("shows a certificate of apexkv://node/{}", cluster.nodes[1].id);
     assert!(code == Some(2) && said.contains(&reason), "{code:?} {said}");
     // Running the same command again fixes it.
     certify(&cluster);
     cluster.nodes[2].start();
     cluster.nodes[0].signal(Signal::HUP);
-    cluster.nodes[0].wait_says("new files of --tls-dir");
+    cluster.nodes[0].wait_logged("new files of --tls-dir");
     cluster.wait_caught_up(0);
 }
 
 #[test]
-fn the_authority_of_a_running_cluster_can_be_replaced() {
+fn the_ca_of_a_running_cluster_can_be_replaced() {
     let mut cluster = Cluster::new(3);
     let (old, new) = (certify(&cluster), certify_in(&cluster, "new"));
-    cluster.nodes.iter_mut().for_each(|node| give(node, &old, "require"));
+    cluster.nodes.iter_mut().for_each(|node| enable_tls(node, &old, "require"));
     cluster.start_all();
     let read = |folder: &Path| std::fs::read_to_string(folder.join("ca.pem")).expect("the CA is there");
     let both = read(&new) + &read(&old);
@@ -117,7 +117,7 @@ fn the_authority_of_a_running_cluster_can_be_replaced() {
     for node in &mut cluster.nodes {
         std::fs::write(Path::new(&folder_of(&old, node)).join("ca.pem"), &both).expect("the scratch directory is writable");
         node.signal(Signal::HUP);
-        node.wait_says("new files of --tls-dir");
+        node.wait_logged("new files of --tls-dir");
         node.tls = Some(Tls::from_dir(&new).expect("both CAs are there"));
     }
     certify_in(&cluster, "new");
@@ -131,7 +131,7 @@ fn the_authority_of_a_running_cluster_can_be_replaced() {
         cluster.wait_leader();
         cluster.wait_caught_up((number + 1) % 3);
     }
-    cluster.client(PATIENCE).set(b"key", b"value").expect("the cluster serves");
+    cluster.client(TIMEOUT).set(b"key", b"value").expect("the cluster serves");
 }
 
 #[test]
@@ -139,22 +139,22 @@ fn the_log_says_why_a_link_is_plain_although_both_sides_speak_tls() {
     let mut cluster = Cluster::new(3);
     let (folder, foreign) = (certify(&cluster), certify_in(&cluster, "foreign"));
     for (number, node) in cluster.nodes.iter_mut().enumerate() {
-        give(node, if number == 2 { &foreign } else { &folder }, "allow");
+        enable_tls(node, if number == 2 { &foreign } else { &folder }, "allow");
     }
     cluster.start_all();
     cluster.wait_caught_up(0);
-    cluster.nodes[2].wait_says(&format!("no TLS with {}: the other side's certificate is refused", cluster.nodes[0].id));
-    cluster.nodes[0].wait_says(&format!("no TLS with {}: the other side's certificate is refused", cluster.nodes[2].id));
+    cluster.nodes[2].wait_logged(&format!("no TLS with {}: the other side's certificate is refused", cluster.nodes[0].id));
+    cluster.nodes[0].wait_logged(&format!("no TLS with {}: the other side's certificate is refused", cluster.nodes[2].id));
 }
 
 #[test]
 fn a_running_cluster_moves_to_tls_without_a_stop() {
     let mut cluster = Cluster::started(3);
     let folder = certify(&cluster);
-    let_strangers_in(&cluster);
+    allow_unauthenticated(&cluster);
     let over = AtomicBool::new(false);
     // This client uses plaintext for as long as that is allowed.
-    let mut plain = cluster.client(PATIENCE);
+    let mut plain = cluster.client(TIMEOUT);
     std::thread::scope(|scope| {
         let writing = scope.spawn(|| {
             let mut written = 0_u64;
@@ -169,36 +169,36 @@ fn a_running_cluster_moves_to_tls_without_a_stop() {
         });
         for number in 0..3 {
             cluster.nodes[number].stop();
-            give(&mut cluster.nodes[number], &folder, "allow");
+            enable_tls(&mut cluster.nodes[number], &folder, "allow");
             cluster.nodes[number].start();
             cluster.nodes[number].wait_ready();
         }
         over.store(true, Ordering::SeqCst);
         assert!(writing.join().expect("no write fails") > 0);
     });
-    let sealed = cluster.client(PATIENCE).set(b"encrypted", b"").expect("TLS is possible now");
-    assert!(sealed > 0);
+    let version = cluster.client(TIMEOUT).set(b"encrypted", b"").expect("TLS is possible now");
+    assert!(version > 0);
     for number in 0..3 {
         cluster.nodes[number].stop();
         let flags = &mut cluster.nodes[number].flags;
         let mode = flags.iter().position(|flag| flag == "allow").expect("it was allowed");
         flags[mode] = "require".to_owned();
         cluster.nodes[number].start();
-        wait_for("it follows or leads again", PATIENCE, || {
+        wait_for("it follows or leads again", TIMEOUT, || {
             let status = cluster.nodes[number].status()?;
             (!status.text("leader").is_empty()).then_some(())
         });
     }
-    cluster.client(PATIENCE).set(b"strict", b"").expect("TLS is required now");
+    cluster.client(TIMEOUT).set(b"strict", b"").expect("TLS is required now");
     cluster.nodes.iter_mut().for_each(|node| (node.tls, node.root) = (None, None));
-    wait_for("a refusal that says `TLS only`", PATIENCE, || {
+    wait_for("a refusal that says `TLS only`", TIMEOUT, || {
         let refusal = cluster.client(Duration::from_secs(1)).set(b"plain", b"").expect_err("plain connections are over");
         refusal.to_string().contains("TLS only").then_some(())
     });
 }
 
 #[test]
-fn the_same_command_renews_certificates_and_leaves_the_authority_alone() {
+fn the_same_command_renews_certificates_and_keeps_the_ca() {
     let scratch = tempfile::tempdir().expect("a scratch directory");
     let certs = |arguments: &[&str]| tool(&[&["certs"], arguments, &["--dir"]].concat(), scratch.path());
     let read = |name: &str| std::fs::read_to_string(scratch.path().join(name)).unwrap_or_else(|error| panic!("{name}: {error}"));
@@ -242,9 +242,9 @@ fn the_advice_for_new_members_joins_them_to_the_running_cluster() {
             let node = &mut cluster.nodes[*number];
             assert_eq!(command, ["--id", &node.id, "--peers", &ids[0], "--tls-dir", &folder_of(&folder, node)]);
             node.peers = vec![command[3].to_owned()];
-            give(node, &folder, "require");
+            enable_tls(node, &folder, "require");
             node.start();
-            node.wait_says(if *number == 0 { "ready id=" } else { "apexkv-client member add" });
+            node.wait_logged(if *number == 0 { "ready id=" } else { "apexkv-client member add" });
         }
     }
 }
@@ -267,6 +267,6 @@ fn the_advice_suits_a_first_call_a_renewal_and_a_folder_without_its_nodes() {
     // A key that does not belong to ca.pem would sign certificates that no node accepts.
     std::fs::copy(scratch.path().join("shop/user.key"), scratch.path().join("ca.key")).expect("both are there");
     let refused = certs(&["nodes", "e:1"]);
-    assert!(refused.code == Some(2) && refused.err.contains("ca.key and ca.pem are not a CA"), "{}", refused.said());
+    assert!(refused.code == Some(2) && refused.err.contains("ca.key and ca.pem are not a CA"), "{}", refused.output());
     assert_eq!(certs(&["user", ".."]).code, Some(2));
 }

@@ -1,6 +1,6 @@
 //! Transactions of Redis clients at every node: scripts inside MULTI and WATCH, also across changes of the leader.
 
-use crate::harness::node::{Node, PATIENCE};
+use crate::harness::node::{Node, TIMEOUT};
 use crate::harness::redis::{Redis, Reply, sha_of};
 use crate::harness::{Cluster, wait_for};
 
@@ -72,7 +72,7 @@ fn a_transaction_with_a_script_is_applied_whole_or_not_at_all_after_a_change_of_
     cluster.nodes[leader].kill();
     cluster.wait_new_leader(&[(leader + 1) % 3, (leader + 2) % 3], &before);
     for payer in &mut survivors {
-        wait_for("the node has found the new leader", PATIENCE, || (payer.redis.run("GET absent") == Reply::Nil).then_some(()));
+        wait_for("the node has found the new leader", TIMEOUT, || (payer.redis.run("GET absent") == Reply::Nil).then_some(()));
         payer.pay_with_each_script();
     }
 }
@@ -90,7 +90,7 @@ const CHANGES: [&[&str]; 8] = [
 ];
 
 fn wait_absent(redis: &mut Redis, key: &str) {
-    wait_for("the key is absent", PATIENCE, || (redis.run(&format!("EXISTS {key}")) == Reply::Number(0)).then_some(()));
+    wait_for("the key is absent", TIMEOUT, || (redis.run(&format!("EXISTS {key}")) == Reply::Number(0)).then_some(()));
 }
 
 /// Runs a transaction and returns whether it committed. Asserts that an aborted one had no effect.
@@ -127,7 +127,7 @@ fn watch_sees_every_change_of_a_key_and_nothing_else() {
         }
         // The key is present after WATCH, so it expires while it is watched. On a slow machine that needs a longer TTL.
         let mut ttl = 25;
-        let mut watcher = wait_for("WATCH before the key expires", PATIENCE, || {
+        let mut watcher = wait_for("WATCH before the key expires", TIMEOUT, || {
             ttl *= 2;
             assert_eq!(other.run(&format!("SET key 1 PX {ttl}")), Reply::ok());
             let mut watcher = watching(node, "key");

@@ -1,7 +1,7 @@
 //! Users in a real cluster: a revocation takes effect immediately, whichever node leads, and nodes that other machines can reach require
 //! protection.
 
-use crate::harness::node::PATIENCE;
+use crate::harness::node::TIMEOUT;
 use crate::harness::tool::tool;
 use crate::harness::{Cluster, wait_for};
 use apexkv_client::protocol::Status;
@@ -28,7 +28,7 @@ fn protected() -> Cluster {
 
 fn worker(cluster: &Cluster) -> Client {
     let endpoints = cluster.nodes.iter().map(|node| node.client_address.clone());
-    Client::builder().endpoints(endpoints).timeout(PATIENCE).login("worker", SECRET).build().expect("the settings are valid")
+    Client::builder().endpoints(endpoints).timeout(TIMEOUT).login("worker", SECRET).build().expect("the settings are valid")
 }
 
 fn is_denied(error: &Error) -> bool {
@@ -37,18 +37,19 @@ fn is_denied(error: &Error) -> bool {
 
 /// Permissions change constantly while leaders are killed. A request that starts after one change and ends before the next must obey it.
 #[test]
-fn a_revocation_holds_for_all_that_begins_behind_it_while_leaders_die() {
+fn a_revocation_applies_to_all_later_requests_while_leaders_die() {
     let mut cluster = protected();
-    let mut root = cluster.client(PATIENCE);
-    let may = User { secrets: vec![Hash::of(SECRET)], grants: Grant::named("read-write", b"w/").into_iter().collect(), ..User::default() };
-    let may_not = User { grants: Vec::new(), ..may.clone() };
-    let mut version = root.put_user("worker", 0, &may).expect("root may");
+    let mut root = cluster.client(TIMEOUT);
+    let allowed =
+        User { secrets: vec![Hash::of(SECRET)], grants: Grant::named("read-write", b"w/").into_iter().collect(), ..User::default() };
+    let revoked = User { grants: Vec::new(), ..allowed.clone() };
+    let mut version = root.put_user("worker", 0, &allowed).expect("root may");
     // `phase % 4` is 0 while access is allowed, 2 while it is revoked, and odd during a change. It never repeats, so phases cannot be
     // confused.
-    let (phase, judged) = (AtomicU64::new(0), AtomicU64::new(0));
+    let (phase, checked) = (AtomicU64::new(0), AtomicU64::new(0));
     std::thread::scope(|scope| {
         for number in 0..4_u8 {
-            let (mut client, phase, judged) = (worker(&cluster), &phase, &judged);
+            let (mut client, phase, checked) = (worker(&cluster), &phase, &checked);
             scope.spawn(move || {
                 while phase.load(SeqCst) != u64::MAX {
                     let before = phase.load(SeqCst);
@@ -66,12 +67,12 @@ fn a_revocation_holds_for_all_that_begins_behind_it_while_leaders_die() {
                         (2, Err(error)) if is_denied(&error) => {}
                         (of, result) => panic!("in phase {of}: {result:?}"),
                     }
-                    judged.fetch_add(1, SeqCst);
+                    checked.fetch_add(1, SeqCst);
                 }
             });
         }
         for round in 0..12_u64 {
-            let user = if round % 2 == 0 { &may_not } else { &may };
+            let user = if round % 2 == 0 { &revoked } else { &allowed };
             phase.fetch_add(1, SeqCst);
             loop {
                 match root.put_user("worker", version, user) {
@@ -91,8 +92,8 @@ fn a_revocation_holds_for_all_that_begins_behind_it_while_leaders_die() {
                 cluster.nodes[leader].kill();
                 cluster.nodes[leader].start();
             }
-            let enough = judged.load(SeqCst) + 20;
-            wait_for("the workers' results are checked", PATIENCE, || (judged.load(SeqCst) >= enough).then_some(()));
+            let enough = checked.load(SeqCst) + 20;
+            wait_for("the workers' results are checked", TIMEOUT, || (checked.load(SeqCst) >= enough).then_some(()));
         }
         phase.store(u64::MAX, SeqCst);
     });
@@ -106,13 +107,13 @@ fn a_node_that_other_machines_can_reach_is_protected_or_does_not_start() {
     let usual = node.flags.clone();
     node.flags.extend(["--listen-redis".to_owned(), format!("0.0.0.0:{port}")]);
     let open = node.flags.clone();
-    let (code, said) = node.start_in_vain();
+    let (code, said) = node.start_expecting_exit();
     let commands = [format!("apexkv certs nodes {}", node.id), format!("apexkv --id {} --tls-dir certs/", node.id)];
     assert!(code == Some(2) && commands.iter().all(|command| said.contains(command)), "{code:?} {said}");
     assert!(!node.data.exists(), "it must refuse before it touches a file");
     node.flags.push("--insecure".to_owned());
     node.start();
-    node.wait_says("--insecure lets them in");
+    node.wait_logged("--insecure lets them in");
     node.stop();
     let made = tool(&["certs", "nodes", &node.id, "--dir"], &folder);
     assert_eq!(made.code, Some(0), "{}", made.err);
@@ -120,24 +121,24 @@ fn a_node_that_other_machines_can_reach_is_protected_or_does_not_start() {
     node.flags.extend(["--tls-dir".to_owned(), folder.join(node.id.replace(':', "-")).display().to_string()]);
     node.tls = Some(Tls::from_dir(&folder).expect("the CA is there"));
     node.start();
-    node.wait_says("ready id=");
-    assert!(node.client(PATIENCE).set(b"k", b"v").is_err_and(|error| is_denied(&error)), "there is no user yet");
+    node.wait_logged("ready id=");
+    assert!(node.client(TIMEOUT).set(b"k", b"v").is_err_and(|error| is_denied(&error)), "there is no user yet");
     let secret = std::fs::read(folder.join("root.secret")).expect("it was made with the CA");
     node.root = Some(secret.trim_ascii_end().to_vec());
     let user = User { grants: Grant::named("read-write", b"").into_iter().collect(), ..User::default() };
-    node.client(PATIENCE).put_user("shop", 0, &user).expect("root may");
+    node.client(TIMEOUT).put_user("shop", 0, &user).expect("root may");
     let made = tool(&["certs", "user", "shop", "--dir"], &folder);
     assert_eq!(made.code, Some(0), "{}", made.err);
     node.root = None;
     node.tls = Some(Tls::from_dir(&folder.join("shop")).expect("a folder for a client"));
-    node.client(PATIENCE).set(b"k", b"v").expect("the certificate says who the client is");
-    assert_eq!(node.ask("/status").0, 400, "TLS only");
+    node.client(TIMEOUT).set(b"k", b"v").expect("the certificate says who the client is");
+    assert_eq!(node.http_get("/status").0, 400, "TLS only");
     node.stop();
     node.flags = usual;
     (node.tls, node.root) = (None, None);
     node.start();
-    node.wait_says("ready id=");
-    assert!(node.client(PATIENCE).get(b"k").is_err_and(|error| is_denied(&error)), "a cluster with users stays closed");
-    assert_eq!((node.ask("/status").0, node.ask("/metrics").0, node.ask("/readyz").0), (401, 401, 200));
-    node.client(PATIENCE).ping(&node.client_address, b"").expect("a health check needs no user");
+    node.wait_logged("ready id=");
+    assert!(node.client(TIMEOUT).get(b"k").is_err_and(|error| is_denied(&error)), "a cluster with users stays closed");
+    assert_eq!((node.http_get("/status").0, node.http_get("/metrics").0, node.http_get("/readyz").0), (401, 401, 200));
+    node.client(TIMEOUT).ping(&node.client_address, b"").expect("a health check needs no user");
 }

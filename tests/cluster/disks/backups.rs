@@ -3,7 +3,7 @@
 
 use crate::harness::files::flip_byte;
 use crate::harness::ledger::Load;
-use crate::harness::node::{Node, PATIENCE};
+use crate::harness::node::{Node, TIMEOUT};
 use crate::harness::tool::tool;
 use crate::harness::{Cluster, wait_for};
 use apexkv_client::backup::{Header, Trailer};
@@ -64,37 +64,37 @@ fn new_nodes(cluster: &Cluster) -> Vec<Node> {
 
 fn client_of(nodes: &[Node]) -> Client {
     let endpoints = nodes.iter().map(|node| node.client_address.clone());
-    Client::builder().endpoints(endpoints).timeout(PATIENCE).build().expect("the settings are valid")
+    Client::builder().endpoints(endpoints).timeout(TIMEOUT).build().expect("the settings are valid")
 }
 
 /// Writes keys that never change afterwards, and deletes some of them. Returns the remaining ones.
-fn write_still(client: &mut Client) -> BTreeMap<Vec<u8>, (u64, Vec<u8>)> {
-    let mut still = BTreeMap::new();
+fn write_static_keys(client: &mut Client) -> BTreeMap<Vec<u8>, (u64, Vec<u8>)> {
+    let mut static_keys = BTreeMap::new();
     for number in 0..200_u32 {
         let key = format!("still {number:03}").into_bytes();
         let value = vec![number as u8; 20 * number as usize];
-        still.insert(key.clone(), (client.set(&key, &value).expect("the cluster works"), value));
+        static_keys.insert(key.clone(), (client.set(&key, &value).expect("the cluster works"), value));
     }
     for number in (0..200_u32).step_by(3) {
         let key = format!("still {number:03}").into_bytes();
         client.delete(&key).expect("the cluster works");
-        still.remove(&key);
+        static_keys.remove(&key);
     }
-    still
+    static_keys
 }
 
 #[test]
 fn a_backup_under_load_becomes_a_new_cluster_that_holds_all_that_was_acknowledged_before() {
     let mut cluster = Cluster::new(3).with_flags(&["--retain-log-bytes", "1MiB"]);
     cluster.start_all();
-    let mut client = cluster.client(PATIENCE);
-    let mut still = write_still(&mut client);
+    let mut client = cluster.client(TIMEOUT);
+    let mut static_keys = write_static_keys(&mut client);
     let load = Load::with_length(&cluster, 200);
     load.wait_progress(1000);
     let old_cluster = cluster.wait_leader().1.text("cluster_id").to_owned();
     let file = cluster.scratch().join("backup");
     // Everything that was acknowledged until now has an earlier version.
-    still.insert(b"last".to_vec(), (client.set(b"last", b"").expect("the cluster works"), Vec::new()));
+    static_keys.insert(b"last".to_vec(), (client.set(b"last", b"").expect("the cluster works"), Vec::new()));
     let header = back_up(&mut client, &file, || load.wait_progress(20)).expect("nothing is broken in this test");
     let ledgers = load.finish();
     assert!(ledgers.iter().any(|ledger| !ledger.state_at(u64::MAX).eq(ledger.state_at(header.index))), "writes went on meanwhile");
@@ -105,16 +105,16 @@ fn a_backup_under_load_becomes_a_new_cluster_that_holds_all_that_was_acknowledge
         let output = restore(&file, node, &[]);
         assert!(output.status.success(), "{}", said(&output));
         let checked = tool(&["check"], &node.data);
-        assert_eq!(checked.code, Some(0), "{}", checked.said());
+        assert_eq!(checked.code, Some(0), "{}", checked.output());
     }
     nodes.iter_mut().for_each(Node::start);
     let mut client = client_of(&nodes);
-    let (state, mut expected) = (contents(&mut client), still.clone());
+    let (state, mut expected) = (contents(&mut client), static_keys.clone());
     expected.extend(ledgers.iter().flat_map(|ledger| ledger.state_at(header.index)));
-    let known = |key: &&Vec<u8>| !ledgers.iter().any(|ledger| ledger.is_open(key));
+    let known = |key: &&Vec<u8>| !ledgers.iter().any(|ledger| ledger.has_unknown_outcome(key));
     let wrong = state.keys().chain(expected.keys()).filter(known).find(|key| state.get(*key) != expected.get(*key));
     assert_eq!(wrong.map(|key| key.escape_ascii().to_string()), None, "one state at {}, without what was deleted", header.index);
-    check_versions(&mut client, &still, header.index);
+    check_versions(&mut client, &static_keys, header.index);
     let new_cluster = nodes[0].wait_status("knows its cluster", |status| status.number("commit_index") > header.index);
     assert_ne!(new_cluster.text("cluster_id"), old_cluster);
     let state = contents(&mut client);
@@ -126,16 +126,16 @@ fn a_backup_under_load_becomes_a_new_cluster_that_holds_all_that_was_acknowledge
 /// Runs `apexkv backup` on a stopped node and returns its result.
 fn back_up_stopped(node: &Node, file: &Path) -> Value {
     let made = tool(&["backup", "-o", "json", &node.data.display().to_string()], file);
-    assert_eq!(made.code, Some(0), "{}", made.said());
+    assert_eq!(made.code, Some(0), "{}", made.output());
     serde_json::from_str(&made.out).expect("one object")
 }
 
 #[test]
-fn a_cluster_that_lost_its_majority_lives_on_from_the_backup_of_a_survivor() {
+fn a_cluster_that_lost_its_majority_is_recovered_from_the_backup_of_a_survivor() {
     let mut cluster = Cluster::new(3).with_flags(&["--retain-log-bytes", "1MiB"]);
     cluster.start_all();
     let (leader, _) = cluster.wait_leader();
-    let still = write_still(&mut cluster.client(PATIENCE));
+    let static_keys = write_static_keys(&mut cluster.client(TIMEOUT));
     // The followers have not heard yet that the last entries are committed.
     cluster.nodes[leader].kill();
     cluster.nodes.iter_mut().enumerate().filter(|(number, _)| *number != leader).for_each(|(_, node)| node.kill());
@@ -155,12 +155,12 @@ fn a_cluster_that_lost_its_majority_lives_on_from_the_backup_of_a_survivor() {
         assert!(output.status.success(), "{}", said(&output));
     }
     nodes.iter_mut().for_each(Node::start);
-    assert!(contents(&mut client_of(&nodes)) == still, "every acknowledged write is there");
+    assert!(contents(&mut client_of(&nodes)) == static_keys, "every acknowledged write is there");
 }
 
 /// Checks that conditional writes still accept old versions, and that new versions are higher than all of them.
-fn check_versions(client: &mut Client, still: &BTreeMap<Vec<u8>, (u64, Vec<u8>)>, index: u64) {
-    let (key, (version, _)) = still.first_key_value().expect("some keys remain");
+fn check_versions(client: &mut Client, static_keys: &BTreeMap<Vec<u8>, (u64, Vec<u8>)>, index: u64) {
+    let (key, (version, _)) = static_keys.first_key_value().expect("some keys remain");
     let refused = client.compare_and_set(key, version + 1, b"x").expect_err("another version");
     assert_eq!(refused, Error::Conflict { current: *version });
     let new = client.compare_and_set(key, *version, b"new").expect("the version that was backed up");
@@ -171,9 +171,9 @@ fn check_versions(client: &mut Client, still: &BTreeMap<Vec<u8>, (u64, Vec<u8>)>
 }
 
 #[test]
-fn a_restore_makes_nothing_of_a_damaged_file_and_nothing_in_a_directory_that_is_not_empty() {
+fn a_restore_refuses_a_corrupt_file_and_a_directory_that_is_not_empty() {
     let cluster = Cluster::started(1);
-    let mut client = cluster.client(PATIENCE);
+    let mut client = cluster.client(TIMEOUT);
     client.set(b"key", &[7; 5000]).expect("the node works");
     let file = cluster.scratch().join("backup");
     back_up(&mut client, &file, || {}).expect("the node works");
@@ -207,8 +207,8 @@ fn a_restore_makes_nothing_of_a_damaged_file_and_nothing_in_a_directory_that_is_
 }
 
 /// Sends a backup request. Returns the status and the payload of the response.
-fn ask(connection: &mut apexkv_client::Connection, value: &[&[u8]]) -> (Status, Vec<u8>) {
-    let deadline = Instant::now() + PATIENCE;
+fn request(connection: &mut apexkv_client::Connection, value: &[&[u8]]) -> (Status, Vec<u8>) {
+    let deadline = Instant::now() + TIMEOUT;
     connection.request(Request::Backup, &[], value, deadline).expect("the node is up");
     let response = connection.receive(deadline).expect("the node is up");
     (response.status, response.payload.to_vec())
@@ -218,42 +218,42 @@ fn ask(connection: &mut apexkv_client::Connection, value: &[&[u8]]) -> (Status, 
 fn backups_are_few_belong_to_their_connection_and_are_served_by_the_leader() {
     let cluster = Cluster::steady(3);
     let (leader, _) = cluster.wait_leader();
-    cluster.client(PATIENCE).set(b"key", b"value").expect("the cluster works");
+    cluster.client(TIMEOUT).set(b"key", b"value").expect("the cluster works");
     let follower = &cluster.nodes[(leader + 1) % 3];
     follower.wait_ready();
-    let (status, address) = ask(&mut follower.connect(), &[&[BACKUP_OPEN]]);
+    let (status, address) = request(&mut follower.connect(), &[&[BACKUP_OPEN]]);
     assert_eq!((status, &address[..]), (Status::NotLeader, cluster.nodes[leader].client_address.as_bytes()));
 
     let mut connections: Vec<_> = (0..5).map(|_| cluster.nodes[leader].connect()).collect();
-    let opened: Vec<(Status, Vec<u8>)> = connections.iter_mut().map(|connection| ask(connection, &[&[BACKUP_OPEN]])).collect();
+    let opened: Vec<(Status, Vec<u8>)> = connections.iter_mut().map(|connection| request(connection, &[&[BACKUP_OPEN]])).collect();
     assert!(opened[..4].iter().all(|(status, payload)| (*status, payload.len()) == (Status::Ok, 48)), "{opened:?}");
     assert_eq!(opened[4].0, Status::Busy);
     let id = |number: usize| opened[number].1[..8].to_vec();
     let next = |id: &[u8], position: u64| [&[BACKUP_NEXT], id, &position.to_le_bytes()].concat();
     for wrong in [next(&id(1), 0), next(&id(0), 1), next(&id(0), u64::MAX)] {
-        assert_eq!(ask(&mut connections[0], &[&wrong]).0, Status::BadRequest, "another's, or out of order");
+        assert_eq!(request(&mut connections[0], &[&wrong]).0, Status::BadRequest, "another's, or out of order");
     }
     for shape in [&[][..], &[2], &[BACKUP_OPEN, 0], &[BACKUP_NEXT, 1, 2]] {
-        assert_eq!(ask(&mut connections[0], &[shape]).0, Status::BadRequest, "{shape:?}");
+        assert_eq!(request(&mut connections[0], &[shape]).0, Status::BadRequest, "{shape:?}");
     }
-    let (status, part) = ask(&mut connections[0], &[&next(&id(0), 0)]);
+    let (status, part) = request(&mut connections[0], &[&next(&id(0), 0)]);
     assert_eq!((status, part[0], u64::from_le_bytes(part[1..9].try_into().expect("8 bytes"))), (Status::Ok, 1, 1));
     assert!(part[13..].ends_with(b"keyvalue"), "{part:?}");
-    let (status, end) = ask(&mut connections[0], &[&next(&id(0), 1)]);
+    let (status, end) = request(&mut connections[0], &[&next(&id(0), 1)]);
     assert_eq!((status, end.len(), end[0]), (Status::Ok, 13, 0));
-    assert_eq!(ask(&mut connections[0], &[&next(&id(0), 2)]).0, Status::BadRequest, "it is over");
-    assert_eq!(ask(&mut connections[4], &[&[BACKUP_OPEN]]).0, Status::Ok, "one has ended");
+    assert_eq!(request(&mut connections[0], &[&next(&id(0), 2)]).0, Status::BadRequest, "it is over");
+    assert_eq!(request(&mut connections[4], &[&[BACKUP_OPEN]]).0, Status::Ok, "one has ended");
     connections.clear();
-    wait_for("those whose connections are gone are closed", PATIENCE, || {
+    wait_for("those whose connections are gone are closed", TIMEOUT, || {
         let mut others: Vec<_> = (0..4).map(|_| cluster.nodes[leader].connect()).collect();
-        others.iter_mut().all(|connection| ask(connection, &[&[BACKUP_OPEN]]).0 == Status::Ok).then_some(())
+        others.iter_mut().all(|connection| request(connection, &[&[BACKUP_OPEN]]).0 == Status::Ok).then_some(())
     });
 }
 
 #[test]
-fn a_backup_goes_on_where_its_node_no_longer_leads_and_ends_where_it_dies() {
+fn a_backup_survives_a_step_down_and_fails_when_its_node_dies() {
     let mut cluster = Cluster::started(3);
-    let mut client = cluster.client(PATIENCE);
+    let mut client = cluster.client(TIMEOUT);
     for number in 0..40 {
         client.set(format!("key {number}").as_bytes(), &vec![number; 100_000]).expect("the cluster works");
     }

@@ -1,6 +1,6 @@
 //! Nodes whose state does not match their log. The cluster detects this, and a node that differs from a majority exits.
 
-use crate::harness::node::{Node, PATIENCE};
+use crate::harness::node::{Node, TIMEOUT};
 use crate::harness::{Cluster, wait_for};
 use apexkv_client::protocol::{Command as Request, Status};
 use apexkv_client::{Connection, Pipeline};
@@ -16,8 +16,8 @@ const DEPTH: u64 = 64;
 
 /// Writes the key until the leader has applied entry `index`, or exits.
 fn write_until(leader: &Node, index: u64) {
-    let deadline = Instant::now() + PATIENCE;
-    let mut pipeline = Pipeline::new(Connection::open(&leader.client_address, PATIENCE, deadline).expect("the client port is open"));
+    let deadline = Instant::now() + TIMEOUT;
+    let mut pipeline = Pipeline::new(Connection::open(&leader.client_address, TIMEOUT, deadline).expect("the client port is open"));
     loop {
         let Some(applied) = leader.status().map(|status| status.number("applied_index")) else { return };
         let count = DEPTH.min(index.saturating_sub(applied));
@@ -41,7 +41,7 @@ fn write_until(leader: &Node, index: u64) {
 
 /// Writes the key, and enough data after it that every node seals the segment and writes its hint file.
 fn write_hinted_key(cluster: &Cluster) {
-    let mut client = cluster.client(PATIENCE);
+    let mut client = cluster.client(TIMEOUT);
     let half_a_segment = vec![0; 600 << 10];
     let version = client.set(KEY, &half_a_segment).expect("the cluster works");
     client.set(b"another key", &half_a_segment).expect("the cluster works");
@@ -92,7 +92,7 @@ fn alarms(node: &Node) -> u64 {
 
 /// Asserts that the node exits with an explanation while the others continue, and that the suggested remedy works: without its hint files,
 /// it replays its whole log.
-fn ends_and_comes_back(cluster: &mut Cluster, number: usize) {
+fn assert_exits_and_recovers(cluster: &mut Cluster, number: usize) {
     assert_eq!(cluster.nodes[number].wait_exit().code(), Some(7));
     let said = cluster.nodes[number].output();
     let line = said.lines().find(|line| line.starts_with("fatal: ")).unwrap_or_else(|| panic!("it does not say why it exits: {said}"));
@@ -112,7 +112,7 @@ fn ends_and_comes_back(cluster: &mut Cluster, number: usize) {
 }
 
 #[test]
-fn a_follower_that_differs_from_the_others_ends() {
+fn a_follower_that_differs_from_the_others_exits() {
     let mut cluster = Cluster::steady(3);
     let (leader, _) = cluster.wait_leader();
     let follower = (leader + 1) % 3;
@@ -121,15 +121,15 @@ fn a_follower_that_differs_from_the_others_ends() {
     let (leader, _) = cluster.wait_leader();
     let index = next_checkpoint(&cluster.nodes[leader]);
     write_until(&cluster.nodes[leader], index);
-    ends_and_comes_back(&mut cluster, follower);
+    assert_exits_and_recovers(&mut cluster, follower);
 }
 
 #[test]
-fn a_leader_at_rest_that_differs_from_the_others_ends() {
+fn an_idle_leader_that_differs_from_the_others_exits() {
     let mut cluster = Cluster::steady(3);
     write_hinted_key(&cluster);
     restart_without_key(&mut cluster, 0);
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         let (leader, _) = cluster.wait_leader();
         if leader == 0 {
@@ -143,7 +143,7 @@ fn a_leader_at_rest_that_differs_from_the_others_ends() {
     // Too few entries to reach the next multiple of `SPACING`. Nodes also compare their states when idle.
     let last = cluster.nodes[0].wait_status("answers", |_| true).number("last_index");
     write_until(&cluster.nodes[0], last + 200);
-    ends_and_comes_back(&mut cluster, 0);
+    assert_exits_and_recovers(&mut cluster, 0);
 }
 
 #[test]
@@ -154,7 +154,7 @@ fn without_a_majority_that_agrees_all_nodes_go_on_and_status_shows_an_alarm() {
     let (leader, _) = cluster.wait_leader();
     let index = next_checkpoint(&cluster.nodes[leader]);
     write_until(&cluster.nodes[leader], index);
-    let text = wait_for("an alarm", PATIENCE, || {
+    let text = wait_for("an alarm", TIMEOUT, || {
         let status = cluster.nodes[leader].status()?;
         status.0["state_hash_alarm"].as_str().map(str::to_owned)
     });
@@ -162,9 +162,9 @@ fn without_a_majority_that_agrees_all_nodes_go_on_and_status_shows_an_alarm() {
     let before = alarms(&cluster.nodes[leader]);
     assert!(before > 0, "{before}");
     // Standard error is written asynchronously.
-    cluster.nodes[leader].wait_says(&text);
-    assert_eq!(cluster.nodes[leader].count_said(&text), 1, "it is said once for each entry");
+    cluster.nodes[leader].wait_logged(&text);
+    assert_eq!(cluster.nodes[leader].count_logged(&text), 1, "it is said once for each entry");
     write_until(&cluster.nodes[leader], index + SPACING);
-    wait_for("the next alarm", PATIENCE, || (alarms(&cluster.nodes[leader]) > before).then_some(()));
+    wait_for("the next alarm", TIMEOUT, || (alarms(&cluster.nodes[leader]) > before).then_some(()));
     assert!(cluster.nodes.iter_mut().all(Node::is_running));
 }

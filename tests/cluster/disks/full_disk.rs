@@ -2,7 +2,7 @@
 //! everything resumes automatically once space is freed.
 
 use crate::harness::ledger::Ledger;
-use crate::harness::node::{Node, PATIENCE};
+use crate::harness::node::{Node, TIMEOUT};
 use crate::harness::small_disk::SmallDisk;
 use crate::harness::{Cluster, STEADY, wait_for};
 use apexkv_client::protocol::{Command, Status};
@@ -32,13 +32,13 @@ fn start_on_disks(mut cluster: Cluster, bytes: u64) -> (Cluster, Vec<SmallDisk>)
 fn assert_reserve(node: &Node) {
     let reserve = node.data.join("reserve");
     let held = || std::fs::metadata(&reserve).ok().filter(|file| file.len() == 2 * MIB && file.blocks() * 512 >= 2 * MIB);
-    wait_for(&format!("the reserve of {} is made, with its blocks", node.id), PATIENCE, held);
+    wait_for(&format!("the reserve of {} is made, with its blocks", node.id), TIMEOUT, held);
     node.wait_status("tells of its reserve", |status| status.0["counters"]["reserve_bytes"] == 2 * MIB);
 }
 
 /// Writes to a leader until it loses leadership, recording the acknowledged writes in the ledger.
 fn write_until_handover(node: &Node, ledger: &mut Ledger) {
-    let (mut connection, deadline) = (node.connect(), Instant::now() + PATIENCE);
+    let (mut connection, deadline) = (node.connect(), Instant::now() + TIMEOUT);
     for number in 0_u64.. {
         let key = format!("until full {}", number % 50).into_bytes();
         let value = vec![number as u8; VALUE];
@@ -58,13 +58,13 @@ fn write_until_handover(node: &Node, ledger: &mut Ledger) {
     }
 }
 
-fn no_room(node: &Node) -> String {
+fn wait_disk_full(node: &Node) -> String {
     node.wait_status("has a full disk", |status| !status.0["no_room"].is_null()).text("no_room").to_owned()
 }
 
 /// Writes `count` values through any of these nodes. All writes must succeed.
 fn write(cluster: &Cluster, numbers: &[usize], ledger: &mut Ledger, prefix: &str, count: u64) {
-    let mut client = cluster.client_of(numbers, PATIENCE);
+    let mut client = cluster.client_of(numbers, TIMEOUT);
     for number in 0..count {
         let key = format!("{prefix} {}", number % 50);
         assert!(ledger.set(&mut client, key.as_bytes(), vec![number as u8; VALUE]), "{key} was not taken");
@@ -72,7 +72,7 @@ fn write(cluster: &Cluster, numbers: &[usize], ledger: &mut Ledger, prefix: &str
 }
 
 #[test]
-fn a_leader_without_room_hands_over_says_why_and_goes_on_when_there_is_room() {
+fn a_leader_with_a_full_disk_hands_over_says_why_and_resumes_when_space_is_freed() {
     let (mut cluster, disks) = cluster_on_small_disks(3);
     cluster.nodes.iter().for_each(assert_reserve);
     let mut ledger = Ledger::default();
@@ -82,16 +82,16 @@ fn a_leader_without_room_hands_over_says_why_and_goes_on_when_there_is_room() {
 
     disks[full].fill();
     write_until_handover(&cluster.nodes[full], &mut ledger);
-    let reason = no_room(&cluster.nodes[full]);
+    let reason = wait_disk_full(&cluster.nodes[full]);
     for text in [&cluster.nodes[full].data.display().to_string(), &format!("needs {MIB} bytes"), "the file system has"] {
         assert!(reason.contains(text), "'{text}' is not in the reason: {reason}");
     }
-    assert_eq!(["/livez", "/readyz?wait=20s"].map(|path| cluster.nodes[full].ask(path).0), [200, 200], "a restart would not help");
+    assert_eq!(["/livez", "/readyz?wait=20s"].map(|path| cluster.nodes[full].http_get(path).0), [200, 200], "a restart would not help");
 
     // Leadership moves to a node with free space. Reads and writes continue, even for a client that knows only the full node.
     cluster.wait_new_leader(&others, &before);
     write(&cluster, &[full], &mut ledger, "meanwhile", 150);
-    ledger.verify(&mut cluster.client_of(&[full], PATIENCE));
+    ledger.verify(&mut cluster.client_of(&[full], TIMEOUT));
     let commit = cluster.wait_leader().1.number("commit_index");
     assert!(cluster.nodes[full].wait_status("answers", |_| true).number("durable_index") < commit, "the disk was not full");
 
@@ -99,8 +99,8 @@ fn a_leader_without_room_hands_over_says_why_and_goes_on_when_there_is_room() {
     cluster.nodes[full].kill();
     cluster.nodes[full].start();
     cluster.nodes[full].wait_status("knows a leader", |status| !status.0["leader"].is_null());
-    no_room(&cluster.nodes[full]);
-    ledger.verify(&mut cluster.client_of(&[full], PATIENCE));
+    wait_disk_full(&cluster.nodes[full]);
+    ledger.verify(&mut cluster.client_of(&[full], TIMEOUT));
     assert_ne!(cluster.wait_leader().0, full);
 
     // Its vote counts: without it there would be no new leader.
@@ -109,7 +109,7 @@ fn a_leader_without_room_hands_over_says_why_and_goes_on_when_there_is_room() {
     cluster.wait_new_leader(&[3 - old - full], &before);
     cluster.nodes[old].start();
 
-    disks[full].make_room();
+    disks[full].free();
     let process = cluster.nodes[full].pid();
     cluster.wait_leader();
     write(&cluster, &others, &mut ledger, "after", 20);
@@ -121,12 +121,12 @@ fn a_leader_without_room_hands_over_says_why_and_goes_on_when_there_is_room() {
     cluster.nodes[spare].stop();
     write(&cluster, &[leader], &mut ledger, "with it", 20);
     cluster.nodes[spare].start();
-    ledger.verify(&mut cluster.client(PATIENCE));
+    ledger.verify(&mut cluster.client(TIMEOUT));
     assert_eq!((cluster.nodes[full].pid(), ledger.unknown), (process, 0));
 }
 
 #[test]
-fn a_cluster_without_room_anywhere_serves_reads_and_goes_on_when_there_is_room() {
+fn a_cluster_with_all_disks_full_serves_reads_and_resumes_when_space_is_freed() {
     let (mut cluster, disks) = cluster_on_small_disks(3);
     let mut ledger = Ledger::default();
     write(&cluster, &[0, 1, 2], &mut ledger, "before", 100);
@@ -134,7 +134,7 @@ fn a_cluster_without_room_anywhere_serves_reads_and_goes_on_when_there_is_room()
 
     // Leadership may rotate once. In the end all nodes refuse writes, and one of them leads and serves reads.
     let mut client = cluster.client(Duration::from_millis(1500));
-    let refusal = wait_for("a refusal by all", PATIENCE, || match client.set(b"until full", &[1; VALUE]) {
+    let refusal = wait_for("a refusal by all", TIMEOUT, || match client.set(b"until full", &[1; VALUE]) {
         Ok(_) => None,
         Err(apexkv_client::Error::Unavailable { attempts, .. }) => {
             let texts: Vec<String> = attempts.iter().map(|attempt| attempt.failure.to_string()).collect();
@@ -151,7 +151,7 @@ fn a_cluster_without_room_anywhere_serves_reads_and_goes_on_when_there_is_room()
     assert!(cluster.nodes.iter().flat_map(counted).sum::<u64>() > 0, "refusals are counted by their reason");
     let (_, before) = cluster.wait_leader();
     let began = Instant::now();
-    let mut reader = cluster.client(PATIENCE);
+    let mut reader = cluster.client(TIMEOUT);
     while began.elapsed() < Duration::from_secs(10) {
         ledger.verify(&mut reader);
         assert!(client.set(b"another", &[2; VALUE]).is_err(), "the disks are full");
@@ -165,47 +165,47 @@ fn a_cluster_without_room_anywhere_serves_reads_and_goes_on_when_there_is_room()
     cluster.nodes[follower].kill();
     cluster.nodes[follower].start();
     cluster.nodes[follower].wait_status("follows", |status| !status.0["leader"].is_null());
-    ledger.verify(&mut cluster.client(PATIENCE));
+    ledger.verify(&mut cluster.client(TIMEOUT));
 
     // After a failover, another full node becomes leader so that reads keep working.
     let (old, before) = cluster.wait_leader();
     cluster.nodes[old].kill();
     cluster.wait_new_leader(&[(old + 1) % 3, (old + 2) % 3], &before);
-    ledger.verify(&mut cluster.client(PATIENCE));
+    ledger.verify(&mut cluster.client(TIMEOUT));
     assert!(client.set(b"another", &[2; VALUE]).is_err(), "the disks are full");
     cluster.nodes[old].start();
     cluster.wait_leader();
 
     let processes: Vec<_> = cluster.nodes.iter().map(Node::pid).collect();
-    disks.iter().for_each(SmallDisk::make_room);
+    disks.iter().for_each(SmallDisk::free);
     write(&cluster, &[0, 1, 2], &mut ledger, "after", 100);
-    ledger.verify(&mut cluster.client(PATIENCE));
+    ledger.verify(&mut cluster.client(TIMEOUT));
     assert_eq!(cluster.nodes.iter().map(Node::pid).collect::<Vec<_>>(), processes);
     cluster.nodes.iter().for_each(assert_reserve);
 }
 
 #[test]
-fn removed_keys_make_room_on_disks_that_hold_nothing_else() {
+fn deleting_keys_frees_space_on_full_disks() {
     for count in [1, 3] {
         let (mut cluster, disks) = cluster_on_small_disks(count);
         let key = |number: u64| format!("key {number}").into_bytes();
         let mut written = 0;
-        let mut hasty = cluster.client(Duration::from_secs(3));
-        while hasty.set(&key(written), &[written as u8; VALUE]).is_ok() {
+        let mut impatient = cluster.client(Duration::from_secs(3));
+        while impatient.set(&key(written), &[written as u8; VALUE]).is_ok() {
             written += 1;
             if written == 200 {
-                disks.iter().for_each(SmallDisk::fill_if_told);
+                disks.iter().for_each(SmallDisk::fill_if_simulated);
             }
         }
         assert!(written >= 200, "only {written} values fit");
         cluster.stop_all();
         cluster.start_all();
 
-        let mut client = cluster.client(PATIENCE);
+        let mut client = cluster.client(TIMEOUT);
         for number in 0..written / 2 {
             assert!(client.delete(&key(number)).expect("deleting keys frees space").is_some(), "key {number} of {written}");
         }
-        disks.iter().for_each(SmallDisk::make_room_if_told);
+        disks.iter().for_each(SmallDisk::free_if_simulated);
         for number in 0..written / 4 {
             client.set(&key(number), &[1; VALUE]).unwrap_or_else(|error| panic!("{count} nodes, value {number} of {written}: {error}"));
         }
@@ -221,7 +221,7 @@ fn removed_keys_make_room_on_disks_that_hold_nothing_else() {
 fn a_cluster_on_small_disks_serves_with_default_flags_and_keeps_its_segment_size() {
     // A new 128 MiB file system has slightly less than that free.
     for (disk, segment) in [(64 * MIB, MIB), (129 * MIB, 2 * MIB)] {
-        let mut cluster = Cluster::as_shipped(3);
+        let mut cluster = Cluster::with_default_timeouts(3);
         cluster.nodes.iter_mut().for_each(|node| node.flags.clear());
         let (mut cluster, disks) = start_on_disks(cluster, disk);
         let mut ledger = Ledger::default();
@@ -231,7 +231,7 @@ fn a_cluster_on_small_disks_serves_with_default_flags_and_keeps_its_segment_size
         disks.iter().for_each(|ballast| ballast.take(disk / 2 + MIB));
         cluster.start_all();
         write(&cluster, &[0, 1, 2], &mut ledger, "after", 2 * segment / VALUE as u64);
-        ledger.verify(&mut cluster.client(PATIENCE));
+        ledger.verify(&mut cluster.client(TIMEOUT));
         for node in &cluster.nodes {
             let lengths = node.segments().iter().map(|path| std::fs::metadata(path).map_or(0, |file| file.len())).collect::<Vec<_>>();
             let usual = lengths.iter().filter(|length| **length == segment).count();

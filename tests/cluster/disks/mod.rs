@@ -12,7 +12,7 @@
 //! | `migration` | data directories and backups from commit 5e1ee27 |
 
 mod backups;
-mod damage_matrix;
+mod corruption_matrix;
 mod divergence;
 #[path = "../../fixtures/mod.rs"]
 mod fixtures;

@@ -2,32 +2,32 @@
 
 use super::backups::contents;
 use crate::harness::Cluster;
-use crate::harness::node::PATIENCE;
-use crate::harness::tool::Ended;
+use crate::harness::node::TIMEOUT;
+use crate::harness::tool::ToolResult;
 use serde_json::Value;
 use std::process::{Command, Stdio};
 
 /// Runs a line of bash in the scratch directory. `$NODE` expands to the node's arguments.
-fn shell(cluster: &Cluster, line: &str) -> Ended {
+fn shell(cluster: &Cluster, line: &str) -> ToolResult {
     let mut bash = Command::new("bash");
     bash.args(["-o", "pipefail", "-c", &format!("apexkv() {{ \"$0\" \"$@\"; }}; {line}"), env!("CARGO_BIN_EXE_apexkv")]);
     bash.env_clear().envs(std::env::var_os("PATH").map(|path| ("PATH", path)));
     bash.env("NODE", format!("--id {} --data-dir node-0", cluster.nodes[0].id)).current_dir(cluster.scratch()).stdin(Stdio::null());
     let output = bash.output().expect("bash can be started");
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    Ended { code: output.status.code(), out: text(&output.stdout), err: text(&output.stderr) }
+    ToolResult { code: output.status.code(), out: text(&output.stdout), err: text(&output.stderr) }
 }
 
-fn succeeds(cluster: &Cluster, line: &str) -> Ended {
+fn succeeds(cluster: &Cluster, line: &str) -> ToolResult {
     let ended = shell(cluster, line);
-    assert_eq!(ended.code, Some(0), "{line}: {}", ended.said());
+    assert_eq!(ended.code, Some(0), "{line}: {}", ended.output());
     ended
 }
 
 /// A stopped node with more data than a pipe holds. Its directory is moved to `old`, and its backup is `file`.
 fn backed_up() -> Cluster {
     let mut cluster = Cluster::started(1);
-    let mut client = cluster.client(PATIENCE);
+    let mut client = cluster.client(TIMEOUT);
     for number in 0..5 {
         client.set(&[number], &vec![number; 500_000]).expect("the node works");
     }
@@ -46,12 +46,12 @@ fn a_backup_goes_through_pipes_and_is_the_same_as_a_file() {
         "apexkv backup old >(cmp - file) && wait $!",
     ] {
         let written = succeeds(&cluster, line);
-        assert!(written.out.is_empty() && written.err.contains(&format!("sha256 {sum}")), "{line}: {}", written.said());
+        assert!(written.out.is_empty() && written.err.contains(&format!("sha256 {sum}")), "{line}: {}", written.output());
     }
     let summary: Value = serde_json::from_str(&succeeds(&cluster, "apexkv backup -o json old - >/dev/null").err).expect("one object");
     assert_eq!((&summary["sha256"], &summary["records"]), (&sum.as_str().into(), &5.into()));
     let broken = shell(&cluster, "apexkv backup old - | head -c 1 >/dev/null");
-    assert!(broken.code == Some(7) && broken.err.contains("cannot write the backup"), "{}", broken.said());
+    assert!(broken.code == Some(7) && broken.err.contains("cannot write the backup"), "{}", broken.output());
 
     let (of_file, names) = (succeeds(&cluster, "apexkv restore file $NODE").out, succeeds(&cluster, "ls -A . node-0").out);
     for line in [
@@ -64,7 +64,7 @@ fn a_backup_goes_through_pipes_and_is_the_same_as_a_file() {
         assert_eq!(succeeds(&cluster, "ls -A . node-0").out, names, "{line} leaves no other file");
     }
     cluster.start_all();
-    let values = contents(&mut cluster.client(PATIENCE)).into_iter().map(|(key, (_, value))| (key, value));
+    let values = contents(&mut cluster.client(TIMEOUT)).into_iter().map(|(key, (_, value))| (key, value));
     assert!(values.eq((0..5).map(|number| (vec![number], vec![number; 500_000]))));
 }
 
@@ -91,7 +91,7 @@ fn check_verifies_a_backup_and_both_tools_name_what_is_wrong_with_an_input() {
     ] {
         for tool in ["check -", "restore - $NODE"] {
             let refused = shell(&cluster, &format!("{input} | apexkv {tool}"));
-            assert!(refused.code == Some(7) && refused.out.is_empty() && refused.err.contains(cause), "{input}: {}", refused.said());
+            assert!(refused.code == Some(7) && refused.out.is_empty() && refused.err.contains(cause), "{input}: {}", refused.output());
         }
     }
     assert_eq!(succeeds(&cluster, "ls -A").out, names, "nothing was made");
@@ -105,6 +105,6 @@ fn check_verifies_a_backup_and_both_tools_name_what_is_wrong_with_an_input() {
     // Opening this device makes a new terminal.
     for line in ["apexkv backup old - > /dev/ptmx", "apexkv check /dev/stdin < /dev/ptmx"] {
         let refused = shell(&cluster, line);
-        assert!(refused.code == Some(2) && refused.err.contains("is a terminal"), "{line}: {}", refused.said());
+        assert!(refused.code == Some(2) && refused.err.contains("is a terminal"), "{line}: {}", refused.output());
     }
 }

@@ -2,13 +2,13 @@
 //! response is ever wrong. `corruption_matrix` enumerates the combinations.
 
 use crate::harness::files::{find, flip_byte};
-use crate::harness::node::{Node, PATIENCE};
+use crate::harness::node::{Node, TIMEOUT};
 use crate::harness::{Cluster, wait_for};
 use apexkv::storage::Options;
 use apexkv::storage::disk::real::RealDisk;
 use apexkv::storage::recovery::directory::Directory;
-use apexkv::storage::repair::Attempt;
-use apexkv_client::{MemberOrder, MemberProgress};
+use apexkv::storage::repair::OpenOutcome;
+use apexkv_client::{MemberProgress, MemberRequest};
 use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ pub(crate) fn value(number: usize) -> Vec<u8> {
 /// Returns a stopped three-node cluster with the same values on all disks. Each node has written its closing batch.
 pub(crate) fn stopped_with_values(keys: usize) -> Cluster {
     let mut cluster = Cluster::started(3);
-    let mut client = cluster.client(PATIENCE);
+    let mut client = cluster.client(TIMEOUT);
     for number in 0..keys {
         client.set(format!("key {number}").as_bytes(), &value(number)).expect("the cluster works");
     }
@@ -34,7 +34,7 @@ pub(crate) fn stopped_with_values(keys: usize) -> Cluster {
         counters.map(|status| status.0["counters"]["log_batches"].as_u64().unwrap_or(0)).collect()
     };
     let mut before = batches(&cluster);
-    wait_for("closing batches", PATIENCE, || {
+    wait_for("closing batches", TIMEOUT, || {
         std::thread::sleep(Duration::from_millis(300));
         let now = batches(&cluster);
         let still = now == before;
@@ -46,14 +46,14 @@ pub(crate) fn stopped_with_values(keys: usize) -> Cluster {
 }
 
 /// Flips a byte of a value in a node's log. Returns the file and offset.
-fn damage(cluster: &Cluster, node: usize, number: usize) -> (PathBuf, u64) {
+fn corrupt(cluster: &Cluster, node: usize, number: usize) -> (PathBuf, u64) {
     let (segment, at) = find(cluster.nodes[node].segments(), &value(number));
     flip_byte(&segment, at + 20);
     (segment, at + 20)
 }
 
 fn assert_all_there(cluster: &Cluster) {
-    let mut client = cluster.client(PATIENCE);
+    let mut client = cluster.client(TIMEOUT);
     for number in 0..KEYS {
         let found = client.get(format!("key {number}").as_bytes()).expect("the cluster works");
         assert!(found == Some(value(number)), "key {number}");
@@ -65,12 +65,12 @@ pub(crate) fn wait_repaired(cluster: &Cluster, node: usize) {
 }
 
 #[test]
-fn a_damaged_node_is_filled_again_and_counts_as_before() {
+fn a_corrupt_node_is_repaired_and_counts_towards_the_quorum_again() {
     let mut cluster = stopped_with_values(KEYS);
-    damage(&cluster, 1, 17);
+    corrupt(&cluster, 1, 17);
     cluster.nodes[1].start();
-    wait_for("it repairs its log", PATIENCE, || cluster.nodes[1].ask("/readyz").1.contains("[-] log: is being repaired").then_some(()));
-    assert_eq!(cluster.nodes[1].ask("/livez").0, 200, "a restart would not help");
+    wait_for("it repairs its log", TIMEOUT, || cluster.nodes[1].http_get("/readyz").1.contains("[-] log: is being repaired").then_some(()));
+    assert_eq!(cluster.nodes[1].http_get("/livez").0, 200, "a restart would not help");
     [0, 2].into_iter().for_each(|other| cluster.nodes[other].start());
     cluster.nodes[1].wait_ready();
     wait_repaired(&cluster, 1);
@@ -83,7 +83,7 @@ fn a_damaged_node_is_filled_again_and_counts_as_before() {
     let other = if leader == 1 { 0 } else { leader };
     cluster.nodes[other].kill();
     assert_all_there(&cluster);
-    cluster.client(PATIENCE).set(b"new", b"value").expect("two of three");
+    cluster.client(TIMEOUT).set(b"new", b"value").expect("two of three");
     // The next start finds no corruption.
     cluster.nodes[1].stop();
     cluster.nodes[1].start();
@@ -95,9 +95,9 @@ fn a_damaged_node_is_filled_again_and_counts_as_before() {
 }
 
 #[test]
-fn a_damaged_node_finds_a_member_that_has_moved_meanwhile() {
+fn a_corrupt_node_finds_a_member_that_has_moved_meanwhile() {
     let mut cluster = stopped_with_values(KEYS);
-    damage(&cluster, 1, 17);
+    corrupt(&cluster, 1, 17);
     let address = format!("127.0.0.1:{}", cluster.spare_port(0));
     cluster.nodes[2].flags.extend(["--listen-peer", &address, "--advertise-peer", &address].map(str::to_owned));
     // The third node is off, so only the one that has moved can help.
@@ -107,9 +107,9 @@ fn a_damaged_node_finds_a_member_that_has_moved_meanwhile() {
 }
 
 #[test]
-fn a_node_that_meets_an_unreadable_page_begins_anew_and_is_repaired_without_help() {
+fn a_node_that_hits_an_unreadable_page_restarts_and_is_repaired_automatically() {
     let mut cluster = Cluster::steady(3);
-    let mut client = cluster.client(PATIENCE);
+    let mut client = cluster.client(TIMEOUT);
     let large = |number: usize| value(number).repeat(300);
     for number in 0..24 {
         client.set(format!("key {number}").as_bytes(), &large(number)).expect("the cluster works");
@@ -122,34 +122,34 @@ fn a_node_that_meets_an_unreadable_page_begins_anew_and_is_repaired_without_help
     for number in 0..24 {
         assert!(client.get(format!("key {number}").as_bytes()).expect("the cluster works") == Some(large(number)), "key {number}");
     }
-    cluster.nodes[leader].wait_says("(SIGBUS)");
-    cluster.nodes[leader].wait_says("has been repaired with");
+    cluster.nodes[leader].wait_logged("(SIGBUS)");
+    cluster.nodes[leader].wait_logged("has been repaired with");
     cluster.nodes[leader].wait_status("repaired", |status| status.0["damage"].is_null() && status.number("applied_index") > 0);
     assert!(cluster.nodes[leader].is_running(), "it is the same process");
 }
 
 #[test]
-fn one_of_two_nodes_that_does_not_know_how_far_its_log_went_is_filled_again() {
+fn one_of_two_nodes_is_repaired_although_the_end_of_its_log_is_unknown() {
     let mut cluster = Cluster::started(2);
-    let mut client = cluster.client(PATIENCE);
+    let mut client = cluster.client(TIMEOUT);
     for number in 0..KEYS {
         client.set(format!("key {number}").as_bytes(), &value(number)).expect("the cluster works");
     }
     let (leader, _) = cluster.wait_leader();
     cluster.wait_caught_up(leader);
     cluster.stop_all();
-    let damaged = 1 - leader;
-    std::fs::remove_file(&cluster.nodes[damaged].segments()[0]).expect("it is ours");
+    let victim = 1 - leader;
+    std::fs::remove_file(&cluster.nodes[victim].segments()[0]).expect("it is ours");
     cluster.start_all();
-    wait_repaired(&cluster, damaged);
+    wait_repaired(&cluster, victim);
     assert_all_there(&cluster);
 }
 
 #[test]
-fn two_nodes_damaged_at_different_places_are_filled_by_the_third() {
+fn two_nodes_with_different_corrupt_entries_are_repaired_by_the_third() {
     let mut cluster = stopped_with_values(KEYS);
-    damage(&cluster, 0, 3);
-    damage(&cluster, 2, 44);
+    corrupt(&cluster, 0, 3);
+    corrupt(&cluster, 2, 44);
     cluster.start_all();
     wait_repaired(&cluster, 0);
     wait_repaired(&cluster, 2);
@@ -157,9 +157,9 @@ fn two_nodes_damaged_at_different_places_are_filled_by_the_third() {
 }
 
 #[test]
-fn three_nodes_damaged_at_different_places_fill_each_other() {
+fn three_nodes_with_different_corrupt_entries_repair_each_other() {
     let mut cluster = stopped_with_values(KEYS);
-    (0..3).for_each(|node| drop(damage(&cluster, node, 10 * node)));
+    (0..3).for_each(|node| drop(corrupt(&cluster, node, 10 * node)));
     cluster.start_all();
     (0..3).for_each(|node| wait_repaired(&cluster, node));
     assert_all_there(&cluster);
@@ -168,7 +168,7 @@ fn three_nodes_damaged_at_different_places_fill_each_other() {
 #[test]
 fn an_entry_without_a_copy_makes_all_nodes_refuse_and_change_nothing() {
     let mut cluster = stopped_with_values(KEYS);
-    let damaged: Vec<(PathBuf, u64)> = (0..3).map(|node| damage(&cluster, node, 20)).collect();
+    let corrupted: Vec<(PathBuf, u64)> = (0..3).map(|node| corrupt(&cluster, node, 20)).collect();
     let before: Vec<Vec<PathBuf>> = cluster.nodes.iter().map(Node::segments).collect();
     cluster.nodes.iter_mut().for_each(Node::start);
     for node in &mut cluster.nodes {
@@ -181,7 +181,7 @@ fn an_entry_without_a_copy_makes_all_nodes_refuse_and_change_nothing() {
     }
     assert_eq!(before, cluster.nodes.iter().map(Node::segments).collect::<Vec<_>>());
     // The operator repairs the file of one node, and the others fetch the entry from there.
-    flip_byte(&damaged[0].0, damaged[0].1);
+    flip_byte(&corrupted[0].0, corrupted[0].1);
     cluster.start_all();
     (0..3).for_each(|node| wait_repaired(&cluster, node));
     assert_all_there(&cluster);
@@ -190,18 +190,23 @@ fn an_entry_without_a_copy_makes_all_nodes_refuse_and_change_nothing() {
 #[test]
 fn an_operator_can_put_files_back_if_no_other_node_has_their_entries() {
     let mut cluster = stopped_with_values(KEYS);
-    let damaged: Vec<(PathBuf, u64)> = (0..3).map(|node| damage(&cluster, node, 20)).collect();
+    let corrupted: Vec<(PathBuf, u64)> = (0..3).map(|node| corrupt(&cluster, node, 20)).collect();
     // Make this node quarantine its files, as it would if the other nodes were intact.
     let disk = Arc::new(RealDisk::open(&cluster.nodes[0].data).expect("the directory is ours"));
     let directory = Directory::open(disk, &cluster.nodes[0].id).expect("no other process has it");
-    drop(directory.open_log(&Options { segment_bytes: 1 << 20, reserve_bytes: 0 }).and_then(Attempt::or_quarantine).expect("quarantined"));
+    drop(
+        directory
+            .open_log(&Options { segment_bytes: 1 << 20, reserve_bytes: 0 })
+            .and_then(OpenOutcome::or_quarantine)
+            .expect("quarantined"),
+    );
     cluster.nodes.iter_mut().for_each(Node::start);
     for node in &mut cluster.nodes[1..] {
         assert_eq!(node.wait_exit().code(), Some(7), "{}", node.output());
     }
     cluster.nodes[0].wait_status("has quarantined its log", |status| status.0["lost_to_damage"].is_u64());
     cluster.nodes[0].stop();
-    flip_byte(&damaged[0].0, damaged[0].1);
+    flip_byte(&corrupted[0].0, corrupted[0].1);
     let data = cluster.nodes[0].data.clone();
     std::fs::rename(data.join("manifest.aside"), data.join("manifest.back")).expect("it was kept");
     cluster.start_all();
@@ -210,36 +215,36 @@ fn an_operator_can_put_files_back_if_no_other_node_has_their_entries() {
 }
 
 #[test]
-fn a_node_whose_log_has_no_end_waits_until_the_others_can_do_without_it() {
+fn a_node_that_lost_its_log_tail_waits_until_the_others_can_do_without_it() {
     let mut cluster = stopped_with_values(KEYS);
     // Without the tail it is not known which entries this node has acknowledged.
     let segments = cluster.nodes[1].segments();
     segments.iter().for_each(|segment| std::fs::remove_file(segment).expect("the file is ours"));
     cluster.nodes[1].start();
-    cluster.nodes[1].wait_says("it waits until they can do without it");
+    cluster.nodes[1].wait_logged("it waits until they can do without it");
     let status = cluster.nodes[1].wait_status("answers", |_| true);
     assert!(status.number("applied_index") == 0 && !status.leads() && status.text("damage").contains(".log"), "{}", status.0);
     cluster.nodes[0].start();
     cluster.nodes[2].start();
-    cluster.nodes[1].wait_says("the whole log is quarantined");
+    cluster.nodes[1].wait_logged("the whole log is quarantined");
     wait_repaired(&cluster, 1);
     assert_all_there(&cluster);
     // A node that waits for a repair can be stopped.
     cluster.stop_all();
-    damage(&cluster, 0, 5);
+    corrupt(&cluster, 0, 5);
     cluster.nodes[0].start();
-    cluster.nodes[0].wait_says("the log waits to be ");
+    cluster.nodes[0].wait_logged("the log waits to be ");
     cluster.nodes[0].stop();
 }
 
 #[test]
-fn the_only_voter_goes_on_in_spite_of_damage_and_its_learner_repairs_its_log() {
+fn the_only_voter_continues_despite_corruption_and_its_learner_repairs_its_log() {
     let mut cluster = Cluster::steady(1);
-    let mut client = cluster.client(PATIENCE);
+    let mut client = cluster.client(TIMEOUT);
     let learner = cluster.add_node();
     cluster.nodes[learner].start();
-    let order = MemberOrder::Add { id: cluster.nodes[learner].id.clone(), learner: true };
-    wait_for("a learner", PATIENCE, || matches!(client.member(&order), Ok(MemberProgress::Done(_))).then_some(()));
+    let order = MemberRequest::Add { id: cluster.nodes[learner].id.clone(), learner: true };
+    wait_for("a learner", TIMEOUT, || matches!(client.member(&order), Ok(MemberProgress::Done(_))).then_some(()));
     let mut write = |numbers: Range<usize>, times| {
         for number in numbers {
             client.set(format!("key {number}").as_bytes(), &value(number).repeat(times)).expect("it leads");
@@ -248,35 +253,35 @@ fn the_only_voter_goes_on_in_spite_of_damage_and_its_learner_repairs_its_log() {
     write(0..KEYS, 1);
     cluster.wait_caught_up(0);
     cluster.nodes[0].stop();
-    damage(&cluster, 0, 17);
+    corrupt(&cluster, 0, 17);
     cluster.nodes[0].start();
-    cluster.nodes[0].wait_says("has been repaired with 1 entries");
+    cluster.nodes[0].wait_logged("has been repaired with 1 entries");
 
     // The learner lacks the entry that is corrupted next, but does not need it, because the value is overwritten.
     cluster.nodes[learner].stop();
     write(KEYS..KEYS + 100, 100);
     let (segment, _) = find(cluster.nodes[0].segments(), &value(KEYS));
-    wait_for("a hint", PATIENCE, || segment.with_extension("hint").exists().then_some(()));
-    damage(&cluster, 0, KEYS);
+    wait_for("a hint", TIMEOUT, || segment.with_extension("hint").exists().then_some(()));
+    corrupt(&cluster, 0, KEYS);
     write(KEYS..KEYS + 100, 100);
     cluster.nodes[learner].start();
-    cluster.nodes[0].wait_says("is corrupt at offset");
+    cluster.nodes[0].wait_logged("is corrupt at offset");
     cluster.nodes[0].wait_ready();
     cluster.wait_caught_up(0);
-    assert_eq!(cluster.nodes[0].count_said("recovered the log to"), 1, "it restarts itself");
+    assert_eq!(cluster.nodes[0].count_logged("recovered the log to"), 1, "it restarts itself");
 }
 
 #[test]
-fn a_damaged_node_asks_members_that_came_while_it_was_away() {
+fn a_corrupt_node_asks_members_that_joined_while_it_was_down() {
     let mut cluster = stopped_with_values(KEYS);
-    damage(&cluster, 0, 17);
+    corrupt(&cluster, 0, 17);
     [1, 2].into_iter().for_each(|node| cluster.nodes[node].start());
     let new = cluster.add_node();
     cluster.nodes[new].start();
-    let mut client = cluster.client(PATIENCE);
+    let mut client = cluster.client(TIMEOUT);
     // The initial members are numbered in the order of their ids.
-    let order = MemberOrder::Replace { number: 2, id: cluster.nodes[new].id.clone() };
-    wait_for("a member is replaced", PATIENCE, || matches!(client.member(&order), Ok(MemberProgress::Done(_))).then_some(()));
+    let order = MemberRequest::Replace { number: 2, id: cluster.nodes[new].id.clone() };
+    wait_for("a member is replaced", TIMEOUT, || matches!(client.member(&order), Ok(MemberProgress::Done(_))).then_some(()));
     assert!(cluster.nodes[1].wait_exit().success());
     cluster.nodes[2].kill();
     cluster.nodes[0].start();

@@ -1,8 +1,8 @@
 //! Followers that fall behind the retained log get a snapshot. They end up with the same state as the leader, even if connections break or
 //! the leader changes.
 
-use crate::harness::node::{Node, PATIENCE};
-use crate::harness::proxy::{Links, between_all};
+use crate::harness::node::{Node, TIMEOUT};
+use crate::harness::proxy::{Proxies, between_all};
 use crate::harness::tool::tool;
 use crate::harness::{Cluster, wait_for};
 use apexkv_client::protocol::{Command as Request, Status};
@@ -37,7 +37,7 @@ const FLAGS: [&str; 4] = ["--retain-log-bytes", "1MiB", "--election-timeout", "2
 /// The keys and values that every node must hold in the end.
 type Expected = BTreeMap<String, String>;
 
-fn cluster() -> (Cluster, Links) {
+fn cluster() -> (Cluster, Proxies) {
     let mut cluster = Cluster::new(3).with_flags(&FLAGS);
     let links = between_all(&mut cluster);
     cluster.start_all();
@@ -46,11 +46,11 @@ fn cluster() -> (Cluster, Links) {
 
 /// Sets, overwrites and deletes keys on the leader, until enough of it has succeeded.
 fn write(leader: &Node, random: &mut StdRng, round: usize, expected: &mut Expected) {
-    let deadline = Instant::now() + 3 * PATIENCE;
-    let mut pipeline = Pipeline::new(Connection::open(&leader.client_address, PATIENCE, deadline).expect("the client port is open"));
+    let deadline = Instant::now() + 3 * TIMEOUT;
+    let mut pipeline = Pipeline::new(Connection::open(&leader.client_address, TIMEOUT, deadline).expect("the client port is open"));
     let mut done = 0;
     while done < WRITES {
-        let writes: Vec<(String, Option<String>)> = (0..DEPTH).map(|number| draw(random, round, done + number)).collect();
+        let writes: Vec<(String, Option<String>)> = (0..DEPTH).map(|number| random_write(random, round, done + number)).collect();
         for (key, value) in &writes {
             match value {
                 Some(value) => pipeline.push(Request::Set, key.as_bytes(), &[value.as_bytes()]),
@@ -72,7 +72,7 @@ fn write(leader: &Node, random: &mut StdRng, round: usize, expected: &mut Expect
 }
 
 /// Returns a random key and its new value, or `None` to delete it.
-fn draw(random: &mut StdRng, round: usize, number: usize) -> (String, Option<String>) {
+fn random_write(random: &mut StdRng, round: usize, number: usize) -> (String, Option<String>) {
     let value = (!random.random_ratio(1, 5)).then(|| format!("{round} {number} ").repeat(VALUE_BYTES / 8));
     (format!("key {}", random.random_range(0..KEYS)), value)
 }
@@ -96,18 +96,18 @@ fn leave_behind(cluster: &mut Cluster, behind: usize, random: &mut StdRng, round
 
 /// Waits until part of a snapshot has arrived.
 fn wait_middle(node: &Node, what: &str) {
-    wait_for(what, PATIENCE, || (counter(node, "snapshot_bytes_in") >= MIDDLE).then_some(()));
+    wait_for(what, TIMEOUT, || (counter(node, "snapshot_bytes_in") >= MIDDLE).then_some(()));
     assert_eq!(counter(node, "snapshots_received"), 0, "the transfer was too fast to be caught in the middle");
 }
 
 fn wait_equal(cluster: &Cluster, behind: usize) {
-    wait_for("the follower has applied what the leader has", PATIENCE, || {
+    wait_for("the follower has applied what the leader has", TIMEOUT, || {
         let (_, leader) = cluster.wait_leader();
         let status = cluster.nodes[behind].status()?;
         (status.number("applied_index") == leader.number("applied_index")).then_some(())
     });
     // Check the log output, because the process has restarted since, which resets its counters.
-    let received = cluster.nodes[behind].count_said("received a snapshot from");
+    let received = cluster.nodes[behind].count_logged("received a snapshot from");
     assert!(received > 0, "the log alone cannot have brought it here");
 }
 
@@ -127,7 +127,7 @@ fn dump(node: &Node) -> BTreeMap<String, (u64, String)> {
 fn compare(cluster: &mut Cluster, expected: &Expected) {
     // A directory proves that an entry is committed only through later records, so write two more.
     for _ in 0..2 {
-        cluster.client(PATIENCE).set(LAST_KEY.as_bytes(), b"").expect("the cluster works");
+        cluster.client(TIMEOUT).set(LAST_KEY.as_bytes(), b"").expect("the cluster works");
     }
     let (leader, _) = cluster.wait_leader();
     cluster.wait_caught_up(leader);
@@ -149,7 +149,7 @@ fn compare(cluster: &mut Cluster, expected: &Expected) {
 }
 
 #[test]
-fn a_follower_that_was_away_for_long_gets_files_though_its_connection_breaks() {
+fn a_lagging_follower_gets_a_snapshot_although_its_connection_breaks() {
     let rounds = std::env::var(ROUNDS_VARIABLE).map_or(crate::harness::rounds(1, 3), |rounds| rounds.parse().expect("a number of rounds"));
     let seed: u64 = rand::random();
     eprintln!("seed {seed}");
@@ -163,19 +163,19 @@ fn a_follower_that_was_away_for_long_gets_files_though_its_connection_breaks() {
         cluster.nodes[behind].start();
         wait_middle(&cluster.nodes[behind], "a snapshot arrives");
         let link = &links[&(leader, behind)];
-        link.set_cut(true);
-        cluster.nodes[behind].wait_says("was interrupted");
+        link.set_partitioned(true);
+        cluster.nodes[behind].wait_logged("was interrupted");
         links.values().for_each(|link| link.set_rate(0));
         // Meanwhile the snapshot's files are merged and removed.
         let merges = counter(&cluster.nodes[leader], "merges");
         write(&cluster.nodes[leader], &mut random, round, &mut expected);
-        wait_for("files are merged", PATIENCE, || (counter(&cluster.nodes[leader], "merges") > merges).then_some(()));
+        wait_for("files are merged", TIMEOUT, || (counter(&cluster.nodes[leader], "merges") > merges).then_some(()));
         let began = Instant::now();
-        link.set_cut(false);
+        link.set_partitioned(false);
         wait_equal(&cluster, behind);
         eprintln!("round {round}: {:?} from the break on", began.elapsed());
-        assert!(cluster.nodes[behind].count_said("resuming the snapshot") > 0, "what had arrived was sent again");
-        assert_eq!(cluster.nodes[leader].count_said("cannot be read"), 0, "the snapshot's files were deleted during the transfer");
+        assert!(cluster.nodes[behind].count_logged("resuming the snapshot") > 0, "what had arrived was sent again");
+        assert_eq!(cluster.nodes[leader].count_logged("cannot be read"), 0, "the snapshot's files were deleted during the transfer");
         compare(&mut cluster, &expected);
     }
 }
@@ -200,13 +200,13 @@ fn a_new_leader_offers_its_own_snapshot_when_the_old_one_dies_in_the_middle() {
     let left: Vec<String> = left.map(|entry| entry.expect("readable").file_name().to_string_lossy().into_owned()).collect();
     assert!(left.iter().all(|name| !name.ends_with(".data.tmp")), "partial files remain: {left:?}");
     cluster.nodes[leader].start();
-    cluster.client(PATIENCE).set(b"key 0", b"after").expect("the cluster works");
+    cluster.client(TIMEOUT).set(b"key 0", b"after").expect("the cluster works");
     expected.insert("key 0".to_owned(), "after".to_owned());
     compare(&mut cluster, &expected);
 }
 
 #[test]
-fn an_empty_node_of_a_cluster_that_was_founded_long_ago_gets_everything() {
+fn a_follower_that_missed_everything_since_bootstrap_needs_one_snapshot() {
     let (mut random, mut expected) = (StdRng::seed_from_u64(2), Expected::new());
     let mut cluster = Cluster::new(3).with_flags(&FLAGS);
     cluster.start_all();
@@ -215,6 +215,6 @@ fn an_empty_node_of_a_cluster_that_was_founded_long_ago_gets_everything() {
     leave_behind(&mut cluster, behind, &mut random, 0, &mut expected);
     cluster.nodes[behind].start();
     wait_equal(&cluster, behind);
-    assert_eq!(cluster.nodes[behind].count_said("received a snapshot from"), 1, "the leader kept the log that follows the snapshot");
+    assert_eq!(cluster.nodes[behind].count_logged("received a snapshot from"), 1, "the leader kept the log that follows the snapshot");
     compare(&mut cluster, &expected);
 }

@@ -1,6 +1,6 @@
 //! Records each writer's writes and their outcomes, and checks at the end that no acknowledged write is missing.
 
-use super::node::PATIENCE;
+use super::node::TIMEOUT;
 use super::{Cluster, wait_for};
 use apexkv_client::{Client, Error};
 use std::collections::BTreeMap;
@@ -17,7 +17,7 @@ const PLAIN_EVERY: u64 = 4;
 
 /// One write of a key, in the order of sending.
 #[derive(Debug)]
-struct Attempt {
+struct WriteAttempt {
     value: Vec<u8>,
     /// The version if the write was acknowledged, or `None` if its outcome is unknown.
     version: Option<u64>,
@@ -26,7 +26,7 @@ struct Attempt {
 /// The writes of one writer. No two ledgers share a key.
 #[derive(Debug, Default)]
 pub(crate) struct Ledger {
-    keys: BTreeMap<Vec<u8>, Vec<Attempt>>,
+    keys: BTreeMap<Vec<u8>, Vec<WriteAttempt>>,
     /// How many writes were acknowledged.
     pub(crate) acknowledged: u64,
     /// How many writes have an unknown outcome.
@@ -39,7 +39,7 @@ impl Ledger {
     pub(crate) fn set(&mut self, client: &mut Client, key: &[u8], value: Vec<u8>) -> bool {
         // An earlier ledger may have written a key that is new here.
         let outcome = match self.version(key) {
-            known if known > 0 && !self.is_open(key) && !self.acknowledged.is_multiple_of(PLAIN_EVERY) => {
+            known if known > 0 && !self.has_unknown_outcome(key) && !self.acknowledged.is_multiple_of(PLAIN_EVERY) => {
                 client.compare_and_set(key, known, &value)
             }
             _ => client.set(key, &value),
@@ -50,7 +50,7 @@ impl Ledger {
                 true
             }
             Err(Error::Unknown { .. }) => {
-                self.keys.entry(key.to_vec()).or_default().push(Attempt { value, version: None });
+                self.keys.entry(key.to_vec()).or_default().push(WriteAttempt { value, version: None });
                 self.unknown += 1;
                 false
             }
@@ -66,7 +66,7 @@ impl Ledger {
     pub(crate) fn acknowledge(&mut self, key: &[u8], value: Vec<u8>, version: u64) {
         let before = self.version(key);
         assert!(version > before, "{}: version {version} was acknowledged after {before}", key.escape_ascii());
-        self.keys.entry(key.to_vec()).or_default().push(Attempt { value, version: Some(version) });
+        self.keys.entry(key.to_vec()).or_default().push(WriteAttempt { value, version: Some(version) });
         self.acknowledged += 1;
     }
 
@@ -76,7 +76,7 @@ impl Ledger {
     }
 
     /// Whether the outcome of a write to the key is unknown.
-    pub(crate) fn is_open(&self, key: &[u8]) -> bool {
+    pub(crate) fn has_unknown_outcome(&self, key: &[u8]) -> bool {
         self.keys.get(key).is_some_and(|attempts| attempts.iter().any(|attempt| attempt.version.is_none()))
     }
 
@@ -153,7 +153,7 @@ impl Load {
     /// Waits until `count` further writes have been acknowledged.
     pub(crate) fn wait_progress(&self, count: u64) {
         let before = self.acknowledged.load(Ordering::SeqCst);
-        wait_for("writes are acknowledged", PATIENCE, || (self.acknowledged.load(Ordering::SeqCst) >= before + count).then_some(()));
+        wait_for("writes are acknowledged", TIMEOUT, || (self.acknowledged.load(Ordering::SeqCst) >= before + count).then_some(()));
     }
 
     /// Tells each thread to exit after its current write.
@@ -170,7 +170,7 @@ impl Load {
 
 /// Reads everything back.
 pub(crate) fn verify(cluster: &Cluster, ledgers: &[Ledger]) {
-    let mut client = cluster.client(PATIENCE);
+    let mut client = cluster.client(TIMEOUT);
     ledgers.iter().for_each(|ledger| ledger.verify(&mut client));
 }
 

@@ -20,11 +20,11 @@ pub(crate) mod redis;
 pub(crate) mod small_disk;
 pub(crate) mod tool;
 
-use self::node::{Node, PATIENCE, Status};
-use self::ports::{Permit, Ports};
+use self::node::{Node, NodeStatus, TIMEOUT};
+use self::ports::{ClusterPermit, PortBlock};
 use apexkv_client::tls::Tls;
 use apexkv_client::user::read_secret;
-use apexkv_client::{Client, Error, MemberOrder};
+use apexkv_client::{Client, Error, MemberRequest};
 use std::path::Path;
 use std::process::Command;
 use std::thread;
@@ -32,13 +32,13 @@ use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
 /// Pause between two checks of a condition.
-const LOOK_AGAIN: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// An election timeout that tolerates pauses of the test machine, but still detects a dead leader quickly.
-const PATIENT: [&str; 2] = ["--election-timeout", "1s"];
+const TOLERANT: [&str; 2] = ["--election-timeout", "1s"];
 /// An election timeout so long that the leader stays as long as its links do, even on an overloaded machine.
 pub(crate) const STEADY: [&str; 2] = ["--election-timeout", "2s"];
-/// Timeouts that a slow machine does not exceed, but that still yield a reply within [`PATIENCE`].
-pub(crate) const REDIS_PATIENT: [&str; 4] = ["--redis-timeout", "15s", "--request-timeout", "15s"];
+/// Timeouts that a slow machine does not exceed, but that still yield a reply within [`TIMEOUT`].
+pub(crate) const LONG_REDIS_TIMEOUTS: [&str; 4] = ["--redis-timeout", "15s", "--request-timeout", "15s"];
 /// How much of each node's output is printed when a test fails.
 const OUTPUT_SHOWN: usize = 6000;
 
@@ -48,14 +48,14 @@ pub(crate) fn rounds(quick: usize, thorough: usize) -> usize {
 }
 
 /// Polls until `poll` returns a value. Panics after `timeout`.
-pub(crate) fn wait_for<T>(what: &str, limit: Duration, mut look: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + limit;
+pub(crate) fn wait_for<T>(what: &str, timeout: Duration, mut poll: impl FnMut() -> Option<T>) -> T {
+    let deadline = Instant::now() + timeout;
     loop {
-        if let Some(found) = look() {
+        if let Some(found) = poll() {
             return found;
         }
-        assert!(Instant::now() < deadline, "not within {limit:?}: {what}");
-        thread::sleep(LOOK_AGAIN);
+        assert!(Instant::now() < deadline, "not within {timeout:?}: {what}");
+        thread::sleep(POLL_INTERVAL);
     }
 }
 
@@ -63,21 +63,21 @@ pub(crate) fn wait_for<T>(what: &str, limit: Duration, mut look: impl FnMut() ->
 pub(crate) struct Cluster {
     /// The nodes. Declared first, so that they are dropped before their directory.
     pub(crate) nodes: Vec<Node>,
-    ports: Ports,
+    ports: PortBlock,
     scratch: TempDir,
-    _permit: Permit,
+    _permit: ClusterPermit,
 }
 
 impl Cluster {
     /// Creates `count` nodes without starting them. Segments are small, so that startup does not wait for large files.
     pub(crate) fn new(count: usize) -> Cluster {
-        Cluster::as_shipped(count).with_flags(&PATIENT)
+        Cluster::with_default_timeouts(count).with_flags(&TOLERANT)
     }
 
     /// Like [`Cluster::new`], but with the default timeouts.
-    pub(crate) fn as_shipped(count: usize) -> Cluster {
-        let permit = Permit::acquire();
-        let ports = Ports::claim();
+    pub(crate) fn with_default_timeouts(count: usize) -> Cluster {
+        let permit = ClusterPermit::acquire();
+        let ports = PortBlock::claim();
         // Use the build directory, because the system's temporary directory may be in memory and fsyncs must be real.
         let scratch = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("the build directory is writable");
         let ids: Vec<String> = (0..count).map(|number| format!("127.0.0.1:{}", ports.peer(number))).collect();
@@ -105,9 +105,9 @@ impl Cluster {
         cluster
     }
 
-    /// Like [`Cluster::steady`], with [`REDIS_PATIENT`] and these flags.
+    /// Like [`Cluster::steady`], with [`LONG_REDIS_TIMEOUTS`] and these flags.
     pub(crate) fn for_redis(count: usize, flags: &[&str]) -> Cluster {
-        let mut cluster = Cluster::new(count).with_flags(&STEADY).with_flags(&REDIS_PATIENT).with_flags(flags);
+        let mut cluster = Cluster::new(count).with_flags(&STEADY).with_flags(&LONG_REDIS_TIMEOUTS).with_flags(flags);
         cluster.start_all();
         cluster.nodes.iter().for_each(Node::wait_ready);
         cluster
@@ -176,15 +176,15 @@ impl Cluster {
     }
 
     /// Waits until a majority agrees on a leader that can serve. Returns its number and STATUS.
-    pub(crate) fn wait_leader(&self) -> (usize, Status) {
-        wait_for("a leader that a majority follows", PATIENCE, || self.leader())
+    pub(crate) fn wait_leader(&self) -> (usize, NodeStatus) {
+        wait_for("a leader that a majority follows", TIMEOUT, || self.leader())
     }
 
-    fn leader(&self) -> Option<(usize, Status)> {
-        let statuses: Vec<Option<Status>> = self.nodes.iter().map(Node::status).collect();
+    fn leader(&self) -> Option<(usize, NodeStatus)> {
+        let statuses: Vec<Option<NodeStatus>> = self.nodes.iter().map(Node::status).collect();
         let term = statuses.iter().flatten().map(|status| status.number("term")).max()?;
         let agree = |address: &str| {
-            let follows = |status: &&Status| status.number("term") == term && status.text("leader") == address;
+            let follows = |status: &&NodeStatus| status.number("term") == term && status.text("leader") == address;
             statuses.iter().flatten().filter(follows).count() > self.nodes.len() / 2
         };
         let number = (0..self.nodes.len()).find(|number| {
@@ -195,23 +195,23 @@ impl Cluster {
     }
 
     /// Waits until one of these nodes is the leader of a later term than that of `before`.
-    pub(crate) fn wait_new_leader(&self, among: &[usize], before: &Status) {
-        let leads = |status: Status| status.leads() && status.number("term") > before.number("term");
-        wait_for("another leader", PATIENCE, || among.iter().find(|number| self.nodes[**number].status().is_some_and(leads)));
+    pub(crate) fn wait_new_leader(&self, among: &[usize], before: &NodeStatus) {
+        let leads = |status: NodeStatus| status.leads() && status.number("term") > before.number("term");
+        wait_for("another leader", TIMEOUT, || among.iter().find(|number| self.nodes[**number].status().is_some_and(leads)));
     }
 
     /// Transfers leadership to this node and waits until it leads. A leader accepts the request only after leading for two election
     /// timeouts.
     pub(crate) fn transfer_to(&self, number: usize) {
-        let (mut client, order) = (self.client(PATIENCE), MemberOrder::Transfer(self.nodes[number].member_number()));
-        wait_for(&format!("node {number} leads"), PATIENCE, || {
+        let (mut client, order) = (self.client(TIMEOUT), MemberRequest::Transfer(self.nodes[number].member_number()));
+        wait_for(&format!("node {number} leads"), TIMEOUT, || {
             client.member(&order).ok()?;
             let repeat_at = Instant::now() + Duration::from_secs(1);
             while Instant::now() < repeat_at {
                 if self.leader().is_some_and(|(leader, _)| leader == number) {
                     return Some(());
                 }
-                thread::sleep(LOOK_AGAIN);
+                thread::sleep(POLL_INTERVAL);
             }
             None
         });

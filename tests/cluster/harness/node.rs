@@ -15,14 +15,14 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
 /// Generous timeout for anything that happens immediately on an idle machine.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A node; its process is killed when this is dropped.
 pub(crate) struct Node {
     /// The value of `--id`.
     pub(crate) id: String,
     /// Whether `--id` is omitted.
-    pub(crate) is_nameless: bool,
+    pub(crate) omits_id: bool,
     /// The values of `--peers`.
     pub(crate) peers: Vec<String>,
     /// Where clients reach it.
@@ -42,7 +42,7 @@ pub(crate) struct Node {
     /// The root secret, with which clients log in.
     pub(crate) root: Option<Vec<u8>>,
     /// The server binary.
-    pub(crate) program: PathBuf,
+    pub(crate) binary: PathBuf,
     /// If set, standard error goes here instead of to the file that the tests read.
     pub(crate) sink: Option<File>,
     /// The uid to run it as, if not the test's own.
@@ -60,7 +60,7 @@ impl Node {
     pub(crate) fn new(peer_port: u16, peers: Vec<String>, data: PathBuf, output: PathBuf) -> Node {
         Node {
             id: format!("127.0.0.1:{peer_port}"),
-            is_nameless: false,
+            omits_id: false,
             peers,
             client_address: format!("127.0.0.1:{}", peer_port + 1000),
             data,
@@ -70,7 +70,7 @@ impl Node {
             threads: None,
             tls: None,
             root: None,
-            program: PathBuf::from(env!("CARGO_BIN_EXE_apexkv")),
+            binary: PathBuf::from(env!("CARGO_BIN_EXE_apexkv")),
             sink: None,
             user: None,
             advertised: None,
@@ -100,11 +100,11 @@ impl Node {
             None => OpenOptions::new().create(true).append(true).open(&self.output).expect("the scratch directory is writable"),
         };
         let mut command = self.command();
-        let planted = std::env::var_os("APEXKV_BUG").map(|number| ("APEXKV_BUG", number));
+        let injected_bug = std::env::var_os("APEXKV_BUG").map(|number| ("APEXKV_BUG", number));
         // Skip the wait in which a bootstrapping node listens for an existing cluster. Most tests have none.
         command
             .env_clear()
-            .envs(planted)
+            .envs(injected_bug)
             .env("APEXKV_TEST_LISTEN_MS", "0")
             .envs(self.environment.iter().map(|(name, value)| (name, value)));
         if let Some(user) = self.user {
@@ -120,10 +120,10 @@ impl Node {
         let threads = self.threads.map(|limit| format!("{{ ulimit -u {limit} 2>/dev/null || ulimit -p {limit}; }} && "));
         let limits: String = files.into_iter().chain(threads).collect();
         let mut command = if limits.is_empty() {
-            Command::new(&self.program)
+            Command::new(&self.binary)
         } else {
             let mut shell = Command::new("/bin/sh");
-            shell.arg("-c").arg(format!("{limits}exec \"$0\" \"$@\"")).arg(&self.program);
+            shell.arg("-c").arg(format!("{limits}exec \"$0\" \"$@\"")).arg(&self.binary);
             shell
         };
         command.args(self.arguments());
@@ -133,7 +133,7 @@ impl Node {
     /// The arguments of its process.
     pub(crate) fn arguments(&self) -> Vec<OsString> {
         let mut arguments: Vec<OsString> = vec!["--data-dir".into(), self.data.clone().into()];
-        if !self.is_nameless {
+        if !self.omits_id {
             arguments.extend(["--id".into(), self.id.clone().into()]);
         }
         if !self.peers.is_empty() {
@@ -157,11 +157,11 @@ impl Node {
     pub(crate) fn signal(&self, signal: Signal) {
         kill_process(self.pid(), signal).expect("the process is ours and not waited for yet");
         if signal == Signal::STOP {
-            wait_for("all threads have stopped", PATIENCE, || {
+            wait_for("all threads have stopped", TIMEOUT, || {
                 let threads = std::fs::read_dir(format!("/proc/{}/task", self.pid().as_raw_nonzero())).expect("the process is running");
-                let stands = |stat: String| stat.rsplit_once(") ").is_some_and(|(_, state)| state.starts_with('T'));
+                let is_stopped = |stat: String| stat.rsplit_once(") ").is_some_and(|(_, state)| state.starts_with('T'));
                 let mut states = threads.map(|thread| std::fs::read_to_string(thread.expect("a folder").path().join("stat")));
-                states.all(|stat| stat.is_ok_and(stands)).then_some(())
+                states.all(|stat| stat.is_ok_and(is_stopped)).then_some(())
             });
         }
     }
@@ -178,7 +178,7 @@ impl Node {
     /// Waits until it exits.
     pub(crate) fn wait_exit(&mut self) -> ExitStatus {
         let child = self.child.as_mut().unwrap_or_else(|| panic!("{} does not run", self.id));
-        let status = wait_for("the process exits", PATIENCE, || child.try_wait().expect("a child can be waited for"));
+        let status = wait_for("the process exits", TIMEOUT, || child.try_wait().expect("a child can be waited for"));
         self.child = None;
         status
     }
@@ -191,7 +191,7 @@ impl Node {
     }
 
     /// Starts it and waits for it to exit. Returns the exit code and standard error.
-    pub(crate) fn start_in_vain(&mut self) -> (Option<i32>, String) {
+    pub(crate) fn start_expecting_exit(&mut self) -> (Option<i32>, String) {
         self.start();
         let status = self.wait_exit();
         (status.code(), self.output())
@@ -208,12 +208,12 @@ impl Node {
     }
 
     /// Waits until standard error since the latest start contains `text`.
-    pub(crate) fn wait_says(&self, text: &str) {
-        wait_for(&format!("{} says \"{text}\"", self.id), PATIENCE, || self.output().contains(text).then_some(()));
+    pub(crate) fn wait_logged(&self, text: &str) {
+        wait_for(&format!("{} says \"{text}\"", self.id), TIMEOUT, || self.output().contains(text).then_some(()));
     }
 
     /// Counts the occurrences of `text` in standard error since the latest start.
-    pub(crate) fn count_said(&self, text: &str) -> usize {
+    pub(crate) fn count_logged(&self, text: &str) -> usize {
         self.output().matches(text).count()
     }
 
@@ -230,18 +230,18 @@ impl Node {
     }
 
     /// Its STATUS, if it answers.
-    pub(crate) fn status(&self) -> Option<Status> {
+    pub(crate) fn status(&self) -> Option<NodeStatus> {
         let text = self.client(Duration::from_millis(500)).status(&self.client_address).ok()?;
-        Some(Status(serde_json::from_str(&text).expect("STATUS is JSON")))
+        Some(NodeStatus(serde_json::from_str(&text).expect("STATUS is JSON")))
     }
 
     /// Waits until its STATUS is as `wanted`.
-    pub(crate) fn wait_status(&self, what: &str, wanted: impl Fn(&Status) -> bool) -> Status {
-        wait_for(&format!("{}: {what}", self.id), PATIENCE, || self.status().filter(&wanted))
+    pub(crate) fn wait_status(&self, what: &str, wanted: impl Fn(&NodeStatus) -> bool) -> NodeStatus {
+        wait_for(&format!("{}: {what}", self.id), TIMEOUT, || self.status().filter(&wanted))
     }
 
     /// Sends a GET request to its admin port. Returns the status code and body, or code 0 if there is no response.
-    pub(crate) fn ask(&self, path: &str) -> (u16, String) {
+    pub(crate) fn http_get(&self, path: &str) -> (u16, String) {
         let (host, port) = self.id.rsplit_once(':').expect("the id has a port");
         let port = port.parse::<u16>().expect("a number") + 2000;
         let mut answer = String::new();
@@ -257,13 +257,13 @@ impl Node {
 
     /// Waits until `/readyz` returns 200.
     pub(crate) fn wait_ready(&self) {
-        wait_for(&format!("{} is ready", self.id), PATIENCE, || (self.ask("/readyz?wait=20s").0 == 200).then_some(()));
+        wait_for(&format!("{} is ready", self.id), TIMEOUT, || (self.http_get("/readyz?wait=20s").0 == 200).then_some(()));
     }
 
     /// A connection for raw requests.
     pub(crate) fn connect(&self) -> Connection {
-        let deadline = Instant::now() + PATIENCE;
-        Connection::open(&self.client_address, PATIENCE, deadline).expect("the client port is open")
+        let deadline = Instant::now() + TIMEOUT;
+        Connection::open(&self.client_address, TIMEOUT, deadline).expect("the client port is open")
     }
 
     /// A Redis connection, without TLS or a login.
@@ -279,7 +279,7 @@ impl Node {
     }
 
     /// Returns the CPU time that it has used, in ticks of 10 ms.
-    pub(crate) fn processor_ticks(&self) -> u64 {
+    pub(crate) fn cpu_ticks(&self) -> u64 {
         let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.pid().as_raw_nonzero())).expect("the process is running");
         let fields: Vec<&str> = stat.rsplit(')').next().unwrap_or_default().split_whitespace().collect();
         // These are fields 14 and 15 of the line. The first two fields come before the closing parenthesis.
@@ -328,9 +328,9 @@ impl Drop for Node {
 
 /// A parsed STATUS object.
 #[derive(Debug)]
-pub(crate) struct Status(pub(crate) Value);
+pub(crate) struct NodeStatus(pub(crate) Value);
 
-impl Status {
+impl NodeStatus {
     /// A field that is a number.
     pub(crate) fn number(&self, name: &str) -> u64 {
         self.0[name].as_u64().unwrap_or_else(|| panic!("STATUS has no number {name}: {}", self.0))

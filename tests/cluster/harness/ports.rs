@@ -17,21 +17,21 @@ static RUNNING: Mutex<usize> = Mutex::new(0);
 static ENDED: Condvar = Condvar::new();
 
 /// Permission to run a cluster, released on drop.
-pub(crate) struct Permit(());
+pub(crate) struct ClusterPermit(());
 
-impl Permit {
+impl ClusterPermit {
     /// Blocks until a permit is free.
-    pub(crate) fn acquire() -> Permit {
+    pub(crate) fn acquire() -> ClusterPermit {
         let mut running = RUNNING.lock();
         while *running >= CLUSTERS_MAX {
             ENDED.wait(&mut running);
         }
         *running += 1;
-        Permit(())
+        ClusterPermit(())
     }
 }
 
-impl Drop for Permit {
+impl Drop for ClusterPermit {
     fn drop(&mut self) {
         *RUNNING.lock() -= 1;
         ENDED.notify_one();
@@ -39,19 +39,19 @@ impl Drop for Permit {
 }
 
 /// Ten peer ports, with their client and admin ports.
-pub(crate) struct Ports {
+pub(crate) struct PortBlock {
     first: u16,
     /// Acts as a cross-process lock on the block, even while its nodes are down. Nothing else uses UDP ports with these numbers.
     _claim: UdpSocket,
 }
 
-impl Ports {
+impl PortBlock {
     /// Claims a block of free ports.
-    pub(crate) fn claim() -> Ports {
+    pub(crate) fn claim() -> PortBlock {
         for _ in 0..1000 {
             let first = rand::random_range(REGIONS) * REGION + rand::random_range(0..1000 / BLOCK) * BLOCK;
             let Ok(claim) = UdpSocket::bind(("127.0.0.1", first)) else { continue };
-            let ports = Ports { first, _claim: claim };
+            let ports = PortBlock { first, _claim: claim };
             if (0..usize::from(BLOCK)).all(|number| ports.is_free(number)) {
                 return ports;
             }

@@ -16,12 +16,12 @@ const CHUNK: u64 = 64 << 10;
 const CHUNKS_PER_SECOND: u64 = 50;
 
 /// Proxies, by dialing node and dialed node.
-pub(crate) type Links = BTreeMap<(usize, usize), Proxy>;
+pub(crate) type Proxies = BTreeMap<(usize, usize), Proxy>;
 
 /// Routes all links of a cluster through proxies. The cluster must not be started yet.
-pub(crate) fn between_all(cluster: &mut Cluster) -> Links {
+pub(crate) fn between_all(cluster: &mut Cluster) -> Proxies {
     let ids: Vec<String> = cluster.nodes.iter().map(|node| node.id.clone()).collect();
-    let mut links = Links::new();
+    let mut links = Proxies::new();
     for (from, node) in cluster.nodes.iter_mut().enumerate() {
         for (to, id) in ids.iter().enumerate().filter(|(to, _)| *to != from) {
             let proxy = Proxy::start(id.clone());
@@ -36,12 +36,12 @@ pub(crate) fn between_all(cluster: &mut Cluster) -> Links {
 pub(crate) struct Proxy {
     /// Where to dial.
     pub(crate) address: String,
-    shared: Arc<Shared>,
+    shared: Arc<ProxyState>,
 }
 
 #[derive(Default)]
-struct Shared {
-    cut: AtomicBool,
+struct ProxyState {
+    partitioned: AtomicBool,
     /// Rate limit of each connection and direction, in bytes per second. 0 means unlimited.
     rate: AtomicU64,
     carried: AtomicU64,
@@ -56,14 +56,14 @@ impl Proxy {
     pub(crate) fn start(target: String) -> Proxy {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a free port on this machine");
         let address = listener.local_addr().expect("a bound listener has an address").to_string();
-        let shared = Arc::new(Shared::default());
+        let shared = Arc::new(ProxyState::default());
         let accepting = shared.clone();
         thread::spawn(move || {
             for near in listener.incoming() {
                 if accepting.ended.load(Ordering::SeqCst) {
                     return;
                 }
-                if let (Ok(near), false) = (near, accepting.cut.load(Ordering::SeqCst))
+                if let (Ok(near), false) = (near, accepting.partitioned.load(Ordering::SeqCst))
                     && let Ok(far) = TcpStream::connect(&target)
                 {
                     accepting.carry(&near, &far).expect("the process has descriptors left");
@@ -74,18 +74,18 @@ impl Proxy {
     }
 
     /// Closes all connections and refuses new ones, or accepts them again.
-    pub(crate) fn set_cut(&self, cut: bool) {
-        self.shared.cut.store(cut, Ordering::SeqCst);
-        if cut {
+    pub(crate) fn set_partitioned(&self, partitioned: bool) {
+        self.shared.partitioned.store(partitioned, Ordering::SeqCst);
+        if partitioned {
             self.shared.break_all();
         }
     }
 
-    /// Like [`Proxy::set_cut`], but only for forwarding links. They can be recognized only without TLS.
-    pub(crate) fn set_forwarding_cut(&self, cut: bool) {
+    /// Like [`Proxy::set_partitioned`], but only for forwarding links. They can be recognized only without TLS.
+    pub(crate) fn set_forwarding_blocked(&self, blocked: bool) {
         let mut forwarding = self.shared.forwarding.lock();
-        forwarding.0 = cut;
-        if cut {
+        forwarding.0 = blocked;
+        if blocked {
             // It may be closed already.
             forwarding.1.drain(..).for_each(|stream| drop(stream.shutdown(Shutdown::Both)));
         }
@@ -116,7 +116,7 @@ fn opens_forwarding_link(bytes: &[u8]) -> bool {
     bytes.get(12..21) == Some(b"\x01ApexPeer") && bytes.get(25).is_some_and(|features| features & 2 != 0)
 }
 
-impl Shared {
+impl ProxyState {
     fn carry(self: &Arc<Self>, near: &TcpStream, far: &TcpStream) -> std::io::Result<()> {
         for stream in [near, far] {
             stream.set_nodelay(true)?;
@@ -131,7 +131,7 @@ impl Shared {
                 let _ = to.shutdown(Shutdown::Both);
             });
         }
-        if self.cut.load(Ordering::SeqCst) {
+        if self.partitioned.load(Ordering::SeqCst) {
             self.break_all();
         }
         Ok(())

@@ -1,8 +1,8 @@
 //! A minimal Redis client.
 
-use crate::harness::node::PATIENCE;
+use crate::harness::node::TIMEOUT;
 use apexkv_client::tls::client_config;
-use apexkv_client::tls::files::{Authorities, Own};
+use apexkv_client::tls::files::{CaBundle, CertificateAndKey};
 use rustls::{ClientConnection, StreamOwned};
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
@@ -48,8 +48,8 @@ pub(crate) struct Redis(BufReader<Box<dyn Stream>>);
 fn open(address: &str) -> io::Result<TcpStream> {
     let socket = TcpStream::connect(address)?;
     socket.set_nodelay(true)?;
-    socket.set_read_timeout(Some(PATIENCE))?;
-    socket.set_write_timeout(Some(PATIENCE))?;
+    socket.set_read_timeout(Some(TIMEOUT))?;
+    socket.set_write_timeout(Some(TIMEOUT))?;
     Ok(socket)
 }
 
@@ -65,7 +65,8 @@ impl Redis {
 
     /// Connects with TLS. `folder` has the CA, and may have the certificate of a user.
     pub(crate) fn connect_tls(address: &str, folder: &Path) -> io::Result<Redis> {
-        let (authorities, own) = (Authorities::read(folder).expect("the CA is there"), Own::read_user(folder).expect("it is readable"));
+        let (authorities, own) =
+            (CaBundle::read(folder).expect("the CA is there"), CertificateAndKey::read_user(folder).expect("it is readable"));
         let config = Arc::new(client_config(&authorities, own.as_ref()).expect("the files fit together"));
         let session = ClientConnection::new(config, "localhost".try_into().expect("a host name")).map_err(io::Error::other)?;
         Ok(Redis(BufReader::new(Box::new(StreamOwned::new(session, open(address)?)))))

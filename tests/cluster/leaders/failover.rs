@@ -2,14 +2,14 @@
 
 use crate::harness::Cluster;
 use crate::harness::ledger::{Load, WRITERS, verify};
-use crate::harness::node::PATIENCE;
+use crate::harness::node::TIMEOUT;
 use apexkv_client::protocol::{Command, Status};
 use rustix::process::Signal;
 use std::time::Instant;
 
 #[test]
 fn nothing_acknowledged_is_lost_while_twenty_leaders_are_killed() {
-    let mut cluster = Cluster::as_shipped(3);
+    let mut cluster = Cluster::with_default_timeouts(3);
     cluster.start_all();
     let load = Load::start(&cluster);
     load.wait_progress(20);
@@ -49,8 +49,8 @@ fn everything_acknowledged_is_there_after_all_nodes_were_killed_at_once() {
 }
 
 /// Receives the response to a GET. Returns `None` if the node refuses it or closes the connection.
-fn answer(connection: &mut apexkv_client::Connection) -> Option<Vec<u8>> {
-    match connection.receive(Instant::now() + PATIENCE) {
+fn receive_value(connection: &mut apexkv_client::Connection) -> Option<Vec<u8>> {
+    match connection.receive(Instant::now() + TIMEOUT) {
         Ok(response) if response.status == Status::Ok => Some(response.payload.to_vec()),
         Ok(response) => {
             assert!(matches!(response.status, Status::NotLeader | Status::Busy), "a read was answered {:?}", response.status);
@@ -70,17 +70,17 @@ fn a_leader_that_was_paused_serves_no_stale_read_when_it_wakes() {
         let (old, status) = cluster.wait_leader();
         let others: Vec<usize> = (0..3).filter(|number| *number != old).collect();
         let (stale, fresh) = (format!("stale {round}").into_bytes(), format!("fresh {round}").into_bytes());
-        let mut client = cluster.client(PATIENCE);
+        let mut client = cluster.client(TIMEOUT);
         client.set(b"key", &stale).expect("the cluster works");
         let mut before = cluster.nodes[old].connect();
         let mut during = cluster.nodes[old].connect();
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         before.request(Command::Get, b"key", &[], deadline).expect("an open connection");
-        assert_eq!(answer(&mut before), Some(stale.clone()));
+        assert_eq!(receive_value(&mut before), Some(stale.clone()));
 
         cluster.nodes[old].signal(Signal::STOP);
         cluster.wait_new_leader(&others, &status);
-        cluster.client_of(&others, PATIENCE).set(b"key", &fresh).expect("a majority is up");
+        cluster.client_of(&others, TIMEOUT).set(b"key", &fresh).expect("a majority is up");
         // These requests queue in the paused leader's sockets, one of them after a write, and are the first thing it sees on waking.
         during.request(Command::Get, b"key", &[], deadline).expect("an open connection");
         during.request(Command::Set, b"other", &[b"value"], deadline).expect("an open connection");
@@ -91,11 +91,11 @@ fn a_leader_that_was_paused_serves_no_stale_read_when_it_wakes() {
                 before = cluster.nodes[old].connect();
                 continue;
             }
-            assert_ne!(answer(&mut before), Some(stale.clone()), "a stale read was served");
+            assert_ne!(receive_value(&mut before), Some(stale.clone()), "a stale read was served");
         }
-        assert_ne!(answer(&mut during), Some(stale.clone()), "a stale read was served");
+        assert_ne!(receive_value(&mut during), Some(stale.clone()), "a stale read was served");
         if during.receive(deadline).is_ok() {
-            assert_ne!(answer(&mut during), Some(stale), "a stale read was served");
+            assert_ne!(receive_value(&mut during), Some(stale), "a stale read was served");
         }
         assert_eq!(client.get(b"key").expect("the cluster works"), Some(fresh));
     }

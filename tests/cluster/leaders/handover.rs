@@ -1,7 +1,7 @@
 //! Redis clients and subscribers on all nodes while the leader changes. A planned leadership transfer causes no errors, and closes only the
 //! connections of a node that stops. A crash closes all subscribers, and applies no write twice.
 
-use crate::harness::node::{Node, PATIENCE};
+use crate::harness::node::{Node, TIMEOUT};
 use crate::harness::redis::{Redis, Reply, is_closed};
 use crate::harness::{Cluster, wait_for};
 use parking_lot::Mutex;
@@ -25,7 +25,7 @@ const PAUSE: Duration = Duration::from_millis(1);
 
 /// What one client has observed.
 #[derive(Debug, Default)]
-struct Seen {
+struct ClientRecord {
     name: String,
     node: usize,
     /// Number of rounds without an error or, for a subscriber, of messages.
@@ -40,7 +40,7 @@ struct Seen {
     unknown: i64,
 }
 
-impl Seen {
+impl ClientRecord {
     fn note_round(&mut self, commands: &[String], replies: Vec<Reply>, round: usize) {
         let in_multi = commands[0] == "MULTI";
         let is_incr = |command: &&String| command.starts_with("INCR");
@@ -84,7 +84,7 @@ impl Seen {
     }
 }
 
-fn work(mut redis: Redis, workload: &[&str], seen: &Mutex<Seen>, stop: &AtomicBool) {
+fn work(mut redis: Redis, workload: &[&str], seen: &Mutex<ClientRecord>, stop: &AtomicBool) {
     let name = seen.lock().name.clone();
     for round in (0..).take_while(|_| !stop.load(SeqCst)) {
         let commands: Vec<String> = workload.iter().map(|command| command.replace('@', &name).replace('#', &round.to_string())).collect();
@@ -102,7 +102,7 @@ fn work(mut redis: Redis, workload: &[&str], seen: &Mutex<Seen>, stop: &AtomicBo
 }
 
 /// Records messages until the connection ends.
-fn listen(mut redis: Redis, seen: &Mutex<Seen>) {
+fn listen(mut redis: Redis, seen: &Mutex<ClientRecord>) {
     loop {
         let (reply, mut seen) = (redis.receive(), seen.lock());
         match reply {
@@ -117,20 +117,22 @@ fn listen(mut redis: Redis, seen: &Mutex<Seen>) {
     }
 }
 
-type Shared = Arc<Mutex<Seen>>;
+type SharedRecord = Arc<Mutex<ClientRecord>>;
 
 /// The running clients. Their threads exit when their connections close, at the latest when the cluster is dropped.
-struct Load {
-    workers: Vec<Shared>,
-    subscribers: Vec<Shared>,
+struct RedisLoad {
+    workers: Vec<SharedRecord>,
+    subscribers: Vec<SharedRecord>,
     threads: Vec<JoinHandle<()>>,
     stop: Arc<AtomicBool>,
 }
 
-impl Load {
-    fn start(nodes: &[Node]) -> Load {
-        let mut load = Load { workers: Vec::new(), subscribers: Vec::new(), threads: Vec::new(), stop: Arc::default() };
-        let seen = |node: usize, kind: &str| Arc::new(Mutex::new(Seen { name: format!("node{node}:{kind}"), node, ..Seen::default() }));
+impl RedisLoad {
+    fn start(nodes: &[Node]) -> RedisLoad {
+        let mut load = RedisLoad { workers: Vec::new(), subscribers: Vec::new(), threads: Vec::new(), stop: Arc::default() };
+        let seen = |node: usize, kind: &str| {
+            Arc::new(Mutex::new(ClientRecord { name: format!("node{node}:{kind}"), node, ..ClientRecord::default() }))
+        };
         for (number, node) in nodes.iter().enumerate() {
             let (mut redis, seen) = (node.redis(), seen(number, "subscriber"));
             redis.subscribe("news");
@@ -148,7 +150,7 @@ impl Load {
         load
     }
 
-    fn all(&self) -> impl Iterator<Item = &Shared> {
+    fn all(&self) -> impl Iterator<Item = &SharedRecord> {
         self.workers.iter().chain(&self.subscribers)
     }
 
@@ -156,15 +158,15 @@ impl Load {
     fn wait_progress(&self) {
         let goals: Vec<usize> = self.all().map(|seen| seen.lock().rounds + 20).collect();
         for (seen, goal) in self.all().zip(goals) {
-            let (name, is_served) = (seen.lock().name.clone(), |seen: &Seen| seen.rounds >= goal || seen.ended.is_some());
-            wait_for(&format!("{name} is served"), PATIENCE, || is_served(&seen.lock()).then_some(()));
+            let (name, is_served) = (seen.lock().name.clone(), |seen: &ClientRecord| seen.rounds >= goal || seen.ended.is_some());
+            wait_for(&format!("{name} is served"), TIMEOUT, || is_served(&seen.lock()).then_some(()));
         }
     }
 
     /// Asserts that no client has had an error, and that only clients of the node `stopped` were disconnected.
     #[track_caller]
     fn assert_undisturbed(&self, stopped: Option<usize>) {
-        let disturbed = |seen: &Seen| {
+        let disturbed = |seen: &ClientRecord| {
             let is_disturbed = !seen.errors.is_empty() || (seen.ended.is_some() && Some(seen.node) != stopped);
             is_disturbed.then(|| format!("{}: first error {:?}, ended {:?}", seen.name, seen.errors.first(), seen.ended))
         };
@@ -182,8 +184,8 @@ impl Load {
             worker.assert_counted_once(&mut redis);
             let Some(last) = worker.messages.last() else { continue };
             for subscriber in &self.subscribers {
-                let is_complete = |seen: &Seen| seen.ended.is_some() || seen.messages.contains(last);
-                wait_for(&format!("{last} arrives"), PATIENCE, || is_complete(&subscriber.lock()).then_some(()));
+                let is_complete = |seen: &ClientRecord| seen.ended.is_some() || seen.messages.contains(last);
+                wait_for(&format!("{last} arrives"), TIMEOUT, || is_complete(&subscriber.lock()).then_some(()));
                 let subscriber = subscriber.lock();
                 let numbers = subscriber.messages.iter().filter_map(|message| message.strip_prefix(&worker.name)?.strip_prefix('='));
                 let wrong = numbers.enumerate().find(|(expected, number)| expected.to_string() != *number);
@@ -199,7 +201,7 @@ fn clients_and_subscribers_of_all_nodes_notice_nothing_of_a_planned_handover() {
     let (first, _) = cluster.wait_leader();
     // Waits, without load, until the leader accepts transfer requests.
     cluster.transfer_to(first);
-    let (mut load, second) = (Load::start(&cluster.nodes), (first + 1) % 3);
+    let (mut load, second) = (RedisLoad::start(&cluster.nodes), (first + 1) % 3);
     cluster.transfer_to(second);
     load.wait_progress();
     load.assert_undisturbed(None);
@@ -213,12 +215,12 @@ fn clients_and_subscribers_of_all_nodes_notice_nothing_of_a_planned_handover() {
 fn a_crash_of_the_leader_closes_the_subscribers_and_applies_no_write_twice() {
     let mut cluster = Cluster::for_redis(3, &[]);
     let (leader, _) = cluster.wait_leader();
-    let mut load = Load::start(&cluster.nodes);
+    let mut load = RedisLoad::start(&cluster.nodes);
     load.assert_undisturbed(None);
     cluster.nodes[leader].kill();
     load.wait_progress();
     for subscriber in &load.subscribers {
-        wait_for("the subscriber is closed", PATIENCE, || subscriber.lock().ended.as_ref().is_some_and(is_closed).then_some(()));
+        wait_for("the subscriber is closed", TIMEOUT, || subscriber.lock().ended.as_ref().is_some_and(is_closed).then_some(()));
     }
     load.finish(&cluster.nodes[(leader + 1) % 3]);
     for worker in load.workers.iter().map(|worker| worker.lock()).filter(|worker| worker.node != leader) {

@@ -2,7 +2,7 @@
 //! response.
 
 use crate::harness::ledger::Ledger;
-use crate::harness::node::PATIENCE;
+use crate::harness::node::TIMEOUT;
 use crate::harness::proxy::between_all;
 use crate::harness::{Cluster, wait_for};
 use std::thread;
@@ -22,19 +22,19 @@ fn a_value_that_takes_seconds_to_replicate_deposes_no_leader() {
     let links = between_all(&mut cluster);
     cluster.start_all();
     let (leader, before) = cluster.wait_leader();
-    cluster.client(PATIENCE).set(b"key", b"before").expect("the cluster works");
+    cluster.client(TIMEOUT).set(b"key", b"before").expect("the cluster works");
     cluster.wait_caught_up(leader);
     links.values().for_each(|proxy| proxy.set_rate(RATE));
 
     let (mut large, mut small) = (Ledger::default(), Ledger::default());
     thread::scope(|scope| {
         let writer = scope.spawn(|| {
-            let mut client = cluster.client(PATIENCE);
+            let mut client = cluster.client(TIMEOUT);
             for (seed, bytes) in [(1, LARGE_BYTES), (2, LARGE_BYTES / 4)] {
                 large.set(&mut client, b"large", vec![seed; bytes]);
             }
         });
-        let mut client = cluster.client(PATIENCE);
+        let mut client = cluster.client(TIMEOUT);
         let mut number = 0_u32;
         while !writer.is_finished() {
             small.set(&mut client, &number.to_le_bytes(), b"small".to_vec());
@@ -42,8 +42,8 @@ fn a_value_that_takes_seconds_to_replicate_deposes_no_leader() {
             thread::sleep(PAUSE);
         }
     });
-    let mut client = cluster.client(PATIENCE);
-    wait_for("a small write is acknowledged again", 2 * PATIENCE, || small.set(&mut client, b"after", b"small".to_vec()).then_some(()));
+    let mut client = cluster.client(TIMEOUT);
+    wait_for("a small write is acknowledged again", 2 * TIMEOUT, || small.set(&mut client, b"after", b"small".to_vec()).then_some(()));
     large.verify(&mut client);
     small.verify(&mut client);
     let (leader_after, after) = cluster.wait_leader();

@@ -2,7 +2,7 @@
 //! from memory.
 
 use crate::harness::Cluster;
-use crate::harness::node::{PATIENCE, STALL_VARIABLE, Status};
+use crate::harness::node::{NodeStatus, STALL_VARIABLE, TIMEOUT};
 use std::time::{Duration, Instant};
 
 /// How long a disk hangs: longer than these clusters' election timeouts, but far shorter than `--disk-stall-handover`.
@@ -31,10 +31,10 @@ fn patient_cluster() -> Cluster {
 /// Stalls the disk of one node and writes and reads meanwhile.
 fn serve_while_stalled(cluster: &Cluster, stalled: usize) {
     let (leader, before) = cluster.wait_leader();
-    let mut client = cluster.client(PATIENCE);
+    let mut client = cluster.client(TIMEOUT);
     client.set(b"key", b"before").expect("the cluster works");
     cluster.wait_caught_up(leader);
-    let has_synced = |status: &Status| status.number("durable_index") == status.number("last_index");
+    let has_synced = |status: &NodeStatus| status.number("durable_index") == status.number("last_index");
     let durable = cluster.nodes[stalled].wait_status("has synced everything", has_synced).number("durable_index");
 
     cluster.nodes[stalled].stall_syncs(true);
@@ -76,20 +76,20 @@ fn a_leader_whose_disk_hangs_commits_and_serves_what_it_has_not_written() {
     // Writes acknowledged during the stall were on the followers' disks, and have since reached the leader's.
     cluster.nodes.iter_mut().for_each(|node| node.kill());
     cluster.start_all();
-    let value = cluster.client(PATIENCE).get(b"key").expect("the cluster works").expect("the key was acknowledged");
+    let value = cluster.client(TIMEOUT).get(b"key").expect("the cluster works").expect("the key was acknowledged");
     assert!(value.starts_with(b"value "), "the key holds '{}'", value.escape_ascii());
 }
 
 #[test]
-fn a_leader_whose_disk_hangs_for_good_hands_leadership_over() {
+fn a_leader_whose_disk_hangs_permanently_transfers_leadership() {
     let cluster = stallable_cluster("1s", "500ms");
     let (old, before) = cluster.wait_leader();
-    let mut client = cluster.client(PATIENCE);
+    let mut client = cluster.client(TIMEOUT);
     client.set(b"key", b"before").expect("the cluster works");
     cluster.nodes[old].stall_syncs(true);
     client.set(b"key", b"after").expect("a majority has a working disk");
     let others: Vec<usize> = (0..3).filter(|number| *number != old).collect();
     cluster.wait_new_leader(&others, &before);
-    assert_eq!(cluster.client_of(&others, PATIENCE).get(b"key").expect("a majority is up"), Some(b"after".to_vec()));
+    assert_eq!(cluster.client_of(&others, TIMEOUT).get(b"key").expect("a majority is up"), Some(b"after".to_vec()));
     cluster.nodes[old].stall_syncs(false);
 }

@@ -2,18 +2,18 @@
 //! it, but nodes with such certificates still work.
 
 use super::changes::{lose_disk, members, number_of, order, wait_replaced};
-use crate::harness::node::{Node, PATIENCE};
+use crate::harness::node::{Node, TIMEOUT};
 use crate::harness::{Cluster, wait_for};
 use apexkv::net::sockets::Timing;
 use apexkv::net::stream::Stream;
 use apexkv::net::tls::{Mode, Tls as NodeTls};
-use apexkv::peers::exchange::{Unwelcome, greet, receive};
+use apexkv::peers::exchange::{HandshakeError, greet, receive};
 use apexkv::peers::wire::handshake::{Hello, LinkClass, bare_hello};
-use apexkv::peers::wire::proof::{Purpose, prove};
+use apexkv::peers::wire::proof::{ProofPurpose, prove};
 use apexkv::raft::NodeId;
 use apexkv::storage::files::identity::Identity;
-use apexkv_client::MemberOrder;
-use apexkv_client::tls::files::{Authorities, Own};
+use apexkv_client::MemberRequest;
+use apexkv_client::tls::files::{CaBundle, CertificateAndKey};
 use apexkv_client::tls::{Tls, client_config};
 use apexkv_client::user::User;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, SanType};
@@ -75,11 +75,11 @@ fn started(count: usize, has_uris: bool) -> (Cluster, Company) {
 }
 
 /// Waits until the leader lists the node's join request, and returns its description.
-fn wait_applies(cluster: &Cluster, leader: usize, node: usize) -> String {
-    wait_for("the leader lists the join request", PATIENCE, || {
+fn wait_join_request(cluster: &Cluster, leader: usize, node: usize) -> String {
+    wait_for("the leader lists the join request", TIMEOUT, || {
         let status = cluster.nodes[leader].status()?;
-        let applicant = members(&status, &cluster.nodes[node].id).into_iter().find(|member| member["state"] == "applicant")?;
-        applicant["reason"].as_str().map(str::to_owned)
+        let request = members(&status, &cluster.nodes[node].id).into_iter().find(|member| member["state"] == "applicant")?;
+        request["reason"].as_str().map(str::to_owned)
     })
 }
 
@@ -91,8 +91,8 @@ fn join_with_uri(cluster: &mut Cluster, company: &Company) {
     company.certify(node, true);
     node.flags.push("--join=learner".to_owned());
     node.start();
-    node.wait_says("ready id=");
-    assert_eq!(node.count_said("lacks the URI"), 0);
+    node.wait_logged("ready id=");
+    assert_eq!(node.count_logged("lacks the URI"), 0);
 }
 
 #[test]
@@ -103,17 +103,17 @@ fn a_certificate_without_the_uri_joins_only_by_an_order() {
     company.certify(&mut cluster.nodes[other], false);
     cluster.nodes[other].flags.push("--join=learner".to_owned());
     cluster.nodes[other].start();
-    cluster.nodes[other].wait_says(&format!("tls.crt lacks the URI apexkv://node/{id}"));
-    cluster.nodes[other].wait_says(&format!("so an admin must approve it: apexkv-client member add {id} --learner"));
-    let mut doctor = Command::new(&cluster.nodes[other].program);
+    cluster.nodes[other].wait_logged(&format!("tls.crt lacks the URI apexkv://node/{id}"));
+    cluster.nodes[other].wait_logged(&format!("so an admin must approve it: apexkv-client member add {id} --learner"));
+    let mut doctor = Command::new(&cluster.nodes[other].binary);
     doctor.arg("doctor").args(cluster.nodes[other].arguments()).env_clear().envs(cluster.nodes[other].environment.clone());
     let report = String::from_utf8(doctor.output().expect("the binary can be started").stdout).expect("text");
     assert!(report.lines().any(|line| line.starts_with("[!] TLS: ") && line.contains("lacks the URI")), "{report}");
-    wait_applies(&cluster, 0, other);
+    wait_join_request(&cluster, 0, other);
     join_with_uri(&mut cluster, &company);
-    assert_eq!(wait_applies(&cluster, 0, other), format!("asks to join: apexkv-client member add {id}"));
-    order(&cluster, &MemberOrder::Add { id, learner: true }).expect("an admin may add it");
-    cluster.nodes[other].wait_says("ready id=");
+    assert_eq!(wait_join_request(&cluster, 0, other), format!("asks to join: apexkv-client member add {id}"));
+    order(&cluster, &MemberRequest::Add { id, learner: true }).expect("an admin may add it");
+    cluster.nodes[other].wait_logged("ready id=");
 }
 
 #[test]
@@ -124,9 +124,9 @@ fn a_node_without_tls_joins_only_by_an_order_where_plain_connections_are_allowed
     cluster.nodes[0].flags.extend(["--tls-mode".to_owned(), "allow".to_owned()]);
     cluster.nodes[plain].flags.push("--join=learner".to_owned());
     cluster.nodes.iter_mut().for_each(Node::start);
-    wait_applies(&cluster, 0, plain);
+    wait_join_request(&cluster, 0, plain);
     join_with_uri(&mut cluster, &company);
-    assert!(wait_applies(&cluster, 0, plain).starts_with("asks to join"));
+    assert!(wait_join_request(&cluster, 0, plain).starts_with("asks to join"));
 }
 
 #[test]
@@ -137,29 +137,29 @@ fn a_certificate_without_the_uri_replaces_a_dead_member_only_by_an_order() {
     let dead = (leader + 1) % 3;
     let number = number_of(&cluster, dead);
     for next in [number, number_of(&cluster, leader)] {
-        order(&cluster, &MemberOrder::Transfer(next)).expect("all nodes live");
+        order(&cluster, &MemberRequest::Transfer(next)).expect("all nodes live");
     }
     lose_disk(&mut cluster.nodes[dead]);
     cluster.nodes[dead].start();
-    cluster.nodes[dead].wait_says("so an admin must approve it: apexkv-client member replace");
-    wait_for("the old disk is overdue", PATIENCE, || wait_applies(&cluster, leader, dead).contains("member replace").then_some(()));
+    cluster.nodes[dead].wait_logged("so an admin must approve it: apexkv-client member replace");
+    wait_for("the old disk is overdue", TIMEOUT, || wait_join_request(&cluster, leader, dead).contains("member replace").then_some(()));
     join_with_uri(&mut cluster, &company);
-    assert!(wait_applies(&cluster, leader, dead).contains("member replace"));
-    order(&cluster, &MemberOrder::Replace { number, id: String::new() }).expect("an admin may replace it");
+    assert!(wait_join_request(&cluster, leader, dead).contains("member replace"));
+    order(&cluster, &MemberRequest::Replace { number, id: String::new() }).expect("an admin may replace it");
     wait_replaced(&cluster, dead, number);
 }
 
 /// Sends commands with the certificate of a folder, and returns the first line of the last reply.
 fn redis(node: &Node, folder: &Path, commands: &[&str]) -> String {
-    let (authorities, own) = (Authorities::read(folder).expect("a CA"), Own::read(folder).expect("a certificate"));
+    let (authorities, own) = (CaBundle::read(folder).expect("a CA"), CertificateAndKey::read(folder).expect("a certificate"));
     let config = Arc::new(client_config(&authorities, Some(&own)).expect("valid files"));
     let session = ClientConnection::new(config, "127.0.0.1".try_into().expect("an address")).expect("valid settings");
     let socket = TcpStream::connect(&node.client_address).expect("the node listens");
-    socket.set_read_timeout(Some(PATIENCE)).expect("an option");
+    socket.set_read_timeout(Some(TIMEOUT)).expect("an option");
     let (mut stream, mut reply) = (BufReader::new(StreamOwned::new(session, socket)), String::new());
     for command in commands {
-        let words: String = command.split(' ').map(|word| format!("${}\r\n{word}\r\n", word.len())).collect();
-        stream.get_mut().write_all(format!("*{}\r\n{words}", command.split(' ').count()).as_bytes()).expect("an open connection");
+        let args: String = command.split(' ').map(|word| format!("${}\r\n{word}\r\n", word.len())).collect();
+        stream.get_mut().write_all(format!("*{}\r\n{args}", command.split(' ').count()).as_bytes()).expect("an open connection");
         reply.clear();
         stream.read_line(&mut reply).expect("a reply");
     }
@@ -167,34 +167,34 @@ fn redis(node: &Node, folder: &Path, commands: &[&str]) -> String {
 }
 
 #[test]
-fn members_without_the_uri_speak_for_users_and_other_services_on_their_host_do_not() {
+fn members_without_the_uri_act_for_users_and_other_services_on_their_host_do_not() {
     let (mut cluster, company) = started(3, false);
-    cluster.client(PATIENCE).put_user("shop", 0, &User { admin: true, ..User::default() }).expect("root may");
+    cluster.client(TIMEOUT).put_user("shop", 0, &User { admin: true, ..User::default() }).expect("root may");
     let (shop, web) = (company.issue("shop", Some("apexkv://user/shop".to_owned())), company.issue("web", None));
     for is_renewed in [false, true] {
         for node in &mut cluster.nodes {
             if is_renewed {
                 company.certify(node, false);
                 node.signal(Signal::HUP);
-                node.wait_says("new files of --tls-dir");
+                node.wait_logged("new files of --tls-dir");
             }
-            wait_for("the user is served", PATIENCE, || (redis(node, &shop, &["SET k v"]) == "+OK").then_some(()));
+            wait_for("the user is served", TIMEOUT, || (redis(node, &shop, &["SET k v"]) == "+OK").then_some(()));
             assert!(redis(node, &web, &["APEXKV RELAY 2 shop"]).contains("only a node speaks for other clients"));
         }
     }
 }
 
 /// Greets the peer port of `node` with the certificate of a folder.
-fn greet_with(folder: &Path, node: &Node, hello: Hello) -> Result<Hello, Unwelcome> {
+fn greet_with(folder: &Path, node: &Node, hello: Hello) -> Result<Hello, HandshakeError> {
     let tls = NodeTls::open(folder, &hello.id, Mode::Require, &Arc::default()).expect("valid files");
     let stream =
-        wait_for("the node listens", PATIENCE, || Stream::dial(&node.id, &node.id, Some(&tls), &Timing::default(), |_| Ok(())).ok());
-    greet(&stream, hello, &node.id, PATIENCE)
+        wait_for("the node listens", TIMEOUT, || Stream::dial(&node.id, &node.id, Some(&tls), &Timing::default(), |_| Ok(())).ok());
+    greet(&stream, hello, &node.id, TIMEOUT)
 }
 
-fn refusal(answer: Result<Hello, Unwelcome>) -> String {
+fn refusal(answer: Result<Hello, HandshakeError>) -> String {
     match answer {
-        Err(Unwelcome::Refused(rejection)) => rejection.text,
+        Err(HandshakeError::Refused(rejection)) => rejection.text,
         other => panic!("not refused: {other:?}"),
     }
 }
@@ -221,7 +221,7 @@ fn another_service_at_the_address_of_a_dead_member_cannot_pose_as_a_newer_member
     let (web, dead) = (company.issue("web", None), &cluster.nodes[1].id);
     let listener = TcpListener::bind(dead).expect("the port is free");
     let tls = NodeTls::open(&web, dead, Mode::Require, &Arc::default()).expect("valid files");
-    let heard = wait_for("the other member dials", PATIENCE, || {
+    let heard = wait_for("the other member dials", TIMEOUT, || {
         let (stream, mut heard) = (Stream::new(listener.accept().ok()?.0, Some(Arc::clone(&tls))), None);
         let refuse = |hello: &Hello| {
             heard = Some(hello.clone());
@@ -231,7 +231,7 @@ fn another_service_at_the_address_of_a_dead_member_cannot_pose_as_a_newer_member
     });
     let bare = bare_hello("127.0.0.1:1", "", Identity { uuid: 7, boot: 1, nonce: 1 }, Vec::new(), LinkClass::Repair);
     let hello = Hello { cluster: heard.cluster, number: NodeId(9), ..bare };
-    let hello = Hello { proof: Some(prove(Purpose::Introduction, heard.uuid, &hello)), ..hello };
+    let hello = Hello { proof: Some(prove(ProofPurpose::Introduction, heard.uuid, &hello)), ..hello };
     let refused = refusal(greet_with(&web, &cluster.nodes[0], hello.clone()));
     assert!(refused.contains("lacks the URI apexkv://node/127.0.0.1:1"), "{refused}");
     let node = company.issue("newer", Some("apexkv://node/127.0.0.1:1".to_owned()));

@@ -2,7 +2,7 @@
 //! keeps working.
 
 use crate::harness::files::copy_directory;
-use crate::harness::node::{Node, PATIENCE};
+use crate::harness::node::{Node, TIMEOUT};
 use crate::harness::{Cluster, STEADY, wait_for};
 use crate::members::changes::add;
 use apexkv_client::Error;
@@ -12,7 +12,7 @@ use std::time::Duration;
 /// Asserts that the cluster works without `outsider`, and that it cannot substitute for a member that is down.
 fn assert_does_not_count(cluster: &mut Cluster, outsider: usize) {
     let mut members: Vec<usize> = (0..3).filter(|number| *number != outsider).collect();
-    let mut client = cluster.client_of(&members, PATIENCE);
+    let mut client = cluster.client_of(&members, TIMEOUT);
     client.set(b"beside an outsider", b"value").expect("two of three are up");
     let (leader, status) = cluster.wait_leader();
     assert!(members.contains(&leader), "the outsider leads");
@@ -37,18 +37,18 @@ fn follower(cluster: &Cluster) -> usize {
 fn a_wiped_node_waits_for_an_order_and_the_others_go_on() {
     let mut cluster = Cluster::new(3).with_flags(&STEADY).with_flags(&["--replace-after", "0"]);
     cluster.start_all();
-    cluster.client(PATIENCE).set(b"key", b"value").expect("the cluster works");
+    cluster.client(TIMEOUT).set(b"key", b"value").expect("the cluster works");
     for wiped in 0..2 {
         cluster.nodes[wiped].stop();
         let kept = cluster.scratch().join(format!("kept-{wiped}"));
         std::fs::rename(&cluster.nodes[wiped].data, &kept).expect("the scratch directory is writable");
         cluster.nodes[wiped].start();
         let node = &cluster.nodes[wiped];
-        node.wait_says(&format!("apexkv-client member replace {}", node.id));
+        node.wait_logged(&format!("apexkv-client member replace {}", node.id));
         // A node writes at most one such line a second.
-        let told = format!("asks to become a member: {} is a member of cluster", node.id);
+        let expected = format!("asks to become a member: {} is a member of cluster", node.id);
         let others = || cluster.nodes.iter().filter(|other| other.id != node.id);
-        wait_for("the others tell of the wiped node", PATIENCE, || others().any(|other| other.count_said(&told) > 0).then_some(()));
+        wait_for("the others tell of the wiped node", TIMEOUT, || others().any(|other| other.count_logged(&expected) > 0).then_some(()));
         assert_does_not_count(&mut cluster, wiped);
         let status = cluster.nodes[wiped].wait_status("answers", |_| true);
         assert_eq!((status.number("keys"), status.number("last_index")), (0, 0), "the wiped node took something in");
@@ -63,12 +63,12 @@ fn a_wiped_node_waits_for_an_order_and_the_others_go_on() {
 }
 
 #[test]
-fn two_wiped_nodes_found_no_empty_cluster_beside_the_survivor() {
+fn two_wiped_nodes_do_not_bootstrap_an_empty_cluster_beside_the_survivor() {
     for survivor in 0..3 {
         // With the short default timeout, many elections fit into the time in which no write may succeed.
-        let mut cluster = Cluster::as_shipped(3);
+        let mut cluster = Cluster::with_default_timeouts(3);
         cluster.start_all();
-        cluster.client(PATIENCE).set(b"key", b"value").expect("the cluster works");
+        cluster.client(TIMEOUT).set(b"key", b"value").expect("the cluster works");
         cluster.stop_all();
         let wiped: Vec<usize> = (0..3).filter(|number| *number != survivor).collect();
         for number in &wiped {
@@ -77,10 +77,10 @@ fn two_wiped_nodes_found_no_empty_cluster_beside_the_survivor() {
             cluster.nodes[*number].start();
         }
         let waits_for = cluster.nodes[survivor].id.clone();
-        wiped.iter().for_each(|number| cluster.nodes[*number].wait_says(&format!("waiting for {waits_for}")));
+        wiped.iter().for_each(|number| cluster.nodes[*number].wait_logged(&format!("waiting for {waits_for}")));
         cluster.nodes[survivor].start();
         for number in &wiped {
-            cluster.nodes[*number].wait_says("with another disk");
+            cluster.nodes[*number].wait_logged("with another disk");
         }
         cluster.assert_no_quorum();
         for number in wiped {
@@ -94,7 +94,7 @@ fn two_wiped_nodes_found_no_empty_cluster_beside_the_survivor() {
 fn a_node_of_another_cluster_is_refused_and_both_say_why() {
     let mut cluster = Cluster::steady(3);
     let first = cluster.wait_leader().1.text("cluster_id").to_owned();
-    cluster.client(PATIENCE).set(b"key", b"first cluster").expect("the cluster works");
+    cluster.client(TIMEOUT).set(b"key", b"first cluster").expect("the cluster works");
     cluster.stop_all();
     let kept: Vec<_> = cluster.nodes.iter().map(|node| node.data.with_extension("kept")).collect();
     for (node, kept) in cluster.nodes.iter().zip(&kept) {
@@ -111,11 +111,11 @@ fn a_node_of_another_cluster_is_refused_and_both_say_why() {
     // Nodes 0 and 1 are of the first cluster, node 2 is of the second.
     for number in [0, 1] {
         let id = &cluster.nodes[2].id;
-        cluster.nodes[number].wait_says(&format!("{id} belongs to cluster {second} and this node to {first}"));
+        cluster.nodes[number].wait_logged(&format!("{id} belongs to cluster {second} and this node to {first}"));
         let id = &cluster.nodes[number].id;
-        cluster.nodes[2].wait_says(&format!("{id} belongs to cluster {first} and this node to {second}"));
+        cluster.nodes[2].wait_logged(&format!("{id} belongs to cluster {first} and this node to {second}"));
     }
-    let found = cluster.client_of(&[0, 1], PATIENCE).get(b"key").expect("two of three are up");
+    let found = cluster.client_of(&[0, 1], TIMEOUT).get(b"key").expect("two of three are up");
     assert_eq!(found, Some(b"first cluster".to_vec()));
     assert_does_not_count(&mut cluster, 2);
 }
@@ -123,14 +123,14 @@ fn a_node_of_another_cluster_is_refused_and_both_say_why() {
 /// Copies the directory of a stopped follower, lets the original acknowledge more writes, and then swaps in the copy. Returns the node's
 /// number and the original directory.
 fn swap_in_old_copy(cluster: &mut Cluster) -> (usize, PathBuf) {
-    let mut client = cluster.client(PATIENCE);
+    let mut client = cluster.client(TIMEOUT);
     client.set(b"key", b"before the copy").expect("the cluster works");
     let copied = follower(cluster);
     let copy = cluster.scratch().join("copy");
     cluster.nodes[copied].stop();
     copy_directory(&cluster.nodes[copied].data, &copy);
     cluster.nodes[copied].start();
-    cluster.nodes[copied].wait_says("ready id=");
+    cluster.nodes[copied].wait_logged("ready id=");
     client.set(b"key", b"after the copy").expect("the cluster works");
     cluster.wait_caught_up(cluster.wait_leader().0);
     cluster.nodes[copied].stop();
@@ -145,15 +145,15 @@ fn an_old_copy_of_a_directory_is_refused_and_the_original_is_welcome() {
     cluster.nodes[copied].start();
     let id = cluster.nodes[copied].id.clone();
     for number in (0..3).filter(|number| *number != copied) {
-        cluster.nodes[number].wait_says(&format!("a peer is refused: {id} runs on an old copy of its data directory"));
+        cluster.nodes[number].wait_logged(&format!("a peer is refused: {id} runs on an old copy of its data directory"));
     }
-    cluster.nodes[copied].wait_says("it refuses this node");
+    cluster.nodes[copied].wait_logged("it refuses this node");
     assert_does_not_count(&mut cluster, copied);
 
     cluster.nodes[copied].kill();
     cluster.nodes[copied].data = original;
     cluster.nodes[copied].start();
-    let found = cluster.client(PATIENCE).get(b"key").expect("the cluster works");
+    let found = cluster.client(TIMEOUT).get(b"key").expect("the cluster works");
     assert_eq!(found, Some(b"after the original".to_vec()));
     cluster.wait_caught_up(cluster.wait_leader().0);
 }
@@ -168,12 +168,12 @@ fn an_old_copy_that_is_started_often_is_refused_for_what_it_forgot() {
     let id = cluster.nodes[copied].id.clone();
     for _ in 0..4 {
         cluster.nodes[copied].start();
-        cluster.nodes[copied].wait_says("it refuses this node");
+        cluster.nodes[copied].wait_logged("it refuses this node");
         cluster.nodes[copied].kill();
     }
     cluster.nodes[copied].start();
-    cluster.nodes[leader].wait_says(&format!("a peer is refused: {id} was rolled back"));
-    cluster.nodes[copied].wait_says("was rolled back");
+    cluster.nodes[leader].wait_logged(&format!("a peer is refused: {id} was rolled back"));
+    cluster.nodes[copied].wait_logged("was rolled back");
     let now = cluster.wait_leader();
     assert_eq!((now.0, now.1.number("term")), (leader, before.number("term")), "the copy disturbed the cluster");
     let other = 3 - leader - copied;
@@ -183,7 +183,7 @@ fn an_old_copy_that_is_started_often_is_refused_for_what_it_forgot() {
     cluster.nodes[copied].data = original;
     cluster.nodes[copied].start();
     cluster.nodes[other].start();
-    let found = cluster.client(PATIENCE).get(b"key").expect("the cluster works");
+    let found = cluster.client(TIMEOUT).get(b"key").expect("the cluster works");
     assert_eq!(found, Some(b"after the original".to_vec()));
 }
 
@@ -201,13 +201,13 @@ fn twin(cluster: &Cluster, number: usize) -> Node {
 #[test]
 fn a_second_node_with_the_id_of_a_member_stays_out() {
     let mut cluster = Cluster::steady(3);
-    let mut client = cluster.client(PATIENCE);
+    let mut client = cluster.client(TIMEOUT);
     client.set(b"key", b"value").expect("the cluster works");
     let (_, before) = cluster.wait_leader();
     for number in 0..3 {
         let mut twin = twin(&cluster, number);
         twin.start();
-        twin.wait_says("with another disk");
+        twin.wait_logged("with another disk");
         match twin.client(Duration::from_secs(1)).set(b"key", b"twin") {
             Err(Error::Unavailable { .. } | Error::Unknown { .. }) => {}
             other => panic!("a node outside the cluster answered {other:?}"),
@@ -225,7 +225,7 @@ fn a_second_node_with_the_id_of_a_member_stays_out() {
 #[test]
 fn a_copy_that_runs_beside_the_original_stays_out() {
     let mut cluster = Cluster::steady(3);
-    let mut client = cluster.client(PATIENCE);
+    let mut client = cluster.client(TIMEOUT);
     client.set(b"key", b"value").expect("the cluster works");
     let copied = follower(&cluster);
     cluster.nodes[copied].stop();
@@ -238,7 +238,7 @@ fn a_copy_that_runs_beside_the_original_stays_out() {
         status.0["peers"].as_array().is_some_and(|peers| peers.iter().all(|peer| peer["alive"] == true))
     });
     twin.start();
-    twin.wait_says("old copy of its data directory");
+    twin.wait_logged("old copy of its data directory");
     client.set(b"key", b"newer").expect("the cluster works");
     assert_eq!(client.get(b"key").expect("the cluster works"), Some(b"newer".to_vec()));
     twin.kill();
@@ -248,7 +248,7 @@ fn a_copy_that_runs_beside_the_original_stays_out() {
 #[test]
 fn an_old_copy_from_when_a_node_was_alone_does_not_lead() {
     let mut cluster = Cluster::new(3).with_flags(&STEADY);
-    let founder = cluster.nodes[0].id.clone();
+    let initial_member = cluster.nodes[0].id.clone();
     cluster.nodes[0].peers.clear();
     cluster.nodes[0].start();
     cluster.nodes[0].wait_ready();
@@ -256,25 +256,25 @@ fn an_old_copy_from_when_a_node_was_alone_does_not_lead() {
     let copy = cluster.scratch().join("copy");
     copy_directory(&cluster.nodes[0].data, &copy);
     for node in &mut cluster.nodes {
-        node.peers.retain(|peer| *peer == founder);
+        node.peers.retain(|peer| *peer == initial_member);
         node.start();
     }
     add(&cluster, &[1, 2]);
-    cluster.client(PATIENCE).set(b"key", b"value").expect("the cluster works");
+    cluster.client(TIMEOUT).set(b"key", b"value").expect("the cluster works");
 
     cluster.nodes[0].stop();
     cluster.nodes[0].data = copy;
     cluster.nodes[0].peers = vec![cluster.nodes[1].id.clone()];
-    let (code, said) = cluster.nodes[0].start_in_vain();
+    let (code, said) = cluster.nodes[0].start_expecting_exit();
     assert!(code == Some(7) && said.contains("is an old copy") && said.contains("knows later members"), "{code:?}: {said}");
-    let found = cluster.client_of(&[1, 2], PATIENCE).get(b"key").expect("two of three are up");
+    let found = cluster.client_of(&[1, 2], TIMEOUT).get(b"key").expect("two of three are up");
     assert_eq!(found, Some(b"value".to_vec()));
 }
 
 /// A member is silent, and a process at another address asks to replace it under its id. A cluster without TLS on one machine replaces dead
 /// members automatically, so only the address check protects the data.
 #[test]
-fn a_node_at_another_address_does_not_take_the_place_of_a_dead_member() {
+fn a_node_at_another_address_does_not_replace_a_dead_member() {
     let mut cluster = Cluster::steady(3).with_flags(&["--replace-after", "500ms"]);
     cluster.stop_all();
     cluster.start_all();
@@ -289,12 +289,12 @@ fn a_node_at_another_address_does_not_take_the_place_of_a_dead_member() {
         members.into_iter().filter(|member| member["id"] == id.as_str()).collect::<Vec<_>>()
     };
     let is_long_silent = |cluster: &Cluster| listed(cluster).iter().any(|member| member["heard_ms"].as_u64() > Some(4_000));
-    wait_for("the leader has missed the member for long", PATIENCE, || is_long_silent(&cluster).then_some(()));
-    twin.wait_says("with another disk");
+    wait_for("the leader has missed the member for long", TIMEOUT, || is_long_silent(&cluster).then_some(()));
+    twin.wait_logged("with another disk");
     assert_eq!(listed(&cluster).len(), 1, "the twin is neither a join request nor a member");
     twin.stop();
     // The same empty directory at the address of the member is welcome.
     cluster.nodes[dead].data.clone_from(&twin.data);
     cluster.nodes[dead].start();
-    cluster.nodes[dead].wait_says("admitted to cluster");
+    cluster.nodes[dead].wait_logged("admitted to cluster");
 }

@@ -7,7 +7,7 @@
 //! | `company_ca` | certificates from a CA that also certifies other services |
 //! | `impostors` | wiped, foreign, copied and rolled-back directories |
 
+mod bootstrap;
 mod changes;
 mod company_ca;
-mod founding;
 mod impostors;

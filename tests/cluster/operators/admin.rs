@@ -1,6 +1,6 @@
 //! What the admin port reports while nodes fail and recover.
 
-use crate::harness::node::{Node, PATIENCE};
+use crate::harness::node::{Node, TIMEOUT};
 use crate::harness::{Cluster, wait_for};
 use apexkv_client::Error;
 use serde_json::Value;
@@ -33,8 +33,8 @@ fn a_node_without_a_majority_is_not_ready_and_needs_no_restart() {
     let others = [(leader + 1) % 3, (leader + 2) % 3];
     others.iter().for_each(|other| cluster.nodes[*other].kill());
     let node = &cluster.nodes[leader];
-    wait_for("it knows no leader", PATIENCE, || node.ask("/readyz").1.contains("[-] leader: ").then_some(()));
-    assert_eq!((node.ask("/livez").0, node.ask("/readyz").0, node.ask("/metrics").0), (200, 503, 200));
+    wait_for("it knows no leader", TIMEOUT, || node.http_get("/readyz").1.contains("[-] leader: ").then_some(()));
+    assert_eq!((node.http_get("/livez").0, node.http_get("/readyz").0, node.http_get("/metrics").0), (200, 503, 200));
     cluster.nodes[others[0]].start();
     cluster.nodes[leader].wait_ready();
     cluster.nodes[others[0]].wait_ready();
@@ -44,7 +44,7 @@ fn a_node_without_a_majority_is_not_ready_and_needs_no_restart() {
 #[test]
 fn a_rolling_restart_needs_only_readyz() {
     let mut cluster = Cluster::started(3);
-    let (mut client, done) = (cluster.client(PATIENCE), AtomicBool::new(false));
+    let (mut client, done) = (cluster.client(TIMEOUT), AtomicBool::new(false));
     let (leader, _) = cluster.wait_leader();
     std::thread::scope(|threads| {
         let writer = threads.spawn(|| {
@@ -104,11 +104,11 @@ fn families(text: &str) -> BTreeMap<&str, Vec<&str>> {
 #[test]
 fn metrics_follow_the_format_and_count_what_clients_do() {
     let cluster = Cluster::started(3);
-    let (mut client, (leader, _)) = (cluster.client(PATIENCE), cluster.wait_leader());
+    let (mut client, (leader, _)) = (cluster.client(TIMEOUT), cluster.wait_leader());
     (0..20).for_each(|_| assert!(client.set(b"key", b"value").is_ok()));
     (0..30).for_each(|_| assert!(client.get(b"key").is_ok()));
     client.get(b"no key").expect("the cluster works");
-    let text = cluster.nodes[leader].ask("/metrics").1;
+    let text = cluster.nodes[leader].http_get("/metrics").1;
     let families = families(&text);
     assert!(families.len() > 50, "{}", families.len());
     let value = |sample: &str| {
@@ -128,7 +128,7 @@ fn metrics_follow_the_format_and_count_what_clients_do() {
         ("apexkv_keys", 1.0),
         ("process_resident_memory_bytes", 1e6),
     ];
-    at_least.iter().for_each(|(sample, least)| assert!(value(sample) >= *least, "{sample} {}", value(sample)));
+    at_least.iter().for_each(|(sample, minimum)| assert!(value(sample) >= *minimum, "{sample} {}", value(sample)));
     assert_eq!(value("apexkv_request_duration_seconds_count{kind=\"write\"}"), 20.0);
     assert_eq!(families["apexkv_raft_peer_up"].len(), 2);
     for (file, text) in DEPLOYED {
@@ -147,8 +147,8 @@ fn metrics_follow_the_format_and_count_what_clients_do() {
 fn every_node_shows_the_whole_cluster() {
     let mut cluster = Cluster::started(3);
     let wait_view = |node: &Node, what: &str, wanted: &dyn Fn(&Value) -> bool| {
-        let view = || serde_json::from_str::<Value>(&node.ask("/cluster").1).ok().filter(|view| wanted(view));
-        wait_for(&format!("{} shows {what}", node.id), PATIENCE, view)
+        let view = || serde_json::from_str::<Value>(&node.http_get("/cluster").1).ok().filter(|view| wanted(view));
+        wait_for(&format!("{} shows {what}", node.id), TIMEOUT, view)
     };
     let count =
         |view: &Value, field: &str| view["nodes"].as_array().map_or(0, |nodes| nodes.iter().filter(|node| node[field] == true).count());
@@ -160,7 +160,7 @@ fn every_node_shows_the_whole_cluster() {
     let served = |row: &Value| row[1].as_u64() > Some(0) && row[3].as_u64() > Some(0);
     let has_served = |view: &Value| {
         // The history samples rates: a single write may fall between two samples, or fail during an election.
-        let _ = cluster.client(PATIENCE).set(b"key", b"value");
+        let _ = cluster.client(TIMEOUT).set(b"key", b"value");
         view["history"].as_array().is_some_and(|rows| rows.iter().any(served))
     };
     cluster.nodes.iter().for_each(|node| drop(wait_view(node, "writes", &has_served)));
@@ -168,8 +168,8 @@ fn every_node_shows_the_whole_cluster() {
     let view = wait_view(&cluster.nodes[1], "that a node is away", &|view| count(view, "up") == 2);
     assert!(view["nodes"][0]["away_ms"].as_u64() >= Some(3000) && view["nodes"][0]["up"] == false, "{view}");
     assert!(view["nodes"][0]["live"] == false && view["nodes"][0]["ready"] == false, "its last stats must be ignored: {view}");
-    let metrics = wait_for("no further node may fail", PATIENCE, || {
-        Some(cluster.nodes[2].ask("/metrics").1).filter(|text| text.contains("\napexkv_cluster_quorum_margin 0\n"))
+    let metrics = wait_for("no further node may fail", TIMEOUT, || {
+        Some(cluster.nodes[2].http_get("/metrics").1).filter(|text| text.contains("\napexkv_cluster_quorum_margin 0\n"))
     });
     let round_trip =
         metrics.lines().find(|line| line.starts_with("apexkv_peer_round_trip_seconds{")).and_then(|line| line.rsplit(' ').next());

@@ -1,12 +1,12 @@
 //! Runs `apexkv doctor` as a real process, with the arguments of the node that it checks.
 
-use crate::harness::node::{Node, PATIENCE};
+use crate::harness::node::{Node, TIMEOUT};
 use crate::harness::{Cluster, STEADY};
 use std::net::TcpListener;
 use std::process::{Command, Stdio};
 
 /// Runs `doctor` for a node, checks the report's format and the exit code, and returns the report.
-pub(super) fn examine(node: &Node) -> String {
+pub(super) fn run_doctor(node: &Node) -> String {
     let mut command = Command::new(env!("CARGO_BIN_EXE_apexkv"));
     let output = command.env_clear().arg("doctor").args(node.arguments()).stdin(Stdio::null()).output().expect("the binary can be started");
     let said = String::from_utf8(output.stdout).expect("text");
@@ -41,7 +41,7 @@ fn before_the_first_start_it_names_what_is_missing_and_makes_nothing() {
     let node = &cluster.nodes[0];
     // This listener accepts connections but never responds.
     let _silent = TcpListener::bind(&cluster.nodes[2].id).expect("the port is free");
-    let said = examine(node);
+    let said = run_doctor(node);
     let ports = format!("[+] ports: {} and ", node.id.rsplit(':').next().expect("a port"));
     let away = format!("[!] {} is not reachable", cluster.nodes[1].id);
     let silent = format!("[!] {} does not answer as a node (no answer in time)", cluster.nodes[2].id);
@@ -50,22 +50,22 @@ fn before_the_first_start_it_names_what_is_missing_and_makes_nothing() {
 }
 
 #[test]
-fn neither_a_founding_nor_a_running_node_notices() {
+fn doctor_disturbs_neither_a_bootstrap_nor_a_running_node() {
     let mut cluster = Cluster::new(3).with_flags(&STEADY);
     let ids: Vec<String> = cluster.nodes.iter().map(|node| format!("] {} answers in ", node.id)).collect();
     cluster.nodes[..2].iter_mut().for_each(Node::start);
-    cluster.nodes[..2].iter().for_each(|node| node.wait_says("not bootstrapped yet"));
-    assert_says(&examine(&cluster.nodes[2]), &[&ids[0], &ids[1]]);
+    cluster.nodes[..2].iter().for_each(|node| node.wait_logged("not bootstrapped yet"));
+    assert_says(&run_doctor(&cluster.nodes[2]), &[&ids[0], &ids[1]]);
     cluster.nodes[2].start();
     let (leader, status) = cluster.wait_leader();
-    cluster.client(PATIENCE).set(b"key", b"value").expect("the cluster works");
+    cluster.client(TIMEOUT).set(b"key", b"value").expect("the cluster works");
 
     let node = &cluster.nodes[0];
     let process = format!("[+] ports: this node is already running, as process {}\n", node.pid().as_raw_nonzero());
-    assert_says(&examine(node), &[&process, &ids[1], &ids[2]]);
+    assert_says(&run_doctor(node), &[&process, &ids[1], &ids[2]]);
     let (leader_after, status_after) = cluster.wait_leader();
     assert_eq!((leader_after, status_after.number("term")), (leader, status.number("term")));
-    cluster.nodes.iter().for_each(|node| assert_eq!(node.count_said("is not a peer"), 0, "{}", node.output()));
+    cluster.nodes.iter().for_each(|node| assert_eq!(node.count_logged("is not a peer"), 0, "{}", node.output()));
 }
 
 #[test]
@@ -76,29 +76,29 @@ fn what_keeps_a_node_from_starting_is_named_with_a_remedy() {
     let taken = TcpListener::bind(&node.client_address).expect("the port is free");
     let other =
         format!("[-] ports: another process listens on {}: stop it, or choose another port with --listen-client", node.client_address);
-    assert_says(&examine(node), &[&other]);
+    assert_says(&run_doctor(node), &[&other]);
     drop(taken);
 
     let taken = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let (port, flags) = (taken.local_addr().expect("bound").to_string(), node.flags.len());
     node.flags.extend(["--listen-redis", &port, "--tls-dir", "absent"].map(str::to_owned));
     node.peers.push("127.0.0.1:1".to_owned());
-    let said = examine(node);
+    let said = run_doctor(node);
     assert_says(&said, &[&format!("{port}: stop it, or choose another port with --listen-redis"), "[-] TLS: ", "absent"]);
     assert!(said.contains("; the other nodes are tested once this is fixed") && !said.contains("127.0.0.1:1 is"), "{said}");
     node.peers.clear();
     node.flags.truncate(flags);
     node.flags.extend(["--root-secret-file", "absent"].map(str::to_owned));
-    assert_says(&examine(node), &["[-] users: --root-secret-file ", "absent"]);
+    assert_says(&run_doctor(node), &["[-] users: --root-secret-file ", "absent"]);
     node.flags.truncate(flags);
 
     // With another data directory, the running node counts as a different process.
     node.start();
-    node.wait_says("ready id=");
+    node.wait_logged("ready id=");
     let data = std::mem::replace(&mut node.data, another);
-    assert_says(&examine(node), &["[-] ports: another process listens on "]);
+    assert_says(&run_doctor(node), &["[-] ports: another process listens on "]);
     node.data = data;
 
     node.flags.extend(["--heartbeat-interval", "9s"].map(str::to_owned));
-    assert_says(&examine(node), &["[-] settings: --election-timeout 1s must be at least twice --heartbeat-interval"]);
+    assert_says(&run_doctor(node), &["[-] settings: --election-timeout 1s must be at least twice --heartbeat-interval"]);
 }

@@ -1,18 +1,18 @@
 //! What the log, `/readyz`, STATUS, `/metrics` and `doctor` say when Raft works and the forwarding link to the leader does not.
 
-use super::doctor::examine;
-use crate::harness::node::{Node, PATIENCE};
+use super::doctor::run_doctor;
+use crate::harness::node::{Node, TIMEOUT};
 use crate::harness::{Cluster, STEADY, proxy, wait_for};
 use serde_json::{Value, json};
 
 fn link(node: &Node) -> Value {
-    serde_json::from_str::<Value>(&node.ask("/status").1).expect("JSON")["forward"].take()
+    serde_json::from_str::<Value>(&node.http_get("/status").1).expect("JSON")["forward"].take()
 }
 
 fn assert_healthy(node: &Node) {
-    let (code, checks) = node.ask("/readyz?verbose&wait=20s");
+    let (code, checks) = node.http_get("/readyz?verbose&wait=20s");
     assert!(code == 200 && checks.contains("[+] forward\n"), "{checks}");
-    assert!(node.ask("/metrics").1.contains("\napexkv_forward_link_broken 0\n"));
+    assert!(node.http_get("/metrics").1.contains("\napexkv_forward_link_broken 0\n"));
 }
 
 #[test]
@@ -25,23 +25,23 @@ fn a_broken_link_to_the_leader_is_reported_everywhere_until_it_is_open_again() {
     cluster.nodes.iter().for_each(assert_healthy);
     assert_eq!((link(leader), link(follower)), (Value::Null, json!({ "leader": leader.id, "state": "up", "cause": null })));
 
-    proxies.values().for_each(|proxy| proxy.set_forwarding_cut(true));
+    proxies.values().for_each(|proxy| proxy.set_forwarding_blocked(true));
     let failure = format!("no forwarding link to the leader {}: ", leader.id);
-    follower.wait_says(&failure);
+    follower.wait_logged(&failure);
     follower.wait_status("names the failure", |status| status.text("trouble").contains(&failure));
-    let (code, checks) = follower.ask("/readyz");
+    let (code, checks) = follower.http_get("/readyz");
     assert!(code == 503 && checks.contains(&format!("[-] forward: {failure}")) && checks.matches("[-]").count() == 1, "{checks}");
-    assert_eq!((follower.ask("/readyz?exclude=forward").0, follower.ask("/livez").0), (200, 200));
+    assert_eq!((follower.http_get("/readyz?exclude=forward").0, follower.http_get("/livez").0), (200, 200));
     assert!(link(follower)["state"] == "down" && link(follower)["cause"].is_string(), "{}", link(follower));
-    assert!(follower.ask("/metrics").1.contains("\napexkv_forward_link_broken 1\n"));
-    let report = examine(follower);
+    assert!(follower.http_get("/metrics").1.contains("\napexkv_forward_link_broken 1\n"));
+    let report = run_doctor(follower);
     assert!(report.contains(&format!("[-] forwarding: no link to the leader {} (", leader.id)) && report.contains("firewall"), "{report}");
     // No client depends on the link to a follower.
     assert_healthy(leader);
-    assert_eq!(leader.count_said("forwarding link"), 0, "{}", leader.output());
+    assert_eq!(leader.count_logged("forwarding link"), 0, "{}", leader.output());
 
-    proxies.values().for_each(|proxy| proxy.set_forwarding_cut(false));
-    follower.wait_says(&format!("the forwarding link to {} is open again", leader.id));
+    proxies.values().for_each(|proxy| proxy.set_forwarding_blocked(false));
+    follower.wait_logged(&format!("the forwarding link to {} is open again", leader.id));
     assert_healthy(follower);
-    wait_for("the trouble is over", PATIENCE, || follower.status().filter(|status| status.text("trouble").is_empty()));
+    wait_for("the trouble is over", TIMEOUT, || follower.status().filter(|status| status.text("trouble").is_empty()));
 }

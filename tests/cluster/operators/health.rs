@@ -1,6 +1,6 @@
 //! What `/readyz?failure-tolerance`, INFO, the Sentinel port and the service manager report while nodes crash, freeze and recover.
 
-use crate::harness::node::{Node, PATIENCE, STALL_VARIABLE};
+use crate::harness::node::{Node, STALL_VARIABLE, TIMEOUT};
 use crate::harness::{Cluster, wait_for};
 use rustix::process::Signal;
 use serde_json::{Value, json};
@@ -11,7 +11,7 @@ use std::os::unix::net::UnixDatagram;
 const ONE_MAY_FAIL: &str = "/readyz?failure-tolerance=1";
 
 fn wait_until_one_may_fail(node: &Node) {
-    let (code, text) = node.ask("/readyz?failure-tolerance=1&wait=20s&verbose&exclude=log");
+    let (code, text) = node.http_get("/readyz?failure-tolerance=1&wait=20s&verbose&exclude=log");
     let expected = "[+] leader\n[+] member\n[+] applied\n[+] forward\n[+] running\n\
                     [+] failure-tolerance: 3 of 3 voters are healthy, 3 needed\n";
     assert_eq!((code, text.as_str()), (200, expected), "{}", node.id);
@@ -22,7 +22,7 @@ fn assert_none_may_fail(nodes: [&Node; 2], culprit: &str) {
     std::thread::scope(|threads| {
         for node in nodes {
             threads.spawn(move || {
-                let (code, text) = node.ask(ONE_MAY_FAIL);
+                let (code, text) = node.http_get(ONE_MAY_FAIL);
                 assert!(code == 503 && text.contains("[-] failure-tolerance: ") && text.contains(culprit), "{}: {code} {text}", node.id);
             });
         }
@@ -36,7 +36,7 @@ fn no_node_may_fail_from_the_moment_that_one_is_dead_or_frozen() {
     let (follower, victim) = ((leader + 1) % 3, (leader + 2) % 3);
     let id = cluster.nodes[victim].id.clone();
     cluster.nodes.iter().for_each(wait_until_one_may_fail);
-    let (code, text) = cluster.nodes[leader].ask("/readyz?failure-tolerance=2");
+    let (code, text) = cluster.nodes[leader].http_get("/readyz?failure-tolerance=2");
     assert!(code == 503 && text.ends_with("[-] failure-tolerance: with 3 voters at most 1 may fail, not 2\n"), "{text}");
 
     // A frozen node's links stay open, and its last stats look healthy.
@@ -48,8 +48,8 @@ fn no_node_may_fail_from_the_moment_that_one_is_dead_or_frozen() {
     cluster.nodes[victim].kill();
     assert_none_may_fail([&cluster.nodes[leader], &cluster.nodes[follower]], &id);
     for node in [leader, follower] {
-        assert_eq!(cluster.nodes[node].ask("/readyz").0, 200, "clients may still use it");
-        assert_eq!(cluster.nodes[node].ask("/readyz?failure-tolerance=0&wait=20s").0, 200);
+        assert_eq!(cluster.nodes[node].http_get("/readyz").0, 200, "clients may still use it");
+        assert_eq!(cluster.nodes[node].http_get("/readyz?failure-tolerance=0&wait=20s").0, 200);
     }
     cluster.nodes[victim].start();
     wait_until_one_may_fail(&cluster.nodes[leader]);
@@ -67,7 +67,7 @@ fn a_voter_that_runs_but_cannot_catch_up_does_not_count() {
     let [follower, slow] = [1, 2].map(|step| &cluster.nodes[(leader + step) % 3]);
     wait_until_one_may_fail(follower);
     slow.stall_syncs(true);
-    cluster.client(PATIENCE).set(b"key", b"value").expect("two nodes are enough");
+    cluster.client(TIMEOUT).set(b"key", b"value").expect("two nodes are enough");
     slow.wait_status("notices that its disk hangs", |status| status.text("trouble").contains("has not responded"));
     assert_none_may_fail([&cluster.nodes[leader], follower], &slow.id);
     slow.stall_syncs(false);
@@ -75,13 +75,13 @@ fn a_voter_that_runs_but_cannot_catch_up_does_not_count() {
 }
 
 /// A Redis connection that converts replies to JSON, and errors to strings that start with `-`.
-struct Redis(BufReader<TcpStream>);
+struct JsonRedis(BufReader<TcpStream>);
 
-impl Redis {
-    fn connect(address: &str) -> Redis {
-        let socket = wait_for("the node listens", PATIENCE, || TcpStream::connect(address).ok());
-        socket.set_read_timeout(Some(PATIENCE)).expect("an option");
-        Redis(BufReader::new(socket))
+impl JsonRedis {
+    fn connect(address: &str) -> JsonRedis {
+        let socket = wait_for("the node listens", TIMEOUT, || TcpStream::connect(address).ok());
+        socket.set_read_timeout(Some(TIMEOUT)).expect("an option");
+        JsonRedis(BufReader::new(socket))
     }
 
     fn call(&mut self, command: &str) -> Value {
@@ -133,33 +133,33 @@ fn redis_clients_learn_which_replicas_are_down() {
     let (leader, status) = cluster.wait_leader();
     let (follower, victim) = ((leader + 1) % 3, (leader + 2) % 3);
     let [master, address] = [leader, victim].map(|node| cluster.nodes[node].client_address.clone());
-    let (mut data, mut asked) = (Redis::connect(&master), [leader, follower].map(|node| Redis::connect(&sentinels[node])));
+    let (mut data, mut asked) = (JsonRedis::connect(&master), [leader, follower].map(|node| JsonRedis::connect(&sentinels[node])));
     let mut expect = |flags: &str, link: &str, online: usize| {
         for sentinel in &mut asked {
-            wait_for(&format!("the replica is {flags}"), PATIENCE, || {
+            wait_for(&format!("the replica is {flags}"), TIMEOUT, || {
                 let replica = sentinel.replica(&address);
                 (replica["flags"] == flags && replica["master-link-status"] == link).then_some(())
             });
             let verdict = format!("OK {} usable Sentinels. ", online + 1);
-            wait_for(&verdict, PATIENCE, || sentinel.text("SENTINEL CKQUORUM apexkv").starts_with(&verdict).then_some(()));
+            wait_for(&verdict, TIMEOUT, || sentinel.text("SENTINEL CKQUORUM apexkv").starts_with(&verdict).then_some(()));
         }
-        wait_for("INFO and ROLE list the replicas that are online", PATIENCE, || {
+        wait_for("INFO and ROLE list the replicas that are online", TIMEOUT, || {
             let (info, role) = (data.text("INFO replication"), data.call("ROLE"));
             let counted = info.contains(&format!("connected_slaves:{online}\r\n")) && info.matches("state=online").count() == online;
             (counted && role[2].as_array().map(Vec::len) == Some(online)).then_some(())
         });
     };
     expect("slave", "ok", 2);
-    let mut events = Redis::connect(&sentinels[follower]);
+    let mut events = JsonRedis::connect(&sentinels[follower]);
     events.call("PSUBSCRIBE [-+]sdown");
     let event = format!("slave {address} {} @ apexkv {}", address.replace(':', " "), master.replace(':', " "));
 
     cluster.nodes[victim].signal(Signal::STOP);
     assert_eq!(events.read(), json!(["pmessage", "[-+]sdown", "+sdown", event]));
-    let frozen = Redis::connect(&sentinels[follower]).replica(&address);
+    let frozen = JsonRedis::connect(&sentinels[follower]).replica(&address);
     let silence: u64 = frozen["last-ok-ping-reply"].as_str().and_then(|text| text.parse().ok()).expect("milliseconds");
     assert!(silence >= 3000 && frozen["flags"].as_str().is_some_and(|flags| flags.starts_with("s_down,slave")), "{frozen}");
-    let info = Redis::connect(&master).text("INFO replication");
+    let info = JsonRedis::connect(&master).text("INFO replication");
     assert!(info.contains("connected_slaves:1\r\n"), "{info}");
 
     cluster.nodes[victim].kill();
@@ -173,15 +173,15 @@ fn redis_clients_learn_which_replicas_are_down() {
     assert!(data.text("INFO server").contains(&format!("run_id:{}\r\n", described["runid"].as_str().expect("a text"))));
 
     [leader, victim].into_iter().for_each(|node| cluster.nodes[node].kill());
-    wait_for("no quorum", PATIENCE, || asked[1].text("SENTINEL CKQUORUM apexkv").starts_with("-NOQUORUM 1 usable").then_some(()));
-    let mut alone = Redis::connect(&cluster.nodes[follower].client_address);
-    wait_for("the link is down", PATIENCE, || alone.text("INFO").contains("master_link_status:down\r\n").then_some(()));
+    wait_for("no quorum", TIMEOUT, || asked[1].text("SENTINEL CKQUORUM apexkv").starts_with("-NOQUORUM 1 usable").then_some(()));
+    let mut alone = JsonRedis::connect(&cluster.nodes[follower].client_address);
+    wait_for("the link is down", TIMEOUT, || alone.text("INFO").contains("master_link_status:down\r\n").then_some(()));
 }
 
 #[test]
 fn info_has_the_average_ttl_of_the_keys_that_expire() {
     let cluster = Cluster::started(1);
-    let mut client = Redis::connect(&cluster.nodes[0].client_address);
+    let mut client = JsonRedis::connect(&cluster.nodes[0].client_address);
     let steps = [
         ("SET forever v", 0),
         ("SET a v EX 1000", 1000),
@@ -213,11 +213,11 @@ fn a_learner_does_not_name_a_leader_that_has_stepped_down_or_died() {
         cluster.nodes[victim].kill();
         let node = &cluster.nodes[learner];
         node.wait_status("knows no leader", |status| status.0["leader"].is_null());
-        let (code, text) = node.ask("/readyz");
+        let (code, text) = node.http_get("/readyz");
         assert!(code == 503 && text.contains("[-] leader: "), "{text}");
-        assert!(node.ask("/metrics").1.contains("\napexkv_raft_has_leader 0\n"));
-        assert!(Redis::connect(&node.client_address).text("INFO").contains("master_link_status:down\r\n"));
-        assert_eq!(Redis::connect(&sentinel).call("SENTINEL MASTERS"), json!([]));
+        assert!(node.http_get("/metrics").1.contains("\napexkv_raft_has_leader 0\n"));
+        assert!(JsonRedis::connect(&node.client_address).text("INFO").contains("master_link_status:down\r\n"));
+        assert_eq!(JsonRedis::connect(&sentinel).call("SENTINEL MASTERS"), json!([]));
         cluster.nodes[victim].start();
     }
 }
@@ -229,7 +229,7 @@ fn a_node_without_a_majority_completes_its_start_and_says_that_it_does_not_serve
     let scratch = tempfile::tempdir().expect("a scratch directory");
     let path = scratch.path().join("notify");
     let manager = UnixDatagram::bind(&path).expect("a new path");
-    manager.set_read_timeout(Some(PATIENCE)).expect("an option");
+    manager.set_read_timeout(Some(TIMEOUT)).expect("an option");
     let next = || {
         let mut buffer = [0; 4096];
         let length = manager.recv(&mut buffer).expect("the node notifies its service manager");
@@ -240,7 +240,7 @@ fn a_node_without_a_majority_completes_its_start_and_says_that_it_does_not_serve
     cluster.nodes[0].start();
     let first = next();
     assert!(first.starts_with("READY=1\nSTATUS=") && first.contains(&cluster.nodes[1].id), "{first}");
-    let mut client = Redis::connect(&cluster.nodes[0].client_address);
+    let mut client = JsonRedis::connect(&cluster.nodes[0].client_address);
     assert!(client.text("INFO persistence").contains("loading:1\r\n"));
 
     cluster.nodes[1].start();

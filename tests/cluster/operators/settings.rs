@@ -2,7 +2,7 @@
 
 use crate::harness::Cluster;
 use crate::harness::files::set_mode;
-use crate::harness::node::PATIENCE;
+use crate::harness::node::TIMEOUT;
 use rustix::process::Signal;
 use std::path::Path;
 use std::process::{Command, Output};
@@ -72,7 +72,7 @@ fn a_flag_wins_over_the_environment_over_the_file_over_the_default() {
 }
 
 #[test]
-fn a_wrong_setting_is_refused_with_its_place() {
+fn a_wrong_setting_is_refused_with_its_location() {
     let scratch = tempfile::tempdir().expect("a scratch directory");
     let path = scratch.path().join("apexkv.toml");
     let refused = |text: &str, expected: &str| {
@@ -95,8 +95,8 @@ fn write(path: &Path, settings: &str) {
 }
 
 #[test]
-fn one_file_founds_a_cluster_and_later_starts_need_no_id() {
-    let mut cluster = Cluster::as_shipped(3);
+fn one_file_bootstraps_a_cluster_and_later_starts_need_no_id() {
+    let mut cluster = Cluster::with_default_timeouts(3);
     let path = cluster.scratch().join("apexkv.toml");
     let all: Vec<String> = cluster.nodes.iter().map(|node| format!("\"{}\"", node.id)).collect();
     write(
@@ -111,11 +111,11 @@ fn one_file_founds_a_cluster_and_later_starts_need_no_id() {
         node.flags = vec!["--config".to_owned(), path.display().to_string()];
     }
     cluster.start_all();
-    cluster.client(PATIENCE).set(b"key", b"value").expect("the cluster works");
+    cluster.client(TIMEOUT).set(b"key", b"value").expect("the cluster works");
     cluster.stop_all();
-    cluster.nodes.iter_mut().for_each(|node| node.is_nameless = true);
+    cluster.nodes.iter_mut().for_each(|node| node.omits_id = true);
     cluster.start_all();
-    assert_eq!(cluster.client(PATIENCE).get(b"key").expect("the cluster works"), Some(b"value".to_vec()));
+    assert_eq!(cluster.client(TIMEOUT).get(b"key").expect("the cluster works"), Some(b"value".to_vec()));
 }
 
 #[test]
@@ -126,23 +126,23 @@ fn sighup_applies_a_good_file_and_nothing_of_a_bad_one() {
     let node = &mut cluster.nodes[0];
     node.flags.extend(["--config".to_owned(), path.display().to_string()]);
     node.start();
-    node.wait_says("ready id=");
+    node.wait_logged("ready id=");
     write(&path, "log-level = \"debug\"\nslow = \"2s\"\nheartbeat-interval = \"40ms\"\n");
     node.signal(Signal::HUP);
-    node.wait_says("log-level is debug now; slow is 2s now");
-    node.wait_says("heartbeat-interval changed: takes effect after a restart");
+    node.wait_logged("log-level is debug now; slow is 2s now");
+    node.wait_logged("heartbeat-interval changed: takes effect after a restart");
 
     write(&path, "log-level = \"info\"\nheartbeat-interval = \"40\"\n");
     node.signal(Signal::HUP);
-    node.wait_says("apexkv.toml line 2: invalid value '40' for heartbeat-interval: '40' has no unit");
+    node.wait_logged("apexkv.toml line 2: invalid value '40' for heartbeat-interval: '40' has no unit");
     // This value is valid by itself, but contradicts another setting.
     write(&path, "log-level = \"info\"\nheartbeat-interval = \"9s\"\n");
     node.signal(Signal::HUP);
-    node.wait_says("must be at least twice --heartbeat-interval");
+    node.wait_logged("must be at least twice --heartbeat-interval");
     write(&path, "log-level = \"debug\"\nslow = \"none\"\nrequest-timeout = \"1s\"\n");
     node.signal(Signal::HUP);
-    node.wait_says("request-timeout changed");
-    assert_eq!(node.count_said("log-level is"), 1, "a bad file changed the level: {}", node.output());
+    node.wait_logged("request-timeout changed");
+    assert_eq!(node.count_logged("log-level is"), 1, "a bad file changed the level: {}", node.output());
     node.stop();
 }
 
@@ -159,20 +159,20 @@ fn check_config_refuses_what_a_start_refuses_and_changes_nothing() {
     cluster.stop_all();
     let other = format!("127.0.0.1:{}", cluster.spare_port(0));
     let node = &mut cluster.nodes[0];
-    let (id, used, place) = (node.id.clone(), node.data.clone(), |name: &str| scratch.join(name).display().to_string());
+    let (id, used, path) = (node.id.clone(), node.data.clone(), |name: &str| scratch.join(name).display().to_string());
     write(&scratch.join("short"), "secret\n");
     std::fs::create_dir(scratch.join("public")).expect("the scratch directory is writable");
     set_mode(&scratch.join("public"), 0o777);
     let all = format!("0.0.0.0:{}", id.rsplit(':').next().expect("a port"));
     let cases: [(&str, String, &[&str], &str); 9] = [
-        (&id, place("new0"), &["--tls-dir", &place("missing")], "ca.pem"),
-        (&id, place("new1"), &["--root-secret-file", &place("missing")], "No such file"),
-        (&id, place("new2"), &["--root-secret-file", &place("short")], "this one 6"),
-        (&id, place("new3"), &["--listen", "0.0.0.0"], "--insecure"),
-        (&id, place("new4"), &["--insecure", "--listen-client", "192.0.2.1:1"], "not an address of this machine"),
-        (&id, place("new5"), &["--insecure", "--listen-client", &all], "--listen-client"),
-        (&id, place("short"), &[], "is not a directory"),
-        (&id, place("public"), &[], "writable by all"),
+        (&id, path("new0"), &["--tls-dir", &path("missing")], "ca.pem"),
+        (&id, path("new1"), &["--root-secret-file", &path("missing")], "No such file"),
+        (&id, path("new2"), &["--root-secret-file", &path("short")], "this one 6"),
+        (&id, path("new3"), &["--listen", "0.0.0.0"], "--insecure"),
+        (&id, path("new4"), &["--insecure", "--listen-client", "192.0.2.1:1"], "not an address of this machine"),
+        (&id, path("new5"), &["--insecure", "--listen-client", &all], "--listen-client"),
+        (&id, path("short"), &[], "is not a directory"),
+        (&id, path("public"), &[], "writable by all"),
         (&other, used.display().to_string(), &[], "belongs to"),
     ];
     for (id, data, flags, cause) in cases {
@@ -180,7 +180,7 @@ fn check_config_refuses_what_a_start_refuses_and_changes_nothing() {
         let existed = node.data.exists();
         let (code, said) = checked(node.arguments());
         assert_eq!(node.data.exists(), existed, "{flags:?}");
-        let (start_code, start_said) = node.start_in_vain();
+        let (start_code, start_said) = node.start_expecting_exit();
         assert!(code == start_code && said.contains(cause) && start_said.contains(cause), "{code:?}: {said}\n{start_code:?}: {start_said}");
     }
 }
@@ -260,12 +260,12 @@ fn a_root_secret_with_a_byte_order_mark_is_named_and_works_with_and_without_it()
     node.flags.extend(["--root-secret-file".to_owned(), path.display().to_string()]);
     node.root = Some(secret.into());
     node.start();
-    node.wait_says("begins with a byte order mark");
-    node.client(PATIENCE).set(b"key", b"value").expect("root logs in");
+    node.wait_logged("begins with a byte order mark");
+    node.client(TIMEOUT).set(b"key", b"value").expect("root logs in");
     node.root = Some(secret.trim_start_matches('\u{feff}').into());
-    node.client(PATIENCE).set(b"key", b"value").expect("root logs in without the mark");
+    node.client(TIMEOUT).set(b"key", b"value").expect("root logs in without the mark");
     node.root = Some(secret[4..].into());
-    node.client(PATIENCE).set(b"key", b"value").expect_err("a part of the secret is not the secret");
+    node.client(TIMEOUT).set(b"key", b"value").expect_err("a part of the secret is not the secret");
 }
 
 #[test]
@@ -289,18 +289,18 @@ fn a_client_port_among_the_peers_is_named() {
     let added = cluster.add_node();
     cluster.nodes[added].peers = vec![cluster.nodes[0].client_address.clone()];
     cluster.nodes[added].start();
-    cluster.nodes[added].wait_says("--peers takes the --id of each node, not its client port");
+    cluster.nodes[added].wait_logged("--peers takes the --id of each node, not its client port");
 }
 
 #[test]
 fn the_redis_role_is_documented_and_master_is_refused_with_sentinel() {
     let scratch = tempfile::tempdir().expect("a scratch directory");
-    let print = |words: &[&str]| {
-        let output = Command::new(env!("CARGO_BIN_EXE_apexkv")).env_clear().args(words).output().expect("the binary can be started");
+    let print = |args: &[&str]| {
+        let output = Command::new(env!("CARGO_BIN_EXE_apexkv")).env_clear().args(args).output().expect("the binary can be started");
         String::from_utf8(output.stdout).expect("text")
     };
-    for words in [&["--help"][..], &["doctor", "--help"], &["restore", "--help"], &["completions", "bash"]] {
-        assert!(print(words).contains("--redis-role"), "{words:?}");
+    for args in [&["--help"][..], &["doctor", "--help"], &["restore", "--help"], &["completions", "bash"]] {
+        assert!(print(args).contains("--redis-role"), "{args:?}");
     }
     assert!(print(&["deploy", "config"]).contains("\n#redis-role = \"master\"\n"));
     print(&["man", scratch.path().to_str().expect("a path in UTF-8")]);

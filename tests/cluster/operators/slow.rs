@@ -1,6 +1,6 @@
 //! Slow requests: the log output and `/slow` say where their time went.
 
-use crate::harness::node::{PATIENCE, STALL_VARIABLE};
+use crate::harness::node::{STALL_VARIABLE, TIMEOUT};
 use crate::harness::{Cluster, STEADY, wait_for};
 use rustix::process::Signal;
 use serde_json::Value;
@@ -15,19 +15,19 @@ fn a_write_that_waits_for_the_disk_says_so() {
     let stall = cluster.scratch().join("stall");
     cluster.nodes[0].environment.push((STALL_VARIABLE.to_owned(), stall.into()));
     cluster.start_all();
-    let (node, mut client) = (&cluster.nodes[0], cluster.client(PATIENCE));
+    let (node, mut client) = (&cluster.nodes[0], cluster.client(TIMEOUT));
     client.set(b"app/quick", b"value").expect("the node works");
     node.stall_syncs(true);
     let write = std::thread::spawn(move || client.set(b"app/secret", b"value"));
-    wait_for("a sync with the write has hung for long", PATIENCE, || {
-        let metrics = node.ask("/metrics").1;
+    wait_for("a sync with the write has hung for long", TIMEOUT, || {
+        let metrics = node.http_get("/metrics").1;
         let pending = metrics.lines().find_map(|line| line.strip_prefix("apexkv_log_sync_pending_seconds "))?;
         (pending.parse::<f64>().expect("a number") > 2.0 * SLOW.as_secs_f64()).then_some(())
     });
     node.stall_syncs(false);
     write.join().expect("no panic").expect("the disk works again");
-    node.wait_says("to app/…: ");
-    let listed: Value = serde_json::from_str(&node.ask("/slow").1).expect("JSON");
+    node.wait_logged("to app/…: ");
+    let listed: Value = serde_json::from_str(&node.http_get("/slow").1).expect("JSON");
     let slow = &listed[0];
     assert_eq!((&slow["kind"], &slow["key"], &slow["failure"]), (&"write".into(), &"app/…".into(), &Value::Null), "{listed}");
     assert!(slow["own_disk_ms"].as_u64() >= Some(300) && slow["took_ms"].as_u64() >= slow["own_disk_ms"].as_u64(), "{listed}");
@@ -39,20 +39,20 @@ fn a_read_that_waits_for_a_majority_says_so() {
     let mut cluster = Cluster::new(3).with_flags(&STEADY).with_flags(&["--slow", "300ms"]);
     cluster.start_all();
     let (leader, _) = cluster.wait_leader();
-    let (node, mut client) = (&cluster.nodes[leader], cluster.client(PATIENCE));
+    let (node, mut client) = (&cluster.nodes[leader], cluster.client(TIMEOUT));
     client.set(b"app/secret", b"value").expect("the cluster works");
     let others = || cluster.nodes.iter().enumerate().filter(|(number, _)| *number != leader).map(|(_, node)| node);
     others().for_each(|other| other.signal(Signal::STOP));
     let read = std::thread::spawn(move || client.get(b"app/secret"));
-    wait_for("the read has arrived", PATIENCE, || {
-        let metrics = node.ask("/metrics").1;
+    wait_for("the read has arrived", TIMEOUT, || {
+        let metrics = node.http_get("/metrics").1;
         let mut lines = metrics.lines();
         lines.any(|line| line.starts_with("apexkv_requests_total{command=\"get\"} ") && !line.ends_with(" 0")).then_some(())
     });
     let arrived = Instant::now();
-    wait_for("the read has waited for long", PATIENCE, || (arrived.elapsed() > 2 * SLOW).then_some(()));
+    wait_for("the read has waited for long", TIMEOUT, || (arrived.elapsed() > 2 * SLOW).then_some(()));
     others().for_each(|other| other.signal(Signal::CONT));
     assert_eq!(read.join().expect("no panic").expect("the cluster works again"), Some(b"value".to_vec()));
     // Log lines are rate-limited, but this list is not.
-    wait_for("the read is listed", PATIENCE, || node.ask("/slow").1.contains("\"kind\":\"read\"").then_some(()));
+    wait_for("the read is listed", TIMEOUT, || node.http_get("/slow").1.contains("\"kind\":\"read\"").then_some(()));
 }

@@ -1,7 +1,7 @@
 //! Starts that must fail, each with the right exit code for a supervisor and a message that a person can act on.
 
 use crate::harness::files::{flip_byte, set_mode};
-use crate::harness::node::{Node, PATIENCE};
+use crate::harness::node::{Node, TIMEOUT};
 use crate::harness::{Cluster, wait_for};
 use rustix::process::geteuid;
 use std::net::{TcpListener, TcpStream};
@@ -9,7 +9,7 @@ use std::path::Path;
 
 /// Asserts that a start fails with this exit code, and that standard error contains all these texts.
 fn assert_refused(node: &mut Node, code: i32, says: &[&str]) {
-    let (found, said) = node.start_in_vain();
+    let (found, said) = node.start_expecting_exit();
     assert_eq!(found, Some(code), "{said}");
     for text in says {
         assert!(said.contains(text), "'{text}' is not in what {} said:\n{said}", node.id);
@@ -54,18 +54,18 @@ fn an_own_name_that_does_not_resolve_yet_is_tried_again_and_logged_once() {
     let node = &mut cluster.nodes[0];
     node.flags.extend(["--insecure", "--listen-client", "no-such-host.invalid:1"].map(str::to_owned));
     node.start();
-    node.wait_says("cannot listen for clients on no-such-host.invalid:1");
+    node.wait_logged("cannot listen for clients on no-such-host.invalid:1");
     // Without --id, the name decides which node this is.
     node.stop();
     node.flags.clear();
-    node.is_nameless = true;
+    node.omits_id = true;
     node.data = node.data.with_extension("new");
     node.peers = vec!["no-such-host.invalid:1".to_owned()];
     node.start();
-    node.wait_says("no-such-host.invalid:1 does not resolve");
+    node.wait_logged("no-such-host.invalid:1 does not resolve");
     let ticks = std::time::Instant::now();
-    wait_for("two more attempts", PATIENCE, || (ticks.elapsed().as_millis() > 2100).then_some(()));
-    assert_eq!(node.count_said("does not resolve"), 1, "{}", node.output());
+    wait_for("two more attempts", TIMEOUT, || (ticks.elapsed().as_millis() > 2100).then_some(()));
+    assert_eq!(node.count_logged("does not resolve"), 1, "{}", node.output());
     node.stop();
 }
 
@@ -78,7 +78,7 @@ fn a_port_in_use_ends_with_exit_code_2_and_its_number() {
         assert_refused(node, 2, &[&address, flag, "in use"]);
         drop(taken);
         // A child that another test has just forked holds a copy of the listener until it calls exec.
-        wait_for("the port is free again", PATIENCE, || TcpStream::connect(&address).err());
+        wait_for("the port is free again", TIMEOUT, || TcpStream::connect(&address).err());
     }
     cluster.start_all();
 }
@@ -87,11 +87,11 @@ fn a_port_in_use_ends_with_exit_code_2_and_its_number() {
 fn a_directory_that_another_process_uses_ends_with_exit_code_7_and_leaves_the_first_alone() {
     let cluster = Cluster::started(1);
     let first = &cluster.nodes[0];
-    cluster.client(PATIENCE).set(b"key", b"value").expect("the node works");
+    cluster.client(TIMEOUT).set(b"key", b"value").expect("the node works");
     let mut second = Node::new(cluster.spare_port(0), Vec::new(), first.data.clone(), cluster.scratch().join("second.stderr"));
     let directory = first.data.display().to_string();
     assert_refused(&mut second, 7, &[&directory, "in use by another process", "--data-dir"]);
-    assert_eq!(cluster.client(PATIENCE).get(b"key").expect("the node works"), Some(b"value".to_vec()));
+    assert_eq!(cluster.client(TIMEOUT).get(b"key").expect("the node works"), Some(b"value".to_vec()));
 }
 
 #[test]
@@ -125,7 +125,7 @@ fn a_directory_that_cannot_be_used_ends_with_exit_code_7_and_its_name() {
     }
     for mode in [0o000, 0o555, 0o777] {
         set_mode(&node.data, mode);
-        assert_refused(&mut with_few_rights(node, &scratch), 7, &[&name, "--data-dir"]);
+        assert_refused(&mut unprivileged(node, &scratch), 7, &[&name, "--data-dir"]);
     }
     set_mode(&node.data, 0o755);
 }
@@ -134,16 +134,16 @@ fn a_directory_that_cannot_be_used_ends_with_exit_code_7_and_its_name() {
 const UNPRIVILEGED: u32 = 65534;
 
 /// Returns the same node, run as an unprivileged user if the tests run as root, because root can write to any directory.
-fn with_few_rights(node: &Node, scratch: &Path) -> Node {
+fn unprivileged(node: &Node, scratch: &Path) -> Node {
     let mut limited = Node::new(1, Vec::new(), node.data.clone(), scratch.join("limited.stderr"));
     limited.id.clone_from(&node.id);
     limited.flags.clone_from(&node.flags);
     if geteuid().is_root() {
         set_mode(scratch, 0o755);
         limited.user = Some(UNPRIVILEGED);
-        limited.program = scratch.join("apexkv");
-        std::fs::copy(env!("CARGO_BIN_EXE_apexkv"), &limited.program).expect("the scratch directory is writable");
-        set_mode(&limited.program, 0o755);
+        limited.binary = scratch.join("apexkv");
+        std::fs::copy(env!("CARGO_BIN_EXE_apexkv"), &limited.binary).expect("the scratch directory is writable");
+        set_mode(&limited.binary, 0o755);
     }
     limited
 }
@@ -151,7 +151,7 @@ fn with_few_rights(node: &Node, scratch: &Path) -> Node {
 /// A node with some values in its log, stopped.
 pub(crate) fn stopped_with_values() -> Cluster {
     let mut cluster = Cluster::started(1);
-    let mut client = cluster.client(PATIENCE);
+    let mut client = cluster.client(TIMEOUT);
     for number in 0..20 {
         client.set(format!("key {number}").as_bytes(), format!("needle {number} ").repeat(40).as_bytes()).expect("the node works");
     }
@@ -160,7 +160,7 @@ pub(crate) fn stopped_with_values() -> Cluster {
 }
 
 #[test]
-fn a_damaged_value_ends_with_exit_code_7_and_file_and_offset() {
+fn a_corrupt_value_ends_with_exit_code_7_and_file_and_offset() {
     let mut cluster = stopped_with_values();
     let node = &mut cluster.nodes[0];
     let segment = node.segments().into_iter().next().expect("a log");
@@ -169,7 +169,7 @@ fn a_damaged_value_ends_with_exit_code_7_and_file_and_offset() {
     let at = bytes.windows(9).position(|window| window == b"needle 3 ").expect("the value is in the log") as u64;
     for offset in [at, at + 100] {
         flip_byte(&segment, offset);
-        let (code, said) = node.start_in_vain();
+        let (code, said) = node.start_expecting_exit();
         assert_eq!(code, Some(7), "{said}");
         let named = said.rsplit("offset ").next().and_then(|rest| rest.split(|c: char| !c.is_ascii_digit()).next());
         let named: u64 = named.and_then(|digits| digits.parse().ok()).unwrap_or_else(|| panic!("no offset in: {said}"));
@@ -179,12 +179,12 @@ fn a_damaged_value_ends_with_exit_code_7_and_file_and_offset() {
     }
     // The failed starts did not truncate anything.
     cluster.start_all();
-    let found = cluster.client(PATIENCE).get(b"key 3").expect("the node works");
+    let found = cluster.client(TIMEOUT).get(b"key 3").expect("the node works");
     assert_eq!(found, Some(b"needle 3 ".repeat(40)));
 }
 
 #[test]
-fn missing_and_damaged_files_end_with_exit_code_7_and_their_names() {
+fn missing_and_corrupt_files_end_with_exit_code_7_and_their_names() {
     let mut cluster = stopped_with_values();
     let node = &mut cluster.nodes[0];
     let segment = node.segments().into_iter().next().expect("a log");
@@ -204,5 +204,5 @@ fn missing_and_damaged_files_end_with_exit_code_7_and_their_names() {
         std::fs::write(path, kept).expect("the file is ours");
     }
     cluster.start_all();
-    assert_eq!(cluster.client(PATIENCE).get(b"key 19").expect("the node works"), Some(b"needle 19 ".repeat(40)));
+    assert_eq!(cluster.client(TIMEOUT).get(b"key 19").expect("the node works"), Some(b"needle 19 ".repeat(40)));
 }

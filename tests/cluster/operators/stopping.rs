@@ -1,6 +1,6 @@
 //! Signals: SIGTERM and Ctrl-C stop a node cleanly, and a leader transfers leadership before it exits.
 
-use crate::harness::node::PATIENCE;
+use crate::harness::node::TIMEOUT;
 use crate::harness::{Cluster, wait_for};
 use rustix::process::Signal;
 use std::time::Duration;
@@ -9,14 +9,14 @@ use std::time::Duration;
 fn sigterm_and_ctrl_c_end_with_exit_code_0_and_nothing_lost() {
     for signal in [Signal::TERM, Signal::INT] {
         let mut cluster = Cluster::started(3);
-        let version = cluster.client(PATIENCE).set(b"key", b"value").expect("the cluster works");
+        let version = cluster.client(TIMEOUT).set(b"key", b"value").expect("the cluster works");
         cluster.nodes.iter().for_each(|node| node.signal(signal));
         for node in &mut cluster.nodes {
             let status = node.wait_exit();
             assert_eq!(status.code(), Some(0), "{signal:?}: {}", node.output());
         }
         cluster.start_all();
-        let found = cluster.client(PATIENCE).get_versioned(b"key").expect("the cluster works");
+        let found = cluster.client(TIMEOUT).get_versioned(b"key").expect("the cluster works");
         assert_eq!(found, Some((version, b"value".to_vec())), "{signal:?}");
     }
 }
@@ -27,24 +27,24 @@ fn sighup_stops_nothing() {
     let (leader, before) = cluster.wait_leader();
     for _ in 0..20 {
         cluster.nodes.iter().for_each(|node| node.signal(Signal::HUP));
-        cluster.client(PATIENCE).set(b"key", b"value").expect("the cluster works");
+        cluster.client(TIMEOUT).set(b"key", b"value").expect("the cluster works");
     }
-    cluster.nodes.iter().for_each(|node| node.wait_says("SIGHUP"));
+    cluster.nodes.iter().for_each(|node| node.wait_logged("SIGHUP"));
     let (leader_after, after) = cluster.wait_leader();
     assert_eq!((leader_after, after.number("term")), (leader, before.number("term")), "no link broke");
     cluster.stop_all();
 }
 
 #[test]
-fn a_node_that_waits_for_its_cluster_stops_at_once() {
+fn a_node_that_waits_for_its_cluster_stops_immediately() {
     let mut cluster = Cluster::new(3);
     cluster.nodes[0].start();
-    cluster.nodes[0].wait_says("not bootstrapped yet");
+    cluster.nodes[0].wait_logged("not bootstrapped yet");
     cluster.nodes[0].stop();
 }
 
 #[test]
-fn a_follower_without_a_leader_stops_at_once() {
+fn a_follower_without_a_leader_stops_immediately() {
     let mut cluster = Cluster::started(3);
     let (leader, _) = cluster.wait_leader();
     let rest = (leader + 1) % 3;
@@ -67,12 +67,12 @@ fn a_leader_that_is_asked_to_stop_hands_leadership_over_first() {
         assert!(round <= 10, "only {handovers} of 10 leaders have handed over");
         let (old, before) = cluster.wait_leader();
         let others: Vec<usize> = (0..3).filter(|number| *number != old).collect();
-        let mut client = cluster.client_of(&others, PATIENCE);
+        let mut client = cluster.client_of(&others, TIMEOUT);
         let value = format!("round {round}").into_bytes();
         client.set(b"key", &value).expect("the cluster works");
         cluster.wait_caught_up(old);
         cluster.nodes[old].signal(Signal::TERM);
-        let new = wait_for("the successor", PATIENCE, || {
+        let new = wait_for("the successor", TIMEOUT, || {
             let later = |number: &&usize| cluster.nodes[**number].status().is_some_and(|status| status.leads());
             others.iter().find(later).copied()
         });
@@ -84,7 +84,7 @@ fn a_leader_that_is_asked_to_stop_hands_leadership_over_first() {
         let status = cluster.nodes[old].wait_exit();
         assert_eq!(status.code(), Some(0));
         let pre_vote = format!("hears no leader in term {},", before.number("term"));
-        handovers += u32::from(cluster.nodes[new].count_said(&pre_vote) == 0);
+        handovers += u32::from(cluster.nodes[new].count_logged(&pre_vote) == 0);
         cluster.nodes[old].start();
         cluster.wait_leader();
     }

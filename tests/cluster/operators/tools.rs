@@ -2,7 +2,7 @@
 
 use crate::harness::Cluster;
 use crate::harness::files::{flip_byte, set_mode};
-use crate::harness::node::{Node, PATIENCE};
+use crate::harness::node::{Node, TIMEOUT};
 use crate::harness::tool::{run, tool};
 use crate::operators::startup::stopped_with_values;
 use rustix::process::geteuid;
@@ -30,7 +30,7 @@ fn json_lines(text: &str) -> Vec<Value> {
 #[test]
 fn what_was_written_is_dumped_and_the_directory_stays_as_it_is() {
     let mut cluster = Cluster::started(1);
-    let mut client = cluster.client(PATIENCE);
+    let mut client = cluster.client(TIMEOUT);
     let odd: &[u8] = b"tab\tbackslash\\line\n\x1b[31m";
     let long = "é".repeat(300_000);
     let pairs: [(&[u8], &[u8]); 5] = [(b"a", b""), (b"b", b"\xff\xfe\xfd"), (b"c", long.as_bytes()), (b"\xc3", b"latin"), (odd, odd)];
@@ -92,27 +92,29 @@ fn a_running_node_is_left_alone() {
         assert_eq!((refused.code, refused.out.as_str()), (Some(7), ""));
         assert!(refused.err.contains("running node") && refused.err.contains(&pid) && refused.err.lines().count() == 1, "{}", refused.err);
     }
-    cluster.client(PATIENCE).set(b"key", b"value").expect("the node works");
+    cluster.client(TIMEOUT).set(b"key", b"value").expect("the node works");
 }
 
 #[test]
-fn damage_is_named_with_file_and_offset_and_an_interrupted_write_is_none() {
+fn corruption_is_reported_with_file_and_offset_and_a_torn_write_is_not_corruption() {
     let mut cluster = stopped_with_values();
     let node = &mut cluster.nodes[0];
     let segment = node.segments().into_iter().next().expect("a log");
     let name = segment.file_name().expect("it has a name").to_string_lossy().into_owned();
     let bytes = std::fs::read(&segment).expect("the file is ours");
-    let at = |number| bytes.windows(9).position(|window| window == format!("needle {number} ").as_bytes()).expect("it is in the segment") as u64;
+    let at =
+        |number| bytes.windows(9).position(|window| window == format!("needle {number} ").as_bytes()).expect("it is in the segment") as u64;
     flip_byte(&segment, at(3));
     flip_byte(&segment, at(7));
     let checked = tool(&["check"], &node.data);
     assert_eq!(checked.code, Some(7), "{}", checked.out);
     assert!(checked.err.contains("corrupt") && checked.err.lines().count() == 1, "{}", checked.err);
-    let damage: Vec<Value> = json_lines(&tool(&["check", "-o", "json"], &node.data).out)[0]["damage"].as_array().expect("a list").clone();
+    let corruption: Vec<Value> =
+        json_lines(&tool(&["check", "-o", "json"], &node.data).out)[0]["damage"].as_array().expect("a list").clone();
     for number in [3, 7] {
         // The record's header, operation and key precede the value.
         let start = at(number) - 32 - 9 - 5;
-        assert!(damage.iter().any(|one| one["file"] == *name && one["offset"] == start), "entry of needle {number}: {damage:?}");
+        assert!(corruption.iter().any(|one| one["file"] == *name && one["offset"] == start), "entry of needle {number}: {corruption:?}");
     }
     let dumped = tool(&["dump"], &node.data);
     assert_eq!((dumped.code, dumped.out.as_str()), (Some(7), ""), "the state is not known");
@@ -138,11 +140,11 @@ fn damage_is_named_with_file_and_offset_and_an_interrupted_write_is_none() {
     assert_eq!(checked.code, Some(0), "{}{}", checked.out, checked.err);
     assert!(checked.out.contains(&format!("{tail} at offset {end}: a write was interrupted")), "{}", checked.out);
     cluster.start_all();
-    assert!(cluster.client(PATIENCE).get(b"key 19").expect("the node works").is_some());
+    assert!(cluster.client(TIMEOUT).get(b"key 19").expect("the node works").is_some());
 }
 
 #[test]
-fn wrong_usage_wrong_rights_and_wrong_directories_are_told_apart() {
+fn wrong_usage_missing_permissions_and_wrong_directories_are_distinguished() {
     let cluster = stopped_with_values();
     let (dir, scratch) = (&cluster.nodes[0].data, cluster.scratch());
     for wrong in [&["check", "--fast"][..], &["check", "-o", "xml"], &["dump", "--keys", "--log"], &["check", "second"]] {
@@ -162,12 +164,12 @@ fn wrong_usage_wrong_rights_and_wrong_directories_are_told_apart() {
     assert_eq!(std::fs::read_dir(&empty).expect("it is ours").count(), 0, "nothing was made");
 
     // A user without permission to read the files, and then without permission to list them.
-    let (program, user) = (scratch.join("apexkv"), geteuid().is_root().then_some(65534));
-    std::fs::copy(env!("CARGO_BIN_EXE_apexkv"), &program).expect("the scratch directory is writable");
-    [scratch, &program, dir].iter().for_each(|path| set_mode(path, 0o755));
+    let (binary, user) = (scratch.join("apexkv"), geteuid().is_root().then_some(65534));
+    std::fs::copy(env!("CARGO_BIN_EXE_apexkv"), &binary).expect("the scratch directory is writable");
+    [scratch, &binary, dir].iter().for_each(|path| set_mode(path, 0o755));
     let lock = dir.join("lock");
     let check_as_other_user = || {
-        let mut command = Command::new(&program);
+        let mut command = Command::new(&binary);
         user.map(|user| command.uid(user));
         run(command.arg("check").arg(dir))
     };
@@ -182,7 +184,7 @@ fn wrong_usage_wrong_rights_and_wrong_directories_are_told_apart() {
 }
 
 #[test]
-fn the_right_to_read_is_enough_and_a_reader_may_leave() {
+fn read_permission_is_enough_and_a_broken_pipe_is_not_an_error() {
     let mut cluster = stopped_with_values();
     let Node { data, .. } = &cluster.nodes[0];
     for path in std::fs::read_dir(data).expect("it is ours").map(|entry| entry.expect("it is ours").path()) {

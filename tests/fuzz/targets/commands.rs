@@ -1,17 +1,17 @@
 //! Whole commands on the real request path: the client port, the executor, and a log with its store. Only the other nodes are missing.
 
-use super::client::View;
-use super::engine::Engine;
+use super::client::NoCluster;
+use super::engine::SingleNodeStore;
+use super::generator::{self, KEY_MAX, SECRET, USER, VALUE_MAX};
 use super::memory::bounded;
 use super::resp::{array, reply_end};
-use super::words::{self, KEY_MAX, SECRET, USER, VALUE_MAX};
-use apexkv::clients::evaluating::asker::Asker;
+use apexkv::clients::evaluating::asker::ReplyTo;
 use apexkv::clients::limits::ClientLimits;
 use apexkv::clients::{ClientPort, ClientPortConfig};
 use apexkv::net::accept::listen;
 use apexkv::replica::event::Event;
 use apexkv::replica::outcome::Outcome;
-use apexkv::replica::reads::ReadGate;
+use apexkv::replica::reads::ReadIndexQueue;
 use apexkv::runtime::mailbox::{Receiver, unbounded};
 use apexkv::server::Values;
 use apexkv_client::protocol::{AUTH_PUT, Command, ResponseHeader, encode_request};
@@ -27,11 +27,11 @@ use std::time::{Duration, Instant};
 /// The server is replaced after this many inputs, because its log only grows.
 const INPUTS_MAX: u32 = 250;
 /// The timeout for all replies to an input, which may run many slow scripts.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 /// A script may use 64 MiB, and so may its result, which is copied into the reply.
 const MEMORY_MAX: usize = 384 << 20;
 /// The time for a request to reach the executor. If it takes longer, the connections run one after another, which is also valid.
-const WAY: Duration = Duration::from_millis(2);
+const EXECUTOR_DELAY: Duration = Duration::from_millis(2);
 /// The replies that end every exchange in the Redis protocol.
 const END: &[u8] = b"+RESET\r\n$3\r\nend\r\n";
 
@@ -41,23 +41,23 @@ const TOO_LONG: &[u8] = b"-OVERLOAD the command and those that ran with it";
 /// Set when any thread panics. A panic in a server thread would not fail the test by itself.
 static PANICKED: AtomicBool = AtomicBool::new(false);
 /// One server without users, and one with users.
-static SERVERS: Mutex<[Option<Server>; 2]> = Mutex::new([None, None]);
+static SERVERS: Mutex<[Option<FuzzServer>; 2]> = Mutex::new([None, None]);
 
-struct Server {
+struct FuzzServer {
     /// Stops when it is dropped.
     _port: ClientPort,
     address: SocketAddr,
-    engine: Arc<Mutex<Engine>>,
+    engine: Arc<Mutex<SingleNodeStore>>,
     inputs: u32,
 }
 
 /// The Raft thread of a cluster with one node.
-fn apply(engine: &Mutex<Engine>, events: &Receiver<Event<Asker>>) {
+fn apply(engine: &Mutex<SingleNodeStore>, events: &Receiver<Event<ReplyTo>>) {
     for event in events.iter() {
         let mut engine = engine.lock().expect("no holder panics");
         match event {
             Event::Client(batch) => batch.client.complete(engine.apply(&batch)),
-            Event::Reads(gate) => gate.take().iter().for_each(|read| read.client.complete([(read.slot, Outcome::Proceed)])),
+            Event::Reads(queue) => queue.take().iter().for_each(|read| read.client.complete([(read.slot, Outcome::Proceed)])),
             // Its client is answered BUSY.
             Event::Order(_) => {}
             event => panic!("a client port sends no {event:?}"),
@@ -66,8 +66,8 @@ fn apply(engine: &Mutex<Engine>, events: &Receiver<Event<Asker>>) {
     }
 }
 
-impl Server {
-    fn start() -> Server {
+impl FuzzServer {
+    fn start() -> FuzzServer {
         static HOOK: Once = Once::new();
         HOOK.call_once(|| {
             let before = panic::take_hook();
@@ -80,21 +80,21 @@ impl Server {
         let address = listener.local_addr().expect("bound");
         let limits = ClientLimits { key_bytes_max: KEY_MAX as u32, value_bytes_max: VALUE_MAX as u32, ..ClientLimits::default() };
         limits.time.publish(1, 1_000, Instant::now());
-        let (engine, gate, (inbox, events)) = (Engine::new(), Arc::new(ReadGate::new()), unbounded());
+        let (engine, read_index, (inbox, events)) = (SingleNodeStore::new(), Arc::new(ReadIndexQueue::new()), unbounded());
         let values = Values::new(engine.store(), Arc::clone(&limits.time), Arc::new(|error| panic!("{error}")));
-        gate.set_serving(1);
+        read_index.set_serving(1);
         let config = ClientPortConfig { listeners: vec![listener], limits, tls: None, metrics: Arc::default() };
-        let mut port = ClientPort::start(config, Arc::new(View)).expect("the port starts");
-        port.attach(inbox.clone(), inbox, gate, values).expect("a thread");
+        let mut port = ClientPort::start(config, Arc::new(NoCluster)).expect("the port starts");
+        port.attach(inbox.clone(), inbox, read_index, values).expect("a thread");
         let engine = Arc::new(Mutex::new(engine));
         let raft = Arc::clone(&engine);
         std::thread::spawn(move || apply(&raft, &events));
-        Server { _port: port, address, engine, inputs: 0 }
+        FuzzServer { _port: port, address, engine, inputs: 0 }
     }
 
     /// Starts a server with one user who logs in, and a `default` admin for all other clients.
-    fn with_users() -> Server {
-        let server = Server::start();
+    fn with_users() -> FuzzServer {
+        let server = FuzzServer::start();
         let all = Grant { prefix: Vec::new(), read: true, write: true };
         let user = User { secrets: vec![Hash::of(SECRET)], grants: vec![all], ..User::default() };
         for (name, user) in [("default", User { admin: true, ..User::default() }), (USER, user)] {
@@ -109,14 +109,14 @@ impl Server {
     fn connect(&self) -> TcpStream {
         let socket = TcpStream::connect(self.address).expect("the port is open");
         socket.set_read_timeout(Some(Duration::from_millis(50))).expect("an option");
-        socket.set_write_timeout(Some(PATIENCE)).expect("an option");
+        socket.set_write_timeout(Some(TIMEOUT)).expect("an option");
         socket
     }
 
     /// Sends requests, and returns all replies up to and including the bytes `end`.
     fn exchange(socket: &mut TcpStream, requests: &[u8], end: &[u8]) -> Vec<u8> {
         socket.write_all(requests).expect("the server takes requests");
-        let (mut answers, mut some, deadline) = (Vec::new(), [0; 16 << 10], Instant::now() + PATIENCE);
+        let (mut answers, mut some, deadline) = (Vec::new(), [0; 16 << 10], Instant::now() + TIMEOUT);
         while !answers.ends_with(end) {
             match socket.read(&mut some) {
                 Ok(0) => panic!("the connection ends after {} bytes of answers: {}", answers.len(), tail(&answers)),
@@ -133,7 +133,7 @@ impl Server {
     /// Runs the requests of the first connection, and then those of all others concurrently.
     fn redis(&self, connections: &[Vec<Vec<u8>>]) {
         let Some((first, others)) = connections.split_first() else { return };
-        Server::judge(first, &Server::exchange(&mut self.connect(), &ended(first), END));
+        FuzzServer::check_replies(first, &FuzzServer::exchange(&mut self.connect(), &with_trailer(first), END));
         if others.is_empty() {
             return;
         }
@@ -142,18 +142,18 @@ impl Server {
         let mut open: Vec<_> = std::iter::once(&waits).chain(others).map(|requests| (self.connect(), requests)).collect();
         for (socket, requests) in &mut open {
             // Cache the connection's permissions, since looking them up would block on the store.
-            Server::exchange(socket, &ended(&requests[..1]), END);
+            FuzzServer::exchange(socket, &with_trailer(&requests[..1]), END);
         }
         self.engine.lock().expect("no holder panics").block_readers(|| {
             for (socket, requests) in &mut open {
-                socket.write_all(&ended(requests)).expect("the server takes requests");
-                std::thread::sleep(WAY);
+                socket.write_all(&with_trailer(requests)).expect("the server takes requests");
+                std::thread::sleep(EXECUTOR_DELAY);
             }
         });
-        open.iter_mut().for_each(|(socket, requests)| Server::judge(requests, &Server::exchange(socket, b"", END)));
+        open.iter_mut().for_each(|(socket, requests)| FuzzServer::check_replies(requests, &FuzzServer::exchange(socket, b"", END)));
     }
 
-    fn judge(requests: &[Vec<u8>], answers: &[u8]) {
+    fn check_replies(requests: &[Vec<u8>], answers: &[u8]) {
         let (mut count, mut at) = (0, 0);
         while at < answers.len() {
             assert!(!answers[at..].starts_with(TOO_LONG), "limits of commands keep entries short: {}", tail(answers));
@@ -167,7 +167,7 @@ impl Server {
     fn binary(&self, requests: &[Vec<u8>]) {
         let mut last = Vec::new();
         encode_request(&mut last, Command::Ping, b"", &[END]);
-        let answers = Server::exchange(&mut self.connect(), &[requests.concat(), last].concat(), END);
+        let answers = FuzzServer::exchange(&mut self.connect(), &[requests.concat(), last].concat(), END);
         let (mut count, mut at) = (0, 0);
         while let Some(header) = ResponseHeader::parse(&answers[at..]) {
             at += header.header_bytes() + header.payload_length as usize;
@@ -178,7 +178,7 @@ impl Server {
 }
 
 /// Appends the final commands to some Redis requests. They start with EXEC, because a transaction may be open.
-fn ended(requests: &[Vec<u8>]) -> Vec<u8> {
+fn with_trailer(requests: &[Vec<u8>]) -> Vec<u8> {
     [requests.concat(), array(&[b"EXEC"]), array(&[b"RESET"]), array(&[b"ECHO", b"end"])].concat()
 }
 
@@ -194,12 +194,12 @@ pub(crate) fn commands(data: &[u8]) {
     let users = mode & 4 > 0;
     let kept = SERVERS.lock().expect("no holder panics")[usize::from(users)].take().filter(|server| server.inputs < INPUTS_MAX);
     // Leak the server after a failure: dropping it would wait forever for a hung thread.
-    let mut server = ManuallyDrop::new(kept.unwrap_or_else(if users { Server::with_users } else { Server::start }));
+    let mut server = ManuallyDrop::new(kept.unwrap_or_else(if users { FuzzServer::with_users } else { FuzzServer::start }));
     server.inputs += 1;
     server.redis(&[vec![array(&[b"FLUSHALL"]), array(&[b"SCRIPT", b"FLUSH"])]]);
     bounded(MEMORY_MAX, || match mode % 4 {
-        version @ 0..2 => server.redis(&words::redis(bytes, version == 1)),
-        form => server.binary(&words::binary(bytes, form == 3)),
+        version @ 0..2 => server.redis(&generator::redis(bytes, version == 1)),
+        form => server.binary(&generator::binary(bytes, form == 3)),
     });
     server.engine.lock().expect("no holder panics").check_restart();
     SERVERS.lock().expect("no holder panics")[usize::from(users)] = Some(ManuallyDrop::into_inner(server));

@@ -2,7 +2,7 @@
 
 use apexkv::raft::{Config, Entries, EntryId, Message, NodeId, TermRun};
 
-use super::inputs::{Input, run};
+use super::inputs::{CoreInput, run};
 use super::memory::bounded;
 
 /// Each input takes one byte for its kind and one for each of its numbers. Missing bytes count as zero.
@@ -85,25 +85,25 @@ impl Bytes<'_> {
     }
 }
 
-fn input(bytes: &mut Bytes<'_>) -> Input {
+fn input(bytes: &mut Bytes<'_>) -> CoreInput {
     match bytes.next() % 32 {
-        0 | 1 => Input::Tick(u32::from(bytes.next() % 16) + 1),
-        2 => Input::Propose(u64::from(bytes.next() % 3) + 1),
-        3 => Input::Read,
-        4 => Input::Transfer(bytes.node()),
-        5 | 6 => Input::Ready,
-        7 => Input::FinishWrites(usize::from(bytes.next() % 2) + 1),
-        8 | 9 => Input::FinishHardState,
-        10 => Input::FinishInstall,
-        11 => Input::LinkUp(bytes.node(), bytes.flag()),
-        12 => Input::LinkDown(bytes.node()),
-        13 => Input::Dropped(bytes.node()),
-        14 => Input::Disk(bytes.flag(), bytes.flag()),
-        15 => Input::Compact(u64::from(bytes.next() % 10)),
-        16 => Input::Restart,
+        0 | 1 => CoreInput::Tick(u32::from(bytes.next() % 16) + 1),
+        2 => CoreInput::Propose(u64::from(bytes.next() % 3) + 1),
+        3 => CoreInput::Read,
+        4 => CoreInput::Transfer(bytes.node()),
+        5 | 6 => CoreInput::Ready,
+        7 => CoreInput::FinishWrites(usize::from(bytes.next() % 2) + 1),
+        8 | 9 => CoreInput::FinishHardState,
+        10 => CoreInput::FinishInstall,
+        11 => CoreInput::LinkUp(bytes.node(), bytes.flag()),
+        12 => CoreInput::LinkDown(bytes.node()),
+        13 => CoreInput::Dropped(bytes.node()),
+        14 => CoreInput::Disk(bytes.flag(), bytes.flag()),
+        15 => CoreInput::Compact(u64::from(bytes.next() % 10)),
+        16 => CoreInput::Restart,
         _ => {
             let (term, from) = (u64::from(bytes.next() % 8), bytes.node());
-            Input::Message { term, from, message: bytes.message(), room: bytes.flag() }
+            CoreInput::Message { term, from, message: bytes.message(), has_space: bytes.flag() }
         }
     }
 }

@@ -4,14 +4,14 @@
 
 use apexkv::raft::{Config, EntryId, Envelope, EqualSizes, Message, NodeId, Settings};
 
-use super::host::{Entry, Host, Packet, small_settings};
+use super::host::{Host, Packet, TestEntry, small_settings};
 
 const OWN: NodeId = NodeId(2);
 
 /// One input.
 #[derive(Clone, Debug)]
-pub(crate) enum Input {
-    Message { term: u64, from: u32, message: Message, room: bool },
+pub(crate) enum CoreInput {
+    Message { term: u64, from: u32, message: Message, has_space: bool },
     Tick(u32),
     Propose(u64),
     Read,
@@ -29,14 +29,14 @@ pub(crate) enum Input {
 }
 
 /// Returns the records that an append describes, or the state that a snapshot stands for.
-fn records(message: &Message) -> Vec<Entry> {
-    let entry = |term| Entry { term, label: String::new(), config: None };
+fn records(message: &Message) -> Vec<TestEntry> {
+    let entry = |term| TestEntry { term, label: String::new(), config: None };
     match message {
         Message::Append { prev, entries, .. } => {
             let terms = entries.runs.iter().flat_map(|run| vec![run.term; run.count as usize]);
-            let mut records: Vec<Entry> = terms.map(entry).collect();
+            let mut records: Vec<TestEntry> = terms.map(entry).collect();
             for (index, config) in &entries.configs {
-                let position = index.checked_sub(prev.index).and_then(|behind| behind.checked_sub(1));
+                let position = index.checked_sub(prev.index).and_then(|distance| distance.checked_sub(1));
                 if let Some(record) = position.and_then(|at| records.get_mut(at as usize)) {
                     record.config = Some(config.clone());
                 }
@@ -48,7 +48,7 @@ fn records(message: &Message) -> Vec<Entry> {
     }
 }
 
-fn take_message(host: &mut Host, term: u64, from: u32, message: Message, room: bool) {
+fn take_message(host: &mut Host, term: u64, from: u32, message: Message, has_space: bool) {
     let leads = matches!(message, Message::Append { .. } | Message::Heartbeat { .. } | Message::Snapshot { .. });
     let from = if leads { NodeId(if term.is_multiple_of(2) { 1 } else { 3 }) } else { NodeId(from) };
     let own_term = host.node.as_ref().is_some_and(|node| node.is_leader() && node.term() == term);
@@ -58,44 +58,44 @@ fn take_message(host: &mut Host, term: u64, from: u32, message: Message, room: b
         _ => !(leads && own_term),
     };
     if possible {
-        host.room = room;
+        host.has_space = has_space;
         let records = records(&message);
         host.step(Packet { envelope: Envelope { from, to: OWN, term, message }, boot: 1, records });
     }
 }
 
-fn apply(host: &mut Host, input: Input) {
+fn apply(host: &mut Host, input: CoreInput) {
     let Some(node) = &mut host.node else { return };
     match input {
-        Input::Message { term, from, message, room } => take_message(host, term, from, message, room),
-        Input::Tick(ticks) => node.tick(ticks),
-        Input::Propose(count) => {
+        CoreInput::Message { term, from, message, has_space: room } => take_message(host, term, from, message, room),
+        CoreInput::Tick(ticks) => node.tick(ticks),
+        CoreInput::Propose(count) => {
             if let Some(first) = node.propose(count) {
-                (0..count).for_each(|_| host.stage(Entry { term: first.term, label: String::new(), config: None }));
+                (0..count).for_each(|_| host.stage(TestEntry { term: first.term, label: String::new(), config: None }));
             }
         }
-        Input::Read => drop(node.read()),
-        Input::Transfer(to) => drop(node.transfer(Some(NodeId(to)))),
-        Input::Ready => {
+        CoreInput::Read => drop(node.read()),
+        CoreInput::Transfer(to) => drop(node.transfer(Some(NodeId(to)))),
+        CoreInput::Ready => {
             let ready = node.ready(&EqualSizes);
             host.storing = ready.hard_state.or(host.storing);
             ready.send.into_iter().for_each(|envelope| drop(host.pack(envelope)));
             host.issue_write();
         }
-        Input::FinishWrites(count) => host.finish_writes(count),
-        Input::FinishHardState => host.finish_hard_state(),
-        Input::FinishInstall => {
+        CoreInput::FinishWrites(count) => host.finish_writes(count),
+        CoreInput::FinishHardState => host.finish_hard_state(),
+        CoreInput::FinishInstall => {
             if !node.is_leader() && host.finish_install() {
                 host.crash(0, false);
                 host.start(7);
             }
         }
-        Input::LinkUp(peer, fresh) => node.link_up(NodeId(peer), fresh),
-        Input::LinkDown(peer) => node.link_down(NodeId(peer)),
-        Input::Dropped(peer) => node.dropped(NodeId(peer)),
-        Input::Disk(able, stalled) => node.set_disk(able, stalled),
-        Input::Compact(index) => host.compact(index),
-        Input::Restart => {
+        CoreInput::LinkUp(peer, fresh) => node.link_up(NodeId(peer), fresh),
+        CoreInput::LinkDown(peer) => node.link_down(NodeId(peer)),
+        CoreInput::Dropped(peer) => node.dropped(NodeId(peer)),
+        CoreInput::Disk(able, stalled) => node.set_disk(able, stalled),
+        CoreInput::Compact(index) => host.compact(index),
+        CoreInput::Restart => {
             host.crash(0, false);
             host.start(7);
         }
@@ -104,10 +104,10 @@ fn apply(host: &mut Host, input: Input) {
 }
 
 /// Feeds all inputs to a new member of a three-node cluster, and returns its last entry. Panics if an invariant is violated.
-pub(crate) fn run(inputs: Vec<Input>) -> Option<EntryId> {
+pub(crate) fn run(inputs: Vec<CoreInput>) -> Option<EntryId> {
     let settings = Settings { append_bytes: 2, window_bytes: 4, ..small_settings() };
-    let founders = Config { voters: vec![NodeId(1), OWN, NodeId(3)], learners: Vec::new() };
-    let mut host = Host::new(OWN, settings, founders);
+    let initial_members = Config { voters: vec![NodeId(1), OWN, NodeId(3)], learners: Vec::new() };
+    let mut host = Host::new(OWN, settings, initial_members);
     host.start(1);
     for input in inputs {
         apply(&mut host, input);

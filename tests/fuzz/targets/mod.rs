@@ -21,6 +21,7 @@
 //!
 //! Checksums would reject most inputs early, so the first byte says whether to fix them before the bytes are used (see [`checksums`]).
 
+mod checksums;
 pub(crate) mod client;
 pub(crate) mod commands;
 pub(crate) mod core;
@@ -28,6 +29,7 @@ pub(crate) mod directory;
 #[allow(dead_code, reason = "the tests of the client port use all of it")]
 #[path = "../../client_port/engine.rs"]
 mod engine;
+mod generator;
 #[allow(dead_code, reason = "the core's own tests use all of it")]
 #[path = "../../raft/host.rs"]
 mod host;
@@ -36,10 +38,8 @@ mod memory;
 pub(crate) mod peer;
 mod repair;
 mod resp;
-mod seal;
 pub(crate) mod session;
 pub(crate) mod storage;
-mod words;
 
 /// A target's name and its entry point.
 pub(crate) type Target = (&'static str, fn(&[u8]));

@@ -1,10 +1,10 @@
 //! RESP helpers for the client side. Also used by the tests of the client port.
 
 /// Encodes an array of bulk strings.
-pub(crate) fn array(words: &[&[u8]]) -> Vec<u8> {
-    let mut array = format!("*{}\r\n", words.len()).into_bytes();
-    for word in words {
-        array.extend_from_slice(&[format!("${}\r\n", word.len()).as_bytes(), word, b"\r\n"].concat());
+pub(crate) fn array(args: &[&[u8]]) -> Vec<u8> {
+    let mut array = format!("*{}\r\n", args.len()).into_bytes();
+    for arg in args {
+        array.extend_from_slice(&[format!("${}\r\n", arg.len()).as_bytes(), arg, b"\r\n"].concat());
     }
     array
 }

@@ -1,9 +1,9 @@
 //! An established TLS session with a client. Whatever arrives, the node must decrypt only what the client has encrypted.
 
 use super::memory::bounded;
-use apexkv::net::tls::authority::{Authority, CERTIFICATE_TIME};
+use apexkv::net::tls::ca::{CERTIFICATE_TIME, CertificateAuthority};
 use apexkv::net::tls::{Callers, Mode, Tls};
-use apexkv_client::tls::seal::Seal;
+use apexkv_client::tls::session::TlsSession;
 use std::os::unix::net::UnixStream;
 use std::sync::{Arc, OnceLock};
 use std::time::SystemTime;
@@ -13,8 +13,8 @@ fn node() -> &'static Arc<Tls> {
     static NODE: OnceLock<Arc<Tls>> = OnceLock::new();
     NODE.get_or_init(|| {
         let folder = std::env::temp_dir().join(format!("apexkv-fuzz-{}", std::process::id()));
-        let (authority, own) = Authority::create().expect("a CA");
-        let node = authority.sign_node("127.0.0.1:1", &[], SystemTime::now() + CERTIFICATE_TIME).expect("a certificate");
+        let (ca, own) = CertificateAuthority::create().expect("a CA");
+        let node = ca.sign_node("127.0.0.1:1", &[], SystemTime::now() + CERTIFICATE_TIME).expect("a certificate");
         std::fs::create_dir_all(&folder).expect("a scratch directory");
         for (name, text) in [("ca.pem", own.certificate), ("node.pem", node.certificate), ("node.key", node.key)] {
             std::fs::write(folder.join(name), text).expect("the scratch directory is writable");
@@ -26,11 +26,11 @@ fn node() -> &'static Arc<Tls> {
 }
 
 /// Returns the client's and the node's side of a new session.
-fn sessions() -> (Seal, Seal) {
+fn sessions() -> (TlsSession, TlsSession) {
     let (mut near, mut far) = UnixStream::pair().expect("a descriptor is left");
     let accepted = std::thread::spawn(move || node().shake_hands(Callers::Clients, &mut far).expect("a session"));
     let session = node().session_to("127.0.0.1").expect("an address");
-    let client = Seal::shake_hands(session, |session| session.process_new_packets(), &mut near).expect("a session");
+    let client = TlsSession::shake_hands(session, |session| session.process_new_packets(), &mut near).expect("a session");
     (client, accepted.join().expect("no panic"))
 }
 
@@ -54,9 +54,9 @@ pub(crate) fn sealed_requests(data: &[u8]) {
             }
             let arrives = if honest || kind % 4 == 2 { &record } else { part };
             disturbed |= !honest && !arrives.is_empty();
-            let goes_on = node.open(arrives, |bytes| opened.extend_from_slice(bytes));
+            let is_open = node.open(arrives, |bytes| opened.extend_from_slice(bytes));
             assert!(sent.starts_with(&opened), "the node decrypted bytes that the client did not encrypt");
-            match goes_on {
+            match is_open {
                 Ok(true) => assert!(!honest || disturbed || opened == sent, "a record is missing"),
                 Ok(false) | Err(_) => return,
             }

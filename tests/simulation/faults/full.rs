@@ -2,10 +2,10 @@
 
 use crate::simulation::plan::{Death, MILLISECOND, SECOND, Time};
 use crate::simulation::runs::{agree, wait_for};
-use crate::simulation::world::{What, World};
+use crate::simulation::world::{SimEvent, World};
 
 /// A time that no run reaches.
-pub(crate) const ALWAYS: Time = Time::MAX / 2;
+pub(crate) const FOREVER: Time = Time::MAX / 2;
 
 /// Fills all disks, injects some faults, and frees the space again. All nodes must be intact and have the same log beforehand.
 pub(crate) fn endure_full_disks(world: &mut World) {
@@ -20,17 +20,17 @@ pub(crate) fn endure_full_disks(world: &mut World) {
             _ => world.leader().unwrap_or(0),
         };
         expect_reads_without(world, first);
-        world.cut_off(0);
+        world.isolate_only(0);
         expect_reads(world, 0);
     }
-    (0..world.plan.nodes).for_each(|node| world.make_room(node));
+    (0..world.plan.nodes).for_each(|node| world.unfill_disk(node));
     wait_for(world, world.now, "does not agree once there is space", |world| agree(world, 0));
 }
 
 /// Makes all disks full.
 pub(crate) fn fill(world: &mut World) {
     for member in &mut world.members {
-        member.full_until = ALWAYS;
+        member.full_until = FOREVER;
         member.disk.set_free_bytes(Some(0));
     }
 }
@@ -49,17 +49,17 @@ fn write(world: &mut World) {
 pub(crate) fn replace_leader(world: &mut World) -> usize {
     let Some(first) = world.leader().filter(|_| world.plan.nodes > 2) else { return 0 };
     world.die(first, Death::Kill, Some(SECOND));
-    let patience = world.now + 10 * SECOND;
-    while world.leader().is_none() && world.now < patience {
+    let deadline = world.now + 10 * SECOND;
+    while world.leader().is_none() && world.now < deadline {
         world.run_until(world.now + 50);
     }
     let Some(old) = world.leader() else { return 0 };
-    world.cut_off(1 << old);
+    world.isolate_only(1 << old);
     write(world);
     world.die(old, Death::Kill, None);
     expect_reads(world, 1 << old);
-    world.cut_off(0);
-    world.schedule(world.now, What::Start(old));
+    world.isolate_only(0);
+    world.schedule(world.now, SimEvent::Start(old));
     let time = world.random.between((MILLISECOND, 2 * SECOND));
     world.run_until(world.now + time);
     world.leader().unwrap_or(0)
@@ -78,26 +78,26 @@ pub(crate) fn interrupt_writes(world: &mut World) {
 /// Isolates the largest possible minority, starting at `first`, and expects the rest to serve reads.
 pub(crate) fn expect_reads_without(world: &mut World, first: usize) {
     let nodes = world.plan.nodes;
-    let apart = (0..nodes - world.plan.majority()).fold(0, |mask, more| mask | 1 << ((first + more) % nodes));
-    world.cut_off(apart);
-    expect_reads(world, apart);
+    let isolated = (0..nodes - world.plan.majority()).fold(0, |mask, more| mask | 1 << ((first + more) % nodes));
+    world.isolate_only(isolated);
+    expect_reads(world, isolated);
 }
 
 /// Waits until the nodes that are not isolated serve reads.
 ///
 /// Expects nothing if one of them lacks client operations that another has, because its disk may have no space for them. `schedules.rs`
 /// tests with real segment sizes that there is enough.
-fn expect_reads(world: &mut World, apart: u64) {
-    let here: Vec<usize> = (0..world.plan.nodes).filter(|node| apart >> node & 1 == 0).collect();
+fn expect_reads(world: &mut World, isolated: u64) {
+    let here: Vec<usize> = (0..world.plan.nodes).filter(|node| isolated >> node & 1 == 0).collect();
     if !world.oracle.lack_operations(&here) {
         world.counts.full_disks_served += 1;
-        wait_for(world, world.now, "serves no reads from full disks", |world| serves_reads(world, apart));
+        wait_for(world, world.now, "serves no reads from full disks", |world| serves_reads(world, isolated));
     }
 }
 
 /// Whether one of the nodes that are not isolated leads in their highest term and can serve reads.
-pub(crate) fn serves_reads(world: &World, apart: u64) -> bool {
-    let here = world.members.iter().enumerate().filter(|(node, _)| apart >> node & 1 == 0);
+pub(crate) fn serves_reads(world: &World, isolated: u64) -> bool {
+    let here = world.members.iter().enumerate().filter(|(node, _)| isolated >> node & 1 == 0);
     let replicas: Vec<_> = here.filter_map(|(_, member)| member.process.as_ref()).map(|process| &process.replica).collect();
     let term = replicas.iter().map(|replica| replica.node().term()).max();
     replicas.iter().any(|replica| replica.serving() > 0 && Some(replica.serving()) == term)

@@ -5,7 +5,7 @@
 //! | `corruption` | bit rot, misdirected and lost writes, wiped and rolled-back disks, and which peers can detect them |
 //! | `full` | all disks are full while leaders die |
 
-pub(crate) mod damage;
+pub(crate) mod corruption;
 pub(crate) mod full;
 
 use apexkv::replica::event::Event;
@@ -13,22 +13,22 @@ use apexkv::storage::disk::simulated::{Effect, Errno, Fault as DiskFault, Operat
 
 use crate::simulation::plan::{Death, Fault, LEADER, MILLISECOND, Time};
 use crate::simulation::world::node::position_of;
-use crate::simulation::world::{What, World};
+use crate::simulation::world::{SimEvent, World};
 
 /// The maximum latency of a healed network. Thirty messages fit in the shortest election timeout.
 const HEALED_LATENCY_MAX: Time = 5 * MILLISECOND;
 
 impl World {
-    pub(crate) fn strike(&mut self, mut fault: Fault) {
+    pub(crate) fn inject(&mut self, mut fault: Fault) {
         if let Some(node) = fault.node_mut() {
             *node = if *node == LEADER { self.leader().unwrap_or(0) } else { self.present(*node) };
         }
         *self.counts.faults.entry(fault.kind()).or_default() += 1;
         match fault {
             Fault::Die { node, death, down } => self.die(node, death, Some(down)),
-            Fault::KillThenCut { node, down, alive, death } => {
+            Fault::KillThenPowerCut { node, down, alive, death } => {
                 self.die(node, Death::Kill, Some(down));
-                self.schedule(self.now + down + alive, What::CutPower { node, death, down });
+                self.schedule(self.now + down + alive, SimEvent::CutPower { node, death, down });
             }
             Fault::Blackout { death, down } => {
                 for node in 0..self.members.len() {
@@ -41,10 +41,10 @@ impl World {
             Fault::Transfer { node } => self.order_transfer(node),
             Fault::Shutdown { node, down } => self.ask_to_stop(node, down),
             _ => {
-                self.strike_network(fault);
-                self.strike_disk(fault);
-                self.strike_content(fault);
-                self.strike_members(fault);
+                self.inject_network_fault(fault);
+                self.inject_disk_fault(fault);
+                self.inject_content_fault(fault);
+                self.inject_membership_fault(fault);
             }
         }
     }
@@ -56,11 +56,11 @@ impl World {
         leader.map(|core| position_of(core.id()))
     }
 
-    fn strike_network(&mut self, fault: Fault) {
+    fn inject_network_fault(&mut self, fault: Fault) {
         let nodes = self.members.len();
         let apart = |mask: u64, from: usize, to: usize| from != to && (mask >> from & 1) != (mask >> to & 1);
         match fault {
-            Fault::Cut { from, to, time } => self.network.block(from, to, self.now + time),
+            Fault::OneWayPartition { from, to, time } => self.network.block(from, to, self.now + time),
             Fault::Isolate { node, deaf, mute, time } => {
                 for other in (0..nodes).filter(|other| *other != node) {
                     if deaf {
@@ -86,7 +86,7 @@ impl World {
     }
 
     /// Isolates exactly the nodes in the mask. Resets all connections, because those that wait for a partition to end would wait forever.
-    pub(crate) fn cut_off(&mut self, nodes: u64) {
+    pub(crate) fn isolate_only(&mut self, nodes: u64) {
         self.network.heal(|node| nodes >> node & 1 == 1);
         self.reset_where(|_, _| true);
     }
@@ -101,7 +101,7 @@ impl World {
         self.break_transfers(hit);
     }
 
-    fn strike_disk(&mut self, fault: Fault) {
+    fn inject_disk_fault(&mut self, fault: Fault) {
         match fault {
             Fault::SlowDisk { node, time, extra } => {
                 self.members[node].slow_until = self.now + time;
@@ -119,14 +119,14 @@ impl World {
                 let free = self.random.below(self.plan.segment_bytes);
                 self.members[node].disk.set_free_bytes(Some(free));
                 self.members[node].full_until = self.now + time;
-                self.schedule(self.now + time, What::FreeSpace(node));
+                self.schedule(self.now + time, SimEvent::FreeSpace(node));
             }
-            Fault::CutWhileStarting { node, after, death, down } => {
+            Fault::PowerCutWhileStarting { node, after, death, down } => {
                 self.die(node, death, None);
                 if self.members[node].process.is_none() && !self.members[node].gone {
                     self.interrupted.insert(node, (death, down));
                     self.members[node].disk.power_off_at(after);
-                    self.schedule(self.now + 10 * MILLISECOND, What::Start(node));
+                    self.schedule(self.now + 10 * MILLISECOND, SimEvent::Start(node));
                 }
             }
             _ => {}
@@ -139,7 +139,7 @@ impl World {
         if let Some(process) = &mut self.members[node].process {
             process.stopping.get_or_insert((now, down));
             process.inbox.push(Event::Shutdown);
-            self.rouse(node);
+            self.wake_soon(node);
         }
     }
 
@@ -155,10 +155,10 @@ impl World {
 
     /// Clears all faults. Only the nodes for which `keep` is true stay isolated.
     pub(crate) fn heal(&mut self, keep: impl Fn(usize) -> bool) {
-        self.end_the_forgetful();
+        self.stop_rolled_back_nodes();
         self.network.heal(&keep);
-        self.calm_down();
-        self.end_orders();
+        self.stabilize_network();
+        self.end_membership_changes();
         for node in 0..self.members.len() {
             let member = &mut self.members[node];
             member.paused_until = 0;
@@ -166,19 +166,19 @@ impl World {
             member.slow_until = 0;
             member.set_clock(self.now, 1000);
             member.disk.clear_faults();
-            self.make_room(node);
+            self.unfill_disk(node);
             self.failing.remove(&node);
             self.interrupted.remove(&node);
             if let Some(process) = &mut self.members[node].process {
                 process.stopping = None;
             }
             self.start(node);
-            self.rouse(node);
+            self.wake_soon(node);
         }
     }
 
     /// Makes the network faster than the election timeouts. Clients keep their rate, which may be more than small appends can carry.
-    fn calm_down(&mut self) {
+    fn stabilize_network(&mut self) {
         let plan = &mut self.plan;
         plan.silent_loss = 0;
         plan.duplication = 0;

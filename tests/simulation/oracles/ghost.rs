@@ -21,7 +21,7 @@ pub(crate) struct Ghost {
     /// The hard state on its disk.
     pub(crate) hard_state: HardState,
     /// The highest term in any message that it sent.
-    pub(crate) told: u64,
+    pub(crate) sent_term: u64,
     /// The voters in effect when it was last observed.
     pub(crate) voters: Vec<NodeId>,
     /// The term in which it currently leads.
@@ -32,7 +32,7 @@ pub(crate) struct Ghost {
     /// Its vote floor; zero if there is none.
     pub(crate) floor: EntryId,
     /// For each quarantined log, the terms of its durable entries. The vote floor must cover them.
-    pub(crate) aside: Vec<Vec<u64>>,
+    pub(crate) quarantined: Vec<Vec<u64>>,
 }
 
 impl Ghost {
@@ -40,11 +40,11 @@ impl Ghost {
     pub(crate) fn keeps(&self, id: EntryId) -> bool {
         let position = id.index as usize - 1;
         let held = self.durable >= id.index && self.terms.get(position) == Some(&id.term);
-        held || self.aside.iter().any(|aside| aside.get(position) == Some(&id.term))
+        held || self.quarantined.iter().any(|log| log.get(position) == Some(&id.term))
     }
 }
 
 /// Returns the length of the common prefix of two logs.
-pub(crate) fn in_common(one: &[u64], other: &[u64]) -> u64 {
+pub(crate) fn common_prefix(one: &[u64], other: &[u64]) -> u64 {
     one.iter().zip(other).take_while(|(one, other)| one == other).count() as u64
 }

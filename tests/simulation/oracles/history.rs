@@ -6,7 +6,7 @@
 use apexkv_chaos::linearizability::{Answer, Call, History, Operation as Recorded, Returned, Verdict, check_within};
 
 use crate::simulation::world::World;
-use crate::simulation::world::operations::{Action, Learned, Operation, Pair, key_bytes};
+use crate::simulation::world::operations::{ClientAction, ClientOperation, Learned, TwoKeyTransaction, key_bytes};
 
 /// The checker's step limit per key. A history of a few thousand operations takes about one step per operation; a hundred times that allows
 /// for writes with an unknown outcome.
@@ -18,18 +18,18 @@ fn name_of_value(number: u64) -> Vec<u8> {
 }
 
 /// Converts an operation for the checker. A transaction becomes one operation on each of its keys.
-fn recorded(number: usize, operation: &Operation) -> Vec<Recorded> {
+fn recorded(number: usize, operation: &ClientOperation) -> Vec<Recorded> {
     let value = name_of_value(number as u64);
-    let of_pair = |pair: Pair| {
-        let own = pair.expected.map_or(Action::Set, |expected| Action::CompareAndSet { expected });
-        let other = if pair.removes { Action::Delete } else { Action::Set };
+    let of_pair = |pair: TwoKeyTransaction| {
+        let own = pair.expected.map_or(ClientAction::Set, |expected| ClientAction::CompareAndSet { expected });
+        let other = if pair.removes { ClientAction::Delete } else { ClientAction::Set };
         let learned = |own: bool| match operation.learned {
             Some((at, Learned::Both { version, .. })) if own || !pair.removes => Some((at, Learned::Written(version))),
             Some((at, Learned::Both { version, .. })) => Some((at, Learned::Deleted(version))),
             learned => learned,
         };
-        let own = Operation { action: own, learned: learned(true), ..operation.clone() };
-        let other = Operation { key: pair.other, action: other, learned: learned(false), ..operation.clone() };
+        let own = ClientOperation { action: own, learned: learned(true), ..operation.clone() };
+        let other = ClientOperation { key: pair.other, action: other, learned: learned(false), ..operation.clone() };
         let without_effect = match operation.learned {
             Some((_, Learned::Both { other, .. })) => pair.removes && !other,
             answered => answered.is_some(),
@@ -39,11 +39,11 @@ fn recorded(number: usize, operation: &Operation) -> Vec<Recorded> {
         both
     };
     let call = match operation.action {
-        Action::Transaction(pair) => return of_pair(pair),
-        Action::Set | Action::SetFor { .. } => Call::Put { value },
-        Action::Delete => Call::Delete,
-        Action::CompareAndSet { expected } => Call::CompareAndSet { expected, value },
-        Action::Get => Call::Get,
+        ClientAction::Transaction(pair) => return of_pair(pair),
+        ClientAction::Set | ClientAction::SetWithTtl { .. } => Call::Put { value },
+        ClientAction::Delete => Call::Delete,
+        ClientAction::CompareAndSet { expected } => Call::CompareAndSet { expected, value },
+        ClientAction::Get => Call::Get,
     };
     let returned = operation.learned.and_then(|(at, learned)| {
         let answer = match learned {
@@ -60,46 +60,46 @@ fn recorded(number: usize, operation: &Operation) -> Vec<Recorded> {
 }
 
 /// Returns the history of these operations. Omits refused operations, and reads without a reply.
-pub(crate) fn history(operations: &[Operation]) -> History {
+pub(crate) fn history(operations: &[ClientOperation]) -> History {
     let numbered = operations.iter().enumerate();
-    let telling = numbered.filter(|(_, operation)| match operation.learned {
-        None => operation.action != Action::Get,
+    let relevant = numbered.filter(|(_, operation)| match operation.learned {
+        None => operation.action != ClientAction::Get,
         Some((_, Learned::Refused | Learned::Found { writer: None, .. })) => false,
         Some(_) => true,
     });
-    telling.flat_map(|(number, operation)| recorded(number, operation)).collect()
+    relevant.flat_map(|(number, operation)| recorded(number, operation)).collect()
 }
 
 impl World {
     /// Reads every key from an idle node that is up to date.
     pub(crate) fn read_back(&mut self, node: usize) {
         let Some(process) = &self.members[node].process else { return };
-        let (store, life) = (process.store.clone(), process.life);
+        let (store, incarnation) = (process.store.clone(), process.incarnation);
         for key in 0..self.plan.keys {
-            let read = self.oracle.invoke(key, Action::Get, 0);
+            let read = self.oracle.invoke(key, ClientAction::Get, 0);
             let located = store.lookup(&key_bytes(key));
             self.oracle.read(read, store.applied(), located.as_ref().map_or(0, |located| located.version));
             if let Some(located) = located {
-                self.read_value(node, life, read, &located);
+                self.read_value(node, incarnation, read, &located);
             }
         }
     }
 
     /// Checks the whole history. Undecided histories are counted.
-    pub(crate) fn judge_history(&mut self) {
+    pub(crate) fn check_history(&mut self) {
         let mut history = history(&self.oracle.operations);
         // To the checker, an expiry is a delete that got no reply.
-        for (key, writer) in &self.oracle.ended {
+        for (key, writer) in &self.oracle.expired {
             let invoked = self.oracle.operations[*writer].invoked;
             history.push(Recorded { process: u32::MAX, key: key.clone(), invoked, call: Call::Delete, returned: None });
         }
-        self.counts.judged += history.operations().len() as u64;
+        self.counts.checked += history.operations().len() as u64;
         match check_within(&history, STEPS_MAX) {
             Verdict::Linearizable => {}
             Verdict::Undecided { .. } => self.counts.undecided += 1,
-            Verdict::Violation { key, piece } => {
-                let piece: Vec<String> = piece.iter().map(|operation| format!("  {operation}")).collect();
-                panic!("the history of {} is not linearizable:\n{}", key.escape_ascii(), piece.join("\n"));
+            Verdict::Violation { key, piece: counterexample } => {
+                let counterexample: Vec<String> = counterexample.iter().map(|operation| format!("  {operation}")).collect();
+                panic!("the history of {} is not linearizable:\n{}", key.escape_ascii(), counterexample.join("\n"));
             }
         }
     }
@@ -107,24 +107,24 @@ impl World {
 
 /// The checker must notice a history in which one read is stale.
 #[test]
-fn a_history_with_one_stale_read_is_convicted() {
-    let operation = |invoked, action, learned| Operation {
+fn a_history_with_one_stale_read_is_rejected() {
+    let operation = |invoked, action, learned| ClientOperation {
         invoked,
         learned: Some((invoked + 1, learned)),
         key: 0,
         action,
         value_bytes: 8,
-        floor: 0,
+        min_index: 0,
         entry: None,
         committed: true,
         refused: false,
     };
     let read = |version, writer| Learned::Found { version, writer: Some(writer) };
-    let told = [operation(1, Action::Set, Learned::Written(2)), operation(3, Action::Set, Learned::Written(3))];
-    let good = [&told[..], &[operation(5, Action::Get, read(3, 1))]].concat();
+    let writes = [operation(1, ClientAction::Set, Learned::Written(2)), operation(3, ClientAction::Set, Learned::Written(3))];
+    let good = [&writes[..], &[operation(5, ClientAction::Get, read(3, 1))]].concat();
     assert_eq!(check_within(&history(&good), STEPS_MAX), Verdict::Linearizable);
-    let stale = [&told[..], &[operation(5, Action::Get, read(2, 0))]].concat();
+    let stale = [&writes[..], &[operation(5, ClientAction::Get, read(2, 0))]].concat();
     assert!(matches!(check_within(&history(&stale), STEPS_MAX), Verdict::Violation { .. }));
-    let mixed_up = [&told[..], &[operation(5, Action::Get, read(3, 0))]].concat();
+    let mixed_up = [&writes[..], &[operation(5, ClientAction::Get, read(3, 0))]].concat();
     assert!(matches!(check_within(&history(&mixed_up), STEPS_MAX), Verdict::Violation { .. }));
 }

@@ -10,11 +10,11 @@
 //! | `time` | expiry and staleness |
 //! | `history` | the clients' history, for the linearizability checker |
 
-mod answers;
 pub(crate) mod ghost;
 pub(crate) mod history;
-pub(crate) mod lives;
 pub(crate) mod model;
+mod replies;
+pub(crate) mod time;
 
 use std::collections::BTreeMap;
 
@@ -23,15 +23,15 @@ use apexkv::storage::files::record::{self, Kind};
 use apexkv::storage::files::state_hash::StateHash;
 use apexkv::storage::index::store::Store;
 
-use crate::simulation::oracles::ghost::{Ghost, in_common};
-use crate::simulation::oracles::lives::Lives;
+use crate::simulation::oracles::ghost::{Ghost, common_prefix};
 use crate::simulation::oracles::model::Model;
+use crate::simulation::oracles::time::Expiries;
 use crate::simulation::plan::Time;
-use crate::simulation::world::node::{Found, number_of, position_of};
-use crate::simulation::world::operations::{Operation, writer_of};
+use crate::simulation::world::node::{RecoveredState, number_of, position_of};
+use crate::simulation::world::operations::{ClientOperation, writer_of};
 
 /// The number of observations between two checks of a node's whole log and state. In between, only the changes are checked.
-const WHOLE_EVERY: u64 = 64;
+const FULL_CHECK_EVERY: u64 = 64;
 
 fn has_operations(record: &[u8]) -> bool {
     record::view(record).0.kind == Kind::Command
@@ -39,7 +39,7 @@ fn has_operations(record: &[u8]) -> bool {
 
 /// The origin of an entry.
 #[derive(Clone, Debug)]
-struct Origin {
+struct EntryOrigin {
     operation: Option<usize>,
     /// Its record, known from the end of the round in which a leader wrote it.
     record: Option<Vec<u8>>,
@@ -52,7 +52,7 @@ struct Origin {
 pub(crate) struct Oracle {
     nodes: Vec<Ghost>,
     /// By index, starting at 1: the terms and origins of all entries that leaders wrote there.
-    entries: Vec<Vec<(u64, Origin)>>,
+    entries: Vec<Vec<(u64, EntryOrigin)>>,
     pub(crate) leaders: BTreeMap<u64, usize>,
     votes: BTreeMap<(usize, u64), NodeId>,
     /// The terms of the committed entries.
@@ -64,22 +64,22 @@ pub(crate) struct Oracle {
     /// The state hash after each committed entry at which a node was observed.
     hashes: BTreeMap<u64, StateHash>,
     pub(crate) model: Model,
-    pub(crate) operations: Vec<Operation>,
+    pub(crate) operations: Vec<ClientOperation>,
     /// The highest log index that any reply relied on.
     pub(crate) high_water: u64,
     /// The index of the last acknowledged write.
     pub(crate) acknowledged: u64,
-    pub(crate) lives: Lives,
+    pub(crate) expiries: Expiries,
     /// The keys whose values have expired, with the operations that wrote them.
-    pub(crate) ended: Vec<(Vec<u8>, usize)>,
+    pub(crate) expired: Vec<(Vec<u8>, usize)>,
     pub(crate) now: Time,
     /// A logical clock that advances with every call and every reply.
     clock: u64,
 }
 
 impl Oracle {
-    pub(crate) fn new(nodes: usize, lives: Lives) -> Oracle {
-        Oracle { nodes: vec![Ghost::default(); nodes], lives, ..Oracle::default() }
+    pub(crate) fn new(nodes: usize, expiries: Expiries) -> Oracle {
+        Oracle { nodes: vec![Ghost::default(); nodes], expiries, ..Oracle::default() }
     }
 
     /// Grows the cluster to `nodes` nodes.
@@ -121,7 +121,7 @@ impl Oracle {
         let Envelope { to, term, message, .. } = envelope;
         let stored = self.nodes[node].hard_state;
         assert!(stored.term >= *term, "{message:?} of term {term} leaves {node} whose disk holds {stored:?}");
-        self.nodes[node].told = self.nodes[node].told.max(*term);
+        self.nodes[node].sent_term = self.nodes[node].sent_term.max(*term);
         if let Message::Appended { matched, .. } | Message::SnapshotReply { matched } = message {
             let ghost = &mut self.nodes[node];
             ghost.acknowledged = ghost.acknowledged.max((*term, *matched));
@@ -141,39 +141,39 @@ impl Oracle {
     }
 
     /// Compares what a restarted process recovered with its earlier behaviour. Returns whether its log was quarantined.
-    pub(crate) fn started(&mut self, node: usize, found: &Found) -> bool {
+    pub(crate) fn started(&mut self, node: usize, found: &RecoveredState) -> bool {
         let ghost = &self.nodes[node];
         let term = found.hard_state.term;
-        assert!(term >= ghost.told, "{node} comes back in term {term} but has sent a message in {}", ghost.told);
-        let terms = self.whole(node, found.base, &found.terms);
+        assert!(term >= ghost.sent_term, "{node} comes back in term {term} but has sent a message in {}", ghost.sent_term);
+        let terms = self.full_log(node, found.base, &found.terms);
         let ghost = &self.nodes[node];
-        let (kept, last) = (in_common(&terms, &ghost.terms), terms.len());
+        let (kept, last) = (common_prefix(&terms, &ghost.terms), terms.len());
         let durable = self.promised(node);
-        let stands = found.floor >= self.position(node, durable);
-        assert!(kept >= durable || stands, "{node} comes back with {last} entries of which {kept} are as before; {durable} were durable");
-        let lost = self.lost_for_good(node, found.floor, &terms);
+        let covered = found.floor >= self.position(node, durable);
+        assert!(kept >= durable || covered, "{node} comes back with {last} entries of which {kept} are as before; {durable} were durable");
+        let lost = self.uncovered_entry(node, found.floor, &terms);
         assert!(lost.is_none(), "{node} was quarantined up to {} and comes back with {}, and without {lost:?}", ghost.floor, found.floor);
-        let aside = (kept < durable).then(|| ghost.terms[..durable as usize].to_vec());
+        let quarantined = (kept < durable).then(|| ghost.terms[..durable as usize].to_vec());
         if let Some(vote) = self.votes.get(&(node, term)) {
             assert!(found.hard_state.vote == Some(*vote), "{node} comes back with {:?} and has voted for {vote}", found.hard_state);
         }
-        let (told, floor) = (ghost.told, found.floor);
+        let (sent_term, floor) = (ghost.sent_term, found.floor);
         let (on_disk, base) = (terms.clone(), found.base.index);
         let acknowledged = self.nodes[node].acknowledged;
         let hard_state = found.hard_state;
-        let put_aside = aside.is_some();
-        let mut all_aside = std::mem::take(&mut self.nodes[node].aside);
-        all_aside.extend(aside);
+        let was_quarantined = quarantined.is_some();
+        let mut all_quarantined = std::mem::take(&mut self.nodes[node].quarantined);
+        all_quarantined.extend(quarantined);
         if floor.term == 0 {
-            all_aside.clear();
+            all_quarantined.clear();
         }
-        let ghost = Ghost { durable: last as u64, on_disk, base, hard_state, told, acknowledged, floor, ..Ghost::default() };
-        self.nodes[node] = Ghost { aside: all_aside, ..ghost };
+        let ghost = Ghost { durable: last as u64, on_disk, base, hard_state, sent_term, acknowledged, floor, ..Ghost::default() };
+        self.nodes[node] = Ghost { quarantined: all_quarantined, ..ghost };
         for (position, entry) in terms.iter().enumerate() {
             self.append(node, position as u64 + 1, *entry);
         }
-        self.keeps_acknowledged(node, term);
-        put_aside
+        self.check_acknowledged(node, term);
+        was_quarantined
     }
 
     /// Whether a vote floor is beyond all entries that the log ever had.
@@ -191,45 +191,45 @@ impl Oracle {
     ///
     /// That happens if the floor was lowered, or if it was cleared while the log (whose durable entries have these `terms`) still lacks a
     /// committed entry of a quarantined log.
-    fn lost_for_good(&self, node: usize, floor: EntryId, terms: &[u64]) -> Option<EntryId> {
+    fn uncovered_entry(&self, node: usize, floor: EntryId, terms: &[u64]) -> Option<EntryId> {
         let ghost = &self.nodes[node];
         if floor.term > 0 {
             return (floor < ghost.floor).then_some(ghost.floor);
         }
-        let entries = |aside: &[u64]| {
-            let committed = aside.iter().zip(&self.committed).enumerate().filter(|(_, (aside, committed))| aside == committed);
+        let entries = |log: &[u64]| {
+            let committed = log.iter().zip(&self.committed).enumerate().filter(|(_, (aside, committed))| aside == committed);
             let lost = committed
                 .filter(|(position, (term, _))| terms.get(*position) != Some(term))
                 .map(|(position, (term, _))| (position, *term))
                 .next();
             lost.map(|(position, term)| EntryId { term, index: position as u64 + 1 })
         };
-        ghost.aside.iter().find_map(|aside| entries(aside))
+        ghost.quarantined.iter().find_map(|log| entries(log))
     }
 
     /// Returns the terms of all entries of a log that starts after `base`, including the compacted ones, which are committed.
-    fn whole(&self, node: usize, base: EntryId, terms: &[u64]) -> Vec<u64> {
-        let gone = self.gone(node, base);
-        gone.iter().chain(terms).copied().collect()
+    fn full_log(&self, node: usize, base: EntryId, terms: &[u64]) -> Vec<u64> {
+        let compacted = self.compacted(node, base);
+        compacted.iter().chain(terms).copied().collect()
     }
 
     /// Returns the terms of the compacted entries up to `base`, and checks that they are committed.
-    fn gone(&self, node: usize, base: EntryId) -> &[u64] {
-        let gone = self.committed.get(..base.index as usize);
-        let known = gone.is_some_and(|gone| gone.last().copied().unwrap_or(0) == base.term);
+    fn compacted(&self, node: usize, base: EntryId) -> &[u64] {
+        let compacted = self.committed.get(..base.index as usize);
+        let known = compacted.is_some_and(|gone| gone.last().copied().unwrap_or(0) == base.term);
         assert!(known, "the log of {node} begins after {base}, which was never committed");
-        gone.unwrap_or(&[])
+        compacted.unwrap_or(&[])
     }
 
     /// Returns the last index that a node must still have after a restart. An entry that a snapshot replaces was never committed.
     fn promised(&self, node: usize) -> u64 {
         let ghost = &self.nodes[node];
-        let installing = ghost.installing.map(|last| in_common(&self.committed[..last as usize], &ghost.terms));
+        let installing = ghost.installing.map(|last| common_prefix(&self.committed[..last as usize], &ghost.terms));
         installing.map_or(ghost.durable, |common| common.min(ghost.durable))
     }
 
     /// Checks that a node still has the entries that it acknowledged in its current term.
-    fn keeps_acknowledged(&self, node: usize, term: u64) {
+    fn check_acknowledged(&self, node: usize, term: u64) {
         let ghost = &self.nodes[node];
         if ghost.floor.term > 0 {
             return;
@@ -241,7 +241,7 @@ impl Oracle {
 
     /// Records that a snapshot up to `last` is about to replace a node's log.
     pub(crate) fn installs(&mut self, node: usize, last: EntryId) {
-        self.gone(node, last);
+        self.compacted(node, last);
         self.nodes[node].installing = Some(last.index);
     }
 
@@ -251,25 +251,25 @@ impl Oracle {
     }
 
     /// Records that a process has exited and lost its volatile state.
-    pub(crate) fn ended(&mut self, node: usize) {
+    pub(crate) fn exited(&mut self, node: usize) {
         self.nodes[node].commit = 0;
         self.nodes[node].applied = 0;
         self.nodes[node].leads = None;
     }
 
     /// Whether a restarted node still has everything that it promised.
-    pub(crate) fn is_intact(&self, node: usize, found: &Found) -> bool {
+    pub(crate) fn is_intact(&self, node: usize, found: &RecoveredState) -> bool {
         let ghost = &self.nodes[node];
         let term = found.hard_state.term;
-        let terms = self.whole(node, found.base, &found.terms);
-        let (kept, promised) = (in_common(&terms, &ghost.terms), self.promised(node));
-        let stands = kept >= promised || found.floor >= self.position(node, promised);
-        let stands = stands && self.lost_for_good(node, found.floor, &terms).is_none();
+        let terms = self.full_log(node, found.base, &found.terms);
+        let (kept, promised) = (common_prefix(&terms, &ghost.terms), self.promised(node));
+        let covered = kept >= promised || found.floor >= self.position(node, promised);
+        let covered = covered && self.uncovered_entry(node, found.floor, &terms).is_none();
         // A newer leader may have replaced entries in memory that the disk still held.
         let (said, matched) = ghost.acknowledged;
-        let stands = stands && (said != term || terms.len() as u64 >= matched || found.floor.term > 0);
+        let covered = covered && (said != term || terms.len() as u64 >= matched || found.floor.term > 0);
         let vote = self.votes.get(&(node, term));
-        term >= ghost.told && stands && vote.is_none_or(|vote| found.hard_state.vote == Some(*vote))
+        term >= ghost.sent_term && covered && vote.is_none_or(|vote| found.hard_state.vote == Some(*vote))
     }
 
     /// Records that a node has lost leadership.
@@ -284,8 +284,8 @@ impl Oracle {
         let other = *self.leaders.entry(term).or_insert(node);
         assert!(other == node, "{other} and {node} both lead term {term}");
         let base = core.outline().base();
-        let behind = self.committed.iter().enumerate().skip(self.gone(node, base).len());
-        for (position, committed) in behind.filter(|(position, _)| self.committed_in[*position] < term) {
+        let in_log = self.committed.iter().enumerate().skip(self.compacted(node, base).len());
+        for (position, committed) in in_log.filter(|(position, _)| self.committed_in[*position] < term) {
             let index = position as u64 + 1;
             let held = core.outline().term_of(index);
             assert!(held == Some(*committed), "{node} leads term {term} with {held:?} at {index}, where {committed} is committed");
@@ -294,7 +294,7 @@ impl Oracle {
         assert!(self.create(noop, None), "{node} begins term {term} with an entry {noop} that exists already");
     }
 
-    fn origin(&mut self, id: EntryId) -> Option<&mut Origin> {
+    fn origin(&mut self, id: EntryId) -> Option<&mut EntryOrigin> {
         let entries = self.entries.get_mut(id.index as usize)?;
         entries.iter_mut().find(|(term, _)| *term == id.term).map(|(_, origin)| origin)
     }
@@ -305,7 +305,7 @@ impl Oracle {
         if self.entries.len() <= id.index as usize {
             self.entries.resize(id.index as usize + 1, Vec::new());
         }
-        self.entries[id.index as usize].push((id.term, Origin { operation, record: None, previous: None }));
+        self.entries[id.index as usize].push((id.term, EntryOrigin { operation, record: None, previous: None }));
         new
     }
 
@@ -348,20 +348,20 @@ impl Oracle {
     }
 
     /// Checks a node after each of its steps. A corrupt node may have unreadable values, or no state at all.
-    pub(crate) fn observe(&mut self, node: usize, core: &Node, store: Option<&Store>, damaged: bool) {
-        let outline = core.outline();
+    pub(crate) fn observe(&mut self, node: usize, core: &Node, store: Option<&Store>, corrupt: bool) {
+        let log_terms = core.outline();
         let last = core.last().index;
         self.nodes[node].observations += 1;
-        let replaced = self.observe_base(node, outline.base());
+        let replaced = self.observe_base(node, log_terms.base());
         let ghost = &mut self.nodes[node];
         let mut kept = replaced.unwrap_or(u64::MAX).min(last).min(ghost.terms.len() as u64);
-        let same = |index: u64, terms: &[u64]| outline.term_of(index) == Some(terms[index as usize - 1]);
+        let same = |index: u64, terms: &[u64]| log_terms.term_of(index) == Some(terms[index as usize - 1]);
         while kept > ghost.base && !same(kept, &ghost.terms) {
             kept -= 1;
         }
         assert!(core.term() >= ghost.term, "{node} was in term {} and is in {}", ghost.term, core.term());
         let before = std::mem::replace(&mut ghost.term, core.term()).max(ghost.hard_state.term);
-        if ghost.observations.is_multiple_of(WHOLE_EVERY) {
+        if ghost.observations.is_multiple_of(FULL_CHECK_EVERY) {
             let wrong = (ghost.base + 1..=kept).find(|index| !same(*index, &ghost.terms));
             assert!(wrong.is_none(), "{node} has changed its entry at {wrong:?}, before an unchanged one");
         }
@@ -373,12 +373,12 @@ impl Oracle {
         assert!(!broken, "{node} no longer holds {}, which is committed in term {lost:?}", kept + 1);
         ghost.terms.truncate(kept as usize);
         for index in kept + 1..=last {
-            let gone = self.committed.get(index as usize - 1).filter(|_| index < outline.base().index);
-            self.append(node, index, gone.copied().or(outline.term_of(index)).unwrap_or(0));
+            let compacted = self.committed.get(index as usize - 1).filter(|_| index < log_terms.base().index);
+            self.append(node, index, compacted.copied().or(log_terms.term_of(index)).unwrap_or(0));
         }
         self.observe_durable(node, kept, core.durable());
         self.observe_floor(node, core.floor());
-        self.keeps_acknowledged(node, core.term());
+        self.check_acknowledged(node, core.term());
         self.observe_commit(node, core);
         self.nodes[node].voters.clone_from(&core.config().voters);
         let Some(store) = store else { return };
@@ -390,8 +390,8 @@ impl Oracle {
             self.model.compare_changes(node, before, applied, store);
         }
         let fresh = applied != before && (before == 0 || replaced.is_some());
-        if fresh || self.nodes[node].observations.is_multiple_of(WHOLE_EVERY) {
-            self.model.compare(node, applied, store, damaged);
+        if fresh || self.nodes[node].observations.is_multiple_of(FULL_CHECK_EVERY) {
+            self.model.compare(node, applied, store, corrupt);
         }
     }
 
@@ -408,7 +408,7 @@ impl Oracle {
         if before == base.index {
             return None;
         }
-        let kept = in_common(self.gone(node, base), &self.nodes[node].terms);
+        let kept = common_prefix(self.compacted(node, base), &self.nodes[node].terms);
         let ghost = &mut self.nodes[node];
         let installed = ghost.installing.take_if(|last| *last <= base.index).is_some();
         assert!(kept == base.index || installed, "the log of {node} begins after {base}, but matched the committed log only up to {kept}");
@@ -433,22 +433,26 @@ impl Oracle {
             return;
         }
         if floor.term > 0 {
-            let stood = self.stood_for(node);
-            assert!(floor < ghost.floor && floor >= stood, "{node} quarantined {stood}, its floor was {} and is {floor}", ghost.floor);
+            let quarantined = self.last_quarantined(node);
+            assert!(
+                floor < ghost.floor && floor >= quarantined,
+                "{node} quarantined {quarantined}, its floor was {} and is {floor}",
+                ghost.floor
+            );
             self.nodes[node].floor = floor;
             return;
         }
-        let lost = self.lost_for_good(node, floor, &ghost.terms[..ghost.durable as usize]);
+        let lost = self.uncovered_entry(node, floor, &ghost.terms[..ghost.durable as usize]);
         assert!(lost.is_none(), "{node} clears its vote floor, but lacks {lost:?} of its quarantined log");
         let ghost = &mut self.nodes[node];
         ghost.floor = floor;
-        ghost.aside.clear();
+        ghost.quarantined.clear();
     }
 
     /// Returns the newest entry of all logs that a node has quarantined.
-    fn stood_for(&self, node: usize) -> EntryId {
-        let last = |aside: &Vec<u64>| EntryId { term: aside.last().copied().unwrap_or(0), index: aside.len() as u64 };
-        self.nodes[node].aside.iter().map(last).max().unwrap_or_default()
+    fn last_quarantined(&self, node: usize) -> EntryId {
+        let last = |log: &Vec<u64>| EntryId { term: log.last().copied().unwrap_or(0), index: log.len() as u64 };
+        self.nodes[node].quarantined.iter().map(last).max().unwrap_or_default()
     }
 
     /// Whether the disk of one of these nodes lacks operations that the newest of their logs holds. This includes the leader's clock
@@ -456,7 +460,7 @@ impl Oracle {
     pub(crate) fn lack_operations(&self, nodes: &[usize]) -> bool {
         let logs = nodes.iter().map(|node| &self.nodes[*node].on_disk);
         let Some(newest) = logs.clone().max_by_key(|terms| (terms.last(), terms.len())) else { return false };
-        let kept = logs.map(|terms| in_common(newest, terms)).min().unwrap_or(0) as usize;
+        let kept = logs.map(|terms| common_prefix(newest, terms)).min().unwrap_or(0) as usize;
         newest.iter().zip(self.entries.iter().skip(1)).skip(kept).any(|(term, entries)| {
             let entry = entries.iter().find(|(other, _)| other == term);
             entry.is_some_and(|(_, origin)| {
@@ -470,8 +474,8 @@ impl Oracle {
     pub(crate) fn could_lead(&self, node: usize, among: &[usize]) -> bool {
         let end = |terms: &[u64]| EntryId { term: terms.last().copied().unwrap_or(0), index: terms.len() as u64 };
         let own = &self.nodes[node].terms;
-        let complete = in_common(&self.committed, own) == self.commit();
-        complete && among.iter().all(|other| end(own) >= end(&self.nodes[*other].terms).max(self.stood_for(*other)))
+        let complete = common_prefix(&self.committed, own) == self.commit();
+        complete && among.iter().all(|other| end(own) >= end(&self.nodes[*other].terms).max(self.last_quarantined(*other)))
     }
 
     fn observe_commit(&mut self, node: usize, core: &Node) {
@@ -502,7 +506,7 @@ impl Oracle {
         self.committed.push(id.term);
         self.committed_in.push(term);
         self.committed_at.push(self.now);
-        let Some(Origin { operation, record: Some(record), .. }) = self.origin(id).cloned() else {
+        let Some(EntryOrigin { operation, record: Some(record), .. }) = self.origin(id).cloned() else {
             panic!("{node} commits {id}, and no leader has shown its record");
         };
         if let Some(operation) = operation.map(|number| &mut self.operations[number]) {
@@ -510,10 +514,14 @@ impl Oracle {
             assert!(!operation.refused, "{id} commits {operation:?}, which was refused");
         }
         for (key, version) in self.model.apply(record) {
-            let (value, life) = self.model.value(&key, version);
-            assert!(self.lives.may_be_over(life, self.now), "{id} expires version {version} of {} too early", key.escape_ascii());
+            let (value, expires_at) = self.model.value(&key, version);
+            assert!(
+                self.expiries.may_have_expired(expires_at, self.now),
+                "{id} expires version {version} of {} too early",
+                key.escape_ascii()
+            );
             let writer = writer_of(value) as usize;
-            self.ended.extend(key.starts_with(b"k").then_some((key, writer)));
+            self.expired.extend(key.starts_with(b"k").then_some((key, writer)));
         }
     }
 }

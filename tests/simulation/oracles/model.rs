@@ -8,7 +8,7 @@ use apexkv::storage::index::store::Store;
 
 /// A committed entry.
 #[derive(Debug)]
-struct Entry {
+struct ModelEntry {
     record: Vec<u8>,
     effect: Effect,
     /// The keys that it wrote.
@@ -18,7 +18,7 @@ struct Entry {
 /// The history of all states.
 #[derive(Debug, Default)]
 pub(crate) struct Model {
-    entries: Vec<Entry>,
+    entries: Vec<ModelEntry>,
     /// For each key, the entries that changed it and the resulting versions. Version 0 means absent.
     versions: BTreeMap<Vec<u8>, Vec<(u64, u64)>>,
 }
@@ -48,18 +48,18 @@ impl Model {
         };
         let done = if operations.is_empty() { Effect::None } else { Effect::Written };
         let effect = operations.iter().enumerate().find_map(fails).unwrap_or(done);
-        let (mut changed, mut ended) = (Vec::new(), Vec::new());
+        let (mut changed, mut expired) = (Vec::new(), Vec::new());
         for operation in operations.iter().filter(|_| effect == Effect::Written) {
             let Some(change) = operation.change() else { continue };
             let version = if let Change::Stored { .. } = change { index } else { 0 };
             self.versions.entry(operation.key().to_vec()).or_default().push((index, version));
             changed.push(operation.key().to_vec());
             if let Operation::End { key, version: version @ 1.. } = operation {
-                ended.push((key.to_vec(), *version));
+                expired.push((key.to_vec(), *version));
             }
         }
-        self.entries.push(Entry { record, effect, changed });
-        ended
+        self.entries.push(ModelEntry { record, effect, changed });
+        expired
     }
 
     pub(crate) fn effect(&self, index: u64) -> Effect {
@@ -82,8 +82,10 @@ impl Model {
     pub(crate) fn value(&self, key: &[u8], version: u64) -> (&[u8], u64) {
         let written = operations(&self.entries[version as usize - 1].record);
         let change = written.iter().filter(|operation| operation.key() == key).find_map(Operation::change);
-        let Some(Change::Stored { value, life }) = change else { panic!("version {version} of {} has no value", key.escape_ascii()) };
-        (value, life)
+        let Some(Change::Stored { value, life: expires_at }) = change else {
+            panic!("version {version} of {} has no value", key.escape_ascii())
+        };
+        (value, expires_at)
     }
 
     /// Compares a node's changes since the entry `before` with the model.
@@ -96,7 +98,7 @@ impl Model {
     }
 
     /// Compares a node's whole state with the model. Unreadable values are allowed only if the node is `corrupt`.
-    pub(crate) fn compare(&self, node: usize, applied: u64, store: &Store, damaged: bool) {
+    pub(crate) fn compare(&self, node: usize, applied: u64, store: &Store, corrupt: bool) {
         let page = store.scan_all(b"", usize::MAX, usize::MAX);
         let mut found = page.entries.iter();
         let mut bytes = Vec::new();
@@ -109,12 +111,12 @@ impl Model {
             let Some((_, located)) = next else {
                 panic!("at {applied}, {node} has no version {version} of {}: {:?}", key.escape_ascii(), page.entries);
             };
-            let (value, life) = self.value(key, version);
-            assert!(located.life == life, "{node} holds version {version} with the expiry time {}, not {life}", located.life);
+            let (value, expires_at) = self.value(key, version);
+            assert!(located.life == expires_at, "{node} holds version {version} with the expiry time {}, not {expires_at}", located.life);
             bytes.clear();
             match store.read(key, located, &mut bytes) {
                 Ok(()) => assert!(value == bytes, "{node} holds {} bytes as version {version}, which were not written", bytes.len()),
-                Err(error) => assert!(damaged, "{node} cannot read version {version}: {error}"),
+                Err(error) => assert!(corrupt, "{node} cannot read version {version}: {error}"),
             }
         }
         let more = found.next();

@@ -17,7 +17,7 @@ pub(crate) struct Counts {
     pub(crate) dropped: u64,
     pub(crate) syncs: u64,
     /// Disk jobs that were in progress when their process died.
-    pub(crate) jobs_cut: u64,
+    pub(crate) jobs_interrupted: u64,
     pub(crate) elections: u64,
     pub(crate) starts: u64,
     pub(crate) fatal: u64,
@@ -35,7 +35,7 @@ pub(crate) struct Counts {
     /// Snapshot transfers that were started.
     pub(crate) snapshots_begun: u64,
     /// Connections that broke during a snapshot transfer.
-    pub(crate) snapshots_cut: u64,
+    pub(crate) snapshots_interrupted: u64,
     /// Transfers that continued after a broken connection.
     pub(crate) snapshots_resumed: u64,
     /// Snapshots for which the receiver had no disk space.
@@ -56,23 +56,23 @@ pub(crate) struct Counts {
     /// Nodes that learned that they were removed.
     pub(crate) removed: u64,
     /// Starts that were refused because of corrupt files.
-    pub(crate) gone: u64,
+    pub(crate) starts_refused: u64,
     /// Nodes that were taken out of service because their disk was stale.
-    pub(crate) convicted: u64,
+    pub(crate) stale_rejected: u64,
     /// Starts on a stale disk that had lost no promise.
     pub(crate) intact: u64,
     /// Starts on a stale disk that had lost a promise.
-    pub(crate) forgot: u64,
+    pub(crate) rolled_back: u64,
     /// Rolled-back nodes for which no peer had evidence.
     pub(crate) without_witness: u64,
     /// Corruption faults that were skipped because too few nodes would have stayed intact.
-    pub(crate) spared: u64,
+    pub(crate) corruption_skipped: u64,
     /// Files that the scrubber has read.
     pub(crate) scrubs: u64,
     /// Corruptions that the scrubber has found.
     pub(crate) scrub_finds: u64,
     /// Processes that exited because a link hit corruption.
-    pub(crate) damage_met: u64,
+    pub(crate) link_corruptions: u64,
     /// Logs that were quarantined.
     pub(crate) quarantines: u64,
     /// Of these, logs whose earlier quarantine had not ended.
@@ -82,13 +82,13 @@ pub(crate) struct Counts {
     /// Guessed floors that a leader corrected.
     pub(crate) floors_lowered: u64,
     /// Corruption faults on nodes whose log was quarantined.
-    pub(crate) harmed_while_aside: u64,
+    pub(crate) corrupted_in_quarantine: u64,
     /// Logs that reached their floor again.
     pub(crate) heals: u64,
     pub(crate) healed_by_log: u64,
     pub(crate) healed_by_snapshot: u64,
     /// Votes granted by nodes whose log was quarantined.
-    pub(crate) votes_aside: u64,
+    pub(crate) votes_in_quarantine: u64,
     /// Candidates that were refused only because of a vote floor.
     pub(crate) refused_for_floor: u64,
     /// Starts that found corruption which other nodes might repair.
@@ -99,13 +99,13 @@ pub(crate) struct Counts {
     /// Logs that were opened without their state.
     pub(crate) logs_opened: u64,
     /// Nodes that took part with their state although some values were corrupt.
-    pub(crate) opened_damaged: u64,
+    pub(crate) opened_corrupt: u64,
     /// Processes that restarted themselves because other nodes could repair their files.
-    pub(crate) begun_anew: u64,
+    pub(crate) restarts_for_repair: u64,
     /// Repairs that were abandoned because no node had an entry any more.
     pub(crate) repairs_given_up: u64,
     /// Healed majorities that depended on a corrupt node.
-    pub(crate) needed: u64,
+    pub(crate) corrupt_needed: u64,
     /// Notes between nodes.
     pub(crate) notes: u64,
     /// Times that a majority had to serve reads from full disks.
@@ -127,7 +127,7 @@ pub(crate) struct Counts {
     /// Key listings through the executor.
     pub(crate) lists: u64,
     /// Values that expired.
-    pub(crate) ended: u64,
+    pub(crate) expired: u64,
     /// Records that removed an expired key ahead of a request.
     pub(crate) expired_on_access: u64,
     /// Writes bound to an index that took effect.
@@ -141,23 +141,23 @@ pub(crate) struct Counts {
     /// States of followers whose age was known.
     pub(crate) peeks: u64,
     /// Operations in the histories that were checked.
-    pub(crate) judged: u64,
+    pub(crate) checked: u64,
     pub(crate) undecided: u64,
     /// Injected faults, by kind.
     pub(crate) faults: BTreeMap<&'static str, u64>,
 }
 
-type Number = fn(&mut Counts) -> &mut u64;
+type CounterField = fn(&mut Counts) -> &mut u64;
 
 /// All counters, with their labels.
-pub(crate) const NUMBERS: [(&str, Number); 79] = [
+pub(crate) const COUNTERS: [(&str, CounterField); 79] = [
     ("core events", |all| &mut all.events),
     ("messages sent", |all| &mut all.messages),
     ("messages lost unnoticed", |all| &mut all.lost),
     ("messages repeated", |all| &mut all.repeated),
     ("messages dropped", |all| &mut all.dropped),
     ("disk jobs", |all| &mut all.syncs),
-    ("disk jobs interrupted", |all| &mut all.jobs_cut),
+    ("disk jobs interrupted", |all| &mut all.jobs_interrupted),
     ("elections won", |all| &mut all.elections),
     ("starts", |all| &mut all.starts),
     ("exits on disk errors", |all| &mut all.fatal),
@@ -169,7 +169,7 @@ pub(crate) const NUMBERS: [(&str, Number); 79] = [
     ("rounds while merging", |all| &mut all.merge_rounds),
     ("files discarded", |all| &mut all.discarded),
     ("snapshots begun", |all| &mut all.snapshots_begun),
-    ("snapshots interrupted", |all| &mut all.snapshots_cut),
+    ("snapshots interrupted", |all| &mut all.snapshots_interrupted),
     ("snapshots resumed", |all| &mut all.snapshots_resumed),
     ("snapshots without space", |all| &mut all.snapshots_full),
     ("snapshots received", |all| &mut all.snapshots_received),
@@ -180,33 +180,33 @@ pub(crate) const NUMBERS: [(&str, Number); 79] = [
     ("machines admitted", |all| &mut all.admitted),
     ("disks mounted again", |all| &mut all.disks_back),
     ("nodes removed", |all| &mut all.removed),
-    ("starts refused", |all| &mut all.gone),
-    ("stale nodes rejected", |all| &mut all.convicted),
+    ("starts refused", |all| &mut all.starts_refused),
+    ("stale nodes rejected", |all| &mut all.stale_rejected),
     ("stale disks, nothing lost", |all| &mut all.intact),
-    ("stale disks, promises lost", |all| &mut all.forgot),
+    ("stale disks, promises lost", |all| &mut all.rolled_back),
     ("of these without witness", |all| &mut all.without_witness),
-    ("corruption skipped", |all| &mut all.spared),
+    ("corruption skipped", |all| &mut all.corruption_skipped),
     ("files scrubbed", |all| &mut all.scrubs),
     ("corruption found by scrub", |all| &mut all.scrub_finds),
-    ("corruption hit by links", |all| &mut all.damage_met),
+    ("corruption hit by links", |all| &mut all.link_corruptions),
     ("logs quarantined", |all| &mut all.quarantines),
     ("of these again", |all| &mut all.quarantines_again),
     ("of these of unknown end", |all| &mut all.floors_guessed),
     ("floors lowered by leader", |all| &mut all.floors_lowered),
-    ("corrupted in quarantine", |all| &mut all.harmed_while_aside),
+    ("corrupted in quarantine", |all| &mut all.corrupted_in_quarantine),
     ("logs fetched again", |all| &mut all.heals),
     ("of these from the log", |all| &mut all.healed_by_log),
     ("of these with a snapshot", |all| &mut all.healed_by_snapshot),
-    ("votes in quarantine", |all| &mut all.votes_aside),
+    ("votes in quarantine", |all| &mut all.votes_in_quarantine),
     ("votes refused for floor", |all| &mut all.refused_for_floor),
     ("log repairs begun", |all| &mut all.repairs_begun),
     ("logs repaired", |all| &mut all.repairs_done),
     ("lost entries fetched", |all| &mut all.entries_fetched),
     ("logs without their state", |all| &mut all.logs_opened),
-    ("states with corrupt values", |all| &mut all.opened_damaged),
-    ("restarts for repair", |all| &mut all.begun_anew),
+    ("states with corrupt values", |all| &mut all.opened_corrupt),
+    ("restarts for repair", |all| &mut all.restarts_for_repair),
     ("log repairs given up", |all| &mut all.repairs_given_up),
-    ("corrupt nodes needed", |all| &mut all.needed),
+    ("corrupt nodes needed", |all| &mut all.corrupt_needed),
     ("notes about states", |all| &mut all.notes),
     ("reads from full disks", |all| &mut all.full_disks_served),
     ("client batches", |all| &mut all.batches),
@@ -221,27 +221,27 @@ pub(crate) const NUMBERS: [(&str, Number); 79] = [
     ("additions", |all| &mut all.additions),
     ("appended to texts", |all| &mut all.appended),
     ("lists of all keys", |all| &mut all.lists),
-    ("values expired", |all| &mut all.ended),
+    ("values expired", |all| &mut all.expired),
     ("expired on access", |all| &mut all.expired_on_access),
     ("writes under WATCH", |all| &mut all.watched),
     ("pauses of writes", |all| &mut all.backpressure),
     ("rounds of draining", |all| &mut all.drain_waits),
     ("drained handovers", |all| &mut all.handovers),
     ("ages of states", |all| &mut all.peeks),
-    ("operations checked", |all| &mut all.judged),
+    ("operations checked", |all| &mut all.checked),
     ("histories undecided", |all| &mut all.undecided),
 ];
 
 impl Counts {
     /// Returns the counters that a thorough run must cover: each of them must be nonzero.
-    pub(crate) fn upkeep(&self) -> [(&'static str, u64); 32] {
+    pub(crate) fn coverage(&self) -> [(&'static str, u64); 32] {
         [
             ("hints", self.hints),
             ("retirements", self.retirements),
             ("merges", self.merges),
             ("changes during a merge", self.merges_disturbed),
             ("discarded files", self.discarded),
-            ("interrupted snapshots", self.snapshots_cut),
+            ("interrupted snapshots", self.snapshots_interrupted),
             ("resumed snapshots", self.snapshots_resumed),
             ("snapshots that arrived twice", self.snapshots_repeated),
             ("installed snapshots", self.installations),
@@ -249,19 +249,19 @@ impl Counts {
             ("quarantined logs", self.quarantines),
             ("quarantined logs with an unknown end", self.floors_guessed),
             ("vote floors lowered by the leader", self.floors_lowered),
-            ("corruption during a quarantine", self.harmed_while_aside),
+            ("corruption during a quarantine", self.corrupted_in_quarantine),
             ("logs fetched again from a log", self.healed_by_log),
             ("logs fetched again with a snapshot", self.healed_by_snapshot),
-            ("votes during a quarantine", self.votes_aside),
+            ("votes during a quarantine", self.votes_in_quarantine),
             ("votes refused because of a floor", self.refused_for_floor),
             ("repaired logs", self.repairs_done),
             ("fetched entries", self.entries_fetched),
-            ("restarts for a repair", self.begun_anew),
+            ("restarts for a repair", self.restarts_for_repair),
             ("notes about states", self.notes),
             ("reads from full disks", self.full_disks_served),
             ("appends", self.appended),
             ("lists of all keys", self.lists),
-            ("expired values", self.ended),
+            ("expired values", self.expired),
             ("keys that expired on access", self.expired_on_access),
             ("writes under WATCH", self.watched),
             ("held batches", self.backpressure),
@@ -274,7 +274,7 @@ impl Counts {
     /// Adds the counts of another run.
     pub(crate) fn add(&mut self, other: &Counts) {
         let mut other = other.clone();
-        for (_, number) in NUMBERS {
+        for (_, number) in COUNTERS {
             *number(self) += *number(&mut other);
         }
         for (kind, count) in other.faults {

@@ -16,12 +16,12 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Once;
 
 use crate::simulation::faults::full::endure_full_disks;
-use crate::simulation::oracles::lives::all_have_ended;
+use crate::simulation::oracles::time::all_have_expired;
 use crate::simulation::plan::{Death, Fault, Healed, MILLISECOND, Plan, Time};
 use crate::simulation::runs::counts::Counts;
-use crate::simulation::world::members::all_are_placed;
+use crate::simulation::world::members::membership_is_settled;
 use crate::simulation::world::node::number_of;
-use crate::simulation::world::{What, World};
+use crate::simulation::world::{SimEvent, World};
 
 /// A healed majority must elect a leader and serve within this many ticks, and converge within as many more. That covers a few of the
 /// longest election timeouts, and the campaign ban of a stalled leader. Healed clocks tick once per millisecond.
@@ -29,16 +29,16 @@ const HEALING_TICKS: u64 = 40_000;
 /// Extra ticks for each entry of the longest log, because the smallest window carries one entry per round trip and sync.
 const TICKS_PER_ENTRY: u64 = 50;
 /// How long to wait for a cluster in which all disks may be corrupt.
-const HARMED: Time = 5_000 * MILLISECOND;
+const ALL_CORRUPT_TIMEOUT: Time = 5_000 * MILLISECOND;
 /// A cluster is at rest if nothing happens during this many compaction checks, which is longer than an idle node waits before it seals a
 /// segment. Plans for which that exceeds [`REST_MAX`] are not checked.
-const REST_LOOKS: u64 = 15;
+const REST_CHECKS: u64 = 15;
 const REST_MAX: Time = 2_000 * MILLISECOND;
 const STEP: Time = 50 * MILLISECOND;
 
 /// The result of a run without a violation.
 #[derive(Clone, Debug)]
-pub(crate) struct Report {
+pub(crate) struct RunReport {
     pub(crate) counts: Counts,
     pub(crate) trace: u64,
     /// The time from healing to the first committed operation, and from then until all nodes agree.
@@ -49,18 +49,18 @@ pub(crate) struct Report {
 
 /// A violation, and when it happened.
 #[derive(Clone, Debug)]
-pub(crate) struct Failure {
+pub(crate) struct Violation {
     pub(crate) message: String,
     pub(crate) now: Time,
 }
 
 /// Runs a plan.
-pub(crate) fn run(plan: &Plan) -> Result<Report, Failure> {
-    listen_to_panics();
+pub(crate) fn run(plan: &Plan) -> Result<RunReport, Violation> {
+    capture_panics();
     let mut world = None;
     let outcome = catch_unwind(AssertUnwindSafe(|| play(world.insert(World::new(plan.clone())))));
     let now = world.as_ref().map_or(0, |world| world.now);
-    outcome.map_err(|_| Failure { message: LAST_PANIC.take(), now })
+    outcome.map_err(|_| Violation { message: LAST_PANIC.take(), now })
 }
 
 thread_local! {
@@ -68,17 +68,17 @@ thread_local! {
 }
 
 /// Stores the message of a violation instead of printing it, because the shrinker hits the same one many times.
-fn listen_to_panics() {
+fn capture_panics() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
         let usual = std::panic::take_hook();
         std::panic::set_hook(Box::new(move |info| {
             let name = std::thread::current().name().unwrap_or("").to_owned();
             if name.starts_with("seeds") {
-                let place = info.location().map_or(String::new(), |place| format!("{}:{}", place.file(), place.line()));
+                let location = info.location().map_or(String::new(), |place| format!("{}:{}", place.file(), place.line()));
                 let text = info.payload_as_str().unwrap_or("a panic without a message");
                 // A second panic during the first one aborts the process, so print everything now.
-                let before = LAST_PANIC.replace(format!("{text} ({place})"));
+                let before = LAST_PANIC.replace(format!("{text} ({location})"));
                 if !before.is_empty() {
                     eprintln!("{before}; and then");
                     usual(info);
@@ -90,35 +90,35 @@ fn listen_to_panics() {
     });
 }
 
-fn play(world: &mut World) -> Report {
+fn play(world: &mut World) -> RunReport {
     world.run_until(world.plan.time);
-    let apart = choose_apart(world);
-    world.heal(|node| apart >> node & 1 == 1);
+    let isolated = choose_isolated(world);
+    world.heal(|node| isolated >> node & 1 == 1);
     let healed = world.now;
     let mark = world.oracle.operations.len();
     let served_after =
         wait_for(world, healed, "serves nothing", |world| world.oracle.operations[mark..].iter().any(|operation| operation.committed));
     world.quiet = true;
-    let agreed_after = wait_for(world, world.now, "does not agree", |world| agree(world, apart));
-    if !world.plan.harms_all {
-        wait_for(world, world.now, "does not expire its values", |world| agree(world, apart) && all_have_ended(world, apart));
+    let agreed_after = wait_for(world, world.now, "does not agree", |world| agree(world, isolated));
+    if !world.plan.corrupts_all {
+        wait_for(world, world.now, "does not expire its values", |world| agree(world, isolated) && all_have_expired(world, isolated));
     }
     if world.plan.changes {
-        wait_for(world, world.now, "does not admit all machines", |world| agree(world, apart) && all_are_placed(world));
+        wait_for(world, world.now, "does not admit all machines", |world| agree(world, isolated) && membership_is_settled(world));
     }
     // A corrupt node that the majority depends on is not repaired.
-    let here = |node: &usize| apart >> node & 1 == 0 && !world.members[*node].gone;
+    let here = |node: &usize| isolated >> node & 1 == 0 && !world.members[*node].gone;
     let others = (0..world.members.len()).filter(here).count().saturating_sub(1);
-    if !world.plan.harms_all && others >= world.plan.majority() {
-        wait_for(world, world.now, "does not repair its corruption", |world| agree(world, apart) && is_repaired(world, apart));
+    if !world.plan.corrupts_all && others >= world.plan.majority() {
+        wait_for(world, world.now, "does not repair its corruption", |world| agree(world, isolated) && is_repaired(world, isolated));
     }
-    if !world.members.iter().any(|member| member.is_damaged()) {
+    if !world.members.iter().any(|member| member.is_corrupt()) {
         come_to_rest(world);
     }
     if world.plan.fills_disks
-        && apart == 0
-        && !world.plan.harms_all
-        && !world.members.iter().any(|member| member.gone || member.is_damaged())
+        && isolated == 0
+        && !world.plan.corrupts_all
+        && !world.members.iter().any(|member| member.gone || member.is_corrupt())
     {
         endure_full_disks(world);
     }
@@ -128,18 +128,18 @@ fn play(world: &mut World) -> Report {
             world.read_back(node);
         }
     }
-    world.judge_history();
-    world.judge_counters();
-    world.counts.ended = world.oracle.ended.len() as u64;
+    world.check_history();
+    world.check_counters();
+    world.counts.expired = world.oracle.expired.len() as u64;
     lose_power(world);
     let (counts, trace) = (world.counts.clone(), world.trace.0);
-    Report { counts, trace, served_after, agreed_after, committed: world.oracle.commit() }
+    RunReport { counts, trace, served_after, agreed_after, committed: world.oracle.commit() }
 }
 
 /// Without clients and TTLs, compaction must end, and nothing may be appended to the log.
 fn come_to_rest(world: &mut World) {
-    let window = REST_LOOKS * world.plan.limits.merge_look_ms * MILLISECOND;
-    if window > REST_MAX || world.plan.harms_all {
+    let window = REST_CHECKS * world.plan.limits.merge_look_ms * MILLISECOND;
+    if window > REST_MAX || world.plan.corrupts_all {
         return;
     }
     let work = |world: &World| (world.counts.merges, world.counts.retirements, world.oracle.commit());
@@ -153,11 +153,11 @@ fn come_to_rest(world: &mut World) {
 }
 
 /// Whether all nodes that are not isolated hold and have applied exactly the committed entries.
-pub(crate) fn agree(world: &World, apart: u64) -> bool {
+pub(crate) fn agree(world: &World, isolated: u64) -> bool {
     let commit = world.oracle.commit();
     let members = world.newest_members();
     let is_member = |node: usize| members.as_ref().is_some_and(|newest| newest.membership.member(number_of(node)).is_some());
-    let here = |node: &usize| apart >> node & 1 == 0 && !world.members[*node].gone && is_member(*node);
+    let here = |node: &usize| isolated >> node & 1 == 0 && !world.members[*node].gone && is_member(*node);
     members.is_some()
         && (0..world.members.len()).filter(here).all(|node| {
             let process = world.members[node].process.as_ref();
@@ -169,25 +169,25 @@ pub(crate) fn agree(world: &World, apart: u64) -> bool {
 }
 
 /// Whether all nodes that are not isolated have repaired the corruption that they know of, without an operator.
-fn is_repaired(world: &World, apart: u64) -> bool {
-    let here = world.members.iter().enumerate().filter(|(node, _)| apart >> node & 1 == 0);
+fn is_repaired(world: &World, isolated: u64) -> bool {
+    let here = world.members.iter().enumerate().filter(|(node, _)| isolated >> node & 1 == 0);
     here.filter_map(|(_, member)| member.process.as_ref()).all(|process| process.replica.position().damage.is_none())
 }
 
 /// Returns the mask of the nodes that stay isolated after healing: at most the largest minority.
-fn choose_apart(world: &mut World) -> u64 {
-    if world.plan.healed == Healed::All || world.plan.harms_all {
+fn choose_isolated(world: &mut World) -> u64 {
+    if world.plan.healed == Healed::All || world.plan.corrupts_all {
         return 0;
     }
-    if world.plan.healed == Healed::Damaged
-        && let Some(apart) = choose_sound(world)
+    if world.plan.healed == Healed::MajorityWithCorrupt
+        && let Some(isolated) = choose_majority_with_corrupt(world)
     {
-        return apart;
+        return isolated;
     }
     let spare = world.plan.nodes - world.plan.majority();
     let first = world.random.below(world.plan.nodes as u64) as usize;
     let mut order: Vec<usize> = (0..world.plan.nodes).map(|node| (first + node) % world.plan.nodes).collect();
-    order.sort_by_key(|node| !world.members[*node].is_damaged());
+    order.sort_by_key(|node| !world.members[*node].is_corrupt());
     order[..spare].iter().fold(0, |mask, node| mask | 1 << node)
 }
 
@@ -195,27 +195,27 @@ fn choose_apart(world: &mut World) -> u64 {
 /// its log.
 ///
 /// An intact node of that majority must be able to lead. A node that is refilling its log is also restarted.
-fn choose_sound(world: &mut World) -> Option<u64> {
+fn choose_majority_with_corrupt(world: &mut World) -> Option<u64> {
     let (nodes, leader) = (world.plan.nodes, world.leader());
     let masks = (0..1_u64 << nodes).filter(|mask| mask.count_ones() as usize == nodes - world.plan.majority());
     let mut masks: Vec<u64> = masks.collect();
     masks.sort_by_key(|mask| leader.is_none_or(|leader| mask >> leader & 1 == 0));
     let found = masks.into_iter().find_map(|mask| {
         let rest: Vec<usize> = (0..nodes).filter(|node| mask >> node & 1 == 0).collect();
-        let (damaged, sound): (Vec<usize>, Vec<usize>) = rest.iter().partition(|node| world.members[**node].is_damaged());
-        let [damaged] = damaged[..] else { return None };
+        let (corrupt, intact): (Vec<usize>, Vec<usize>) = rest.iter().partition(|node| world.members[**node].is_corrupt());
+        let [corrupt] = corrupt[..] else { return None };
         let end = |node: usize| world.members[node].process.as_ref().map(|process| process.replica.node().last());
         // The corrupt node may believe that its log reached further than it did.
-        let believed = world.members[damaged].believed_end()?;
+        let believed = world.members[corrupt].believed_end()?;
         let may_lead = |node: &usize| end(*node) >= Some(believed) && world.oracle.could_lead(*node, &rest);
-        (sound.iter().all(|node| end(*node).is_some()) && sound.iter().any(may_lead)).then_some((mask, damaged))
+        (intact.iter().all(|node| end(*node).is_some()) && intact.iter().any(may_lead)).then_some((mask, corrupt))
     });
-    let (apart, damaged) = found?;
-    world.counts.needed += 1;
-    if world.members[damaged].process.is_some() {
-        world.die(damaged, Death::Kill, Some(MILLISECOND));
+    let (isolated, corrupt) = found?;
+    world.counts.corrupt_needed += 1;
+    if world.members[corrupt].process.is_some() {
+        world.die(corrupt, Death::Kill, Some(MILLISECOND));
     }
-    Some(apart)
+    Some(isolated)
 }
 
 /// Runs the world until `done` holds, and returns how long that took. Panics if it takes too long.
@@ -225,7 +225,7 @@ pub(crate) fn wait_for(world: &mut World, since: Time, what: &str, done: impl Fn
     let ticks = HEALING_TICKS + TICKS_PER_ENTRY * longest.unwrap_or(0);
     while !done(world) {
         // Entries may be lost permanently.
-        if world.plan.harms_all && world.now > since + HARMED {
+        if world.plan.corrupts_all && world.now > since + ALL_CORRUPT_TIMEOUT {
             return world.now - since;
         }
         assert!(world.now < since + ticks * MILLISECOND, "a healed cluster {what} within {ticks} ticks: {}", describe(world));
@@ -239,7 +239,7 @@ fn lose_power(world: &mut World) {
     for node in 0..world.members.len() {
         world.die(node, Death::LoseAll, None);
         let at = world.now;
-        world.schedule(at, What::Start(node));
+        world.schedule(at, SimEvent::Start(node));
     }
     world.run_until(world.now + 1);
 }

@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
-use crate::simulation::runs::Report;
-use crate::simulation::runs::counts::{Counts, NUMBERS};
+use crate::simulation::runs::RunReport;
+use crate::simulation::runs::counts::{COUNTERS, Counts};
 
 /// The interval between progress lines when there is no terminal.
 const LINE_EVERY: Duration = Duration::from_secs(10);
@@ -15,12 +15,12 @@ const DRAWN_PER_SECOND: u8 = 4;
 const COLUMNS: usize = 3;
 
 /// The progress and statistics of a run of many seeds.
-pub(crate) struct Course {
+pub(crate) struct SwarmProgress {
     first: u64,
     seeds: u64,
     begun: Instant,
-    shown: Option<ProgressBar>,
-    said: Instant,
+    bar: Option<ProgressBar>,
+    last_line: Instant,
     done: u64,
     counts: Counts,
     committed: u64,
@@ -29,22 +29,22 @@ pub(crate) struct Course {
     agreed_after: Vec<u64>,
 }
 
-impl Course {
+impl SwarmProgress {
     /// Starts a run of `seeds` seeds.
-    pub(crate) fn begin(first: u64, seeds: u64, progress: bool) -> Course {
+    pub(crate) fn begin(first: u64, seeds: u64, progress: bool) -> SwarmProgress {
         let style = "{bar:30} {pos} of {len} schedules  {elapsed_precise}, {eta_precise} left  {msg}";
         let style = ProgressStyle::with_template(style).expect("the template is valid").progress_chars("=> ");
-        let shown = progress.then(|| {
+        let bar = progress.then(|| {
             let bar = ProgressBar::with_draw_target(Some(seeds), ProgressDrawTarget::stderr_with_hz(DRAWN_PER_SECOND));
             bar.set_style(style);
             bar
         });
-        Course {
+        SwarmProgress {
             first,
             seeds,
             begun: Instant::now(),
-            shown,
-            said: Instant::now(),
+            bar,
+            last_line: Instant::now(),
             done: 0,
             counts: Counts::default(),
             committed: 0,
@@ -54,7 +54,7 @@ impl Course {
     }
 
     /// Adds the result of a seed without a violation.
-    pub(crate) fn add(&mut self, report: &Report) {
+    pub(crate) fn add(&mut self, report: &RunReport) {
         self.counts.add(&report.counts);
         self.done += 1;
         self.committed += report.committed;
@@ -62,19 +62,19 @@ impl Course {
         self.agreed_after.push(report.agreed_after / 1000);
         let seconds = self.begun.elapsed().as_secs_f64();
         let speed = format!("{:.0} schedules/s, {:.0} core events/s", self.done as f64 / seconds, self.counts.events as f64 / seconds);
-        let Some(bar) = &self.shown else { return };
+        let Some(bar) = &self.bar else { return };
         bar.set_message(speed.clone());
         bar.inc(1);
-        if bar.is_hidden() && self.said.elapsed() >= LINE_EVERY {
-            self.said = Instant::now();
+        if bar.is_hidden() && self.last_line.elapsed() >= LINE_EVERY {
+            self.last_line = Instant::now();
             let left = seconds / self.done as f64 * (self.seeds - self.done) as f64;
             eprintln!("{} of {} schedules after {seconds:.0} s, {left:.0} s left, {speed}", self.done, self.seeds);
         }
     }
 
     /// Prints a text without disturbing the progress bar.
-    pub(crate) fn say(&self, text: &str) {
-        match &self.shown {
+    pub(crate) fn print(&self, text: &str) {
+        match &self.bar {
             Some(bar) if !bar.is_hidden() => bar.suspend(|| eprintln!("{text}")),
             _ => eprintln!("{text}"),
         }
@@ -82,7 +82,7 @@ impl Course {
 
     /// Returns the kinds of compaction, repair and other events that no seed has covered.
     pub(crate) fn missing(&self) -> Vec<&'static str> {
-        self.counts.upkeep().into_iter().filter(|(_, count)| *count == 0).map(|(what, _)| what).collect()
+        self.counts.coverage().into_iter().filter(|(_, count)| *count == 0).map(|(what, _)| what).collect()
     }
 
     /// Returns the kinds of membership changes that no seed has covered.
@@ -99,11 +99,11 @@ impl Course {
 
     /// Prints the statistics, and the verdict as the last line.
     pub(crate) fn end(mut self, violations: usize) {
-        if let Some(bar) = &self.shown {
+        if let Some(bar) = &self.bar {
             bar.finish_and_clear();
         }
         let seconds = self.begun.elapsed().as_secs_f64();
-        let mut sums: Vec<(&str, u64)> = NUMBERS.iter().map(|(what, number)| (*what, *number(&mut self.counts))).collect();
+        let mut sums: Vec<(&str, u64)> = COUNTERS.iter().map(|(what, number)| (*what, *number(&mut self.counts))).collect();
         sums.push(("entries committed", self.committed));
         eprintln!("\nwhat happened\n{}", table(&sums));
         let mut faults: Vec<(&str, u64)> = self.counts.faults.iter().map(|(kind, count)| (*kind, *count)).collect();
@@ -136,6 +136,6 @@ fn table(cells: &[(&str, u64)]) -> String {
 #[test]
 fn a_table_is_read_column_by_column() {
     let text = table(&[("a", 1), ("b", 2), ("c", 3), ("d", 4)]);
-    let words: Vec<Vec<&str>> = text.lines().map(|line| line.split_whitespace().collect()).collect();
-    assert_eq!(words, [vec!["a", "1", "c", "3"], vec!["b", "2", "d", "4"]]);
+    let cells: Vec<Vec<&str>> = text.lines().map(|line| line.split_whitespace().collect()).collect();
+    assert_eq!(cells, [vec!["a", "1", "c", "3"], vec!["b", "2", "d", "4"]]);
 }

@@ -5,7 +5,7 @@ use apexkv::raft::EntryId;
 use crate::simulation::faults::full::{fill, interrupt_writes, replace_leader, serves_reads};
 use crate::simulation::plan::{Death, Healed, MILLISECOND, Plan, SECOND};
 use crate::simulation::runs::{agree, wait_for};
-use crate::simulation::world::{What, World};
+use crate::simulation::world::{SimEvent, World};
 
 /// Returns three nodes on a fast network. Clients have written for a while, and all nodes have the same log.
 fn three_nodes(change: impl FnOnce(&mut Plan)) -> World {
@@ -38,16 +38,16 @@ fn segments(world: &World, node: usize) -> Vec<String> {
 /// A follower that has lost the header blocks of its log does not know where the log ended, and learns it from the other nodes. Then the
 /// leader fails permanently, and the follower restarts before its log is refilled.
 #[test]
-fn a_restart_forgets_no_end_that_another_node_has_told() {
+fn a_lowered_vote_floor_survives_a_restart() {
     let mut world = three_nodes(|plan| (plan.settings.append_bytes, plan.settings.window_bytes) = (100, 200));
-    let (damaged, leader) = (follower(&world), world.leader().expect("a leader"));
-    world.die(damaged, Death::Kill, None);
-    for name in segments(&world, damaged).into_iter().rev().take(3) {
-        world.members[damaged].harm.hits(&name);
-        world.members[damaged].disk.overwrite(&name, 0, &[0; 4096]).expect("an existing file");
+    let (victim, leader) = (follower(&world), world.leader().expect("a leader"));
+    world.die(victim, Death::Kill, None);
+    for name in segments(&world, victim).into_iter().rev().take(3) {
+        world.members[victim].corruption.add_file(&name);
+        world.members[victim].disk.overwrite(&name, 0, &[0; 4096]).expect("an existing file");
     }
-    world.schedule(world.now, What::Start(damaged));
-    let floor = |world: &World| world.members[damaged].process.as_ref().map(|process| process.replica.node().floor());
+    world.schedule(world.now, SimEvent::Start(victim));
+    let floor = |world: &World| world.members[victim].process.as_ref().map(|process| process.replica.node().floor());
     let end = world.members[leader].process.as_ref().expect("it runs").replica.node().last();
     let began = world.now;
     while floor(&world).is_none_or(|floor| floor > end) {
@@ -57,7 +57,7 @@ fn a_restart_forgets_no_end_that_another_node_has_told() {
     // Wait until the lowered floor is durable.
     world.run_until(world.now + 4 * world.plan.sync.1);
     assert_ne!(floor(&world), Some(EntryId::default()), "the log is filled already");
-    world.die(damaged, Death::Kill, Some(MILLISECOND));
+    world.die(victim, Death::Kill, Some(MILLISECOND));
     world.die(leader, Death::Kill, None);
     world.run_until(world.now + 2 * MILLISECOND);
     wait_for(&mut world, began, "has no leader", |world| serves_reads(world, 1 << leader));
@@ -79,9 +79,10 @@ fn three_full_nodes() -> World {
     }
     fill(&mut world);
     world.quiet = false;
-    let has_room = |world: &World, node: usize| world.members[node].process.as_ref().expect("it runs").replica.position().no_room.is_none();
+    let has_space =
+        |world: &World, node: usize| world.members[node].process.as_ref().expect("it runs").replica.position().no_room.is_none();
     let began = world.now;
-    wait_for(&mut world, began, "fills no segment", |world| !(0..3).any(|node| has_room(world, node)));
+    wait_for(&mut world, began, "fills no segment", |world| !(0..3).any(|node| has_space(world, node)));
     world.quiet = true;
     wait_for(&mut world, began, "does not agree", |world| agree(world, 0));
     world
@@ -92,7 +93,7 @@ fn three_full_nodes() -> World {
 fn an_old_leader_drops_its_last_entry_on_a_full_disk() {
     let mut world = three_full_nodes();
     let leader = replace_leader(&mut world);
-    world.cut_off(1 << leader);
+    world.isolate_only(1 << leader);
     let began = world.now;
     wait_for(&mut world, began, "serves no reads", |world| serves_reads(world, 1 << leader));
 }
@@ -119,7 +120,7 @@ fn the_last_writes_on_full_disks_cost_no_reads() {
     world.run_until(world.now + 5 * SECOND);
     world.quiet = true;
     for gone in 0..3 {
-        world.cut_off(1 << gone);
+        world.isolate_only(1 << gone);
         let began = world.now;
         wait_for(&mut world, began, "serves no reads", |world| serves_reads(world, 1 << gone));
     }
@@ -127,50 +128,50 @@ fn the_last_writes_on_full_disks_cost_no_reads() {
 
 /// No client writes, so no refused write tells the leader that its disk is full.
 #[test]
-fn leadership_goes_to_the_only_node_with_room() {
+fn leadership_goes_to_the_only_node_with_free_space() {
     let mut world = three_full_nodes();
-    let roomy = follower(&world);
-    world.members[roomy].full_until = 0;
-    world.members[roomy].disk.set_free_bytes(None);
+    let with_space = follower(&world);
+    world.members[with_space].full_until = 0;
+    world.members[with_space].disk.set_free_bytes(None);
     let began = world.now;
-    wait_for(&mut world, began, "does not move its leader", |world| world.leader() == Some(roomy));
+    wait_for(&mut world, began, "does not move its leader", |world| world.leader() == Some(with_space));
 }
 
 /// Two disks are full, and the nodes have different amounts of segment space left. Clients write to the leader, which has space, for as
 /// long as it accepts writes. Then the leader fails permanently.
 #[test]
-fn a_leader_with_room_takes_no_writes_that_full_nodes_cannot_share() {
+fn a_leader_with_free_space_accepts_no_writes_that_full_nodes_cannot_store() {
     let mut world = three_full_nodes();
-    let roomy = replace_leader(&mut world);
-    world.members[roomy].full_until = 0;
-    world.members[roomy].disk.set_free_bytes(None);
+    let with_space = replace_leader(&mut world);
+    world.members[with_space].full_until = 0;
+    world.members[with_space].disk.set_free_bytes(None);
     world.plan.value_bytes = (100, 2_000);
     let began = world.now;
-    wait_for(&mut world, began, "keeps no leader", |world| world.leader() == Some(roomy));
+    wait_for(&mut world, began, "keeps no leader", |world| world.leader() == Some(with_space));
     world.quiet = false;
     world.run_until(world.now + 5 * SECOND);
     world.quiet = true;
-    world.cut_off(1 << roomy);
+    world.isolate_only(1 << with_space);
     let began = world.now;
-    wait_for(&mut world, began, "serves no reads", |world| serves_reads(world, 1 << roomy));
+    wait_for(&mut world, began, "serves no reads", |world| serves_reads(world, 1 << with_space));
 }
 
 /// A corrupt log loses more entries after the node has surveyed it. The other nodes have all of them.
 #[test]
-fn damage_during_a_repair_begins_the_repair_anew() {
+fn corruption_during_a_repair_restarts_the_repair() {
     let mut world = three_nodes(|_| {});
-    let damaged = follower(&world);
-    world.die(damaged, Death::Kill, None);
-    let name = segments(&world, damaged).remove(0);
+    let victim = follower(&world);
+    world.die(victim, Death::Kill, None);
+    let name = segments(&world, victim).remove(0);
     // Recovery does not read a segment whose hint is intact.
     let hint = name.replace(".log", ".hint");
-    world.members[damaged].disk.delete(&hint).expect("the oldest segment has a hint");
-    [&hint, &name].iter().for_each(|file| world.members[damaged].harm.hits(file));
-    let rot = |world: &World, at| world.members[damaged].disk.rot(&name, at, 1).expect("an existing file");
+    world.members[victim].disk.delete(&hint).expect("the oldest segment has a hint");
+    [&hint, &name].iter().for_each(|file| world.members[victim].corruption.add_file(file));
+    let rot = |world: &World, at| world.members[victim].disk.rot(&name, at, 1).expect("an existing file");
     rot(&world, 4096 + 200);
-    world.schedule(world.now, What::Start(damaged));
+    world.schedule(world.now, SimEvent::Start(victim));
     world.run_until(world.now + 1);
-    assert!(world.members[damaged].repairing.is_some(), "no corruption is found");
+    assert!(world.members[victim].repairing.is_some(), "no corruption is found");
     (0..20).for_each(|more| rot(&world, 4096 + 500 + 300 * more));
     let began = world.now;
     wait_for(&mut world, began, "does not agree", |world| agree(world, 0));
@@ -179,7 +180,7 @@ fn damage_during_a_repair_begins_the_repair_anew() {
 /// The leader has entries that no other node has, and a corrupt hint, so it has lost its state but no entry. One other node fails
 /// permanently.
 #[test]
-fn a_node_that_has_lost_only_its_state_hands_its_entries_on() {
+fn a_node_that_has_lost_only_its_state_still_replicates_its_entries() {
     let mut world = three_nodes(|plan| plan.limits.retain_log_bytes = 4 * plan.segment_bytes);
     let ahead = world.leader().expect("a leader");
     let (gone, other) = ((ahead + 1) % 3, (ahead + 2) % 3);
@@ -197,10 +198,10 @@ fn a_node_that_has_lost_only_its_state_hands_its_entries_on() {
     for name in segments(&world, ahead) {
         let hint = name.replace(".log", ".hint");
         if world.members[ahead].disk.rot(&hint, 200, 1).is_ok() {
-            world.members[ahead].harm.hits(&hint);
+            world.members[ahead].corruption.add_file(&hint);
         }
     }
-    [ahead, other].into_iter().for_each(|node| world.schedule(world.now, What::Start(node)));
+    [ahead, other].into_iter().for_each(|node| world.schedule(world.now, SimEvent::Start(node)));
     world.run_until(world.now + 1);
     assert!(world.members[ahead].repairing.is_some(), "no corruption is found: {:?}", world.counts);
     let began = world.now;

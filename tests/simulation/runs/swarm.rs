@@ -4,8 +4,8 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::simulation::plan::{Fault, Plan};
-use crate::simulation::runs::report::Course;
-use crate::simulation::runs::{Failure, kept, run, shrink};
+use crate::simulation::runs::report::SwarmProgress;
+use crate::simulation::runs::{Violation, kept, run, shrink};
 
 /// The number of seeds, unless `APEXKV_SEEDS` or `APEXKV_THOROUGH` is set.
 const SEEDS: u64 = 200;
@@ -24,7 +24,7 @@ fn setting(name: &str) -> Option<u64> {
     Some(text.parse().unwrap_or_else(|_| panic!("{name}={text} is not a number")))
 }
 
-fn explain(seed: u64, plan: &Plan, failure: &Failure) -> String {
+fn explain(seed: u64, plan: &Plan, failure: &Violation) -> String {
     let test = if plan.changes { "no_change" } else { "no_seed" };
     let command = format!("APEXKV_SEED={seed} cargo test --lib swarm::{test} -- --nocapture");
     let small = shrink(plan, SHRINKING_RUNS);
@@ -67,7 +67,7 @@ fn replay(seed: u64, plan_of: fn(u64) -> Plan) {
 #[test]
 fn no_seed_violates_anything() {
     let usual = if setting("APEXKV_THOROUGH") == Some(1) { SEEDS_WITH_ALL } else { SEEDS };
-    try_seeds(usual, Plan::of, |course, seeds| if seeds >= SEEDS_WITH_ALL { course.missing() } else { Vec::new() });
+    try_seeds(usual, Plan::of, |progress, seeds| if seeds >= SEEDS_WITH_ALL { progress.missing() } else { Vec::new() });
 }
 
 /// Machines lose their disks, join and are removed, in addition to all other faults.
@@ -76,12 +76,12 @@ fn no_change_of_the_members_violates_anything() {
     try_seeds(
         SEEDS_WITH_CHANGES,
         Plan::changing,
-        |course, seeds| if seeds >= SEEDS_WITH_CHANGES { course.missing_changes() } else { Vec::new() },
+        |progress, seeds| if seeds >= SEEDS_WITH_CHANGES { progress.missing_changes() } else { Vec::new() },
     );
 }
 
 /// Runs many seeds. `missing` returns the events that this many seeds should have covered but did not.
-fn try_seeds(usual: u64, plan_of: fn(u64) -> Plan, missing: fn(&Course, u64) -> Vec<&'static str>) {
+fn try_seeds(usual: u64, plan_of: fn(u64) -> Plan, missing: fn(&SwarmProgress, u64) -> Vec<&'static str>) {
     if let Some(seed) = setting("APEXKV_SEED") {
         return on_its_own_thread(move || replay(seed, plan_of));
     }
@@ -90,7 +90,7 @@ fn try_seeds(usual: u64, plan_of: fn(u64) -> Plan, missing: fn(&Course, u64) -> 
     let failures_max = setting("APEXKV_FAILURES").unwrap_or(FAILURES_MAX);
     let threads = setting("APEXKV_THREADS").unwrap_or(std::thread::available_parallelism().map_or(1, |threads| threads.get() as u64));
     let next = AtomicU64::new(first);
-    let course = Mutex::new(Course::begin(first, seeds, setting("APEXKV_PROGRESS").is_some()));
+    let progress = Mutex::new(SwarmProgress::begin(first, seeds, setting("APEXKV_PROGRESS").is_some()));
     let failures = Mutex::new(Vec::new());
     let work = || loop {
         let failed = failures.lock().map_or(0, |failures| failures.len() as u64);
@@ -100,10 +100,10 @@ fn try_seeds(usual: u64, plan_of: fn(u64) -> Plan, missing: fn(&Course, u64) -> 
         }
         let plan = plan_of(seed);
         match run(&plan) {
-            Ok(report) => course.lock().expect(NO_PANIC).add(&report),
+            Ok(report) => progress.lock().expect(NO_PANIC).add(&report),
             Err(failure) => {
                 let text = explain(seed, &plan, &failure);
-                course.lock().expect(NO_PANIC).say(&text);
+                progress.lock().expect(NO_PANIC).print(&text);
                 failures.lock().expect(NO_PANIC).push(text);
             }
         }
@@ -115,9 +115,9 @@ fn try_seeds(usual: u64, plan_of: fn(u64) -> Plan, missing: fn(&Course, u64) -> 
         }
     });
     let failures = failures.into_inner().expect(NO_PANIC);
-    let course = course.into_inner().expect(NO_PANIC);
-    let missing = missing(&course, seeds);
-    course.end(failures.len());
+    let progress = progress.into_inner().expect(NO_PANIC);
+    let missing = missing(&progress, seeds);
+    progress.end(failures.len());
     assert!(failures.is_empty(), "{} schedules violate something:\n{}", failures.len(), failures.join("\n\n"));
     assert!(missing.is_empty(), "in {seeds} schedules there were none of these: {missing:?}");
 }
@@ -131,10 +131,10 @@ fn on_its_own_thread(work: impl FnOnce() + Send) {
 }
 
 #[test]
-fn the_same_seed_takes_the_same_course() {
-    let damages = |fault: &Fault| matches!(fault, Fault::Restore { .. } | Fault::Wipe { .. } | Fault::LoseWrite { .. });
-    let damaged = (0..).filter(|seed| Plan::of(*seed).faults.iter().any(|(_, fault)| damages(fault))).take(3);
-    for seed in [3, 5, 8].into_iter().chain(damaged) {
+fn the_same_seed_gives_the_same_run() {
+    let rolls_back = |fault: &Fault| matches!(fault, Fault::Restore { .. } | Fault::Wipe { .. } | Fault::LoseWrite { .. });
+    let corrupt = (0..).filter(|seed| Plan::of(*seed).faults.iter().any(|(_, fault)| rolls_back(fault))).take(3);
+    for seed in [3, 5, 8].into_iter().chain(corrupt) {
         let trace = || run(&Plan::of(seed)).map(|report| (report.trace, report.committed)).map_err(|failure| failure.message);
         assert_eq!(trace(), trace(), "seed {seed}");
     }

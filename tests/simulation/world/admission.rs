@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use apexkv::raft::EntryId;
-use apexkv::replica::admission::{Admission, State};
-use apexkv::replica::event::{ClientBatch, Event, OrderRequest, Request, Slot};
+use apexkv::replica::admission::{AdmissionControl, AdmissionState};
+use apexkv::replica::controller::commands::MembershipCommand;
+use apexkv::replica::event::{ClientBatch, Event, MembershipRequest, Request, Slot};
 use apexkv::replica::outcome::{Outcome, Reply};
-use apexkv::replica::steward::orders::Order;
 use apexkv::runtime::mailbox::bounded;
 
 use crate::simulation::world::World;
@@ -18,7 +18,7 @@ use crate::simulation::world::node::number_of;
 type RequestId = (u64, Slot);
 
 /// The reservation of a batch. It is released when the last of its requests is answered.
-pub(crate) struct Permit(Rc<Admission>);
+pub(crate) struct Permit(Rc<AdmissionControl>);
 
 impl Drop for Permit {
     fn drop(&mut self) {
@@ -28,7 +28,7 @@ impl Drop for Permit {
 
 /// The requests in flight in one process.
 pub(crate) struct Traffic {
-    admission: Rc<Admission>,
+    admission: Rc<AdmissionControl>,
     /// Admitted and not answered.
     in_flight: BTreeMap<RequestId, Rc<Permit>>,
     /// The writes that the replica has received but neither proposed nor answered, with their arrival numbers.
@@ -41,9 +41,9 @@ pub(crate) struct Traffic {
 }
 
 impl Traffic {
-    /// See [`Admission::set_oversized`].
+    /// See [`AdmissionControl::set_oversized`].
     pub(crate) fn new(oversized: usize) -> Traffic {
-        let admission = Rc::new(Admission::new(usize::MAX));
+        let admission = Rc::new(AdmissionControl::new(usize::MAX));
         admission.set_oversized(oversized);
         Traffic { admission, in_flight: BTreeMap::new(), writes: BTreeMap::new(), barriers: BTreeMap::new(), arrivals: 0, executed: 0 }
     }
@@ -109,8 +109,8 @@ impl World {
             self.counts.handovers += 1;
         }
         let state = replica.admission();
-        assert!(replica.is_leader() || state == State::Open, "{node} does not lead, and is {state:?}");
-        self.counts.backpressure += u64::from(state == State::WritesPaused && traffic.admission.state() != state);
+        assert!(replica.is_leader() || state == AdmissionState::Open, "{node} does not lead, and is {state:?}");
+        self.counts.backpressure += u64::from(state == AdmissionState::WritesPaused && traffic.admission.state() != state);
         traffic.admission.set_state(state);
         let drained = replica.is_draining() && replica.note_in_flight(traffic.admission.in_flight());
         assert!(!drained || traffic.in_flight.is_empty(), "{node} ends its drain with {:?} in flight", traffic.in_flight.keys());
@@ -123,7 +123,7 @@ impl World {
     pub(crate) fn order_transfer(&mut self, to: usize) {
         let Some(leader) = self.leader() else { return };
         let Some(process) = &self.members[leader].process else { return };
-        process.inbox.push(Event::Order(OrderRequest { order: Order::Transfer(number_of(to)), answer: bounded(1).0 }));
-        self.rouse(leader);
+        process.inbox.push(Event::Order(MembershipRequest { order: MembershipCommand::Transfer(number_of(to)), answer: bounded(1).0 }));
+        self.wake_soon(leader);
     }
 }

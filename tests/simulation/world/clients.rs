@@ -5,23 +5,23 @@
 
 use std::collections::BTreeMap;
 
-use apexkv::replica::event::{ClientBatch, Event, Looks, Request, Slot};
+use apexkv::replica::event::{ClientBatch, Event, Request, Slot, TransactionReads};
 use apexkv::replica::outcome::{Outcome, Reply};
+use apexkv::replica::permissions::Permissions;
 use apexkv::replica::reads::EarlyRead;
-use apexkv::replica::rights::Rights;
-use apexkv::replica::time::Moment;
+use apexkv::replica::time::LeaderTimeSample;
 use apexkv::storage::index::state::Located;
 
 use crate::simulation::plan::{MILLISECOND, SECOND, Time};
-use crate::simulation::world::counters::EVALUATOR;
+use crate::simulation::world::counters::EXECUTOR;
 use crate::simulation::world::dispatch::DISPATCHER;
 use crate::simulation::world::node::{number_of, position_of};
-use crate::simulation::world::operations::{Action, Pair, key_bytes};
-use crate::simulation::world::{What, World};
+use crate::simulation::world::operations::{ClientAction, TwoKeyTransaction, key_bytes};
+use crate::simulation::world::{SimEvent, World};
 
 /// A request that awaits its reply.
 #[derive(Clone, Copy, Debug)]
-enum Pending {
+enum PendingRequest {
     Write(usize),
     /// A read that is pipelined before that write.
     Lookup {
@@ -32,7 +32,7 @@ enum Pending {
 
 /// A read after the last write of its batch.
 #[derive(Clone, Debug)]
-enum Query {
+enum ReadQuery {
     Get(usize),
     /// One read of every key, and the page limit.
     Scan {
@@ -45,39 +45,39 @@ enum Query {
 #[derive(Clone, Debug)]
 struct Barrier {
     slot: Slot,
-    queries: Vec<Query>,
+    queries: Vec<ReadQuery>,
     proceed: bool,
     /// Set if the reads were looked up early and only await ReadIndex confirmation.
-    early: Option<Early>,
+    early: Option<EarlyLookup>,
 }
 
 /// The results of an early lookup.
 #[derive(Clone, Debug)]
-struct Early {
+struct EarlyLookup {
     position: u64,
     found: Vec<Option<Located>>,
 }
 
 /// A client and its current connection.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Client {
+pub(crate) struct SimulatedClient {
     /// The node and incarnation that it is connected to.
     server: Option<(usize, u64)>,
     /// The number of its current connection.
     epoch: u64,
     next_slot: Slot,
-    pending: BTreeMap<Slot, Pending>,
+    pending: BTreeMap<Slot, PendingRequest>,
     barrier: Option<Barrier>,
     /// Approximately when the oldest pending request was sent.
     since: Time,
     /// The highest version returned on this connection.
-    floor: u64,
+    max_version: u64,
     hint: Option<usize>,
 }
 
-impl Client {
+impl SimulatedClient {
     fn lookups(&self) -> bool {
-        self.pending.values().any(|pending| matches!(pending, Pending::Lookup { .. }))
+        self.pending.values().any(|pending| matches!(pending, PendingRequest::Lookup { .. }))
     }
 
     fn idle(&self) -> bool {
@@ -90,7 +90,7 @@ impl Client {
     }
 
     fn hang_up(&mut self) {
-        *self = Client { epoch: self.epoch + 1, hint: self.hint, ..Client::default() };
+        *self = SimulatedClient { epoch: self.epoch + 1, hint: self.hint, ..SimulatedClient::default() };
     }
 }
 
@@ -103,7 +103,7 @@ impl World {
     /// Runs a client's turn: connects, times out slow requests, and sends the next batch.
     pub(crate) fn client_turn(&mut self, number: usize) {
         let pause = self.random.between(self.plan.think);
-        self.schedule(self.now + pause, What::Client(number));
+        self.schedule(self.now + pause, SimEvent::Client(number));
         self.peek();
         if self.clients[number].server.is_none() && !self.connect(number) {
             return;
@@ -147,15 +147,15 @@ impl World {
         let Some(process) = &self.members[node].process else { return false };
         let client = &mut self.clients[number];
         client.epoch += 1;
-        client.server = Some((node, process.life));
+        client.server = Some((node, process.incarnation));
         client.next_slot = 1;
-        client.floor = 0;
+        client.max_version = 0;
         true
     }
 
-    fn draw_action(&mut self, key: u64) -> Option<Action> {
+    fn draw_action(&mut self, key: u64) -> Option<ClientAction> {
         let mix = self.plan.mix;
-        let total = mix.set + mix.delete + mix.compare_and_set + mix.get + mix.scan + mix.transaction + mix.mortal;
+        let total = mix.set + mix.delete + mix.compare_and_set + mix.get + mix.scan + mix.transaction + mix.set_with_ttl;
         let mut choice = self.random.below(total);
         let mut takes = |share: u64| {
             let taken = choice < share;
@@ -163,22 +163,22 @@ impl World {
             taken
         };
         if takes(mix.set) {
-            Some(Action::Set)
+            Some(ClientAction::Set)
         } else if takes(mix.delete) {
-            Some(Action::Delete)
+            Some(ClientAction::Delete)
         } else if takes(mix.compare_and_set) {
             let known = self.known[key as usize];
             let expected = *self.random.pick(&[known, known, known, 0, 1]);
-            Some(Action::CompareAndSet { expected })
+            Some(ClientAction::CompareAndSet { expected })
         } else if takes(mix.get) {
-            Some(Action::Get)
-        } else if takes(mix.mortal) {
-            Some(Action::SetFor { life: self.random.spread((1, 3_000)), deadline: 0 })
+            Some(ClientAction::Get)
+        } else if takes(mix.set_with_ttl) {
+            Some(ClientAction::SetWithTtl { ttl: self.random.spread((1, 3_000)), deadline: 0 })
         } else if takes(mix.transaction) && self.plan.keys > 1 {
             let expected = self.random.per_mille(500).then_some(self.known[key as usize]);
             let (answers, removes) = (self.random.per_mille(700), self.random.per_mille(300));
             let other = (key + self.random.between((1, self.plan.keys - 1))) % self.plan.keys;
-            Some(Action::Transaction(Pair { other, expected, removes, answers }))
+            Some(ClientAction::Transaction(TwoKeyTransaction { other, expected, removes, returns_states: answers }))
         } else {
             None
         }
@@ -195,7 +195,7 @@ impl World {
                 None => scan = true,
             }
         }
-        let settled = actions.iter().rposition(|(_, action)| *action != Action::Get).map_or(0, |last| last + 1);
+        let settled = actions.iter().rposition(|(_, action)| *action != ClientAction::Get).map_or(0, |last| last + 1);
         let Some(node) = self.clients[number].server_node() else { return };
         let Some(permit) = self.members[node].process.as_ref().and_then(|process| process.traffic.enter(settled > 0)) else { return };
         if self.plan.admission_control {
@@ -208,15 +208,15 @@ impl World {
             barrier: None,
             deadline_ms: self.random.between(self.plan.deadline_ms) as u32,
             timed: 0,
-            rights: Rights::Root,
+            rights: Permissions::Root,
         };
         for (_, action) in &mut actions {
-            if let Action::SetFor { life, deadline } = action {
+            if let ClientAction::SetWithTtl { ttl, deadline } = action {
                 let moment = self.moment(node);
-                *deadline = moment.deadline(*life);
+                *deadline = moment.deadline(*ttl);
                 batch.timed = moment.timed();
                 if moment.term > 0 {
-                    self.oracle.lives.give(self.now, *deadline, *life);
+                    self.oracle.expiries.record(self.now, *deadline, *ttl);
                 }
             }
         }
@@ -224,22 +224,22 @@ impl World {
         for (key, action) in &actions[..settled] {
             let operation = self.invoke(*key, *action);
             let slot = self.next_slot(number, operation);
-            if *action == Action::Get {
+            if *action == ClientAction::Get {
                 reads.push((slot, operation));
                 batch.requests.push(Request::Lookup { slot, key: Box::from(&key_bytes(*key)[..]) });
                 continue;
             }
             self.oracle.operations[operation].encode(operation, &mut batch.records);
             batch.requests.push(match action {
-                Action::Transaction(pair) if pair.answers => {
+                ClientAction::Transaction(pair) if pair.returns_states => {
                     let keys = || vec![Box::from(&key_bytes(*key)[..]), Box::from(&key_bytes(pair.other)[..])];
-                    Request::Transaction { slot, looks: Box::new(Looks { before: keys(), after: keys(), otherwise: keys() }) }
+                    Request::Transaction { slot, looks: Box::new(TransactionReads { before: keys(), after: keys(), otherwise: keys() }) }
                 }
                 _ => Request::Write { slot },
             });
             let client = &mut self.clients[number];
-            client.pending.insert(slot, Pending::Write(operation));
-            client.pending.extend(reads.drain(..).map(|(slot, read)| (slot, Pending::Lookup { read, write: operation })));
+            client.pending.insert(slot, PendingRequest::Write(operation));
+            client.pending.extend(reads.drain(..).map(|(slot, read)| (slot, PendingRequest::Lookup { read, write: operation })));
         }
         self.add_barrier(number, &mut batch, &actions[settled..], scan);
         if let Some(process) = &mut self.members[node].process {
@@ -251,10 +251,10 @@ impl World {
     }
 
     /// Returns the leader time as a node's connection threads and executor see it.
-    pub(crate) fn moment(&self, node: usize) -> Moment {
+    pub(crate) fn moment(&self, node: usize) -> LeaderTimeSample {
         let local = self.members[node].local(self.now) / 1000;
-        let newest = self.members[node].process.as_ref().map_or((Moment::default(), 0), |process| process.time);
-        Moment { age: local.saturating_sub(newest.1), ..newest.0 }
+        let newest = self.members[node].process.as_ref().map_or((LeaderTimeSample::default(), 0), |process| process.time);
+        LeaderTimeSample { age: local.saturating_sub(newest.1), ..newest.0 }
     }
 
     /// Allocates a slot on a connection. Its upper 32 bits are the number of the operation.
@@ -264,21 +264,21 @@ impl World {
         (operation as u64) << 32 | client.next_slot
     }
 
-    fn invoke(&mut self, key: u64, action: Action) -> usize {
+    fn invoke(&mut self, key: u64, action: ClientAction) -> usize {
         let bytes = self.random.between(self.plan.value_bytes);
         self.oracle.invoke(key, action, bytes)
     }
 
-    fn add_barrier(&mut self, number: usize, batch: &mut ClientBatch<u64>, gets: &[(u64, Action)], scan: bool) {
+    fn add_barrier(&mut self, number: usize, batch: &mut ClientBatch<u64>, gets: &[(u64, ClientAction)], scan: bool) {
         let mut queries = Vec::new();
         let slot = self.next_slot(number, self.oracle.operations.len());
         for (key, action) in gets {
-            queries.push(Query::Get(self.invoke(*key, *action)));
+            queries.push(ReadQuery::Get(self.invoke(*key, *action)));
         }
         if scan {
-            let reads = (0..self.plan.keys).map(|key| self.invoke(key, Action::Get)).collect();
+            let reads = (0..self.plan.keys).map(|key| self.invoke(key, ClientAction::Get)).collect();
             let limit = self.random.between((1, self.plan.keys + 1)) as usize;
-            queries.push(Query::Scan { reads, limit, keys_only: self.random.per_mille(500) });
+            queries.push(ReadQuery::Scan { reads, limit, keys_only: self.random.per_mille(500) });
         }
         if !queries.is_empty() {
             batch.barrier = Some(slot);
@@ -289,44 +289,44 @@ impl World {
     /// Looks reads up before they are confirmed, if the connection thread may do so. They enter the ReadIndex queue a little later.
     fn look_up_early(&mut self, number: usize, batch: &ClientBatch<u64>) -> bool {
         let client = &mut self.clients[number];
-        let (Some((node, life)), Some(barrier), true) = (client.server, &mut client.barrier, client.pending.is_empty()) else {
+        let (Some((node, incarnation)), Some(barrier), true) = (client.server, &mut client.barrier, client.pending.is_empty()) else {
             return false;
         };
-        let Some(process) = self.members[node].process.as_ref().filter(|process| process.life == life) else { return false };
-        let term = process.gate.serving();
+        let Some(process) = self.members[node].process.as_ref().filter(|process| process.incarnation == incarnation) else { return false };
+        let term = process.read_queue.serving();
         if term == 0 || self.random.per_mille(300) {
             return false;
         }
         let mut found = Vec::new();
         for query in &barrier.queries {
-            let Query::Get(read) = query else { return false };
+            let ReadQuery::Get(read) = query else { return false };
             found.push(process.store.lookup(&key_bytes(self.oracle.operations[*read].key)));
         }
-        barrier.early = Some(Early { position: process.store.applied(), found });
+        barrier.early = Some(EarlyLookup { position: process.store.applied(), found });
         let read = EarlyRead { client: batch.client, slot: barrier.slot, term, deadline_ms: batch.deadline_ms };
         let delay = self.random.spread((1, 5 * MILLISECOND));
-        self.schedule(self.now + delay, What::Enter { node, life, read: Box::new(read) });
+        self.schedule(self.now + delay, SimEvent::EnqueueRead { node, incarnation, read: Box::new(read) });
         self.counts.batches += 1;
         true
     }
 
     /// Adds an early read to the ReadIndex queue, as the connection thread does.
-    pub(crate) fn enter_gate(&mut self, node: usize, life: u64, read: EarlyRead<u64>) {
-        let Some(process) = self.members[node].process.as_ref().filter(|process| process.life == life) else { return };
-        if process.gate.enter(read) {
-            process.inbox.push(Event::Reads(process.gate.clone()));
-            self.rouse(node);
+    pub(crate) fn enqueue_read(&mut self, node: usize, incarnation: u64, read: EarlyRead<u64>) {
+        let Some(process) = self.members[node].process.as_ref().filter(|process| process.incarnation == incarnation) else { return };
+        if process.read_queue.enter(read) {
+            process.inbox.push(Event::Reads(process.read_queue.clone()));
+            self.wake_soon(node);
         }
     }
 
     fn deliver_batch(&mut self, number: usize, batch: ClientBatch<u64>) {
-        let Some((node, life)) = self.clients[number].server else { return };
-        let Some(process) = self.members[node].process.as_ref().filter(|process| process.life == life) else {
+        let Some((node, incarnation)) = self.clients[number].server else { return };
+        let Some(process) = self.members[node].process.as_ref().filter(|process| process.incarnation == incarnation) else {
             return self.clients[number].hang_up();
         };
         process.inbox.push(Event::Client(batch));
         self.counts.batches += 1;
-        self.rouse(node);
+        self.wake_soon(node);
     }
 
     /// Closes the connections to a node. The outcome of pending writes stays unknown.
@@ -340,8 +340,8 @@ impl World {
 
     /// Handles a node's reply to a request.
     pub(crate) fn answer(&mut self, node: usize, reply: Reply<u64>) {
-        if reply.client == EVALUATOR {
-            return self.answer_evaluator(node, reply.slot, &reply.outcome);
+        if reply.client == EXECUTOR {
+            return self.answer_executor(node, reply.slot, &reply.outcome);
         }
         if reply.client == DISPATCHER {
             return self.answer_dispatcher(reply.slot, &reply.outcome);
@@ -357,31 +357,32 @@ impl World {
         let pending = pending.unwrap_or_else(|| panic!("slot {} of client {number} is answered twice: {:?}", reply.slot, reply.outcome));
         self.note_hint(number, &reply.outcome);
         match pending {
-            Pending::Write(operation) => {
-                let outcome = self.judge_looks(operation, reply.outcome);
+            PendingRequest::Write(operation) => {
+                let outcome = self.check_transaction_reads(operation, reply.outcome);
                 let known = self.oracle.answered(operation, &outcome);
                 let key = self.oracle.operations[operation].key as usize;
                 self.counts.answer(&outcome);
                 if let Some(version) = known {
                     self.known[key] = version;
-                    self.clients[number].floor = self.clients[number].floor.max(version);
+                    self.clients[number].max_version = self.clients[number].max_version.max(version);
                 }
             }
-            Pending::Lookup { read, write } => self.answer_lookup(node, read, write, &reply.outcome),
+            PendingRequest::Lookup { read, write } => self.answer_lookup(node, read, write, &reply.outcome),
         }
         self.read_if_ready(number);
     }
 
     /// Checks the key states that a transaction returned. Returns the outcome without them.
-    fn judge_looks(&mut self, operation: usize, outcome: Outcome) -> Outcome {
+    fn check_transaction_reads(&mut self, operation: usize, outcome: Outcome) -> Outcome {
         let Outcome::Transacted(done) = outcome else { return outcome };
-        let (Action::Transaction(pair), Some(entry)) = (self.oracle.operations[operation].action, self.oracle.operations[operation].entry)
+        let (ClientAction::Transaction(pair), Some(entry)) =
+            (self.oracle.operations[operation].action, self.oracle.operations[operation].entry)
         else {
             panic!("{:?} is answered as a transaction: {done:?}", self.oracle.operations[operation])
         };
         let keys = [self.oracle.operations[operation].key, pair.other];
-        let places = if done.result.is_ok() { vec![entry.index - 1, entry.index] } else { vec![entry.index] };
-        let expected = places.iter().flat_map(|place| keys.map(|key| self.oracle.model.version_at(&key_bytes(key), *place)));
+        let indexes = if done.result.is_ok() { vec![entry.index - 1, entry.index] } else { vec![entry.index] };
+        let expected = indexes.iter().flat_map(|index| keys.map(|key| self.oracle.model.version_at(&key_bytes(key), *index)));
         let found = done.found.iter().map(|located| located.as_ref().map_or(0, |located| located.version));
         assert!(found.eq(expected), "the transaction at {entry} sees {:?} of {keys:?}", done.found);
         self.counts.transactions += 1;
@@ -413,9 +414,9 @@ impl World {
         self.oracle.read(read, entry.index - 1, version);
         self.counts.reads += 1;
         if let Outcome::Found(located) = outcome {
-            let life = self.members[node].process.as_ref().map_or(0, |process| process.life);
+            let incarnation = self.members[node].process.as_ref().map_or(0, |process| process.incarnation);
             let delay = self.random.spread((1, 20 * MILLISECOND));
-            self.schedule(self.now + delay, What::Value { node, life, read, located: Box::new(located.clone()) });
+            self.schedule(self.now + delay, SimEvent::Value { node, incarnation, read, located: Box::new(located.clone()) });
         }
     }
 
@@ -423,7 +424,7 @@ impl World {
         match outcome {
             Outcome::Proceed => {
                 if let Some(barrier) = self.clients[number].barrier.take_if(|barrier| barrier.early.is_some()) {
-                    return self.judge_early(number, barrier);
+                    return self.check_early_reads(number, barrier);
                 }
                 if let Some(barrier) = &mut self.clients[number].barrier {
                     barrier.proceed = true;
@@ -444,35 +445,35 @@ impl World {
         if client.pending.is_empty() && client.barrier.as_ref().is_some_and(|barrier| barrier.proceed) {
             let delay = self.random.spread((1, 5 * MILLISECOND));
             let epoch = client.epoch;
-            self.schedule(self.now + delay, What::Read { client: number, epoch });
+            self.schedule(self.now + delay, SimEvent::Read { client: number, epoch });
         }
     }
 
     /// Looks up the reads after the barrier, as the connection thread does.
     pub(crate) fn read_now(&mut self, number: usize, epoch: u64) {
         let client = &mut self.clients[number];
-        let (Some((node, life)), true) = (client.server, client.epoch == epoch) else { return };
-        let floor = client.floor;
+        let (Some((node, incarnation)), true) = (client.server, client.epoch == epoch) else { return };
+        let max_version = client.max_version;
         let Some(barrier) = client.barrier.take() else { return };
-        let Some(process) = self.members[node].process.as_ref().filter(|process| process.life == life) else { return };
+        let Some(process) = self.members[node].process.as_ref().filter(|process| process.incarnation == incarnation) else { return };
         let store = process.store.clone();
         let position = store.applied();
-        assert!(position >= floor, "client {number} reads at {position} on a connection that was answered {floor}");
+        assert!(position >= max_version, "client {number} reads at {position} on a connection that was answered {max_version}");
         for query in barrier.queries {
             match query {
-                Query::Get(read) => {
+                ReadQuery::Get(read) => {
                     let key = self.oracle.operations[read].key;
                     let located = store.lookup(&key_bytes(key));
                     self.oracle.read(read, position, located.as_ref().map_or(0, |located| located.version));
                     self.counts.reads += 1;
                     if let Some(located) = located {
-                        self.read_value(node, life, read, &located);
+                        self.read_value(node, incarnation, read, &located);
                     }
                 }
-                Query::Scan { reads, limit, keys_only } => {
+                ReadQuery::Scan { reads, limit, keys_only } => {
                     let page = store.scan(b"k", b"", limit, 1 << 20, keys_only);
                     self.check_page(position, &reads, limit, &page.entries, page.more);
-                    self.read_page(node, life, &reads, &page.entries, keys_only);
+                    self.read_page(node, incarnation, &reads, &page.entries, keys_only);
                     self.counts.scans += 1;
                 }
             }
@@ -480,15 +481,17 @@ impl World {
     }
 
     /// Checks early lookups that ReadIndex has confirmed.
-    fn judge_early(&mut self, number: usize, barrier: Barrier) {
-        let (Some((node, life)), Some(Early { position, found })) = (self.clients[number].server, barrier.early) else { return };
+    fn check_early_reads(&mut self, number: usize, barrier: Barrier) {
+        let (Some((node, incarnation)), Some(EarlyLookup { position, found })) = (self.clients[number].server, barrier.early) else {
+            return;
+        };
         for (query, located) in barrier.queries.iter().zip(found) {
-            let Query::Get(read) = query else { panic!("{query:?} was looked up early") };
+            let ReadQuery::Get(read) = query else { panic!("{query:?} was looked up early") };
             self.oracle.read(*read, position, located.as_ref().map_or(0, |located| located.version));
             self.counts.reads += 1;
             self.counts.early_reads += 1;
             if let Some(located) = located {
-                self.read_value(node, life, *read, &located);
+                self.read_value(node, incarnation, *read, &located);
             }
         }
     }
@@ -511,25 +514,25 @@ impl World {
     }
 
     /// Reads the values of a page, if the client wants them.
-    fn read_page(&mut self, node: usize, life: u64, reads: &[usize], entries: &[(Box<[u8]>, Located)], keys_only: bool) {
+    fn read_page(&mut self, node: usize, incarnation: u64, reads: &[usize], entries: &[(Box<[u8]>, Located)], keys_only: bool) {
         for read in reads {
             let key = key_bytes(self.oracle.operations[*read].key);
             match entries.iter().find(|(other, _)| **other == key) {
                 Some(_) if keys_only => self.oracle.read_version(*read),
-                Some((_, located)) => self.read_value(node, life, *read, located),
+                Some((_, located)) => self.read_value(node, incarnation, *read, located),
                 None => {}
             }
         }
     }
 
     /// Copies a value whose location was looked up earlier, as a connection thread does.
-    pub(crate) fn read_value(&mut self, node: usize, life: u64, read: usize, located: &Located) {
+    pub(crate) fn read_value(&mut self, node: usize, incarnation: u64, read: usize, located: &Located) {
         let member = &self.members[node];
-        let Some(process) = member.process.as_ref().filter(|process| process.life == life) else { return };
+        let Some(process) = member.process.as_ref().filter(|process| process.incarnation == incarnation) else { return };
         let (key, mut value) = (self.oracle.operations[read].key, Vec::new());
         match process.store.read(&key_bytes(key), located, &mut value) {
             Ok(()) => self.oracle.read_bytes(read, &value),
-            Err(error) => assert!(member.is_damaged(), "{node} cannot read version {}: {error}", located.version),
+            Err(error) => assert!(member.is_corrupt(), "{node} cannot read version {}: {error}", located.version),
         }
     }
 }

@@ -9,8 +9,8 @@ use apexkv::storage::log::jobs::Discarded;
 use apexkv::storage::log::jobs::Job;
 use apexkv::storage::log::jobs::MergeJob;
 
-use crate::simulation::world::node::Chore;
-use crate::simulation::world::{What, World};
+use crate::simulation::world::node::MergerJob;
+use crate::simulation::world::{SimEvent, World};
 
 /// The share of merge steps that are followed by a round of the Raft thread, per mille.
 const DISTURBED: u64 = 150;
@@ -24,19 +24,19 @@ impl World {
         }
         if let Some(bytes) = process.requests.pop_front() {
             process.preparing = Some(bytes);
-            let life = process.life;
-            self.schedule(self.now + time, What::Prepared { node, life });
+            let incarnation = process.incarnation;
+            self.schedule(self.now + time, SimEvent::Prepared { node, incarnation });
         }
     }
 
     /// Completes the preparer's current job.
-    pub(crate) fn prepared(&mut self, node: usize, life: u64) {
+    pub(crate) fn prepared(&mut self, node: usize, incarnation: u64) {
         let hung = self.members[node].hung_until;
         let full = self.members[node].full_until > self.now;
         if self.now < hung {
-            return self.schedule(hung, What::Prepared { node, life });
+            return self.schedule(hung, SimEvent::Prepared { node, incarnation });
         }
-        let Some(process) = self.members[node].process.as_mut().filter(|process| process.life == life) else { return };
+        let Some(process) = self.members[node].process.as_mut().filter(|process| process.incarnation == incarnation) else { return };
         let Some(bytes) = process.preparing.take() else { return };
         let prepared = process.preparer.prepare(bytes);
         let reserved = process.preparer.keep_reserve();
@@ -49,7 +49,7 @@ impl World {
                 assert!(full, "{node} is out of space on a disk that is not full: {reason}");
                 self.counts.full += 1;
                 process.inbox.push(Event::NotPrepared(reason));
-                self.rouse(node);
+                self.wake_soon(node);
             }
             Err(PrepareError::Fatal(error)) => return self.fatal(node, &error),
         }
@@ -60,13 +60,13 @@ impl World {
     }
 
     /// Completes the hinter's current job.
-    pub(crate) fn hinted(&mut self, node: usize, life: u64) {
+    pub(crate) fn hinted(&mut self, node: usize, incarnation: u64) {
         let member = &mut self.members[node];
         if self.now < member.hung_until {
             let hung = member.hung_until;
-            return self.schedule(hung, What::Hinted { node, life });
+            return self.schedule(hung, SimEvent::Hinted { node, incarnation });
         }
-        let Some(process) = member.process.as_mut().filter(|process| process.life == life) else { return };
+        let Some(process) = member.process.as_mut().filter(|process| process.incarnation == incarnation) else { return };
         let Some(job) = process.hinting.take() else { return };
         match process.hinter.make(&job) {
             Ok(hinted) => {
@@ -77,57 +77,57 @@ impl World {
             Err(PrepareError::Full(reason)) => {
                 assert!(member.full_until > self.now, "{node} is out of space on a disk that is not full: {reason}");
                 process.inbox.push(Event::NotHinted { retry: true });
-                self.rouse(node);
+                self.wake_soon(node);
             }
             Err(PrepareError::Fatal(error @ Error::Corrupt { .. })) => {
-                assert!(member.harm.is_any(), "{node} finds corruption on an intact disk: {error}");
+                assert!(member.corruption.is_any(), "{node} finds corruption on an intact disk: {error}");
                 process.inbox.push(Event::NotHinted { retry: false });
-                self.rouse(node);
+                self.wake_soon(node);
             }
             Err(PrepareError::Fatal(error)) => self.fatal(node, &error),
         }
     }
 
     /// Queues a job for the merger.
-    pub(crate) fn ask_merger(&mut self, node: usize, chore: Chore) {
+    pub(crate) fn queue_merger_job(&mut self, node: usize, job: MergerJob) {
         let Some(process) = &mut self.members[node].process else { return };
-        process.chores.push_back(chore);
-        if process.chores.len() == 1 && process.merger.is_some() {
-            self.begin_chore(node);
+        process.merger_jobs.push_back(job);
+        if process.merger_jobs.len() == 1 && process.merger.is_some() {
+            self.begin_merger_job(node);
         }
     }
 
-    fn begin_chore(&mut self, node: usize) {
+    fn begin_merger_job(&mut self, node: usize) {
         let time = self.disk_time(node, self.plan.prepare);
         let Some(process) = &self.members[node].process else { return };
-        let life = process.life;
-        if !process.chores.is_empty() {
-            self.schedule(self.now + time, What::Chore { node, life });
+        let incarnation = process.incarnation;
+        if !process.merger_jobs.is_empty() {
+            self.schedule(self.now + time, SimEvent::MergerJobDone { node, incarnation });
         }
     }
 
     /// Completes the merger's current job.
-    pub(crate) fn chore_done(&mut self, node: usize, life: u64) {
+    pub(crate) fn merger_job_done(&mut self, node: usize, incarnation: u64) {
         let hung = self.members[node].hung_until;
         if self.now < hung {
-            return self.schedule(hung, What::Chore { node, life });
+            return self.schedule(hung, SimEvent::MergerJobDone { node, incarnation });
         }
-        let Some(process) = self.members[node].process.as_mut().filter(|process| process.life == life) else { return };
-        match process.chores.pop_front() {
-            Some(Chore::Merge(job)) => self.merge(node, life, &job),
-            Some(Chore::Discard(files)) => self.discard(node, files),
+        let Some(process) = self.members[node].process.as_mut().filter(|process| process.incarnation == incarnation) else { return };
+        match process.merger_jobs.pop_front() {
+            Some(MergerJob::Merge(job)) => self.merge(node, incarnation, &job),
+            Some(MergerJob::Discard(files)) => self.discard(node, files),
             None => panic!("the merger of {node} has no job to complete"),
         }
-        if self.alive(node, life) {
-            self.begin_chore(node);
+        if self.alive(node, incarnation) {
+            self.begin_merger_job(node);
         }
     }
 
-    fn merge(&mut self, node: usize, life: u64, job: &MergeJob) {
+    fn merge(&mut self, node: usize, incarnation: u64, job: &MergeJob) {
         let Some(merger) = self.members[node].process.as_mut().and_then(|process| process.merger.take()) else { return };
         let rounds = self.counts.merge_rounds;
         let merged = merger.merge(job, &mut |_| {
-            if self.random.per_mille(DISTURBED) && self.alive(node, life) {
+            if self.random.per_mille(DISTURBED) && self.alive(node, incarnation) {
                 self.counts.merge_rounds += 1;
                 self.round(node);
             }
@@ -136,7 +136,7 @@ impl World {
             self.counts.merges_disturbed += 1;
         }
         let member = &mut self.members[node];
-        let Some(process) = member.process.as_mut().filter(|process| process.life == life) else { return };
+        let Some(process) = member.process.as_mut().filter(|process| process.incarnation == incarnation) else { return };
         process.merger = Some(merger);
         match merged {
             Ok(merged) => {
@@ -147,12 +147,12 @@ impl World {
             Err(PrepareError::Full(reason)) => {
                 assert!(member.full_until > self.now, "{node} is out of space on a disk that is not full: {reason}");
                 process.inbox.push(Event::NotMerged { damaged: None });
-                self.rouse(node);
+                self.wake_soon(node);
             }
             Err(PrepareError::Fatal(Error::Corrupt { file, .. })) => {
-                assert!(member.harm.is_any(), "{node} finds corruption on an intact disk: {file}");
+                assert!(member.corruption.is_any(), "{node} finds corruption on an intact disk: {file}");
                 process.inbox.push(Event::NotMerged { damaged: Some(file) });
-                self.rouse(node);
+                self.wake_soon(node);
             }
             Err(PrepareError::Fatal(error)) => self.fatal(node, &error),
         }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use apexkv::replica::event::{ClientBatch, Event, Request, Slot};
 use apexkv::replica::outcome::Outcome;
-use apexkv::replica::rights::Rights;
+use apexkv::replica::permissions::Permissions;
 use apexkv::storage::files::record::{Operation, bind_index, bind_term, encode_operation};
 
 use crate::simulation::world::World;
@@ -35,7 +35,7 @@ impl World {
     /// applied, which the model checks for every read.
     pub(crate) fn expire_on_access(&mut self, node: usize, keys: impl Iterator<Item = u64>) {
         let Some(process) = &self.members[node].process else { return };
-        let Some((term, time)) = process.gate.overdue() else { return };
+        let Some((term, time)) = process.read_queue.overdue() else { return };
         assert_eq!(Some((term, time)), process.replica.leader_time(), "{node} publishes a time that is not its own");
         let (mut records, mut count) = (Vec::new(), 0);
         for key in keys.map(key_bytes) {
@@ -82,9 +82,10 @@ impl World {
         let Some(permit) = process.traffic.enter(true) else { return };
         process.traffic.hold(permit, DISPATCHER, slots.clone());
         let requests = slots.map(|slot| Request::Write { slot }).collect();
-        let batch = ClientBatch { client: DISPATCHER, requests, records, barrier: None, deadline_ms: 1_000, timed, rights: Rights::Root };
+        let batch =
+            ClientBatch { client: DISPATCHER, requests, records, barrier: None, deadline_ms: 1_000, timed, rights: Permissions::Root };
         process.inbox.push(Event::Client(batch));
-        self.rouse(node);
+        self.wake_soon(node);
     }
 
     /// Checks a node's reply to a write of its dispatcher.

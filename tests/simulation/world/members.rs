@@ -11,22 +11,22 @@ use std::collections::BTreeSet;
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
-use apexkv::peers::members::roll::Roll;
+use apexkv::peers::members::known_members::KnownMembers;
 use apexkv::raft::{NodeId, quorum};
-use apexkv::replica::event::{Event, OrderRequest};
-use apexkv::replica::steward::orders::Order;
-use apexkv::replica::steward::{Applicant, Wish};
+use apexkv::replica::controller::commands::MembershipCommand;
+use apexkv::replica::controller::{JoinMode, JoinRequest};
+use apexkv::replica::event::{Event, MembershipRequest};
 use apexkv::runtime::mailbox::bounded;
 use apexkv::storage::disk::simulated::SimulatedDisk;
 use apexkv::storage::files::membership::{MembershipEntry, Plan as Intent, Role, VOTERS_MAX};
 use apexkv::storage::recovery::directory::Directory;
 
 use crate::simulation::plan::{Death, Fault, MILLISECOND, SECOND, Time};
-use crate::simulation::world::node::{CLASSES, LinkOut, Member, number_of, position_of};
-use crate::simulation::world::{What, World};
+use crate::simulation::world::node::{CLASSES, LinkOut, SimulatedNode, number_of, position_of};
+use crate::simulation::world::{SimEvent, World};
 
 /// The interval at which empty nodes repeat their join requests, and operators their commands.
-const ASK_AGAIN: Time = 100 * MILLISECOND;
+const RETRY_INTERVAL: Time = 100 * MILLISECOND;
 /// An operator gives up after this many attempts.
 const REPETITIONS: u32 = 30;
 
@@ -34,9 +34,9 @@ const REPETITIONS: u32 = 30;
 const UNNOTICED: Time = SECOND;
 
 /// A machine with an empty disk that asks to join the cluster.
-pub(crate) struct Candidate {
+pub(crate) struct JoiningMachine {
     disk: Arc<SimulatedDisk>,
-    applicant: Applicant,
+    request: JoinRequest,
     /// When it is switched on.
     from: Time,
 }
@@ -44,7 +44,7 @@ pub(crate) struct Candidate {
 /// The pending external changes to the membership.
 #[derive(Default)]
 pub(crate) struct Changes {
-    candidates: Vec<Candidate>,
+    joining: Vec<JoiningMachine>,
     /// The members that operators want to remove, each with the number of attempts left.
     leaving: Vec<(NodeId, u32)>,
     /// The members whose disks are unmounted, and when they will be mounted again.
@@ -58,7 +58,7 @@ pub(crate) struct Changes {
 impl World {
     // ---- faults ----
 
-    pub(crate) fn strike_members(&mut self, fault: Fault) {
+    pub(crate) fn inject_membership_fault(&mut self, fault: Fault) {
         match fault {
             Fault::LoseDisk { node, down } => {
                 self.lose_disk(node, down);
@@ -85,8 +85,8 @@ impl World {
 
     /// Whether the intact nodes among these voters form a quorum without `node`.
     fn can_spare(&self, node: NodeId, voters: &[NodeId]) -> bool {
-        let sound = |member: &Member| !member.gone && !member.is_damaged();
-        quorum::reached(voters, |voter| voter != node && self.members.get(position_of(voter)).is_some_and(sound))
+        let intact = |member: &SimulatedNode| !member.gone && !member.is_corrupt();
+        quorum::reached(voters, |voter| voter != node && self.members.get(position_of(voter)).is_some_and(intact))
     }
 
     /// Whether a member's disk may be lost or corrupted now. The others must remain a quorum in every membership that could take effect.
@@ -109,7 +109,7 @@ impl World {
             return false;
         }
         self.end_disk_of(node);
-        self.switch_on(self.members[node].name.clone(), Wish::Wait, down);
+        self.switch_on(self.members[node].name.clone(), JoinMode::Wait, down);
         true
     }
 
@@ -135,10 +135,10 @@ impl World {
                 }
                 self.end_disk_of(successor);
             }
-            self.changes.candidates.retain(|candidate| candidate.applicant.id != name);
+            self.changes.joining.retain(|machine| machine.request.id != name);
             self.members[node].gone = false;
             self.counts.disks_back += 1;
-            self.schedule(self.now, What::Start(node));
+            self.schedule(self.now, SimEvent::Start(node));
         }
     }
 
@@ -147,33 +147,33 @@ impl World {
         let Some(newest) = self.newest_members() else { return };
         for id in newest.membership.members.iter().map(|member| &member.id) {
             let runs = self.members.iter().any(|member| member.name == *id && !member.gone);
-            if !runs && self.changes.candidates.iter().all(|candidate| candidate.applicant.id != *id) {
-                self.switch_on(id.clone(), Wish::Wait, 0);
+            if !runs && self.changes.joining.iter().all(|machine| machine.request.id != *id) {
+                self.switch_on(id.clone(), JoinMode::Wait, 0);
             }
         }
     }
 
-    fn switch_on(&mut self, name: String, wish: Wish, pause: Time) {
+    fn switch_on(&mut self, name: String, wish: JoinMode, pause: Time) {
         let disk = SimulatedDisk::new(self.random.number());
         let directory = Directory::open(disk.boot(), &name).unwrap_or_else(|error| panic!("an empty disk is refused: {error}"));
-        let applicant = Applicant { uuid: directory.identity().uuid, id: name.clone(), address: name, wish };
+        let request = JoinRequest { uuid: directory.identity().uuid, id: name.clone(), address: name, wish };
         drop(directory);
         disk.kill();
-        self.changes.candidates.push(Candidate { disk, applicant, from: self.now + pause });
+        self.changes.joining.push(JoiningMachine { disk, request, from: self.now + pause });
     }
 
     // ---- the work of the peer threads ----
 
     /// Delivers join requests, notifies removed nodes, and repeats the operators' commands.
-    pub(crate) fn look_at_members(&mut self) {
-        self.schedule(self.now + ASK_AGAIN, What::Members);
+    pub(crate) fn membership_tick(&mut self) {
+        self.schedule(self.now + RETRY_INTERVAL, SimEvent::Members);
         self.mount();
         self.replace_disks();
-        let here = self.changes.candidates.iter().filter(|candidate| candidate.from <= self.now);
-        let applicants: Vec<Applicant> = here.map(|candidate| candidate.applicant.clone()).collect();
-        for applicant in &applicants {
-            if let Some(told) = self.ask_any().filter(|told| told.membership.with_uuid(applicant.uuid).is_some()) {
-                self.admit(applicant.uuid, &told);
+        let here = self.changes.joining.iter().filter(|machine| machine.from <= self.now);
+        let requests: Vec<JoinRequest> = here.map(|machine| machine.request.clone()).collect();
+        for request in &requests {
+            if let Some(told) = self.ask_any().filter(|told| told.membership.with_uuid(request.uuid).is_some()) {
+                self.admit(request.uuid, &told);
             }
         }
         for node in 0..self.members.len() {
@@ -181,11 +181,11 @@ impl World {
                 self.tell_removed(node, &told);
             }
             if let Some(process) = &self.members[node].process {
-                process.inbox.push(Event::Applicants(applicants.clone()));
-                self.rouse(node);
+                process.inbox.push(Event::Applicants(requests.clone()));
+                self.wake_soon(node);
             }
         }
-        self.give_orders();
+        self.send_removals();
     }
 
     /// Possibly lets a node learn from the membership `told` that it was removed.
@@ -214,31 +214,31 @@ impl World {
 
     /// Tells a joining node its id, and starts it as a member.
     fn admit(&mut self, uuid: u128, told: &MembershipEntry) {
-        let candidates = &mut self.changes.candidates;
-        let Some(at) = candidates.iter().position(|candidate| candidate.applicant.uuid == uuid) else { return };
-        let (Candidate { disk, applicant, .. }, Some(own)) = (candidates.remove(at), told.membership.with_uuid(uuid)) else { return };
+        let joining = &mut self.changes.joining;
+        let Some(at) = joining.iter().position(|machine| machine.request.uuid == uuid) else { return };
+        let (JoiningMachine { disk, request, .. }, Some(own)) = (joining.remove(at), told.membership.with_uuid(uuid)) else { return };
         let node = position_of(own.number);
-        self.make_places(node + 1);
+        self.grow_members(node + 1);
         assert!(self.members[node].name.is_empty(), "{} and {} are both member {}", self.members[node].name, own.id, own.number);
         let mut directory = Directory::open(disk.boot(), &own.id).unwrap_or_else(|error| panic!("{} cannot start: {error}", own.id));
-        directory.admit(&self.founding, told).unwrap_or_else(|error| panic!("{} cannot join: {error}", own.id));
+        directory.admit(&self.bootstrap, told).unwrap_or_else(|error| panic!("{} cannot join: {error}", own.id));
         drop(directory);
         disk.kill();
-        self.members[node] = Member::new(applicant.id, disk);
+        self.members[node] = SimulatedNode::new(request.id, disk);
         self.counts.admitted += 1;
-        self.schedule(self.now + MILLISECOND, What::Start(node));
+        self.schedule(self.now + MILLISECOND, SimEvent::Start(node));
     }
 
     /// Grows the member list to `count`. The new positions stay inactive until their disks are known.
-    fn make_places(&mut self, count: usize) {
+    fn grow_members(&mut self, count: usize) {
         while self.members.len() < count {
-            self.members.push(Member { gone: true, ..Member::new(String::new(), SimulatedDisk::new(0)) });
+            self.members.push(SimulatedNode { gone: true, ..SimulatedNode::new(String::new(), SimulatedDisk::new(0)) });
         }
         self.network.grow(count);
         self.oracle.grow(count);
     }
 
-    fn give_orders(&mut self) {
+    fn send_removals(&mut self) {
         let noticed = self.now > self.changes.lost_at + UNNOTICED;
         let Some(leader) = self.leader().filter(|leader| noticed && self.members[*leader].paused_until <= self.now) else { return };
         let Some(newest) = self.newest_members() else { return };
@@ -248,12 +248,12 @@ impl World {
             *left -= 1;
             let others: Vec<NodeId> = newest.membership.config().voters.into_iter().filter(|voter| voter != member).collect();
             if let Some(process) = self.members[leader].process.as_ref().filter(|_| self.can_spare(*member, &others)) {
-                let order = Order::Remove { member: *member, accepts_less: true };
-                process.inbox.push(Event::Order(OrderRequest { order, answer: bounded(1).0 }));
+                let order = MembershipCommand::Remove { member: *member, accepts_less: true };
+                process.inbox.push(Event::Order(MembershipRequest { order, answer: bounded(1).0 }));
             }
         }
         self.changes.leaving = leaving;
-        self.rouse(leader);
+        self.wake_soon(leader);
     }
 
     // ---- links ----
@@ -262,12 +262,12 @@ impl World {
     pub(crate) fn follow_members(&mut self, node: usize) {
         let member = &mut self.members[node];
         let Some(process) = &mut member.process else { return };
-        let (in_force, committed) = (process.replica.membership_entry(), process.replica.committed_membership());
-        if process.followed == Some((in_force.id, committed.id)) {
+        let (effective, committed) = (process.replica.membership_entry(), process.replica.committed_membership());
+        if process.followed == Some((effective.id, committed.id)) {
             return;
         }
-        process.followed = Some((in_force.id, committed.id));
-        member.known = Some(in_force.clone());
+        process.followed = Some((effective.id, committed.id));
+        member.known = Some(effective.clone());
         self.link_members(node);
     }
 
@@ -275,11 +275,11 @@ impl World {
     fn link_members(&mut self, node: usize) {
         let name = &self.members[node].name;
         let Some(process) = &self.members[node].process else { return };
-        let roll = Roll::of(&self.founding, &process.position.latest(), &process.told);
-        process.marks.follow(&roll);
-        let others = roll.members().filter(|member| member.number != number_of(node) && member.id != *name);
+        let known_members = KnownMembers::of(&self.bootstrap, &process.position.latest(), &process.reported_membership);
+        process.watermarks.follow(&known_members);
+        let others = known_members.members().filter(|member| member.number != number_of(node) && member.id != *name);
         let wanted: BTreeSet<usize> = others.map(|member| position_of(member.number)).collect();
-        self.make_places(wanted.last().map_or(0, |last| last + 1));
+        self.grow_members(wanted.last().map_or(0, |last| last + 1));
         for (peer, class) in self.links_of(node).into_iter().filter(|(peer, _)| !wanted.contains(peer)) {
             let link = self.members[node].process.as_mut().and_then(|process| process.links.remove(&(peer, class)));
             if let Some(connection) = link.and_then(|link| link.connection) {
@@ -301,16 +301,16 @@ impl World {
     pub(crate) fn introduce(&mut self, one: usize, other: usize) -> bool {
         for (from, to) in [(one, other), (other, one)] {
             let Some(process) = &self.members[from].process else { return false };
-            let newest = Roll::of(&self.founding, &process.position.latest(), &process.told).newest().clone();
+            let newest = KnownMembers::of(&self.bootstrap, &process.position.latest(), &process.reported_membership).newest().clone();
             let Some(process) = &mut self.members[to].process else { return false };
-            if newest.id > process.told.id {
-                process.told = newest;
+            if newest.id > process.reported_membership.id {
+                process.reported_membership = newest;
                 self.link_members(to);
             }
         }
         let knows = |node: usize, peer: usize| {
             let process = self.members[node].process.as_ref();
-            process.is_some_and(|process| process.marks.of(Some(number_of(peer)), &process.position).is_some())
+            process.is_some_and(|process| process.watermarks.of(Some(number_of(peer)), &process.position).is_some())
         };
         knows(one, other) && knows(other, one)
     }
@@ -324,7 +324,7 @@ impl World {
     }
 
     /// Cancels the operators' pending removals, and mounts all disks.
-    pub(crate) fn end_orders(&mut self) {
+    pub(crate) fn end_membership_changes(&mut self) {
         self.changes.leaving.clear();
         self.changes.unmounted.iter_mut().for_each(|(_, at)| *at = 0);
     }
@@ -332,14 +332,15 @@ impl World {
 
 /// Whether the membership has converged: no lost disk is a member, every machine that can join has joined, and every useful learner is
 /// promoted.
-pub(crate) fn all_are_placed(world: &World) -> bool {
+pub(crate) fn membership_is_settled(world: &World) -> bool {
     let Some(MembershipEntry { membership, .. }) = world.newest_members() else { return false };
     let is_here = |number| world.members.get(position_of(number)).is_some_and(|member| !member.gone);
     let learns = membership.members.iter().filter(|member| member.role == Role::Learner && member.plan != Intent::Stay).count();
     let voters = membership.config().voters.len();
     let all_vote = voters == VOTERS_MAX || learns <= voters % 2;
     // A machine that was removed before its disk came back waits for an operator.
-    let may_wait = |asks: &Applicant| asks.wish == Wish::Wait && membership.members.iter().all(|member| member.id != asks.id);
-    let all_in = world.changes.candidates.iter().all(|candidate| may_wait(&candidate.applicant));
+    let may_wait =
+        |request: &JoinRequest| request.wish == JoinMode::Wait && membership.members.iter().all(|member| member.id != request.id);
+    let all_in = world.changes.joining.iter().all(|machine| may_wait(&machine.request));
     all_in && membership.members.iter().all(|member| is_here(member.number)) && all_vote
 }

@@ -22,7 +22,7 @@ pub(crate) mod clients;
 pub(crate) mod counters;
 pub(crate) mod disk_threads;
 pub(crate) mod dispatch;
-pub(crate) mod inquiry;
+pub(crate) mod log_repair;
 pub(crate) mod members;
 pub(crate) mod network;
 pub(crate) mod node;
@@ -39,102 +39,102 @@ use apexkv::peers::wire::handshake::{Hello, LinkClass};
 use apexkv::replica::reads::EarlyRead;
 use apexkv::storage::disk::simulated::{DiskImage, SimulatedDisk};
 use apexkv::storage::index::state::Located;
-use apexkv::storage::recovery::directory::Founding;
+use apexkv::storage::recovery::directory::BootstrapRecord;
 
 use crate::simulation::oracles::Oracle;
-use crate::simulation::oracles::lives::Lives;
+use crate::simulation::oracles::time::Expiries;
 use crate::simulation::plan::{Death, Fault, Plan, Time};
 use crate::simulation::random::Random;
 use crate::simulation::runs::counts::Counts;
-use crate::simulation::world::clients::Client;
+use crate::simulation::world::clients::SimulatedClient;
 use crate::simulation::world::counters::Counters;
 use crate::simulation::world::dispatch::Dispatch;
 use crate::simulation::world::members::Changes;
 use crate::simulation::world::network::{Handshake, Network};
-use crate::simulation::world::node::{Member, found_cluster, name_of};
-use crate::simulation::world::transfers::{Leg, Transfer};
+use crate::simulation::world::node::{SimulatedNode, bootstrap_cluster, name_of};
+use crate::simulation::world::transfers::{SnapshotTransfer, TransferStep};
 
 /// A scheduled event.
-pub(crate) enum What {
+pub(crate) enum SimEvent {
     Wake {
         node: usize,
-        life: u64,
+        incarnation: u64,
     },
     JobDone {
         node: usize,
-        life: u64,
+        incarnation: u64,
     },
     Prepared {
         node: usize,
-        life: u64,
+        incarnation: u64,
     },
     Hinted {
         node: usize,
-        life: u64,
+        incarnation: u64,
     },
     /// The merger has finished a job.
-    Chore {
+    MergerJobDone {
         node: usize,
-        life: u64,
+        incarnation: u64,
     },
     /// A connection thread adds a read that it looked up early to the ReadIndex queue.
-    Enter {
+    EnqueueRead {
         node: usize,
-        life: u64,
+        incarnation: u64,
         read: Box<EarlyRead<u64>>,
     },
     /// The scrubber has read a file.
     Scrubbed {
         node: usize,
-        life: u64,
+        incarnation: u64,
     },
     /// A process that hit corruption exits.
-    Ended {
+    ExitOnCorruption {
         node: usize,
-        life: u64,
+        incarnation: u64,
     },
     /// A process with corruption asks its peers for their data status.
-    Ask {
+    AskPeers {
         node: usize,
-        life: u64,
+        incarnation: u64,
     },
-    Marks {
+    FlushWatermarks {
         node: usize,
-        life: u64,
+        incarnation: u64,
     },
     Start(usize),
     /// The next step in the repair of a log.
     Repair {
         node: usize,
-        life: u64,
+        incarnation: u64,
     },
     Dial {
         from: usize,
         to: usize,
         class: LinkClass,
-        life: u64,
+        incarnation: u64,
         dialing: u64,
     },
     Hello(Box<Handshake>),
     Welcome(Box<Handshake>),
     Opened(usize, Box<Hello>),
     Deliver(usize),
-    Stray {
+    Duplicate {
         from: usize,
         to: usize,
         /// The sender's incarnation when it sent the message.
-        life: u64,
+        incarnation: u64,
         bytes: Vec<u8>,
     },
     /// A step of a snapshot transfer. Steps of an older `connection` of that transfer are ignored.
     Transfer {
         number: usize,
         connection: u64,
-        leg: Leg,
+        leg: TransferStep,
     },
     SenderEnds(usize),
     ReceiverEnds(usize),
-    Pulse(usize),
+    Keepalive(usize),
     Client(usize),
     /// Empty nodes send their join requests.
     Members,
@@ -144,7 +144,7 @@ pub(crate) enum What {
     },
     Value {
         node: usize,
-        life: u64,
+        incarnation: u64,
         read: usize,
         located: Box<Located>,
     },
@@ -160,30 +160,30 @@ pub(crate) enum What {
 
 /// All scheduled events, ordered by time and then by scheduling order. The heap holds only small keys; the events stay in a slab.
 #[derive(Default)]
-struct Queue {
+struct EventQueue {
     order: BinaryHeap<Reverse<(Time, u64, u32)>>,
-    planned: Vec<Option<What>>,
+    planned: Vec<Option<SimEvent>>,
     free: Vec<u32>,
     sequence: u64,
 }
 
-impl Queue {
-    fn push(&mut self, at: Time, what: What) {
-        let place = self.free.pop().unwrap_or(self.planned.len() as u32);
-        if place as usize == self.planned.len() {
+impl EventQueue {
+    fn push(&mut self, at: Time, event: SimEvent) {
+        let slot = self.free.pop().unwrap_or(self.planned.len() as u32);
+        if slot as usize == self.planned.len() {
             self.planned.push(None);
         }
-        self.planned[place as usize] = Some(what);
+        self.planned[slot as usize] = Some(event);
         self.sequence += 1;
-        self.order.push(Reverse((at, self.sequence, place)));
+        self.order.push(Reverse((at, self.sequence, slot)));
     }
 
     /// Removes the next event that is due before `until`.
-    fn pop_before(&mut self, until: Time) -> Option<(Time, What)> {
+    fn pop_before(&mut self, until: Time) -> Option<(Time, SimEvent)> {
         self.order.peek().filter(|Reverse((at, ..))| *at < until)?;
-        let Reverse((at, _, place)) = self.order.pop()?;
-        self.free.push(place);
-        self.planned[place as usize].take().map(|what| (at, what))
+        let Reverse((at, _, slot)) = self.order.pop()?;
+        self.free.push(slot);
+        self.planned[slot as usize].take().map(|event| (at, event))
     }
 }
 
@@ -203,17 +203,17 @@ impl Trace {
 pub(crate) struct World {
     pub(crate) plan: Plan,
     pub(crate) now: Time,
-    queue: Queue,
+    queue: EventQueue,
     pub(crate) random: Random,
-    pub(crate) founding: Arc<Founding>,
-    pub(crate) members: Vec<Member>,
+    pub(crate) bootstrap: Arc<BootstrapRecord>,
+    pub(crate) members: Vec<SimulatedNode>,
     pub(crate) changes: Changes,
     pub(crate) network: Network,
     /// All snapshot transfers of the run, finished ones included.
-    pub(crate) transfers: Vec<Transfer>,
+    pub(crate) transfers: Vec<SnapshotTransfer>,
     pub(crate) counters: Counters,
     pub(crate) dispatch: Dispatch,
-    pub(crate) clients: Vec<Client>,
+    pub(crate) clients: Vec<SimulatedClient>,
     pub(crate) oracle: Oracle,
     /// The newest version that any client has learned, for each key.
     pub(crate) known: Vec<u64>,
@@ -228,18 +228,18 @@ pub(crate) struct World {
 }
 
 /// Freshly bootstrapped clusters, by number of nodes.
-type Founded = HashMap<usize, (Arc<Founding>, Vec<DiskImage>)>;
+type BootstrappedClusters = HashMap<usize, (Arc<BootstrapRecord>, Vec<DiskImage>)>;
 
 thread_local! {
-    static FOUNDED: std::cell::RefCell<Founded> = std::cell::RefCell::default();
+    static BOOTSTRAPPED: std::cell::RefCell<BootstrappedClusters> = std::cell::RefCell::default();
 }
 
 /// Returns a bootstrapped cluster. Bootstrap takes longer than many runs and always gives the same result, so each thread caches it.
-fn founded(nodes: usize) -> (Arc<Founding>, Vec<DiskImage>) {
-    FOUNDED.with_borrow_mut(|founded| {
-        let entry = founded.entry(nodes).or_insert_with(|| {
-            let (founding, images) = found_cluster(nodes).unwrap_or_else(|error| panic!("bootstrap fails: {error}"));
-            (Arc::new(founding), images)
+fn bootstrapped(nodes: usize) -> (Arc<BootstrapRecord>, Vec<DiskImage>) {
+    BOOTSTRAPPED.with_borrow_mut(|cache| {
+        let entry = cache.entry(nodes).or_insert_with(|| {
+            let (bootstrap, images) = bootstrap_cluster(nodes).unwrap_or_else(|error| panic!("bootstrap fails: {error}"));
+            (Arc::new(bootstrap), images)
         });
         entry.clone()
     })
@@ -247,26 +247,26 @@ fn founded(nodes: usize) -> (Arc<Founding>, Vec<DiskImage>) {
 
 impl World {
     pub(crate) fn new(plan: Plan) -> World {
-        let (founding, images) = founded(plan.nodes);
+        let (bootstrap, images) = bootstrapped(plan.nodes);
         let mut members = Vec::new();
         for (node, image) in images.into_iter().enumerate() {
             let disk = SimulatedDisk::new(plan.seed ^ node as u64);
             disk.restore(image);
-            members.push(Member::new(name_of(node), disk));
+            members.push(SimulatedNode::new(name_of(node), disk));
         }
         let mut world = World {
             now: 0,
-            queue: Queue::default(),
+            queue: EventQueue::default(),
             random: Random::new(plan.seed, 3),
-            founding,
+            bootstrap,
             members,
             changes: Changes::default(),
             network: Network::new(plan.nodes),
             transfers: Vec::new(),
             counters: Counters::default(),
             dispatch: Dispatch::default(),
-            clients: vec![Client::default(); plan.clients],
-            oracle: Oracle::new(plan.nodes, Lives::new(&plan)),
+            clients: vec![SimulatedClient::default(); plan.clients],
+            oracle: Oracle::new(plan.nodes, Expiries::new(&plan)),
             known: vec![0; plan.keys as usize],
             interrupted: HashMap::new(),
             failing: HashMap::new(),
@@ -277,104 +277,106 @@ impl World {
         };
         for node in 0..world.plan.nodes {
             let at = world.random.below(20_000);
-            world.schedule(at, What::Start(node));
+            world.schedule(at, SimEvent::Start(node));
         }
         for client in 0..world.plan.clients {
             let at = world.random.below(300_000);
-            world.schedule(at, What::Client(client));
+            world.schedule(at, SimEvent::Client(client));
         }
         if world.plan.changes {
-            world.schedule(0, What::Members);
+            world.schedule(0, SimEvent::Members);
         }
         for (at, fault) in world.plan.faults.clone() {
-            world.schedule(at, What::Fault(fault));
+            world.schedule(at, SimEvent::Fault(fault));
         }
         world
     }
 
-    pub(crate) fn schedule(&mut self, at: Time, what: What) {
-        self.queue.push(at, what);
+    pub(crate) fn schedule(&mut self, at: Time, event: SimEvent) {
+        self.queue.push(at, event);
     }
 
     /// Runs all events that are due before `until`.
     pub(crate) fn run_until(&mut self, until: Time) {
-        while let Some((at, what)) = self.queue.pop_before(until) {
+        while let Some((at, event)) = self.queue.pop_before(until) {
             self.now = self.now.max(at);
             self.oracle.now = self.now;
-            self.happen(what);
+            self.handle(event);
         }
         self.now = self.now.max(until);
     }
 
     /// Returns the node whose threads handle an event. The event is postponed while that node is paused.
-    fn actor(&self, what: &What) -> Option<usize> {
-        match what {
-            What::Wake { node, .. }
-            | What::JobDone { node, .. }
-            | What::Prepared { node, .. }
-            | What::Hinted { node, .. }
-            | What::Chore { node, .. }
-            | What::Enter { node, .. }
-            | What::Scrubbed { node, .. }
-            | What::Ask { node, .. }
-            | What::Repair { node, .. }
-            | What::Marks { node, .. } => Some(*node),
-            What::Value { node, .. } => Some(*node),
-            What::Dial { from, .. } => Some(*from),
-            What::Hello(handshake) => Some(handshake.to),
-            What::Welcome(handshake) => Some(handshake.from),
-            What::Opened(number, _) | What::Deliver(number) | What::ReceiverEnds(number) => Some(self.network.connections[*number].to),
-            What::SenderEnds(number) => Some(self.network.connections[*number].from),
-            What::Stray { to, .. } => Some(*to),
-            What::Transfer { number, leg, .. } => Some(self.transfers[*number].actor(leg)),
-            What::Read { client, .. } => self.clients[*client].server_node(),
+    fn actor(&self, event: &SimEvent) -> Option<usize> {
+        match event {
+            SimEvent::Wake { node, .. }
+            | SimEvent::JobDone { node, .. }
+            | SimEvent::Prepared { node, .. }
+            | SimEvent::Hinted { node, .. }
+            | SimEvent::MergerJobDone { node, .. }
+            | SimEvent::EnqueueRead { node, .. }
+            | SimEvent::Scrubbed { node, .. }
+            | SimEvent::AskPeers { node, .. }
+            | SimEvent::Repair { node, .. }
+            | SimEvent::FlushWatermarks { node, .. } => Some(*node),
+            SimEvent::Value { node, .. } => Some(*node),
+            SimEvent::Dial { from, .. } => Some(*from),
+            SimEvent::Hello(handshake) => Some(handshake.to),
+            SimEvent::Welcome(handshake) => Some(handshake.from),
+            SimEvent::Opened(number, _) | SimEvent::Deliver(number) | SimEvent::ReceiverEnds(number) => {
+                Some(self.network.connections[*number].to)
+            }
+            SimEvent::SenderEnds(number) => Some(self.network.connections[*number].from),
+            SimEvent::Duplicate { to, .. } => Some(*to),
+            SimEvent::Transfer { number, leg, .. } => Some(self.transfers[*number].actor(leg)),
+            SimEvent::Read { client, .. } => self.clients[*client].server_node(),
             _ => None,
         }
     }
 
-    fn happen(&mut self, what: What) {
-        if let Some(node) = self.actor(&what) {
+    fn handle(&mut self, event: SimEvent) {
+        if let Some(node) = self.actor(&event) {
             let until = self.members[node].paused_until;
             if until > self.now {
-                if let (What::Wake { life, .. }, Some(process)) = (&what, &mut self.members[node].process)
-                    && process.life == *life
+                if let (SimEvent::Wake { incarnation, .. }, Some(process)) = (&event, &mut self.members[node].process)
+                    && process.incarnation == *incarnation
                     && process.wake_at == Some(self.now)
                 {
                     process.wake_at = Some(until);
                 }
-                return self.schedule(until, what);
+                return self.schedule(until, event);
             }
         }
-        match what {
-            What::Wake { node, life } => self.wake(node, life),
-            What::JobDone { node, life } => self.job_done(node, life),
-            What::Prepared { node, life } => self.prepared(node, life),
-            What::Hinted { node, life } => self.hinted(node, life),
-            What::Chore { node, life } => self.chore_done(node, life),
-            What::Enter { node, life, read } => self.enter_gate(node, life, *read),
-            What::Scrubbed { node, life } => self.scrubbed(node, life),
-            What::Ask { node, life } => self.ask_all(node, life),
-            What::Ended { node, life } => self.ended_over_damage(node, life),
-            What::Marks { node, life } => self.flush_marks(node, life),
-            What::Start(node) => self.start(node),
-            What::Repair { node, life } => self.repair(node, life),
-            What::Dial { from, to, class, life, dialing } => self.dial(from, to, class, life, dialing),
-            What::Hello(handshake) => self.hello_arrives(handshake),
-            What::Welcome(handshake) => self.welcome_arrives(handshake),
-            What::Opened(number, hello) => self.opened(number, &hello),
-            What::Deliver(number) => self.deliver(number),
-            What::Stray { from, to, life, bytes } => self.stray(from, to, life, &bytes),
-            What::Transfer { number, connection, leg } => self.transfer(number, connection, leg),
-            What::SenderEnds(number) => self.sender_ends(number),
-            What::ReceiverEnds(number) => self.receiver_ends(number),
-            What::Pulse(number) => self.pulse(number),
-            What::Client(number) => self.client_turn(number),
-            What::Members => self.look_at_members(),
-            What::Read { client, epoch } => self.read_now(client, epoch),
-            What::Value { node, life, read, located } => self.read_value(node, life, read, &located),
-            What::Fault(fault) => self.strike(fault),
-            What::CutPower { node, death, down } => self.cut_power(node, death, down),
-            What::FreeSpace(node) => self.free_space(node),
+        match event {
+            SimEvent::Wake { node, incarnation } => self.wake(node, incarnation),
+            SimEvent::JobDone { node, incarnation } => self.job_done(node, incarnation),
+            SimEvent::Prepared { node, incarnation } => self.prepared(node, incarnation),
+            SimEvent::Hinted { node, incarnation } => self.hinted(node, incarnation),
+            SimEvent::MergerJobDone { node, incarnation } => self.merger_job_done(node, incarnation),
+            SimEvent::EnqueueRead { node, incarnation, read } => self.enqueue_read(node, incarnation, *read),
+            SimEvent::Scrubbed { node, incarnation } => self.scrubbed(node, incarnation),
+            SimEvent::AskPeers { node, incarnation } => self.ask_all(node, incarnation),
+            SimEvent::ExitOnCorruption { node, incarnation } => self.exit_on_corruption(node, incarnation),
+            SimEvent::FlushWatermarks { node, incarnation } => self.flush_watermarks(node, incarnation),
+            SimEvent::Start(node) => self.start(node),
+            SimEvent::Repair { node, incarnation } => self.repair(node, incarnation),
+            SimEvent::Dial { from, to, class, incarnation, dialing } => self.dial(from, to, class, incarnation, dialing),
+            SimEvent::Hello(handshake) => self.hello_arrives(handshake),
+            SimEvent::Welcome(handshake) => self.welcome_arrives(handshake),
+            SimEvent::Opened(number, hello) => self.opened(number, &hello),
+            SimEvent::Deliver(number) => self.deliver(number),
+            SimEvent::Duplicate { from, to, incarnation, bytes } => self.deliver_duplicate(from, to, incarnation, &bytes),
+            SimEvent::Transfer { number, connection, leg } => self.transfer(number, connection, leg),
+            SimEvent::SenderEnds(number) => self.sender_ends(number),
+            SimEvent::ReceiverEnds(number) => self.receiver_ends(number),
+            SimEvent::Keepalive(number) => self.check_keepalive(number),
+            SimEvent::Client(number) => self.client_turn(number),
+            SimEvent::Members => self.membership_tick(),
+            SimEvent::Read { client, epoch } => self.read_now(client, epoch),
+            SimEvent::Value { node, incarnation, read, located } => self.read_value(node, incarnation, read, &located),
+            SimEvent::Fault(fault) => self.inject(fault),
+            SimEvent::CutPower { node, death, down } => self.cut_power(node, death, down),
+            SimEvent::FreeSpace(node) => self.free_space(node),
         }
     }
 

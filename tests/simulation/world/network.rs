@@ -8,18 +8,18 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use apexkv::peers::members::identity::{Mark, judge};
-use apexkv::peers::registry::{Age, Severable};
+use apexkv::peers::members::identity::{Watermark, judge};
+use apexkv::peers::registry::{LinkGeneration, Severable};
 use apexkv::peers::wire::handshake::{Hello, LinkClass};
 use apexkv::peers::wire::messages::LinkFrame;
 use apexkv::peers::wire::{frame, messages};
 use apexkv::raft::{Message, NodeId};
 use apexkv::replica::actions::Outgoing;
-use apexkv::replica::event::{Incoming, LinkChange, Note};
+use apexkv::replica::event::{Incoming, LinkChange, ReplicaMessage};
 
 use crate::simulation::plan::{Death, MILLISECOND, SECOND, Time};
-use crate::simulation::world::node::{CLASSES, number_of, position_of, standing};
-use crate::simulation::world::{What, World};
+use crate::simulation::world::node::{CLASSES, number_of, position_of, this_node};
+use crate::simulation::world::{SimEvent, World};
 
 /// A link is closed after this long without a byte.
 pub(crate) const SILENCE: Time = 5 * SECOND;
@@ -39,13 +39,13 @@ pub(crate) enum Packet {
 }
 
 /// A connection, for one direction and link class.
-pub(crate) struct Connection {
+pub(crate) struct PeerConnection {
     pub(crate) from: usize,
     pub(crate) to: usize,
     class: LinkClass,
-    sender_life: u64,
-    receiver_life: u64,
-    age: Age,
+    sender_incarnation: u64,
+    receiver_incarnation: u64,
+    age: LinkGeneration,
     queue: VecDeque<Packet>,
     sending: bool,
     receiving: bool,
@@ -60,11 +60,11 @@ pub(crate) struct Connection {
 pub(crate) struct Handshake {
     pub(crate) from: usize,
     pub(crate) to: usize,
-    sender_life: u64,
-    receiver_life: u64,
+    sender_incarnation: u64,
+    receiver_incarnation: u64,
     dialing: u64,
     /// The dialer's watermark for the acceptor before the handshake.
-    before: Option<Mark>,
+    before: Option<Watermark>,
     hello: Hello,
     welcome: Option<Hello>,
 }
@@ -72,7 +72,7 @@ pub(crate) struct Handshake {
 /// All connections of the run, and the current network faults.
 #[derive(Default)]
 pub(crate) struct Network {
-    pub(crate) connections: Vec<Connection>,
+    pub(crate) connections: Vec<PeerConnection>,
     /// Until when packets from one node to another are held back.
     blocked: Vec<Vec<Time>>,
     slow: Vec<Vec<(Time, Time)>>,
@@ -148,11 +148,11 @@ impl World {
     pub(crate) fn dial_later(&mut self, from: usize, to: usize, class: LinkClass, pause: Time) {
         let at = self.now + pause;
         let Some(process) = &mut self.members[from].process else { return };
-        let life = process.life;
+        let incarnation = process.incarnation;
         let Some(link) = process.links.get_mut(&(to, class)) else { return };
         link.dialing += 1;
         let dialing = link.dialing;
-        self.schedule(at, What::Dial { from, to, class, life, dialing });
+        self.schedule(at, SimEvent::Dial { from, to, class, incarnation, dialing });
     }
 
     fn dial_again(&mut self, from: usize, to: usize, class: LinkClass, extra: Time) {
@@ -165,34 +165,35 @@ impl World {
         self.dial_later(from, to, class, extra + pause * random / 1000);
     }
 
-    pub(crate) fn dial(&mut self, from: usize, to: usize, class: LinkClass, life: u64, dialing: u64) {
-        let founding = self.founding.clone();
-        let receiver_life = match &self.members[to].process {
+    pub(crate) fn dial(&mut self, from: usize, to: usize, class: LinkClass, incarnation: u64, dialing: u64) {
+        let bootstrap = self.bootstrap.clone();
+        let receiver_incarnation = match &self.members[to].process {
             _ if self.is_blocked(from, to) || self.is_blocked(to, from) || self.lacks_evidence(from, to) => None,
-            Some(process) => Some(process.life),
+            Some(process) => Some(process.incarnation),
             None => None,
         };
-        let Some(process) = self.members[from].process.as_mut().filter(|process| process.life == life) else { return };
+        let Some(process) = self.members[from].process.as_mut().filter(|process| process.incarnation == incarnation) else { return };
         if process.links.get(&(to, class)).is_none_or(|link| link.dialing != dialing || link.connection.is_some()) {
             return;
         }
-        let Some(receiver_life) = receiver_life else {
+        let Some(receiver_incarnation) = receiver_incarnation else {
             let timeout = if self.members[to].powered && !self.is_blocked(from, to) { 0 } else { 500 * MILLISECOND };
             return self.dial_again(from, to, class, timeout);
         };
-        let before = process.marks.of(Some(number_of(to)), &process.position);
-        let hello = process.hello(&founding, class);
-        let handshake = Handshake { from, to, sender_life: life, receiver_life, dialing, before, hello, welcome: None };
+        let before = process.watermarks.of(Some(number_of(to)), &process.position);
+        let hello = process.hello(&bootstrap, class);
+        let handshake =
+            Handshake { from, to, sender_incarnation: incarnation, receiver_incarnation, dialing, before, hello, welcome: None };
         let at = self.now + self.latency(from, to);
-        self.schedule(at, What::Hello(Box::new(handshake)));
+        self.schedule(at, SimEvent::Hello(Box::new(handshake)));
     }
 
     /// Whether both processes are still alive and can communicate. If not, the dialer tries again.
-    fn goes_on(&mut self, handshake: &Handshake) -> bool {
+    fn can_continue(&mut self, handshake: &Handshake) -> bool {
         let Handshake { from, to, .. } = *handshake;
-        let alive = self.alive(from, handshake.sender_life) && self.alive(to, handshake.receiver_life);
+        let alive = self.alive(from, handshake.sender_incarnation) && self.alive(to, handshake.receiver_incarnation);
         let open = alive && !self.is_blocked(from, to) && !self.is_blocked(to, from) && !self.lacks_evidence(from, to);
-        if !open && self.alive(from, handshake.sender_life) {
+        if !open && self.alive(from, handshake.sender_incarnation) {
             self.refused(handshake, 2 * SECOND);
         }
         open
@@ -207,24 +208,24 @@ impl World {
     }
 
     pub(crate) fn hello_arrives(&mut self, mut handshake: Box<Handshake>) {
-        if !self.goes_on(&handshake) {
+        if !self.can_continue(&handshake) {
             return;
         }
-        let (founding, to) = (self.founding.clone(), handshake.to);
+        let (bootstrap, to) = (self.bootstrap.clone(), handshake.to);
         if !self.introduce(handshake.from, to) {
             return self.refused(&handshake, 0);
         }
         let name = self.members[to].name.clone();
         let Some(process) = &mut self.members[to].process else { return };
         let peer = Some(number_of(handshake.from));
-        let verdict = process.marks.admit(standing(&name, &founding), peer, &handshake.hello, &process.position);
+        let verdict = process.watermarks.admit(this_node(&name, &bootstrap), peer, &handshake.hello, &process.position);
         match verdict {
             Ok(Ok(())) => {
-                self.check_belief(to, handshake.from);
+                self.check_accepted_peer(to, handshake.from);
                 let Some(process) = &mut self.members[to].process else { return };
-                handshake.welcome = Some(process.hello(&founding, handshake.hello.link));
+                handshake.welcome = Some(process.hello(&bootstrap, handshake.hello.link));
                 let at = self.now + self.latency(to, handshake.from) + self.random.below(2 * MILLISECOND);
-                self.schedule(at, What::Welcome(handshake));
+                self.schedule(at, SimEvent::Welcome(handshake));
             }
             Ok(Err(refusal)) => {
                 self.note_refusal(handshake.from, &refusal);
@@ -235,25 +236,25 @@ impl World {
     }
 
     pub(crate) fn welcome_arrives(&mut self, handshake: Box<Handshake>) {
-        if !self.goes_on(&handshake) {
+        if !self.can_continue(&handshake) {
             return;
         }
         let (from, to) = (handshake.from, handshake.to);
         if !self.introduce(from, to) {
             return self.refused(&handshake, 0);
         }
-        let founding = self.founding.clone();
+        let bootstrap = self.bootstrap.clone();
         let name = self.members[from].name.clone();
         let Some(welcome) = &handshake.welcome else { return };
         let Some(process) = &mut self.members[from].process else { return };
-        let now = process.marks.of(Some(number_of(to)), &process.position);
-        let known = |mark: Option<Mark>| mark.map(|mark| (mark.boot, mark.nonce));
+        let now = process.watermarks.of(Some(number_of(to)), &process.position);
+        let known = |mark: Option<Watermark>| mark.map(|mark| (mark.boot, mark.nonce));
         let mark = if known(handshake.before) == known(now) { handshake.before } else { now };
-        if let Err(refusal) = judge(standing(&name, &founding), mark.as_ref(), welcome) {
+        if let Err(refusal) = judge(this_node(&name, &bootstrap), mark.as_ref(), welcome) {
             self.note_refusal(to, &refusal);
             return self.refused(&handshake, 0);
         }
-        self.check_belief(from, to);
+        self.check_accepted_peer(from, to);
         let Some(process) = &mut self.members[from].process else { return };
         let class = handshake.hello.link;
         let number = self.network.connections.len();
@@ -262,13 +263,13 @@ impl World {
             return;
         }
         link.connection = Some(number);
-        self.network.connections.push(Connection {
+        self.network.connections.push(PeerConnection {
             from,
             to,
             class,
-            sender_life: handshake.sender_life,
-            receiver_life: handshake.receiver_life,
-            age: Age::of(&handshake.hello),
+            sender_incarnation: handshake.sender_incarnation,
+            receiver_incarnation: handshake.receiver_incarnation,
+            age: LinkGeneration::of(&handshake.hello),
             queue: VecDeque::new(),
             sending: true,
             receiving: false,
@@ -277,21 +278,21 @@ impl World {
             term_seen: handshake.hello.term,
             passed_on: 0,
         });
-        self.rouse(from);
+        self.wake_soon(from);
         let at = self.now + self.latency(from, to);
         self.network.connections[number].last_arrival = at;
-        self.schedule(at, What::Opened(number, Box::new(handshake.hello)));
-        self.schedule(self.now + SILENCE / 2, What::Pulse(number));
+        self.schedule(at, SimEvent::Opened(number, Box::new(handshake.hello)));
+        self.schedule(self.now + SILENCE / 2, SimEvent::Keepalive(number));
     }
 
     /// Handles the arrival of the dialer's first keepalive.
     pub(crate) fn opened(&mut self, number: usize, hello: &Hello) {
-        let Connection { from, to, receiver_life, sending, .. } = self.network.connections[number];
+        let PeerConnection { from, to, receiver_incarnation, sending, .. } = self.network.connections[number];
         if self.is_blocked(from, to) && sending {
             let at = self.network.blocked[from][to];
-            return self.schedule(at, What::Opened(number, Box::new(hello.clone())));
+            return self.schedule(at, SimEvent::Opened(number, Box::new(hello.clone())));
         }
-        if !self.alive(to, receiver_life) {
+        if !self.alive(to, receiver_incarnation) {
             return;
         }
         let stream = Arc::new(Sever { connection: number, list: self.network.severed.clone() });
@@ -306,12 +307,12 @@ impl World {
             self.network.connections[older].receiving = false;
             self.end_at_sender_later(older);
         }
-        self.rouse(to);
-        self.kick(to, from);
+        self.wake_soon(to);
+        self.redial_now(to, from);
     }
 
     /// Redials the links to a peer immediately, skipping their backoff, because the peer is alive.
-    fn kick(&mut self, from: usize, to: usize) {
+    fn redial_now(&mut self, from: usize, to: usize) {
         for class in CLASSES {
             let Some(process) = &mut self.members[from].process else { return };
             let Some(link) = process.links.get_mut(&(to, class)) else { continue };
@@ -356,14 +357,14 @@ impl World {
             && self.random.per_mille(self.plan.duplication)
         {
             let at = self.now + self.random.spread((MILLISECOND, 2 * SECOND));
-            let life = self.members[from].lives;
-            self.schedule(at, What::Stray { from, to, life, bytes: bytes.clone() });
+            let incarnation = self.members[from].incarnations;
+            self.schedule(at, SimEvent::Duplicate { from, to, incarnation, bytes: bytes.clone() });
         }
         self.enqueue(number, packet);
     }
 
     /// Sends a note on the control link. Without an open link the note is lost.
-    pub(crate) fn send_note(&mut self, from: usize, peer: NodeId, note: &Note) {
+    pub(crate) fn send_note(&mut self, from: usize, peer: NodeId, note: &ReplicaMessage) {
         let Some(process) = &self.members[from].process else { return };
         let link = process.links.get(&(position_of(peer), LinkClass::Control)).and_then(|link| link.connection);
         if let Some(number) = link.filter(|number| self.network.connections[*number].queue.len() < QUEUE_MAX) {
@@ -380,17 +381,17 @@ impl World {
             && let Some(process) = &self.members[from].process
         {
             process.registry.inbox().link(number_of(to), LinkChange::Dropped);
-            self.rouse(from);
+            self.wake_soon(from);
         }
     }
 
     fn encode(&mut self, from: usize, outgoing: &Outgoing) -> Option<Vec<u8>> {
         let mut bytes = Vec::new();
-        let records = |out: &mut Vec<u8>| outgoing.records.iter().try_for_each(|piece| piece.write_to(out));
+        let records = |out: &mut Vec<u8>| outgoing.records.iter().try_for_each(|slice| slice.write_to(out));
         match messages::encode(&mut bytes, &outgoing.envelope, records) {
             Ok(()) => Some(bytes),
             Err(error) => {
-                assert!(self.members[from].is_damaged(), "{from} cannot send {:?}: {error}", outgoing.envelope);
+                assert!(self.members[from].is_corrupt(), "{from} cannot send {:?}: {error}", outgoing.envelope);
                 self.fatal_link(from, &error);
                 None
             }
@@ -398,34 +399,34 @@ impl World {
     }
 
     fn enqueue(&mut self, number: usize, packet: Packet) {
-        let Connection { from, to, last_arrival, .. } = self.network.connections[number];
+        let PeerConnection { from, to, last_arrival, .. } = self.network.connections[number];
         let at = last_arrival.max(self.now + self.latency(from, to));
         let connection = &mut self.network.connections[number];
         connection.last_arrival = at;
         connection.queue.push_back(packet);
-        self.schedule(at, What::Deliver(number));
+        self.schedule(at, SimEvent::Deliver(number));
     }
 
     /// Delivers the next packet of a connection, unless a partition holds it back.
     pub(crate) fn deliver(&mut self, number: usize) {
-        let Connection { from, to, receiver_life, receiving, .. } = self.network.connections[number];
+        let PeerConnection { from, to, receiver_incarnation, receiving, .. } = self.network.connections[number];
         if self.is_blocked(from, to) {
             let at = self.network.blocked[from][to];
-            return self.schedule(at, What::Deliver(number));
+            return self.schedule(at, SimEvent::Deliver(number));
         }
         let Some(packet) = self.network.connections[number].queue.pop_front() else { return };
-        if !self.alive(to, receiver_life) || !receiving {
+        if !self.alive(to, receiver_incarnation) || !receiving {
             if self.members[to].powered {
                 self.end_at_sender_later(number);
             }
             return;
         }
         self.network.connections[number].last_heard = self.now;
-        let sender_life = self.network.connections[number].sender_life;
-        self.check_words(from, sender_life);
+        let sender_incarnation = self.network.connections[number].sender_incarnation;
+        self.check_sender(from, sender_incarnation);
         let bytes = match packet {
             Packet::Bytes(bytes) => bytes,
-            Packet::Late(outgoing) if self.alive(from, sender_life) => match self.encode(from, &outgoing) {
+            Packet::Late(outgoing) if self.alive(from, sender_incarnation) => match self.encode(from, &outgoing) {
                 Some(bytes) => bytes,
                 None => return,
             },
@@ -445,7 +446,7 @@ impl World {
         let promises = !matches!(envelope.message, Message::PreVote { .. } | Message::PreVoteReply { .. });
         if envelope.term > connection.term_seen && promises {
             connection.term_seen = envelope.term;
-            process.marks.note_term(number_of(from), envelope.term);
+            process.watermarks.note_term(number_of(from), envelope.term);
         }
         if let Message::Heartbeat { .. } = envelope.message {
             let answer = process.position.latest().answer_to(&envelope);
@@ -457,21 +458,21 @@ impl World {
         }
         let incoming = Incoming { envelope, records };
         process.registry.deliver(number_of(from), connection.class, connection.age, |inbox| inbox.message(incoming));
-        self.rouse(to);
+        self.wake_soon(to);
     }
 
-    fn note_arrives(&mut self, number: usize, note: Note) {
-        let Connection { from, to, class, age, .. } = self.network.connections[number];
+    fn note_arrives(&mut self, number: usize, note: ReplicaMessage) {
+        let PeerConnection { from, to, class, age, .. } = self.network.connections[number];
         if let Some(process) = &self.members[to].process {
             process.registry.deliver(number_of(from), class, age, |inbox| inbox.note(number_of(from), note));
-            self.rouse(to);
+            self.wake_soon(to);
         }
     }
 
     /// Delivers a message a second time, regardless of the state of its connection.
-    pub(crate) fn stray(&mut self, from: usize, to: usize, life: u64, bytes: &[u8]) {
+    pub(crate) fn deliver_duplicate(&mut self, from: usize, to: usize, incarnation: u64, bytes: &[u8]) {
         // No message may reach a rolled-back node.
-        let outdated = self.is_outdated(from, to, life) || self.members[to].rolled_back.is_some();
+        let outdated = self.is_outdated(from, to, incarnation) || self.members[to].rolled_back.is_some();
         if self.is_blocked(from, to) || self.members[to].process.is_none() || outdated {
             return;
         }
@@ -479,16 +480,16 @@ impl World {
         if let Some(process) = &self.members[to].process {
             self.counts.repeated += 1;
             process.registry.inbox().message(Incoming { envelope, records });
-            self.rouse(to);
+            self.wake_soon(to);
         }
     }
 
     // ---- closing ----
 
     /// Closes the links of a node that has died.
-    pub(crate) fn links_of_the_dead(&mut self, node: usize, death: Death) {
+    pub(crate) fn close_links_of(&mut self, node: usize, death: Death) {
         for number in 0..self.network.connections.len() {
-            let Connection { from, to, sending, receiving, .. } = self.network.connections[number];
+            let PeerConnection { from, to, sending, receiving, .. } = self.network.connections[number];
             if from == node && sending {
                 self.network.connections[number].sending = false;
                 if death == Death::Kill {
@@ -507,30 +508,30 @@ impl World {
 
     /// Breaks both directions of a connection at the same time.
     pub(crate) fn reset(&mut self, number: usize) {
-        let Connection { from, to, .. } = self.network.connections[number];
+        let PeerConnection { from, to, .. } = self.network.connections[number];
         self.network.connections[number].queue.clear();
         let at = self.now + self.random.below(2 * MILLISECOND);
-        self.schedule(at, What::ReceiverEnds(number));
+        self.schedule(at, SimEvent::ReceiverEnds(number));
         let at = self.now + self.random.below(2 * MILLISECOND);
-        self.schedule(at, What::SenderEnds(number));
+        self.schedule(at, SimEvent::SenderEnds(number));
         self.trace.note(&[4, from as u64, to as u64]);
     }
 
     fn end_at_sender_later(&mut self, number: usize) {
         if self.network.connections[number].sending {
-            let Connection { from, to, .. } = self.network.connections[number];
+            let PeerConnection { from, to, .. } = self.network.connections[number];
             let at = self.now + self.latency(to, from);
-            self.schedule(at, What::SenderEnds(number));
+            self.schedule(at, SimEvent::SenderEnds(number));
         }
     }
 
     pub(crate) fn sender_ends(&mut self, number: usize) {
-        let Connection { from, to, class, sender_life, sending, .. } = self.network.connections[number];
+        let PeerConnection { from, to, class, sender_incarnation, sending, .. } = self.network.connections[number];
         if !sending || self.is_blocked(to, from) && self.network.connections[number].receiving {
             return;
         }
         self.network.connections[number].sending = false;
-        if !self.alive(from, sender_life) {
+        if !self.alive(from, sender_incarnation) {
             return;
         }
         self.enqueue(number, Packet::End);
@@ -539,18 +540,18 @@ impl World {
     }
 
     pub(crate) fn receiver_ends(&mut self, number: usize) {
-        let Connection { from, to, class, receiver_life, receiving, age, .. } = self.network.connections[number];
+        let PeerConnection { from, to, class, receiver_incarnation, receiving, age, .. } = self.network.connections[number];
         if !receiving {
             return;
         }
         self.network.connections[number].receiving = false;
-        if !self.alive(to, receiver_life) {
+        if !self.alive(to, receiver_incarnation) {
             return;
         }
         let Some(process) = &self.members[to].process else { return };
         process.registry.close(number_of(from), class, age);
-        let flushed = process.marks.flush(&process.position);
-        self.rouse(to);
+        let flushed = process.watermarks.flush(&process.position);
+        self.wake_soon(to);
         if let Err(error) = flushed {
             self.fatal_link(to, &error);
         }
@@ -558,19 +559,20 @@ impl World {
     }
 
     /// Checks whether both ends of a connection still hear each other.
-    pub(crate) fn pulse(&mut self, number: usize) {
-        let Connection { from, to, sending, receiving, sender_life, receiver_life, last_heard, .. } = self.network.connections[number];
+    pub(crate) fn check_keepalive(&mut self, number: usize) {
+        let PeerConnection { from, to, sending, receiving, sender_incarnation, receiver_incarnation, last_heard, .. } =
+            self.network.connections[number];
         if !sending && !receiving {
             return;
         }
-        self.schedule(self.now + SILENCE / 2, What::Pulse(number));
-        let speaks = sending && self.alive(from, sender_life) && self.members[from].paused_until <= self.now;
+        self.schedule(self.now + SILENCE / 2, SimEvent::Keepalive(number));
+        let speaks = sending && self.alive(from, sender_incarnation) && self.members[from].paused_until <= self.now;
         if speaks && !self.is_blocked(from, to) {
             self.network.connections[number].last_heard = self.now;
         } else if receiving && self.now >= last_heard + SILENCE && self.members[to].paused_until <= self.now {
             self.receiver_ends(number);
         }
-        if sending && !self.alive(to, receiver_life) {
+        if sending && !self.alive(to, receiver_incarnation) {
             self.sender_ends(number);
         }
     }

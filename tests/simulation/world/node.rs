@@ -9,8 +9,8 @@ use std::sync::Arc;
 use apexkv::error::{Error, Result};
 use apexkv::evaluator::Evaluator;
 use apexkv::peers::members::identity::ThisNode;
-use apexkv::peers::members::marks::Marks;
-use apexkv::peers::members::roll::Roll;
+use apexkv::peers::members::known_members::KnownMembers;
+use apexkv::peers::members::watermarks::Watermarks;
 use apexkv::peers::registry::Registry;
 use apexkv::peers::wire::handshake::{Hello, LinkClass, bare_hello};
 use apexkv::raft::{EntryId, HardState, Node, NodeId};
@@ -18,9 +18,9 @@ use apexkv::replica::Replica;
 use apexkv::replica::age::NO_STATE;
 use apexkv::replica::event::Event;
 use apexkv::replica::position::{Position, PublishedPosition};
-use apexkv::replica::reads::ReadGate;
+use apexkv::replica::reads::ReadIndexQueue;
 use apexkv::replica::start::recovered;
-use apexkv::replica::time::Moment;
+use apexkv::replica::time::LeaderTimeSample;
 use apexkv::runtime::mailbox::{Receiver, Sender, two_lanes};
 use apexkv::storage::Options;
 use apexkv::storage::compaction::hinter::Hinter;
@@ -38,16 +38,16 @@ use apexkv::storage::log::jobs::ScrubJob;
 use apexkv::storage::log::jobs::{Completion, Job};
 use apexkv::storage::log::preparer::Preparer;
 use apexkv::storage::log::writer::LogWriter;
-use apexkv::storage::recovery::directory::{Directory, Founding, FoundingMember, Identity, Lock};
-use apexkv::storage::recovery::{Opened, Workers};
-use apexkv::storage::repair::{Attempt, Damaged};
+use apexkv::storage::recovery::directory::{BootstrapRecord, Directory, Identity, InitialMember, Lock};
+use apexkv::storage::recovery::{OpenedStorage, Workers};
+use apexkv::storage::repair::{CorruptLog, OpenOutcome};
 
-use crate::simulation::faults::damage::RolledBack;
+use crate::simulation::faults::corruption::RolledBack;
 use crate::simulation::plan::{Plan, Time};
 use crate::simulation::world::admission::Traffic;
 use crate::simulation::world::counters::TEXT_MAX;
-use crate::simulation::world::inquiry::Repairing;
-use crate::simulation::world::repair::Harm;
+use crate::simulation::world::log_repair::Repairing;
+use crate::simulation::world::repair::InjectedCorruption;
 
 /// The persistent connections from one node to another.
 pub(crate) const CLASSES: [LinkClass; 2] = [LinkClass::Control, LinkClass::Bulk];
@@ -68,17 +68,17 @@ pub(crate) fn position_of(node: NodeId) -> usize {
 }
 
 /// The inbox of a Raft thread: the real mailbox with its two lanes.
-pub(crate) struct Inbox {
+pub(crate) struct RaftInbox {
     first: Sender<Event<u64>>,
     /// Client requests. All other events may overtake them.
     second: Sender<Event<u64>>,
     events: Receiver<Event<u64>>,
 }
 
-impl Inbox {
-    fn new() -> Inbox {
+impl RaftInbox {
+    fn new() -> RaftInbox {
         let (first, second, events) = two_lanes();
-        Inbox { first, second, events }
+        RaftInbox { first, second, events }
     }
 
     pub(crate) fn push(&self, event: Event<u64>) {
@@ -96,7 +96,7 @@ impl Inbox {
 }
 
 /// The log writer's current job.
-pub(crate) enum Running {
+pub(crate) enum WriterJob {
     /// Not carried out yet.
     Before(Job),
     /// Carried out, but not reported yet.
@@ -104,7 +104,7 @@ pub(crate) enum Running {
 }
 
 /// A job for the merger.
-pub(crate) enum Chore {
+pub(crate) enum MergerJob {
     Merge(MergeJob),
     /// Removes files that the manifest has dropped.
     Discard(Discarded),
@@ -127,8 +127,8 @@ pub(crate) struct LinkOut {
 }
 
 /// A running process.
-pub(crate) struct Process {
-    pub(crate) life: u64,
+pub(crate) struct NodeProcess {
+    pub(crate) incarnation: u64,
     pub(crate) replica: Replica<u64>,
     pub(crate) writer: LogWriter,
     pub(crate) preparer: Preparer,
@@ -138,34 +138,34 @@ pub(crate) struct Process {
     pub(crate) scrubber: Scrubber,
     pub(crate) snapshots: SnapshotMaker,
     pub(crate) store: Arc<Store>,
-    pub(crate) gate: Arc<ReadGate<u64>>,
+    pub(crate) read_queue: Arc<ReadIndexQueue<u64>>,
     pub(crate) traffic: Traffic,
-    pub(crate) marks: Marks,
+    pub(crate) watermarks: Watermarks,
     /// The newest membership that another node has reported.
-    pub(crate) told: MembershipEntry,
+    pub(crate) reported_membership: MembershipEntry,
     /// The effective and committed membership entries for which the links were last updated.
     pub(crate) followed: Option<(EntryId, EntryId)>,
     pub(crate) name: String,
     pub(crate) position: PublishedPosition,
     pub(crate) registry: Registry,
-    pub(crate) inbox: Inbox,
+    pub(crate) inbox: RaftInbox,
     pub(crate) identity: Identity,
     pub(crate) jobs: VecDeque<Job>,
-    pub(crate) running: Option<Running>,
+    pub(crate) running: Option<WriterJob>,
     /// The preparer's current job.
     pub(crate) preparing: Option<u64>,
     pub(crate) requests: VecDeque<u64>,
     /// The hinter's current job.
     pub(crate) hinting: Option<HintJob>,
     /// The merger's jobs; it works on the first.
-    pub(crate) chores: VecDeque<Chore>,
+    pub(crate) merger_jobs: VecDeque<MergerJob>,
     /// The scrubber's current job.
     pub(crate) scrubbing: Option<ScrubJob>,
     /// A node receives one snapshot at a time.
     pub(crate) arriving: Option<Arriving>,
     /// The newest leader time that the Raft thread has published, and the local millisecond when it did.
-    pub(crate) time: (Moment, u64),
-    pub(crate) evaluator: Evaluator<u64>,
+    pub(crate) time: (LeaderTimeSample, u64),
+    pub(crate) executor: Evaluator<u64>,
     /// The freshness of the state, as the Raft thread has published it.
     pub(crate) fresh_at: u64,
     /// This node's timestamps that leaders have echoed, with the terms of those leaders.
@@ -179,22 +179,22 @@ pub(crate) struct Process {
     pub(crate) stopping: Option<(Time, Time)>,
     pub(crate) leads: Option<u64>,
     /// Whether the process exits as soon as the manifest records its corruption.
-    pub(crate) ending: bool,
+    pub(crate) exiting: bool,
     _lock: Lock,
 }
 
 /// A node of the cluster.
-pub(crate) struct Member {
+pub(crate) struct SimulatedNode {
     /// The value of its `--id`. Empty until it is known which machine got this node id.
     pub(crate) name: String,
     /// The membership that was last in effect on this node.
     pub(crate) known: Option<MembershipEntry>,
     pub(crate) disk: Arc<SimulatedDisk>,
-    pub(crate) process: Option<Process>,
+    pub(crate) process: Option<NodeProcess>,
     /// Set while the process repairs a corrupt log before it takes part.
     pub(crate) repairing: Option<Box<Repairing>>,
     /// The number of starts, including failed ones.
-    pub(crate) lives: u64,
+    pub(crate) incarnations: u64,
     /// Whether a snapshot was installed while the node had a vote floor.
     pub(crate) filled_by_snapshot: bool,
     /// Whether the machine has power, so that its kernel resets dead connections.
@@ -207,11 +207,11 @@ pub(crate) struct Member {
     /// The local clock: its value in microseconds, the simulated time of that value, and its speed in thousandths.
     pub(crate) clock: (u64, Time, u64),
     /// Changes to the node's files that a crash cannot explain.
-    pub(crate) harm: Harm,
+    pub(crate) corruption: InjectedCorruption,
     /// An empty disk has replaced the node's disk.
     pub(crate) wiped: bool,
     /// Whether the disk may have lost writes, so that the oracle must check what the next start finds.
-    pub(crate) older: bool,
+    pub(crate) maybe_stale: bool,
     /// An older copy of the disk.
     pub(crate) copy: Option<DiskImage>,
     /// Set when the node has restarted without something that it had promised.
@@ -221,15 +221,15 @@ pub(crate) struct Member {
     pub(crate) gone: bool,
 }
 
-impl Member {
-    pub(crate) fn new(name: String, disk: Arc<SimulatedDisk>) -> Member {
-        Member {
+impl SimulatedNode {
+    pub(crate) fn new(name: String, disk: Arc<SimulatedDisk>) -> SimulatedNode {
+        SimulatedNode {
             name,
             known: None,
             disk,
             process: None,
             repairing: None,
-            lives: 0,
+            incarnations: 0,
             filled_by_snapshot: false,
             powered: true,
             paused_until: 0,
@@ -238,9 +238,9 @@ impl Member {
             slow_extra: 0,
             full_until: 0,
             clock: (0, 0, 1000),
-            harm: Harm::default(),
+            corruption: InjectedCorruption::default(),
             wiped: false,
-            older: false,
+            maybe_stale: false,
             copy: None,
             rolled_back: None,
             gone: false,
@@ -248,8 +248,8 @@ impl Member {
     }
 
     /// Whether the node's files may be incomplete or wrong.
-    pub(crate) fn is_damaged(&self) -> bool {
-        self.harm.is_any()
+    pub(crate) fn is_corrupt(&self) -> bool {
+        self.corruption.is_any()
     }
 
     /// Returns the time on the node's own clock, in microseconds.
@@ -269,7 +269,7 @@ impl Member {
 }
 
 /// The state that a process recovered from its disk.
-pub(crate) struct Found {
+pub(crate) struct RecoveredState {
     pub(crate) hard_state: HardState,
     /// The entry before the first one of its log.
     pub(crate) base: EntryId,
@@ -280,59 +280,59 @@ pub(crate) struct Found {
 }
 
 /// Bootstraps a cluster. Returns its bootstrap record and the disks of its members.
-pub(crate) fn found_cluster(nodes: usize) -> Result<(Founding, Vec<DiskImage>)> {
+pub(crate) fn bootstrap_cluster(nodes: usize) -> Result<(BootstrapRecord, Vec<DiskImage>)> {
     let disks: Vec<Arc<SimulatedDisk>> = (0..nodes).map(|node| SimulatedDisk::new(node as u64)).collect();
     let mut directories = Vec::new();
     for (node, disk) in disks.iter().enumerate() {
         directories.push(Directory::open(disk.boot(), &name_of(node))?);
     }
     let members = directories.iter().enumerate();
-    let members = members.map(|(node, directory)| FoundingMember { id: name_of(node), uuid: directory.identity().uuid }).collect();
-    let founding = Founding { cluster: 0xC1, members };
+    let members = members.map(|(node, directory)| InitialMember { id: name_of(node), uuid: directory.identity().uuid }).collect();
+    let bootstrap = BootstrapRecord { cluster: 0xC1, members };
     for directory in &mut directories {
-        directory.found(&founding)?;
+        directory.found(&bootstrap)?;
     }
     drop(directories);
     disks.iter().for_each(|disk| disk.kill());
-    Ok((founding, disks.iter().map(|disk| disk.snapshot()).collect()))
+    Ok((bootstrap, disks.iter().map(|disk| disk.snapshot()).collect()))
 }
 
 /// The result of starting a process.
-pub(crate) enum Begun {
-    Running(Box<(Process, Found)>),
+pub(crate) enum StartOutcome {
+    Running(Box<(NodeProcess, RecoveredState)>),
     /// The log is corrupt, and other nodes may have the lost entries. Also holds the peer watermarks file with its payload, and the known
     /// members.
-    Damaged(Box<Damaged>, (SlotFile, Vec<u8>), Roll),
+    Corrupt(Box<CorruptLog>, (SlotFile, Vec<u8>), KnownMembers),
 }
 
 /// Starts a process on a disk, as the server does.
-pub(crate) fn start(plan: &Plan, member: &Member, node: usize, founding: &Founding, seed: u64) -> Result<Begun> {
+pub(crate) fn start(plan: &Plan, member: &SimulatedNode, node: usize, bootstrap: &BootstrapRecord, seed: u64) -> Result<StartOutcome> {
     let mut directory = Directory::open(member.disk.boot(), &member.name)?;
-    let marks = match directory.founding() {
+    let watermarks = match directory.founding() {
         Some(_) => directory.take_marks(),
         None => return Err(Error::Directory("the bootstrap record is gone".into())),
     };
     let options = Options { segment_bytes: plan.segment_bytes, reserve_bytes: plan.reserve_bytes };
-    let roll = Roll::new(founding, directory.seen()?);
+    let known_members = KnownMembers::new(bootstrap, directory.seen()?);
     let opened = match directory.open_log(&options)? {
-        Attempt::Opened(opened) => *opened,
+        OpenOutcome::Opened(opened) => *opened,
         // Peers refuse to help a node on a stale disk, so it would wait for them forever.
-        Attempt::Damaged(damaged) if member.harm.older => damaged.quarantine()?,
-        Attempt::Damaged(damaged) => return Ok(Begun::Damaged(damaged, marks, roll)),
+        OpenOutcome::Damaged(corrupt) if member.corruption.stale => corrupt.quarantine()?,
+        OpenOutcome::Damaged(corrupt) => return Ok(StartOutcome::Corrupt(corrupt, watermarks, known_members)),
     };
-    assemble(plan, member, node, founding, seed, opened, marks).map(|begun| Begun::Running(Box::new(begun)))
+    assemble(plan, member, node, bootstrap, seed, opened, watermarks).map(|begun| StartOutcome::Running(Box::new(begun)))
 }
 
 /// Assembles a process around its opened log.
 pub(crate) fn assemble(
     plan: &Plan,
-    member: &Member,
+    member: &SimulatedNode,
     node: usize,
-    founding: &Founding,
+    bootstrap: &BootstrapRecord,
     seed: u64,
-    opened: Opened,
-    (marks, payload): (SlotFile, Vec<u8>),
-) -> Result<(Process, Found)> {
+    opened: OpenedStorage,
+    (watermarks, payload): (SlotFile, Vec<u8>),
+) -> Result<(NodeProcess, RecoveredState)> {
     let Workers { writer, preparer, hinter, merger, scrubber } = opened.workers;
     assert_eq!(opened.admission.number, number_of(node), "{} starts at the position of another member", member.name);
     let (hard_state, floor, seen) = (opened.hard_state, opened.floor, opened.seen);
@@ -342,8 +342,8 @@ pub(crate) fn assemble(
     let mut core = Node::new(number_of(node), plan.settings.clone(), seed, recovered);
     core.set_floor(floor);
     core.set_changed(!seen.is_first());
-    let (inbox, roll) = (Inbox::new(), Roll::new(founding, seen.clone()));
-    let others = roll.members().filter(|peer| peer.number != number_of(node) && peer.id != member.name);
+    let (inbox, known_members) = (RaftInbox::new(), KnownMembers::new(bootstrap, seen.clone()));
+    let others = known_members.members().filter(|peer| peer.number != number_of(node) && peer.id != member.name);
     let links = others.flat_map(|peer| CLASSES.map(|class| ((position_of(peer.number), class), LinkOut::default()))).collect();
     let position = PublishedPosition::default();
     position.publish(Arc::new(Position { term: hard_state.term, last, floor, commit: opened.commit, ..Position::default() }));
@@ -352,8 +352,8 @@ pub(crate) fn assemble(
         replica.begin_damaged(&damage, opened.has_state);
     }
     let oversized = if plan.admission_control { replica.enable_admission_control() } else { usize::MAX };
-    let process = Process {
-        life: member.lives,
+    let process = NodeProcess {
+        incarnation: member.incarnations,
         replica,
         writer,
         preparer,
@@ -362,10 +362,10 @@ pub(crate) fn assemble(
         scrubber,
         snapshots: opened.snapshots,
         store: opened.store,
-        gate: Arc::default(),
+        read_queue: Arc::default(),
         traffic: Traffic::new(oversized),
-        marks: Marks::open(marks, &payload, &roll, number_of(node), hard_state.term)?,
-        told: seen,
+        watermarks: Watermarks::open(watermarks, &payload, &known_members, number_of(node), hard_state.term)?,
+        reported_membership: seen,
         followed: None,
         name: member.name.clone(),
         position,
@@ -377,11 +377,11 @@ pub(crate) fn assemble(
         preparing: None,
         requests: VecDeque::new(),
         hinting: None,
-        chores: VecDeque::new(),
+        merger_jobs: VecDeque::new(),
         scrubbing: None,
         arriving: None,
-        time: (Moment::default(), 0),
-        evaluator: Evaluator::new(TEXT_MAX),
+        time: (LeaderTimeSample::default(), 0),
+        executor: Evaluator::new(TEXT_MAX),
         fresh_at: NO_STATE,
         stamps: BTreeMap::new(),
         ticked: 0,
@@ -390,19 +390,19 @@ pub(crate) fn assemble(
         links,
         stopping: None,
         leads: None,
-        ending: false,
+        exiting: false,
         _lock: opened.lock,
     };
-    Ok((process, Found { hard_state, base, terms, floor }))
+    Ok((process, RecoveredState { hard_state, base, terms, floor }))
 }
 
-impl Process {
+impl NodeProcess {
     /// Returns the hello with which this node opens a new link.
-    pub(crate) fn hello(&mut self, founding: &Founding, link: LinkClass) -> Hello {
+    pub(crate) fn hello(&mut self, bootstrap: &BootstrapRecord, link: LinkClass) -> Hello {
         let position = self.position.latest();
         self.attempts += 1;
         Hello {
-            cluster: founding.cluster,
+            cluster: bootstrap.cluster,
             term: position.term,
             last: position.last_promised(),
             attempt: self.attempts,
@@ -412,6 +412,6 @@ impl Process {
 }
 
 /// Returns the identity against which a node checks its peers.
-pub(crate) fn standing<'a>(name: &'a str, founding: &'a Founding) -> ThisNode<'a> {
-    ThisNode { id: name, cluster: founding.cluster }
+pub(crate) fn this_node<'a>(name: &'a str, bootstrap: &'a BootstrapRecord) -> ThisNode<'a> {
+    ThisNode { id: name, cluster: bootstrap.cluster }
 }

@@ -5,31 +5,31 @@ use apexkv::storage::files::record;
 
 /// A client's request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Action {
+pub(crate) enum ClientAction {
     Set,
     Delete,
     CompareAndSet {
         expected: u64,
     },
     Get,
-    Transaction(Pair),
+    Transaction(TwoKeyTransaction),
     /// Sets a value with a TTL in milliseconds. `deadline` is the expiry time that the server's connection computed.
-    SetFor {
-        life: u64,
+    SetWithTtl {
+        ttl: u64,
         deadline: u64,
     },
 }
 
 /// A transaction on two keys: the operation's own and another one. Both get the same value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Pair {
+pub(crate) struct TwoKeyTransaction {
     pub(crate) other: u64,
     /// The version that the operation's own key must have.
     pub(crate) expected: Option<u64>,
     /// Whether it removes the other key instead of setting it.
     pub(crate) removes: bool,
     /// Whether the reply includes the states of the keys.
-    pub(crate) answers: bool,
+    pub(crate) returns_states: bool,
 }
 
 /// What a client learned from a reply.
@@ -55,16 +55,16 @@ pub(crate) enum Learned {
 
 /// One request.
 #[derive(Clone, Debug)]
-pub(crate) struct Operation {
+pub(crate) struct ClientOperation {
     /// When the client sent it, on a logical clock that advances with every call and every reply.
     pub(crate) invoked: u64,
     /// The time of the reply on the same clock, and its content; `None` if the outcome is unknown.
     pub(crate) learned: Option<(u64, Learned)>,
     pub(crate) key: u64,
-    pub(crate) action: Action,
+    pub(crate) action: ClientAction,
     pub(crate) value_bytes: u64,
     /// The index up to which it must see the log, because earlier replies relied on that.
-    pub(crate) floor: u64,
+    pub(crate) min_index: u64,
     /// The entry that a leader assigned to it.
     pub(crate) entry: Option<EntryId>,
     pub(crate) committed: bool,
@@ -89,7 +89,7 @@ pub(crate) fn writer_of(value: &[u8]) -> u64 {
     u64::from_le_bytes(number)
 }
 
-impl Operation {
+impl ClientOperation {
     /// Returns the value that this operation writes.
     pub(crate) fn value(&self, number: usize) -> Vec<u8> {
         let mut value = vec![number as u8; self.value_bytes as usize];
@@ -102,7 +102,7 @@ impl Operation {
     /// Appends this operation's unsealed record to `out`.
     pub(crate) fn encode(&self, number: usize, out: &mut Vec<u8>) {
         let (key, value) = (key_bytes(self.key), self.value(number));
-        if let Action::Transaction(pair) = self.action {
+        if let ClientAction::Transaction(pair) = self.action {
             let other = key_bytes(pair.other);
             let check = pair.expected.map(|version| record::Operation::Check { key: &key, version });
             let second = match pair.removes {
@@ -113,11 +113,11 @@ impl Operation {
             return record::encode_operations(out, &check.into_iter().chain(writes).collect::<Vec<_>>());
         }
         let operation = match self.action {
-            Action::Set => record::Operation::Set { key: &key, value: &value },
-            Action::SetFor { deadline, .. } => record::Operation::SetWithLife { key: &key, value: &value, life: deadline },
-            Action::Delete => record::Operation::Delete { key: &key },
-            Action::CompareAndSet { expected } => record::Operation::CompareAndSet { key: &key, expected, value: &value },
-            Action::Get | Action::Transaction(_) => panic!("{self:?} has no record of one operation"),
+            ClientAction::Set => record::Operation::Set { key: &key, value: &value },
+            ClientAction::SetWithTtl { deadline, .. } => record::Operation::SetWithLife { key: &key, value: &value, life: deadline },
+            ClientAction::Delete => record::Operation::Delete { key: &key },
+            ClientAction::CompareAndSet { expected } => record::Operation::CompareAndSet { key: &key, expected, value: &value },
+            ClientAction::Get | ClientAction::Transaction(_) => panic!("{self:?} has no record of one operation"),
         };
         record::encode_operation(out, &operation);
     }

@@ -7,25 +7,25 @@ use std::sync::Arc;
 use apexkv::error::Error;
 use apexkv::raft::{EntryId, HardState};
 use apexkv::replica::actions::Actions;
-use apexkv::replica::event::{Event, Note};
-use apexkv::replica::time::Moment;
+use apexkv::replica::event::{Event, ReplicaMessage};
+use apexkv::replica::time::LeaderTimeSample;
 use apexkv::storage::disk::simulated::CrashPolicy;
 use apexkv::storage::log::jobs::{Completion, Job};
 
 use crate::simulation::oracles::Oracle;
 use crate::simulation::plan::{Death, MILLISECOND, SECOND, Time};
-use crate::simulation::world::counters::EVALUATOR;
+use crate::simulation::world::counters::EXECUTOR;
 use crate::simulation::world::dispatch::DISPATCHER;
-use crate::simulation::world::inquiry::QUESTION;
-use crate::simulation::world::node::{Begun, Chore, Found, Process, Running, start};
-use crate::simulation::world::{What, World};
+use crate::simulation::world::log_repair::REQUEST_TIME;
+use crate::simulation::world::node::{MergerJob, NodeProcess, RecoveredState, StartOutcome, WriterJob, start};
+use crate::simulation::world::{SimEvent, World};
 
 /// The maximum number of events that a Raft thread takes from its inbox before it flushes.
-const BURST: usize = 4096;
+const EVENTS_PER_ROUND: usize = 4096;
 /// How long a leader without admission control waits for a successor when it is asked to stop.
-const HANDOVER_PATIENCE: Time = SECOND;
+const HANDOVER_TIMEOUT: Time = SECOND;
 /// How often a node persists changed peer watermarks.
-const MARKS_EVERY: Time = SECOND;
+const WATERMARKS_EVERY: Time = SECOND;
 
 impl World {
     // ---- start and death ----
@@ -37,26 +37,28 @@ impl World {
             return;
         }
         member.powered = true;
-        member.lives += 1;
+        member.incarnations += 1;
         if member.wiped {
-            return self.join(node);
+            return self.start_wiped(node);
         }
         let seed = self.random.number();
-        match start(&self.plan, &self.members[node], node, &self.founding, seed) {
-            Ok(Begun::Running(begun)) => self.has_started(node, begun.0, begun.1),
-            Ok(Begun::Damaged(damaged, marks, roll)) => self.begin_repair(node, damaged, marks, roll, (seed, 0)),
+        match start(&self.plan, &self.members[node], node, &self.bootstrap, seed) {
+            Ok(StartOutcome::Running(begun)) => self.has_started(node, begun.0, begun.1),
+            Ok(StartOutcome::Corrupt(corrupt, watermarks, known_members)) => {
+                self.begin_repair(node, corrupt, watermarks, known_members, (seed, 0))
+            }
             Err(error) => self.not_started(node, &error),
         }
     }
 
     /// Puts a process that has opened its log into service.
-    pub(crate) fn has_started(&mut self, node: usize, process: Process, found: Found) {
+    pub(crate) fn has_started(&mut self, node: usize, process: NodeProcess, found: RecoveredState) {
         self.counts.starts += 1;
-        let forgot = self.has_forgotten(node, &found);
-        if !forgot {
+        let rolled_back = self.is_rolled_back(node, &found);
+        if !rolled_back {
             let guessed = self.oracle.never_reached(node, found.floor);
-            let put_aside = self.oracle.started(node, &found);
-            self.note_repair(node, &found, put_aside, guessed);
+            let quarantined = self.oracle.started(node, &found);
+            self.note_repair(node, &found, quarantined, guessed);
         }
         let now = self.now;
         let member = &mut self.members[node];
@@ -65,7 +67,7 @@ impl World {
             member.disk.clear_faults();
         }
         member.clock = (0, now, member.clock.2);
-        if forgot {
+        if rolled_back {
             self.look_for_witnesses(node);
         }
         self.trace.note(&[1, node as u64, found.hard_state.term, found.terms.len() as u64]);
@@ -73,9 +75,9 @@ impl World {
             let pause = self.random.below(3 * MILLISECOND);
             self.dial_later(node, peer, class, pause);
         }
-        let life = self.members[node].lives;
-        self.schedule(self.now + MARKS_EVERY, What::Marks { node, life });
-        self.rouse(node);
+        let incarnation = self.members[node].incarnations;
+        self.schedule(self.now + WATERMARKS_EVERY, SimEvent::FlushWatermarks { node, incarnation });
+        self.wake_soon(node);
     }
 
     pub(crate) fn not_started(&mut self, node: usize, error: &Error) {
@@ -85,24 +87,24 @@ impl World {
             let (death, down) = self.interrupted.remove(&node).unwrap_or((Death::Tear, 100 * MILLISECOND));
             self.members[node].disk.clear_faults();
             self.end_disk(node, death);
-            self.schedule(self.now + down, What::Start(node));
+            self.schedule(self.now + down, SimEvent::Start(node));
         } else if self.failing.remove(&node).is_some() {
             member.disk.clear_faults();
             member.disk.kill();
-            self.schedule(self.now + 100 * MILLISECOND, What::Start(node));
+            self.schedule(self.now + 100 * MILLISECOND, SimEvent::Start(node));
         } else if member.full_until > self.now && is_shortage(error) {
             // The node must persist what it knows about its corrupt log before it can continue.
-            assert!(member.is_damaged(), "{node} needs space to start: {error}");
+            assert!(member.is_corrupt(), "{node} needs space to start: {error}");
             member.disk.kill();
-            self.schedule(self.now + 100 * MILLISECOND, What::Start(node));
+            self.schedule(self.now + 100 * MILLISECOND, SimEvent::Start(node));
         } else {
-            assert!(member.is_damaged(), "{node} refuses to start: {error}");
+            assert!(member.is_corrupt(), "{node} refuses to start: {error}");
             assert!(matches!(error, Error::Corrupt { .. } | Error::Io { .. }), "{node} refuses to start: {error}");
-            let repairable = !member.harm.is_irreplaceable();
-            assert!(!repairable, "{node} refuses to start, although others have all that is corrupt, {:?}: {error}", member.harm);
+            let repairable = !member.corruption.is_irreplaceable();
+            assert!(!repairable, "{node} refuses to start, although others have all that is corrupt, {:?}: {error}", member.corruption);
             member.disk.kill();
             member.gone = true;
-            self.counts.gone += 1;
+            self.counts.starts_refused += 1;
         }
     }
 
@@ -117,15 +119,15 @@ impl World {
         // Detach the disk before the process is dropped, because a dying process cleans nothing up.
         self.end_disk(node, death);
         self.members[node].process = None;
-        self.oracle.ended(node);
+        self.oracle.exited(node);
         self.hang_up_all(node);
         self.end_transfers_of(node);
-        self.links_of_the_dead(node, death);
+        self.close_links_of(node, death);
         self.members[node].powered = death == Death::Kill;
         self.members[node].paused_until = 0;
         self.trace.note(&[5, node as u64]);
         if let Some(down) = down {
-            self.schedule(self.now + down, What::Start(node));
+            self.schedule(self.now + down, SimEvent::Start(node));
         }
     }
 
@@ -141,7 +143,7 @@ impl World {
 
     /// Lets a process exit after a fatal error.
     pub(crate) fn fatal(&mut self, node: usize, error: &Error) {
-        let known = self.failing.remove(&node).is_some() || self.members[node].is_damaged();
+        let known = self.failing.remove(&node).is_some() || self.members[node].is_corrupt();
         assert!(known, "{node} exits without a disk fault: {error}");
         self.counts.fatal += 1;
         self.die(node, Death::Kill, Some(200 * MILLISECOND));
@@ -157,13 +159,13 @@ impl World {
         let received = 1 + self.random.below(8);
         let member = &mut self.members[node];
         let Some(process) = &mut member.process else { return };
-        if partly && let Some(Running::Before(job)) = process.running.take() {
-            self.counts.jobs_cut += 1;
+        if partly && let Some(WriterJob::Before(job)) = process.running.take() {
+            self.counts.jobs_interrupted += 1;
             member.disk.clear_faults();
             member.disk.power_off_at(operations);
             let effect = DiskEffect::of(&job);
             if process.writer.run(job).is_ok() && member.rolled_back.is_none() {
-                effect.tell(node, &mut self.oracle);
+                effect.report(node, &mut self.oracle);
             }
         }
         let member = &mut self.members[node];
@@ -186,13 +188,13 @@ impl World {
         }
         if partly
             && !member.disk.is_off()
-            && let (Some(merger), Some(chore)) = (&process.merger, process.chores.pop_front())
+            && let (Some(merger), Some(job)) = (&process.merger, process.merger_jobs.pop_front())
         {
             member.disk.clear_faults();
             member.disk.power_off_at(merged);
-            match chore {
-                Chore::Merge(job) => drop(merger.merge(&job, &mut |_| {})),
-                Chore::Discard(files) => drop(merger.discard(files)),
+            match job {
+                MergerJob::Merge(job) => drop(merger.merge(&job, &mut |_| {})),
+                MergerJob::Discard(files) => drop(merger.discard(files)),
             }
         }
         if partly
@@ -208,7 +210,7 @@ impl World {
     // ---- the Raft thread ----
 
     /// Wakes a node's Raft thread after a short delay, because its inbox has an event.
-    pub(crate) fn rouse(&mut self, node: usize) {
+    pub(crate) fn wake_soon(&mut self, node: usize) {
         let delay = self.random.between(self.plan.wake);
         self.wake_by(node, self.now + delay);
     }
@@ -217,15 +219,15 @@ impl World {
         let Some(process) = &mut self.members[node].process else { return };
         if process.wake_at.is_none_or(|due| due > at) {
             process.wake_at = Some(at);
-            let life = process.life;
-            self.schedule(at, What::Wake { node, life });
+            let incarnation = process.incarnation;
+            self.schedule(at, SimEvent::Wake { node, incarnation });
         }
     }
 
     /// Runs one round of a Raft thread, if this wake-up is still the current one.
-    pub(crate) fn wake(&mut self, node: usize, life: u64) {
+    pub(crate) fn wake(&mut self, node: usize, incarnation: u64) {
         let now = self.now;
-        let Some(process) = self.members[node].process.as_mut().filter(|process| process.life == life) else { return };
+        let Some(process) = self.members[node].process.as_mut().filter(|process| process.incarnation == incarnation) else { return };
         if process.wake_at != Some(now) {
             return;
         }
@@ -235,7 +237,7 @@ impl World {
 
     /// Runs the work of a Raft thread between two waits.
     pub(crate) fn round(&mut self, node: usize) {
-        for _ in 0..BURST {
+        for _ in 0..EVENTS_PER_ROUND {
             let Some(event) = self.members[node].process.as_ref().and_then(|process| process.inbox.take()) else { break };
             self.feed(node, event);
         }
@@ -251,7 +253,7 @@ impl World {
         let Some(process) = &self.members[node].process else { return };
         if self.members[node].rolled_back.is_none() {
             let state = (!process.replica.is_without_state()).then_some(&*process.store);
-            self.oracle.observe(node, process.replica.node(), state, self.members[node].is_damaged());
+            self.oracle.observe(node, process.replica.node(), state, self.members[node].is_corrupt());
             if state.is_some() {
                 self.oracle.observe_hash(node, process.store.applied(), process.replica.state_hash());
             }
@@ -265,13 +267,13 @@ impl World {
         self.carry_out(node, actions);
         self.stop_if_asked(node);
         if more {
-            self.rouse(node);
+            self.wake_soon(node);
         } else {
             let at = self.members[node].after(self.now, deadline * 1000);
             self.wake_by(node, at);
         }
         if self.members[node].process.as_ref().is_some_and(|process| !process.inbox.is_empty()) {
-            self.rouse(node);
+            self.wake_soon(node);
         }
     }
 
@@ -284,8 +286,8 @@ impl World {
         let id = |index| EntryId { term: core.outline().term_of(index).unwrap_or(0), index };
         let new = (base + 1..=last).rev().take_while(|index| self.oracle.lacks_record(id(*index))).count() as u64;
         let mut records = Vec::new();
-        for piece in if new > 0 { process.replica.records(last + 1 - new, new) } else { Vec::new() } {
-            piece.write_to(&mut records).unwrap_or_else(|error| panic!("{node} cannot read what it has just written: {error}"));
+        for slice in if new > 0 { process.replica.records(last + 1 - new, new) } else { Vec::new() } {
+            slice.write_to(&mut records).unwrap_or_else(|error| panic!("{node} cannot read what it has just written: {error}"));
         }
         self.oracle.recorded(&records);
     }
@@ -296,7 +298,7 @@ impl World {
         if let Event::Client(batch) = &event {
             process.traffic.arrives(batch);
         }
-        if let Event::Note(_, Note::LeaderTime { term, stamp, .. }) = event {
+        if let Event::Note(_, ReplicaMessage::LeaderTime { term, stamp, .. }) = event {
             process.stamps.entry(stamp).or_insert(term);
         }
         let (before, floor) = (process.replica.node().last(), process.replica.node().floor());
@@ -313,7 +315,7 @@ impl World {
         let new: Vec<_> = process.replica.waiting.writes().rev().take_while(|(entry, ..)| *entry > before).collect();
         for (entry, &client, slot) in new.into_iter().rev() {
             process.traffic.proposed((client, slot), entry);
-            if client != EVALUATOR && client != DISPATCHER {
+            if client != EXECUTOR && client != DISPATCHER {
                 self.oracle.proposed(entry, (slot >> 32) as usize);
             }
         }
@@ -354,24 +356,24 @@ impl World {
     /// Publishes the replica's position for handshakes, as the Raft thread does.
     fn publish(&mut self, node: usize) {
         let Some(process) = &mut self.members[node].process else { return };
-        process.gate.set_serving(process.replica.serving());
-        process.gate.set_overdue(process.replica.overdue());
+        process.read_queue.set_serving(process.replica.serving());
+        process.read_queue.set_overdue(process.replica.overdue());
         process.position.publish(Arc::new(process.replica.position()));
         process.fresh_at = process.replica.fresh_at();
         if let Some((term, time)) = process.replica.leader_time() {
-            process.time = (Moment { term, time, age: 0 }, process.ticked);
+            process.time = (LeaderTimeSample { term, time, age: 0 }, process.ticked);
         }
     }
 
     fn carry_out(&mut self, node: usize, actions: Actions<u64>) {
         let Actions { fatal, send, notes, jobs, prepare, hint, merge, scrub, snapshots, discard, replies, .. } = actions;
-        let (ask_peers, begin_anew) = (actions.ask_peers, actions.begin_anew);
+        let (ask_peers, restart) = (actions.ask_peers, actions.begin_anew);
         if let Some(error) = fatal {
             return self.fatal(node, &error);
         }
         let intact = self.members[node].rolled_back.is_none();
         let Some(process) = &mut self.members[node].process else { return };
-        let life = process.life;
+        let incarnation = process.incarnation;
         for installation in jobs.iter().filter_map(|job| if let Job::Install(installation) = job { Some(installation) } else { None }) {
             assert!(intact, "{node} installs a snapshot, although it was rolled back");
             self.oracle.installs(node, installation.last);
@@ -382,10 +384,10 @@ impl World {
             assert!(process.hinting.is_none(), "{node} asks for a hint of {:?} while it makes one", job.range());
             process.hinting = Some(job);
             let time = self.disk_time(node, self.plan.prepare);
-            self.schedule(self.now + time, What::Hinted { node, life });
+            self.schedule(self.now + time, SimEvent::Hinted { node, incarnation });
         }
         if let Some(job) = merge {
-            self.ask_merger(node, Chore::Merge(job));
+            self.queue_merger_job(node, MergerJob::Merge(job));
         }
         if let Some(job) = scrub {
             self.begin_scrub(node, job);
@@ -400,9 +402,9 @@ impl World {
             self.send_snapshot(node, snapshot);
         }
         if !discard.is_empty() {
-            self.ask_merger(node, Chore::Discard(discard));
+            self.queue_merger_job(node, MergerJob::Discard(discard));
         }
-        if !self.alive(node, life) {
+        if !self.alive(node, incarnation) {
             return;
         }
         self.begin_job(node);
@@ -411,18 +413,18 @@ impl World {
             self.answer(node, reply);
         }
         if ask_peers {
-            let time = self.random.spread(QUESTION);
-            self.schedule(self.now + time, What::Ask { node, life });
+            let time = self.random.spread(REQUEST_TIME);
+            self.schedule(self.now + time, SimEvent::AskPeers { node, incarnation });
         }
-        if begin_anew {
-            let damaged = self.members[node].process.as_ref().is_some_and(|process| process.replica.position().damage.is_some());
-            self.counts.begun_anew += u64::from(damaged);
+        if restart {
+            let corrupt = self.members[node].process.as_ref().is_some_and(|process| process.replica.position().damage.is_some());
+            self.counts.restarts_for_repair += u64::from(corrupt);
             self.die(node, Death::Kill, Some(MILLISECOND));
         }
     }
 
-    pub(crate) fn alive(&self, node: usize, life: u64) -> bool {
-        self.members[node].process.as_ref().is_some_and(|process| process.life == life)
+    pub(crate) fn alive(&self, node: usize, incarnation: u64) -> bool {
+        self.members[node].process.as_ref().is_some_and(|process| process.incarnation == incarnation)
     }
 
     fn stop_if_asked(&mut self, node: usize) {
@@ -430,7 +432,7 @@ impl World {
         let Some((since, down)) = process.stopping else { return };
         let has_stopped = match self.plan.admission_control {
             true => process.replica.has_stopped(),
-            false => !process.replica.is_leader() || self.plan.nodes < 2 || self.now > since + HANDOVER_PATIENCE,
+            false => !process.replica.is_leader() || self.plan.nodes < 2 || self.now > since + HANDOVER_TIMEOUT,
         };
         if has_stopped {
             self.die(node, Death::Kill, Some(down));
@@ -453,25 +455,25 @@ impl World {
             return;
         }
         let Some(job) = process.jobs.pop_front() else { return };
-        let life = process.life;
-        process.running = Some(Running::Before(job));
+        let incarnation = process.incarnation;
+        process.running = Some(WriterJob::Before(job));
         if early && self.members[node].hung_until <= self.now {
             self.run_job(node);
         }
-        self.schedule(self.now + time, What::JobDone { node, life });
+        self.schedule(self.now + time, SimEvent::JobDone { node, incarnation });
     }
 
     /// Runs the log writer's current job on the disk.
     fn run_job(&mut self, node: usize) {
         let Some(process) = &mut self.members[node].process else { return };
         match process.running.take() {
-            Some(Running::Before(job)) => {
+            Some(WriterJob::Before(job)) => {
                 let effect = DiskEffect::of(&job);
                 match process.writer.run(job) {
                     Ok(completion) => {
-                        process.running = Some(Running::Done(completion));
+                        process.running = Some(WriterJob::Done(completion));
                         if self.members[node].rolled_back.is_none() {
-                            effect.tell(node, &mut self.oracle);
+                            effect.report(node, &mut self.oracle);
                         }
                     }
                     Err(error) => self.fatal(node, &error),
@@ -482,18 +484,18 @@ impl World {
     }
 
     /// Completes the log writer's current job, and reports it to the Raft thread.
-    pub(crate) fn job_done(&mut self, node: usize, life: u64) {
-        if !self.alive(node, life) {
+    pub(crate) fn job_done(&mut self, node: usize, incarnation: u64) {
+        if !self.alive(node, incarnation) {
             return;
         }
         let hung = self.members[node].hung_until;
         if self.now < hung {
-            return self.schedule(hung, What::JobDone { node, life });
+            return self.schedule(hung, SimEvent::JobDone { node, incarnation });
         }
         self.run_job(node);
         let member = &mut self.members[node];
-        let Some(process) = member.process.as_mut().filter(|process| process.life == life) else { return };
-        if let Some(Running::Done(completion)) = process.running.take() {
+        let Some(process) = member.process.as_mut().filter(|process| process.incarnation == incarnation) else { return };
+        if let Some(WriterJob::Done(completion)) = process.running.take() {
             self.counts.syncs += 1;
             match completion {
                 Completion::Retired(_) => self.counts.retirements += 1,
@@ -508,23 +510,23 @@ impl World {
             if healed {
                 self.healed(node);
             } else if distrusted {
-                self.distrusted(node);
+                self.corruption_recorded(node);
             }
-            self.rouse(node);
+            self.wake_soon(node);
             self.begin_job(node);
         }
     }
 
     /// Persists changed peer watermarks.
-    pub(crate) fn flush_marks(&mut self, node: usize, life: u64) {
+    pub(crate) fn flush_watermarks(&mut self, node: usize, incarnation: u64) {
         let hung = self.members[node].hung_until;
-        let at = (self.now + MARKS_EVERY).max(hung);
-        if !self.alive(node, life) {
+        let at = (self.now + WATERMARKS_EVERY).max(hung);
+        if !self.alive(node, incarnation) {
             return;
         }
-        self.schedule(at, What::Marks { node, life });
+        self.schedule(at, SimEvent::FlushWatermarks { node, incarnation });
         let Some(process) = self.members[node].process.as_ref().filter(|_| self.now >= hung) else { return };
-        if let Err(error) = process.marks.flush(&process.position) {
+        if let Err(error) = process.watermarks.flush(&process.position) {
             self.fatal(node, &error);
         }
     }
@@ -561,7 +563,7 @@ impl DiskEffect {
         }
     }
 
-    fn tell(&self, node: usize, oracle: &mut Oracle) {
+    fn report(&self, node: usize, oracle: &mut Oracle) {
         match self {
             DiskEffect::HardState(state) => oracle.stored(node, *state),
             DiskEffect::Entries(entries) => oracle.written(node, entries),

@@ -12,11 +12,11 @@ use apexkv::storage::log::jobs::Job;
 use apexkv::storage::log::jobs::ScrubJob;
 
 use crate::simulation::plan::{Death, MILLISECOND, SECOND, Time};
-use crate::simulation::world::node::{Found, Member};
-use crate::simulation::world::{What, World};
+use crate::simulation::world::node::{RecoveredState, SimulatedNode};
+use crate::simulation::world::{SimEvent, World};
 
 /// How long a process that exits because of corruption waits for the manifest to record it.
-const REMEMBER_PATIENCE: Time = 2 * SECOND;
+const RECORD_TIMEOUT: Time = 2 * SECOND;
 /// The downtime of a process that exited because of corruption.
 const DOWN: Time = 200 * MILLISECOND;
 /// A node may refuse to start only if one of these files is corrupt. Other nodes can replace everything else.
@@ -25,83 +25,83 @@ const IRREPLACEABLE: [&str; 5] = ["identity", "cluster", "hardstate", "manifest"
 /// The corruption that the simulator has injected into a node, tracked until it can no longer matter. The node then counts as intact: it
 /// must be able to read all its data, and another node may be corrupted.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Harm {
+pub(crate) struct InjectedCorruption {
     /// The corrupt files that still exist.
     files: BTreeSet<String>,
     /// Whether a file was corrupted since the last quarantine, which justifies another one.
-    untold: bool,
+    since_quarantine: bool,
     /// Whether a file was corrupted since the node last surveyed its log for a repair.
-    unseen: bool,
+    since_survey: bool,
     /// Whether the manifest records corruption.
-    distrusted: bool,
+    in_manifest: bool,
     /// Whether the log is quarantined and not refilled yet.
-    aside: bool,
+    quarantined: bool,
     /// The incarnation in which the last quarantine began.
-    aside_since: u64,
+    quarantined_since: u64,
     /// Whether the disk was wiped or restored, or has lost writes.
-    pub(crate) older: bool,
+    pub(crate) stale: bool,
 }
 
-impl Harm {
+impl InjectedCorruption {
     pub(crate) fn is_any(&self) -> bool {
-        self.older || self.aside || self.distrusted || !self.files.is_empty()
+        self.stale || self.quarantined || self.in_manifest || !self.files.is_empty()
     }
 
     /// Whether the log is quarantined and not refilled yet.
-    pub(crate) fn is_aside(&self) -> bool {
-        self.aside
+    pub(crate) fn is_quarantined(&self) -> bool {
+        self.quarantined
     }
 
     /// Records that a file is corrupt.
-    pub(crate) fn hits(&mut self, file: &str) {
+    pub(crate) fn add_file(&mut self, file: &str) {
         self.files.insert(file.to_owned());
-        (self.untold, self.unseen) = (true, true);
+        (self.since_quarantine, self.since_survey) = (true, true);
     }
 
     /// Records that the node has surveyed its log for a repair.
     pub(crate) fn surveyed(&mut self) {
-        self.unseen = false;
+        self.since_survey = false;
     }
 
     /// Whether the node may refuse to start.
     pub(crate) fn is_irreplaceable(&self) -> bool {
-        self.older || self.files.iter().any(|file| IRREPLACEABLE.contains(&file.as_str()))
+        self.stale || self.files.iter().any(|file| IRREPLACEABLE.contains(&file.as_str()))
     }
 }
 
-impl Member {
+impl SimulatedNode {
     /// Returns the last entry that a corrupt node believes it held, if it is repairing or refilling its log and has no other corruption.
     pub(crate) fn believed_end(&self) -> Option<EntryId> {
         let Some(process) = &self.process else {
             // The next survey may find less than this one.
-            return self.repairing.as_ref()?.last().filter(|_| !self.harm.unseen && !self.harm.is_irreplaceable());
+            return self.repairing.as_ref()?.last().filter(|_| !self.corruption.since_survey && !self.corruption.is_irreplaceable());
         };
         let is_stored = process.jobs.is_empty() && process.running.is_none();
-        let sound = self.harm.files.is_empty() && !self.harm.distrusted && !self.harm.older;
-        (self.harm.aside && sound && is_stored).then(|| process.replica.node().floor())
+        let intact = self.corruption.files.is_empty() && !self.corruption.in_manifest && !self.corruption.stale;
+        (self.corruption.quarantined && intact && is_stored).then(|| process.replica.node().floor())
     }
 
     /// Forgets the corruption in files that no longer exist.
     fn forget_lost_files(&mut self) {
         let names = self.disk.list().unwrap_or_default();
-        self.harm.files.retain(|file| names.contains(file));
-        self.harm.untold &= self.harm.is_any();
+        self.corruption.files.retain(|file| names.contains(file));
+        self.corruption.since_quarantine &= self.corruption.is_any();
     }
 }
 
 impl World {
     /// Whether a node's files may be corrupted now. A majority must stay intact, unless the plan corrupts all disks.
-    pub(crate) fn may_harm(&mut self, node: usize) -> bool {
-        self.members.iter_mut().filter(|member| !member.gone && member.is_damaged()).for_each(Member::forget_lost_files);
-        let others = self.members.iter().enumerate().filter(|(other, member)| *other != node && member.is_damaged()).count();
+    pub(crate) fn may_corrupt(&mut self, node: usize) -> bool {
+        self.members.iter_mut().filter(|member| !member.gone && member.is_corrupt()).for_each(SimulatedNode::forget_lost_files);
+        let others = self.members.iter().enumerate().filter(|(other, member)| *other != node && member.is_corrupt()).count();
         // In a two-node cluster, each node has all committed entries.
         let may = match self.plan.changes {
             true => self.may_lose(node),
-            false => self.plan.harms_all || others + 1 + self.plan.majority() <= self.plan.nodes || self.plan.nodes == 2 && others == 0,
+            false => self.plan.corrupts_all || others + 1 + self.plan.majority() <= self.plan.nodes || self.plan.nodes == 2 && others == 0,
         };
-        self.counts.spared += u64::from(!may);
-        if may && self.members[node].harm.aside {
-            self.counts.harmed_while_aside += 1;
+        self.counts.corruption_skipped += u64::from(!may);
+        if may && self.members[node].corruption.quarantined {
+            self.counts.corrupted_in_quarantine += 1;
         }
         may
     }
@@ -110,23 +110,24 @@ impl World {
 
     /// Records a start. `quarantined` means that it quarantined the log, and `guessed` that the vote floor is beyond all entries that the
     /// log ever had.
-    pub(crate) fn note_repair(&mut self, node: usize, found: &Found, put_aside: bool, guessed: bool) {
+    pub(crate) fn note_repair(&mut self, node: usize, found: &RecoveredState, quarantined: bool, guessed: bool) {
         let member = &mut self.members[node];
-        let before = member.harm.aside;
-        if put_aside {
+        let before = member.corruption.quarantined;
+        if quarantined {
             // A stale copy of a quarantined log ends earlier, and its floor covers the rest too.
             assert!(
-                member.harm.untold || member.harm.older,
+                member.corruption.since_quarantine || member.corruption.stale,
                 "{node} quarantines its log up to {}, although nothing has happened to its files",
                 found.floor
             );
-            self.counts.quarantines += u64::from(member.harm.untold);
-            self.counts.quarantines_again += u64::from(member.harm.untold && before);
+            self.counts.quarantines += u64::from(member.corruption.since_quarantine);
+            self.counts.quarantines_again += u64::from(member.corruption.since_quarantine && before);
             self.counts.floors_guessed += u64::from(guessed);
-            (member.harm.untold, member.harm.distrusted, member.harm.aside_since) = (false, false, member.lives);
+            (member.corruption.since_quarantine, member.corruption.in_manifest, member.corruption.quarantined_since) =
+                (false, false, member.incarnations);
         }
-        member.harm.aside = found.floor.term > 0;
-        if before && !member.harm.aside {
+        member.corruption.quarantined = found.floor.term > 0;
+        if before && !member.corruption.quarantined {
             self.counts.heals += 1;
         }
         member.forget_lost_files();
@@ -135,7 +136,7 @@ impl World {
     /// Records that a repair has restored all lost entries.
     pub(crate) fn repaired(&mut self, node: usize) {
         let member = &mut self.members[node];
-        member.harm.distrusted = false;
+        member.corruption.in_manifest = false;
         member.forget_lost_files();
     }
 
@@ -149,7 +150,7 @@ impl World {
         let by_snapshot = std::mem::take(&mut member.filled_by_snapshot);
         self.counts.healed_by_snapshot += u64::from(by_snapshot);
         self.counts.healed_by_log += u64::from(!by_snapshot);
-        member.harm.aside = false;
+        member.corruption.quarantined = false;
         member.forget_lost_files();
     }
 
@@ -157,8 +158,9 @@ impl World {
     ///
     /// Real links deliver nothing from a process that has been replaced. Its acknowledgements could name entries that are now quarantined,
     /// and a node with a quarantined log relies on the current leader.
-    pub(crate) fn is_outdated(&self, from: usize, to: usize, life: u64) -> bool {
-        life < self.members[from].harm.aside_since || self.members[to].harm.aside && life != self.members[from].lives
+    pub(crate) fn is_outdated(&self, from: usize, to: usize, incarnation: u64) -> bool {
+        incarnation < self.members[from].corruption.quarantined_since
+            || self.members[to].corruption.quarantined && incarnation != self.members[from].incarnations
     }
 
     // ---- corruption found at run time ----
@@ -169,41 +171,41 @@ impl World {
         let Some(process) = &mut self.members[node].process else { return };
         assert!(process.scrubbing.is_none(), "{node} scrubs {:?} while another scrub is running", job.file());
         process.scrubbing = Some(job);
-        let life = process.life;
-        self.schedule(self.now + time, What::Scrubbed { node, life });
+        let incarnation = process.incarnation;
+        self.schedule(self.now + time, SimEvent::Scrubbed { node, incarnation });
     }
 
     /// Completes the scrubber's current job.
-    pub(crate) fn scrubbed(&mut self, node: usize, life: u64) {
+    pub(crate) fn scrubbed(&mut self, node: usize, incarnation: u64) {
         let hung = self.members[node].hung_until;
         if self.now < hung {
-            return self.schedule(hung, What::Scrubbed { node, life });
+            return self.schedule(hung, SimEvent::Scrubbed { node, incarnation });
         }
         let member = &mut self.members[node];
-        let Some(process) = member.process.as_mut().filter(|process| process.life == life) else { return };
+        let Some(process) = member.process.as_mut().filter(|process| process.incarnation == incarnation) else { return };
         let Some(job) = process.scrubbing.take() else { return };
-        let damage = process.scrubber.scrub(&job, &mut |_| {}).err();
+        let corruption = process.scrubber.scrub(&job, &mut |_| {}).err();
         self.counts.scrubs += 1;
         process.inbox.push(Event::Scrubbed);
-        self.rouse(node);
-        if let Some(error) = damage {
+        self.wake_soon(node);
+        if let Some(error) = corruption {
             self.counts.scrub_finds += 1;
-            self.finds_damage(node, &error);
+            self.report_corruption(node, &error);
         }
     }
 
     /// Reports corruption to a running process, which continues until the other nodes can repair it.
-    pub(crate) fn finds_damage(&mut self, node: usize, error: &Error) {
-        assert!(self.members[node].is_damaged(), "{node} finds corruption on an intact disk: {error}");
+    pub(crate) fn report_corruption(&mut self, node: usize, error: &Error) {
+        assert!(self.members[node].is_corrupt(), "{node} finds corruption on an intact disk: {error}");
         let Some(process) = &self.members[node].process else { return };
         process.inbox.push(Event::Damaged(error.to_string()));
-        self.rouse(node);
-        self.distrust(node);
+        self.wake_soon(node);
+        self.record_corruption(node);
     }
 
-    fn distrust(&mut self, node: usize) {
+    fn record_corruption(&mut self, node: usize) {
         let member = &mut self.members[node];
-        member.harm.distrusted = true;
+        member.corruption.in_manifest = true;
         if let Some(process) = &mut member.process {
             process.jobs.push_back(Job::Distrust);
         }
@@ -215,26 +217,26 @@ impl World {
         if !matches!(error, Error::Corrupt { .. }) {
             return self.fatal(node, error);
         }
-        assert!(self.members[node].is_damaged(), "{node} hits corruption on an intact disk: {error}");
-        let Some(process) = self.members[node].process.as_mut().filter(|process| !process.ending) else { return };
-        process.ending = true;
-        let life = process.life;
-        self.counts.damage_met += 1;
-        self.distrust(node);
-        self.schedule(self.now + REMEMBER_PATIENCE, What::Ended { node, life });
+        assert!(self.members[node].is_corrupt(), "{node} hits corruption on an intact disk: {error}");
+        let Some(process) = self.members[node].process.as_mut().filter(|process| !process.exiting) else { return };
+        process.exiting = true;
+        let incarnation = process.incarnation;
+        self.counts.link_corruptions += 1;
+        self.record_corruption(node);
+        self.schedule(self.now + RECORD_TIMEOUT, SimEvent::ExitOnCorruption { node, incarnation });
     }
 
     /// Lets a waiting process exit, now that the manifest records its corruption.
-    pub(crate) fn distrusted(&mut self, node: usize) {
-        if let Some(process) = self.members[node].process.as_ref().filter(|process| process.ending) {
-            let life = process.life;
-            self.schedule(self.now, What::Ended { node, life });
+    pub(crate) fn corruption_recorded(&mut self, node: usize) {
+        if let Some(process) = self.members[node].process.as_ref().filter(|process| process.exiting) {
+            let incarnation = process.incarnation;
+            self.schedule(self.now, SimEvent::ExitOnCorruption { node, incarnation });
         }
     }
 
     /// Kills a process that hit corruption.
-    pub(crate) fn ended_over_damage(&mut self, node: usize, life: u64) {
-        if self.alive(node, life) {
+    pub(crate) fn exit_on_corruption(&mut self, node: usize, incarnation: u64) {
+        if self.alive(node, incarnation) {
             self.die(node, Death::Kill, Some(DOWN));
         }
     }
@@ -243,8 +245,8 @@ impl World {
 
     /// Counts the votes of a node whose log is quarantined.
     pub(crate) fn count_vote(&mut self, node: usize, message: &Message) {
-        if self.members[node].harm.aside && matches!(message, Message::VoteReply { granted: true }) {
-            self.counts.votes_aside += 1;
+        if self.members[node].corruption.quarantined && matches!(message, Message::VoteReply { granted: true }) {
+            self.counts.votes_in_quarantine += 1;
         }
     }
 

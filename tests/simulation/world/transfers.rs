@@ -3,17 +3,17 @@
 //! A connection breaks with the link between the two nodes, or when one of them dies. The sender may retry: it resumes after the last chunk
 //! that arrived, or starts over if the receiver has forgotten the transfer. A complete snapshot may be offered again.
 
-use apexkv::peers::members::identity::{Refusal, judge};
+use apexkv::peers::members::identity::{IdentityError, judge};
 use apexkv::peers::wire::handshake::LinkClass;
 use apexkv::replica::actions::OutgoingSnapshot;
 use apexkv::runtime::mailbox::bounded;
-use apexkv::storage::compaction::snapshot::{Position, Snapshot, SnapshotError, SnapshotReader};
+use apexkv::storage::compaction::snapshot::{Snapshot, SnapshotError, SnapshotPosition, SnapshotReader};
 use apexkv::storage::files::membership::MembershipEntry;
 
 use crate::simulation::plan::{MILLISECOND, SECOND, Time};
 use crate::simulation::world::network::SILENCE;
-use crate::simulation::world::node::{Arriving, number_of, position_of, standing};
-use crate::simulation::world::{What, World};
+use crate::simulation::world::node::{Arriving, number_of, position_of, this_node};
+use crate::simulation::world::{SimEvent, World};
 
 /// The maximum number of attempts of a sender.
 const TRIES: u64 = 4;
@@ -27,15 +27,15 @@ const REPEATED: u64 = 150;
 const DIALING: Time = 3 * MILLISECOND;
 
 /// One step of a transfer.
-pub(crate) enum Leg {
+pub(crate) enum TransferStep {
     /// The sender dials.
     Dial,
     /// The receiver is asked for its position.
     Begin,
     /// The sender learns that position.
-    Resume(Position),
+    Resume(SnapshotPosition),
     /// Records from this position on arrive.
-    Chunk(Position, Vec<u8>),
+    Chunk(SnapshotPosition, Vec<u8>),
     /// The last record has been sent.
     End(MembershipEntry),
     /// The sender learns that the snapshot is complete.
@@ -45,11 +45,11 @@ pub(crate) enum Leg {
 }
 
 /// A snapshot transfer.
-pub(crate) struct Transfer {
+pub(crate) struct SnapshotTransfer {
     from: usize,
     to: usize,
-    sender_life: u64,
-    receiver_life: u64,
+    sender_incarnation: u64,
+    receiver_incarnation: u64,
     term: u64,
     /// `None` after the end of the transfer.
     snapshot: Option<Snapshot>,
@@ -59,15 +59,15 @@ pub(crate) struct Transfer {
     /// The snapshot has arrived completely.
     arrived: bool,
     /// Whether the sender's disk was full meanwhile, so that it may have compacted the entries after the snapshot.
-    cut: bool,
+    sender_was_full: bool,
 }
 
-impl Transfer {
+impl SnapshotTransfer {
     /// Returns the node whose threads handle a step.
-    pub(crate) fn actor(&self, leg: &Leg) -> usize {
-        match leg {
-            Leg::Dial | Leg::Resume(_) | Leg::Done | Leg::Failed => self.from,
-            Leg::Begin | Leg::Chunk(..) | Leg::End(_) => self.to,
+    pub(crate) fn actor(&self, step: &TransferStep) -> usize {
+        match step {
+            TransferStep::Dial | TransferStep::Resume(_) | TransferStep::Done | TransferStep::Failed => self.from,
+            TransferStep::Begin | TransferStep::Chunk(..) | TransferStep::End(_) => self.to,
         }
     }
 }
@@ -78,93 +78,95 @@ impl World {
         let OutgoingSnapshot { to, term, snapshot } = outgoing;
         let to = position_of(to);
         let Some(process) = &self.members[from].process else { return };
-        let sender_life = process.life;
-        let under_way = |other: &Transfer| (other.from, other.to, other.sender_life) == (from, to, sender_life) && other.snapshot.is_some();
+        let sender_incarnation = process.incarnation;
+        let under_way = |other: &SnapshotTransfer| {
+            (other.from, other.to, other.sender_incarnation) == (from, to, sender_incarnation) && other.snapshot.is_some()
+        };
         assert!(!self.transfers.iter().any(under_way), "{from} sends {to} a snapshot while it sends it another");
         self.counts.snapshots_begun += 1;
         let number = self.transfers.len();
         let snapshot = Some(snapshot);
-        self.transfers.push(Transfer {
+        self.transfers.push(SnapshotTransfer {
             from,
             to,
-            sender_life,
-            receiver_life: 0,
+            sender_incarnation,
+            receiver_incarnation: 0,
             term,
             snapshot,
             reader: None,
             connection: 0,
             arrived: false,
-            cut: false,
+            sender_was_full: false,
         });
         let pause = self.random.below(DIALING);
-        self.step_later(number, pause, Leg::Dial);
+        self.step_later(number, pause, TransferStep::Dial);
     }
 
-    fn step_later(&mut self, number: usize, pause: Time, leg: Leg) {
+    fn step_later(&mut self, number: usize, pause: Time, step: TransferStep) {
         let connection = self.transfers[number].connection;
-        self.schedule(self.now + pause, What::Transfer { number, connection, leg });
+        self.schedule(self.now + pause, SimEvent::Transfer { number, connection, leg: step });
     }
 
     /// Performs the next step of a transfer.
-    pub(crate) fn transfer(&mut self, number: usize, connection: u64, leg: Leg) {
-        let Transfer { from, to, sender_life, receiver_life, connection: present, .. } = self.transfers[number];
-        if present != connection || self.transfers[number].snapshot.is_none() {
+    pub(crate) fn transfer(&mut self, number: usize, connection: u64, step: TransferStep) {
+        let SnapshotTransfer { from, to, sender_incarnation, receiver_incarnation, connection: current, .. } = self.transfers[number];
+        if current != connection || self.transfers[number].snapshot.is_none() {
             return;
         }
-        if !self.alive(from, sender_life) {
+        if !self.alive(from, sender_incarnation) {
             return self.forget_transfer(number);
         }
-        match leg {
-            Leg::Dial => return self.dial_transfer(number),
-            Leg::Failed => return self.end_transfer(number),
+        match step {
+            TransferStep::Dial => return self.dial_transfer(number),
+            TransferStep::Failed => return self.end_transfer(number),
             _ => {}
         }
         let blocked = self.blocked_until(from, to);
         if blocked > self.now && blocked < self.now + SILENCE && self.random.per_mille(500) {
-            return self.schedule(blocked, What::Transfer { number, connection, leg });
+            return self.schedule(blocked, SimEvent::Transfer { number, connection, leg: step });
         }
-        let breaks = matches!(leg, Leg::Chunk(..)) && self.random.per_mille(self.plan.chunk_breaks);
-        if breaks || blocked > self.now || !self.alive(to, receiver_life) || self.lacks_evidence(from, to) {
+        let breaks = matches!(step, TransferStep::Chunk(..)) && self.random.per_mille(self.plan.chunk_breaks);
+        if breaks || blocked > self.now || !self.alive(to, receiver_incarnation) || self.lacks_evidence(from, to) {
             return self.break_transfer(number);
         }
-        let busy = self.members[self.transfers[number].actor(&leg)].hung_until;
+        let busy = self.members[self.transfers[number].actor(&step)].hung_until;
         if busy > self.now {
-            return self.schedule(busy, What::Transfer { number, connection, leg });
+            return self.schedule(busy, SimEvent::Transfer { number, connection, leg: step });
         }
-        self.check_rest(number);
-        match leg {
-            Leg::Begin => self.begin_taking(number),
-            Leg::Resume(position) => self.read_on(number, position),
-            Leg::Chunk(position, records) => self.take_in(number, position, &records),
-            Leg::End(membership) => self.finish_taking(number, membership),
-            Leg::Done | Leg::Failed | Leg::Dial => self.end_transfer(number),
+        self.check_log_retained(number);
+        match step {
+            TransferStep::Begin => self.begin_receiving(number),
+            TransferStep::Resume(position) => self.read_chunk(number, position),
+            TransferStep::Chunk(position, records) => self.store_chunk(number, position, &records),
+            TransferStep::End(membership) => self.finish_receiving(number, membership),
+            TransferStep::Done | TransferStep::Failed | TransferStep::Dial => self.end_transfer(number),
         }
     }
 
     /// Checks that the leader keeps the entries after a snapshot until the transfer ends, unless its disk was full. Otherwise the receiver
     /// would immediately need another snapshot.
-    fn check_rest(&self, number: usize) {
-        let Transfer { from, term, snapshot, cut, .. } = &self.transfers[number];
+    fn check_log_retained(&self, number: usize) {
+        let SnapshotTransfer { from, term, snapshot, sender_was_full, .. } = &self.transfers[number];
         let (Some(process), Some(snapshot)) = (&self.members[*from].process, snapshot) else { return };
         let core = process.replica.node();
         let base = core.outline().base().index;
-        let full = *cut || self.members[*from].full_until > 0;
+        let full = *sender_was_full || self.members[*from].full_until > 0;
         let kept = full || !core.is_leader() || core.term() != *term || base <= snapshot.last.index;
         assert!(kept, "the log of {from} begins after {base} while a snapshot up to {} is on its way", snapshot.last);
     }
 
     /// Gives a node's disk unlimited space again.
-    pub(crate) fn make_room(&mut self, node: usize) {
+    pub(crate) fn unfill_disk(&mut self, node: usize) {
         let member = &mut self.members[node];
         member.disk.set_free_bytes(None);
         if std::mem::take(&mut member.full_until) > 0 {
-            self.transfers.iter_mut().filter(|transfer| transfer.from == node).for_each(|transfer| transfer.cut = true);
+            self.transfers.iter_mut().filter(|transfer| transfer.from == node).for_each(|transfer| transfer.sender_was_full = true);
         }
     }
 
     fn dial_transfer(&mut self, number: usize) {
-        let Transfer { from, to, term, .. } = self.transfers[number];
-        let founding = self.founding.clone();
+        let SnapshotTransfer { from, to, term, .. } = self.transfers[number];
+        let bootstrap = self.bootstrap.clone();
         if !self.introduce(from, to) {
             return self.break_transfer(number);
         }
@@ -172,81 +174,81 @@ impl World {
         if process.position.latest().term != term {
             return self.end_transfer(number);
         }
-        let hello = process.hello(&founding, LinkClass::Bulk);
+        let hello = process.hello(&bootstrap, LinkClass::Bulk);
         let own = process.name.clone();
-        let mark = process.marks.of(Some(number_of(to)), &process.position);
+        let mark = process.watermarks.of(Some(number_of(to)), &process.position);
         if self.blocked_until(from, to) > self.now || self.lacks_evidence(from, to) {
             return self.break_transfer(number);
         }
         let Some(receiver) = &mut self.members[to].process else { return self.break_transfer(number) };
-        self.transfers[number].receiver_life = receiver.life;
-        let welcome = receiver.hello(&founding, LinkClass::Bulk);
+        self.transfers[number].receiver_incarnation = receiver.incarnation;
+        let welcome = receiver.hello(&bootstrap, LinkClass::Bulk);
         let name = receiver.name.clone();
-        match receiver.marks.admit(standing(&name, &founding), Some(number_of(from)), &hello, &receiver.position) {
-            Ok(Ok(())) => self.check_belief(to, from),
+        match receiver.watermarks.admit(this_node(&name, &bootstrap), Some(number_of(from)), &hello, &receiver.position) {
+            Ok(Ok(())) => self.check_accepted_peer(to, from),
             Ok(Err(refusal)) => return self.refuse_transfer(number, from, &refusal),
             Err(error) => {
                 self.fatal_link(to, &error);
                 return self.break_transfer(number);
             }
         }
-        if let Err(refusal) = judge(standing(&own, &founding), mark.as_ref(), &welcome) {
+        if let Err(refusal) = judge(this_node(&own, &bootstrap), mark.as_ref(), &welcome) {
             return self.refuse_transfer(number, to, &refusal);
         }
-        self.check_belief(from, to);
+        self.check_accepted_peer(from, to);
         let pause = 3 * self.latency(from, to);
-        self.step_later(number, pause, Leg::Begin);
+        self.step_later(number, pause, TransferStep::Begin);
     }
 
-    fn refuse_transfer(&mut self, number: usize, refused: usize, refusal: &Refusal) {
+    fn refuse_transfer(&mut self, number: usize, refused: usize, refusal: &IdentityError) {
         self.note_refusal(refused, refusal);
         self.break_transfer(number);
     }
 
     /// Tells the receiver which snapshot is coming. It replies with its position.
-    fn begin_taking(&mut self, number: usize) {
-        let Transfer { from, to, term, .. } = self.transfers[number];
+    fn begin_receiving(&mut self, number: usize) {
+        let SnapshotTransfer { from, to, term, .. } = self.transfers[number];
         let Some(snapshot) = &self.transfers[number].snapshot else { return };
         let (last, hash) = (snapshot.last, snapshot.hash);
         let pause = self.latency(to, from);
         let Some(process) = &mut self.members[to].process else { return };
         let position = process.position.latest();
         if position.term > term {
-            return self.step_later(number, pause, Leg::Failed);
+            return self.step_later(number, pause, TransferStep::Failed);
         }
         if last.index <= position.commit {
             self.counts.snapshots_repeated += u64::from(self.transfers[number].arrived);
-            return self.step_later(number, pause, Leg::Done);
+            return self.step_later(number, pause, TransferStep::Done);
         }
         let known = process.arriving.take_if(|arriving| arriving.number == number);
         // The files of another unfinished transfer are removed.
         let arriving = known.unwrap_or_else(|| Arriving { number, writer: process.snapshots.begin(last, hash) });
         let position = arriving.writer.position();
         process.arriving = Some(arriving);
-        self.counts.snapshots_resumed += u64::from(position != Position::default());
-        self.step_later(number, pause, Leg::Resume(position));
+        self.counts.snapshots_resumed += u64::from(position != SnapshotPosition::default());
+        self.step_later(number, pause, TransferStep::Resume(position));
     }
 
     /// Reads the next chunk on the sender.
-    fn read_on(&mut self, number: usize, position: Position) {
+    fn read_chunk(&mut self, number: usize, position: SnapshotPosition) {
         let pause = self.disk_time_of(number, true);
-        let Transfer { from, snapshot, reader, .. } = &mut self.transfers[number];
+        let SnapshotTransfer { from, snapshot, reader, .. } = &mut self.transfers[number];
         let (from, Some(snapshot)) = (*from, snapshot) else { return };
         let Some(process) = &self.members[from].process else { return };
-        let goes_on = reader.take_if(|reader| reader.position() == position);
-        let reader = reader.insert(goes_on.unwrap_or_else(|| process.snapshots.read(snapshot.clone(), position)));
+        let reused = reader.take_if(|reader| reader.position() == position);
+        let reader = reader.insert(reused.unwrap_or_else(|| process.snapshots.read(snapshot.clone(), position)));
         let mut records = Vec::new();
         match reader.read(self.plan.chunk_bytes as usize, &mut records) {
             Ok(Some((at, count))) => {
                 assert!(count > 0 && !records.is_empty(), "{from} reads {count} records in {} bytes", records.len());
-                self.step_later(number, pause, Leg::Chunk(at, records));
+                self.step_later(number, pause, TransferStep::Chunk(at, records));
             }
             Ok(None) => {
                 let membership = snapshot.membership.clone();
-                self.step_later(number, pause, Leg::End(membership));
+                self.step_later(number, pause, TransferStep::End(membership));
             }
             Err(error) => {
-                assert!(self.members[from].is_damaged(), "{from} cannot read its snapshot: {error}");
+                assert!(self.members[from].is_corrupt(), "{from} cannot read its snapshot: {error}");
                 self.end_transfer(number);
             }
         }
@@ -254,44 +256,44 @@ impl World {
 
     /// Returns the duration of a step: the disk time on one node, plus the latency to the other.
     fn disk_time_of(&mut self, number: usize, at_sender: bool) -> Time {
-        let Transfer { from, to, .. } = self.transfers[number];
+        let SnapshotTransfer { from, to, .. } = self.transfers[number];
         let (here, there) = if at_sender { (from, to) } else { (to, from) };
         let pause = if at_sender { self.random.between(self.plan.chunk_pause) } else { 0 };
         pause + self.disk_time(here, self.plan.sync) + self.latency(here, there)
     }
 
     /// Stores a chunk on the receiver.
-    fn take_in(&mut self, number: usize, position: Position, records: &[u8]) {
-        let Transfer { from, to, sender_life, .. } = self.transfers[number];
-        self.check_words(from, sender_life);
+    fn store_chunk(&mut self, number: usize, position: SnapshotPosition, records: &[u8]) {
+        let SnapshotTransfer { from, to, sender_incarnation, .. } = self.transfers[number];
+        self.check_sender(from, sender_incarnation);
         let pause = self.disk_time_of(number, false);
         let Some(process) = &mut self.members[to].process else { return };
         // Another transfer has replaced this one.
         let Some(arriving) = process.arriving.as_mut().filter(|arriving| arriving.number == number) else {
-            return self.step_later(number, pause, Leg::Failed);
+            return self.step_later(number, pause, TransferStep::Failed);
         };
         match arriving.writer.take(position, records) {
             Ok(()) => {
                 let position = arriving.writer.position();
-                self.step_later(number, pause, Leg::Resume(position));
+                self.step_later(number, pause, TransferStep::Resume(position));
             }
             Err(error) => {
                 process.arriving = None;
-                self.not_taken(number, error);
+                self.receive_failed(number, error);
             }
         }
     }
 
-    fn not_taken(&mut self, number: usize, error: SnapshotError) {
-        let Transfer { from, to, .. } = self.transfers[number];
+    fn receive_failed(&mut self, number: usize, error: SnapshotError) {
+        let SnapshotTransfer { from, to, .. } = self.transfers[number];
         match error {
             SnapshotError::Full(reason) => {
                 assert!(self.members[to].full_until > self.now, "{to} is out of space on a disk that is not full: {reason}");
                 self.counts.snapshots_full += 1;
             }
             SnapshotError::Bad(reason) => {
-                let damaged = self.members[from].is_damaged() || self.members[to].is_damaged();
-                assert!(damaged, "{to} cannot use what {from} sends of its snapshot: {reason}");
+                let corrupt = self.members[from].is_corrupt() || self.members[to].is_corrupt();
+                assert!(corrupt, "{to} cannot use what {from} sends of its snapshot: {reason}");
             }
             SnapshotError::Fatal(error) => {
                 self.fatal_link(to, &error);
@@ -299,18 +301,18 @@ impl World {
             }
         }
         let pause = self.latency(to, from);
-        self.step_later(number, pause, Leg::Failed);
+        self.step_later(number, pause, TransferStep::Failed);
     }
 
     /// Completes the snapshot on the receiver after the last record has arrived.
-    fn finish_taking(&mut self, number: usize, membership: MembershipEntry) {
-        let Transfer { to, term, sender_life, from, .. } = self.transfers[number];
-        self.check_words(from, sender_life);
+    fn finish_receiving(&mut self, number: usize, membership: MembershipEntry) {
+        let SnapshotTransfer { to, term, sender_incarnation, from, .. } = self.transfers[number];
+        self.check_sender(from, sender_incarnation);
         let pause = self.disk_time_of(number, false);
         let repeated = self.random.per_mille(REPEATED);
         let Some(process) = &mut self.members[to].process else { return };
         let Some(arriving) = process.arriving.take_if(|arriving| arriving.number == number) else {
-            return self.step_later(number, pause, Leg::Failed);
+            return self.step_later(number, pause, TransferStep::Failed);
         };
         match arriving.writer.finish(membership) {
             Ok(received) => {
@@ -319,14 +321,14 @@ impl World {
                 self.counts.snapshots_repeated += u64::from(self.transfers[number].arrived);
                 self.transfers[number].arrived = true;
                 self.trace.note(&[7, number as u64, to as u64]);
-                self.rouse(to);
+                self.wake_soon(to);
                 if repeated {
                     self.try_again(number);
                 } else {
-                    self.step_later(number, pause, Leg::Done);
+                    self.step_later(number, pause, TransferStep::Done);
                 }
             }
-            Err(error) => self.not_taken(number, error),
+            Err(error) => self.receive_failed(number, error),
         }
     }
 
@@ -335,7 +337,7 @@ impl World {
     /// Breaks the transfers between the given pairs.
     pub(crate) fn break_transfers(&mut self, hit: impl Fn(usize, usize) -> bool) {
         for number in 0..self.transfers.len() {
-            let Transfer { from, to, .. } = self.transfers[number];
+            let SnapshotTransfer { from, to, .. } = self.transfers[number];
             if self.transfers[number].snapshot.is_some() && (hit(from, to) || hit(to, from)) {
                 self.break_transfer(number);
             }
@@ -343,7 +345,7 @@ impl World {
     }
 
     fn break_transfer(&mut self, number: usize) {
-        self.counts.snapshots_cut += 1;
+        self.counts.snapshots_interrupted += 1;
         let to = self.transfers[number].to;
         let forgotten = self.random.per_mille(FORGOTTEN);
         if let Some(process) = self.members[to].process.as_mut().filter(|_| forgotten) {
@@ -352,7 +354,7 @@ impl World {
         if self.transfers[number].connection >= TRIES || self.random.per_mille(GIVEN_UP) {
             self.transfers[number].connection += 1;
             let pause = self.random.spread((MILLISECOND, 2 * SECOND));
-            return self.step_later(number, pause, Leg::Failed);
+            return self.step_later(number, pause, TransferStep::Failed);
         }
         self.try_again(number);
     }
@@ -360,16 +362,16 @@ impl World {
     fn try_again(&mut self, number: usize) {
         self.transfers[number].connection += 1;
         let pause = self.random.spread((MILLISECOND, SECOND));
-        self.step_later(number, pause, Leg::Dial);
+        self.step_later(number, pause, TransferStep::Dial);
     }
 
     /// Ends a transfer, and reports that to the sender's Raft thread.
     fn end_transfer(&mut self, number: usize) {
-        let Transfer { from, to, .. } = self.transfers[number];
+        let SnapshotTransfer { from, to, .. } = self.transfers[number];
         self.forget_transfer(number);
         if let Some(process) = &self.members[from].process {
             process.registry.inbox().snapshot_ended(number_of(to));
-            self.rouse(from);
+            self.wake_soon(from);
         }
     }
 
@@ -409,7 +411,7 @@ mod tests {
             get: 1,
             scan: 0,
             transaction: 1,
-            mortal: 1,
+            set_with_ttl: 1,
             commands: 0,
         };
         let faults = vec![(SECOND, away)];
@@ -424,7 +426,7 @@ mod tests {
     }
 
     #[test]
-    fn logs_of_which_all_is_kept_never_need_one() {
+    fn an_uncompacted_log_never_needs_a_snapshot() {
         let mut plan = plan();
         plan.limits.retain_log_bytes = u64::MAX;
         let report = run(&plan).unwrap_or_else(|failure| panic!("at {} µs: {}", failure.now, failure.message));

@@ -5,9 +5,9 @@
 mod probe;
 mod summary;
 
-use crate::arguments::{FailoverArguments, Format, How};
-use crate::cluster::scratch::Scratch;
-use crate::cluster::status::{self, Status};
+use crate::arguments::{FailoverArguments, FailureMode, OutputFormat};
+use crate::cluster::scratch::ScratchCluster;
+use crate::cluster::status::{self, NodeStatus};
 use crate::error::{EXIT_INTERRUPTED, EXIT_OK, Error};
 use crate::load::session::random_prefix;
 use crate::screen::{Screen, short_endpoint, short_time};
@@ -17,10 +17,10 @@ use rand::RngExt;
 use rustix::process::Signal;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use summary::{Round, Summary};
+use summary::{FailoverRound, FailoverSummary};
 
 /// Timeout for the next acknowledged write.
-const OUTAGE_MAX: Duration = Duration::from_secs(30);
+const OUTAGE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How often the probe is polled. The probe takes its own timestamps, so this does not limit the precision.
 const TICK: Duration = Duration::from_millis(2);
 /// Maximum random delay before the signal, so that rounds do not synchronize with the heartbeats.
@@ -34,12 +34,12 @@ pub(crate) fn run(arguments: &FailoverArguments) -> Result<u8, Error> {
     }
     let stop = Stop::install()?;
     let screen = Screen::new(Arc::clone(&stop), false);
-    let mut scratch = Scratch::start(&arguments.scratch, &stop)?;
+    let mut scratch = ScratchCluster::start(&arguments.scratch, &stop)?;
     let rounds = measure(arguments, &mut scratch, &stop, &screen).inspect_err(|_| scratch.keep_folder())?;
-    if let Some(summary) = Summary::of(&rounds) {
+    if let Some(summary) = FailoverSummary::of(&rounds) {
         screen.line(match arguments.output {
-            Format::Text => summary.text(arguments.how),
-            Format::Json => summary.json(arguments.how, usize::from(arguments.scratch.nodes)).to_string(),
+            OutputFormat::Text => summary.text(arguments.how),
+            OutputFormat::Json => summary.json(arguments.how, usize::from(arguments.scratch.nodes)).to_string(),
         });
     }
     scratch.shut_down().inspect_err(|_| scratch.keep_folder())?;
@@ -47,20 +47,20 @@ pub(crate) fn run(arguments: &FailoverArguments) -> Result<u8, Error> {
 }
 
 /// Runs all rounds. After Ctrl-C, returns the rounds completed so far.
-fn measure(arguments: &FailoverArguments, scratch: &mut Scratch, stop: &Stop, screen: &Screen) -> Result<Vec<Round>, Error> {
+fn measure(arguments: &FailoverArguments, scratch: &mut ScratchCluster, stop: &Stop, screen: &Screen) -> Result<Vec<FailoverRound>, Error> {
     let mut rounds = Vec::new();
     if !scratch.wait_ready(stop)? {
         return Ok(rounds);
     }
     let probe = Probe::start(&scratch.endpoints(), &random_prefix())?;
-    let mut chance = rand::rng();
+    let mut rng = rand::rng();
     for number in 1..=arguments.rounds {
-        let quiet = arguments.settle + chance.random_range(Duration::ZERO..JITTER);
+        let quiet = arguments.settle + rng.random_range(Duration::ZERO..JITTER);
         if stop.wait(quiet) {
             break;
         }
-        let Some(round) = strike(arguments.how, scratch, &probe, stop)? else { break };
-        if arguments.output == Format::Text {
+        let Some(round) = run_round(arguments.how, scratch, &probe, stop)? else { break };
+        if arguments.output == OutputFormat::Text {
             let (from, to) = (short_endpoint(&round.old_leader), short_endpoint(&round.acknowledged_by));
             let terms = if round.elections == 1 { "1 election".to_owned() } else { format!("{} elections", round.elections) };
             screen.line(format_args!("{number:>4}. leader {from} {}: {} via {to}, {terms}", arguments.how, short_time(round.outage)));
@@ -75,51 +75,57 @@ fn measure(arguments: &FailoverArguments, scratch: &mut Scratch, stop: &Stop, sc
 
 /// Runs one round: kills or pauses the leader, waits for the next acknowledged write, and brings the node back. Returns `None` if a stop
 /// was requested.
-fn strike(how: How, scratch: &mut Scratch, probe: &Probe, stop: &Stop) -> Result<Option<Round>, Error> {
+fn run_round(how: FailureMode, scratch: &mut ScratchCluster, probe: &Probe, stop: &Stop) -> Result<Option<FailoverRound>, Error> {
     let (leader, before) = leader(scratch)?;
     let old_leader = scratch.client(leader);
     probe.arm();
-    let struck = Instant::now();
-    scratch.signal(leader, if how == How::Kill { Signal::KILL } else { Signal::STOP });
+    let signalled_at = Instant::now();
+    scratch.signal(leader, if how == FailureMode::Kill { Signal::KILL } else { Signal::STOP });
     probe.count_from(Instant::now());
-    let acknowledged = wait(scratch, (how == How::Pause).then_some(leader), probe, struck, stop);
+    let acknowledged = wait(scratch, (how == FailureMode::Pause).then_some(leader), probe, signalled_at, stop);
     // Bring the node back in any case, also after an error.
     match how {
-        How::Kill => {
+        FailureMode::Kill => {
             scratch.kill(&[leader]);
             scratch.restart(leader)?;
         }
-        How::Pause => scratch.resume(&[leader]),
+        FailureMode::Pause => scratch.resume(&[leader]),
     }
     let Some(acknowledged) = acknowledged? else { return Ok(None) };
     if !scratch.wait_ready(stop)? {
         return Ok(None);
     }
     let (_, after) = self::leader(scratch)?;
-    Ok(Some(Round {
-        outage: acknowledged.at.saturating_duration_since(struck),
+    Ok(Some(FailoverRound {
+        outage: acknowledged.at.saturating_duration_since(signalled_at),
         elections: after.term.saturating_sub(before.term),
         old_leader,
         acknowledged_by: acknowledged.endpoint,
     }))
 }
 
-fn leader(scratch: &Scratch) -> Result<(usize, Status), Error> {
+fn leader(scratch: &ScratchCluster) -> Result<(usize, NodeStatus), Error> {
     let found = status::find_leader(&scratch.endpoints());
     found.ok_or_else(|| Error::Failed("there is no leader, although no node was killed".to_owned()))
 }
 
 /// Waits for the acknowledgement of the first write sent after the signal. Returns `None` if a stop was requested.
-fn wait(scratch: &Scratch, paused: Option<usize>, probe: &Probe, struck: Instant, stop: &Stop) -> Result<Option<Acknowledged>, Error> {
+fn wait(
+    scratch: &ScratchCluster,
+    paused: Option<usize>,
+    probe: &Probe,
+    signalled_at: Instant,
+    stop: &Stop,
+) -> Result<Option<Acknowledged>, Error> {
     loop {
         if let Some(acknowledged) = probe.first() {
             return Ok(Some(acknowledged));
         }
-        if struck.elapsed() > OUTAGE_MAX {
+        if signalled_at.elapsed() > OUTAGE_TIMEOUT {
             let what = if paused.is_some() { "paused" } else { "killed" };
             let folder = scratch.folder().display();
             return Err(Error::Failed(format!(
-                "no write was acknowledged within {OUTAGE_MAX:?} after the leader was {what}; the nodes' output is in {folder}"
+                "no write was acknowledged within {OUTAGE_TIMEOUT:?} after the leader was {what}; the nodes' output is in {folder}"
             )));
         }
         if stop.wait(TICK) {

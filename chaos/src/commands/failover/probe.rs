@@ -12,7 +12,7 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 /// Timeout of one attempt, including connecting.
-const ATTEMPT: Duration = Duration::from_millis(50);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(50);
 /// Pause between attempts, so that the probe leaves CPU time to the nodes.
 const PAUSE: Duration = Duration::from_millis(1);
 
@@ -27,7 +27,7 @@ pub(super) struct Acknowledged {
 
 /// Finds the first acknowledged write that was sent at or after a given time.
 #[derive(Debug, Default)]
-struct Watch {
+struct AckTracker {
     /// That time; `None` until it is known.
     sent_from: Option<Instant>,
     /// Writes acknowledged since the start of the round, each with its send time. They are kept because `sent_from` may be set after they
@@ -36,11 +36,11 @@ struct Watch {
     armed: bool,
 }
 
-impl Watch {
+impl AckTracker {
     fn acknowledge(&mut self, sent: Instant, acknowledged: Acknowledged) {
-        let counts = self.sent_from.is_none_or(|from| sent >= from);
+        let qualifies = self.sent_from.is_none_or(|from| sent >= from);
         // Once `sent_from` is known, the first qualifying write is enough.
-        if self.armed && counts && (self.sent_from.is_none() || self.candidates.is_empty()) {
+        if self.armed && qualifies && (self.sent_from.is_none() || self.candidates.is_empty()) {
             self.candidates.push((sent, acknowledged));
         }
     }
@@ -58,20 +58,20 @@ impl Watch {
 
 /// The writing threads. Dropping it stops them.
 pub(super) struct Probe {
-    watch: Arc<Mutex<Watch>>,
-    over: Arc<AtomicBool>,
+    tracker: Arc<Mutex<AckTracker>>,
+    stopped: Arc<AtomicBool>,
     threads: Vec<JoinHandle<()>>,
 }
 
 impl Probe {
     /// Starts the threads; all keys begin with `prefix`.
     pub(super) fn start(endpoints: &[String], prefix: &str) -> Result<Probe, Error> {
-        let mut probe = Probe { watch: Arc::default(), over: Arc::default(), threads: Vec::new() };
+        let mut probe = Probe { tracker: Arc::default(), stopped: Arc::default(), threads: Vec::new() };
         for (number, endpoint) in endpoints.iter().enumerate() {
-            let (watch, over, endpoint) = (Arc::clone(&probe.watch), Arc::clone(&probe.over), endpoint.clone());
+            let (tracker, stopped, endpoint) = (Arc::clone(&probe.tracker), Arc::clone(&probe.stopped), endpoint.clone());
             let prefix = format!("{prefix}{number}:");
             let builder = thread::Builder::new().name(format!("probe-{number}"));
-            let thread = builder.spawn(move || write(&endpoint, &prefix, &watch, &over));
+            let thread = builder.spawn(move || write(&endpoint, &prefix, &tracker, &stopped));
             probe.threads.push(thread.map_err(|error| Error::local("start a thread for each endpoint", error))?);
         }
         Ok(probe)
@@ -79,23 +79,23 @@ impl Probe {
 
     /// Starts a round: forgets earlier acknowledgements and records new ones.
     pub(super) fn arm(&self) {
-        *self.watch.lock() = Watch { armed: true, ..Watch::default() };
+        *self.tracker.lock() = AckTracker { armed: true, ..AckTracker::default() };
     }
 
     /// Ignores writes sent before `moment`.
     pub(super) fn count_from(&self, moment: Instant) {
-        self.watch.lock().count_from(moment);
+        self.tracker.lock().count_from(moment);
     }
 
     /// Returns the earliest acknowledgement of a write sent at or after the time given to `count_from`.
     pub(super) fn first(&self) -> Option<Acknowledged> {
-        self.watch.lock().first()
+        self.tracker.lock().first()
     }
 }
 
 impl Drop for Probe {
     fn drop(&mut self) {
-        self.over.store(true, Ordering::Relaxed);
+        self.stopped.store(true, Ordering::Relaxed);
         for thread in self.threads.drain(..) {
             // A panic aborts the process, so joining cannot fail.
             let _ = thread.join();
@@ -104,14 +104,14 @@ impl Drop for Probe {
 }
 
 /// The loop of one thread.
-fn write(endpoint: &str, prefix: &str, watch: &Mutex<Watch>, over: &AtomicBool) {
+fn write(endpoint: &str, prefix: &str, tracker: &Mutex<AckTracker>, stopped: &AtomicBool) {
     let mut connection = None;
     let mut number = 0u64;
-    while !over.load(Ordering::Relaxed) {
+    while !stopped.load(Ordering::Relaxed) {
         number += 1;
         let sent = Instant::now();
-        if attempt(endpoint, format!("{prefix}{number}").as_bytes(), &mut connection, sent + ATTEMPT) {
-            watch.lock().acknowledge(sent, Acknowledged { at: Instant::now(), endpoint: endpoint.to_owned() });
+        if attempt(endpoint, format!("{prefix}{number}").as_bytes(), &mut connection, sent + ATTEMPT_TIMEOUT) {
+            tracker.lock().acknowledge(sent, Acknowledged { at: Instant::now(), endpoint: endpoint.to_owned() });
         }
         thread::sleep(PAUSE);
     }
@@ -121,7 +121,7 @@ fn write(endpoint: &str, prefix: &str, watch: &Mutex<Watch>, over: &AtomicBool) 
 fn attempt(endpoint: &str, key: &[u8], kept: &mut Option<Connection>, deadline: Instant) -> bool {
     let opened = match kept.take() {
         Some(connection) => Ok(connection),
-        None => tls::open(endpoint, ATTEMPT, deadline),
+        None => tls::open(endpoint, ATTEMPT_TIMEOUT, deadline),
     };
     let Ok(mut connection) = opened else { return false };
     if connection.request(Command::Set, key, &[b"probe"], deadline).is_err() {
@@ -145,19 +145,19 @@ mod tests {
     fn only_writes_sent_after_the_signal_count() {
         let start = Instant::now();
         let after = |milliseconds| start + Duration::from_millis(milliseconds);
-        let mut watch = Watch::default();
-        watch.acknowledge(after(1), acknowledged(after(2)));
-        watch.armed = true;
+        let mut tracker = AckTracker::default();
+        tracker.acknowledge(after(1), acknowledged(after(2)));
+        tracker.armed = true;
         // The first write was sent before the signal and acknowledged after it. The second was sent after the signal, but before
         // `count_from` was called.
-        watch.acknowledge(after(3), acknowledged(after(11)));
-        watch.acknowledge(after(12), acknowledged(after(15)));
-        assert_eq!(watch.first(), None, "the time of the signal is not known yet");
-        watch.count_from(after(10));
-        assert_eq!(watch.first(), Some(acknowledged(after(15))));
-        watch.acknowledge(after(14), acknowledged(after(16)));
-        watch.acknowledge(after(9), acknowledged(after(17)));
-        assert_eq!(watch.first(), Some(acknowledged(after(15))));
+        tracker.acknowledge(after(3), acknowledged(after(11)));
+        tracker.acknowledge(after(12), acknowledged(after(15)));
+        assert_eq!(tracker.first(), None, "the time of the signal is not known yet");
+        tracker.count_from(after(10));
+        assert_eq!(tracker.first(), Some(acknowledged(after(15))));
+        tracker.acknowledge(after(14), acknowledged(after(16)));
+        tracker.acknowledge(after(9), acknowledged(after(17)));
+        assert_eq!(tracker.first(), Some(acknowledged(after(15))));
     }
 
     #[test]
@@ -165,9 +165,9 @@ mod tests {
         let node = MemoryNode::start().expect("a free port");
         let probe = Probe::start(&["127.0.0.1:1".to_owned(), node.endpoint()], "p:").expect("threads");
         probe.arm();
-        let struck = Instant::now();
-        probe.count_from(struck);
-        let deadline = struck + Duration::from_secs(20);
+        let signalled_at = Instant::now();
+        probe.count_from(signalled_at);
+        let deadline = signalled_at + Duration::from_secs(20);
         let found = loop {
             assert!(Instant::now() < deadline, "nothing was acknowledged");
             match probe.first() {
@@ -175,6 +175,6 @@ mod tests {
                 None => thread::sleep(PAUSE),
             }
         };
-        assert!(found.endpoint == node.endpoint() && found.at >= struck);
+        assert!(found.endpoint == node.endpoint() && found.at >= signalled_at);
     }
 }

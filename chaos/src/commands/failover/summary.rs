@@ -1,13 +1,13 @@
 //! Statistics over all failover rounds. No I/O.
 
-use crate::arguments::How;
+use crate::arguments::FailureMode;
 use crate::screen::short_time;
 use serde_json::{Value, json};
 use std::time::Duration;
 
 /// The result of one round.
 #[derive(Clone, Debug)]
-pub(super) struct Round {
+pub(super) struct FailoverRound {
     /// From the signal to the first acknowledged write that was sent after it.
     pub(super) outage: Duration,
     /// The number of new terms until all nodes agreed on a leader again.
@@ -20,20 +20,20 @@ pub(super) struct Round {
 
 /// Outages sorted by length and by round, and the number of elections.
 #[derive(Clone, Debug)]
-pub(super) struct Summary {
+pub(super) struct FailoverSummary {
     outages: Vec<Duration>,
     in_order_of_rounds: Vec<Duration>,
     elections: u64,
 }
 
-impl Summary {
+impl FailoverSummary {
     /// Returns `None` if there are no rounds.
-    pub(super) fn of(rounds: &[Round]) -> Option<Summary> {
+    pub(super) fn of(rounds: &[FailoverRound]) -> Option<FailoverSummary> {
         let in_order_of_rounds: Vec<Duration> = rounds.iter().map(|round| round.outage).collect();
         let mut outages = in_order_of_rounds.clone();
         outages.sort();
         let elections = rounds.iter().map(|round| round.elections).sum();
-        (!outages.is_empty()).then_some(Summary { outages, in_order_of_rounds, elections })
+        (!outages.is_empty()).then_some(FailoverSummary { outages, in_order_of_rounds, elections })
     }
 
     /// Returns the shortest outage that this fraction of the rounds did not exceed.
@@ -43,7 +43,7 @@ impl Summary {
     }
 
     /// Formats the summary as one line.
-    pub(super) fn text(&self, how: How) -> String {
+    pub(super) fn text(&self, how: FailureMode) -> String {
         let [best, median, p90, worst] = [0.0, 0.5, 0.9, 1.0].map(|share| short_time(self.quantile(share)));
         let (rounds, elections) = (self.outages.len(), self.elections);
         let outages = format!("median {median}, p90 {p90}, worst {worst}, best {best}");
@@ -51,7 +51,7 @@ impl Summary {
     }
 
     /// Formats the summary as a JSON object that includes the outage of every round.
-    pub(super) fn json(&self, how: How, nodes: usize) -> Value {
+    pub(super) fn json(&self, how: FailureMode, nodes: usize) -> Value {
         let milliseconds = |outage: Duration| (outage.as_secs_f64() * 1e6).round() / 1e3;
         let all: Vec<f64> = self.in_order_of_rounds.iter().copied().map(milliseconds).collect();
         json!({
@@ -68,23 +68,23 @@ mod tests {
 
     #[test]
     fn quantiles_are_measured_outages() {
-        assert!(Summary::of(&[]).is_none());
-        let round = |milliseconds| Round {
+        assert!(FailoverSummary::of(&[]).is_none());
+        let round = |milliseconds| FailoverRound {
             outage: Duration::from_millis(milliseconds),
             elections: 1 + u64::from(milliseconds == 70),
             old_leader: "a".to_owned(),
             acknowledged_by: "b".to_owned(),
         };
-        let rounds: Vec<Round> = [70, 20, 40, 10, 30, 60, 50, 90, 100, 80].map(round).to_vec();
-        let summary = Summary::of(&rounds).expect("there are rounds");
-        let object = summary.json(How::Kill, 3);
+        let rounds: Vec<FailoverRound> = [70, 20, 40, 10, 30, 60, 50, 90, 100, 80].map(round).to_vec();
+        let summary = FailoverSummary::of(&rounds).expect("there are rounds");
+        let object = summary.json(FailureMode::Kill, 3);
         for (name, expected) in [("best_ms", 10.0), ("median_ms", 50.0), ("p90_ms", 90.0), ("worst_ms", 100.0)] {
             assert_eq!(object[name], json!(expected), "{object}");
         }
         assert_eq!((&object["elections"], &object["rounds"], &object["how"]), (&json!(11), &json!(10), &json!("kill")));
         assert_eq!(object["outages_ms"][0], json!(70.0));
-        assert!(summary.text(How::Pause).starts_with("10 leaders paused"), "{}", summary.text(How::Pause));
-        let alone = Summary::of(&rounds[..1]).expect("there is a round");
+        assert!(summary.text(FailureMode::Pause).starts_with("10 leaders paused"), "{}", summary.text(FailureMode::Pause));
+        let alone = FailoverSummary::of(&rounds[..1]).expect("there is a round");
         assert_eq!((alone.quantile(0.0), alone.quantile(0.5), alone.quantile(1.0)), (rounds[0].outage, rounds[0].outage, rounds[0].outage));
     }
 }

@@ -21,9 +21,9 @@ fn newest_version(operation: &Operation) -> u64 {
 }
 
 /// The newest version of the key, and its value if it has one.
-type State<'a> = (u64, Option<&'a [u8]>);
+type RegisterState<'a> = (u64, Option<&'a [u8]>);
 
-fn extend<'a>(all: &[&'a Operation], taken: &mut Vec<bool>, state: State<'a>, versions: u64) -> bool {
+fn extend<'a>(all: &[&'a Operation], taken: &mut Vec<bool>, state: RegisterState<'a>, versions: u64) -> bool {
     let finished = (0..all.len()).all(|at| taken[at] || all[at].returned.is_none());
     if finished {
         return true;
@@ -49,7 +49,7 @@ fn extend<'a>(all: &[&'a Operation], taken: &mut Vec<bool>, state: State<'a>, ve
 }
 
 /// Returns the possible states after the operation, given its response.
-fn results<'a>(operation: &'a Operation, (newest, value): State<'a>, versions: u64) -> Vec<State<'a>> {
+fn results<'a>(operation: &'a Operation, (newest, value): RegisterState<'a>, versions: u64) -> Vec<RegisterState<'a>> {
     let answer = operation.returned.as_ref().map(|returned| &returned.answer);
     let current = if value.is_some() { newest } else { 0 };
     let effect = match &operation.call {

@@ -4,16 +4,16 @@ use super::*;
 
 #[track_caller]
 fn good(operations: &[Operation]) {
-    assert_eq!(judge(operations), Verdict::Linearizable);
+    assert_eq!(verdict_of(operations), Verdict::Linearizable);
 }
 
 /// Expects a violation and returns its operations.
 #[track_caller]
 fn bad(operations: &[Operation]) -> Vec<Operation> {
-    match judge(operations) {
-        Verdict::Violation { key, piece } => {
+    match verdict_of(operations) {
+        Verdict::Violation { key, piece: counterexample } => {
             assert_eq!(key, b"k");
-            piece
+            counterexample
         }
         other => panic!("{other:?}"),
     }
@@ -54,10 +54,12 @@ fn a_stale_read_is_reported_with_the_writes_it_refers_to_only() {
     }
     let stale = operation(3, (1507, 1508), Call::Get, found(149, "v149"));
     operations.push(stale.clone());
-    let piece = bad(&operations);
-    assert!(piece.contains(&stale) && piece.len() <= 4, "{piece:#?}");
+    let counterexample = bad(&operations);
+    assert!(counterexample.contains(&stale) && counterexample.len() <= 4, "{counterexample:#?}");
     assert!(
-        piece.iter().any(|shown| shown.returned.as_ref().is_some_and(|returned| returned.at < 1507 && returned.answer != written(149)))
+        counterexample
+            .iter()
+            .any(|shown| shown.returned.as_ref().is_some_and(|returned| returned.at < 1507 && returned.answer != written(149)))
     );
 }
 
@@ -125,7 +127,7 @@ fn a_write_of_unknown_outcome_takes_effect_once() {
 }
 
 #[test]
-fn writes_of_unknown_outcome_need_room_for_their_versions() {
+fn writes_of_unknown_outcome_need_a_gap_between_known_versions() {
     let writes = [operation(1, (1, 2), put("a"), written(5)), unknown(2, 3, put("b")), unknown(3, 3, put("c"))];
     let reads = [operation(4, (4, 5), Call::Get, found_value("b")), operation(4, (6, 7), Call::Get, found_value("c"))];
     let end = |version| operation(1, (8, 9), put("d"), written(version));
@@ -153,7 +155,7 @@ fn a_refused_operation_had_no_effect() {
 }
 
 #[test]
-fn an_answer_that_does_not_belong_to_its_call_is_bad() {
+fn a_response_that_does_not_match_its_call_is_a_violation() {
     bad(&[operation(1, (1, 2), Call::Get, written(1))]);
 }
 

@@ -38,6 +38,6 @@ fn found_value(value: &str) -> Answer {
     Answer::Found { version: None, value: value.as_bytes().to_vec() }
 }
 
-fn judge(operations: &[Operation]) -> Verdict {
+fn verdict_of(operations: &[Operation]) -> Verdict {
     check(&operations.iter().cloned().collect::<History>())
 }

@@ -1,7 +1,7 @@
 //! Random histories. The checker must agree with brute force on small ones, accept every history of a real register, and detect most
 //! swapped responses.
 
-use super::simulated::{Shape, history};
+use super::simulated::{HistoryShape, history};
 use super::*;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
@@ -11,9 +11,9 @@ use rand_chacha::rand_core::{Rng, SeedableRng};
 fn small_histories_get_the_verdict_of_brute_force() {
     let (mut good, mut bad) = (0, 0);
     for seed in 0..6_000 {
-        let mut chance = ChaCha8Rng::seed_from_u64(seed);
-        let mut below = |bound: u32| chance.next_u32() % bound;
-        let shape = Shape {
+        let mut rng = ChaCha8Rng::seed_from_u64(seed);
+        let mut below = |bound: u32| rng.next_u32() % bound;
+        let shape = HistoryShape {
             operations: 3 + below(4) as usize,
             processes: 1 + below(4),
             values: 1 + below(4),
@@ -33,11 +33,11 @@ fn small_histories_get_the_verdict_of_brute_force() {
             }
         }
         let expected = super::brute_force::is_linearizable(&operations);
-        let verdict = judge(&operations);
+        let verdict = verdict_of(&operations);
         assert_eq!(verdict == Verdict::Linearizable, expected, "seed {seed}: {verdict:?}\n{operations:#?}");
-        if let Verdict::Violation { piece, .. } = verdict {
+        if let Verdict::Violation { piece: counterexample, .. } = verdict {
             bad += 1;
-            assert!(!piece.is_empty(), "seed {seed}: a violation without a counterexample");
+            assert!(!counterexample.is_empty(), "seed {seed}: a violation without a counterexample");
         } else {
             good += 1;
         }
@@ -55,25 +55,25 @@ fn shift_version(answer: &mut Answer, by: u32) {
     }
 }
 
-const SHAPES: [Shape; 4] = [
-    Shape { operations: 300, processes: 5, values: 0, unknown_every: 20, bare_every: 4 },
-    Shape { operations: 300, processes: 10, values: 0, unknown_every: 200, bare_every: 1000 },
-    Shape { operations: 200, processes: 4, values: 3, unknown_every: 30, bare_every: 3 },
-    Shape { operations: 150, processes: 8, values: 40, unknown_every: 10, bare_every: 2 },
+const SHAPES: [HistoryShape; 4] = [
+    HistoryShape { operations: 300, processes: 5, values: 0, unknown_every: 20, bare_every: 4 },
+    HistoryShape { operations: 300, processes: 10, values: 0, unknown_every: 200, bare_every: 1000 },
+    HistoryShape { operations: 200, processes: 4, values: 3, unknown_every: 30, bare_every: 3 },
+    HistoryShape { operations: 150, processes: 8, values: 40, unknown_every: 10, bare_every: 2 },
 ];
 
 #[test]
 fn no_history_of_a_register_is_refused() {
     for seed in 0..300 {
         for (number, shape) in SHAPES.into_iter().enumerate() {
-            let verdict = judge(&history(seed, shape));
+            let verdict = verdict_of(&history(seed, shape));
             assert_eq!(verdict, Verdict::Linearizable, "seed {seed}, shape {number}");
         }
     }
 }
 
 #[test]
-fn exchanged_answers_are_mostly_noticed_and_never_undecided() {
+fn swapped_responses_are_mostly_detected_and_never_undecided() {
     for (number, shape) in SHAPES.into_iter().enumerate() {
         let (mut noticed, mut tried, mut short) = (0, 0, 0);
         for seed in 0..60 {
@@ -86,10 +86,10 @@ fn exchanged_answers_are_mostly_noticed_and_never_undecided() {
                 }
             }
             tried += 1;
-            match judge(&operations) {
-                Verdict::Violation { piece, .. } => {
+            match verdict_of(&operations) {
+                Verdict::Violation { piece: counterexample, .. } => {
                     noticed += 1;
-                    short += u32::from(piece.len() <= 8);
+                    short += u32::from(counterexample.len() <= 8);
                 }
                 Verdict::Linearizable => {}
                 undecided => panic!("seed {seed}, shape {number}: {undecided:?}"),
@@ -104,10 +104,10 @@ fn exchanged_answers_are_mostly_noticed_and_never_undecided() {
 
 /// Picks two reads, or two writes, that are far apart and have different responses.
 fn two_of_a_kind(operations: &[Operation], seed: u64) -> Option<(usize, usize)> {
-    let mut chance = ChaCha8Rng::seed_from_u64(seed ^ 0xe0);
+    let mut rng = ChaCha8Rng::seed_from_u64(seed ^ 0xe0);
     let answer = |at: usize| operations[at].returned.as_ref().map(|returned| &returned.answer);
     (0..2_000).find_map(|_| {
-        let mut any = || chance.next_u32() as usize % operations.len();
+        let mut any = || rng.next_u32() as usize % operations.len();
         let (one, other) = (any(), any());
         let kind = std::mem::discriminant(&operations[one].call) == std::mem::discriminant(&operations[other].call);
         let fits = kind && one + 40 < other && answer(one)? != answer(other)?;
@@ -117,10 +117,10 @@ fn two_of_a_kind(operations: &[Operation], seed: u64) -> Option<(usize, usize)> 
 
 /// A history like one from a real run: unique values, ten processes, some unknown outcomes.
 #[test]
-fn ten_thousand_operations_of_ten_processes_are_judged_within_the_limit_of_steps() {
-    let shape = Shape { operations: 10_000, processes: 10, values: 0, unknown_every: 50, bare_every: 1000 };
+fn ten_thousand_operations_of_ten_processes_are_checked_within_the_step_limit() {
+    let shape = HistoryShape { operations: 10_000, processes: 10, values: 0, unknown_every: 50, bare_every: 1000 };
     let mut operations = history(7, shape);
-    assert_eq!(judge(&operations), Verdict::Linearizable);
+    assert_eq!(verdict_of(&operations), Verdict::Linearizable);
     let late = operations.len() - 200;
     let position =
         (late..operations.len()).find(|at| matches!(&operations[*at].returned, Some(Returned { answer: Answer::Found { .. }, .. })));
@@ -130,5 +130,5 @@ fn ten_thousand_operations_of_ten_processes_are_judged_within_the_limit_of_steps
     if let (Some(returned), Some(stale)) = (&mut operations[position].returned, stale) {
         returned.answer = stale;
     }
-    assert!(matches!(judge(&operations), Verdict::Violation { .. }));
+    assert!(matches!(verdict_of(&operations), Verdict::Violation { .. }));
 }

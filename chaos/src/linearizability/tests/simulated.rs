@@ -7,7 +7,7 @@ use rand_chacha::rand_core::{Rng, SeedableRng};
 
 /// The parameters of a simulated history.
 #[derive(Clone, Copy)]
-pub(super) struct Shape {
+pub(super) struct HistoryShape {
     pub(super) operations: usize,
     pub(super) processes: u32,
     /// Number of different values; 0: every write has its own.
@@ -18,19 +18,19 @@ pub(super) struct Shape {
     pub(super) bare_every: u32,
 }
 
-struct Register {
+struct ReferenceRegister {
     index: u64,
     current: Option<(u64, Vec<u8>)>,
 }
 
-impl Register {
-    fn apply(&mut self, call: &Call, tells_version: bool) -> Answer {
+impl ReferenceRegister {
+    fn apply(&mut self, call: &Call, returns_version: bool) -> Answer {
         let current = self.current.as_ref().map_or(0, |(version, _)| *version);
         match call {
             Call::Get => self
                 .current
                 .clone()
-                .map_or(Answer::Absent, |(version, value)| Answer::Found { version: tells_version.then_some(version), value }),
+                .map_or(Answer::Absent, |(version, value)| Answer::Found { version: returns_version.then_some(version), value }),
             Call::Delete if self.current.is_none() => Answer::Absent,
             Call::Delete => {
                 self.current = None;
@@ -52,25 +52,25 @@ struct Pending {
 }
 
 /// A linearizable history.
-pub(super) fn history(seed: u64, shape: Shape) -> Vec<Operation> {
-    let mut chance = ChaCha8Rng::seed_from_u64(seed);
-    let mut below = |bound: u32| chance.next_u32() % bound.max(1);
-    let mut register = Register { index: 0, current: None };
+pub(super) fn history(seed: u64, shape: HistoryShape) -> Vec<Operation> {
+    let mut rng = ChaCha8Rng::seed_from_u64(seed);
+    let mut below = |bound: u32| rng.next_u32() % bound.max(1);
+    let mut register = ReferenceRegister { index: 0, current: None };
     let mut pending: Vec<Option<Pending>> = (0..shape.processes).map(|_| None).collect();
     // Operations that their process has abandoned but that may still take effect.
-    let mut adrift: Vec<Call> = Vec::new();
+    let mut abandoned: Vec<Call> = Vec::new();
     let (mut finished, mut time, mut started) = (Vec::new(), 0, 0);
     while finished.len() < shape.operations {
         time += 1;
         register.index += u64::from(1 + below(3));
-        if !adrift.is_empty() && below(30) == 0 {
-            let call = adrift.swap_remove(below(adrift.len() as u32) as usize);
+        if !abandoned.is_empty() && below(30) == 0 {
+            let call = abandoned.swap_remove(below(abandoned.len() as u32) as usize);
             register.apply(&call, true);
             continue;
         }
         let process = below(shape.processes);
-        let place = &mut pending[process as usize];
-        match place.take() {
+        let slot = &mut pending[process as usize];
+        match slot.take() {
             None => {
                 started += 1;
                 let value = format!("v{}", if shape.values == 0 { started } else { below(shape.values) }).into_bytes();
@@ -82,15 +82,15 @@ pub(super) fn history(seed: u64, shape: Shape) -> Vec<Operation> {
                     _ => Call::Get,
                 };
                 let operation = Operation { process, key: b"k".to_vec(), invoked: time, call, returned: None };
-                *place = Some(Pending { operation, answer: None });
+                *slot = Some(Pending { operation, answer: None });
             }
             Some(Pending { operation, answer: None }) if below(shape.unknown_every) == 0 => {
-                adrift.extend((operation.call != Call::Get).then(|| operation.call.clone()));
+                abandoned.extend((operation.call != Call::Get).then(|| operation.call.clone()));
                 finished.push(operation);
             }
             Some(Pending { operation, answer: None }) => {
                 let answer = register.apply(&operation.call, below(shape.bare_every) != 0);
-                *place = Some(Pending { operation, answer: Some(answer) });
+                *slot = Some(Pending { operation, answer: Some(answer) });
             }
             Some(Pending { operation, answer: Some(_) }) if below(shape.unknown_every) == 0 => finished.push(operation),
             Some(Pending { mut operation, answer: Some(answer) }) => {

@@ -1,9 +1,9 @@
 //! Clients that transfer money between accounts: with SETs under WATCH, and with DECRBY and EVALSHA inside MULTI. Accounts are initially
 //! absent and may be overdrawn, so every snapshot of them must add up to 0.
 
-use super::connection::{Client, Connection};
-use super::reply::Reply;
-use crate::load::session::Settings;
+use super::connection::{RedisClient, RedisConnection};
+use super::reply::RedisReply;
+use crate::load::session::LoadSettings;
 use rand::RngExt;
 use std::io::Result;
 
@@ -11,7 +11,7 @@ const ACCOUNTS: usize = 5;
 const CREDIT: &str = "return redis.call('INCRBY', KEYS[1], ARGV[1])";
 
 /// Returns the keys of the accounts.
-pub(crate) fn keys(settings: &Settings) -> Vec<String> {
+pub(crate) fn keys(settings: &LoadSettings) -> Vec<String> {
     (0..ACCOUNTS).map(|number| format!("{}-redis_account_{number}", settings.prefix)).collect()
 }
 
@@ -22,7 +22,7 @@ struct Transfer<'a> {
 }
 
 /// Moves money and checks the sum until the session ends.
-pub(super) fn run(client: &mut Client<'_>) {
+pub(super) fn run(client: &mut RedisClient<'_>) {
     let keys = keys(&client.session.settings);
     let (mut sha, mut last_sum) = (None, 0);
     client.repeat(|client, connection| {
@@ -33,7 +33,7 @@ pub(super) fn run(client: &mut Client<'_>) {
             0 => with_watch(client, connection, &transfer),
             1 => with_script(client, connection, &transfer, &mut sha),
             kind => {
-                let reply = view(connection, &keys, kind == 2)?;
+                let reply = read_all(connection, &keys, kind == 2)?;
                 let Some(balances) = balances(&reply, ACCOUNTS) else {
                     client.unexpected("a read of all accounts", &reply);
                     return Ok(());
@@ -47,7 +47,7 @@ pub(super) fn run(client: &mut Client<'_>) {
 }
 
 /// Reads all accounts with MGET, or with GETs inside MULTI.
-fn view(connection: &mut Connection, keys: &[String], with_mget: bool) -> Result<Reply> {
+fn read_all(connection: &mut RedisConnection, keys: &[String], with_mget: bool) -> Result<RedisReply> {
     let keys = keys.iter().map(String::as_str);
     if with_mget {
         return connection.call(&[&["MGET"].into_iter().chain(keys).collect::<Vec<_>>()]);
@@ -58,12 +58,12 @@ fn view(connection: &mut Connection, keys: &[String], with_mget: bool) -> Result
     commands.push(&["EXEC"]);
     let reply = connection.call(&commands)?;
     // An outage can make UNWATCH fail, and EXEC then aborts.
-    Ok(if reply == Reply::Nil { Reply::Unknown } else { reply })
+    Ok(if reply == RedisReply::Nil { RedisReply::Unknown } else { reply })
 }
 
-fn balances(reply: &Reply, count: usize) -> Option<Vec<i64>> {
+fn balances(reply: &RedisReply, count: usize) -> Option<Vec<i64>> {
     match reply {
-        Reply::List(values) if values.len() == count => values.iter().map(Reply::stored).collect(),
+        RedisReply::List(values) if values.len() == count => values.iter().map(RedisReply::stored).collect(),
         _ => None,
     }
 }
@@ -74,7 +74,7 @@ fn check_sum(balances: &[i64], last_sum: &mut i128) -> Option<String> {
     (sum != std::mem::replace(last_sum, sum) && sum != 0).then(|| format!("the accounts have {balances:?}, together {sum} instead of 0"))
 }
 
-fn with_watch(client: &Client<'_>, connection: &mut Connection, &Transfer { from, to, amount }: &Transfer<'_>) -> Result<()> {
+fn with_watch(client: &RedisClient<'_>, connection: &mut RedisConnection, &Transfer { from, to, amount }: &Transfer<'_>) -> Result<()> {
     let watching = connection.call(&[&["WATCH", from, to]])?;
     let read = if watching.is_ok() { connection.call(&[&["MGET", from, to]])? } else { watching };
     let Some(old) = balances(&read, 2) else {
@@ -83,10 +83,10 @@ fn with_watch(client: &Client<'_>, connection: &mut Connection, &Transfer { from
     };
     let (debited, credited) = (old[0].saturating_sub(amount).to_string(), old[1].saturating_add(amount).to_string());
     match connection.call(&[&["MULTI"], &["SET", from, &debited], &["SET", to, &credited], &["EXEC"]])? {
-        Reply::List(replies) if matches!(&replies[..], [debit, credit] if debit.is_ok() && credit.is_ok()) => {
+        RedisReply::List(replies) if matches!(&replies[..], [debit, credit] if debit.is_ok() && credit.is_ok()) => {
             client.findings.lock().watched += 1;
         }
-        Reply::Nil => {}
+        RedisReply::Nil => {}
         other => client.unexpected("MULTI, SET, SET, EXEC", &other),
     }
     Ok(())
@@ -94,19 +94,26 @@ fn with_watch(client: &Client<'_>, connection: &mut Connection, &Transfer { from
 
 /// Transfers with EVALSHA. Like a client library, it loads the script only if `sha` is unset. The script's text is unique, so that other
 /// nodes cannot have received it from their own clients.
-fn with_script(client: &mut Client<'_>, connection: &mut Connection, transfer: &Transfer<'_>, sha: &mut Option<String>) -> Result<()> {
+fn with_script(
+    client: &mut RedisClient<'_>,
+    connection: &mut RedisConnection,
+    transfer: &Transfer<'_>,
+    sha: &mut Option<String>,
+) -> Result<()> {
     let Some(loaded) = sha.take() else {
         let text = format!("{CREDIT} -- {}", client.random.random::<u64>());
         match connection.call(&[&["SCRIPT", "LOAD", &text]])? {
-            Reply::Text(loaded) => *sha = Some(loaded),
+            RedisReply::Text(loaded) => *sha = Some(loaded),
             other => client.unexpected("SCRIPT LOAD", &other),
         }
         return Ok(());
     };
     let (Transfer { from, to, .. }, amount) = (transfer, transfer.amount.to_string());
     match connection.call(&[&["MULTI"], &["DECRBY", from, &amount], &["EVALSHA", &loaded, "1", to, &amount], &["EXEC"]])? {
-        Reply::List(replies) if matches!(replies[..], [Reply::Number(_), Reply::Number(_)]) => client.findings.lock().scripted += 1,
-        Reply::Nil | Reply::Unknown => {}
+        RedisReply::List(replies) if matches!(replies[..], [RedisReply::Number(_), RedisReply::Number(_)]) => {
+            client.findings.lock().scripted += 1
+        }
+        RedisReply::Nil | RedisReply::Unknown => {}
         // The script may be missing. `sha` stays unset, so the next call loads it again.
         other => {
             client.unexpected("MULTI, DECRBY, EVALSHA, EXEC", &other);
@@ -125,8 +132,8 @@ mod tests {
     fn each_wrong_sum_is_reported_once() {
         let mut last_sum = 0;
         let views = ["*2|$-1|$-1", "*2|+-5|+5", "*2|+-20|+5", "*2|+-25|+10", "*2|+-25|+25", "*2|+-25|+30"];
-        let reported = views.map(|view| check_sum(&balances(&Reply::of(view), 2).expect("two numbers"), &mut last_sum).is_some());
+        let reported = views.map(|view| check_sum(&balances(&RedisReply::of(view), 2).expect("two numbers"), &mut last_sum).is_some());
         assert_eq!(reported, [false, false, true, false, false, true]);
-        assert_eq!(["*1|+0", "*2|+0|-ERR"].map(|view| balances(&Reply::of(view), 2)), [None, None]);
+        assert_eq!(["*1|+0", "*2|+0|-ERR"].map(|view| balances(&RedisReply::of(view), 2)), [None, None]);
     }
 }

@@ -1,34 +1,34 @@
 //! The Redis client threads: starts one per workload and node, and collects their findings.
 
 use super::accounts;
-use super::connection::Client;
+use super::connection::RedisClient;
 use super::counter;
-use super::findings::Findings;
+use super::findings::RedisFindings;
 use super::pubsub::Channel;
 use super::registers::Registers;
 use crate::error::Error;
-use crate::load::bank::Books;
-use crate::load::session::Session;
+use crate::load::bank::BankLedger;
+use crate::load::session::LoadSession;
 use parking_lot::Mutex;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 
-struct Shared {
-    session: Arc<Session>,
-    findings: Mutex<Findings>,
-    books: Mutex<Books>,
+struct SharedState {
+    session: Arc<LoadSession>,
+    findings: Mutex<RedisFindings>,
+    ledger: Mutex<BankLedger>,
     registers: Registers,
     channel: Channel,
 }
 
-type Workload = fn(&Shared, &mut Client<'_>);
+type Workload = fn(&SharedState, &mut RedisClient<'_>);
 
 const WORKLOADS: [Workload; 7] = [
     |shared, client| {
-        let books = counter::count(client);
-        shared.books.lock().add(books);
+        let ledger = counter::count(client);
+        shared.ledger.lock().add(ledger);
     },
     |shared, client| {
         if shared.session.settings.mixed > 0 {
@@ -43,23 +43,23 @@ const WORKLOADS: [Workload; 7] = [
 ];
 
 /// The running clients.
-pub(crate) struct Clients {
-    shared: Arc<Shared>,
+pub(crate) struct RedisClients {
+    shared: Arc<SharedState>,
     threads: Vec<JoinHandle<()>>,
 }
 
-impl Clients {
-    pub(crate) fn start(session: &Arc<Session>) -> Result<Clients, Error> {
+impl RedisClients {
+    pub(crate) fn start(session: &Arc<LoadSession>) -> Result<RedisClients, Error> {
         let (settings, nodes) = (&session.settings, session.settings.endpoints.len());
         let (registers, channel) = (Registers::new(nodes), Channel::new(settings));
-        let shared = Shared { session: Arc::clone(session), findings: Mutex::default(), books: Mutex::default(), registers, channel };
-        let mut clients = Clients { shared: Arc::new(shared), threads: Vec::new() };
+        let shared = SharedState { session: Arc::clone(session), findings: Mutex::default(), ledger: Mutex::default(), registers, channel };
+        let mut clients = RedisClients { shared: Arc::new(shared), threads: Vec::new() };
         for (number, (node, workload)) in (0..nodes).flat_map(|node| WORKLOADS.map(|workload| (node, workload))).enumerate() {
             let shared = Arc::clone(&clients.shared);
             let random = ChaCha8Rng::seed_from_u64(settings.seed.wrapping_add(0x7265_7370_0000 + number as u64));
             let run = move || {
-                let Shared { session, findings, .. } = &*shared;
-                workload(&shared, &mut Client { session, findings, node, random, violations: 0.into() });
+                let SharedState { session, findings, .. } = &*shared;
+                workload(&shared, &mut RedisClient { session, findings, node, random, violations: 0.into() });
             };
             let spawned = thread::Builder::new().name(format!("redis-{number}")).spawn(run);
             clients.threads.push(spawned.map_err(|error| Error::local("start a client thread", error))?);
@@ -68,7 +68,7 @@ impl Clients {
     }
 
     /// Waits for the clients after the session has ended. Also returns their increments of the bank's counter.
-    pub(crate) fn finish(self) -> (Findings, Books) {
+    pub(crate) fn finish(self) -> (RedisFindings, BankLedger) {
         for thread in self.threads {
             thread.join().expect("a panic aborts the process, so every client returns");
         }
@@ -76,6 +76,6 @@ impl Clients {
         shared.registers.finish(&shared.findings);
         let mut findings = shared.findings.into_inner();
         shared.channel.finish(&shared.session.settings, &mut findings);
-        (findings, shared.books.into_inner())
+        (findings, shared.ledger.into_inner())
     }
 }

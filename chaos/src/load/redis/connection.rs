@@ -1,8 +1,8 @@
 //! The connection of a Redis client, and the loop that keeps the client connected to its node.
 
-use super::findings::Findings;
-use super::reply::Reply;
-use crate::load::session::Session;
+use super::findings::RedisFindings;
+use super::reply::RedisReply;
+use crate::load::session::LoadSession;
 use parking_lot::Mutex;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -20,21 +20,21 @@ const PAUSE_MAX: u64 = 6_000;
 /// Maximum violations that one client reports, so that it does not drown out the others.
 const VIOLATIONS_MAX: u64 = 2;
 
-pub(super) struct Connection {
+pub(super) struct RedisConnection {
     stream: BufReader<TcpStream>,
     /// Identifies the process of the node.
     run_id: Option<String>,
 }
 
-impl Connection {
-    fn open(endpoint: &str) -> Result<Connection> {
+impl RedisConnection {
+    fn open(endpoint: &str) -> Result<RedisConnection> {
         let stream = endpoint.to_socket_addrs()?.find_map(|address| TcpStream::connect_timeout(&address, TIMEOUT).ok());
         let stream = stream.ok_or(ErrorKind::NotConnected)?;
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(TIMEOUT))?;
         stream.set_write_timeout(Some(TIMEOUT))?;
-        let mut connection = Connection { stream: BufReader::new(stream), run_id: None };
-        if let Reply::Text(info) = connection.call(&[&["INFO", "server"]])? {
+        let mut connection = RedisConnection { stream: BufReader::new(stream), run_id: None };
+        if let RedisReply::Text(info) = connection.call(&[&["INFO", "server"]])? {
             connection.run_id = info.lines().find_map(|line| line.strip_prefix("run_id:")).map(str::to_owned);
         }
         Ok(connection)
@@ -52,21 +52,21 @@ impl Connection {
         self.stream.get_mut().write_all(&bytes)
     }
 
-    pub(super) fn receive(&mut self) -> Result<Reply> {
-        Reply::read(&mut self.stream)
+    pub(super) fn receive(&mut self) -> Result<RedisReply> {
+        RedisReply::read(&mut self.stream)
     }
 
     /// Sends commands with one write, and returns the reply to the last one.
-    pub(super) fn call(&mut self, commands: &[&[&str]]) -> Result<Reply> {
+    pub(super) fn call(&mut self, commands: &[&[&str]]) -> Result<RedisReply> {
         self.send(commands)?;
-        commands.iter().try_fold(Reply::Nil, |_, _| self.receive())
+        commands.iter().try_fold(RedisReply::Nil, |_, _| self.receive())
     }
 }
 
 /// The context of one client thread.
-pub(super) struct Client<'a> {
-    pub(super) session: &'a Session,
-    pub(super) findings: &'a Mutex<Findings>,
+pub(super) struct RedisClient<'a> {
+    pub(super) session: &'a LoadSession,
+    pub(super) findings: &'a Mutex<RedisFindings>,
     /// The index of its node among the endpoints.
     pub(super) node: usize,
     pub(super) random: ChaCha8Rng,
@@ -74,7 +74,7 @@ pub(super) struct Client<'a> {
     pub(super) violations: Cell<u64>,
 }
 
-impl<'a> Client<'a> {
+impl<'a> RedisClient<'a> {
     pub(super) fn endpoint(&self) -> &'a str {
         &self.session.settings.endpoints[self.node]
     }
@@ -86,16 +86,16 @@ impl<'a> Client<'a> {
     }
 
     /// Reports an invalid reply to `command`, unless it is an error that an outage explains.
-    pub(super) fn unexpected(&self, command: &str, reply: &Reply) {
+    pub(super) fn unexpected(&self, command: &str, reply: &RedisReply) {
         if !reply.is_outage() {
             self.violation(format_args!("{command} got the reply {reply:?}"));
         }
     }
 
     /// Waits until the node accepts a connection. Returns `None` when the session has ended.
-    pub(super) fn connect(&self) -> Option<Connection> {
+    pub(super) fn connect(&self) -> Option<RedisConnection> {
         while self.session.is_writing() {
-            match Connection::open(self.endpoint()) {
+            match RedisConnection::open(self.endpoint()) {
                 Ok(connection) => return Some(connection),
                 Err(_) => std::thread::sleep(CONNECT_PAUSE),
             }
@@ -111,7 +111,7 @@ impl<'a> Client<'a> {
     }
 
     /// Repeats `step` until the session ends, and reconnects after an I/O error.
-    pub(super) fn repeat(&mut self, mut step: impl FnMut(&mut Self, &mut Connection) -> Result<()>) {
+    pub(super) fn repeat(&mut self, mut step: impl FnMut(&mut Self, &mut RedisConnection) -> Result<()>) {
         let mut closed_by = None;
         while let Some(mut connection) = self.connect() {
             if closed_by.is_some() && closed_by == connection.run_id {

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::ops::Range;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Failure {
+pub(super) enum PublishFailure {
     Refused,
     Unknown,
 }
@@ -20,7 +20,7 @@ pub(super) struct Published {
     /// The number of the next message.
     pub(super) count: u64,
     /// The messages that were not acknowledged.
-    pub(super) failed: BTreeMap<u64, Failure>,
+    pub(super) failed: BTreeMap<u64, PublishFailure>,
 }
 
 impl Published {
@@ -62,9 +62,9 @@ impl Received {
             match published.failed.get(&number) {
                 _ if number >= published.count => return Err(format!("message {number} arrived, but was never sent")),
                 _ if !arrived.insert(number) => return Err(format!("message {number} arrived twice")),
-                Some(Failure::Refused) => return Err(format!("message {number} arrived, although PUBLISH was refused")),
+                Some(PublishFailure::Refused) => return Err(format!("message {number} arrived, although PUBLISH was refused")),
                 None if number < end => return Err(format!("message {number} arrived after message {}", end - 1)),
-                None | Some(Failure::Unknown) => end = end.max(number + 1),
+                None | Some(PublishFailure::Unknown) => end = end.max(number + 1),
             }
         }
         let mut due = self.first_due..if ended { end } else { published.count };
@@ -81,7 +81,7 @@ mod tests {
 
     /// Messages 0 to 5, of which 2 was refused and 3 has an unknown outcome.
     fn published() -> Published {
-        Published { count: 6, failed: [(2, Failure::Refused), (3, Failure::Unknown)].into() }
+        Published { count: 6, failed: [(2, PublishFailure::Refused), (3, PublishFailure::Unknown)].into() }
     }
 
     fn received(first_due: u64, numbers: &[u64]) -> Received {

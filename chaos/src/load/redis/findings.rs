@@ -4,7 +4,7 @@
 const VIOLATIONS_MAX: usize = 25;
 
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Findings {
+pub(crate) struct RedisFindings {
     /// Commands on the shared keys that were answered and not refused.
     pub(crate) answered: u64,
     /// Writes on the shared keys with an unknown outcome.
@@ -28,7 +28,7 @@ pub(crate) struct Findings {
     pub(crate) violations: Vec<String>,
 }
 
-impl Findings {
+impl RedisFindings {
     pub(crate) fn violation(&mut self, text: String) {
         if self.violations.len() < VIOLATIONS_MAX && !self.violations.contains(&text) {
             self.violations.push(text);

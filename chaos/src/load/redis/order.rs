@@ -18,18 +18,18 @@ pub(super) const ABSENT: i64 = 0;
 
 /// What a reply says about the value before the command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Before {
+pub(super) enum PriorValue {
     Any,
     Present,
     Is(i64),
 }
 
-impl Before {
+impl PriorValue {
     fn allows(self, value: i64) -> bool {
         match self {
-            Before::Any => true,
-            Before::Present => value != ABSENT,
-            Before::Is(expected) => value == expected,
+            PriorValue::Any => true,
+            PriorValue::Present => value != ABSENT,
+            PriorValue::Is(expected) => value == expected,
         }
     }
 }
@@ -43,9 +43,9 @@ pub(super) enum Effect {
 
 /// A command that was not refused.
 #[derive(Clone, Debug)]
-pub(super) struct Operation {
+pub(super) struct RedisOperation {
     pub(super) key: usize,
-    pub(super) before: Before,
+    pub(super) before: PriorValue,
     pub(super) effect: Effect,
     pub(super) sent: u64,
     /// `None` if the outcome is unknown.
@@ -54,14 +54,14 @@ pub(super) struct Operation {
     pub(super) text: String,
 }
 
-impl fmt::Display for Operation {
+impl fmt::Display for RedisOperation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} to {}: {}", self.sent, self.answered.map_or("?".to_owned(), |at| at.to_string()), self.text)
     }
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub(super) enum OrderVerdict {
     Linearizable,
     /// Describes where the longest valid order ends.
     Violation(String),
@@ -70,7 +70,7 @@ pub(super) enum Verdict {
 
 /// A state of the search.
 #[derive(Clone, PartialEq, Eq, Hash)]
-struct State {
+struct SearchState {
     /// For each client, how many of its answered operations have taken effect.
     done: Vec<usize>,
     /// The unknown writes that have taken effect.
@@ -78,12 +78,12 @@ struct State {
     values: [i64; KEYS.len()],
 }
 
-impl State {
-    fn allows(&self, operation: &Operation) -> bool {
+impl SearchState {
+    fn allows(&self, operation: &RedisOperation) -> bool {
         operation.before.allows(self.values[operation.key])
     }
 
-    fn after(&self, operation: &Operation) -> State {
+    fn after(&self, operation: &RedisOperation) -> SearchState {
         let mut next = self.clone();
         match operation.effect {
             Effect::None => {}
@@ -95,20 +95,20 @@ impl State {
 }
 
 struct UnknownWrite<'a> {
-    operation: &'a Operation,
+    operation: &'a RedisOperation,
     client: usize,
     /// How many answered operations its client had sent before.
     position: usize,
 }
 
-struct Search<'a> {
-    answered: Vec<Vec<&'a Operation>>,
+struct OrderSearch<'a> {
+    answered: Vec<Vec<&'a RedisOperation>>,
     unknown: Vec<UnknownWrite<'a>>,
 }
 
 /// Checks the operations of each client, given in the order of sending. Gives up after `states_max` states.
-pub(super) fn check(clients: &[Vec<Operation>], states_max: usize) -> Verdict {
-    let mut search = Search { answered: vec![Vec::new(); clients.len()], unknown: Vec::new() };
+pub(super) fn check(clients: &[Vec<RedisOperation>], states_max: usize) -> OrderVerdict {
+    let mut search = OrderSearch { answered: vec![Vec::new(); clients.len()], unknown: Vec::new() };
     for (client, operations) in clients.iter().enumerate() {
         for operation in operations {
             match operation.answered {
@@ -117,14 +117,14 @@ pub(super) fn check(clients: &[Vec<Operation>], states_max: usize) -> Verdict {
             }
         }
     }
-    let start = State { done: vec![0; clients.len()], applied: BTreeSet::new(), values: [ABSENT; KEYS.len()] };
+    let start = SearchState { done: vec![0; clients.len()], applied: BTreeSet::new(), values: [ABSENT; KEYS.len()] };
     let (mut furthest, mut stack, mut seen) = (start.clone(), vec![start], HashSet::new());
     while let Some(state) = stack.pop() {
         if search.heads(&state).next().is_none() {
-            return Verdict::Linearizable;
+            return OrderVerdict::Linearizable;
         }
         if seen.len() >= states_max {
-            return Verdict::Undecided;
+            return OrderVerdict::Undecided;
         }
         if state.done.iter().sum::<usize>() > furthest.done.iter().sum() {
             furthest = state.clone();
@@ -133,22 +133,22 @@ pub(super) fn check(clients: &[Vec<Operation>], states_max: usize) -> Verdict {
     }
     let values = KEYS.iter().zip(furthest.values).map(|(key, value)| format!("{key} = {value}")).collect::<Vec<_>>().join(", ");
     let heads: String = search.heads(&furthest).map(|(client, operation)| format!("\n  client {client}, {operation}")).collect();
-    Verdict::Violation(format!("the longest valid order ends with {values} (0: absent); none of these can follow:{heads}"))
+    OrderVerdict::Violation(format!("the longest valid order ends with {values} (0: absent); none of these can follow:{heads}"))
 }
 
-impl Search<'_> {
+impl OrderSearch<'_> {
     /// Returns the next answered operation of each client.
-    fn heads(&self, state: &State) -> impl Iterator<Item = (usize, &Operation)> {
+    fn heads(&self, state: &SearchState) -> impl Iterator<Item = (usize, &RedisOperation)> {
         state.done.iter().enumerate().filter_map(|(client, done)| Some((client, *self.answered[client].get(*done)?)))
     }
 
     /// Returns the states that can follow, the most likely first.
-    fn successors(&self, state: &State) -> Vec<State> {
+    fn successors(&self, state: &SearchState) -> Vec<SearchState> {
         // Real-time order: an operation sent after the earliest pending reply cannot come next.
         let limit = self.heads(state).filter_map(|(_, operation)| operation.answered).min().unwrap_or(u64::MAX);
         let (mut ready, blocked): (Vec<_>, Vec<_>) =
             self.heads(state).filter(|(_, operation)| operation.sent <= limit).partition(|(_, operation)| state.allows(operation));
-        let take = |&(client, operation): &(usize, &Operation)| {
+        let take = |&(client, operation): &(usize, &RedisOperation)| {
             let mut next = state.after(operation);
             next.done[client] += 1;
             next
@@ -158,7 +158,7 @@ impl Search<'_> {
             return vec![take(read)];
         }
         ready.sort_by_key(|(_, operation)| operation.answered);
-        let mut next: Vec<State> = ready.iter().map(take).collect();
+        let mut next: Vec<SearchState> = ready.iter().map(take).collect();
         let is_available = |(number, write): &(usize, &UnknownWrite<'_>)| {
             !state.applied.contains(number) && write.operation.sent <= limit && write.position <= state.done[write.client]
         };
@@ -179,16 +179,17 @@ impl Search<'_> {
 }
 
 /// Returns whether an unknown write is a step towards the value that `blocked` observed.
-fn unblocks(write: &Operation, blocked: &Operation, state: &State, available: &[(usize, &Operation)]) -> bool {
+fn unblocks(write: &RedisOperation, blocked: &RedisOperation, state: &SearchState, available: &[(usize, &RedisOperation)]) -> bool {
     let provides =
-        |write: &Operation| write.key == blocked.key && matches!(write.effect, Effect::Set(value) if blocked.before.allows(value));
+        |write: &RedisOperation| write.key == blocked.key && matches!(write.effect, Effect::Set(value) if blocked.before.allows(value));
     match write.effect {
         _ if write.key != blocked.key => false,
         _ if provides(write) => true,
-        Effect::Increment => matches!(blocked.before, Before::Is(value) if value > state.values[write.key]),
+        Effect::Increment => matches!(blocked.before, PriorValue::Is(value) if value > state.values[write.key]),
         // A DEL lets a SET NX succeed.
         Effect::Set(ABSENT) => {
-            state.values[write.key] != ABSENT && available.iter().any(|(_, other)| other.before == Before::Is(ABSENT) && provides(other))
+            state.values[write.key] != ABSENT
+                && available.iter().any(|(_, other)| other.before == PriorValue::Is(ABSENT) && provides(other))
         }
         Effect::Set(_) | Effect::None => false,
     }

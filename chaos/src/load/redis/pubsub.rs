@@ -1,10 +1,10 @@
 //! Publishers of numbered messages, and subscribers that record what arrives. All use one channel.
 
-use super::connection::{Client, Connection};
-use super::delivery::{Failure, Published, Received};
-use super::findings::Findings;
-use super::reply::Reply;
-use crate::load::session::Settings;
+use super::connection::{RedisClient, RedisConnection};
+use super::delivery::{PublishFailure, Published, Received};
+use super::findings::RedisFindings;
+use super::reply::RedisReply;
+use crate::load::session::LoadSettings;
 use parking_lot::Mutex;
 use rand::RngExt;
 use std::io::Result;
@@ -37,7 +37,7 @@ pub(super) struct Channel {
 }
 
 impl Channel {
-    pub(super) fn new(settings: &Settings) -> Channel {
+    pub(super) fn new(settings: &LoadSettings) -> Channel {
         Channel {
             name: format!("{}-channel", settings.prefix),
             published: settings.endpoints.iter().map(|_| Mutex::default()).collect(),
@@ -47,7 +47,7 @@ impl Channel {
     }
 
     /// Publishes until the session ends: single messages, pipelines, and transactions.
-    pub(super) fn publish(&self, client: &mut Client<'_>) {
+    pub(super) fn publish(&self, client: &mut RedisClient<'_>) {
         self.publishers_running.fetch_add(1, SeqCst);
         let published = &self.published[client.node];
         client.repeat(|client, connection| {
@@ -60,14 +60,15 @@ impl Channel {
                 let publish = vec!["PUBLISH", &self.name, text];
                 if in_multi { vec![vec!["MULTI"], publish, vec!["EXEC"]] } else { vec![publish] }
             });
-            let mut last = connection.send(&wire.collect::<Vec<_>>()).map(|()| Reply::Nil);
+            let mut last = connection.send(&wire.collect::<Vec<_>>()).map(|()| RedisReply::Nil);
             for number in first..first + count {
                 last = last.and_then(|before| (0..if in_multi { 3 } else { 1 }).try_fold(before, |_, _| connection.receive()));
-                match last.as_ref().unwrap_or(&Reply::Unknown).only() {
-                    Reply::Number(_) => client.findings.lock().published += 1,
+                match last.as_ref().unwrap_or(&RedisReply::Unknown).only() {
+                    RedisReply::Number(_) => client.findings.lock().published += 1,
                     other => {
                         client.unexpected("PUBLISH", other);
-                        let failure = if matches!(other, Reply::Refused(_)) { Failure::Refused } else { Failure::Unknown };
+                        let failure =
+                            if matches!(other, RedisReply::Refused(_)) { PublishFailure::Refused } else { PublishFailure::Unknown };
                         published.lock().failed.insert(number, failure);
                     }
                 }
@@ -79,11 +80,11 @@ impl Channel {
 
     /// Subscribes until the session ends, resubscribing whenever the connection closes. If `is_short`, the client itself closes the
     /// connection soon, which tests the moment right after SUBSCRIBE.
-    pub(super) fn subscribe(&self, client: &mut Client<'_>, is_short: bool) {
+    pub(super) fn subscribe(&self, client: &mut RedisClient<'_>, is_short: bool) {
         while let Some(mut connection) = client.connect() {
             let command = if client.random.random_ratio(1, 2) { "subscribe" } else { "psubscribe" };
             match connection.call(&[&[command, &self.name]]) {
-                Ok(Reply::List(parts)) if parts.first() == Some(&Reply::Text(command.to_owned())) => {
+                Ok(RedisReply::List(parts)) if parts.first() == Some(&RedisReply::Text(command.to_owned())) => {
                     let mut received: Vec<_> = self.published.iter().map(|published| Received::new(published.lock().count)).collect();
                     let listened = self.listen(client, &mut connection, &mut received, is_short);
                     if let Err(error) = &listened {
@@ -99,7 +100,7 @@ impl Channel {
         }
     }
 
-    fn listen(&self, client: &Client<'_>, connection: &mut Connection, received: &mut [Received], is_short: bool) -> Result<()> {
+    fn listen(&self, client: &RedisClient<'_>, connection: &mut RedisConnection, received: &mut [Received], is_short: bool) -> Result<()> {
         let mut deadline = is_short.then(|| Instant::now() + SHORT);
         loop {
             let is_late = deadline.is_some_and(|deadline| Instant::now() > deadline);
@@ -118,7 +119,7 @@ impl Channel {
     }
 
     /// Checks all subscriptions, after all clients have stopped.
-    pub(super) fn finish(self, settings: &Settings, findings: &mut Findings) {
+    pub(super) fn finish(self, settings: &LoadSettings, findings: &mut RedisFindings) {
         for Subscription { node, received, ended } in self.subscriptions.into_inner() {
             findings.subscriptions += 1;
             for ((received, published), publisher) in received.iter().zip(&self.published).zip(&settings.endpoints) {
@@ -131,14 +132,14 @@ impl Channel {
 }
 
 /// Sends PING and records the messages that arrive before its reply. The PING makes a subscriber time out if its node hangs.
-fn receive_until_pong(client: &Client<'_>, connection: &mut Connection, received: &mut [Received]) -> Result<()> {
+fn receive_until_pong(client: &RedisClient<'_>, connection: &mut RedisConnection, received: &mut [Received]) -> Result<()> {
     connection.send(&[["PING"]])?;
     loop {
         let reply = connection.receive()?;
-        let parts = if let Reply::List(parts) = &reply { &parts[..] } else { &[] };
+        let parts = if let RedisReply::List(parts) = &reply { &parts[..] } else { &[] };
         let message = match parts {
-            [Reply::Text(kind), _] if kind == "pong" => return Ok(()),
-            [Reply::Text(kind), .., Reply::Text(text)] if kind == "message" || kind == "pmessage" => text.split_once(' '),
+            [RedisReply::Text(kind), _] if kind == "pong" => return Ok(()),
+            [RedisReply::Text(kind), .., RedisReply::Text(text)] if kind == "message" || kind == "pmessage" => text.split_once(' '),
             _ => None,
         };
         let parsed = message.and_then(|(node, number)| Some((received.get_mut(node.parse::<usize>().ok()?)?, number.parse().ok()?)));

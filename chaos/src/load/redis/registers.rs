@@ -2,11 +2,11 @@
 //!
 //! They move on to new keys after a round of commands, which keeps each history short. The last client to leave a round checks it.
 
-use super::connection::{Client, Connection};
-use super::findings::Findings;
-use super::order::{self, ABSENT, Before, Effect, KEYS, Operation, Verdict};
-use super::reply::Reply;
-use crate::load::session::Settings;
+use super::connection::{RedisClient, RedisConnection};
+use super::findings::RedisFindings;
+use super::order::{self, ABSENT, Effect, KEYS, OrderVerdict, PriorValue, RedisOperation};
+use super::reply::RedisReply;
+use crate::load::session::LoadSettings;
 use parking_lot::Mutex;
 use rand::RngExt;
 use std::io::Result;
@@ -22,7 +22,7 @@ const STATES_MAX: usize = 500_000;
 const COUNTER: usize = KEYS.len() - 1;
 
 #[derive(Clone, Copy, Debug)]
-enum Command {
+enum RegisterCommand {
     Get,
     Set(i64),
     SetNx(i64),
@@ -35,35 +35,37 @@ enum Command {
     },
 }
 
-impl Command {
+impl RegisterCommand {
     /// Returns the commands to send. Only the reply to the last one matters.
     fn wire(self, key: &str) -> Vec<Vec<String>> {
         let args = |args: &[&str]| args.iter().map(|arg| (*arg).to_owned()).collect();
         match self {
-            Command::Get => vec![args(&["GET", key])],
-            Command::Set(value) => vec![args(&["SET", key, &value.to_string()])],
-            Command::SetNx(value) => vec![args(&["SET", key, &value.to_string(), "NX"])],
-            Command::Del => vec![args(&["DEL", key])],
-            Command::Incr => vec![args(&["INCR", key])],
-            Command::Exec { value, .. } => vec![args(&["MULTI"]), args(&["SET", key, &value.to_string()]), args(&["EXEC"])],
+            RegisterCommand::Get => vec![args(&["GET", key])],
+            RegisterCommand::Set(value) => vec![args(&["SET", key, &value.to_string()])],
+            RegisterCommand::SetNx(value) => vec![args(&["SET", key, &value.to_string(), "NX"])],
+            RegisterCommand::Del => vec![args(&["DEL", key])],
+            RegisterCommand::Incr => vec![args(&["INCR", key])],
+            RegisterCommand::Exec { value, .. } => vec![args(&["MULTI"]), args(&["SET", key, &value.to_string()]), args(&["EXEC"])],
         }
     }
 
     /// Derives from the reply what the command observed and did. Returns `None` if the reply is invalid for this command.
-    fn meaning(self, reply: &Reply) -> Option<(Before, Effect)> {
-        let may_be_done = reply.only().is_ok() || *reply == Reply::Unknown;
+    fn meaning(self, reply: &RedisReply) -> Option<(PriorValue, Effect)> {
+        let may_be_done = reply.only().is_ok() || *reply == RedisReply::Unknown;
         Some(match (self, reply) {
             // EXEC may abort although nothing has changed.
-            (_, Reply::Refused(_)) | (Command::Get, Reply::Unknown) | (Command::Exec { .. }, Reply::Nil) => (Before::Any, Effect::None),
-            (Command::Get, _) => (Before::Is(reply.stored()?), Effect::None),
-            (Command::Set(value), _) if may_be_done => (Before::Any, Effect::Set(value)),
-            (Command::SetNx(value), _) if may_be_done => (Before::Is(ABSENT), Effect::Set(value)),
-            (Command::SetNx(_), Reply::Nil) => (Before::Present, Effect::None),
-            (Command::Del, Reply::Number(0)) => (Before::Is(ABSENT), Effect::None),
-            (Command::Del, Reply::Number(1) | Reply::Unknown) => (Before::Present, Effect::Set(ABSENT)),
-            (Command::Incr, Reply::Number(sum)) => (Before::Is(sum.checked_sub(1)?), Effect::Increment),
-            (Command::Incr, Reply::Unknown) => (Before::Any, Effect::Increment),
-            (Command::Exec { read, value }, _) if may_be_done => (Before::Is(read), Effect::Set(value)),
+            (_, RedisReply::Refused(_)) | (RegisterCommand::Get, RedisReply::Unknown) | (RegisterCommand::Exec { .. }, RedisReply::Nil) => {
+                (PriorValue::Any, Effect::None)
+            }
+            (RegisterCommand::Get, _) => (PriorValue::Is(reply.stored()?), Effect::None),
+            (RegisterCommand::Set(value), _) if may_be_done => (PriorValue::Any, Effect::Set(value)),
+            (RegisterCommand::SetNx(value), _) if may_be_done => (PriorValue::Is(ABSENT), Effect::Set(value)),
+            (RegisterCommand::SetNx(_), RedisReply::Nil) => (PriorValue::Present, Effect::None),
+            (RegisterCommand::Del, RedisReply::Number(0)) => (PriorValue::Is(ABSENT), Effect::None),
+            (RegisterCommand::Del, RedisReply::Number(1) | RedisReply::Unknown) => (PriorValue::Present, Effect::Set(ABSENT)),
+            (RegisterCommand::Incr, RedisReply::Number(sum)) => (PriorValue::Is(sum.checked_sub(1)?), Effect::Increment),
+            (RegisterCommand::Incr, RedisReply::Unknown) => (PriorValue::Any, Effect::Increment),
+            (RegisterCommand::Exec { read, value }, _) if may_be_done => (PriorValue::Is(read), Effect::Set(value)),
             _ => return None,
         })
     }
@@ -71,29 +73,29 @@ impl Command {
 
 /// Adds a command and its reply to a client's history, unless it neither observed nor changed anything. Returns false if the reply is
 /// invalid for the command.
-fn record(history: &mut Vec<Operation>, key: usize, command: Command, reply: &Reply, sent: u64, answered: u64) -> bool {
+fn record(history: &mut Vec<RedisOperation>, key: usize, command: RegisterCommand, reply: &RedisReply, sent: u64, answered: u64) -> bool {
     let Some((before, effect)) = command.meaning(reply) else { return false };
-    if (before, effect) != (Before::Any, Effect::None) {
-        let (answered, text) = ((*reply != Reply::Unknown).then_some(answered), format!("{command:?} on {} -> {reply:?}", KEYS[key]));
-        history.push(Operation { key, before, effect, sent, answered, text });
+    if (before, effect) != (PriorValue::Any, Effect::None) {
+        let (answered, text) = ((*reply != RedisReply::Unknown).then_some(answered), format!("{command:?} on {} -> {reply:?}", KEYS[key]));
+        history.push(RedisOperation { key, before, effect, sent, answered, text });
     }
     true
 }
 
 /// Returns the name of a key in a round.
-fn name(settings: &Settings, round: u64, key: &str) -> String {
+fn name(settings: &LoadSettings, round: u64, key: &str) -> String {
     format!("{}-redis_{round}_{key}", settings.prefix)
 }
 
 /// Returns the keys of all rounds.
-pub(crate) fn keys(settings: &Settings, rounds: u64) -> impl Iterator<Item = String> {
+pub(crate) fn keys(settings: &LoadSettings, rounds: u64) -> impl Iterator<Item = String> {
     (0..rounds).flat_map(move |round| KEYS.map(|key| name(settings, round, key)))
 }
 
 struct Round {
     number: u64,
     /// The operations of the client of each node.
-    histories: Mutex<Vec<Vec<Operation>>>,
+    histories: Mutex<Vec<Vec<RedisOperation>>>,
 }
 
 impl Round {
@@ -102,7 +104,7 @@ impl Round {
     }
 
     /// Releases this reference to the round, and checks the round if it was the last.
-    fn leave(self: Arc<Round>, findings: &Mutex<Findings>) {
+    fn leave(self: Arc<Round>, findings: &Mutex<RedisFindings>) {
         let Some(Round { number, histories }) = Arc::into_inner(self) else { return };
         let histories = histories.into_inner();
         let verdict = order::check(&histories, STATES_MAX);
@@ -112,9 +114,9 @@ impl Round {
             *(if operation.answered.is_some() { &mut findings.answered } else { &mut findings.unknown }) += 1;
         }
         match verdict {
-            Verdict::Linearizable => {}
-            Verdict::Undecided => findings.undecided += 1,
-            Verdict::Violation(text) => findings.violation(format!("NOT LINEARIZABLE in round {number}: {text}")),
+            OrderVerdict::Linearizable => {}
+            OrderVerdict::Undecided => findings.undecided += 1,
+            OrderVerdict::Violation(text) => findings.violation(format!("NOT LINEARIZABLE in round {number}: {text}")),
         }
     }
 }
@@ -131,7 +133,7 @@ impl Registers {
     }
 
     /// Sends commands until the session ends.
-    pub(super) fn run(&self, client: &mut Client<'_>) {
+    pub(super) fn run(&self, client: &mut RedisClient<'_>) {
         client.repeat(|client, connection| {
             let round = Arc::clone(&self.current.lock());
             let result = self.step(client, connection, &round);
@@ -147,35 +149,35 @@ impl Registers {
     }
 
     /// Checks the last round, after all clients have stopped.
-    pub(super) fn finish(self, findings: &Mutex<Findings>) {
+    pub(super) fn finish(self, findings: &Mutex<RedisFindings>) {
         self.current.into_inner().leave(findings);
     }
 
-    fn step(&self, client: &mut Client<'_>, connection: &mut Connection, round: &Round) -> Result<()> {
+    fn step(&self, client: &mut RedisClient<'_>, connection: &mut RedisConnection, round: &Round) -> Result<()> {
         let length = match client.random.random_range(0..5u32) {
             0 => return self.transact(client, connection, round),
             1 | 2 => 1,
             _ => client.random.random_range(2..=PIPELINE_MAX),
         };
         let mut choose = || match (client.random.random_range(0..COUNTER), client.random.random_range(0..12u32)) {
-            (key, 0..4) => (key, Command::Get),
-            (key, 4..6) => (key, Command::Set(self.new_value())),
-            (key, 6) => (key, Command::SetNx(self.new_value())),
-            (key, 7) => (key, Command::Del),
-            (_, 8 | 9) => (COUNTER, Command::Incr),
-            _ => (COUNTER, Command::Get),
+            (key, 0..4) => (key, RegisterCommand::Get),
+            (key, 4..6) => (key, RegisterCommand::Set(self.new_value())),
+            (key, 6) => (key, RegisterCommand::SetNx(self.new_value())),
+            (key, 7) => (key, RegisterCommand::Del),
+            (_, 8 | 9) => (COUNTER, RegisterCommand::Incr),
+            _ => (COUNTER, RegisterCommand::Get),
         };
         let commands: Vec<_> = (0..length).map(|_| choose()).collect();
         exchange(client, connection, round, &commands).map(drop)
     }
 
-    fn transact(&self, client: &mut Client<'_>, connection: &mut Connection, round: &Round) -> Result<()> {
+    fn transact(&self, client: &mut RedisClient<'_>, connection: &mut RedisConnection, round: &Round) -> Result<()> {
         let key = client.random.random_range(0..COUNTER);
         let watching = connection.call(&[&["UNWATCH"], &["WATCH", &name(&client.session.settings, round.number, KEYS[key])]])?;
         if !watching.is_ok() {
             client.unexpected("WATCH", &watching);
-        } else if let Some(read) = exchange(client, connection, round, &[(key, Command::Get)])?.stored() {
-            exchange(client, connection, round, &[(key, Command::Exec { read, value: self.new_value() })])?;
+        } else if let Some(read) = exchange(client, connection, round, &[(key, RegisterCommand::Get)])?.stored() {
+            exchange(client, connection, round, &[(key, RegisterCommand::Exec { read, value: self.new_value() })])?;
         }
         Ok(())
     }
@@ -186,14 +188,19 @@ impl Registers {
 }
 
 /// Sends a pipeline, records its replies, and returns the last one. After an I/O error, all further outcomes are unknown.
-fn exchange(client: &Client<'_>, connection: &mut Connection, round: &Round, commands: &[(usize, Command)]) -> Result<Reply> {
+fn exchange(
+    client: &RedisClient<'_>,
+    connection: &mut RedisConnection,
+    round: &Round,
+    commands: &[(usize, RegisterCommand)],
+) -> Result<RedisReply> {
     let session = client.session;
     let wire: Vec<_> = commands.iter().map(|(key, command)| command.wire(&name(&session.settings, round.number, KEYS[*key]))).collect();
     let sent = session.microseconds();
-    let mut last = connection.send(&wire.concat()).map(|()| Reply::Nil);
+    let mut last = connection.send(&wire.concat()).map(|()| RedisReply::Nil);
     for (&(key, command), parts) in commands.iter().zip(&wire) {
         last = last.and_then(|before| parts.iter().try_fold(before, |_, _| connection.receive()));
-        let (reply, answered) = (last.as_ref().unwrap_or(&Reply::Unknown), session.microseconds());
+        let (reply, answered) = (last.as_ref().unwrap_or(&RedisReply::Unknown), session.microseconds());
         if !record(&mut round.histories.lock()[client.node], key, command, reply, sent, answered) {
             client.unexpected(&format!("{command:?}"), reply);
         }
@@ -203,7 +210,7 @@ fn exchange(client: &Client<'_>, connection: &mut Connection, round: &Round, com
 
 #[cfg(test)]
 mod tests {
-    use super::Command::{Del, Exec, Get, Incr, Set, SetNx};
+    use super::RegisterCommand::{Del, Exec, Get, Incr, Set, SetNx};
     use super::*;
     use rand_chacha::ChaCha8Rng;
     use rand_chacha::rand_core::SeedableRng;
@@ -214,29 +221,29 @@ mod tests {
     const UNKNOWN: &str = "-UNKNOWN";
 
     /// Client, time of sending, key, command and reply. Each reply takes 5 units of time.
-    type Line<'a> = (usize, u64, usize, Command, &'a str);
+    type Line<'a> = (usize, u64, usize, RegisterCommand, &'a str);
 
-    fn histories(lines: &[Line<'_>]) -> Vec<Vec<Operation>> {
+    fn histories(lines: &[Line<'_>]) -> Vec<Vec<RedisOperation>> {
         let mut histories = vec![Vec::new(); 3];
         for &(client, sent, key, command, reply) in lines {
-            assert!(record(&mut histories[client], key, command, &Reply::of(reply), sent, sent + 5), "{command:?} {reply}");
+            assert!(record(&mut histories[client], key, command, &RedisReply::of(reply), sent, sent + 5), "{command:?} {reply}");
         }
         histories
     }
 
     fn is_valid(lines: &[Line<'_>]) -> bool {
         let verdict = order::check(&histories(lines), STATES_MAX);
-        assert_ne!(verdict, Verdict::Undecided);
-        verdict == Verdict::Linearizable
+        assert_ne!(verdict, OrderVerdict::Undecided);
+        verdict == OrderVerdict::Linearizable
     }
 
     #[test]
     fn a_stale_read_is_a_violation_unless_it_overlaps_the_write() {
         assert!(is_valid(&[(0, 0, A, Set(1), "+OK"), (1, 5, A, Get, "$-1")]));
         let stale = histories(&[(0, 0, A, Set(1), "+OK"), (1, 6, A, Get, "$-1")]);
-        let Verdict::Violation(text) = order::check(&stale, STATES_MAX) else { panic!("the read is stale") };
+        let OrderVerdict::Violation(text) = order::check(&stale, STATES_MAX) else { panic!("the read is stale") };
         assert!(text.contains("a = 1") && text.contains("client 1, 6 to 11: Get on a -> Nil"), "{text}");
-        assert_eq!(order::check(&stale, 1), Verdict::Undecided);
+        assert_eq!(order::check(&stale, 1), OrderVerdict::Undecided);
     }
 
     #[test]
@@ -276,7 +283,7 @@ mod tests {
     #[test]
     fn a_reply_that_does_not_fit_its_command_is_rejected() {
         for (command, reply) in [(Get, ":1"), (Get, "+OK"), (Set(1), "$-1"), (Del, ":2"), (Incr, "-ERR"), (SetNx(1), "+QUEUED")] {
-            assert_eq!(command.meaning(&Reply::of(reply)), None, "{command:?} {reply}");
+            assert_eq!(command.meaning(&RedisReply::of(reply)), None, "{command:?} {reply}");
         }
     }
 
@@ -290,23 +297,23 @@ mod tests {
                 let key = random.random_range(0..KEYS.len());
                 let old = values[key];
                 let (command, reply, new) = match random.random_range(0..5u32) {
-                    0 | 1 => (Get, Reply::Text(old.to_string()), old),
-                    _ if key == COUNTER => (Incr, Reply::Number(old + 1), old + 1),
-                    2 => (Set(now), Reply::of("+OK"), now),
-                    3 if old == ABSENT => (SetNx(now), Reply::of("+OK"), now),
-                    3 => (SetNx(now), Reply::Nil, old),
-                    _ => (Del, Reply::Number(i64::from(old != ABSENT)), ABSENT),
+                    0 | 1 => (Get, RedisReply::Text(old.to_string()), old),
+                    _ if key == COUNTER => (Incr, RedisReply::Number(old + 1), old + 1),
+                    2 => (Set(now), RedisReply::of("+OK"), now),
+                    3 if old == ABSENT => (SetNx(now), RedisReply::of("+OK"), now),
+                    3 => (SetNx(now), RedisReply::Nil, old),
+                    _ => (Del, RedisReply::Number(i64::from(old != ABSENT)), ABSENT),
                 };
                 let (reply, new) = match random.random_range(0..10u32) {
-                    0 => (Reply::Unknown, old),
-                    1 => (Reply::Unknown, new),
+                    0 => (RedisReply::Unknown, old),
+                    1 => (RedisReply::Unknown, new),
                     _ => (reply, new),
                 };
                 values[key] = new;
                 let (sent, answered) = (now.unsigned_abs() / 8 * 8, now.unsigned_abs() / 8 * 8 + 10);
                 assert!(record(&mut histories[random.random_range(0..3usize)], key, command, &reply, sent, answered));
             }
-            assert_eq!(order::check(&histories, STATES_MAX), Verdict::Linearizable, "seed {seed}");
+            assert_eq!(order::check(&histories, STATES_MAX), OrderVerdict::Linearizable, "seed {seed}");
         }
     }
 }

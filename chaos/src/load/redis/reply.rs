@@ -6,11 +6,11 @@ use std::io::{BufRead, Error, ErrorKind, Read, Result};
 const REFUSALS: [&str; 6] = ["NOLEADER", "OVERLOAD", "NOMAJORITY", "OOM", "MISCONF", "EXECABORT"];
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Reply {
+pub(super) enum RedisReply {
     Nil,
     Text(String),
     Number(i64),
-    List(Vec<Reply>),
+    List(Vec<RedisReply>),
     /// An error after which the command must have no effect.
     Refused(String),
     /// The command may have taken effect, or may do so later.
@@ -19,64 +19,64 @@ pub(super) enum Reply {
     Error(String),
 }
 
-impl Reply {
-    pub(super) fn read(input: &mut impl BufRead) -> Result<Reply> {
+impl RedisReply {
+    pub(super) fn read(input: &mut impl BufRead) -> Result<RedisReply> {
         let mut line = String::new();
         input.read_line(&mut line)?;
         let line = line.strip_suffix("\r\n").ok_or(ErrorKind::UnexpectedEof)?;
         let malformed = || Error::new(ErrorKind::InvalidData, format!("{line:?} is not a RESP2 reply"));
         let (kind, rest) = line.split_at_checked(1).ok_or_else(malformed)?;
         Ok(match (kind, rest.parse::<i64>()) {
-            ("+", _) => Reply::Text(rest.to_owned()),
+            ("+", _) => RedisReply::Text(rest.to_owned()),
             ("-", _) => match rest.split(' ').next().unwrap_or_default() {
-                "UNKNOWN" => Reply::Unknown,
-                code if REFUSALS.contains(&code) => Reply::Refused(rest.to_owned()),
-                _ => Reply::Error(rest.to_owned()),
+                "UNKNOWN" => RedisReply::Unknown,
+                code if REFUSALS.contains(&code) => RedisReply::Refused(rest.to_owned()),
+                _ => RedisReply::Error(rest.to_owned()),
             },
-            (":", Ok(number)) => Reply::Number(number),
-            ("*" | "$", Ok(-1)) => Reply::Nil,
-            ("*", Ok(count @ 0..)) => Reply::List((0..count).map(|_| Reply::read(input)).collect::<Result<_>>()?),
+            (":", Ok(number)) => RedisReply::Number(number),
+            ("*" | "$", Ok(-1)) => RedisReply::Nil,
+            ("*", Ok(count @ 0..)) => RedisReply::List((0..count).map(|_| RedisReply::read(input)).collect::<Result<_>>()?),
             ("$", Ok(length @ 0..)) => {
                 let (length, mut bytes) = (length.unsigned_abs(), Vec::new());
                 if input.by_ref().take(length + 2).read_to_end(&mut bytes)? as u64 != length + 2 {
                     return Err(ErrorKind::UnexpectedEof.into());
                 }
-                Reply::Text(String::from_utf8_lossy(bytes.strip_suffix(b"\r\n").ok_or_else(malformed)?).into_owned())
+                RedisReply::Text(String::from_utf8_lossy(bytes.strip_suffix(b"\r\n").ok_or_else(malformed)?).into_owned())
             }
             _ => return Err(malformed()),
         })
     }
 
     pub(super) fn is_ok(&self) -> bool {
-        matches!(self, Reply::Text(text) if text == "OK")
+        matches!(self, RedisReply::Text(text) if text == "OK")
     }
 
     /// Returns whether this is an error that a cluster outage explains.
     pub(super) fn is_outage(&self) -> bool {
-        matches!(self, Reply::Refused(_) | Reply::Unknown)
+        matches!(self, RedisReply::Refused(_) | RedisReply::Unknown)
     }
 
     /// Parses the reply as a stored number. An absent key is 0.
     pub(super) fn stored(&self) -> Option<i64> {
         match self {
-            Reply::Nil => Some(0),
-            Reply::Text(text) => text.parse().ok(),
+            RedisReply::Nil => Some(0),
+            RedisReply::Text(text) => text.parse().ok(),
             _ => None,
         }
     }
 
     /// Unwraps the reply to an EXEC that ran a single command. Returns other replies unchanged.
-    pub(super) fn only(&self) -> &Reply {
+    pub(super) fn only(&self) -> &RedisReply {
         match self {
-            Reply::List(replies) if replies.len() == 1 => &replies[0],
+            RedisReply::List(replies) if replies.len() == 1 => &replies[0],
             other => other,
         }
     }
 
     /// Parses a reply whose lines are separated by `|`.
     #[cfg(test)]
-    pub(super) fn of(text: &str) -> Reply {
-        Reply::read(&mut format!("{}\r\n", text.replace('|', "\r\n")).as_bytes()).expect("a whole reply")
+    pub(super) fn of(text: &str) -> RedisReply {
+        RedisReply::read(&mut format!("{}\r\n", text.replace('|', "\r\n")).as_bytes()).expect("a whole reply")
     }
 }
 
@@ -86,14 +86,14 @@ mod tests {
 
     #[test]
     fn nested_replies_are_parsed_and_errors_classified() {
-        let errors = [Reply::Unknown, Reply::Refused("NOLEADER wait".into()), Reply::Error("NOSCRIPT".into())];
-        let expected = vec![Reply::Number(-7), Reply::Nil, Reply::Text("a\r\nb".into()), Reply::List(errors.to_vec())];
-        assert_eq!(Reply::of("*4|:-7|$-1|$4|a|b|*3|-UNKNOWN maybe|-NOLEADER wait|-NOSCRIPT"), Reply::List(expected));
+        let errors = [RedisReply::Unknown, RedisReply::Refused("NOLEADER wait".into()), RedisReply::Error("NOSCRIPT".into())];
+        let expected = vec![RedisReply::Number(-7), RedisReply::Nil, RedisReply::Text("a\r\nb".into()), RedisReply::List(errors.to_vec())];
+        assert_eq!(RedisReply::of("*4|:-7|$-1|$4|a|b|*3|-UNKNOWN maybe|-NOLEADER wait|-NOSCRIPT"), RedisReply::List(expected));
     }
 
     #[test]
     fn a_truncated_reply_differs_from_a_malformed_one() {
-        let kind = |text: &str| Reply::read(&mut text.as_bytes()).expect_err("no reply").kind();
+        let kind = |text: &str| RedisReply::read(&mut text.as_bytes()).expect_err("no reply").kind();
         for text in ["", "+OK", "$5\r\nab", "*2\r\n:1\r\n", "$9223372036854775807\r\n"] {
             assert_eq!(kind(text), ErrorKind::UnexpectedEof, "{text:?}");
         }

@@ -21,21 +21,21 @@ impl KeyPicker {
         }
     }
 
-    pub(crate) fn pick(&self, chance: &mut Chance) -> u64 {
+    pub(crate) fn pick(&self, rng: &mut Rng) -> u64 {
         match self {
-            KeyPicker::Uniform { keys } => chance.next() % keys,
-            KeyPicker::Zipfian(law) => law.rank(|| chance.unit()) - 1,
+            KeyPicker::Uniform { keys } => rng.next() % keys,
+            KeyPicker::Zipfian(zipf) => zipf.rank(|| rng.unit()) - 1,
         }
     }
 }
 
 /// The SplitMix64 random number generator: fast, and good enough to pick keys.
 #[derive(Clone, Debug)]
-pub(crate) struct Chance(u64);
+pub(crate) struct Rng(u64);
 
-impl Chance {
-    pub(crate) fn new(seed: u64) -> Chance {
-        Chance(seed)
+impl Rng {
+    pub(crate) fn new(seed: u64) -> Rng {
+        Rng(seed)
     }
 
     pub(crate) fn next(&mut self) -> u64 {
@@ -61,9 +61,9 @@ mod tests {
     fn uniform_keys_are_equally_frequent_and_zipfian_ones_are_not() {
         let (uniform, zipfian) = (KeyPicker::Uniform { keys: 100 }, KeyPicker::Zipfian(Zipf::new(100, 0.99)));
         for (picker, first) in [(uniform, 800..1_200), (zipfian, 18_000..21_000)] {
-            let mut chance = Chance::new(3);
+            let mut rng = Rng::new(3);
             let mut counts = [0u32; 100];
-            (0..100_000).for_each(|_| counts[picker.pick(&mut chance) as usize] += 1);
+            (0..100_000).for_each(|_| counts[picker.pick(&mut rng) as usize] += 1);
             assert!(first.contains(&counts[0]), "{picker:?}: {}", counts[0]);
             assert!(counts.iter().all(|count| *count > 100), "{picker:?}: {counts:?}");
         }

@@ -1,6 +1,6 @@
 //! Builds the benchmark's requests. Each frame is encoded once; only the key numbers are patched before each use.
 
-use super::keys::Chance;
+use super::keys::Rng;
 use super::options::{BenchOptions, Workload};
 use apexkv_client::protocol::{Command, LARGEST_KEY, LARGEST_VALUE, TXN_BYTES_MAX, encode_request};
 use apexkv_client::{Error, Transaction};
@@ -11,7 +11,7 @@ const COUNTER: &[u8] = b"bench:counter";
 
 /// Whether a request writes or reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Operation {
+pub(crate) enum RequestKind {
     /// Any write of the workload.
     Set,
     Get,
@@ -19,7 +19,7 @@ pub(crate) enum Operation {
 
 /// An encoded request.
 #[derive(Clone, Debug)]
-struct Frame {
+struct FrameTemplate {
     bytes: Vec<u8>,
     /// The byte range of each key number. The keys of one request have consecutive numbers.
     digits: Vec<std::ops::Range<usize>>,
@@ -27,17 +27,17 @@ struct Frame {
 
 /// The request templates of a workload. Each thread has its own copy.
 #[derive(Clone, Debug)]
-pub(crate) struct Load {
+pub(crate) struct RequestGenerator {
     workload: Workload,
     /// Percentage of GETs in a mixed load.
     reads: u64,
     keys: u64,
-    set: Frame,
-    get: Frame,
+    set: FrameTemplate,
+    get: FrameTemplate,
 }
 
-impl Load {
-    pub(crate) fn new(options: &BenchOptions) -> Result<Load, Error> {
+impl RequestGenerator {
+    pub(crate) fn new(options: &BenchOptions) -> Result<RequestGenerator, Error> {
         let digits = (options.keys - 1).checked_ilog10().unwrap_or(0) as usize + 1;
         let key_min = PREFIX.len() + digits;
         let (key_size, value_size) = (options.key_size, options.value_size);
@@ -51,34 +51,34 @@ impl Load {
         let mut key = vec![b'0'; key_size as usize];
         key[..PREFIX.len()].copy_from_slice(PREFIX);
         // Random bytes, which no layer can compress.
-        let mut chance = Chance::new(0);
-        let value: Vec<u8> = (0..value_size).map(|_| chance.next() as u8).collect();
+        let mut rng = Rng::new(0);
+        let value: Vec<u8> = (0..value_size).map(|_| rng.next() as u8).collect();
         let set = match options.workload {
-            Workload::Incr => Frame::new(Command::Update, COUNTER, &[1, 1, 0, 0, 0, 0, 0, 0, 0], &key),
+            Workload::Incr => FrameTemplate::new(Command::Update, COUNTER, &[1, 1, 0, 0, 0, 0, 0, 0, 0], &key),
             workload if workload == Workload::Txn || options.ttl.is_some() => {
-                Frame::new(Command::Txn, b"", &transaction(options, &key, &value)?, &key)
+                FrameTemplate::new(Command::Txn, b"", &transaction(options, &key, &value)?, &key)
             }
-            _ => Frame::new(Command::Set, &key, &value, &key),
+            _ => FrameTemplate::new(Command::Set, &key, &value, &key),
         };
-        let get = Frame::new(Command::Get, &key, &[], &key);
-        Ok(Load { workload: options.workload, reads: options.reads(), keys: options.keys, set, get })
+        let get = FrameTemplate::new(Command::Get, &key, &[], &key);
+        Ok(RequestGenerator { workload: options.workload, reads: options.reads(), keys: options.keys, set, get })
     }
 
     /// Picks the kind of the next request.
-    pub(crate) fn next(&self, chance: &mut Chance) -> Operation {
+    pub(crate) fn next(&self, rng: &mut Rng) -> RequestKind {
         match self.workload {
-            Workload::Set | Workload::Incr | Workload::Txn => Operation::Set,
-            Workload::Get => Operation::Get,
-            Workload::Mixed if chance.next() % 100 < self.reads => Operation::Get,
-            Workload::Mixed => Operation::Set,
+            Workload::Set | Workload::Incr | Workload::Txn => RequestKind::Set,
+            Workload::Get => RequestKind::Get,
+            Workload::Mixed if rng.next() % 100 < self.reads => RequestKind::Get,
+            Workload::Mixed => RequestKind::Set,
         }
     }
 
     /// Returns the request for key `number`. A transaction also uses the following keys.
-    pub(crate) fn frame(&mut self, operation: Operation, number: u64) -> &[u8] {
+    pub(crate) fn frame(&mut self, operation: RequestKind, number: u64) -> &[u8] {
         let frame = match operation {
-            Operation::Set => &mut self.set,
-            Operation::Get => &mut self.get,
+            RequestKind::Set => &mut self.set,
+            RequestKind::Get => &mut self.get,
         };
         for (digits, number) in frame.digits.iter().zip(number..) {
             let mut rest = number % self.keys;
@@ -91,14 +91,14 @@ impl Load {
     }
 }
 
-impl Frame {
+impl FrameTemplate {
     /// Encodes a request, and records every occurrence of `numbered` in it as a key whose number is patched.
-    fn new(command: Command, key: &[u8], value: &[u8], numbered: &[u8]) -> Frame {
+    fn new(command: Command, key: &[u8], value: &[u8], numbered: &[u8]) -> FrameTemplate {
         let mut bytes = Vec::new();
         encode_request(&mut bytes, command, key, &[value]);
-        let places = bytes.windows(numbered.len()).enumerate().filter(|(_, window)| *window == numbered);
-        let digits = places.map(|(at, _)| at + PREFIX.len()..at + numbered.len()).collect();
-        Frame { bytes, digits }
+        let matches = bytes.windows(numbered.len()).enumerate().filter(|(_, window)| *window == numbered);
+        let digits = matches.map(|(at, _)| at + PREFIX.len()..at + numbered.len()).collect();
+        FrameTemplate { bytes, digits }
     }
 }
 
@@ -110,7 +110,7 @@ fn transaction(options: &BenchOptions, key: &[u8], value: &[u8]) -> Result<Vec<u
         return Err(Error::Usage(format!("{reason}; lower --keys-per-txn or --value-size, or raise --keys")));
     }
     let set = |transaction: Transaction, _| match options.ttl {
-        Some(life) => transaction.set_for(key, value, life),
+        Some(ttl) => transaction.set_for(key, value, ttl),
         None => transaction.set(key, value),
     };
     Ok((0..count).fold(Transaction::new(), set).encode())
@@ -123,26 +123,26 @@ mod tests {
 
     #[test]
     fn the_key_number_fills_the_key() {
-        let mut load = Load::new(&options(&["--workload", "get", "--keys", "1000", "--key-size", "10"])).expect("3 digits fit");
-        assert_eq!(load.frame(Operation::Get, 7), b"\x02\x0a\0\0\0\0\0\0\0bench:0007");
-        assert_eq!(load.frame(Operation::Get, 42), b"\x02\x0a\0\0\0\0\0\0\0bench:0042");
+        let mut load = RequestGenerator::new(&options(&["--workload", "get", "--keys", "1000", "--key-size", "10"])).expect("3 digits fit");
+        assert_eq!(load.frame(RequestKind::Get, 7), b"\x02\x0a\0\0\0\0\0\0\0bench:0007");
+        assert_eq!(load.frame(RequestKind::Get, 42), b"\x02\x0a\0\0\0\0\0\0\0bench:0042");
     }
 
     #[test]
-    fn a_transaction_writes_keys_of_successive_numbers_and_all_connections_add_to_one_counter() {
+    fn txn_writes_consecutive_keys_and_incr_uses_one_counter() {
         let flags = ["--workload", "txn", "--keys-per-txn", "3", "--keys", "10", "--key-size", "7", "--value-size", "1", "--ttl", "5ms"];
-        let mut load = Load::new(&options(&flags)).expect("3 of 10 keys");
-        let value = load.frame(Operation::Set, 8)[9..].to_vec();
+        let mut load = RequestGenerator::new(&options(&flags)).expect("3 of 10 keys");
+        let value = load.frame(RequestKind::Set, 8)[9..].to_vec();
         let keys: Vec<u8> = value.windows(7).filter(|window| window.starts_with(PREFIX)).map(|key| key[6]).collect();
         assert_eq!((&keys[..], &value[17..25]), (&b"890"[..], &5_u64.to_le_bytes()[..]));
-        assert!(Load::new(&options(&["--workload", "txn", "--keys", "1"])).is_err(), "no key is written twice");
-        let mut load = Load::new(&options(&["--workload", "incr"])).expect("good options");
-        assert_eq!(load.frame(Operation::Set, 8), b"\x10\x0d\0\0\0\x09\0\0\0bench:counter\x01\x01\0\0\0\0\0\0\0");
+        assert!(RequestGenerator::new(&options(&["--workload", "txn", "--keys", "1"])).is_err(), "no key is written twice");
+        let mut load = RequestGenerator::new(&options(&["--workload", "incr"])).expect("good options");
+        assert_eq!(load.frame(RequestKind::Set, 8), b"\x10\x0d\0\0\0\x09\0\0\0bench:counter\x01\x01\0\0\0\0\0\0\0");
     }
 
     #[test]
     fn a_key_size_too_small_for_the_numbers_is_refused() {
-        let load = |keys, key_size| Load::new(&options(&["--keys", keys, "--key-size", key_size]));
+        let load = |keys, key_size| RequestGenerator::new(&options(&["--keys", keys, "--key-size", key_size]));
         assert!(load("1000", "9").is_ok());
         assert!(matches!(load("1001", "9"), Err(Error::Usage(reason)) if reason.contains("10 to")));
         assert!(load("1", "7").is_ok());
@@ -152,9 +152,9 @@ mod tests {
     #[test]
     fn a_mixed_load_has_the_requested_share_of_reads() {
         for (reads, expected) in [("0", 0..1), ("95", 9_400..9_600), ("100", 10_000..10_001)] {
-            let load = Load::new(&options(&["--workload", "mixed", "--reads", reads])).expect("good options");
-            let mut chance = Chance::new(5);
-            let gets = (0..10_000).filter(|_| load.next(&mut chance) == Operation::Get).count();
+            let load = RequestGenerator::new(&options(&["--workload", "mixed", "--reads", reads])).expect("good options");
+            let mut rng = Rng::new(5);
+            let gets = (0..10_000).filter(|_| load.next(&mut rng) == RequestKind::Get).count();
             assert!(expected.contains(&gets), "{reads} %: {gets} of 10000");
         }
     }

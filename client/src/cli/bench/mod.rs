@@ -25,24 +25,24 @@ mod tally;
 mod worker;
 mod zipf;
 
-use super::cluster::Cluster;
-use super::exit::{Exit, Trouble};
+use super::cluster::ConnectionOptions;
+use super::exit::{CliError, Exit};
 use super::output::Output;
-use load::Load;
+use load::RequestGenerator;
 use options::BenchOptions;
-use progress::Progress;
+use progress::BenchProgress;
 use schedule::Window;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 use std::time::Instant;
-use tally::Tally;
-use worker::Worker;
+use tally::BenchStats;
+use worker::BenchWorker;
 
-pub(crate) fn run(cluster: &Cluster, output: &mut Output, options: &BenchOptions) -> Result<Exit, Trouble> {
+pub(crate) fn run(cluster: &ConnectionOptions, output: &mut Output, options: &BenchOptions) -> Result<Exit, CliError> {
     options.check(output)?;
-    let load = Load::new(options)?;
+    let load = RequestGenerator::new(options)?;
     let mut leader = cluster.find_leader(cluster.timeout)?;
-    let progress = Progress::new(options);
+    let progress = BenchProgress::new(options);
     if options.wants_prefill() {
         leader = prefill::fill(cluster, &load, options.keys, options.value_size, leader, &progress)?;
     }
@@ -52,18 +52,25 @@ pub(crate) fn run(cluster: &Cluster, output: &mut Output, options: &BenchOptions
 }
 
 /// Starts one thread per connection. The measurement starts once all have connected or failed to connect.
-fn measure(cluster: &Cluster, options: &BenchOptions, load: &Load, leader: &str, progress: &Progress) -> Result<Tally, Trouble> {
+fn measure(
+    cluster: &ConnectionOptions,
+    options: &BenchOptions,
+    load: &RequestGenerator,
+    leader: &str,
+    progress: &BenchProgress,
+) -> Result<BenchStats, CliError> {
     thread::scope(|scope| {
         let (ready, all_ready) = channel::<()>();
         let mut workers = Vec::new();
         for number in 0..options.connections {
             // If a later thread cannot be started, this worker never receives a window and exits.
             let (start, window): (Sender<Window>, Receiver<Window>) = channel();
-            let worker = Worker::new(cluster, options, load.clone(), number, progress.answers(number));
+            let worker = BenchWorker::new(cluster, options, load.clone(), number, progress.counter(number));
             let (ready, leader) = (ready.clone(), leader.to_owned());
             let work = move || worker.run(leader, ready, &window);
             let builder = thread::Builder::new().name(format!("bench-{number}"));
-            let thread = builder.spawn_scoped(scope, work).map_err(|error| Trouble::Local("start a thread for each connection", error))?;
+            let thread =
+                builder.spawn_scoped(scope, work).map_err(|error| CliError::LocalIo("start a thread for each connection", error))?;
             workers.push((start, thread));
         }
         drop(ready);
@@ -76,9 +83,9 @@ fn measure(cluster: &Cluster, options: &BenchOptions, load: &Load, leader: &str,
             let _ = start.send(window);
         }
         progress.watch(&window);
-        let mut total = Tally::new();
+        let mut total = BenchStats::new();
         for (_, thread) in workers {
-            total.add(&thread.join().map_err(|_| Trouble::Wrong("a benchmark thread panicked".to_owned()))?);
+            total.add(&thread.join().map_err(|_| CliError::WrongResult("a benchmark thread panicked".to_owned()))?);
         }
         Ok(total)
     })

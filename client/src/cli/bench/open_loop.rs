@@ -1,16 +1,16 @@
 //! The open loop of one connection: sends each request when it is due and reads responses as they arrive. While `--depth` requests are in
 //! flight, due requests wait.
 
-use super::worker::{Broken, Worker};
+use super::worker::{BenchWorker, Disconnect};
 use apexkv_client::Pipeline;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use std::os::fd::AsFd;
 use std::time::{Duration, Instant};
 
-impl Worker<'_> {
+impl BenchWorker<'_> {
     /// Runs until every request sent has its response, or until the connection fails. Requests that are still waiting at the end of the
     /// window are not sent.
-    pub(super) fn drive_open(&mut self, pipeline: &mut Pipeline) -> Result<(), Broken> {
+    pub(super) fn drive_open(&mut self, pipeline: &mut Pipeline) -> Result<(), Disconnect> {
         let _ = disable_timer_slack();
         let depth = self.options.depth as usize;
         let mut now = Instant::now();
@@ -27,12 +27,12 @@ impl Worker<'_> {
             now = match next {
                 Some(due) if due > now && !pipeline.has_response() => {
                     self.flush(pipeline, now)?;
-                    match wait(pipeline, due - now)? {
+                    match wait_readable(pipeline, due - now)? {
                         true => self.collect_if_any(pipeline, now)?,
                         false => Instant::now(),
                     }
                 }
-                None if pipeline.outstanding() == 0 => return self.ended(),
+                None if pipeline.outstanding() == 0 => return self.finish(),
                 // `--depth` is reached, or there is nothing more to send: wait for a response.
                 _ => self.collect(pipeline, now)?,
             };
@@ -41,7 +41,7 @@ impl Worker<'_> {
 
     /// When the next request is due; `None` if no more are sent on this connection.
     fn next_due(&self, now: Instant) -> Option<Instant> {
-        if self.moved || now >= self.window.end {
+        if self.leader_moved || now >= self.window.end {
             return None;
         }
         self.schedule.as_ref().map(|schedule| schedule.due()).filter(|due| *due < self.window.end)
@@ -54,19 +54,19 @@ impl Worker<'_> {
     }
 
     /// Reads responses. If no request is in flight, a readable socket means that the node has closed it.
-    fn collect_if_any(&mut self, pipeline: &mut Pipeline, now: Instant) -> Result<Instant, Broken> {
-        if pipeline.outstanding() == 0 { Err(Broken("connection")) } else { self.collect(pipeline, now) }
+    fn collect_if_any(&mut self, pipeline: &mut Pipeline, now: Instant) -> Result<Instant, Disconnect> {
+        if pipeline.outstanding() == 0 { Err(Disconnect("connection")) } else { self.collect(pipeline, now) }
     }
 }
 
 /// Waits up to `timeout` for the socket to become readable, and returns whether it did.
-fn wait(pipeline: &Pipeline, time: Duration) -> Result<bool, Broken> {
-    let time = Timespec::try_from(time).map_err(|_| Broken("connection"))?;
+fn wait_readable(pipeline: &Pipeline, timeout: Duration) -> Result<bool, Disconnect> {
+    let time = Timespec::try_from(timeout).map_err(|_| Disconnect("connection"))?;
     let mut sockets = [PollFd::from_borrowed_fd(pipeline.as_fd(), PollFlags::IN)];
     match poll(&mut sockets, Some(&time)) {
         Ok(ready) => Ok(ready > 0),
         Err(rustix::io::Errno::INTR) => Ok(false),
-        Err(_) => Err(Broken("connection")),
+        Err(_) => Err(Disconnect("connection")),
     }
 }
 

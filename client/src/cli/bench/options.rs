@@ -7,9 +7,9 @@ use clap::{Args, ValueEnum};
 use std::time::Duration;
 
 /// Default of `--reads`.
-const READS: u8 = 50;
+const DEFAULT_READS: u8 = 50;
 /// Default of `--keys-per-txn`.
-const KEYS_PER_TXN: u16 = 2;
+const DEFAULT_KEYS_PER_TXN: u16 = 2;
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct BenchOptions {
@@ -124,12 +124,12 @@ impl Distribution {
 impl BenchOptions {
     /// Percentage of GETs in a mixed load.
     pub(crate) fn reads(&self) -> u64 {
-        u64::from(self.reads.unwrap_or(READS))
+        u64::from(self.reads.unwrap_or(DEFAULT_READS))
     }
 
     /// The number of keys that one write request sets.
     pub(crate) fn keys_per_txn(&self) -> usize {
-        if self.workload == Workload::Txn { self.keys_per_txn.unwrap_or(KEYS_PER_TXN).into() } else { 1 }
+        if self.workload == Workload::Txn { self.keys_per_txn.unwrap_or(DEFAULT_KEYS_PER_TXN).into() } else { 1 }
     }
 
     pub(super) fn wants_prefill(&self) -> bool {
@@ -170,14 +170,14 @@ pub(super) mod tests {
     use clap::Parser;
 
     #[derive(Parser)]
-    struct Alone {
+    struct BenchOnly {
         #[command(flatten)]
         options: BenchOptions,
     }
 
     /// Parses flags.
     pub(in super::super) fn options(flags: &[&str]) -> BenchOptions {
-        Alone::try_parse_from(["bench"].iter().chain(flags)).map(|alone| alone.options).unwrap_or_else(|error| panic!("{error}"))
+        BenchOnly::try_parse_from(["bench"].iter().chain(flags)).map(|alone| alone.options).unwrap_or_else(|error| panic!("{error}"))
     }
 
     #[test]

@@ -2,10 +2,10 @@
 //! fail or have an unknown outcome are retried, which is harmless. After a broken connection or a leader change, the remaining keys go to
 //! the new leader. A permanent error aborts the prefill.
 
-use super::load::{Load, Operation};
-use super::progress::Progress;
+use super::load::{RequestGenerator, RequestKind};
+use super::progress::BenchProgress;
 use super::worker::RECONNECT_PAUSE;
-use crate::cli::cluster::Cluster;
+use crate::cli::cluster::ConnectionOptions;
 use apexkv_client::protocol::Status;
 use apexkv_client::{Error, Pipeline};
 use std::collections::VecDeque;
@@ -22,48 +22,49 @@ const BUSY_PAUSE: Duration = Duration::from_millis(5);
 /// Writes the keys `0..keys` and returns the current leader. Fails if the cluster accepts no key for `--timeout`, or immediately on a
 /// permanent error.
 pub(crate) fn fill(
-    cluster: &Cluster,
-    load: &Load,
+    cluster: &ConnectionOptions,
+    load: &RequestGenerator,
     keys: u64,
     value_size: u64,
     mut leader: String,
-    progress: &Progress,
+    progress: &BenchProgress,
 ) -> Result<String, Error> {
     let timeout = cluster.timeout;
     let depth = (BYTES_IN_FLIGHT / value_size.max(1)).clamp(1, DEPTH as u64) as usize;
     let deadline = Instant::now() + timeout;
-    let mut fill = Fill { load: load.clone(), keys, depth, fresh: 0, sent: VecDeque::new(), again: Vec::new(), timeout, deadline };
-    while let Err(error) = fill.converse(cluster, &leader, progress) {
-        fill.again.extend(fill.sent.drain(..));
+    let mut fill =
+        PrefillState { load: load.clone(), keys, depth, next_key: 0, sent: VecDeque::new(), retry: Vec::new(), timeout, deadline };
+    while let Err(error) = fill.write_keys(cluster, &leader, progress) {
+        fill.retry.extend(fill.sent.drain(..));
         if matches!(&error, Error::Refused { status, .. } if *status != Status::NotLeader) || Instant::now() >= fill.deadline {
             return Err(error);
         }
         thread::sleep(RECONNECT_PAUSE);
-        let left = fill.deadline.saturating_duration_since(Instant::now()).max(RECONNECT_PAUSE);
-        leader = cluster.find_leader(left).unwrap_or(leader);
+        let remaining = fill.deadline.saturating_duration_since(Instant::now()).max(RECONNECT_PAUSE);
+        leader = cluster.find_leader(remaining).unwrap_or(leader);
     }
     Ok(leader)
 }
 
 /// Tracks the keys that are not written yet.
-struct Fill {
-    load: Load,
+struct PrefillState {
+    load: RequestGenerator,
     keys: u64,
     depth: usize,
     /// The first key that has never been sent.
-    fresh: u64,
+    next_key: u64,
     /// Keys in flight, in the order they were sent.
     sent: VecDeque<u64>,
     /// Keys to send again.
-    again: Vec<u64>,
+    retry: Vec<u64>,
     timeout: Duration,
     /// The deadline by which the cluster must accept another key.
     deadline: Instant,
 }
 
-impl Fill {
+impl PrefillState {
     /// Writes over one connection until all keys are written. After an error, the keys in `sent` may or may not be written.
-    fn converse(&mut self, cluster: &Cluster, leader: &str, progress: &Progress) -> Result<(), Error> {
+    fn write_keys(&mut self, cluster: &ConnectionOptions, leader: &str, progress: &BenchProgress) -> Result<(), Error> {
         let lost = |error: &dyn ToString| Error::Unknown { endpoint: leader.to_owned(), reason: error.to_string() };
         let connection = cluster.open(leader, self.deadline).map_err(|error| lost(&error))?;
         let mut pipeline = Pipeline::new(connection);
@@ -71,7 +72,7 @@ impl Fill {
             while self.sent.len() < self.depth
                 && let Some(number) = self.next()
             {
-                pipeline.push_frame(self.load.frame(Operation::Set, number));
+                pipeline.push_frame(self.load.frame(RequestKind::Set, number));
                 self.sent.push_back(number);
             }
             if self.sent.is_empty() {
@@ -91,19 +92,19 @@ impl Fill {
                     self.deadline = Instant::now() + self.timeout;
                 }
                 Status::Busy | Status::Unknown if Instant::now() < self.deadline => {
-                    self.again.extend(self.sent.pop_front());
+                    self.retry.extend(self.sent.pop_front());
                     thread::sleep(BUSY_PAUSE);
                 }
                 status => return refused(status),
             }
-            progress.filling(self.fresh, self.keys);
+            progress.show_prefill(self.next_key, self.keys);
         }
     }
 
     fn next(&mut self) -> Option<u64> {
-        self.again.pop().or_else(|| {
-            let number = self.fresh;
-            self.fresh += u64::from(number < self.keys);
+        self.retry.pop().or_else(|| {
+            let number = self.next_key;
+            self.next_key += u64::from(number < self.keys);
             (number < self.keys).then_some(number)
         })
     }

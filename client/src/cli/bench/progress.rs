@@ -9,14 +9,14 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 /// How often the line is updated.
-const REDRAW: Duration = Duration::from_millis(250);
+const REDRAW_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The number of responses on one connection. Aligned to avoid false sharing with the counters of other threads.
 #[derive(Debug, Default)]
 #[repr(align(128))]
-pub(crate) struct Answers(AtomicU64);
+pub(crate) struct ResponseCounter(AtomicU64);
 
-impl Answers {
+impl ResponseCounter {
     pub(crate) fn add(&self, count: u64) {
         // There is only one writer, so no atomic addition is needed.
         self.0.store(self.0.load(Ordering::Relaxed) + count, Ordering::Relaxed);
@@ -25,27 +25,27 @@ impl Answers {
 
 /// The progress line and one counter per connection.
 #[derive(Debug)]
-pub(crate) struct Progress {
+pub(crate) struct BenchProgress {
     bar: Option<ProgressBar>,
-    answers: Vec<Answers>,
+    counters: Vec<ResponseCounter>,
 }
 
-impl Progress {
-    pub(crate) fn new(options: &BenchOptions) -> Progress {
+impl BenchProgress {
+    pub(crate) fn new(options: &BenchOptions) -> BenchProgress {
         let bar = std::io::stderr().is_terminal().then(|| {
             let style = ProgressStyle::with_template("{spinner} {msg}").unwrap_or_else(|_| ProgressStyle::default_spinner());
             ProgressBar::new_spinner().with_style(style)
         });
-        Progress { bar, answers: (0..options.connections).map(|_| Answers::default()).collect() }
+        BenchProgress { bar, counters: (0..options.connections).map(|_| ResponseCounter::default()).collect() }
     }
 
     /// The counter of a connection.
-    pub(crate) fn answers(&self, connection: u32) -> &Answers {
-        &self.answers[connection as usize]
+    pub(crate) fn counter(&self, connection: u32) -> &ResponseCounter {
+        &self.counters[connection as usize]
     }
 
     /// Shows the progress of the prefill.
-    pub(crate) fn filling(&self, written: u64, keys: u64) {
+    pub(crate) fn show_prefill(&self, written: u64, keys: u64) {
         if let Some(bar) = &self.bar
             && written.is_multiple_of(1_024)
         {
@@ -59,7 +59,7 @@ impl Progress {
         let Some(bar) = &self.bar else { return };
         let (mut seen, mut at) = (self.total(), Instant::now());
         while at < window.end {
-            thread::sleep(REDRAW.min(window.end - at));
+            thread::sleep(REDRAW_INTERVAL.min(window.end - at));
             let (total, now) = (self.total(), Instant::now());
             bar.set_message(message(window, now, (total - seen) as f64 / (now - at).as_secs_f64()));
             bar.tick();
@@ -69,7 +69,7 @@ impl Progress {
     }
 
     fn total(&self) -> u64 {
-        self.answers.iter().map(|answers| answers.0.load(Ordering::Relaxed)).sum()
+        self.counters.iter().map(|answers| answers.0.load(Ordering::Relaxed)).sum()
     }
 }
 

@@ -1,22 +1,22 @@
 //! Prints the result as text, as a JSON object, or as CSV with a header line.
 
-use super::load::Operation;
+use super::load::RequestKind;
 use super::options::{BenchOptions, Distribution, Workload};
-use super::tally::{Latencies, Tally};
-use crate::cli::exit::Trouble;
+use super::tally::{BenchStats, Latencies};
+use crate::cli::exit::CliError;
 use crate::cli::json;
 use crate::cli::output::Output;
 use serde_json::{Map, Value, json};
 
-const CSV_HEAD: &str = "workload,reads,keys_per_txn,ttl_ms,connections,depth,keys,key_size,value_size,distribution,theta,rate,\
+const CSV_HEADER: &str = "workload,reads,keys_per_txn,ttl_ms,connections,depth,keys,key_size,value_size,distribution,theta,rate,\
 seconds,endpoint,operations,operations_per_second,p50_us,p90_us,p99_us,p999_us,max_us,errors";
 
-pub(crate) fn print(output: &mut Output, options: &BenchOptions, leader: &str, tally: &Tally) -> Result<(), Trouble> {
+pub(crate) fn print(output: &mut Output, options: &BenchOptions, leader: &str, tally: &BenchStats) -> Result<(), CliError> {
     if output.is_json() {
         return output.object(object(options, leader, tally));
     }
     if options.csv {
-        output.line(CSV_HEAD)?;
+        output.line(CSV_HEADER)?;
         return output.line(&csv(options, leader, tally));
     }
     text(options, leader, tally).iter().try_for_each(|line| output.line(line))
@@ -27,14 +27,14 @@ fn per_second(options: &BenchOptions, operations: u64) -> f64 {
 }
 
 /// The request kinds of the mixed workload, with their names; empty for other workloads.
-fn kinds(options: &BenchOptions) -> &'static [(&'static str, Operation)] {
-    if options.workload == Workload::Mixed { &[("set", Operation::Set), ("get", Operation::Get)] } else { &[] }
+fn kinds(options: &BenchOptions) -> &'static [(&'static str, RequestKind)] {
+    if options.workload == Workload::Mixed { &[("set", RequestKind::Set), ("get", RequestKind::Get)] } else { &[] }
 }
 
-fn text(options: &BenchOptions, leader: &str, tally: &Tally) -> Vec<String> {
+fn text(options: &BenchOptions, leader: &str, tally: &BenchStats) -> Vec<String> {
     let BenchOptions { workload, connections, depth, key_size, value_size, .. } = options;
     let load = format!("{connections} connections, depth {depth}, {key_size} B keys, {value_size} B values");
-    let picks = match options.distribution {
+    let distribution = match options.distribution {
         Distribution::Uniform => String::new(),
         Distribution::Zipfian => format!(", zipfian {}", options.theta),
     };
@@ -43,7 +43,7 @@ fn text(options: &BenchOptions, leader: &str, tally: &Tally) -> Vec<String> {
     let rate = options.rate.map_or_else(String::new, |rate| format!(", at {rate} requests/s, latencies from the scheduled send time"));
     let operations = tally.operations();
     let mut lines = vec![
-        format!("{}{writes}: {load}{ttl}{picks}{rate}, {} s, to {leader}", workload.name(), options.duration.as_secs_f64()),
+        format!("{}{writes}: {load}{ttl}{distribution}{rate}, {} s, to {leader}", workload.name(), options.duration.as_secs_f64()),
         format!("  {:.0} ops/s ({operations} operations)", per_second(options, operations)),
         format!("  {}", percentiles(&tally.latencies())),
     ];
@@ -64,7 +64,7 @@ fn percentiles(latencies: &Latencies) -> String {
     format!("p50 {p50:.0} us   p90 {p90:.0} us   p99 {p99:.0} us   p99.9 {p999:.0} us   max {max:.0} us")
 }
 
-fn object(options: &BenchOptions, leader: &str, tally: &Tally) -> json::Object {
+fn object(options: &BenchOptions, leader: &str, tally: &BenchStats) -> json::Object {
     let ok = tally.operations() > 0;
     let mut object = json::object(ok, if ok { "OK" } else { "UNAVAILABLE" });
     let mut put = |name: &str, value: Value| object.insert(name.to_owned(), value);
@@ -103,7 +103,7 @@ fn kind_object(options: &BenchOptions, latencies: &Latencies) -> Value {
     Value::Object(part)
 }
 
-fn csv(options: &BenchOptions, leader: &str, tally: &Tally) -> String {
+fn csv(options: &BenchOptions, leader: &str, tally: &BenchStats) -> String {
     let zipfian = options.distribution == Distribution::Zipfian;
     let mut fields = vec![
         options.workload.name().to_owned(),
@@ -135,12 +135,12 @@ mod tests {
     use apexkv_client::protocol::Status;
     use std::time::Duration;
 
-    fn tally() -> Tally {
-        let mut tally = Tally::new();
-        for operation in [Operation::Set, Operation::Get, Operation::Get] {
+    fn tally() -> BenchStats {
+        let mut tally = BenchStats::new();
+        for operation in [RequestKind::Set, RequestKind::Get, RequestKind::Get] {
             tally.record(operation, Status::Ok, Duration::from_micros(100));
         }
-        tally.record(Operation::Set, Status::Busy, Duration::ZERO);
+        tally.record(RequestKind::Set, Status::Busy, Duration::ZERO);
         tally.fail("unsent", 7);
         tally
     }
@@ -149,11 +149,11 @@ mod tests {
     fn a_line_of_csv_has_a_field_for_each_heading() {
         for flags in [&["--workload", "mixed", "--reads", "90", "--rate", "2.5k"][..], &["--distribution", "zipfian"], &[]] {
             let line = csv(&options(flags), "localhost:9001", &tally());
-            assert_eq!(line.split(',').count(), CSV_HEAD.split(',').count(), "{line}");
+            assert_eq!(line.split(',').count(), CSV_HEADER.split(',').count(), "{line}");
             assert!(line.ends_with(",8") && line.contains("localhost:9001,3,1,"), "{line}");
         }
         assert!(csv(&options(&["--rate", "2.5k"]), "h:1", &tally()).starts_with("set,,,,64,1,10000,16,256,uniform,,2500,5,h:1,3,1,"));
-        assert!(!CSV_HEAD.contains(' '));
+        assert!(!CSV_HEADER.contains(' '));
     }
 
     #[test]

@@ -30,7 +30,7 @@ impl Schedule {
 
     /// When the next request is due.
     pub(crate) fn due(&self) -> Instant {
-        self.moment(self.next)
+        self.due_at(self.next)
     }
 
     /// Records that the next request was sent.
@@ -43,14 +43,14 @@ impl Schedule {
         // Estimate the number by division, then correct the rounding.
         let Some(span) = window.end.checked_duration_since(self.due()) else { return 0 };
         let mut turns = (span.as_secs_f64() * self.rate / self.connections as f64) as u64 + 2;
-        while turns > 0 && self.moment(self.next + (turns - 1) * self.connections) >= window.end {
+        while turns > 0 && self.due_at(self.next + (turns - 1) * self.connections) >= window.end {
             turns -= 1;
         }
-        let before = (0..turns).take_while(|turn| self.moment(self.next + turn * self.connections) < window.begin).count();
+        let before = (0..turns).take_while(|turn| self.due_at(self.next + turn * self.connections) < window.begin).count();
         turns - before as u64
     }
 
-    fn moment(&self, number: u64) -> Instant {
+    fn due_at(&self, number: u64) -> Instant {
         self.start + Duration::from_secs_f64(number as f64 / self.rate)
     }
 }

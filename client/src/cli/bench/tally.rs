@@ -1,7 +1,7 @@
 //! Benchmark statistics: the latencies of successful requests and a count of each kind of error. Recording takes no lock and allocates
 //! nothing.
 
-use super::load::Operation;
+use super::load::RequestKind;
 use apexkv_client::protocol::Status;
 use hdrhistogram::Histogram;
 use std::collections::BTreeMap;
@@ -12,7 +12,7 @@ const LATENCY_MAX: u64 = 600_000_000_000;
 
 /// The statistics of one connection, or the sum over all connections.
 #[derive(Debug)]
-pub(crate) struct Tally {
+pub(crate) struct BenchStats {
     set: Histogram<u64>,
     get: Histogram<u64>,
     /// Error counts, keyed by status name, or by `timeout`, `connection`, `connect` or `unsent`.
@@ -23,19 +23,19 @@ fn histogram() -> Histogram<u64> {
     Histogram::new_with_bounds(1_000, LATENCY_MAX, 3).expect("the bounds are in order and 3 digits are possible")
 }
 
-impl Tally {
-    pub(crate) fn new() -> Tally {
-        Tally { set: histogram(), get: histogram(), errors: BTreeMap::new() }
+impl BenchStats {
+    pub(crate) fn new() -> BenchStats {
+        BenchStats { set: histogram(), get: histogram(), errors: BTreeMap::new() }
     }
 
     /// Records a response. Latency is recorded only for successes.
-    pub(crate) fn record(&mut self, operation: Operation, status: Status, latency: Duration) {
+    pub(crate) fn record(&mut self, operation: RequestKind, status: Status, latency: Duration) {
         if status != Status::Ok {
             return self.fail(status.name(), 1);
         }
         let latencies = match operation {
-            Operation::Set => &mut self.set,
-            Operation::Get => &mut self.get,
+            RequestKind::Set => &mut self.set,
+            RequestKind::Get => &mut self.get,
         };
         latencies.saturating_record(latency.as_nanos().min(u128::from(LATENCY_MAX)) as u64);
     }
@@ -46,7 +46,7 @@ impl Tally {
         }
     }
 
-    pub(crate) fn add(&mut self, other: &Tally) {
+    pub(crate) fn add(&mut self, other: &BenchStats) {
         for (sum, part) in [(&mut self.set, &other.set), (&mut self.get, &other.get)] {
             sum.add(part).expect("all tallies have the same bounds");
         }
@@ -71,10 +71,10 @@ impl Tally {
     }
 
     /// The latencies of one request kind.
-    pub(crate) fn latencies_of(&self, operation: Operation) -> Latencies {
+    pub(crate) fn latencies_of(&self, operation: RequestKind) -> Latencies {
         Latencies::of(match operation {
-            Operation::Set => &self.set,
-            Operation::Get => &self.get,
+            RequestKind::Set => &self.set,
+            RequestKind::Get => &self.get,
         })
     }
 }
@@ -110,13 +110,13 @@ mod tests {
 
     #[test]
     fn percentiles_include_only_successful_requests() {
-        let (mut all, mut tally) = (Tally::new(), Tally::new());
+        let (mut all, mut tally) = (BenchStats::new(), BenchStats::new());
         for microseconds in 1..=1_000 {
-            let operation = if microseconds <= 500 { Operation::Set } else { Operation::Get };
+            let operation = if microseconds <= 500 { RequestKind::Set } else { RequestKind::Get };
             tally.record(operation, Status::Ok, Duration::from_micros(microseconds));
         }
-        tally.record(Operation::Set, Status::Busy, Duration::from_secs(9));
-        tally.record(Operation::Get, Status::NotLeader, Duration::from_secs(9));
+        tally.record(RequestKind::Set, Status::Busy, Duration::from_secs(9));
+        tally.record(RequestKind::Get, Status::NotLeader, Duration::from_secs(9));
         tally.fail("timeout", 3);
         tally.fail("unsent", 0);
         all.add(&tally);
@@ -127,7 +127,7 @@ mod tests {
         for ((name, value), expected) in latencies.named().into_iter().zip([500.0, 900.0, 990.0, 999.0, 1_000.0]) {
             assert!(near(value, expected), "{name} is {value} and not {expected}");
         }
-        assert!(near(tally.latencies_of(Operation::Get).p50, 750.0), "{tally:?}");
-        assert_eq!(tally.latencies_of(Operation::Set).count, 500);
+        assert!(near(tally.latencies_of(RequestKind::Get).p50, 750.0), "{tally:?}");
+        assert_eq!(tally.latencies_of(RequestKind::Set).count, 500);
     }
 }

@@ -1,13 +1,13 @@
 //! Drives one benchmark connection: keeps `--depth` requests in flight, records their latencies, and reconnects after a leader change.
 //! Responses that arrive together share one clock read, one socket read and one write.
 
-use super::keys::{Chance, KeyPicker};
-use super::load::{Load, Operation};
+use super::keys::{KeyPicker, Rng};
+use super::load::{RequestGenerator, RequestKind};
 use super::options::BenchOptions;
-use super::progress::Answers;
+use super::progress::ResponseCounter;
 use super::schedule::{Schedule, Window};
-use super::tally::Tally;
-use crate::cli::cluster::Cluster;
+use super::tally::BenchStats;
+use crate::cli::cluster::ConnectionOptions;
 use apexkv_client::Pipeline;
 use apexkv_client::protocol::Status;
 use std::collections::VecDeque;
@@ -21,60 +21,66 @@ pub(crate) const RECONNECT_PAUSE: Duration = Duration::from_millis(10);
 
 /// Why a connection failed. Every request in flight on it counts as an error with this name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Broken(pub(crate) &'static str);
+pub(crate) struct Disconnect(pub(crate) &'static str);
 
-impl From<&io::Error> for Broken {
-    fn from(error: &io::Error) -> Broken {
-        Broken(if error.kind() == io::ErrorKind::TimedOut { "timeout" } else { "connection" })
+impl From<&io::Error> for Disconnect {
+    fn from(error: &io::Error) -> Disconnect {
+        Disconnect(if error.kind() == io::ErrorKind::TimedOut { "timeout" } else { "connection" })
     }
 }
 
 /// A request in flight, and the time from which its latency is measured.
 #[derive(Clone, Copy, Debug)]
-struct Sent {
-    operation: Operation,
+struct InFlightRequest {
+    operation: RequestKind,
     from: Instant,
 }
 
 /// The state of one connection.
-pub(crate) struct Worker<'a> {
-    cluster: &'a Cluster,
+pub(crate) struct BenchWorker<'a> {
+    cluster: &'a ConnectionOptions,
     pub(super) options: &'a BenchOptions,
-    load: Load,
+    load: RequestGenerator,
     keys: KeyPicker,
-    chance: Chance,
+    rng: Rng,
     number: u32,
-    answers: &'a Answers,
-    sent: VecDeque<Sent>,
-    tally: Tally,
+    responses: &'a ResponseCounter,
+    sent: VecDeque<InFlightRequest>,
+    tally: BenchStats,
     pub(super) window: Window,
     /// Only in an open loop.
     pub(super) schedule: Option<Schedule>,
     /// The node has returned `NOT_LEADER`, so it gets no more requests.
-    pub(super) moved: bool,
+    pub(super) leader_moved: bool,
 }
 
-impl<'a> Worker<'a> {
-    pub(crate) fn new(cluster: &'a Cluster, options: &'a BenchOptions, load: Load, number: u32, answers: &'a Answers) -> Worker<'a> {
+impl<'a> BenchWorker<'a> {
+    pub(crate) fn new(
+        cluster: &'a ConnectionOptions,
+        options: &'a BenchOptions,
+        load: RequestGenerator,
+        number: u32,
+        responses: &'a ResponseCounter,
+    ) -> BenchWorker<'a> {
         let now = Instant::now();
-        Worker {
+        BenchWorker {
             cluster,
             options,
             load,
             keys: KeyPicker::new(options),
-            chance: Chance::new((u64::from(number) << 32) | 1),
+            rng: Rng::new((u64::from(number) << 32) | 1),
             number,
-            answers,
+            responses,
             sent: VecDeque::with_capacity(options.depth as usize),
-            tally: Tally::new(),
+            tally: BenchStats::new(),
             window: Window { begin: now, end: now },
             schedule: None,
-            moved: false,
+            leader_moved: false,
         }
     }
 
     /// Connects, drops `ready`, waits to receive the window, and sends requests until the window ends. Reconnects as needed.
-    pub(crate) fn run(mut self, mut leader: String, ready: Sender<()>, window: &Receiver<Window>) -> Tally {
+    pub(crate) fn run(mut self, mut leader: String, ready: Sender<()>, window: &Receiver<Window>) -> BenchStats {
         let mut pipeline = self.connect(&leader);
         drop(ready);
         let Ok(window) = window.recv() else { return self.tally };
@@ -82,18 +88,18 @@ impl<'a> Worker<'a> {
         let start = window.begin - self.options.warmup;
         self.schedule = self.options.rate.map(|rate| Schedule::new(start, rate, self.options.connections, self.number));
         while Instant::now() < window.end {
-            let ended = match &mut pipeline {
+            let result = match &mut pipeline {
                 Ok(pipeline) => self.drive(pipeline),
                 Err(broken) => {
                     self.tally.fail(broken.0, 1);
                     Err(*broken)
                 }
             };
-            let Err(broken) = ended else { break };
-            self.give_up(broken);
+            let Err(broken) = result else { break };
+            self.fail_in_flight(broken);
             thread::sleep(RECONNECT_PAUSE);
-            let left = window.end.saturating_duration_since(Instant::now()).max(RECONNECT_PAUSE);
-            leader = self.cluster.find_leader(self.cluster.timeout.min(left)).unwrap_or(leader);
+            let remaining = window.end.saturating_duration_since(Instant::now()).max(RECONNECT_PAUSE);
+            leader = self.cluster.find_leader(self.cluster.timeout.min(remaining)).unwrap_or(leader);
             pipeline = self.connect(&leader);
         }
         if let Some(schedule) = &self.schedule {
@@ -102,68 +108,68 @@ impl<'a> Worker<'a> {
         self.tally
     }
 
-    fn connect(&self, leader: &str) -> Result<Pipeline, Broken> {
-        self.cluster.open(leader, Instant::now() + self.cluster.timeout).map(Pipeline::new).map_err(|_| Broken("connect"))
+    fn connect(&self, leader: &str) -> Result<Pipeline, Disconnect> {
+        self.cluster.open(leader, Instant::now() + self.cluster.timeout).map(Pipeline::new).map_err(|_| Disconnect("connect"))
     }
 
-    fn drive(&mut self, pipeline: &mut Pipeline) -> Result<(), Broken> {
-        self.moved = false;
+    fn drive(&mut self, pipeline: &mut Pipeline) -> Result<(), Disconnect> {
+        self.leader_moved = false;
         if self.schedule.is_some() { self.drive_open(pipeline) } else { self.drive_closed(pipeline) }
     }
 
     /// Sends a new request for every response, until the window ends or the connection fails.
-    fn drive_closed(&mut self, pipeline: &mut Pipeline) -> Result<(), Broken> {
+    fn drive_closed(&mut self, pipeline: &mut Pipeline) -> Result<(), Disconnect> {
         let depth = self.options.depth as usize;
         let mut now = Instant::now();
         loop {
-            while !self.moved && now < self.window.end && pipeline.outstanding() < depth {
+            while !self.leader_moved && now < self.window.end && pipeline.outstanding() < depth {
                 self.push(pipeline, now);
             }
             if pipeline.outstanding() == 0 {
-                return self.ended();
+                return self.finish();
             }
             now = self.collect(pipeline, now)?;
         }
     }
 
     /// Returns the result of a connection that has no more requests in flight.
-    pub(super) fn ended(&self) -> Result<(), Broken> {
-        if self.moved { Err(Broken("moved")) } else { Ok(()) }
+    pub(super) fn finish(&self) -> Result<(), Disconnect> {
+        if self.leader_moved { Err(Disconnect("moved")) } else { Ok(()) }
     }
 
     /// Queues a request whose latency is measured from `from`.
     pub(super) fn push(&mut self, pipeline: &mut Pipeline, from: Instant) {
-        let operation = self.load.next(&mut self.chance);
-        let number = self.keys.pick(&mut self.chance);
+        let operation = self.load.next(&mut self.rng);
+        let number = self.keys.pick(&mut self.rng);
         pipeline.push_frame(self.load.frame(operation, number));
-        self.sent.push_back(Sent { operation, from });
+        self.sent.push_back(InFlightRequest { operation, from });
     }
 
     /// Sends the buffered requests.
-    pub(super) fn flush(&mut self, pipeline: &mut Pipeline, now: Instant) -> Result<(), Broken> {
-        pipeline.flush(now + self.cluster.timeout).map_err(|error| Broken::from(&error.source))
+    pub(super) fn flush(&mut self, pipeline: &mut Pipeline, now: Instant) -> Result<(), Disconnect> {
+        pipeline.flush(now + self.cluster.timeout).map_err(|error| Disconnect::from(&error.source))
     }
 
     /// Sends the buffered requests, waits for the next response, and reads all that arrived with it. Returns their arrival time.
-    pub(super) fn collect(&mut self, pipeline: &mut Pipeline, now: Instant) -> Result<Instant, Broken> {
+    pub(super) fn collect(&mut self, pipeline: &mut Pipeline, now: Instant) -> Result<Instant, Disconnect> {
         self.flush(pipeline, now)?;
         let deadline = now + self.cluster.timeout;
         let receive = |pipeline: &mut Pipeline| match pipeline.receive(deadline) {
             Ok(response) => Ok(response.status),
-            Err(error) => Err(Broken::from(&error)),
+            Err(error) => Err(Disconnect::from(&error)),
         };
         let mut status = receive(pipeline)?;
         let arrived = Instant::now();
         let mut count = 0;
         loop {
             count += 1;
-            self.moved |= status == Status::NotLeader;
+            self.leader_moved |= status == Status::NotLeader;
             let sent = self.sent.pop_front().expect("every response belongs to a request that was pushed");
-            if self.counts(sent.from, arrived) {
+            if self.is_measured(sent.from, arrived) {
                 self.tally.record(sent.operation, status, arrived.saturating_duration_since(sent.from));
             }
             if pipeline.outstanding() == 0 || !pipeline.has_response() {
-                self.answers.add(count);
+                self.responses.add(count);
                 return Ok(arrived);
             }
             status = receive(pipeline)?;
@@ -172,16 +178,16 @@ impl<'a> Worker<'a> {
 
     /// Whether a request is part of the measurement. In a closed loop, its response must arrive within the window. In an open loop, the
     /// request must be due within it; otherwise the slowest requests, still in flight at the end, would be missed.
-    fn counts(&self, from: Instant, arrived: Instant) -> bool {
+    fn is_measured(&self, from: Instant, arrived: Instant) -> bool {
         let moment = if self.schedule.is_some() { from } else { arrived };
         moment >= self.window.begin && moment < self.window.end
     }
 
     /// Counts all requests in flight as errors.
-    fn give_up(&mut self, broken: Broken) {
+    fn fail_in_flight(&mut self, broken: Disconnect) {
         let now = Instant::now();
         while let Some(sent) = self.sent.pop_front() {
-            if self.counts(sent.from, now) {
+            if self.is_measured(sent.from, now) {
                 self.tally.fail(broken.0, 1);
             }
         }
@@ -193,9 +199,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn silence_and_a_broken_connection_have_different_names() {
-        assert_eq!(Broken::from(&io::Error::from(io::ErrorKind::TimedOut)), Broken("timeout"));
-        assert_eq!(Broken::from(&io::Error::from(io::ErrorKind::ConnectionReset)), Broken("connection"));
-        assert_eq!(Broken::from(&io::Error::from(io::ErrorKind::UnexpectedEof)), Broken("connection"));
+    fn timeouts_and_broken_connections_have_different_names() {
+        assert_eq!(Disconnect::from(&io::Error::from(io::ErrorKind::TimedOut)), Disconnect("timeout"));
+        assert_eq!(Disconnect::from(&io::Error::from(io::ErrorKind::ConnectionReset)), Disconnect("connection"));
+        assert_eq!(Disconnect::from(&io::Error::from(io::ErrorKind::UnexpectedEof)), Disconnect("connection"));
     }
 }

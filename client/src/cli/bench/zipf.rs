@@ -12,27 +12,27 @@ pub(crate) struct Zipf {
     area_first: f64,
     area_last: f64,
     /// Samples that are at most this far below their rank are always accepted.
-    surely: f64,
+    squeeze: f64,
 }
 
 impl Zipf {
     /// The distribution over the ranks from 1 to `ranks`. `theta` must be above 0.
     pub(crate) fn new(ranks: u64, theta: f64) -> Zipf {
         assert!(ranks > 0 && theta > 0.0, "a Zipf distribution over {ranks} ranks with theta {theta}");
-        let mut law = Zipf { ranks: ranks as f64, theta, area_first: 0.0, area_last: 0.0, surely: 0.0 };
-        law.area_first = law.area(1.5) - 1.0;
-        law.area_last = law.area(law.ranks + 0.5);
-        law.surely = 2.0 - law.area_inverted(law.area(2.5) - law.height(2.0));
-        law
+        let mut zipf = Zipf { ranks: ranks as f64, theta, area_first: 0.0, area_last: 0.0, squeeze: 0.0 };
+        zipf.area_first = zipf.area(1.5) - 1.0;
+        zipf.area_last = zipf.area(zipf.ranks + 0.5);
+        zipf.squeeze = 2.0 - zipf.area_inverted(zipf.area(2.5) - zipf.height(2.0));
+        zipf
     }
 
     /// Draws a rank. `random` must return numbers in `[0, 1)`; one call is usually enough.
-    pub(crate) fn rank(&self, mut chance: impl FnMut() -> f64) -> u64 {
+    pub(crate) fn rank(&self, mut random: impl FnMut() -> f64) -> u64 {
         loop {
-            let area = self.area_last + chance() * (self.area_first - self.area_last);
+            let area = self.area_last + random() * (self.area_first - self.area_last);
             let x = self.area_inverted(area);
             let rank = (x + 0.5).floor().clamp(1.0, self.ranks);
-            if rank - x <= self.surely || area >= self.area(rank + 0.5) - self.height(rank) {
+            if rank - x <= self.squeeze || area >= self.area(rank + 0.5) - self.height(rank) {
                 return rank as u64;
             }
         }
@@ -67,16 +67,16 @@ fn exp_minus_one_over(x: f64) -> f64 {
 
 #[cfg(test)]
 mod tests {
-    use super::super::keys::Chance;
+    use super::super::keys::Rng;
     use super::*;
 
     /// Chi-squared of many draws divided by its degrees of freedom: about 1 if they follow the distribution.
     fn deviation(ranks: u64, theta: f64) -> f64 {
         const DRAWS: u32 = 400_000;
-        let (law, mut chance) = (Zipf::new(ranks, theta), Chance::new(7));
+        let (zipf, mut rng) = (Zipf::new(ranks, theta), Rng::new(7));
         let mut counts = vec![0u32; ranks as usize];
         for _ in 0..DRAWS {
-            counts[law.rank(|| chance.unit()) as usize - 1] += 1;
+            counts[zipf.rank(|| rng.unit()) as usize - 1] += 1;
         }
         let weights: Vec<f64> = (1..=ranks).map(|rank| (rank as f64).powf(-theta)).collect();
         let all: f64 = weights.iter().sum();
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn ranks_follow_the_law_for_theta_below_at_and_above_one() {
+    fn ranks_follow_the_distribution_for_theta_below_at_and_above_one() {
         for theta in [0.5, 0.99, 1.0, 1.2, 2.0] {
             let deviation = deviation(50, theta);
             assert!((0.4..1.8).contains(&deviation), "theta {theta}: chi-squared is {deviation} times its degrees of freedom");
@@ -97,15 +97,15 @@ mod tests {
 
     #[test]
     fn every_rank_is_within_the_ranks() {
-        let mut chance = Chance::new(1);
+        let mut rng = Rng::new(1);
         for (ranks, theta) in [(1, 0.99), (2, 0.01), (3, 10.0), (u64::from(u32::MAX), 0.99)] {
-            let law = Zipf::new(ranks, theta);
+            let zipf = Zipf::new(ranks, theta);
             for _ in 0..10_000 {
-                assert!((1..=ranks).contains(&law.rank(|| chance.unit())), "{ranks} ranks, theta {theta}");
+                assert!((1..=ranks).contains(&zipf.rank(|| rng.unit())), "{ranks} ranks, theta {theta}");
             }
             for extreme in [0.0, 1.0 - f64::EPSILON] {
                 let mut first = Some(extreme);
-                assert!((1..=ranks).contains(&law.rank(|| first.take().unwrap_or_else(|| chance.unit()))), "{extreme} of {ranks} ranks");
+                assert!((1..=ranks).contains(&zipf.rank(|| first.take().unwrap_or_else(|| rng.unit()))), "{extreme} of {ranks} ranks");
             }
         }
     }

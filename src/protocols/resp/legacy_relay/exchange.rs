@@ -5,18 +5,18 @@ use crate::commands::errors::NO_LEADER;
 use crate::dispatch::pipeline::Pipeline;
 use crate::dispatch::request::{Action, Request};
 use crate::keyspace::command::{Call, Command};
-use crate::keyspace::multi::Queued;
+use crate::keyspace::multi::QueuedCommand;
 use crate::protocols::resp::encode::put_request;
 use crate::protocols::resp::forwarded::unsent_script;
-use crate::protocols::resp::legacy_relay::upstream::{FAREWELL, Patience, Upstream};
+use crate::protocols::resp::legacy_relay::upstream::{CLOSED_TRAILER, LeaderWait, Upstream};
 use crate::replica::event::Slot;
 use crate::service::cluster::NodeView;
 use crate::service::fault::{Fault, FaultKind};
-use crate::service::format::{Encoded, Summary};
+use crate::service::format::{Encoded, ReplySummary};
 use crate::service::reply::{PENDING_VERSION, Reply};
 use crate::service::reply_queue::Closed;
 use crate::service::users::caller::Principal;
-use crate::service::users::identity::Identity;
+use crate::service::users::identity::ClientIdentity;
 use apexkv_client::protocol::Status;
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -28,7 +28,7 @@ pub(super) const GROUP_BYTES: usize = 16 << 10;
 /// This much of a write's reply is buffered before the client gets its first byte. If the connection broke in the middle of the reply, the
 /// client's library would resend the write.
 const COLLECTED_BYTES: usize = 4 << 20;
-const PIECE_BYTES: usize = 64 << 10;
+const CHUNK_BYTES: usize = 64 << 10;
 
 pub(super) fn is_call_of(request: &Request<'_>, command: &'static Command) -> bool {
     request.call().is_some_and(|call| std::ptr::eq(call.command, command))
@@ -45,7 +45,7 @@ fn put_call<'a>(call: &'a Call<'_>, sent: &mut HashSet<&'a str>, out: &mut Vec<u
 /// own.
 fn put(request: &Request<'_>, principal: &Principal, out: &mut Vec<u8>) -> usize {
     match (&request.action, &principal.identity) {
-        (Action::Call(call), Identity::LoggedIn { secret, .. }) if is_call_of(request, &CHECK_LOGIN) => {
+        (Action::Call(call), ClientIdentity::LoggedIn { secret, .. }) if is_call_of(request, &CHECK_LOGIN) => {
             put_request(out, call.args.from(0).chain([&secret[..]]));
         }
         (Action::Call(call), _) => put_call(call, &mut HashSet::new(), out),
@@ -54,8 +54,8 @@ fn put(request: &Request<'_>, principal: &Principal, out: &mut Vec<u8>) -> usize
             put_request(out, [&b"MULTI"[..]]);
             for command in &multi.commands {
                 match command {
-                    Queued::Call(call) => put_call(call, &mut sent, out),
-                    Queued::Answered(args, _) => out.extend_from_slice(args.wire()),
+                    QueuedCommand::Call(call) => put_call(call, &mut sent, out),
+                    QueuedCommand::Answered(args, _) => out.extend_from_slice(args.wire()),
                 }
             }
             put_request(out, [&b"EXEC"[..]]);
@@ -76,10 +76,10 @@ pub(super) fn exchange(
 ) -> Result<(usize, Option<Upstream>), Closed> {
     let (mut bytes, cluster) = (Vec::new(), Arc::clone(&pipeline.node.outlet.cluster));
     let skipped = group.iter().map(|request| put(request, principal, &mut bytes)).sum();
-    let slot = pipeline.replies.push_owed();
+    let slot = pipeline.replies.reserve_slot();
     let mut exchange = Exchange { pipeline, cluster: cluster.as_ref(), group, slot, answered: 0, out: Encoded::default() };
     // If a single command was not sent completely, the leader has not executed it.
-    if upstream.send(&bytes, exchange.patience()) || group.len() > 1 {
+    if upstream.send(&bytes, exchange.leader_wait()) || group.len() > 1 {
         if bytes.len() > GROUP_BYTES {
             exchange.pipeline.note_progress(Instant::now());
         }
@@ -101,18 +101,18 @@ struct Exchange<'a> {
 }
 
 impl<'a> Exchange<'a> {
-    fn patience(&self) -> Patience<'a> {
-        Patience { until: Instant::now() + self.pipeline.time_left(self.group[0].timeout_ms), view: self.cluster, stays: false }
+    fn leader_wait(&self) -> LeaderWait<'a> {
+        LeaderWait { until: Instant::now() + self.pipeline.time_left(self.group[0].timeout_ms), view: self.cluster, outlasts_leader: false }
     }
 
     /// Receives the replies, after discarding `skipped` ones such as `+QUEUED`.
     fn receive(&mut self, upstream: &mut Upstream, skipped: usize) -> Result<(), Closed> {
         for at in std::iter::repeat_n(None, skipped).chain((0..self.group.len()).map(Some)) {
-            let Some(reply) = upstream.reply(self.patience()) else {
+            let Some(reply) = upstream.reply(self.leader_wait()) else {
                 self.give_up(upstream, at.unwrap_or(0));
                 return Ok(());
             };
-            if reply.bytes == FAREWELL {
+            if reply.bytes == CLOSED_TRAILER {
                 break;
             }
             let Some(at) = at.filter(|_| !reply.bytes.strip_prefix(b"-").is_some_and(|text| text.starts_with(NO_LEADER.as_bytes()))) else {
@@ -121,7 +121,7 @@ impl<'a> Exchange<'a> {
             // This request has run, so earlier ones cannot be resent without breaking the order.
             self.answer_until(at, at);
             let (request, start) = (&self.group[at], self.out.bytes.len());
-            let mut summary = Summary { status: reply.status, index: PENDING_VERSION };
+            let mut summary = ReplySummary { status: reply.status, index: PENDING_VERSION };
             if !(is_call_of(request, &CHECK_LOGIN) && summary.status == Status::Ok) {
                 self.out.bytes.extend_from_slice(reply.bytes);
             }
@@ -140,7 +140,7 @@ impl<'a> Exchange<'a> {
             self.out.note(summary, self.out.bytes.len().saturating_sub(start).max(usize::from(!is_call_of(request, &CHECK_LOGIN))));
             self.answered = at + 1;
             self.pipeline.note_progress(Instant::now());
-            if self.out.bytes.len() >= PIECE_BYTES {
+            if self.out.bytes.len() >= CHUNK_BYTES {
                 self.flush()?;
             }
         }
@@ -156,9 +156,9 @@ impl<'a> Exchange<'a> {
                 self.flush()?;
             }
             let until = Instant::now() + self.pipeline.node.shared.limits.redis_timeout;
-            let Some(piece) = upstream.reply(Patience { until, stays: true, ..self.patience() }) else { break };
-            self.out.bytes.extend_from_slice(piece.bytes);
-            if piece.ends {
+            let Some(chunk) = upstream.reply(LeaderWait { until, outlasts_leader: true, ..self.leader_wait() }) else { break };
+            self.out.bytes.extend_from_slice(chunk.bytes);
+            if chunk.ends {
                 return Ok(true);
             }
         }

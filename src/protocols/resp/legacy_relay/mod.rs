@@ -5,36 +5,36 @@
 //! watches, so EXEC fails if that connection has closed since the WATCH. A subscriber gets a tunnel.
 
 mod exchange;
-mod tally;
+mod scanner;
 mod upstream;
 
 use crate::commands::connection::{CHECK_LOGIN, WATCH};
-use crate::connection::client::{Client, Forwarding};
-use crate::connection::input::Input;
+use crate::connection::client::{ConnectedClient, Forwarding};
+use crate::connection::input::ReceiveBuffer;
 use crate::connection::protocol::Flow;
 use crate::dispatch::pipeline::Pipeline;
 use crate::dispatch::request::{Action, Request};
-use crate::keyspace::multi::Watched;
+use crate::keyspace::multi::WatchedKey;
 use crate::protocols::resp::forwarded;
 use crate::protocols::resp::legacy_relay::exchange::{GROUP_BYTES, exchange, is_call_of};
-use crate::protocols::resp::legacy_relay::upstream::{Failure, Patience, Upstream};
+use crate::protocols::resp::legacy_relay::upstream::{LeaderWait, RelayFailure, Upstream};
 use crate::service::fault::Fault;
 use crate::service::flusher::timespec;
-use crate::service::format::{Encoded, Format};
+use crate::service::format::{Encoded, ReplyFormat};
 use crate::service::reply::Reply;
 use crate::service::reply_queue::Closed;
-use crate::service::session::Session;
-use crate::service::slots::{Slot, Wait};
+use crate::service::session::ClientSession;
+use crate::service::slots::{ReplySlot, Wait};
 use crate::service::users::caller::Principal;
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::Errno;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-pub(super) use upstream::FAREWELL;
+pub(super) use upstream::CLOSED_TRAILER;
 
 /// How often a tunnel checks whether the leader has changed.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How the requests of one connection reach another node.
 #[derive(Default)]
@@ -50,22 +50,25 @@ impl Forwarding for Remote {
     fn relay(
         &mut self,
         pipeline: &mut Pipeline,
-        session: &Session,
+        session: &ClientSession,
         requests: &[Request<'_>],
         principal: &Arc<Principal>,
     ) -> Result<usize, Closed> {
         let (first, node) = (&requests[0], Arc::clone(&pipeline.node));
         let group = &requests[..group(requests)];
-        let patience =
-            Patience { until: Instant::now() + pipeline.time_left(first.timeout_ms), view: node.outlet.cluster.as_ref(), stays: false };
+        let wait = LeaderWait {
+            until: Instant::now() + pipeline.time_left(first.timeout_ms),
+            view: node.outlet.cluster.as_ref(),
+            outlasts_leader: false,
+        };
         let watched = if let Action::Multi(multi) = &first.action { Some(&multi.watched[..]) } else { None };
-        match self.connect(pipeline, session, (principal, first.format), watched, patience) {
+        match self.connect(pipeline, session, (principal, first.format), watched, wait) {
             Ok(upstream) => {
                 let (answered, upstream) = exchange(pipeline, upstream, group, principal)?;
                 self.upstream = upstream;
                 Ok(answered)
             }
-            Err(Failure::NotYet) => Ok(0),
+            Err(RelayFailure::NotYet) => Ok(0),
             Err(failure) => Ok(pipeline.answer(group, failure.reply())),
         }
     }
@@ -88,14 +91,14 @@ impl Remote {
     fn connect(
         &mut self,
         pipeline: &Pipeline,
-        session: &Session,
-        (principal, format): (&Arc<Principal>, Format),
-        watched: Option<&[Watched]>,
-        patience: Patience<'_>,
-    ) -> Result<Upstream, Failure> {
-        let (leader, resp3) = (patience.view.leader(Duration::ZERO), format.tag == 3);
+        session: &ClientSession,
+        (principal, format): (&Arc<Principal>, ReplyFormat),
+        watched: Option<&[WatchedKey]>,
+        wait: LeaderWait<'_>,
+    ) -> Result<Upstream, RelayFailure> {
+        let (leader, resp3) = (wait.view.leader(Duration::ZERO), format.tag == 3);
         // An empty key stands for a refused WATCH.
-        let is_relayed = |watched: &Watched| watched.since.is_none() && !watched.key.is_empty();
+        let is_relayed = |watched: &WatchedKey| watched.since.is_none() && !watched.key.is_empty();
         let is_watching = |open: &Upstream| watched.is_none_or(|keys| keys.len() == open.watched && keys.iter().all(is_relayed));
         if let (Some(mut open), Some(leader)) = (self.upstream.take(), &leader)
             && is_watching(&open)
@@ -104,14 +107,14 @@ impl Remote {
             return Ok(open);
         }
         if watched.is_some_and(|keys| !keys.is_empty()) {
-            return Err(Failure::WatchLost);
+            return Err(RelayFailure::WatchLost);
         }
         Upstream::open(
-            &leader.ok_or(Failure::NotYet)?,
+            &leader.ok_or(RelayFailure::NotYet)?,
             pipeline.node.tls.as_ref(),
             resp3,
             (principal, session.caller.is_exposed()),
-            patience,
+            wait,
         )
     }
 
@@ -138,50 +141,53 @@ impl Remote {
     /// subscription on, since messages can arrive at any time. `first` is the subscribing command.
     pub(super) fn tunnel(
         &mut self,
-        client: &mut Client,
-        input: &mut Input,
-        (first, format): (&[u8], Format),
-        watched: &[Watched],
+        client: &mut ConnectedClient,
+        input: &mut ReceiveBuffer,
+        (first, format): (&[u8], ReplyFormat),
+        watched: &[WatchedKey],
     ) -> Result<Flow, Closed> {
-        let (node, Session { replies, caller, .. }) = (Arc::clone(&client.host.node), client.session.clone());
-        let patience =
-            || Patience { until: Instant::now() + node.shared.limits.redis_timeout, view: node.outlet.cluster.as_ref(), stays: false };
-        let mut upstream = match self.connect(&client.pipeline, &client.session, (&caller.principal(), format), Some(watched), patience()) {
+        let (node, ClientSession { replies, caller, .. }) = (Arc::clone(&client.host.node), client.session.clone());
+        let wait = || LeaderWait {
+            until: Instant::now() + node.shared.limits.redis_timeout,
+            view: node.outlet.cluster.as_ref(),
+            outlasts_leader: false,
+        };
+        let mut upstream = match self.connect(&client.pipeline, &client.session, (&caller.principal(), format), Some(watched), wait()) {
             Ok(upstream) => upstream,
-            Err(Failure::WatchLost) => return Ok(Flow::Close),
+            Err(RelayFailure::WatchLost) => return Ok(Flow::Close),
             Err(failure) => {
                 client.reply(format, failure.reply());
                 return Ok(Flow::Close);
             }
         };
-        let mut is_open = upstream.send(first, patience());
-        while is_open && (input.bytes().is_empty() || upstream.send(input.bytes(), patience())) {
+        let mut is_open = upstream.send(first, wait());
+        while is_open && (input.bytes().is_empty() || upstream.send(input.bytes(), wait())) {
             input.consume(input.bytes().len());
             let mut ready = [PollFd::new(input.socket(), PollFlags::IN), PollFd::new(upstream.stream(), PollFlags::IN)];
             // After an error nothing is ready, and the next round tries again.
-            let _ = poll(&mut ready, Some(&timespec(LOOK_EVERY)));
+            let _ = poll(&mut ready, Some(&timespec(POLL_INTERVAL)));
             let [from_client, from_leader] = ready.map(|socket| !socket.revents().is_empty());
             is_open = !from_client || matches!(input.receive(), Ok(1..) | Err(Errno::INTR));
             if from_leader {
                 let Some(bytes) = upstream.take() else { break };
-                replies.push([Slot::Ready(Box::new(Encoded { bytes, ..Encoded::default() }))], |_| ());
-                replies.wait(Wait::Taken(node.shared.limits.unsent_bytes))?;
+                replies.push([ReplySlot::Ready(Box::new(Encoded { bytes, ..Encoded::default() }))], |_| ());
+                replies.wait(Wait::UnsentBelow(node.shared.limits.unsent_bytes))?;
             }
             // Check on every round, not only when idle: a client that keeps sending commands would otherwise never notice.
-            is_open &= !upstream.is_deserted(patience());
+            is_open &= !upstream.has_lost_leadership(wait());
         }
         Ok(Flow::Close)
     }
 }
 
-impl Failure {
+impl RelayFailure {
     fn reply(self) -> Reply<'static> {
         match self {
-            Failure::NotYet => Fault::NO_LEADER.into(),
-            Failure::NoPlace(reason) => Fault::overload(reason).into(),
-            Failure::Refused(line) if line.starts_with(b"-WRONGPASS") => Fault::WRONG_SECRET.into(),
-            Failure::Refused(line) => Fault::coded(String::from_utf8_lossy(&line[1..]).trim_end().to_owned()).into(),
-            Failure::WatchLost => Reply::NilArray,
+            RelayFailure::NotYet => Fault::NO_LEADER.into(),
+            RelayFailure::Unavailable(reason) => Fault::overload(reason).into(),
+            RelayFailure::Refused(line) if line.starts_with(b"-WRONGPASS") => Fault::WRONG_SECRET.into(),
+            RelayFailure::Refused(line) => Fault::coded(String::from_utf8_lossy(&line[1..]).trim_end().to_owned()).into(),
+            RelayFailure::WatchLost => Reply::NilArray,
         }
     }
 }

@@ -5,13 +5,13 @@ use crate::net::sockets::Timing;
 use crate::net::stream::Stream;
 use crate::net::tls::Tls;
 use crate::protocols::resp::encode::put_request;
-use crate::protocols::resp::legacy_relay::tally::Tally;
+use crate::protocols::resp::legacy_relay::scanner::ReplyScanner;
 use crate::runtime::notices::Throttle;
 use crate::runtime::system::has_spare_files;
 use crate::service::cluster::NodeView;
 use crate::service::flusher::timespec;
 use crate::service::users::caller::Principal;
-use crate::service::users::identity::Identity;
+use crate::service::users::identity::ClientIdentity;
 use apexkv_client::protocol::Status;
 use rustix::event::{PollFd, PollFlags, poll};
 use std::io::{self, ErrorKind, Read};
@@ -20,14 +20,14 @@ use std::time::{Duration, Instant};
 
 /// The last line of a relay connection: all earlier commands were answered, and no later one was executed. Nodes of other releases compare
 /// this text, so it must not change.
-pub(crate) const FAREWELL: &[u8] = b"-CLOSED nothing behind this reply was done\r\n";
+pub(crate) const CLOSED_TRAILER: &[u8] = b"-CLOSED nothing behind this reply was done\r\n";
 /// The error for a leader without TLS, which is possible only with `--tls-mode allow`.
 const PLAIN: &str = "the leader has no TLS, so this node will not send it a secret; use TLS on all nodes, or start them with --insecure";
 /// A larger reply is passed on while it arrives.
-const PIECE_BYTES: usize = 64 << 10;
+const CHUNK_BYTES: usize = 64 << 10;
 const RECEIVE_BYTES: usize = 16 << 10;
 /// How often a waiting thread checks whether the leader has changed. A paused or partitioned leader does not close its connections.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The timeout of one connection attempt.
 const CONNECT_MAX: Duration = Duration::from_millis(300);
 
@@ -36,23 +36,23 @@ static DIAL_FAILURES: Throttle = Throttle::new(Duration::from_secs(60));
 
 /// How long a thread waits for a leader.
 #[derive(Clone, Copy)]
-pub(super) struct Patience<'a> {
+pub(super) struct LeaderWait<'a> {
     /// The deadline.
     pub(super) until: Instant,
     /// Tells which node leads.
     pub(super) view: &'a dyn NodeView,
     /// Keep waiting after a leader change, because the client already has part of the reply.
-    pub(super) stays: bool,
+    pub(super) outlasts_leader: bool,
 }
 
-impl Patience<'_> {
+impl LeaderWait<'_> {
     pub(super) fn left(&self) -> Duration {
         self.until.saturating_duration_since(Instant::now())
     }
 
     /// Whether the deadline has passed, or `leader` no longer leads.
     fn is_over(&self, leader: &str) -> bool {
-        self.left().is_zero() || !self.stays && self.view.leader(Duration::ZERO).is_some_and(|present| present != leader)
+        self.left().is_zero() || !self.outlasts_leader && self.view.leader(Duration::ZERO).is_some_and(|present| present != leader)
     }
 }
 
@@ -72,18 +72,18 @@ pub(super) struct Upstream {
     pub(super) is_usable: bool,
     received: Vec<u8>,
     /// The offsets in `received` at which the current reply starts, and up to which it has been scanned.
-    place: (usize, usize),
-    tally: Tally,
+    offsets: (usize, usize),
+    scanner: ReplyScanner,
     /// The status of the current reply.
     status: Status,
 }
 
 /// Why there is no connection to the leader.
-pub(super) enum Failure {
+pub(super) enum RelayFailure {
     /// Another attempt may succeed.
     NotYet,
     /// The leader or this node cannot take the connection. The text is for the client.
-    NoPlace(String),
+    Unavailable(String),
     /// The leader refuses the client's login with this reply.
     Refused(Vec<u8>),
     /// The connection on which the leader watched keys for the client has ended.
@@ -91,7 +91,7 @@ pub(super) enum Failure {
 }
 
 /// A reply, or a chunk of a large one.
-pub(super) struct Reply<'a> {
+pub(super) struct ReplyChunk<'a> {
     pub(super) bytes: &'a [u8],
     pub(super) ends: bool,
     pub(super) status: Status,
@@ -104,9 +104,9 @@ impl Upstream {
         tls: Option<&Arc<Tls>>,
         resp3: bool,
         (client, is_exposed): (&Arc<Principal>, bool),
-        patience: Patience<'_>,
-    ) -> Result<Upstream, Failure> {
-        let limit = CONNECT_MAX.min(patience.left()).max(Duration::from_millis(1));
+        wait: LeaderWait<'_>,
+    ) -> Result<Upstream, RelayFailure> {
+        let limit = CONNECT_MAX.min(wait.left()).max(Duration::from_millis(1));
         let timing = Timing { connect: limit, handshake: limit, ..Timing::default() };
         let stream = Stream::dial(leader, leader, tls, &timing, |_| Ok(())).map_err(|error| {
             if let Some(left_out) = DIAL_FAILURES.allow() {
@@ -116,12 +116,12 @@ impl Upstream {
                      --advertise-client and the firewall{left_out}"
                 );
             }
-            Failure::NotYet
+            RelayFailure::NotYet
         })?;
         if !has_spare_files(stream.socket()) {
-            return Err(Failure::NoPlace("this node has too few open files left to ask the leader; raise ulimit -n".to_owned()));
+            return Err(RelayFailure::Unavailable("this node has too few open files left to ask the leader; raise ulimit -n".to_owned()));
         }
-        stream.socket().set_read_timeout(Some(LOOK_EVERY)).map_err(|_| Failure::NotYet)?;
+        stream.socket().set_read_timeout(Some(POLL_INTERVAL)).map_err(|_| RelayFailure::NotYet)?;
         let mut upstream = Upstream {
             stream,
             leader: leader.to_owned(),
@@ -131,45 +131,45 @@ impl Upstream {
             has_new_watch: false,
             is_usable: true,
             received: Vec::new(),
-            place: (0, 0),
-            tally: Tally::default(),
+            offsets: (0, 0),
+            scanner: ReplyScanner::default(),
             status: Status::Ok,
         };
         let mut hello = vec!["APEXKV", if is_exposed { "RELAY-OPEN" } else { "RELAY" }, if resp3 { "3" } else { "2" }];
-        if let Identity::Certified(name) = &client.identity {
+        if let ClientIdentity::Certified(name) = &client.identity {
             hello.push(name);
         }
-        if let Some(refusal) = upstream.ask(hello.iter().map(|arg| arg.as_bytes()), patience)? {
+        if let Some(refusal) = upstream.request(hello.iter().map(|arg| arg.as_bytes()), wait)? {
             let reason = format!("the leader says: {}", String::from_utf8_lossy(&refusal).trim_start_matches("-ERR "));
-            return Err(Failure::NoPlace(reason));
+            return Err(RelayFailure::Unavailable(reason));
         }
-        if let Identity::LoggedIn { name, secret, .. } = &client.identity {
-            let leader = upstream.stream.peer_addr().map_err(|_| Failure::NotYet)?;
+        if let ClientIdentity::LoggedIn { name, secret, .. } = &client.identity {
+            let leader = upstream.stream.peer_addr().map_err(|_| RelayFailure::NotYet)?;
             if !client.trusts(leader.ip(), upstream.stream.user().1) {
-                return Err(Failure::NoPlace(PLAIN.to_owned()));
+                return Err(RelayFailure::Unavailable(PLAIN.to_owned()));
             }
-            if let Some(refusal) = upstream.ask([&b"AUTH"[..], name.as_bytes(), &secret[..]], patience)? {
-                return Err(Failure::Refused(refusal));
+            if let Some(refusal) = upstream.request([&b"AUTH"[..], name.as_bytes(), &secret[..]], wait)? {
+                return Err(RelayFailure::Refused(refusal));
             }
         }
         Ok(upstream)
     }
 
     /// Sends a command that should be answered with OK. Returns any other reply.
-    fn ask<'a>(
+    fn request<'a>(
         &mut self,
         args: impl IntoIterator<Item = &'a [u8], IntoIter: Clone>,
-        patience: Patience<'_>,
-    ) -> Result<Option<Vec<u8>>, Failure> {
+        wait: LeaderWait<'_>,
+    ) -> Result<Option<Vec<u8>>, RelayFailure> {
         let mut command = Vec::new();
         put_request(&mut command, args);
-        if !self.send(&command, patience) {
-            return Err(Failure::NotYet);
+        if !self.send(&command, wait) {
+            return Err(RelayFailure::NotYet);
         }
-        match self.reply(patience).ok_or(Failure::NotYet)?.bytes {
+        match self.reply(wait).ok_or(RelayFailure::NotYet)?.bytes {
             b"+OK\r\n" => Ok(None),
-            FAREWELL => Err(Failure::NotYet),
-            refusal if refusal[1..].starts_with(NO_LEADER.as_bytes()) => Err(Failure::NotYet),
+            CLOSED_TRAILER => Err(RelayFailure::NotYet),
+            refusal if refusal[1..].starts_with(NO_LEADER.as_bytes()) => Err(RelayFailure::NotYet),
             refusal => Ok(Some(refusal.to_vec())),
         }
     }
@@ -177,9 +177,9 @@ impl Upstream {
     /// Whether this connection can be reused: it leads to `leader`, is open, and has no unread bytes. A command sent on it will then
     /// arrive, unless the leader fails at that very moment.
     pub(super) fn serves(&mut self, leader: &str, resp3: bool, client: &Arc<Principal>) -> bool {
-        let silent = self.place.0 == self.received.len();
+        let silent = self.offsets.0 == self.received.len();
         self.received.clear();
-        self.place = (0, 0);
+        self.offsets = (0, 0);
         silent && self.leader == leader && self.resp3 == resp3 && Arc::ptr_eq(&self.client, client) && self.stream.is_silent()
     }
 
@@ -188,8 +188,8 @@ impl Upstream {
     }
 
     /// Whether the leader has changed.
-    pub(super) fn is_deserted(&self, patience: Patience<'_>) -> bool {
-        patience.is_over(&self.leader)
+    pub(super) fn has_lost_leadership(&self, wait: LeaderWait<'_>) -> bool {
+        wait.is_over(&self.leader)
     }
 
     /// Returns the raw bytes that have arrived, or `None` if the connection is closed.
@@ -199,57 +199,57 @@ impl Upstream {
             match receive(&self.stream, &mut bytes) {
                 Ok(0) => return None,
                 // Poll does not report bytes that TLS has already decrypted, so take them now.
-                Ok(_) if self.stream.has_opened() => {}
+                Ok(_) if self.stream.has_buffered_plaintext() => {}
                 Ok(_) => return Some(bytes),
-                Err(error) => return is_early(&error).then_some(bytes),
+                Err(error) => return is_transient(&error).then_some(bytes),
             }
         }
     }
 
     /// Sends all of `bytes`. Returns false if the leader did not accept them in time.
-    pub(super) fn send(&mut self, mut bytes: &[u8], patience: Patience<'_>) -> bool {
+    pub(super) fn send(&mut self, mut bytes: &[u8], wait: LeaderWait<'_>) -> bool {
         loop {
             match self.stream.offer(bytes) {
                 Ok((_, true)) => return true,
                 Ok((taken, false)) => bytes = &bytes[taken..],
-                Err(error) if is_early(&error) => {}
+                Err(error) if is_transient(&error) => {}
                 Err(_) => return false,
             }
             // Ignore errors: the next write reports them.
-            let ready = poll(&mut [PollFd::new(&self.stream, PollFlags::OUT)], Some(&timespec(LOOK_EVERY)));
-            if ready == Ok(0) && patience.is_over(&self.leader) {
+            let ready = poll(&mut [PollFd::new(&self.stream, PollFlags::OUT)], Some(&timespec(POLL_INTERVAL)));
+            if ready == Ok(0) && wait.is_over(&self.leader) {
                 return false;
             }
         }
     }
 
     /// Returns the next reply, or a chunk of it if it is large. Returns `None` if none will arrive; the connection must then be dropped.
-    pub(super) fn reply(&mut self, patience: Patience<'_>) -> Option<Reply<'_>> {
+    pub(super) fn reply(&mut self, wait: LeaderWait<'_>) -> Option<ReplyChunk<'_>> {
         loop {
-            let (begin, read) = self.place;
+            let (begin, read) = self.offsets;
             let unread = &self.received[read..];
-            let end = self.tally.reply(unread, &mut |status| self.status = status);
+            let end = self.scanner.reply(unread, &mut |status| self.status = status);
             let read = read + end.unwrap_or(unread.len());
-            self.place = (begin, read);
-            if end.is_some() || read - begin >= PIECE_BYTES {
-                self.place.0 = read;
-                return Some(Reply { bytes: &self.received[begin..read], ends: end.is_some(), status: self.status });
+            self.offsets = (begin, read);
+            if end.is_some() || read - begin >= CHUNK_BYTES {
+                self.offsets.0 = read;
+                return Some(ReplyChunk { bytes: &self.received[begin..read], ends: end.is_some(), status: self.status });
             }
-            if !self.receive(patience) {
+            if !self.receive(wait) {
                 return None;
             }
         }
     }
 
-    fn receive(&mut self, patience: Patience<'_>) -> bool {
-        let (begin, read) = self.place;
+    fn receive(&mut self, wait: LeaderWait<'_>) -> bool {
+        let (begin, read) = self.offsets;
         self.received.drain(..begin);
-        self.place = (0, read - begin);
+        self.offsets = (0, read - begin);
         loop {
             match receive(&self.stream, &mut self.received) {
                 Ok(0) => return false,
                 Ok(_) => return true,
-                Err(error) if is_early(&error) && !patience.is_over(&self.leader) => {}
+                Err(error) if is_transient(&error) && !wait.is_over(&self.leader) => {}
                 Err(_) => return false,
             }
         }
@@ -266,7 +266,7 @@ fn receive(mut stream: &Stream, buffer: &mut Vec<u8>) -> io::Result<usize> {
 }
 
 /// Whether a later attempt may succeed.
-fn is_early(error: &io::Error) -> bool {
+fn is_transient(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut | ErrorKind::Interrupted)
 }
 
@@ -279,9 +279,9 @@ mod tests {
     use std::net::TcpListener;
     use std::thread;
 
-    struct View;
+    struct NoLeader;
 
-    impl NodeView for View {
+    impl NodeView for NoLeader {
         fn client_address(&self, _node: NodeId) -> Option<String> {
             None
         }
@@ -292,7 +292,7 @@ mod tests {
 
     #[test]
     fn the_leader_learns_which_clients_are_exposed() {
-        let client = Principal::new(&Arc::new(Users::new(None, true)), Identity::Anonymous);
+        let client = Principal::new(&Arc::new(Users::new(None, true)), ClientIdentity::Anonymous);
         for (is_exposed, word) in [(false, "RELAY"), (true, "RELAY-OPEN")] {
             let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
             let leader = listener.local_addr().expect("an address").to_string();
@@ -305,8 +305,8 @@ mod tests {
                 socket.write_all(b"+OK\r\n").expect("it is read");
                 hello
             });
-            let patience = Patience { until: Instant::now() + Duration::from_secs(10), view: &View, stays: false };
-            assert!(Upstream::open(&leader, None, false, (&client, is_exposed), patience).is_ok());
+            let wait = LeaderWait { until: Instant::now() + Duration::from_secs(10), view: &NoLeader, outlasts_leader: false };
+            assert!(Upstream::open(&leader, None, false, (&client, is_exposed), wait).is_ok());
             assert_eq!(leading.join().expect("no panic"), expected);
         }
     }

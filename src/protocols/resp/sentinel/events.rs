@@ -1,17 +1,17 @@
 //! The events for subscribers of the Sentinel port: the leader has changed, or a replica is down or back up.
 
-use crate::protocols::resp::info::parts;
+use crate::protocols::resp::info::host_and_port;
 use crate::service::topology::Topology;
 use std::collections::BTreeSet;
 
 /// What one client was last told about the cluster.
 #[derive(Default)]
-pub(super) struct Known {
+pub(super) struct KnownTopology {
     leader: Option<String>,
     down: BTreeSet<String>,
 }
 
-impl Known {
+impl KnownTopology {
     /// Returns the events since the last call, as channel and message. `name` is the master name.
     pub(super) fn update(&mut self, name: &str, leader: Option<String>, topology: &Topology) -> Vec<(&'static str, String)> {
         let mut events = Vec::new();
@@ -19,13 +19,14 @@ impl Known {
         let Some(leader) = leader.filter(|_| !topology.is_leaderless) else { return events };
         let down: BTreeSet<String> = topology.nodes.iter().filter(|node| node.is_down).map(|node| node.address.clone()).collect();
         if let Some(old) = &self.leader {
-            let (host, port) = parts(&leader);
+            let (host, port) = host_and_port(&leader);
             if *old != leader {
-                let (old_host, old_port) = parts(old);
+                let (old_host, old_port) = host_and_port(old);
                 events.push(("+switch-master", format!("{name} {old_host} {old_port} {host} {port}")));
             }
             for replica in down.symmetric_difference(&self.down).filter(|address| **address != leader) {
-                let (channel, (replica_host, replica_port)) = (if down.contains(replica) { "+sdown" } else { "-sdown" }, parts(replica));
+                let (channel, (replica_host, replica_port)) =
+                    (if down.contains(replica) { "+sdown" } else { "-sdown" }, host_and_port(replica));
                 events.push((channel, format!("slave {replica} {replica_host} {replica_port} @ {name} {host} {port}")));
             }
         }

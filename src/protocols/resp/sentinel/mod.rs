@@ -5,13 +5,13 @@ mod events;
 
 use crate::connection::protocol::Context;
 use crate::keyspace::args::Args;
-use crate::keyspace::txn::Answer;
-use crate::protocols::resp::info::{VERSION, parts};
-use crate::protocols::resp::sentinel::events::Known;
+use crate::keyspace::txn::CommandResult;
+use crate::protocols::resp::info::{VERSION, host_and_port};
+use crate::protocols::resp::sentinel::events::KnownTopology;
 use crate::raft::quorum;
-use crate::service::cluster::{Facts, NodeView, SentinelPort};
+use crate::service::cluster::{NodeInfo, NodeView, SentinelPort};
 use crate::service::fault::Fault;
-use crate::service::pubsub::{Channels, Message};
+use crate::service::pubsub::{ChannelMessage, Channels};
 use crate::service::reply::Reply;
 use crate::service::topology::{DOWN_AFTER, NodeHealth, Topology};
 use std::sync::Arc;
@@ -23,7 +23,7 @@ const NO_SUCH_MASTER: &str = "No such master with that name";
 /// The data from which one reply is built.
 struct Monitor<'a> {
     setting: &'a SentinelPort,
-    facts: Facts,
+    facts: NodeInfo,
     topology: Topology,
 }
 
@@ -44,7 +44,7 @@ impl Monitor<'_> {
     }
 
     fn replicas(&self, leader: &str) -> Reply<'static> {
-        let (host, port) = parts(leader);
+        let (host, port) = host_and_port(leader);
         let replica = |node: &NodeHealth| {
             let more = [
                 ("master-link-status", if node.is_replicating { "ok" } else { "err" }.to_owned()),
@@ -61,12 +61,12 @@ impl Monitor<'_> {
 
     /// Lists the other nodes' Sentinel ports, assuming that each node has its own machine and the same settings.
     fn sentinels(&self) -> Reply<'static> {
-        let own = parts(&self.facts.own).0;
+        let own = host_and_port(&self.facts.own).0;
         let sentinel = |node: &NodeHealth| {
-            let address = format!("{}:{}", parts(&node.address).0, self.setting.port);
+            let address = format!("{}:{}", host_and_port(&node.address).0, self.setting.port);
             self.describe(&address, &NodeHealth { address: address.clone(), ..node.clone() }, "sentinel", &[])
         };
-        Reply::Array(self.topology.nodes.iter().filter(|node| parts(&node.address).0 != own).map(sentinel).collect())
+        Reply::Array(self.topology.nodes.iter().filter(|node| host_and_port(&node.address).0 != own).map(sentinel).collect())
     }
 
     /// `SENTINEL CKQUORUM`: whether enough voters are up to elect a leader.
@@ -81,7 +81,7 @@ impl Monitor<'_> {
 
     /// Returns the fields that Sentinel reports for any node, followed by `more`.
     fn describe(&self, name: &str, node: &NodeHealth, role: &str, more: &[(&str, String)]) -> Reply<'static> {
-        let (host, port) = parts(&node.address);
+        let (host, port) = host_and_port(&node.address);
         let flags = [node.is_down.then_some("s_down"), Some(role), (!node.is_connected).then_some("disconnected")];
         let millis = |time: Duration| time.as_millis().to_string();
         let fields = [
@@ -111,16 +111,16 @@ pub(super) struct Sentinel {
     setting: SentinelPort,
     /// The only subscriber is the connection itself.
     pub(super) channels: Arc<Channels>,
-    known: Known,
+    known: KnownTopology,
 }
 
 impl Sentinel {
     pub(super) fn new(setting: SentinelPort) -> Sentinel {
-        Sentinel { setting, channels: Arc::default(), known: Known::default() }
+        Sentinel { setting, channels: Arc::default(), known: KnownTopology::default() }
     }
 
     /// SENTINEL; `None` if there is no such subcommand with this number of arguments.
-    pub(super) fn command(&self, args: &Args<'_>, context: &Context<'_>) -> Option<Answer<'static>> {
+    pub(super) fn command(&self, args: &Args<'_>, context: &Context<'_>) -> Option<CommandResult<'static>> {
         let (setting, cluster, subcommand) = (&self.setting, context.cluster, args.option(1));
         let wants_name = !matches!(&*subcommand, "MASTERS" | "MYID");
         if args.len() != if wants_name { 3 } else { 2 } {
@@ -135,7 +135,7 @@ impl Sentinel {
             ("MYID", _) => Reply::bytes(&monitor.facts.run),
             ("MASTERS", leader) => Reply::Array(leader.iter().map(|leader| monitor.master(leader)).collect()),
             ("GET-MASTER-ADDR-BY-NAME", Some(leader)) => {
-                let (host, port) = parts(&leader);
+                let (host, port) = host_and_port(&leader);
                 Reply::Array(vec![Reply::bytes(host), Reply::bytes(port)])
             }
             ("GET-MASTER-ADDR-BY-NAME", None) => Reply::NilArray,
@@ -152,9 +152,9 @@ impl Sentinel {
     }
 
     /// Publishes what has changed since the last call. Libraries then ask for the leader again.
-    pub(super) fn look(&mut self, cluster: &dyn NodeView) {
+    pub(super) fn publish_events(&mut self, cluster: &dyn NodeView) {
         for (channel, text) in self.known.update(&self.setting.name, cluster.leader(Duration::ZERO), &cluster.topology()) {
-            self.channels.publish(0, Message { channel: channel.as_bytes(), payload: text.as_bytes() });
+            self.channels.publish(0, ChannelMessage { channel: channel.as_bytes(), payload: text.as_bytes() });
         }
     }
 
@@ -162,7 +162,7 @@ impl Sentinel {
         Reply::Array(vec![Reply::bytes("sentinel"), Reply::Array(vec![Reply::bytes(&self.setting.name)])])
     }
 
-    pub(super) fn info(&self, facts: Facts) -> Reply<'static> {
+    pub(super) fn info(&self, facts: NodeInfo) -> Reply<'static> {
         let (name, others) = (&self.setting.name, facts.others.len());
         let (status, address) = facts.leader.map_or(("sdown", String::new()), |leader| ("ok", leader));
         let text = format!(

@@ -70,17 +70,17 @@ impl Content {
     }
 
     /// Copies `bytes` bytes at `offset` from `other`, growing if necessary. Whole pages are shared, not copied.
-    pub(super) fn take(&mut self, other: &Content, offset: usize, bytes: usize) {
+    pub(super) fn copy_from(&mut self, other: &Content, offset: usize, bytes: usize) {
         self.resize(self.length.max(offset + bytes));
         let mut at = offset;
         while at < offset + bytes {
-            let some = (offset + bytes - at).min(PAGE - at % PAGE);
+            let step = (offset + bytes - at).min(PAGE - at % PAGE);
             match &other.pages[at / PAGE] {
-                whole if some == PAGE => self.pages[at / PAGE].clone_from(whole),
-                Some(page) => self.write(&page[at % PAGE..at % PAGE + some], at),
-                None => self.write(&[0; PAGE][..some], at),
+                whole if step == PAGE => self.pages[at / PAGE].clone_from(whole),
+                Some(page) => self.write(&page[at % PAGE..at % PAGE + step], at),
+                None => self.write(&[0; PAGE][..step], at),
             }
-            at += some;
+            at += step;
         }
     }
 
@@ -88,8 +88,8 @@ impl Content {
     pub(super) fn equals(&self, other: &Content, offset: usize, bytes: usize) -> bool {
         let mut at = offset;
         while at < offset + bytes {
-            let some = (offset + bytes - at).min(PAGE - at % PAGE);
-            let part = at % PAGE..at % PAGE + some;
+            let step = (offset + bytes - at).min(PAGE - at % PAGE);
+            let part = at % PAGE..at % PAGE + step;
             let same = match (&self.pages[at / PAGE], &other.pages[at / PAGE]) {
                 (Some(here), Some(there)) => Arc::ptr_eq(here, there) || here[part.clone()] == there[part],
                 (None, None) => true,
@@ -98,7 +98,7 @@ impl Content {
             if !same {
                 return false;
             }
-            at += some;
+            at += step;
         }
         true
     }
@@ -128,7 +128,7 @@ mod tests {
         let copy = content.clone();
         content.write(&[9; 5000], 3000);
         assert_eq!(copy.to_vec(), plain);
-        content.take(&copy, 3000, 5000);
+        content.copy_from(&copy, 3000, 5000);
         assert_eq!(content.to_vec(), plain);
         content.resize(4100);
         content.resize(5000);
@@ -136,7 +136,7 @@ mod tests {
         plain.resize(5000, 0);
         assert_eq!(content.to_vec(), plain);
         let mut shorter = Content::default();
-        shorter.take(&content, 4000, 200);
+        shorter.copy_from(&content, 4000, 200);
         assert_eq!(shorter.to_vec()[4000..], plain[4000..4200]);
         assert!(shorter.equals(&content, 4000, 200));
     }

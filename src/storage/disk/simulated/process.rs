@@ -2,39 +2,39 @@
 //! its process still runs.
 
 use super::image::{InodeNumber, SECTOR};
-use super::state::{Asked, Hold, OperationKind, Shared, next_random, powered_off};
+use super::state::{Hold, OperationKind, OperationRef, SharedDevice, next_random, powered_off};
 use crate::storage::disk::{Disk, DiskFile, Mapping};
 use std::{fmt, io, sync::Arc};
 
 /// A [`Disk`] for one process.
 #[derive(Clone)]
-pub(super) struct Process {
-    pub(super) shared: Arc<Shared>,
-    pub(super) life: u64,
+pub(super) struct ProcessDisk {
+    pub(super) shared: Arc<SharedDevice>,
+    pub(super) process_id: u64,
 }
 
-fn operation(kind: OperationKind, name: &str) -> Asked<'_> {
-    Asked { kind, name, offset: 0, bytes: &[] }
+fn operation(kind: OperationKind, name: &str) -> OperationRef<'_> {
+    OperationRef { kind, name, offset: 0, bytes: &[] }
 }
 
-impl Process {
+impl ProcessDisk {
     fn file(&self, number: InodeNumber, handles: &Arc<()>) -> SimulatedFile {
         SimulatedFile { process: self.clone(), number, _handle: handles.clone() }
     }
 }
 
-impl Disk for Process {
+impl Disk for ProcessDisk {
     fn create(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
         let mut state = self.shared.state.lock();
-        state.begin(self.life, &operation(OperationKind::Create, name))??;
+        state.begin(self.process_id, &operation(OperationKind::Create, name))??;
         let number = state.image.create(name)?;
         Ok(Arc::new(self.file(number, &state.image.inode(number).handles)))
     }
 
     fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
         let state = self.shared.state.lock();
-        state.alive(self.life)?;
-        if let Some((_, errno)) = state.refused.as_ref().filter(|(part, _)| name.contains(part.as_str())) {
+        state.check_alive(self.process_id)?;
+        if let Some((_, errno)) = state.open_fault.as_ref().filter(|(part, _)| name.contains(part.as_str())) {
             return Err((*errno).into());
         }
         let number = state.image.find(name)?;
@@ -43,58 +43,58 @@ impl Disk for Process {
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
         let mut state = self.shared.state.lock();
-        state.begin(self.life, &Asked { bytes: to.as_bytes(), ..operation(OperationKind::Rename, from) })??;
+        state.begin(self.process_id, &OperationRef { bytes: to.as_bytes(), ..operation(OperationKind::Rename, from) })??;
         state.image.rename(from, to)
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
         let mut state = self.shared.state.lock();
-        state.begin(self.life, &operation(OperationKind::Remove, name))??;
+        state.begin(self.process_id, &operation(OperationKind::Remove, name))??;
         state.image.remove(name)
     }
 
     fn list(&self) -> io::Result<Vec<String>> {
         let state = self.shared.state.lock();
-        state.alive(self.life)?;
+        state.check_alive(self.process_id)?;
         Ok(state.image.names())
     }
 
     fn sync_directory(&self) -> io::Result<()> {
         let mut state = self.shared.state.lock();
-        state.begin(self.life, &operation(OperationKind::SyncDirectory, ""))??;
+        state.begin(self.process_id, &operation(OperationKind::SyncDirectory, ""))??;
         state.image.sync_directory();
         Ok(())
     }
 
     fn free_bytes(&self) -> io::Result<u64> {
         let state = self.shared.state.lock();
-        state.alive(self.life)?;
+        state.check_alive(self.process_id)?;
         Ok(state.image.free_bytes())
     }
 
     fn lock(&self, name: &str) -> io::Result<Box<dyn Send + Sync>> {
         let mut state = self.shared.state.lock();
-        state.alive(self.life)?;
+        state.check_alive(self.process_id)?;
         if state.locks.contains(name) {
             return Err(io::ErrorKind::WouldBlock.into());
         }
         if state.image.find(name).is_err() {
-            state.begin(self.life, &operation(OperationKind::Create, name))??;
+            state.begin(self.process_id, &operation(OperationKind::Create, name))??;
             state.image.create(name)?;
         }
         state.locks.insert(name.into());
-        Ok(Box::new(Lock { process: self.clone(), name: name.into() }))
+        Ok(Box::new(SimulatedLock { process: self.clone(), name: name.into() }))
     }
 
     /// Stricter than an operating system: admits one reader at a time.
     fn lock_for_reading(&self, name: &str) -> io::Result<Box<dyn Send + Sync>> {
         let mut state = self.shared.state.lock();
-        state.alive(self.life)?;
+        state.check_alive(self.process_id)?;
         state.image.find(name)?;
         if !state.locks.insert(name.into()) {
             return Err(io::ErrorKind::WouldBlock.into());
         }
-        Ok(Box::new(Lock { process: self.clone(), name: name.into() }))
+        Ok(Box::new(SimulatedLock { process: self.clone(), name: name.into() }))
     }
 
     fn path(&self) -> String {
@@ -102,22 +102,22 @@ impl Disk for Process {
     }
 }
 
-impl fmt::Debug for Process {
+impl fmt::Debug for ProcessDisk {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "SimulatedDisk(process {})", self.life)
+        write!(f, "SimulatedDisk(process {})", self.process_id)
     }
 }
 
 /// The directory lock, held until it is dropped or its process is terminated.
-struct Lock {
-    process: Process,
+struct SimulatedLock {
+    process: ProcessDisk,
     name: String,
 }
 
-impl Drop for Lock {
+impl Drop for SimulatedLock {
     fn drop(&mut self) {
         let mut state = self.process.shared.state.lock();
-        if state.life == self.process.life {
+        if state.process_id == self.process.process_id {
             state.locks.remove(&self.name);
         }
     }
@@ -125,7 +125,7 @@ impl Drop for Lock {
 
 /// An open file.
 struct SimulatedFile {
-    process: Process,
+    process: ProcessDisk,
     number: InodeNumber,
     /// Keeps the content when the file is removed.
     _handle: Arc<()>,
@@ -138,19 +138,19 @@ impl SimulatedFile {
         kind: OperationKind,
         offset: u64,
         bytes: &[u8],
-        act: impl FnOnce(&mut super::State, io::Result<()>) -> io::Result<()>,
+        act: impl FnOnce(&mut super::DeviceState, io::Result<()>) -> io::Result<()>,
     ) -> io::Result<()> {
         let mut state = self.process.shared.state.lock();
-        state.alive(self.process.life)?;
+        state.check_alive(self.process.process_id)?;
         let name = Arc::clone(&state.image.inode(self.number).name);
-        let outcome = state.begin(self.process.life, &Asked { kind, name: &name, offset, bytes })?;
+        let outcome = state.begin(self.process.process_id, &OperationRef { kind, name: &name, offset, bytes })?;
         act(&mut state, outcome.map_err(io::Error::from))
     }
 }
 
 /// How many bytes remain of a write that fails after `bytes`. The kernel copies whole pages into the cache, so a partial write ends at a
 /// sector boundary.
-fn first_part(offset: u64, bytes: u64) -> usize {
+fn partial_write_length(offset: u64, bytes: u64) -> usize {
     ((offset + bytes) / SECTOR * SECTOR).saturating_sub(offset) as usize
 }
 
@@ -160,7 +160,7 @@ impl DiskFile for SimulatedFile {
         self.operate(OperationKind::Write, offset, &bytes, |state, outcome| match outcome {
             Ok(()) => state.image.write(self.number, &bytes, offset),
             Err(error) => {
-                let written = first_part(offset, next_random(&mut state.random) % (bytes.len() as u64 + 1));
+                let written = partial_write_length(offset, next_random(&mut state.random) % (bytes.len() as u64 + 1));
                 state.image.write(self.number, &bytes[..written], offset)?;
                 Err(error)
             }
@@ -169,7 +169,7 @@ impl DiskFile for SimulatedFile {
 
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
         let mut state = self.process.shared.state.lock();
-        state.alive(self.process.life)?;
+        state.check_alive(self.process.process_id)?;
         let outcome = state.image.inode(self.number).read(buffer, offset);
         state.failed_reads += u64::from(outcome.is_err());
         outcome
@@ -177,7 +177,7 @@ impl DiskFile for SimulatedFile {
 
     fn length(&self) -> io::Result<u64> {
         let state = self.process.shared.state.lock();
-        state.alive(self.process.life)?;
+        state.check_alive(self.process.process_id)?;
         Ok(state.image.inode(self.number).length())
     }
 
@@ -192,19 +192,19 @@ impl DiskFile for SimulatedFile {
     fn sync(&self) -> io::Result<()> {
         let shared = &self.process.shared;
         let mut state = shared.state.lock();
-        state.alive(self.process.life)?;
+        state.check_alive(self.process.process_id)?;
         let name = Arc::clone(&state.image.inode(self.number).name);
         if let Some(Hold::Refuse(errno)) = state.hold(&name) {
             return Err(errno.into());
         }
-        let outcome = state.begin(self.process.life, &operation(OperationKind::Sync, &name))?;
+        let outcome = state.begin(self.process.process_id, &operation(OperationKind::Sync, &name))?;
         let flush = state.image.inode(self.number).begin_sync();
         while let Some(Hold::Block) = state.hold(&name) {
             state.blocked += 1;
             shared.changed.notify_all();
             shared.changed.wait(&mut state);
             state.blocked -= 1;
-            state.alive(self.process.life)?;
+            state.check_alive(self.process.process_id)?;
         }
         let inode = state.image.inode_mut(self.number);
         match outcome {
@@ -216,14 +216,14 @@ impl DiskFile for SimulatedFile {
 
     fn drop_cache(&self, offset: u64) -> io::Result<()> {
         let mut state = self.process.shared.state.lock();
-        state.alive(self.process.life)?;
+        state.check_alive(self.process.process_id)?;
         state.image.inode_mut(self.number).drop_cache(offset);
         Ok(())
     }
 
     fn map(&self) -> io::Result<Arc<dyn Mapping>> {
         let state = self.process.shared.state.lock();
-        state.alive(self.process.life)?;
+        state.check_alive(self.process.process_id)?;
         let inode = state.image.inode(self.number);
         Ok(Arc::new(SimulatedMapping { file: self.process.file(self.number, &inode.handles), length: inode.length() }))
     }
@@ -231,7 +231,7 @@ impl DiskFile for SimulatedFile {
 
 impl fmt::Debug for SimulatedFile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "SimulatedFile({} of process {})", self.number, self.process.life)
+        write!(f, "SimulatedFile({} of process {})", self.number, self.process.process_id)
     }
 }
 
@@ -243,12 +243,12 @@ struct SimulatedMapping {
 }
 
 impl Mapping for SimulatedMapping {
-    fn with(&self, offset: u64, length: usize, look: &mut dyn FnMut(&[u8])) {
+    fn with(&self, offset: u64, length: usize, visit: &mut dyn FnMut(&[u8])) {
         let end = offset.checked_add(length as u64);
         assert!(end.is_some_and(|end| end <= self.length), "{length} bytes at offset {offset} exceed a mapping of {} bytes", self.length);
         let mut bytes = vec![0; length];
         let read = self.file.read_at(&mut bytes, offset);
         assert!(read.is_ok(), "SIGBUS in {:?} at offset {offset}: {}", self.file, read.err().unwrap_or_else(powered_off));
-        look(&bytes);
+        visit(&bytes);
     }
 }

@@ -39,7 +39,7 @@ pub struct Operation {
 }
 
 /// A borrowed [`Operation`], copied only while recording.
-pub(super) struct Asked<'a> {
+pub(super) struct OperationRef<'a> {
     pub(super) kind: OperationKind,
     pub(super) name: &'a str,
     pub(super) offset: u64,
@@ -81,21 +81,21 @@ pub enum Hold {
     Refuse(Errno),
 }
 
-pub(super) struct Shared {
-    pub(super) state: Mutex<State>,
+pub(super) struct SharedDevice {
+    pub(super) state: Mutex<DeviceState>,
     /// Signalled when a sync starts to block, a stall is released, or the process is terminated.
     pub(super) changed: Condvar,
 }
 
-pub(super) struct State {
+pub(super) struct DeviceState {
     pub(super) image: DiskImage,
     /// Number of the running process. Handles with an earlier number fail.
-    pub(super) life: u64,
+    pub(super) process_id: u64,
     pub(super) off: bool,
     pub(super) random: u64,
     pub(super) faults: Vec<Fault>,
     /// Files whose name contains this cannot be opened.
-    pub(super) refused: Option<(String, Errno)>,
+    pub(super) open_fault: Option<(String, Errno)>,
     pub(super) operations: u64,
     pub(super) failed_reads: u64,
     pub(super) record: Option<Vec<Operation>>,
@@ -114,15 +114,15 @@ pub(super) fn powered_off() -> io::Error {
     io::Error::other("disk was powered off")
 }
 
-impl State {
-    pub(super) fn alive(&self, life: u64) -> io::Result<()> {
-        if self.off || self.life != life { Err(powered_off()) } else { Ok(()) }
+impl DeviceState {
+    pub(super) fn check_alive(&self, process_id: u64) -> io::Result<()> {
+        if self.off || self.process_id != process_id { Err(powered_off()) } else { Ok(()) }
     }
 
     /// Counts and records an operation. The outer error means that the process is terminated or the power is off; the inner error is an
     /// injected fault.
-    pub(super) fn begin(&mut self, life: u64, operation: &Asked<'_>) -> io::Result<Result<(), Errno>> {
-        self.alive(life)?;
+    pub(super) fn begin(&mut self, process_id: u64, operation: &OperationRef<'_>) -> io::Result<Result<(), Errno>> {
+        self.check_alive(process_id)?;
         self.operations += 1;
         let mut hit = None;
         for fault in &mut self.faults {
@@ -137,7 +137,7 @@ impl State {
         }
         self.faults.retain(|fault| fault.nth > 0);
         if let Some(record) = &mut self.record {
-            let Asked { kind, name, offset, bytes } = *operation;
+            let OperationRef { kind, name, offset, bytes } = *operation;
             record.push(Operation { kind, name: name.into(), offset, bytes: bytes.into() });
         }
         match hit {

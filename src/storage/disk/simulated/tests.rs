@@ -101,7 +101,7 @@ fn sectors_of_one_write_survive_independently() {
 }
 
 #[test]
-fn a_tear_cuts_one_file_at_any_byte() {
+fn a_write_to_one_file_can_be_torn_at_any_byte() {
     let (device, disk) = machine();
     let file = durable_file(&disk, "a", &[0; 1024]);
     let other = durable_file(&disk, "b", &[0]);
@@ -156,17 +156,17 @@ fn a_killed_process_leaves_its_writes_in_the_cache_only() {
 }
 
 #[test]
-fn every_call_of_an_ended_process_fails() {
-    type End = fn(&SimulatedDisk);
-    let ends: [End; 3] = [|device| device.crash(&CrashPolicy::KeepAll), SimulatedDisk::kill, |device| device.restore(device.snapshot())];
+fn every_call_of_a_terminated_process_fails() {
+    type Terminate = fn(&SimulatedDisk);
+    let ends: [Terminate; 3] =
+        [|device| device.crash(&CrashPolicy::KeepAll), SimulatedDisk::kill, |device| device.restore(device.snapshot())];
     for end in ends {
         let (device, disk) = machine();
         let file = durable_file(&disk, "a", b"x");
         end(&device);
-        let answers =
-            [disk.create("b").err(), disk.list().err(), disk.sync_directory().err(), disk.remove("a").err(), disk.lock("l").err()];
+        let errors = [disk.create("b").err(), disk.list().err(), disk.sync_directory().err(), disk.remove("a").err(), disk.lock("l").err()];
         let more = [file.write_at(&[b"y"], 0).err(), file.read_at(&mut [0], 0).err(), file.sync().err(), file.map().err()];
-        for error in answers.into_iter().chain(more) {
+        for error in errors.into_iter().chain(more) {
             assert_eq!(error.expect("dead").to_string(), "disk was powered off");
         }
         assert_eq!(content(&device.boot(), "a"), b"x");
@@ -270,7 +270,7 @@ fn a_held_sync_blocks_and_covers_only_what_was_written_before() {
 }
 
 #[test]
-fn a_held_sync_ends_with_its_process() {
+fn a_held_sync_fails_when_its_process_is_killed() {
     let (device, disk) = machine();
     let file = durable_file(&disk, "a", b"0");
     device.hold_sync("a", Hold::Block);
@@ -293,7 +293,7 @@ fn a_refused_sync_has_no_effect_and_may_be_tried_again() {
 }
 
 #[test]
-fn rot_overwriting_shortening_and_deleting_reach_the_device() {
+fn bit_rot_overwriting_truncation_and_deletion_reach_the_device() {
     let (device, disk) = machine();
     let file = durable_file(&disk, "a", b"abcd");
     device.rot("a", 1, 0x01).expect("there");
@@ -332,7 +332,7 @@ fn an_old_copy_of_the_disk_can_be_put_back() {
 }
 
 #[test]
-fn the_lock_is_exclusive_until_it_is_dropped_or_its_process_ends() {
+fn the_lock_is_exclusive_until_it_is_dropped_or_its_process_dies() {
     let (device, disk) = machine();
     let lock = disk.lock("lock").expect("free");
     assert_eq!(device.boot().lock("lock").err().expect("taken").kind(), io::ErrorKind::WouldBlock);

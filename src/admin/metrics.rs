@@ -1,0 +1,109 @@
+//! Builds the `/metrics` response from the node's counters, its log position and the operating system's process statistics. A lock is held
+//! only while a pointer is copied.
+
+use crate::admin::node_stats::{MemberStats, StatsBoard};
+use crate::admin::prometheus::{MetricsText, label};
+use crate::admin::status::{ClusterHandles, StatusView};
+use crate::raft::{RoleName, quorum};
+use crate::replica::position::Position;
+use crate::runtime::log_output;
+use rustix::process::{Resource, getrlimit};
+use rustix::time::{ClockId, clock_gettime};
+use std::time::SystemTime;
+
+pub(super) fn render(status: &StatusView, board: &StatsBoard) -> String {
+    let (mut text, position) = (MetricsText::default(), status.current());
+    status.metrics.each(&mut |figure| text.metric(&figure));
+    let lost = log_output::lines_lost() as f64;
+    text.counter("log_lines_lost_total", "Log lines dropped because standard error was too slow.", lost);
+    add_position(&mut text, &position);
+    let help = "Whether the forwarding link to the leader is broken, so that this node cannot serve Redis clients.";
+    text.gauge("forward_link_broken", help, f64::from(status.forward_failure().is_some()));
+    if let Some(member) = status.member.get() {
+        add_cluster(&mut text, &position, member, board);
+    }
+    let (version, revision) = (env!("CARGO_PKG_VERSION"), option_env!("APEXKV_REVISION").unwrap_or("unknown"));
+    let build = format!("build_info{{version=\"{version}\",revision=\"{}\"}}", label(revision));
+    text.gauge(&build, "Version and revision of this node.", 1.0);
+    add_process(&mut text, status);
+    text.finish()
+}
+
+fn add_position(text: &mut MetricsText, position: &Position) {
+    let flag = |flag: bool| u64::from(flag);
+    let gauges = [
+        ("raft_term", "Current Raft term.", position.term),
+        ("raft_is_leader", "Whether this node is the leader.", flag(position.role == Some(RoleName::Leader))),
+        ("raft_has_leader", "Whether this node knows a leader.", flag(position.leader.is_some())),
+        ("raft_commit_index", "Index of the last entry known to be committed.", position.commit),
+        ("raft_applied_index", "Index of the last entry applied to the state.", position.applied),
+        ("raft_durable_index", "Index of the last entry synced to this node's disk.", position.durable),
+        ("disk_used_bytes", "Size of log and data files, including the space that is preallocated for the log.", position.disk_bytes),
+        ("disk_file_bytes", "Size of the files that are no longer part of the log.", position.file_bytes),
+        ("disk_live_bytes", "Live data in the files that are no longer part of the log.", position.live_bytes),
+        ("storage_short_of_room", "Whether the disk is too full for the next log segment.", flag(position.no_room.is_some())),
+        ("storage_damaged", "Whether corrupt data was found on this node.", flag(position.damage.is_some())),
+        ("state_diverged", "Whether the nodes hold different data, and no majority agrees.", flag(position.state_hash_alarm.is_some())),
+    ];
+    for (metric, help, number) in gauges {
+        text.gauge(metric, help, number as f64);
+    }
+}
+
+fn add_cluster(text: &mut MetricsText, position: &Position, member: &ClusterHandles, board: &StatsBoard) {
+    let seen = board.member_stats();
+    let voters = seen.iter().filter(|seen| seen.is_voter).count();
+    text.gauge("cluster_members", "Number of cluster members.", seen.len() as f64);
+    text.gauge("cluster_voters", "Number of voting members.", voters as f64);
+    let live = seen.iter().filter(|seen| seen.is_voter && seen.is_up && seen.stats.live).count();
+    let help = "Live voters minus the quorum size: at 0 no further node may fail, below 0 the cluster is unavailable.";
+    text.gauge("cluster_quorum_margin", help, live as f64 - quorum::majority(voters) as f64);
+    for MemberStats { id, round_trip, .. } in &seen {
+        if let Some(round_trip) = round_trip {
+            let metric = format!("peer_round_trip_seconds{{peer=\"{}\"}}", label(id));
+            text.gauge(&metric, "Round-trip time to a peer.", round_trip.as_secs_f64());
+        }
+    }
+    text.gauge("keys", "Number of keys.", member.store.keys() as f64);
+    text.gauge("index_bytes", "Memory used by the key index.", member.store.index_bytes() as f64);
+    if position.role != Some(RoleName::Leader) {
+        return;
+    }
+    let id = |node| label(&member.peers.id_of(node));
+    for (node, matched) in &position.matched {
+        let lag = position.last.index.saturating_sub(matched.index);
+        text.gauge(
+            &format!("raft_follower_lag_entries{{peer=\"{}\"}}", id(*node)),
+            "Replication lag of a follower, in entries.",
+            lag as f64,
+        );
+    }
+    for node in member.peers.others().keys() {
+        let up = u8::from(member.peers.alive(*node));
+        text.gauge(&format!("raft_peer_up{{peer=\"{}\"}}", id(*node)), "Whether the link from a peer is open.", f64::from(up));
+    }
+}
+
+/// Omits any metric that the operating system does not report.
+fn add_process(text: &mut MetricsText, status: &StatusView) {
+    if let Ok(started) = status.started_at.duration_since(SystemTime::UNIX_EPOCH) {
+        text.gauge("process_start_time_seconds", "Start time of the process, in seconds since the Unix epoch.", started.as_secs_f64());
+    }
+    let used = clock_gettime(ClockId::ProcessCPUTime);
+    let seconds = used.tv_sec as f64 + used.tv_nsec as f64 / 1e9;
+    text.counter("process_cpu_seconds_total", "CPU time used by the process.", seconds);
+    let proc_status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let number = |name: &str| proc_status.lines().find_map(|line| line.strip_prefix(name)?.split_whitespace().next()?.parse::<f64>().ok());
+    if let Some(kilobytes) = number("VmRSS:") {
+        text.gauge("process_resident_memory_bytes", "Resident memory of the process, including mapped files.", kilobytes * 1024.0);
+    }
+    if let Some(threads) = number("Threads:") {
+        text.gauge("process_threads", "Number of threads.", threads);
+    }
+    if let Ok(files) = std::fs::read_dir("/proc/self/fd") {
+        text.gauge("process_open_fds", "Number of open file descriptors.", files.count() as f64);
+    }
+    if let Some(limit) = getrlimit(Resource::Nofile).current {
+        text.gauge("process_max_fds", "Maximum number of open file descriptors.", limit as f64);
+    }
+}

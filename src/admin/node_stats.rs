@@ -1,0 +1,253 @@
+//! Cluster-wide statistics for the status page and the metrics. Once per second, a thread samples this node's stats, sends them to the
+//! other members, and records the total request rates. Any node can therefore show the whole cluster. The Raft thread is not involved.
+
+use crate::admin::health::own_health;
+use crate::admin::members::Members;
+use crate::admin::status::StatusView;
+use crate::error::Result;
+use crate::peers::wire::node_stats::{NodeStats, TROUBLE_MAX};
+use crate::raft::{NodeId, RoleName};
+use crate::runtime::metrics::HistogramSnapshot;
+use crate::runtime::notify;
+use crate::runtime::threads::spawn;
+use crate::storage::files::membership::{Member, Role};
+use parking_lot::Mutex;
+use serde_json::{Value, json};
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::{Duration, Instant, SystemTime};
+
+const INTERVAL: Duration = Duration::from_secs(1);
+/// A node whose latest stats are older than this is shown as down.
+const DOWN_AFTER: Duration = Duration::from_secs(3);
+/// Older rates are ignored, because the same clients may have moved to another node since.
+const RATES_STALE_AFTER: Duration = Duration::from_millis(1500);
+/// Length of the history, at one row per second.
+const HISTORY_ROWS: usize = 300;
+/// Latency percentiles cover this many one-second samples.
+const LATENCY_SAMPLES: usize = 10;
+
+pub(super) struct StatsBoard {
+    status: Arc<StatusView>,
+    latest: Mutex<LatestStats>,
+}
+
+#[derive(Default)]
+struct LatestStats {
+    own: Arc<NodeStats>,
+    /// One row per second: the reads, writes and syncs of all nodes, and the leader's member number (0 for none).
+    history: VecDeque<[u32; 4]>,
+}
+
+/// A member, as this node sees it.
+pub(super) struct MemberStats {
+    pub(super) node: NodeId,
+    pub(super) id: String,
+    pub(super) stats: Arc<NodeStats>,
+    /// The age of the stats, or this node's uptime if none have arrived.
+    pub(super) age: Duration,
+    pub(super) is_up: bool,
+    pub(super) is_voter: bool,
+    pub(super) round_trip: Option<Duration>,
+}
+
+/// The values of the counters at one instant.
+struct CounterSample {
+    at: Instant,
+    reads: HistogramSnapshot,
+    writes: HistogramSnapshot,
+    syncs: u64,
+}
+
+/// Starts the sampling thread, which runs until the process exits.
+pub(super) fn start(status: &Arc<StatusView>) -> Result<Arc<StatsBoard>> {
+    let board = Arc::new(StatsBoard { status: Arc::clone(status), latest: Mutex::default() });
+    let sampler = Arc::clone(&board);
+    let sample_forever = move || {
+        let (mut samples, mut next, mut notified) = (VecDeque::new(), Instant::now(), String::new());
+        loop {
+            sampler.tick(&mut samples);
+            if let Some(text) = sampler.service_status().filter(|text| *text != notified) {
+                notify::update(&text);
+                notified = text;
+            }
+            next = (next + INTERVAL).max(Instant::now());
+            std::thread::sleep(next.saturating_duration_since(Instant::now()));
+        }
+    };
+    spawn("vitals", sample_forever)?;
+    Ok(board)
+}
+
+impl StatsBoard {
+    fn tick(&self, samples: &mut VecDeque<CounterSample>) {
+        let own = Arc::new(self.sample(samples));
+        if let Some(member) = self.status.member.get() {
+            member.peers.send_stats(&own);
+        }
+        self.latest.lock().own = own;
+        let seen = self.member_stats();
+        let fresh = || seen.iter().filter(|seen| seen.age < RATES_STALE_AFTER);
+        let sum = |rate: fn(&NodeStats) -> u32| fresh().fold(0_u32, |sum, seen| sum.saturating_add(rate(&seen.stats)));
+        let row = [
+            sum(|vitals| vitals.reads),
+            sum(|vitals| vitals.writes),
+            sum(|vitals| vitals.syncs),
+            self.leader().map_or(0, |leader| leader.0),
+        ];
+        let mut latest = self.latest.lock();
+        if latest.history.is_empty() && row[3] == 0 {
+            // Do not record the node's own startup as a period without a leader.
+            return;
+        }
+        latest.history.push_back(row);
+        if latest.history.len() > HISTORY_ROWS {
+            latest.history.pop_front();
+        }
+    }
+
+    /// Returns the line for `systemctl status`, or `None` while startup still reports its own progress.
+    fn service_status(&self) -> Option<String> {
+        let position = self.status.current();
+        if self.status.member.get().is_none() && position.damage.is_none() {
+            return None;
+        }
+        let state = if position.leader.is_some() { "serves" } else { "waits for a leader" };
+        Some(self.status.trouble().map_or_else(|| state.to_owned(), |trouble| format!("needs attention. {trouble}")))
+    }
+
+    /// Samples this node's stats.
+    fn sample(&self, samples: &mut VecDeque<CounterSample>) -> NodeStats {
+        let (status, position) = (&*self.status, self.status.current());
+        let metrics = &status.metrics;
+        let now = CounterSample {
+            at: Instant::now(),
+            reads: metrics.read_duration.get(),
+            writes: metrics.write_duration.get(),
+            syncs: metrics.log_syncs.get(),
+        };
+        let last = samples.back().unwrap_or(&now);
+        let elapsed = now.at.duration_since(last.at).as_secs_f64().max(0.5);
+        let rate = |now: u64, last: u64| ((now - last) as f64 / elapsed).round() as u32;
+        let first = samples.front().unwrap_or(&now);
+        let latency = |now: HistogramSnapshot, first: HistogramSnapshot| {
+            let recent = now.since(first);
+            [0.5, 0.99].map(|part| recent.quantile(part).map_or(0, |time| time.as_micros().clamp(1, u128::from(u32::MAX)) as u32))
+        };
+        if let Ok(space) = rustix::fs::statvfs(&status.data_dir) {
+            metrics.disk_free_bytes.set(space.f_bavail.saturating_mul(space.f_frsize));
+            metrics.disk_size_bytes.set(space.f_blocks.saturating_mul(space.f_frsize));
+        }
+        let store = status.member.get().map(|member| &member.store);
+        let stats = NodeStats {
+            leads: position.role == Some(RoleName::Leader),
+            damaged: position.damage.is_some(),
+            differs: position.state_hash_alarm.is_some(),
+            keys: store.map_or(0, |store| store.keys()),
+            index_bytes: store.map_or(0, |store| store.index_bytes()),
+            disk_bytes: position.disk_bytes,
+            free_bytes: metrics.disk_free_bytes.get(),
+            size_bytes: metrics.disk_size_bytes.get(),
+            uptime_ms: status.started.elapsed().as_millis() as u64,
+            clients: metrics.connections_open.get() as u32,
+            reads: rate(now.reads.count(), last.reads.count()),
+            writes: rate(now.writes.count(), last.writes.count()),
+            syncs: rate(now.syncs, last.syncs),
+            read_us: latency(now.reads, first.reads),
+            write_us: latency(now.writes, first.writes),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            trouble: truncated(status.trouble().unwrap_or_default()),
+            ..own_health(status)
+        };
+        samples.push_back(now);
+        if samples.len() > LATENCY_SAMPLES {
+            samples.pop_front();
+        }
+        stats
+    }
+
+    /// Returns the stats of all members, ordered by member number. Empty until this node has opened its log.
+    pub(super) fn member_stats(&self) -> Vec<MemberStats> {
+        let Some(member) = self.status.member.get() else { return Vec::new() };
+        let (own, uptime) = (Arc::clone(&self.latest.lock().own), self.status.started.elapsed());
+        let see = |other: &Member| {
+            let (node, id, votes) = (other.number, other.id.clone(), other.role == Role::Voter);
+            if node == member.peers.own() {
+                return MemberStats {
+                    node,
+                    id,
+                    stats: Arc::clone(&own),
+                    age: Duration::ZERO,
+                    is_up: true,
+                    is_voter: votes,
+                    round_trip: None,
+                };
+            }
+            let heard = member.peers.stats_of(node);
+            let age = heard.as_ref().map_or(uptime, |heard| heard.at.elapsed());
+            let (is_up, round_trip) = (heard.is_some() && age < DOWN_AFTER, heard.as_ref().and_then(|heard| heard.round_trip));
+            MemberStats { node, id, stats: heard.map(|heard| heard.stats).unwrap_or_default(), age, is_up, is_voter: votes, round_trip }
+        };
+        self.status.current().members().iter().map(see).collect()
+    }
+
+    /// Returns the leader according to Raft. Node stats would report a new leader up to a second late.
+    fn leader(&self) -> Option<NodeId> {
+        self.status.current().leader
+    }
+
+    /// Returns the body of `/cluster`.
+    pub(super) fn json(&self) -> String {
+        let (seen, member, position) = (self.member_stats(), self.status.member.get(), self.status.current());
+        let members = self.status.members(&position);
+        let times = |times: [u32; 2]| if times == [0, 0] { Value::Null } else { json!(times) };
+        let leader = self.leader();
+        let latency = seen.iter().find(|seen| Some(seen.node) == leader).map(|leader| (leader.stats.read_us, leader.stats.write_us));
+        let (read, write) = latency.unwrap_or_default();
+        let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+        json!({
+            "now_ms": now.as_millis() as u64,
+            "cluster_id": member.map(|member| format!("{:032x}", member.cluster)),
+            "id": self.status.id,
+            "needed": members.as_ref().map_or(1, |members| members.quorum().needed()),
+            "members": members.as_ref().map_or_else(|| json!([]), Members::json),
+            "trouble": self.status.trouble(),
+            "nodes": seen.iter().map(|seen| node(seen, leader)).collect::<Value>(),
+            "latency": { "read": times(read), "write": times(write) },
+            "history": self.latest.lock().history,
+        })
+        .to_string()
+    }
+}
+
+fn node(seen: &MemberStats, leader: Option<NodeId>) -> Value {
+    let MemberStats { node, id, stats: vitals, age, is_up, .. } = seen;
+    json!({
+        "number": node.0,
+        "id": id,
+        "voter": seen.is_voter,
+        "up": is_up,
+        "away_ms": if *is_up { 0 } else { age.as_millis() as u64 },
+        "leads": Some(*node) == leader,
+        "live": *is_up && vitals.live,
+        "ready": *is_up && vitals.ready,
+        "term": vitals.term,
+        "applied": vitals.applied,
+        "keys": vitals.keys,
+        "index_bytes": vitals.index_bytes,
+        "disk_bytes": vitals.disk_bytes,
+        "free_bytes": vitals.free_bytes,
+        "size_bytes": vitals.size_bytes,
+        "full": vitals.short_of_room,
+        "clients": vitals.clients,
+        "uptime_ms": vitals.uptime_ms,
+        "version": vitals.version,
+        "trouble": Some(&vitals.trouble).filter(|trouble| !trouble.is_empty()),
+    })
+}
+
+/// Truncates `text` to the length that node stats can carry.
+fn truncated(mut text: String) -> String {
+    text.truncate(text.floor_char_boundary(TROUBLE_MAX));
+    text
+}

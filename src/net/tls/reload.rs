@@ -1,0 +1,73 @@
+//! Reloads the files in `--tls-dir` when they change, and warns before the node's certificate expires.
+
+use crate::error::Result;
+use crate::net::tls::{Mode, Tls};
+use crate::runtime::mailbox::{Receiver, RecvTimeoutError};
+use crate::runtime::notices::Notices;
+use crate::runtime::threads::spawn;
+use std::sync::Arc;
+use std::time::{Duration, Instant, SystemTime};
+
+/// How often the files are checked.
+const INTERVAL: Duration = Duration::from_secs(30);
+const DAY: Duration = Duration::from_secs(24 * 3600);
+/// This long before the certificate expires, the log starts to warn once a day and the status reports it.
+pub(crate) const EXPIRY_WARNING: Duration = Duration::from_secs(14 * 24 * 3600);
+/// This long before the certificate expires, the warning becomes an error.
+const EXPIRY_ERROR: Duration = Duration::from_secs(2 * 24 * 3600);
+
+/// Starts the reload thread, which runs until the process exits. A message on `requests` triggers an immediate check. Every check also
+/// calls `on_check`.
+pub(crate) fn start(tls: Arc<Tls>, requests: Receiver<()>, on_check: impl Fn() + Send + 'static) -> Result<()> {
+    match tls.mode() {
+        Mode::Require => log::info!(target: "tls", "all ports require TLS"),
+        Mode::Allow => log::info!(target: "tls", "all ports speak TLS, and plain connections are allowed"),
+    }
+    let run = move || {
+        let (notices, mut last_checked) = (Notices::default(), None::<Instant>);
+        loop {
+            if last_checked.is_none_or(|at| at.elapsed() > DAY) {
+                last_checked = Some(Instant::now());
+                warn(&tls);
+            }
+            if let Err(RecvTimeoutError::Disconnected) = requests.recv_timeout(INTERVAL) {
+                std::thread::sleep(INTERVAL);
+            }
+            on_check();
+            match tls.reload() {
+                Ok(true) => {
+                    notices.settled("files");
+                    log::info!(target: "certificates", "new connections use the new files of --tls-dir");
+                    last_checked = None;
+                }
+                Ok(false) => drop(notices.settled("files")),
+                Err(error) if notices.changed("files", &error.to_string()) => {
+                    log::error!(target: "certificates", "{error}; the old files stay in use");
+                }
+                Err(_) => {}
+            }
+        }
+    };
+    spawn("certificates", run).map(drop)
+}
+
+/// Publishes the certificate's expiry time as a metric, and logs if it is near or if the certificate lacks a name.
+fn warn(tls: &Tls) {
+    tls.warnings().iter().for_each(|warning| log::warn!(target: "certificates", "{warning}"));
+    let remedy = "renew it with `apexkv certs nodes` or at your CA, and copy the new files to this node; no restart is needed";
+    match tls.valid_until() {
+        Ok(expires_at) => {
+            tls.metrics.certificate_end.set(expires_at.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs());
+            let left = expires_at.duration_since(SystemTime::now()).unwrap_or_default();
+            if left < EXPIRY_WARNING {
+                let level = if left < EXPIRY_ERROR { log::Level::Error } else { log::Level::Warn };
+                let (days, hours) = (left.as_secs() / DAY.as_secs(), left.as_secs() % DAY.as_secs() / 3600);
+                log::log!(target: "certificates", level, "this node's certificate expires in {days} days and {hours} hours: {remedy}");
+            }
+        }
+        Err(reason) => {
+            tls.metrics.certificate_end.set(1);
+            log::error!(target: "certificates", "other nodes will refuse this node's certificate: {reason}. New files need no restart");
+        }
+    }
+}

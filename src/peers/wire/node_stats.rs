@@ -1,0 +1,200 @@
+//! Node stats: what each node reports to the other members once a second, on the control link. They feed status output, metrics and health
+//! checks. Raft and log repair never read them.
+//!
+//! ```text
+//! size field
+//!    1 kind            34
+//!    1 flags           1 leads · 2 live · 4 ready · 8 disk full · 16 corruption · 32 state differs
+//!  8×8 numbers         applied index, keys, bytes of the index, of log and files, free bytes, size of the file system, uptime in ms, term
+//!  4×4 …               client connections; reads, writes and syncs in the last second
+//!  4×4 …               microseconds over the last 10 s: reads p50 and p99, writes p50 and p99; 0 without any
+//!    … version
+//!    … trouble         one human-readable line, empty if all is well
+//!    … list            to the end: tag (2 bytes), length (2), value; tags ascend
+//! ```
+//!
+//! | tag | bytes; unknown tags are skipped |
+//! |---|---|
+//! | 1 | when this was sent, by the sender's clock in microseconds |
+//! | 2 | tag 1 of the newest stats from the receiver, and how long the sender has held them; this gives the round-trip time |
+
+use crate::error::Result;
+use crate::peers::wire::handshake::{get_list, put_item};
+use crate::storage::files::fields::{Fields, Put};
+
+/// The frame kind of node stats.
+pub const VITALS: u8 = 34;
+/// Maximum length of [`NodeStats::trouble`], in bytes.
+pub const TROUBLE_MAX: usize = 200;
+const VERSION_MAX: usize = 64;
+const SENT: u16 = 1;
+const ECHO: u16 = 2;
+
+/// What a node reports about itself.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct NodeStats {
+    /// The node is the leader.
+    pub leads: bool,
+    /// It may vote, has disk space for a new leader's first entry, and its log is intact.
+    pub live: bool,
+    /// All checks of `/readyz` pass.
+    pub ready: bool,
+    /// Writes are refused for lack of disk space.
+    pub short_of_room: bool,
+    /// Corrupt data was found.
+    pub damaged: bool,
+    /// The nodes hold different data.
+    pub differs: bool,
+    /// Index of the last applied entry.
+    pub applied: u64,
+    /// Number of keys.
+    pub keys: u64,
+    /// Memory used by the keydir.
+    pub index_bytes: u64,
+    /// Size of the log and data files.
+    pub disk_bytes: u64,
+    /// Free disk space.
+    pub free_bytes: u64,
+    /// Size of the file system.
+    pub size_bytes: u64,
+    /// Time since the process started.
+    pub uptime_ms: u64,
+    /// The node's current term.
+    pub term: u64,
+    /// Open client connections.
+    pub clients: u32,
+    /// Reads answered in the last second.
+    pub reads: u32,
+    /// Writes answered in the last second.
+    pub writes: u32,
+    /// Syncs of the log in the last second.
+    pub syncs: u32,
+    /// Median and 99th percentile latency of recent reads, in microseconds; 0 if there were none.
+    pub read_us: [u32; 2],
+    /// Median and 99th percentile latency of recent writes, in microseconds; 0 if there were none.
+    pub write_us: [u32; 2],
+    /// The release that the node runs.
+    pub version: String,
+    /// One human-readable line about a problem, at most [`TROUBLE_MAX`] bytes. Empty if all is well.
+    pub trouble: String,
+    /// When these stats were sent, in microseconds on the sender's clock.
+    pub sent: u64,
+    /// [`NodeStats::sent`] of the newest stats that the sender has from the receiver, and for how many microseconds it has held them.
+    pub echo: Option<(u64, u64)>,
+}
+
+impl NodeStats {
+    /// Appends kind and fields.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        let flags = [self.leads, self.live, self.ready, self.short_of_room, self.damaged, self.differs];
+        out.push(VITALS);
+        out.push(flags.iter().enumerate().map(|(bit, flag)| u8::from(*flag) << bit).sum());
+        let NodeStats { applied, keys, index_bytes, disk_bytes, free_bytes, size_bytes, uptime_ms, term, .. } = *self;
+        let numbers = [applied, keys, index_bytes, disk_bytes, free_bytes, size_bytes, uptime_ms, term];
+        numbers.iter().for_each(|number| out.put_u64(*number));
+        let rates = [self.clients, self.reads, self.writes, self.syncs];
+        rates.iter().chain(&self.read_us).chain(&self.write_us).for_each(|number| out.put_u32(*number));
+        out.put_blob(self.version.as_bytes());
+        out.put_blob(self.trouble.as_bytes());
+        put_item(out, SENT, &self.sent.to_le_bytes());
+        if let Some((sent, held)) = self.echo {
+            put_item(out, ECHO, &[sent.to_le_bytes(), held.to_le_bytes()].concat());
+        }
+    }
+
+    /// Reads the fields after the kind, up to the end of the frame.
+    pub fn decode(fields: &mut Fields<'_>) -> Result<NodeStats> {
+        let flags = fields.u8()?;
+        let flag = |bit: u8| flags & (1 << bit) != 0;
+        let mut stats = NodeStats {
+            leads: flag(0),
+            live: flag(1),
+            ready: flag(2),
+            short_of_room: flag(3),
+            damaged: flag(4),
+            differs: flag(5),
+            applied: fields.u64()?,
+            keys: fields.u64()?,
+            index_bytes: fields.u64()?,
+            disk_bytes: fields.u64()?,
+            free_bytes: fields.u64()?,
+            size_bytes: fields.u64()?,
+            uptime_ms: fields.u64()?,
+            term: fields.u64()?,
+            clients: fields.u32()?,
+            reads: fields.u32()?,
+            writes: fields.u32()?,
+            syncs: fields.u32()?,
+            read_us: [fields.u32()?, fields.u32()?],
+            write_us: [fields.u32()?, fields.u32()?],
+            version: fields.text(VERSION_MAX)?,
+            trouble: fields.text(TROUBLE_MAX)?,
+            ..NodeStats::default()
+        };
+        get_list(fields, |tag, item| {
+            let mut item = Fields::new(item);
+            match tag {
+                SENT => stats.sent = item.u64()?,
+                ECHO => stats.echo = Some((item.u64()?, item.u64()?)),
+                _ => {}
+            }
+            Ok(())
+        })?;
+        Ok(stats)
+    }
+}
+
+// The name in release 0.1.0.
+#[doc(hidden)]
+pub use self::NodeStats as Vitals;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn stats() -> NodeStats {
+        NodeStats {
+            leads: true,
+            ready: true,
+            differs: true,
+            applied: 1,
+            keys: 2,
+            index_bytes: 3,
+            disk_bytes: 4,
+            free_bytes: 5,
+            size_bytes: 6,
+            uptime_ms: 7,
+            term: 8,
+            clients: 9,
+            reads: 10,
+            writes: 11,
+            syncs: 12,
+            read_us: [13, 14],
+            write_us: [15, 16],
+            version: "0.1.0".to_owned(),
+            trouble: "disk full".to_owned(),
+            sent: 17,
+            echo: Some((18, 19)),
+            ..NodeStats::default()
+        }
+    }
+
+    /// Nodes of different releases read each other's stats, so these bytes must never change.
+    #[test]
+    fn the_bytes_are_as_documented_and_unknown_tags_are_skipped() {
+        let mut expected = vec![34, 0b10_0101];
+        (1..=8_u64).for_each(|number| expected.extend(number.to_le_bytes()));
+        (9..=16_u32).for_each(|number| expected.extend(number.to_le_bytes()));
+        expected.extend(b"\x05\x000.1.0\x09\x00disk full");
+        expected.extend([1, 0, 8, 0, 17, 0, 0, 0, 0, 0, 0, 0]);
+        expected.extend([2, 0, 16, 0, 18, 0, 0, 0, 0, 0, 0, 0, 19, 0, 0, 0, 0, 0, 0, 0]);
+        let mut bytes = Vec::new();
+        stats().encode(&mut bytes);
+        assert_eq!(bytes, expected);
+        bytes.extend([9, 0, 2, 0, 7, 7]);
+        assert_eq!(NodeStats::decode(&mut Fields::new(&bytes[1..])).expect("it follows the format"), stats());
+        for length in (1..bytes.len()).filter(|length| ![expected.len() - 32, expected.len() - 20, expected.len()].contains(length)) {
+            assert!(NodeStats::decode(&mut Fields::new(&bytes[1..length])).is_err(), "cut at {length}");
+        }
+    }
+}

@@ -1,0 +1,105 @@
+//! Splits a byte stream into RESP replies, and determines the status of each.
+
+use apexkv_client::protocol::Status;
+
+/// The errors that have a status of their own. All others count as BAD_REQUEST.
+const ERRORS: [(&str, Status); 10] = [
+    ("-UNKNOWN ", Status::Unknown),
+    ("-NOLEADER ", Status::NotLeader),
+    ("-OVERLOAD ", Status::Busy),
+    ("-OOM ", Status::Busy),
+    ("-MISCONF ", Status::Busy),
+    ("-NOMAJORITY ", Status::Busy),
+    ("-WRONGPASS ", Status::Denied),
+    ("-NOAUTH ", Status::Denied),
+    ("-NOPERM ", Status::Denied),
+    ("-ERR this node cannot read ", Status::Error),
+];
+
+/// The state of a scan over replies. The input may be split at any byte.
+#[derive(Debug, Default)]
+pub(super) struct ReplyScanner {
+    /// Bytes of a string that are still to come.
+    left: usize,
+    /// How many elements of the current reply are still to come.
+    nested: usize,
+    begun: bool,
+    /// The start of an incomplete line.
+    line: Vec<u8>,
+}
+
+impl ReplyScanner {
+    /// Scans up to the end of the current reply, and returns that offset if it is within `bytes`. Calls `count` with the reply's status
+    /// once its first line is complete.
+    pub(super) fn reply(&mut self, bytes: &[u8], count: &mut impl FnMut(Status)) -> Option<usize> {
+        let mut at = 0;
+        loop {
+            let skipped = self.left.min(bytes.len() - at);
+            self.left -= skipped;
+            at += skipped;
+            if self.left == 0 && self.nested == 0 && std::mem::take(&mut self.begun) {
+                return Some(at);
+            }
+            let Some(end) = bytes[at..].iter().position(|byte| *byte == b'\n') else {
+                self.line.extend_from_slice(&bytes[at..]);
+                return None;
+            };
+            if self.line.is_empty() {
+                self.element(&bytes[at..at + end], count);
+            } else {
+                self.line.extend_from_slice(&bytes[at..at + end]);
+                let line = std::mem::take(&mut self.line);
+                self.element(&line, count);
+            }
+            at += end + 1;
+            self.begun = true;
+        }
+    }
+
+    /// Handles the first line of an element.
+    fn element(&mut self, line: &[u8], count: &mut impl FnMut(Status)) {
+        let Some((kind, rest)) = line.strip_suffix(b"\r").unwrap_or(line).split_first() else { return };
+        let number = std::str::from_utf8(rest).ok().and_then(|text| text.parse::<usize>().ok());
+        let (nested, absent) = match (kind, number) {
+            (b'$' | b'=', Some(length)) => {
+                self.left = length + 2;
+                (0, false)
+            }
+            (b'*' | b'>', Some(elements)) => (elements, false),
+            (b'%', Some(pairs)) => (2 * pairs, false),
+            _ => (0, matches!(kind, b'$' | b'_')),
+        };
+        if self.nested == 0 {
+            count(match kind {
+                b'-' => ERRORS.iter().find(|(code, _)| line.starts_with(code.as_bytes())).map_or(Status::BadRequest, |(_, status)| *status),
+                _ if absent => Status::NotFound,
+                _ => Status::Ok,
+            });
+        }
+        self.nested = self.nested.saturating_sub(1) + nested;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_reply_counts_once_however_it_is_split() {
+        let bytes = b"+OK\r\n$-1\r\n*2\r\n$3\r\n-a\r\r\n%1\r\n:1\r\n_\r\n:7\r\n_\r\n-ERR no\r\n-OVERLOAD later\r\n$0\r\n\r\n*0\r\n-WRONGPASS no\r\n";
+        let [ok, absent] = [Status::Ok, Status::NotFound];
+        for size in 1..=bytes.len() {
+            let (mut scanner, mut found) = (ReplyScanner::default(), Vec::new());
+            for mut chunk in bytes.chunks(size) {
+                while let Some(end) = scanner.reply(chunk, &mut |status| found.push(status)) {
+                    chunk = &chunk[end..];
+                }
+            }
+            assert_eq!(
+                found,
+                [ok, absent, ok, ok, absent, Status::BadRequest, Status::Busy, ok, ok, Status::Denied],
+                "in chunks of {size} bytes"
+            );
+        }
+    }
+}

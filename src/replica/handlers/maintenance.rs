@@ -1,0 +1,231 @@
+//! Starts file maintenance tasks when they are due, and handles their results.
+
+use crate::raft::{EntryId, NodeId, PeerProgress};
+use crate::replica::Replica;
+use crate::storage::log::Log;
+use crate::storage::log::jobs::{Completion, Discarded, Job, MergeJob};
+
+/// If the log exceeds its retention limit by this factor, it is compacted even if a follower lacks the entries.
+const LAGGING_FACTOR: u64 = 4;
+/// On a full disk, the last segment is sealed early if its hint lets merges free `1 / FULL_DISK_GAIN_DIVISOR` of a regular segment.
+const FULL_DISK_GAIN_DIVISOR: u64 = 4;
+/// The log counts as quiet once no hint has been written for this many times `Limits::merge_look_ms`.
+const QUIET_INTERVALS: u64 = 10;
+/// The last segment of a quiet log is sealed early if its hint lets merges free `1 / QUIET_GAIN_DIVISOR` of a segment. That costs a new
+/// segment, and shortens the history that is kept for followers.
+const QUIET_GAIN_DIVISOR: u64 = 2;
+/// On a full disk with many spare segments, the leader keeps entries for a lagging member only until it has accepted none for this many
+/// ticks. The member may be restarting or freeing space, and has no space for a snapshot.
+const RESTART_TICKS: u32 = 60_000;
+
+impl<C: Clone> Replica<C> {
+    /// Starts all maintenance that is due. `lagging` lists the followers that need a snapshot.
+    pub(crate) fn run_maintenance(&mut self, lagging: Vec<NodeId>) {
+        // Without the state there are no snapshots to send, hints to write or files to merge.
+        if self.is_without_state() {
+            return;
+        }
+        self.send_snapshots(lagging);
+        if self.snapshots.is_installing() {
+            return self.install();
+        }
+        self.update_vote_floor();
+        self.request_hint();
+        self.check_files();
+    }
+
+    /// Handles the completion of a maintenance job by the log writer.
+    pub(crate) fn on_maintenance_done(&mut self, completion: Completion) {
+        match completion {
+            Completion::Hinted(_) => {
+                self.maintenance.hint.running = false;
+                self.maintenance.quiet_at = self.now + QUIET_INTERVALS * self.limits.merge_look_ms;
+                if self.may_gain_space() {
+                    // Merges can do more now.
+                    self.maintenance.reclaiming_space = true;
+                    (self.maintenance.check_at, self.maintenance.merge.retry_at) = (self.now, self.now);
+                }
+                self.applier.forget_effects(self.log.hinted());
+            }
+            Completion::Retired(retirement) => {
+                self.maintenance.retiring = false;
+                self.maintenance.check_at = self.now;
+                self.node.compacted(retirement.last());
+            }
+            Completion::Merged(_) => {
+                self.maintenance.merge.running = false;
+                self.maintenance.check_at = self.now;
+            }
+            Completion::Installed => self.on_installed(),
+            Completion::Healed(ids) => {
+                self.actions.discard.add(Discarded::put_aside(ids));
+                self.maintenance.clearing_floor = false;
+                self.node.set_floor(EntryId::default());
+                log::info!(
+                    target: "repaired",
+                    "this node's log is complete again: the entries lost to corruption were fetched from the other nodes"
+                );
+            }
+            _ => {}
+        }
+    }
+
+    /// Handles a merge that failed because of a corrupt file or a full disk.
+    pub(crate) fn on_merge_failed(&mut self, corrupt_file: Option<&str>) {
+        let retry = match corrupt_file {
+            Some(file) => self.log.leave_unmerged(file),
+            None => {
+                self.log.merge_had_no_room();
+                true
+            }
+        };
+        self.maintenance.merge.failed(retry, self.now + self.limits.prepare_retry_ms);
+    }
+
+    /// Handles corruption found on this node. A leader must be able to read its whole log, so this node transfers leadership.
+    pub(crate) fn on_corruption(&mut self, text: String) {
+        if self.membership().is_sole_voter(self.node.id()) {
+            self.maintenance.corrupt_through = self.maintenance.corrupt_through.max(self.log.end_of_file_in(&text));
+        }
+        self.maintenance.corruption = Some(text.into());
+        self.node.set_damaged(true);
+    }
+
+    /// Requests the hint of the next segment. Hints are written one at a time, in log order.
+    fn request_hint(&mut self) {
+        if !self.maintenance.hint.may_begin(self.now) {
+            return;
+        }
+        if let Some(job) = self.log.next_hint(self.applier.applied()) {
+            let (first, last) = job.range();
+            self.actions.hint = Some(job.with_effects(self.applier.effects(first, last), self.applier.hash_after(last)));
+            self.maintenance.hint.running = true;
+        }
+    }
+
+    /// Periodically checks all files: requests scrubs and merges, and retires old segments from the log.
+    fn check_files(&mut self) {
+        if self.now < self.maintenance.check_at {
+            return;
+        }
+        self.maintenance.check_at = self.now + self.limits.merge_look_ms;
+        self.request_scrub();
+        (self.maintenance.bytes, self.maintenance.disk_bytes) = (self.log.file_bytes(), self.log.disk_bytes());
+        self.actions.discard.add(self.log.take_discardable());
+        self.reclaim_space();
+        self.seal_if_quiet();
+        if !self.maintenance.retiring {
+            let (needed, retain) = (self.needed_log(), self.limits.retain_log_bytes);
+            let retain = if self.maintenance.reclaiming_space { retain.min(self.log.least_retained()) } else { retain };
+            let corrupt = self.log.next_retirement(0, self.maintenance.corrupt_through + 1);
+            if let Some(retirement) = corrupt.or_else(|| self.log.next_retirement(retain, needed)) {
+                self.maintenance.retiring = true;
+                self.actions.jobs.push(Job::Retire(retirement));
+            }
+        }
+        if self.maintenance.merge.may_begin(self.now)
+            && let Some(job) = self.log.next_merge(self.preparing.is_disk_full()).or_else(|| self.tombstone_merge())
+        {
+            self.maintenance.merge.running = true;
+            self.actions.merge = Some(job);
+        }
+    }
+
+    /// Whether writes are too few to drive compaction. A full disk has rules of its own.
+    fn is_quiet(&self) -> bool {
+        self.now >= self.maintenance.quiet_at && !self.preparing.is_disk_full()
+    }
+
+    /// Seals the last segment of a quiet log if much garbage can be collected only after its hint. The hint removes that garbage, so an
+    /// idle node does this once. Each node decides for itself, because segments are local.
+    fn seal_if_quiet(&mut self) {
+        let is_worth_it = |log: &Log| log.garbage_awaiting_hint() >= log.usual_bytes() / QUIET_GAIN_DIVISOR;
+        if self.is_quiet() && self.log.prepared() > 0 && is_worth_it(&self.log) && self.log.end_early() {
+            // A merge before the hint would copy the garbage.
+            self.maintenance.merge.retry_at = self.now + self.limits.merge_look_ms;
+        }
+    }
+
+    /// A merge that drops obsolete tombstones, if the log is quiet.
+    fn tombstone_merge(&mut self) -> Option<MergeJob> {
+        self.is_quiet().then(|| self.log.next_tombstone_merge(&mut self.maintenance.tombstones)).flatten()
+    }
+
+    /// Whether the disk is full, and hints would let merges free a good part of a segment. Merges keep deleted values until the deletes are
+    /// hinted.
+    fn may_gain_space(&self) -> bool {
+        (self.preparing.is_disk_full() || self.log.merges_lack_room())
+            && self.applier.store().deleted_bytes() >= self.log.usual_bytes() / FULL_DISK_GAIN_DIVISOR
+    }
+
+    /// On a full disk, seals the last segment early if its hint frees enough space.
+    fn reclaim_space(&mut self) {
+        if self.may_gain_space() && self.log.end_early() {
+            // Delay merges until the hint is written: without it they would copy the deleted values.
+            self.maintenance.merge.retry_at = self.now + self.limits.merge_look_ms;
+        }
+        self.maintenance.reclaiming_space =
+            self.preparing.is_disk_full() && (self.maintenance.reclaiming_space || self.log.has_many_spares());
+    }
+
+    /// Starts scrubbing at the file that `random` selects; a whole round follows. The position is not stored, so a node that restarts more
+    /// often than a round takes would otherwise never reach its last files.
+    pub(crate) fn start_scrub_at(&mut self, random: u64) {
+        self.maintenance.scrub.after = self.log.scrub_start(random);
+    }
+
+    /// Requests the next file of the scrubber's round. There is a pause between rounds.
+    fn request_scrub(&mut self) {
+        let scrub = &mut self.maintenance.scrub;
+        if scrub.running || (scrub.after == 0 && self.now < scrub.next_round) {
+            return;
+        }
+        if scrub.after == 0 {
+            scrub.next_round = self.now + self.limits.scrub_round_ms;
+        }
+        // Recovery has just checked the segments without a hint, so the first round skips them.
+        let applied = if self.now >= self.limits.scrub_round_ms { self.applier.applied() } else { 0 };
+        match self.log.next_scrub_up_to(scrub.after, applied) {
+            Some((id, job)) => {
+                (scrub.running, scrub.after) = (true, id);
+                self.actions.scrub = Some(job);
+            }
+            None => scrub.after = 0,
+        }
+    }
+
+    /// Returns the first entry that must be kept even if the log exceeds its retention limit. Entries are kept for a follower that is
+    /// receiving or has just received a snapshot, while there is space, and for any follower that can still catch up, unless the log is far
+    /// too long.
+    fn needed_log(&mut self) -> u64 {
+        let (node, first) = (&self.node, self.log.first());
+        let peers = node.config().voters.iter().chain(&node.config().learners);
+        let much_too_long = self.log.log_bytes() > self.limits.retain_log_bytes.saturating_mul(LAGGING_FACTOR);
+        let crowded = self.maintenance.reclaiming_space && self.log.has_many_spares();
+        let is_waited_for = |contact: &PeerProgress| {
+            let is_recent = contact.still < RESTART_TICKS;
+            // The match index of a node that has just restarted is not known yet.
+            let can_catch_up = contact.matched + 1 >= first || contact.matched == 0 && is_recent;
+            !much_too_long && can_catch_up && (!crowded || is_recent)
+        };
+        let waited_for = peers.filter_map(|peer| node.contact(*peer)).filter(is_waited_for);
+        let lacking = waited_for.map(|contact| contact.matched + 1).min().unwrap_or(u64::MAX);
+        self.pinned_log().min(lacking)
+    }
+
+    /// Clears the vote floor once the durable log has reached it: the node then has all entries again that it ever acknowledged. Until
+    /// then, persists the floor whenever it is lowered.
+    fn update_vote_floor(&mut self) {
+        let (floor, durable) = (self.node.floor(), self.node.durable());
+        let position = self.node.outline().term_of(durable).map(|term| EntryId { term, index: durable });
+        if floor.term > 0 && !self.maintenance.clearing_floor && position.is_some_and(|position| position >= floor) {
+            self.maintenance.clearing_floor = true;
+            self.actions.jobs.push(Job::Heal);
+        }
+        // The old floor may be an estimate that no log can reach. After a restart, no leader of its term may be left to correct it again.
+        if floor.term > 0 && floor < *self.maintenance.stored_floor.get_or_insert(floor) {
+            self.maintenance.stored_floor = Some(floor);
+            self.actions.jobs.push(Job::LowerFloor(floor));
+        }
+    }
+}

@@ -1,0 +1,86 @@
+//! The state of file maintenance: hints for sealed segments, log compaction, merges, scrubbing, and the end of a quarantine. Other threads
+//! do the work, and nothing here blocks. At most one task of each kind runs at a time.
+
+use crate::raft::EntryId;
+use crate::storage::compaction::merge::TombstonePass;
+use std::sync::Arc;
+
+/// The state of one kind of maintenance task.
+#[derive(Debug, Default)]
+pub(super) struct MaintenanceTask {
+    pub(super) running: bool,
+    /// The task cannot run any more, because a file that it needs is corrupt.
+    blocked: bool,
+    pub(super) retry_at: u64,
+}
+
+impl MaintenanceTask {
+    pub(super) fn may_begin(&self, now: u64) -> bool {
+        !self.running && !self.blocked && now >= self.retry_at
+    }
+
+    pub(super) fn failed(&mut self, retry: bool, retry_at: u64) {
+        *self = MaintenanceTask { running: false, blocked: !retry, retry_at };
+    }
+}
+
+/// The progress of the current scrub round.
+#[derive(Debug, Default)]
+pub(super) struct Scrub {
+    pub(super) running: bool,
+    /// The number of the file that was read last.
+    pub(super) after: u32,
+    /// When the next round may start.
+    pub(super) next_round: u64,
+}
+
+/// The state of all maintenance tasks. Times are milliseconds since startup.
+#[derive(Debug, Default)]
+pub(crate) struct Maintenance {
+    pub(super) hint: MaintenanceTask,
+    pub(super) merge: MaintenanceTask,
+    pub(super) retiring: bool,
+    /// The disk is full, and keys are being deleted. Only the tail of the log is kept, so that merges can free the rest.
+    pub(super) reclaiming_space: bool,
+    pub(super) check_at: u64,
+    /// When the log starts to count as quiet. It is quiet after startup; otherwise frequent restarts would postpone that work forever.
+    pub(super) quiet_at: u64,
+    pub(super) tombstones: TombstonePass,
+    /// The latest result of [`crate::storage::log::Log::file_bytes`].
+    pub(crate) bytes: (u64, u64),
+    /// The latest result of [`crate::storage::log::Log::disk_bytes`], which visits thousands of files.
+    pub(crate) disk_bytes: u64,
+    pub(super) clearing_floor: bool,
+    /// The vote floor that the manifest holds.
+    pub(super) stored_floor: Option<EntryId>,
+    pub(super) scrub: Scrub,
+    /// The corruption that was found last.
+    pub(crate) corruption: Option<Arc<str>>,
+    /// On a sole voter: the last entry of a corrupt segment. The log is compacted up to here, so that learners get a snapshot, for which
+    /// only the current values must be readable.
+    pub(super) corrupt_through: u64,
+}
+
+impl Maintenance {
+    pub(crate) fn hint_failed(&mut self, retry: bool, retry_at: u64) {
+        self.hint.failed(retry, retry_at);
+    }
+
+    /// Whether corruption in the log has stopped the writing of hints.
+    pub(crate) fn lacks_hints(&self) -> bool {
+        self.hint.blocked
+    }
+
+    pub(crate) fn scrubbed(&mut self) {
+        self.scrub.running = false;
+    }
+
+    /// Whether no task is running that changes the list of files.
+    pub(crate) fn is_idle(&self) -> bool {
+        !self.hint.running && !self.merge.running && !self.retiring
+    }
+}
+
+#[cfg(test)]
+#[path = "upkeep_tests.rs"]
+pub(super) mod tests;
