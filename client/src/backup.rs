@@ -210,30 +210,4 @@ impl Backup {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_header_round_trips_and_a_corrupt_one_is_rejected() {
-        let header = Header { cluster: 7 << 100, term: 8, index: 9 };
-        let bytes = header.encode();
-        assert_eq!(Header::decode(&bytes), Ok(header));
-        for bit in 0..HEADER_BYTES * 8 {
-            let mut flipped = bytes;
-            flipped[bit / 8] ^= 1 << (bit % 8);
-            assert!(Header::decode(&flipped).is_err(), "bit {bit}");
-        }
-    }
-
-    #[test]
-    fn a_trailer_covers_all_bytes_before_it() {
-        let header = Header { cluster: 1, term: 2, index: 3 }.encode();
-        let mut trailer = Trailer::behind(&header);
-        trailer.add(2, b"records");
-        let mut file = [&header[..], b"records", &trailer.encode()].concat();
-        let crc = file.split_off(file.len() - 4);
-        assert_eq!(crc, crc32fast::hash(&file).to_le_bytes());
-        assert_eq!(LE::read_u64(&file[file.len() - 16..]), 2);
-        assert_eq!(LE::read_u64(&file[file.len() - 8..]), 7);
-    }
-}
+mod tests;

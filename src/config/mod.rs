@@ -551,5 +551,4 @@ fn parse_size(text: &str) -> std::result::Result<u64, String> {
 }
 
 #[cfg(test)]
-#[path = "config_tests.rs"]
 mod tests;

@@ -60,42 +60,4 @@ fn changes_any(mut records: &[u8], keys: &BTreeSet<Box<[u8]>>) -> bool {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::storage::files::record::{Operation, encode_operations};
-    use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
-
-    #[test]
-    fn only_writes_of_contested_keys_wait_and_they_go_on_afterwards() {
-        let (contested, released) = (Contested::default(), AtomicBool::new(false));
-        let mut records = Vec::new();
-        for key in [b"a", b"b"] {
-            encode_operations(&mut records, &[Operation::Check { key: b"c", version: 1 }, Operation::Set { key, value: b"1" }]);
-        }
-        assert_eq!(contested.wait(&records, 5_000), Some(5_000));
-        contested.publish(&BTreeSet::from([b"c"[..].into()]));
-        assert!(contested.wait(&records, 600_000) > Some(599_000), "a condition changes nothing");
-        contested.publish(&BTreeSet::from([b"b"[..].into(), b"x"[..].into()]));
-        assert_eq!(contested.wait(&records, 10), None, "the write times out first");
-        // Whether the thread waits again when the keys are published is left to chance, so try often.
-        for _ in 0..100 {
-            released.store(false, SeqCst);
-            contested.publish(&BTreeSet::from([b"b"[..].into(), b"x"[..].into()]));
-            std::thread::scope(|scope| {
-                let waiting = scope.spawn(|| (contested.wait(&records, 600_000), released.load(SeqCst)));
-                // Succeeds once the thread is waiting, and causes a spurious wake-up.
-                while !contested.changed.notify_one() && !waiting.is_finished() {
-                    std::thread::yield_now();
-                }
-                let woken = Instant::now();
-                while woken.elapsed() < Duration::from_micros(100) {
-                    std::thread::yield_now();
-                }
-                released.store(true, SeqCst);
-                contested.publish(&BTreeSet::from([b"x"[..].into()]));
-                let (left, released) = waiting.join().expect("it ends");
-                assert!(released && left > Some(599_000), "the write went on too early, or too late: {left:?}");
-            });
-        }
-    }
-}
+mod tests;

@@ -82,5 +82,4 @@ impl Maintenance {
 }
 
 #[cfg(test)]
-#[path = "upkeep_tests.rs"]
 pub(super) mod tests;

@@ -180,5 +180,4 @@ pub(crate) const HANDOVER: &str = "leadership is being transferred; try again";
 pub use self::LeaderTimeSample as Moment;
 
 #[cfg(test)]
-#[path = "time_tests.rs"]
 mod tests;

@@ -129,5 +129,4 @@ impl VerifiedBackup {
 }
 
 #[cfg(test)]
-#[path = "backup_file_tests.rs"]
 mod tests;

@@ -240,34 +240,4 @@ fn describe(action: FaultAction, names: &str) -> String {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn faults_are_described_within_the_width_of_a_terminal() {
-        let delay = Duration::from_millis(249);
-        let actions = [
-            FaultAction::Kill,
-            FaultAction::Pause,
-            FaultAction::Partition { size: 2, abrupt: false },
-            FaultAction::Partition { size: 2, abrupt: true },
-            FaultAction::OneWay { deaf: true },
-            FaultAction::OneWay { deaf: false },
-            FaultAction::Bridge,
-            FaultAction::Slow { delay },
-            FaultAction::Break { max_age: delay },
-            FaultAction::Members { leaves: true },
-            FaultAction::Members { leaves: false },
-        ];
-        for action in actions {
-            let text = describe(action, ":29001 (leader) :29002");
-            assert!(text.contains(":29001 (leader)") && text.len() <= 80 - "100.0 s  ".len(), "{text}");
-        }
-        assert!(!describe(FaultAction::Partition { size: 1, abrupt: true }, ALL).contains("others"));
-    }
-
-    #[test]
-    fn a_fault_ends_before_the_next_begins_at_the_same_time() {
-        assert!(FaultEvent::Heal(7) < FaultEvent::Inject(0));
-    }
-}
+mod tests;

@@ -140,6 +140,4 @@ impl<C> fmt::Debug for Evaluator<C> {
 pub use self::{ExecutionBatch as Burst, PendingCommand as Asked};
 
 #[cfg(test)]
-mod program_tests;
-#[cfg(test)]
 mod tests;

@@ -164,5 +164,4 @@ fn same_uuid(initial_members: &[InitialMember]) -> Option<String> {
 pub use self::{BootstrapReply as Answer, BootstrapStep as Step};
 
 #[cfg(test)]
-#[path = "founding_tests.rs"]
 mod tests;

@@ -102,47 +102,4 @@ fn multi<'a>(head: &Args<'_>, next: &mut dyn FnMut() -> Option<Args<'a>>, shared
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::protocols::resp::parse::request_of;
-
-    fn call_at(node: &SharedState, args: &[&str]) -> Call<'static> {
-        call(request_of(args.iter().map(|arg| arg.as_bytes())), node).expect("a known command")
-    }
-
-    fn wire(action: Action<'_>, with_scripts: bool) -> Vec<u8> {
-        let mut bytes = Vec::new();
-        encode(&Request { action, format: encode::format(2), timeout_ms: 1 }, with_scripts, &mut bytes);
-        bytes
-    }
-
-    #[test]
-    fn the_leader_gets_a_script_only_on_request_and_evalsha_keeps_its_name() {
-        let (follower, sha) = (SharedState::default(), Script::new(b"return 1").sha);
-        call_at(&follower, &["SCRIPT", "LOAD", "return 1"]);
-        for with_scripts in [false, true] {
-            let bytes = wire(Action::Call(call_at(&follower, &["EVALSHA", &sha, "0"])), with_scripts);
-            let requests = decode(&bytes, 2, &SharedState::default());
-            let calls: Vec<_> =
-                requests.iter().map(|request| request.call().map(|call| (call.command.name, call.lacks_script()))).collect();
-            assert_eq!(calls, [Some(("evalsha", !with_scripts))]);
-        }
-    }
-
-    #[test]
-    fn a_transaction_arrives_with_its_watches_its_replies_and_each_script_once() {
-        let (follower, sha) = (SharedState::default(), Script::new(b"return 1").sha);
-        call_at(&follower, &["SCRIPT", "LOAD", "return 1"]);
-        let script = QueuedCommand::Call(call_at(&follower, &["EVALSHA", &sha, "0"]));
-        let commands = vec![script.clone(), QueuedCommand::Answered(Args::default(), b"+PONG\r\n".to_vec()), script];
-        let watched = vec![WatchedKey { key: b"a"[..].into(), since: Some(7) }, WatchedKey { key: b"b"[..].into(), since: None }];
-        let bytes = wire(Action::Multi(Arc::new(Multi { commands, watched: watched.clone(), ..Multi::default() })), true);
-        assert_eq!(bytes.windows(8).filter(|window| window == b"return 1").count(), 1);
-        let requests = decode(&bytes, 2, &SharedState::default());
-        let [Request { action: Action::Multi(multi), .. }] = &requests[..] else { panic!("not one transaction: {requests:?}") };
-        assert!(
-            matches!(&multi.commands[..], [QueuedCommand::Call(_), QueuedCommand::Answered(_, reply), QueuedCommand::Call(_)] if reply == b"+PONG\r\n")
-        );
-        assert!(!multi.lacks_script() && multi.watched == watched);
-    }
-}
+mod tests;

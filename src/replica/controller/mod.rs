@@ -94,6 +94,4 @@ pub use self::{
 };
 
 #[cfg(test)]
-mod leading_tests;
-#[cfg(test)]
-mod steward_tests;
+mod tests;

@@ -2,7 +2,7 @@
 //! no term identifies is not filled.
 
 use super::*;
-use crate::runtime::sample;
+use crate::runtime::fixture;
 use crate::storage::disk::simulated::{CrashPolicy, DiskImage, Effect, Fault, OperationKind};
 use crate::storage::files::segment::HEADER_BLOCK;
 use crate::storage::repair::{CorruptLog, EntryRequest, EntryResponse, MissingReason, OpenOutcome};
@@ -172,7 +172,7 @@ fn try_repair(member: &SampleMember, device: &SimulatedDisk, what: &str) -> bool
 
 #[test]
 fn any_flipped_bit_is_repaired_if_a_later_entry_proves_the_lost_one() {
-    let seed = sample::seed();
+    let seed = fixture::seed();
     for (closed, hints) in [(true, Hints::None), (false, Hints::None), (true, Hints::Made)] {
         let member = member(closed, hints);
         assert!(member.ends.len() >= 4, "{:?}", member.ends);
@@ -180,7 +180,7 @@ fn any_flipped_bit_is_repaired_if_a_later_entry_proves_the_lost_one() {
         for (number, (name, end)) in member.ends.iter().enumerate() {
             // Each case samples a different third of the similar bytes.
             let sampled = |offset: &u64| *offset < 80 || *end - *offset < 200 || offset % 3 == closed as u64 + hints as u64;
-            for offset in sample::one_in(8, seed, (0..*end).filter(|offset| is_worth_flipping(*offset, *end) && sampled(offset))) {
+            for offset in fixture::one_in(8, seed, (0..*end).filter(|offset| is_worth_flipping(*offset, *end) && sampled(offset))) {
                 let what = format!("closed {closed}, {name} at {offset} of {end}");
                 let device = member.device();
                 device.rot(name, offset, 1 << (offset % 8)).expect("rotted");
@@ -193,7 +193,7 @@ fn any_flipped_bit_is_repaired_if_a_later_entry_proves_the_lost_one() {
                 }
             }
         }
-        assert!(obstacles < sample::rounds(25, 130), "closed {closed}: {obstacles} obstacles");
+        assert!(obstacles < fixture::rounds(25, 130), "closed {closed}: {obstacles} obstacles");
     }
 }
 

@@ -1,0 +1,21 @@
+use super::*;
+
+#[test]
+fn a_narrow_table_leaves_out_columns_in_their_order() {
+    let node = json!({"role": "leader", "term": 7, "leader": "localhost:9001", "commit_index": 123456, "keys": 9000, "version": "0.1.0"});
+    let refused = Error::Usage("refused for a reason that is longer than any column of the table would ever be".to_owned());
+    let nodes = [("localhost:9001".to_owned(), Ok(node)), ("localhost:9002".to_owned(), Err(refused))];
+    let heads = |width: usize| table(&nodes, width)[0].text.clone();
+    assert!(heads(usize::MAX).ends_with("UPTIME  VERSION"), "{}", heads(usize::MAX));
+    assert!(heads(80).contains("COMMIT") && !heads(80).contains("VERSION") && heads(80).len() <= 80, "{}", heads(80));
+    assert_eq!(heads(1), "ENDPOINT        ROLE    TERM  LEADER          COMMIT  KEYS  DISK");
+    assert!(table(&nodes, 1)[2].text.ends_with("would ever be"), "a reason is never truncated");
+}
+
+#[test]
+fn sizes_read_in_mebibytes() {
+    assert_eq!(megabytes(0), "0.0MiB");
+    assert_eq!(megabytes(3 << 19), "1.5MiB");
+    assert_eq!(cell("term", &json!(7)), "7");
+    assert_eq!(cell("leader", &Value::Null), "-");
+}

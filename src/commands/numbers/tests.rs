@@ -1,0 +1,34 @@
+use super::*;
+
+#[test]
+fn decimal_numbers_are_added_exactly() {
+    let sum = |one: &str, other: &str| digits(decimal(one.as_bytes()).expect(one) + decimal(other.as_bytes()).expect(other));
+    let cases = [
+        ("0.1", "0.2", "0.3"),
+        ("3.0e3", "200", "3200"),
+        ("3.14159265358979", "1e-17", "3.14159265358979001"),
+        ("-.5", "0.25", "-0.25"),
+        ("1", "-1", "0"),
+        ("1.999999999999999999999", "0", "2"),
+        ("1e-40", "-0", "0"),
+        ("5e-40", "9e-19", "0"),
+        ("100000000000000000000", "5.", "100000000000000000005"),
+    ];
+    for (one, other, expected) in cases {
+        assert_eq!(sum(one, other), expected, "{one} + {other}");
+    }
+    for wrong in ["", ".", "-", "1 ", " 1", "nan", "0x1", "1e", "1e5.0", "--1", "1.2.3"] {
+        assert_eq!(decimal(wrong.as_bytes()), Err(NO_FLOAT), "{wrong:?}");
+    }
+    for infinite in ["inf", "-Infinity", "1e300", "1e2000000000", "1701411834604692317316.873037158841057275"] {
+        assert_eq!(decimal(infinite.as_bytes()), Err(INFINITE), "{infinite:?}");
+    }
+}
+
+#[test]
+fn only_canonical_integers_are_parsed() {
+    assert_eq!(["0", "7", "-1", "-9223372036854775808"].map(|text| parse_integer(text.as_bytes())), [0, 7, -1, i64::MIN].map(Some));
+    for wrong in ["", "-", "-0", "+1", "01", " 1", "1 ", "1.0", "9223372036854775808", "x"] {
+        assert_eq!(parse_integer(wrong.as_bytes()), None, "{wrong:?}");
+    }
+}

@@ -1,0 +1,65 @@
+use super::*;
+
+#[test]
+fn a_wrong_file_is_refused_with_line_setting_and_remedy() {
+    let wrong = [
+        ("id = \"a:1\"\npears = [\"b:1\"]", 2, "there is no setting `pears`; did you mean `peers`?"),
+        ("data_dir = \"x\"", 1, "did you mean `data-dir`?"),
+        ("\nid\u{a0}= \"a:1\"", 2, "a typographic space or quote (U+00A0)"),
+        ("id = “a:1”", 1, "a typographic space or quote (U+201C)"),
+        ("config = \"x\"", 1, "there is no setting `config`"),
+        ("[server]\nid = \"a:1\"", 1, "remove [server]"),
+        ("\npeers = [a:1, b:1]", 2, "a list like this: peers = ["),
+        ("id = localhost:8001", 1, "data-dir = \"/var/lib/apexkv\""),
+        ("id = \"a:1\"\nid = \"b:1\"", 2, "this setting appears in the file twice"),
+        ("--Data_Dir = \"x\"", 1, "did you mean `data-dir`?"),
+        ("id = [\"a:1\"]", 1, "id takes a quoted string, not a value of type array"),
+        ("request-timeout = 5", 1, "invalid value '5' for request-timeout: '5' has no unit; write 5ms or 5s"),
+        ("max-connections = \"many\"", 1, "invalid value 'many' for max-connections"),
+        ("log-level = \"loud\"", 1, "invalid value 'loud' for log-level [possible values: off, error"),
+        ("segment-bytes = \"big\"", 1, "'big' is not a size such as 64MiB"),
+    ];
+    for (text, line, expected) in wrong {
+        let error = ConfigFile::parse(Path::new("x.toml"), text).expect_err("must be refused").to_string();
+        assert!(error.starts_with(&format!("x.toml line {line}: ")) && error.contains(expected), "{text:?}: {error}");
+    }
+}
+
+#[test]
+fn the_redis_role_comes_from_flag_or_file_also_for_a_command_of_the_public_flags() {
+    let scratch = tempfile::tempdir().expect("a scratch directory");
+    let path = scratch.path().join("x.toml");
+    std::fs::write(&path, "redis-role = \"master\"\n").expect("the scratch directory is writable");
+    let file = path.to_str().expect("a path in UTF-8");
+    let read = |args: &[&str]| {
+        let arguments = ["apexkv"].iter().chain(args).map(OsString::from).collect();
+        Settings::read_with(&<Flags as clap::CommandFactory>::command(), arguments).expect("valid")
+    };
+    assert!(!read(&[]).redis_role_is_master());
+    assert!(read(&["--redis-role", "master"]).redis_role_is_master());
+    assert!(read(&["--config", file]).redis_role_is_master());
+    assert!(!read(&["--config", file, "--redis-role", "raft"]).redis_role_is_master());
+    assert_eq!(read(&[]).differences(&read(&["--config", file])), ["redis-role"]);
+
+    for node in [["--id", "a:1"], ["--data-dir", "x"]] {
+        let sentinel = [&node[..], &["--listen-sentinel", "a:26379"]].concat();
+        read(&sentinel).check().expect("the default role suits Sentinel");
+        let error = read(&[&sentinel[..], &["--config", file]].concat()).check().expect_err("a contradiction").to_string();
+        assert!(error.starts_with(&format!("{file} line 1: --redis-role master cannot be combined with --listen-sentinel")), "{error}");
+    }
+}
+
+#[test]
+fn a_file_is_read_again_only_as_a_whole() {
+    let scratch = tempfile::tempdir().expect("a scratch directory");
+    let path = scratch.path().join("x.toml");
+    let write = |text: &str| std::fs::write(&path, text).expect("the scratch directory is writable");
+    write("id = \"a:1\"\n");
+    let arguments = ["apexkv".into(), "--config".into(), path.clone().into_os_string()];
+    let settings = Settings::read(arguments.to_vec()).expect("a good file");
+    write("id = \"a:1\"\nlog-level = \"debug\"\nheartbeat-interval = \"9s\"\n");
+    let error = settings.read_again().expect_err("the file contradicts itself").to_string();
+    assert!(error.contains("must be at least twice --heartbeat-interval"), "{error}");
+    write("id = \"a:1\"\nlog-level = \"debug\"\n");
+    assert_eq!(settings.differences(&settings.read_again().expect("a good file")), ["log-level"]);
+}

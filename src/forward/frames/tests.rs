@@ -1,0 +1,60 @@
+use super::*;
+use crate::runtime::fixture;
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+
+#[test]
+fn a_chunk_is_read_whole_or_not_yet_and_no_flipped_bit_passes() {
+    let (header, mut bytes) = (ChunkHeader { kind: FrameKind::EndMarker, lane: 7, frame_bytes: 9 }, Vec::new());
+    header.write(&[b"ab", b"c"], &mut bytes);
+    assert_eq!(ChunkHeader::read(&bytes).expect("valid"), Some((header, &b"abc"[..])));
+    assert!((0..bytes.len()).all(|cut| matches!(ChunkHeader::read(&bytes[..cut]), Ok(None))));
+    for bit in 0..8 * bytes.len() {
+        let mut flipped = bytes.clone();
+        flipped[bit / 8] ^= 1 << (bit % 8);
+        assert!(!matches!(ChunkHeader::read(&flipped), Ok(Some(_))), "bit {bit}");
+    }
+}
+
+#[test]
+fn an_identity_travels_without_its_secret_and_no_certificate_makes_root() {
+    let header = BatchHeader { client: 1, term: 2, timeout_ms: 3, context: 4, has_scripts: true, follows_gap: false };
+    let user = |secret: &[u8]| ClientIdentity::LoggedIn { name: "ann".to_owned(), secret: secret.to_vec(), hash: Hash::of(b"secret") };
+    let certified = |name: &str| ClientIdentity::Certified(name.to_owned());
+    for (sent, expected) in
+        [(user(b"secret"), user(b"")), (certified("ann"), certified("ann")), (certified("root"), ClientIdentity::Anonymous)]
+    {
+        let mut bytes = Vec::new();
+        header.write(&sent, &mut bytes);
+        assert!(BatchHeader::read(&mut Fields::new(&bytes)).is_ok_and(|read| read == (header, expected)));
+    }
+}
+
+/// The CRC is corrected after each change, so that the later checks are reached.
+#[test]
+fn changed_and_truncated_chunks_are_read_or_refused() {
+    let (mut random, mut counts) = (ChaCha8Rng::seed_from_u64(fixture::seed()), [0; 2]);
+    let batch = BatchHeader { client: 1, term: 2, timeout_ms: 3, context: 4, has_scripts: false, follows_gap: true };
+    let user = ClientIdentity::LoggedIn { name: "ann".to_owned(), secret: Vec::new(), hash: Hash::of(b"secret") };
+    let identities = [ClientIdentity::Anonymous, ClientIdentity::Certified("ann".to_owned()), user];
+    for identity in identities.iter().cycle().take(fixture::rounds(20_000, 200_000) as usize) {
+        let (mut payload, mut bytes) = (Vec::new(), Vec::new());
+        batch.write(identity, &mut payload);
+        if random.random_bool(0.3) {
+            payload.truncate(random.random_range(0..payload.len()));
+        }
+        ChunkHeader { kind: FrameKind::Batch, lane: 1, frame_bytes: payload.len() }.write(&[&payload], &mut bytes);
+        for _ in 0..1 << random.random_range(0..6) {
+            let at = random.random_range(0..bytes.len());
+            bytes[at] = if random.random() { random.random() } else { random.random_range(0..3) };
+        }
+        let crc = crc(&bytes);
+        LE::write_u32(&mut bytes[HEADER_BYTES - 4..], crc);
+        let Ok(Some((header, chunk))) = ChunkHeader::read(&bytes) else { continue };
+        let mut again = Vec::new();
+        header.write(&[chunk], &mut again);
+        assert!(bytes.starts_with(&again) && header.frame_bytes <= FRAME_BYTES_MAX, "{header:?} from {bytes:?}");
+        counts[usize::from(BatchHeader::read(&mut Fields::new(chunk)).is_ok())] += 1;
+    }
+    assert!(counts.iter().all(|count| *count > 100), "refused and read batch headers: {counts:?}");
+}

@@ -1,0 +1,47 @@
+use super::*;
+
+fn stats() -> NodeStats {
+    NodeStats {
+        leads: true,
+        ready: true,
+        differs: true,
+        applied: 1,
+        keys: 2,
+        index_bytes: 3,
+        disk_bytes: 4,
+        free_bytes: 5,
+        size_bytes: 6,
+        uptime_ms: 7,
+        term: 8,
+        clients: 9,
+        reads: 10,
+        writes: 11,
+        syncs: 12,
+        read_us: [13, 14],
+        write_us: [15, 16],
+        version: "0.1.0".to_owned(),
+        trouble: "disk full".to_owned(),
+        sent: 17,
+        echo: Some((18, 19)),
+        ..NodeStats::default()
+    }
+}
+
+/// Nodes of different releases read each other's stats, so these bytes must never change.
+#[test]
+fn the_bytes_are_as_documented_and_unknown_tags_are_skipped() {
+    let mut expected = vec![34, 0b10_0101];
+    (1..=8_u64).for_each(|number| expected.extend(number.to_le_bytes()));
+    (9..=16_u32).for_each(|number| expected.extend(number.to_le_bytes()));
+    expected.extend(b"\x05\x000.1.0\x09\x00disk full");
+    expected.extend([1, 0, 8, 0, 17, 0, 0, 0, 0, 0, 0, 0]);
+    expected.extend([2, 0, 16, 0, 18, 0, 0, 0, 0, 0, 0, 0, 19, 0, 0, 0, 0, 0, 0, 0]);
+    let mut bytes = Vec::new();
+    stats().encode(&mut bytes);
+    assert_eq!(bytes, expected);
+    bytes.extend([9, 0, 2, 0, 7, 7]);
+    assert_eq!(NodeStats::decode(&mut Fields::new(&bytes[1..])).expect("it follows the format"), stats());
+    for length in (1..bytes.len()).filter(|length| ![expected.len() - 32, expected.len() - 20, expected.len()].contains(length)) {
+        assert!(NodeStats::decode(&mut Fields::new(&bytes[1..length])).is_err(), "cut at {length}");
+    }
+}

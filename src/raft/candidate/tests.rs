@@ -1,0 +1,40 @@
+use super::*;
+use crate::raft::log_terms::LogTerms;
+use crate::raft::message::{Config, EntryId, Envelope};
+use crate::raft::node::Recovered;
+use crate::raft::{EqualSizes, Settings};
+
+#[test]
+fn a_vote_that_arrives_before_the_request_is_sent_does_not_count() {
+    let config = Config { voters: vec![NodeId(1), NodeId(2), NodeId(3)], learners: vec![] };
+    let log_terms = LogTerms::new(EntryId::default(), config);
+    let settings = Settings { append_bytes: 10, window_bytes: 10, ..Settings::few_ticks() };
+    let mut node = Node::new(NodeId(1), settings, 7, Recovered { hard_state: HardState::default(), outline: log_terms, commit: 0 });
+    let from_second = |term, message| Envelope { from: NodeId(2), to: NodeId(1), term, message };
+    node.tick(20);
+    node.step(from_second(0, Message::PreVoteReply { proposed_term: 1, granted: true }), true);
+    assert!(node.term() == 1 && node.durable_term() == 0, "it is a candidate in a term that is not durable yet");
+    node.step(from_second(1, Message::VoteReply { granted: true }), true);
+    assert!(!node.is_leader(), "a vote counted before the own vote was durable");
+    for _ in 0..2 {
+        node.step(from_second(1, Message::VoteReply { granted: true }), true);
+    }
+    assert!(!node.is_leader());
+}
+
+#[test]
+fn the_first_election_of_a_cluster_waits_for_a_peer_and_a_segment_only() {
+    let config = Config { voters: vec![NodeId(1), NodeId(2), NodeId(3)], learners: vec![] };
+    let recovered = Recovered { hard_state: HardState::default(), outline: LogTerms::new(EntryId::default(), config), commit: 0 };
+    for segment_after in [0, 200] {
+        let mut node = Node::new(NodeId(1), Settings::few_ticks(), 7, recovered.clone());
+        node.set_disk(segment_after == 0, false);
+        node.begin();
+        (0..segment_after).for_each(|_| node.tick(1));
+        node.set_disk(true, false);
+        // The election timeout has grown much longer by now.
+        (0..RETRY_TICKS.1).for_each(|_| node.tick(1));
+        let sent = node.ready(&EqualSizes).send;
+        assert!(sent.iter().any(|envelope| matches!(envelope.message, Message::PreVote { .. })), "{sent:?}");
+    }
+}

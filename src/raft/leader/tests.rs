@@ -1,0 +1,120 @@
+use super::*;
+use crate::raft::log_terms::LogTerms;
+use crate::raft::message::{Config, EntryId, Envelope, HardState};
+use crate::raft::node::Recovered;
+use crate::raft::{EqualSizes, Settings};
+
+/// Does the node's disk work, on a disk without latency.
+fn settle(node: &mut Node) {
+    node.take_noop();
+    if let Some((ticket, _)) = node.ready(&EqualSizes).hard_state {
+        node.hard_state_stored(ticket);
+    }
+    if node.durable() < node.last().index && node.may_write() {
+        let sequence = node.issue_write(node.last().index);
+        node.synced(sequence);
+    }
+}
+
+fn receive(node: &mut Node, peer: u32, message: Message) {
+    node.step(Envelope { from: NodeId(peer), to: NodeId(1), term: node.durable_term(), message }, true);
+}
+
+/// Returns node 1 of three as leader of term 1, with its no-op durable.
+fn leader(append_bytes: u64, window_bytes: u64) -> Node {
+    let config = Config { voters: vec![NodeId(1), NodeId(2), NodeId(3)], learners: vec![] };
+    let log_terms = LogTerms::new(EntryId::default(), config);
+    let settings = Settings { append_bytes, window_bytes, ..Settings::few_ticks() };
+    let mut node = Node::new(NodeId(1), settings, 7, Recovered { hard_state: HardState::default(), outline: log_terms, commit: 0 });
+    node.tick(20);
+    for message in [Message::PreVoteReply { proposed_term: 1, granted: true }, Message::VoteReply { granted: true }] {
+        receive(&mut node, 2, message);
+        settle(&mut node);
+    }
+    settle(&mut node);
+    assert!(node.is_leader() && node.durable() == 1, "{node:?}");
+    node
+}
+
+/// Returns the number of entries in each append that is sent to node 2 now.
+fn appends(node: &mut Node) -> Vec<u64> {
+    let counts = node.ready(&EqualSizes).send.into_iter().filter(|envelope| envelope.to == NodeId(2));
+    let counts =
+        counts.filter_map(|envelope| if let Message::Append { entries, .. } = envelope.message { Some(entries.count()) } else { None });
+    counts.collect()
+}
+
+#[test]
+fn small_appends_wait_while_another_is_in_flight_but_not_for_long() {
+    let mut node = leader(10, 1000);
+    receive(&mut node, 2, Message::Appended { matched: 1, round: 0 });
+    let propose = |node: &mut Node, count| {
+        node.propose(count).expect("it leads");
+        appends(node)
+    };
+    assert_eq!(propose(&mut node, 1), [1]);
+    assert_eq!((propose(&mut node, 1), propose(&mut node, 2)), (vec![], vec![]));
+    receive(&mut node, 2, Message::Appended { matched: 2, round: 0 });
+    assert_eq!(appends(&mut node), [3], "after a reply they are sent together");
+    // The leader's own disk does not matter, however long it takes.
+    node.issue_write(5);
+    assert!(propose(&mut node, 1).is_empty());
+    assert_eq!(node.ticks_to_deadline(), 2);
+    node.tick(1);
+    assert!(appends(&mut node).is_empty());
+    node.tick(1);
+    assert_eq!(appends(&mut node), [1], "after two ticks they are sent without a reply");
+    assert_eq!(propose(&mut node, 25), [10, 10], "full appends do not wait");
+}
+
+#[test]
+fn a_leader_is_obstructed_when_nothing_commits_and_too_few_have_space() {
+    let mut node = leader(10, 10);
+    let deliver = |node: &mut Node, peer, message| {
+        receive(node, peer, message);
+        settle(node);
+    };
+    let beat = |able| Message::HeartbeatReply { round: 0, verified: 0, able, short: false };
+    let both_reply = |node: &mut Node, able: [bool; 2]| {
+        node.tick(1);
+        deliver(node, 2, beat(able[0]));
+        deliver(node, 3, beat(able[1]));
+        node.is_obstructed(true)
+    };
+    assert!((0..9).all(|_| !both_reply(&mut node, [false, false])), "the entry has not waited for long");
+    assert!(both_reply(&mut node, [false, false]));
+    assert!(!both_reply(&mut node, [false, true]), "one of two followers is enough");
+    assert!(both_reply(&mut node, [false, false]));
+    node.step(Envelope { from: NodeId(2), to: NodeId(1), term: 1, message: Message::Appended { matched: 1, round: 0 } }, true);
+    settle(&mut node);
+    assert_eq!(node.commit(), 1);
+    assert!((0..30).all(|_| !both_reply(&mut node, [false, false])), "nothing waits to be committed");
+    let full = |short| Message::HeartbeatReply { round: 0, verified: 0, able: false, short };
+    for (peer, short, obstructed) in [(2, true, false), (3, true, true), (3, true, true), (2, false, false)] {
+        deliver(&mut node, peer, full(short));
+        assert_eq!(node.is_obstructed(false), obstructed, "after node {peer} said {short}");
+        assert!(!node.is_obstructed(true), "deleting keys frees space");
+    }
+}
+
+#[test]
+fn a_new_leader_accepts_no_entries_for_which_the_others_may_have_no_space() {
+    // Either the others' disks were full in its previous term as leader, or its own disk is full.
+    for others_full in [true, false] {
+        let mut node = leader(10, 10);
+        for peer in [2, 3] {
+            receive(&mut node, peer, Message::HeartbeatReply { round: 0, verified: 0, able: false, short: others_full });
+        }
+        node.step(Envelope { from: NodeId(2), to: NodeId(1), term: 2, message: Message::Heartbeat { commit: 0, round: 0 } }, true);
+        settle(&mut node);
+        assert!(!node.is_leader());
+        receive(&mut node, 2, Message::TimeoutNow);
+        settle(&mut node);
+        node.set_short(!others_full);
+        receive(&mut node, 2, Message::VoteReply { granted: true });
+        assert!(node.is_leader() && node.is_obstructed(false));
+        node.set_short(false);
+        receive(&mut node, 3, Message::HeartbeatReply { round: 0, verified: 0, able: true, short: false });
+        assert!(!node.is_obstructed(false));
+    }
+}

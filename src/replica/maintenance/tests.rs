@@ -1,0 +1,432 @@
+//! Tests of how much log a leader of three nodes keeps for a follower that needs snapshots, and of how a node handles its own corruption.
+//! The disk is simulated, and the test does the work of the disk threads.
+
+use crate::raft::{Entries, EntryId, Envelope, Message, NodeId, Settings, TermRun};
+use crate::replica::actions::Outgoing;
+use crate::replica::age::LEADS;
+use crate::replica::controller::commands::{CommandVerdict, MembershipCommand};
+use crate::replica::event::{DataStatus, Event, Incoming, MembershipRequest, Request};
+use crate::replica::fixture::Fixture;
+use crate::replica::start::Limits;
+use crate::runtime::mailbox::bounded;
+use crate::storage::files::record::{Operation, encode_operation, encode_operations, seal};
+use crate::storage::files::state_hash::StateHash;
+
+const RETAINED: u64 = 1 << 20;
+pub(in crate::replica) const SECOND: NodeId = NodeId(2);
+pub(in crate::replica) const THIRD: NodeId = NodeId(3);
+
+/// Node 1 as leader. Node 2 replies immediately, node 3 only when the test says so.
+pub(in crate::replica) struct LeaderFixture {
+    pub(in crate::replica) node: Fixture,
+    /// The last entries of the snapshots for the third node.
+    offered: Vec<u64>,
+    /// The second node has a full disk.
+    disk_full: bool,
+    /// Node 3 replies to heartbeats, but accepts no entry.
+    pub(in crate::replica) hangs: bool,
+    /// The nodes that were sent `TimeoutNow`.
+    pub(in crate::replica) successors: Vec<NodeId>,
+}
+
+impl LeaderFixture {
+    fn new() -> LeaderFixture {
+        LeaderFixture::with(Settings::default())
+    }
+
+    pub(in crate::replica) fn with(settings: Settings) -> LeaderFixture {
+        let limits = Limits { retain_log_bytes: RETAINED, ..Limits::default() };
+        let node = Fixture::of_cluster(3, Vec::new(), settings, limits);
+        let mut leading = LeaderFixture { node, offered: Vec::new(), disk_full: false, hangs: false, successors: Vec::new() };
+        leading.pass(1_000);
+        assert!(leading.node.replica.is_leader(), "{:?}", leading.node.replica.position());
+        leading
+    }
+
+    pub(in crate::replica) fn receive(&mut self, from: NodeId, message: Message) {
+        let envelope = Envelope { from, to: NodeId(1), term: self.node.replica.node().durable_term(), message };
+        self.node.replica.handle(Event::Peer(Incoming { envelope, records: Vec::new() }));
+    }
+
+    fn turn(&mut self) {
+        let actions = self.node.turn();
+        for snapshot in actions.snapshots {
+            assert_eq!(snapshot.to, THIRD);
+            self.offered.push(snapshot.snapshot.last.index);
+        }
+        actions.send.into_iter().for_each(|outgoing| self.reply_to(outgoing));
+    }
+
+    fn reply_to(&mut self, Outgoing { envelope, .. }: Outgoing) {
+        if let Message::TimeoutNow = envelope.message {
+            self.successors.push(envelope.to);
+        }
+        let reply = match envelope.message {
+            Message::Append { prev, .. } if envelope.to == THIRD && self.node.replica.node().matched(THIRD) == Some(0) => {
+                Message::AppendRejected { prev_index: prev.index, hint: EntryId::default(), round: 0 }
+            }
+            Message::Heartbeat { round, .. } if envelope.to == THIRD && self.hangs => {
+                Message::HeartbeatReply { round, verified: 0, able: !self.disk_full, short: self.disk_full }
+            }
+            _ if envelope.to != SECOND => return,
+            Message::PreVote { proposed_term, .. } => Message::PreVoteReply { proposed_term, granted: true },
+            Message::Vote { .. } => Message::VoteReply { granted: true },
+            Message::Append { prev, entries, .. } => Message::Appended { matched: prev.index + entries.count(), round: 0 },
+            Message::Heartbeat { round, .. } => {
+                Message::HeartbeatReply { round, verified: 0, able: !self.disk_full, short: self.disk_full }
+            }
+            _ => return,
+        };
+        self.receive(envelope.to, reply);
+    }
+
+    pub(in crate::replica) fn pass(&mut self, ms: u64) {
+        for _ in 0..ms {
+            self.node.replica.tick(1);
+            self.turn();
+        }
+    }
+
+    /// Sets a few keys again and again, about this many bytes of log in all.
+    pub(in crate::replica) fn write(&mut self, bytes: usize) {
+        for number in 0..bytes / 20_000 {
+            let mut records = Vec::new();
+            encode_operation(&mut records, &Operation::Set { key: &[number as u8 % 50], value: &[7; 20_000] });
+            self.node.request(vec![Request::Write { slot: 0 }], records);
+            self.pass(10);
+        }
+        self.pass(100);
+    }
+
+    /// Fills the disks of all nodes.
+    fn fill(&mut self) {
+        self.node.disk.set_free_bytes(Some(0));
+        for number in 0_u32.. {
+            if self.node.replica.position().no_room.is_some() {
+                break;
+            }
+            let mut records = Vec::new();
+            encode_operation(&mut records, &Operation::Set { key: &number.to_le_bytes(), value: &[7; 20_000] });
+            self.node.request(vec![Request::Write { slot: 0 }], records);
+            self.pass(10);
+        }
+        self.disk_full = true;
+        self.pass(1_000);
+    }
+
+    /// Tries to delete `count` keys with one record. Returns whether the record was accepted.
+    fn remove(&mut self, count: u32) -> bool {
+        let keys: Vec<String> = (0..count).map(|number| format!("{number:040}")).collect();
+        let mut records = Vec::new();
+        encode_operations(&mut records, &keys.iter().map(|key| Operation::Delete { key: key.as_bytes() }).collect::<Vec<_>>());
+        let before = self.node.replica.node().last();
+        self.node.request(vec![Request::Write { slot: 0 }], records);
+        self.pass(100);
+        self.node.replica.node().last() > before
+    }
+
+    /// Writes until node 3 needs a snapshot and one is being sent. Returns its last index.
+    fn until_offered(&mut self) -> u64 {
+        self.write(10 << 20);
+        self.pass(2_000);
+        let last = *self.offered.last().unwrap_or_else(|| panic!("no snapshot: {:?}", self.node.replica.position()));
+        assert_eq!(self.offered.len(), 1, "one snapshot at a time");
+        last
+    }
+
+    /// Lets node 3 acknowledge all entries up to `matched`.
+    fn third_has(&mut self, matched: u64) {
+        self.receive(THIRD, Message::SnapshotReply { matched });
+        self.receive(THIRD, Message::Appended { matched, round: 0 });
+    }
+
+    fn first(&self) -> u64 {
+        self.node.replica.position().first
+    }
+}
+
+#[test]
+fn entries_written_during_a_snapshot_stay_until_the_follower_has_them() {
+    let mut leading = LeaderFixture::new();
+    let last = leading.until_offered();
+    // While the files are being sent, clients write twice as much as the log would keep for a live follower.
+    leading.write(8 << 20);
+    assert!(leading.first() <= last + 1, "the log is kept while the snapshot is under way");
+    leading.third_has(last);
+    leading.node.replica.handle(Event::SnapshotEnded(THIRD));
+    // The follower catches up slowly, while the clients keep writing.
+    let mut matched = last;
+    while matched < leading.node.replica.position().last.index {
+        leading.pass(2_000);
+        assert!(leading.first() <= matched + 1, "entries after {matched} have left the log: it begins with {}", leading.first());
+        leading.write(1 << 20);
+        matched = (matched + 150).min(leading.node.replica.position().last.index);
+        leading.third_has(matched);
+    }
+    leading.pass(2_000);
+    assert_eq!(leading.offered, [last], "it needs no other snapshot");
+    // From now on it is a follower like any other.
+    leading.write(8 << 20);
+    leading.pass(2_000);
+    assert!(leading.first() > matched + 1, "the log begins with {} still", leading.first());
+}
+
+#[test]
+fn the_log_is_kept_for_a_minute_for_a_stalled_follower() {
+    let mut leading = LeaderFixture::new();
+    let last = leading.until_offered();
+    leading.write(8 << 20);
+    leading.third_has(last);
+    leading.node.replica.handle(Event::SnapshotEnded(THIRD));
+    leading.pass(50_000);
+    assert!(leading.first() <= last + 1);
+    leading.pass(12_000);
+    assert!(leading.first() > last + 1, "the log begins with {} still", leading.first());
+}
+
+#[test]
+fn a_very_slow_snapshot_does_not_fill_the_disk_with_log() {
+    let mut leading = LeaderFixture::new();
+    let last = leading.until_offered();
+    leading.write(5 << 20);
+    assert!(leading.first() <= last + 1);
+    leading.write(24 << 20);
+    assert!(leading.first() > last + 1, "far more than it should be is kept");
+
+    let mut leading = LeaderFixture::new();
+    let last = leading.until_offered();
+    leading.write(8 << 20);
+    leading.node.disk.set_free_bytes(Some(100_000));
+    leading.write(4 << 20);
+    leading.pass(3_000);
+    assert!(leading.first() > last + 1, "on a full disk nothing is kept for it");
+}
+
+#[test]
+fn a_leader_steps_down_if_the_others_have_no_space_for_its_entries() {
+    let mut leading = LeaderFixture::new();
+    let mut records = Vec::new();
+    encode_operation(&mut records, &Operation::Set { key: b"k", value: b"v" });
+    leading.node.request(vec![Request::Write { slot: 0 }], records);
+    for _ in 0..5_000 {
+        leading.node.replica.tick(1);
+        leading.node.turn();
+        for follower in [SECOND, THIRD] {
+            leading.receive(follower, Message::HeartbeatReply { round: 0, verified: 0, able: false, short: true });
+        }
+    }
+    assert!(!leading.node.replica.is_leader(), "{:?}", leading.node.replica.position());
+}
+
+#[test]
+fn full_followers_get_only_removals_that_fit_a_spare_segment() {
+    let mut leading = LeaderFixture::new();
+    leading.disk_full = true;
+    // From now on the third node is silent.
+    let matched = leading.node.replica.node().last().index;
+    leading.receive(THIRD, Message::Appended { matched, round: 0 });
+    leading.pass(1_000);
+    assert_eq!([600, 400, 600].map(|count| leading.remove(count)), [false, true, false]);
+}
+
+#[test]
+fn removals_wait_for_a_full_follower_that_has_just_begun_to_lag() {
+    let mut leading = LeaderFixture::new();
+    leading.hangs = true;
+    leading.fill();
+    let matched = leading.node.replica.node().last().index;
+    leading.third_has(matched);
+    // A time without writes does not count as delay.
+    leading.pass(10_000);
+    assert_eq!([400, 400].map(|count| leading.remove(count)), [true, false]);
+    leading.pass(5_000);
+    assert!(leading.remove(400), "it does not hold up the others for ever");
+}
+
+#[test]
+fn a_full_node_keeps_its_log_for_a_minute_for_a_stalled_voter() {
+    let mut leading = LeaderFixture::new();
+    leading.fill();
+    // From now on the third node is silent.
+    let matched = leading.node.replica.node().last().index;
+    leading.third_has(matched);
+    leading.pass(1_000);
+    let removed = (0..200).filter(|_| leading.remove(400)).count();
+    assert!((60..200).contains(&removed), "{removed} removals were taken, until no more spare segments may be used");
+    leading.pass(30_000);
+    assert!(leading.first() <= matched + 1, "the log begins with {}, and the third node has {matched}", leading.first());
+    leading.pass(30_000);
+    assert!(leading.first() > matched + 1 && leading.remove(400), "space is freed without waiting for it");
+}
+
+#[test]
+fn deleted_values_are_freed_without_further_writes_after_a_merge_ran_out_of_space() {
+    let mut leading = LeaderFixture::new();
+    leading.write(2 << 20);
+    let mut records = Vec::new();
+    let keys: Vec<u8> = (0..40).collect();
+    encode_operations(&mut records, &keys.chunks(1).map(|key| Operation::Delete { key }).collect::<Vec<_>>());
+    leading.node.request(vec![Request::Write { slot: 0 }], records);
+    leading.pass(3_000);
+    let last = leading.node.replica.position().last.index;
+    assert!(leading.node.replica.position().hinted < last);
+    leading.node.replica.handle(Event::NotMerged { damaged: None });
+    leading.pass(3_000);
+    assert_eq!(leading.node.replica.position().hinted, last);
+}
+
+#[test]
+fn a_follower_without_space_for_one_large_value_tells_its_leader() {
+    let mut node = follower();
+    node.node.disk.set_free_bytes(Some(3 << 19));
+    let prev = node.node.replica.node().last();
+    let mut records = Vec::new();
+    encode_operation(&mut records, &Operation::Set { key: b"long", value: &vec![7; 2 << 20] });
+    seal(&mut records, EntryId { term: 9, index: prev.index + 1 });
+    let entries = Entries { runs: vec![TermRun { term: 9, count: 1 }], configs: Vec::new() };
+    let message = Message::Append { prev, entries, commit: 0, round: 0 };
+    let envelope = Envelope { from: SECOND, to: NodeId(1), term: 9, message };
+    node.node.replica.handle(Event::Peer(Incoming { envelope, records }));
+    node.pass(10);
+    let reply = node.node.replica.node().standing_answer().expect("it follows").message;
+    assert!(matches!(reply, Message::HeartbeatReply { short: true, .. }), "{reply:?}");
+    assert_eq!(node.node.replica.node().last(), prev);
+}
+
+#[test]
+fn a_leader_that_gets_no_log_segment_transfers_leadership() {
+    let mut leading = LeaderFixture::new();
+    leading.node.preparer_hangs = true;
+    leading.pass(5_000);
+    assert_eq!(leading.successors, [], "it needs none yet");
+    leading.write(3 << 20);
+    leading.pass(4_000);
+    assert!(leading.successors.contains(&SECOND), "{:?}", leading.node.replica.position());
+}
+
+#[test]
+fn a_leader_with_corruption_transfers_leadership() {
+    let mut leading = LeaderFixture::new();
+    leading.pass(1_000);
+    assert_eq!(leading.successors, []);
+    leading.node.replica.handle(Event::Damaged("00000001.log is corrupt".to_owned()));
+    leading.pass(500);
+    assert!(leading.successors.contains(&SECOND), "{:?}", leading.node.replica.position());
+    assert!(!leading.successors.contains(&THIRD), "the third node does not answer");
+}
+
+/// A follower of the second node.
+fn follower() -> LeaderFixture {
+    let mut node = LeaderFixture::new();
+    let envelope = Envelope { from: SECOND, to: NodeId(1), term: 9, message: Message::Heartbeat { commit: 0, round: 0 } };
+    node.node.replica.handle(Event::Peer(Incoming { envelope, records: Vec::new() }));
+    node.turn();
+    node
+}
+
+/// Like [`follower`], with corruption. `at_start` means that it was found at startup, and could not be repaired then.
+fn corrupt_follower(at_start: bool) -> LeaderFixture {
+    let mut node = follower();
+    if at_start {
+        node.node.replica.begin_damaged("00000001.hint is corrupt", false);
+    } else {
+        node.node.replica.handle(Event::Damaged("00000001.log is corrupt".to_owned()));
+    }
+    node.turn();
+    assert!(!node.node.replica.is_leader());
+    node
+}
+
+#[test]
+fn a_follower_with_corruption_restarts_when_other_nodes_can_repair_it() {
+    let last = corrupt_follower(false).node.replica.node().last();
+    let behind = DataStatus { running: true, whole: true, filled: true, has_state: true, last: EntryId::default() };
+    let whole = DataStatus { last, ..behind };
+    let (corrupt, empty) = (DataStatus { whole: false, ..whole }, DataStatus { whole: false, filled: false, ..whole });
+    let repairing = DataStatus { last, ..DataStatus::default() };
+    // Each case has the others' replies, and whether the node restarts with corrupt entries and with any other corruption.
+    let cases: [(&[DataStatus], bool, bool); 9] = [
+        (&[], false, false),
+        (&[behind], false, false),
+        (&[behind, behind], true, true),
+        // The cluster needs this node as long as the others do not form a majority.
+        (&[whole], false, false),
+        (&[whole, empty], false, false),
+        (&[whole, repairing], false, false),
+        (&[corrupt, corrupt], true, false),
+        (&[corrupt, whole], true, true),
+        (&[whole, whole], true, true),
+    ];
+    for (statuses, entries, anything) in cases {
+        for (at_start, expected) in [(false, entries), (true, anything)] {
+            let mut node = corrupt_follower(at_start);
+            node.node.replica.handle(Event::Standings([SECOND, THIRD].into_iter().zip(statuses.iter().copied()).collect()));
+            assert_eq!(node.node.replica.flush().begin_anew, expected, "{statuses:?}, at the start: {at_start}");
+        }
+    }
+}
+
+#[test]
+fn a_follower_with_a_full_disk_restarts_only_to_repair_its_log() {
+    let mut node = corrupt_follower(false);
+    let last = node.node.replica.node().last();
+    let whole = DataStatus { running: true, whole: true, filled: true, has_state: true, last };
+    for (event, expected) in [(Event::NotPrepared("full".to_owned()), false), (Event::NotHinted { retry: false }, true)] {
+        node.node.replica.handle(event);
+        node.node.replica.handle(Event::Standings(vec![(SECOND, whole), (THIRD, whole)]));
+        assert_eq!(node.node.replica.flush().begin_anew, expected);
+    }
+}
+
+#[test]
+fn a_snapshot_that_a_node_without_its_state_cannot_use_is_not_sent_in_a_loop() {
+    let mut node = corrupt_follower(true);
+    let received = node.node.snapshots.begin(EntryId { term: 9, index: 50 }, StateHash::START);
+    let received = received.finish(node.node.replica.membership_entry().clone()).expect("the disk works");
+    let (unwanted, waits) = bounded(1);
+    node.node.replica.handle(Event::Received { received: Box::new(received), term: 9, unwanted });
+    node.turn();
+    assert!(matches!(waits.try_recv(), Err(crossbeam_channel::TryRecvError::Empty)), "the sender may begin the next one");
+    drop(node);
+    assert!(matches!(waits.try_recv(), Err(crossbeam_channel::TryRecvError::Disconnected)));
+}
+
+#[test]
+fn a_snapshot_is_installed_only_if_the_log_lacks_its_last_entry() {
+    let mut node = follower().node;
+    let last = node.replica.node().last();
+    for (snapshot, expected) in [(last, false), (EntryId { term: 9, index: last.index + 50 }, true)] {
+        let received = node.snapshots.begin(snapshot, StateHash::START);
+        let received = received.finish(node.replica.membership_entry().clone()).expect("the disk works");
+        node.replica.handle(Event::Received { received: Box::new(received), term: 9, unwanted: bounded(1).0 });
+        let installed = (0..5).any(|_| node.turn().begin_anew);
+        assert_eq!(installed, expected, "a snapshot that ends with {snapshot}; the log ends with {last}");
+    }
+}
+
+#[test]
+fn a_former_leader_dates_its_state_from_when_it_was_last_certain_to_lead() {
+    let mut leading = LeaderFixture::new();
+    leading.node.replica.set_clock(50_000);
+    assert!(leading.node.replica.fresh_at() & LEADS > 0);
+    (0..5_000).for_each(|_| leading.node.replica.tick(1));
+    assert!(!leading.node.replica.is_leader(), "no other node answers");
+    assert_eq!(leading.node.replica.fresh_at(), 50_000 - leading.node.replica.node().patience());
+}
+
+/// The third node is dead, and a new leader has not noticed that yet.
+#[test]
+fn a_reelected_leader_does_not_evaluate_commands_by_what_it_knew_before() {
+    let mut leading = LeaderFixture::new();
+    leading.pass(5_000);
+    (0..5_000).for_each(|_| leading.node.replica.tick(1));
+    assert!(!leading.node.replica.is_leader(), "no other node answers");
+    while leading.node.replica.node().may_change().is_err() {
+        leading.pass(1);
+    }
+    let (answer, answers) = bounded(1);
+    let order = MembershipCommand::Remove { member: SECOND, accepts_less: true };
+    leading.node.replica.handle(Event::Order(MembershipRequest { order, answer }));
+    let verdict = answers.try_recv().expect("a leader replies immediately");
+    assert_eq!(verdict, Ok(CommandVerdict::Busy("the leader was elected only a moment ago".to_owned())));
+}

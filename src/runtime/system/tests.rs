@@ -1,0 +1,84 @@
+use super::*;
+
+/// Names and contents.
+type Files = [(&'static str, &'static str)];
+
+/// A machine with 8 GiB and 5,000 threads, of which 900 run, and these files.
+fn machine(files: &Files) -> tempfile::TempDir {
+    let root = tempfile::tempdir().expect("a scratch directory");
+    let usual = [
+        ("proc/meminfo", "MemTotal:        8388608 kB\nMemFree:          123456 kB\n"),
+        ("proc/loadavg", "0.20 0.18 0.12 1/900 11206\n"),
+        ("proc/sys/kernel/threads-max", "5000\n"),
+    ];
+    for (name, content) in usual.iter().chain(files) {
+        let path = root.path().join(name);
+        fs::create_dir_all(path.parent().expect("a folder")).expect("the scratch directory is writable");
+        fs::write(path, content).expect("the scratch directory is writable");
+    }
+    root
+}
+
+#[test]
+fn memory_is_the_smallest_limit_of_all_groups() {
+    const GROUP: &str = "0::/apps.slice/kv.service\n";
+    let cases: [(&str, &Files, u64); 6] = [
+        ("no groups", &[], 8 << 30),
+        ("no limit", &[("proc/self/cgroup", GROUP), ("sys/fs/cgroup/apps.slice/kv.service/memory.max", "max\n")], 8 << 30),
+        ("own limit", &[("proc/self/cgroup", GROUP), ("sys/fs/cgroup/apps.slice/kv.service/memory.max", "268435456\n")], 256 << 20),
+        ("limit of the group around it", &[("proc/self/cgroup", GROUP), ("sys/fs/cgroup/apps.slice/memory.max", "1048576\n")], 1 << 20),
+        ("a container", &[("proc/self/cgroup", "0::/\n"), ("sys/fs/cgroup/memory.max", "1048576\n")], 1 << 20),
+        (
+            "a container of version 1",
+            &[("proc/self/cgroup", "5:pids:/docker/1\n4:memory:/docker/1\n"), ("sys/fs/cgroup/memory/memory.limit_in_bytes", "1048576\n")],
+            1 << 20,
+        ),
+    ];
+    for (case, files, expected) in cases {
+        assert_eq!(memory_bytes(machine(files).path()), expected, "{case}");
+    }
+}
+
+#[test]
+fn keys_get_six_tenths_of_a_small_group() {
+    let group = [("proc/self/cgroup", "0::/\n"), ("sys/fs/cgroup/memory.max", "1000000\n")];
+    assert_eq!(index_bytes_in(machine(&group).path()), 600_000);
+}
+
+#[test]
+fn a_small_group_has_memory_for_few_connections() {
+    let group = [("proc/self/cgroup", "0::/\n"), ("sys/fs/cgroup/memory.max", "268435456\n")];
+    assert_eq!(memory_for_clients(machine(&group).path()).0, 455);
+}
+
+#[test]
+fn clients_leave_a_node_the_threads_that_it_needs() {
+    // free threads, peers, for clients
+    let cases = [
+        (usize::MAX, 2, usize::MAX - 132),
+        (10_000, 2, 9_868),
+        (10_000, 6, 9_828),
+        (264, 2, 132),
+        (263, 2, 132),
+        (100, 2, 50),
+        (100, 6, 50),
+        (3, 0, 2),
+        (1, 0, 1),
+        (0, 0, 1),
+    ];
+    for (free, peers, expected) in cases {
+        assert_eq!(share_of_clients(free, peers), expected, "{free} free threads, {peers} peers");
+    }
+}
+
+#[test]
+fn threads_are_those_that_the_tightest_limit_leaves() {
+    let group = [("proc/self/cgroup", "0::/kv\n"), ("sys/fs/cgroup/kv/pids.max", "400"), ("sys/fs/cgroup/kv/pids.current", "3")];
+    let processes = [("proc/17/task/17/comm", "a"), ("proc/17/task/18/comm", "b"), ("proc/20/task/20/comm", "c")];
+    assert_eq!(free_threads(machine(&[]).path(), None), (4100, "kernel.threads-max"));
+    assert_eq!(free_threads(machine(&group).path(), None).0, 397);
+    let machine = machine(&processes);
+    let user = fs::metadata(machine.path()).expect("it is there").uid();
+    assert_eq!(free_threads(machine.path(), Some((150, user))), (147, "ulimit -u"));
+    assert_eq!(free_threads(machine.path(), Some((150, user + 1))), (150, "ulimit -u"));
+}

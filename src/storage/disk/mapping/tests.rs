@@ -1,0 +1,116 @@
+use super::*;
+use std::{os::unix::process::ExitStatusExt, process::Command};
+
+const CHILD: &str = "APEXKV_TEST_SIGBUS_CHILD";
+const NOTES: &str = "APEXKV_TEST_SIGBUS_NOTES";
+
+fn scratch(length: usize) -> (tempfile::TempDir, std::path::PathBuf, File) {
+    let directory = tempfile::tempdir().expect("a scratch directory can be made");
+    let path = directory.path().join("segment");
+    let bytes: Vec<u8> = (0..length).map(|i| i as u8).collect();
+    std::fs::write(&path, bytes).expect("a scratch file can be written");
+    let file = File::open(&path).expect("a scratch file can be opened");
+    (directory, path, file)
+}
+
+fn read(map: &Arc<dyn Mapping>, offset: u64, length: usize) -> Vec<u8> {
+    let mut copy = Vec::new();
+    map.with(offset, length, &mut |bytes| copy = bytes.to_vec());
+    copy
+}
+
+#[test]
+fn hands_out_exactly_the_range_asked_for() {
+    let (_directory, path, file) = scratch(10_000);
+    let map = map(&file, &path).expect("a file can be mapped");
+    assert_eq!(read(&map, 0, 3), [0, 1, 2]);
+    assert_eq!(read(&map, 9_998, 2), [9_998_usize as u8, 9_999_usize as u8]);
+    assert!(read(&map, 10_000, 0).is_empty());
+}
+
+#[test]
+fn an_empty_file_can_be_mapped() {
+    let (_directory, path, file) = scratch(0);
+    assert!(read(&map(&file, &path).expect("an empty file can be mapped"), 0, 0).is_empty());
+}
+
+#[test]
+#[should_panic(expected = "2 bytes at offset 9999 exceed a mapping of 10000 bytes")]
+fn a_range_beyond_the_map_panics() {
+    let (_directory, path, file) = scratch(10_000);
+    read(&map(&file, &path).expect("a file can be mapped"), 9_999, 2);
+}
+
+#[test]
+fn the_table_forgets_a_map_that_is_dropped() {
+    let (_directory, path, file) = scratch(4096);
+    let map = MmapOptions::new().map_raw_read_only(&file).expect("a file can be mapped");
+    let start = map.as_ptr() as usize;
+    let entry = register(start, 4096, &path).expect("the table has a free entry");
+    assert_eq!(entry.offset_of(start + 17), Some(17));
+    assert_eq!(entry.offset_of(start + 4096), None);
+    drop(FileMapping { map, length: 4096, entry: Some(entry) });
+    assert!(TABLE.iter().all(|entry| entry.offset_of(start + 17).is_none() || entry.start.load(Ordering::Relaxed) != start));
+}
+
+/// Not a test by itself: the following tests run it as a child process that receives SIGBUS.
+#[test]
+fn sigbus_child() {
+    let Ok(mode) = std::env::var(CHILD) else { return };
+    let notes = std::env::var_os(NOTES).map(std::path::PathBuf::from).expect("a directory for the note");
+    install_sigbus_handler(&notes).expect("a handler can be installed");
+    if mode == "restart" {
+        let (note, older) = (notes.join(NOTE), notes.join("older"));
+        match (note.exists(), older.exists()) {
+            (true, true) => return,
+            (true, false) => std::fs::rename(&note, &older).expect("the directory is writable"),
+            _ => {}
+        }
+        keep_arguments(std::env::args_os()).expect("arguments hold no zero byte");
+    }
+    if mode == "elsewhere" {
+        // SAFETY: sends a signal to this process.
+        unsafe { libc::raise(libc::SIGBUS) };
+    }
+    let (_directory, path, file) = scratch(16_384);
+    let map = map(&file, &path).expect("a file can be mapped");
+    assert_eq!(read(&map, 9_000, 1), [9_000_usize as u8]);
+    File::options().write(true).open(&path).and_then(|file| file.set_len(0)).expect("a file can be truncated");
+    read(&map, 9_000, 1);
+}
+
+fn run_child(mode: &str, notes: &Path) -> std::process::Output {
+    Command::new(std::env::current_exe().expect("the path of the test binary is known"))
+        .args(["storage::disk::mapping::tests::sigbus_child", "--exact", "--nocapture"])
+        .env(CHILD, mode)
+        .env(NOTES, notes)
+        .output()
+        .expect("the test binary can be started again")
+}
+
+#[test]
+fn an_unreadable_page_exits_the_process_with_file_and_offset() {
+    let notes = tempfile::tempdir().expect("a scratch directory can be made");
+    let output = run_child("map", notes.path());
+    let text = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(EXIT_RESTART), "stderr: {text}");
+    let line = text.lines().find(|line| line.starts_with("fatal: ")).unwrap_or_default();
+    assert!(line.contains("/segment cannot be read at offset 9000 (SIGBUS)"), "stderr: {text}");
+    let note = std::fs::read_to_string(notes.path().join(NOTE)).expect("a note for the next start");
+    assert_eq!(note.trim_end(), line);
+}
+
+#[test]
+fn a_process_that_saved_its_arguments_restarts_on_every_sigbus() {
+    let notes = tempfile::tempdir().expect("a scratch directory can be made");
+    let output = run_child("restart", notes.path());
+    let text = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "stderr: {text}");
+    assert_eq!(text.lines().filter(|line| line.starts_with("fatal: ")).count(), 2, "stderr: {text}");
+}
+
+#[test]
+fn sigbus_outside_a_map_keeps_its_default_action() {
+    let output = run_child("elsewhere", Path::new("/"));
+    assert_eq!(output.status.signal(), Some(libc::SIGBUS), "stderr: {}", String::from_utf8_lossy(&output.stderr));
+}

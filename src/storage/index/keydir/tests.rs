@@ -1,0 +1,71 @@
+use super::*;
+use rand::{Rng, RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+use std::collections::BTreeMap;
+
+fn value(version: u64) -> ValueEntry {
+    ValueEntry::new(version, Location { segment: 1, offset: version as u32, bytes: 40 }, 3, false)
+}
+
+#[test]
+fn it_behaves_like_an_ordered_map() {
+    let seed: u64 = rand::random();
+    let mut random = ChaCha8Rng::seed_from_u64(seed);
+    let mut model = BTreeMap::<Box<[u8]>, u64>::new();
+    for _ in 0..random.random_range(0..3_000) {
+        model.insert(format!("{:x}", random.next_u32() % 5_000).into_bytes().into(), 0);
+    }
+    let mut keydir = Keydir::from_sorted(model.keys().map(|key| (&**key, value(0), 0)), 0);
+    for version in 1..30_000 {
+        let key: Box<[u8]> = format!("{:x}", random.next_u32() % 5_000).into_bytes().into();
+        match random.random_range(0..3) {
+            0 => {
+                assert_eq!(keydir.remove(&key).map(|value| value.version), model.remove(&key), "seed {seed}");
+            }
+            _ => {
+                keydir.put(&key, value(version), 0);
+                model.insert(key.clone(), version);
+            }
+        }
+        assert_eq!(keydir.len(), model.len(), "seed {seed}");
+        if version % 50 == 0 {
+            let cursor = key.clone();
+            let prefix = &key[..1];
+            let page = keydir.page(prefix, &cursor).map(|(key, value)| (key, value.version));
+            let expected = model.iter().filter(|(key, _)| key.starts_with(prefix) && **key > cursor);
+            assert!(page.eq(expected.map(|(key, version)| (&**key, *version))), "seed {seed}, version {version}");
+            assert_eq!(keydir.get(&key).map(|value| value.version), model.get(&key).copied(), "seed {seed}");
+        }
+    }
+    assert!(keydir.page(b"", b"").map(|(key, _)| key).eq(model.keys().map(|key| &**key)), "seed {seed}");
+}
+
+#[test]
+fn a_key_takes_little_more_than_its_bytes() {
+    let seed: u64 = rand::random();
+    let mut random = ChaCha8Rng::seed_from_u64(seed);
+    let mut keydir = Keydir::default();
+    let empty = keydir.bytes();
+    for version in 0..200_000 {
+        keydir.put(&random.random::<[u8; 16]>(), value(version), 0);
+    }
+    let (bytes, ordered) = ((keydir.bytes() - empty) / 200_000, keydir.ordered.bytes() / 200_000);
+    assert!(bytes - 16 <= 56, "seed {seed}: {bytes} bytes for a key of 16");
+    assert!(ordered <= 12, "seed {seed}: {ordered} bytes of them for the order");
+    let mut again = Keydir::from_sorted(keydir.page(b"", b"").map(|(key, value)| (key, *value, 0)), 0);
+    assert!(again.bytes() <= keydir.bytes(), "seed {seed}: {} bytes after a start", again.bytes());
+    let keys: Vec<Vec<u8>> = keydir.page(b"", b"").map(|(key, _)| key.to_vec()).collect();
+    let full = again.bytes();
+    keys.iter().for_each(|key| assert!(again.remove(key).is_some()));
+    keys.iter().for_each(|key| assert!(again.put(key, value(1), 0).is_none()));
+    assert!(again.bytes() <= full + full / 5, "seed {seed}: {full} bytes became {}", again.bytes());
+}
+
+#[test]
+fn expected_keys_reserve_no_more_capacity_than_growing_would_take() {
+    let keys: Vec<[u8; 4]> = (0..20_000_u32).map(|number| std::array::from_fn(|digit| (number >> (24 - 8 * digit)) as u8)).collect();
+    let pairs = || keys.iter().map(|key| (&key[..], value(1), 0));
+    let (alone, expecting) = (Keydir::from_sorted(pairs(), 0), Keydir::from_sorted(pairs(), usize::MAX));
+    assert!(expecting.table_bytes <= 3 * alone.table_bytes, "{} bytes, and {}", expecting.table_bytes, alone.table_bytes);
+    assert!(expecting.get(&keys[19_999]).is_some() && expecting.len() == 20_000);
+}

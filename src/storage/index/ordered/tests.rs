@@ -1,0 +1,125 @@
+use super::*;
+use rand::{Rng, RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+use std::cell::Cell;
+use std::collections::BTreeSet;
+
+impl<const N: usize> SortedRun<N> {
+    fn check<'a>(&self, seed: u64, key_of: &impl Fn(u32) -> &'a [u8]) {
+        let rising = |pair: &[Element<N>]| key_of(pair[0].number) < key_of(pair[1].number) && pair[0].abbrev <= pair[1].abbrev;
+        assert!(self.elements.windows(2).all(rising), "seed {seed}");
+        let shared = |element: &Element<N>| &key_of(element.number)[..self.prefix_len];
+        assert!(self.elements.iter().all(|element| shared(element) == shared(&self.elements[0])), "seed {seed}");
+        assert!(self.elements.iter().all(|element| element.abbrev == abbreviate(key_of(element.number), self.prefix_len)), "seed {seed}");
+    }
+}
+
+impl<const BLOCK_MAX: usize> Ordered<BLOCK_MAX> {
+    fn check<'a>(&self, seed: u64, key_of: &impl Fn(u32) -> &'a [u8]) {
+        self.blocks.iter().for_each(|block| block.check(seed, key_of));
+        self.heads.check(seed, key_of);
+        assert!(self.blocks.iter().all(|block| (1..BLOCK_MAX).contains(&block.elements.len())), "seed {seed}");
+        assert!(self.heads.elements.iter().map(|head| head.number).eq(self.blocks.iter().map(SortedRun::first)), "seed {seed}");
+    }
+}
+
+/// Similar keys: they share prefixes, some are a prefix of another, and they contain zero bytes.
+fn random_keys(random: &mut ChaCha8Rng) -> Vec<Vec<u8>> {
+    let families = [&b""[..], b"a", b"user:000", b"user:000000", b"user:001", b"user:0000000000000000000000000"];
+    let (first, count) = (random.random_range(0..families.len()), random.random_range(1..4));
+    let key = |random: &mut ChaCha8Rng| {
+        let family = families[(first + random.random_range(0..count)) % families.len()];
+        let tail: Vec<u8> = (0..random.random_range(0..7)).map(|_| [0, 1, b'0', 255][random.random_range(0..4)]).collect();
+        [family, &tail].concat()
+    };
+    (0..1_000).map(|_| key(random)).collect::<BTreeSet<_>>().into_iter().collect()
+}
+
+#[test]
+fn it_behaves_like_an_ordered_set() {
+    let seed: u64 = rand::random();
+    let mut random = ChaCha8Rng::seed_from_u64(seed);
+    for _ in 0..100 {
+        insert_and_remove(seed, &mut random);
+    }
+}
+
+/// Inserts and removes numbers at random positions or at the front, and finally removes them all.
+fn insert_and_remove(seed: u64, random: &mut ChaCha8Rng) {
+    let keys = random_keys(random);
+    let there: Vec<Cell<bool>> = keys.iter().map(|_| Cell::new(false)).collect();
+    let key_of = |number: u32| {
+        assert!(there[number as usize].get(), "seed {seed}: the key of {number} is asked for, which is not in the list");
+        &*keys[number as usize]
+    };
+    let (mut ordered, mut model) = (Ordered::<16>::default(), BTreeSet::new());
+    let (mut ends, mut growth) = (false, 0.9);
+    for step in 0..1_500 {
+        if step % 100 == 0 {
+            (ends, growth) = (random.random_bool(0.3), [0.1, 0.5, 0.9][random.random_range(0..3)]);
+        }
+        let inserts = random.random_bool(growth);
+        let anywhere = random.next_u32() % keys.len() as u32;
+        let number = match model.first() {
+            Some(first) if ends && inserts => u32::saturating_sub(*first, 1),
+            Some(first) if ends => *first,
+            _ => anywhere,
+        };
+        if inserts && model.insert(number) {
+            there[number as usize].set(true);
+            ordered.insert(number, &key_of);
+        } else if !inserts && model.remove(&number) {
+            ordered.remove(&keys[number as usize], &key_of);
+            there[number as usize].set(false);
+        }
+        if step % 10 == 0 {
+            ordered.check(seed, &key_of);
+            let from = [&keys[anywhere as usize][..], &[0][..random.random_range(0..2)]].concat();
+            let first = keys.partition_point(|key| *key < from) as u32;
+            assert!(ordered.range(&from, &key_of).eq(model.range(first..).copied()), "seed {seed}, step {step}, from {from:?}");
+        }
+    }
+    for number in model {
+        ordered.remove(&keys[number as usize], &key_of);
+        there[number as usize].set(false);
+    }
+    assert!(ordered.range(b"", &key_of).next().is_none() && ordered.heads.elements.is_empty(), "seed {seed}");
+}
+
+#[test]
+fn ascending_keys_fill_their_blocks_whether_inserted_or_bulk_loaded() {
+    let keys: Vec<String> = (0..100_000).map(|number| format!("key:{number:08}")).collect();
+    let key_of = |number: u32| keys[number as usize].as_bytes();
+    let mut ordered = Ordered::<512>::default();
+    (0..100_000).for_each(|number| ordered.insert(number, &key_of));
+    assert!(ordered.blocks.len() < 220, "{} blocks", ordered.blocks.len());
+    let bulk_loaded = Ordered::<512>::from_sorted(100_000, &key_of);
+    for ordered in [ordered, bulk_loaded] {
+        ordered.check(0, &key_of);
+        assert!(ordered.range(b"", &key_of).eq(0..100_000));
+        assert!(ordered.range(b"key:0005", &key_of).eq(50_000..100_000));
+        assert_eq!(ordered.range(b"kez", &key_of).next(), None);
+    }
+}
+
+#[test]
+fn a_search_fetches_few_keys_whether_they_are_alike_or_not() {
+    for families in [&["key:"][..], &["order:", "user:"]] {
+        let numbered = |family: &&str| (0..100_000 / families.len()).map(move |number| format!("{family}{number:08}")).collect();
+        let keys: Vec<String> = families.iter().map(numbered).collect::<Vec<Vec<String>>>().concat();
+        let fetched = Cell::new(0);
+        let key_of = |number: u32| {
+            fetched.set(fetched.get() + 1);
+            keys[number as usize].as_bytes()
+        };
+        let mut ordered = Ordered::<512>::default();
+        // Every number once, scattered.
+        (0..100_000).for_each(|step| ordered.insert((step * 7_919) % 100_000, &key_of));
+        let of_inserting = fetched.replace(0);
+        for step in 0..1_000 {
+            assert_eq!(ordered.range(keys[step * 100].as_bytes(), &key_of).next(), Some(step as u32 * 100));
+        }
+        assert!(fetched.get() <= 6_000, "{families:?}: {} keys fetched for 1,000 searches", fetched.get());
+        assert!(of_inserting <= 900_000, "{families:?}: {of_inserting} keys fetched for 100,000 insertions");
+    }
+}
