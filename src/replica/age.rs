@@ -53,7 +53,7 @@ impl StateAge {
         self.stamps.remove(&peer);
     }
 
-    pub(crate) fn record_echo(&mut self, (commit, stamp): (u64, u64)) {
+    pub(crate) fn record_echo(&mut self, commit: u64, stamp: u64) {
         // Keep a pending echo: if newer ones replaced it, none would ever be applied under load. A timestamp in the future is from before a
         // reboot of this machine.
         if (1..=self.now).contains(&stamp) && self.pending.is_none() {

@@ -46,8 +46,10 @@ pub(crate) struct Maintenance {
     /// When the log starts to count as quiet. It is quiet after startup; otherwise frequent restarts would postpone that work forever.
     pub(super) quiet_at: u64,
     pub(super) tombstones: TombstonePass,
-    /// The latest result of [`crate::storage::log::Log::file_bytes`].
-    pub(crate) bytes: (u64, u64),
+    /// Bytes of the files outside the log, from the latest [`crate::storage::log::Log::file_bytes`].
+    pub(crate) file_bytes: u64,
+    /// How many of these bytes a merge would keep.
+    pub(crate) live_bytes: u64,
     /// The latest result of [`crate::storage::log::Log::disk_bytes`], which visits thousands of files.
     pub(crate) disk_bytes: u64,
     pub(super) clearing_floor: bool,

@@ -20,12 +20,14 @@ const SLOWEST_PER_MS: u64 = 10_000;
 pub(crate) const TOO_MANY_DELETES: &str =
     "the disk is full and accepts only small deletes: delete fewer keys at a time, try again soon, or enlarge the disk";
 
-/// The space left free in a segment for a batch's clock record and framing: a fixed number of bytes, and a divisor of the capacity.
-const FRAMING: (u64, u64) = (1024, 1024);
+/// Bytes that a batch leaves free in a segment, for its clock record and its framing.
+const FRAMING_BYTES: u64 = 1024;
+/// In addition, it leaves `1 / FRAMING_DIVISOR` of the segment free.
+const FRAMING_DIVISOR: u64 = 1024;
 
 /// Returns the maximum bytes of records with which a batch is certain to fit into an empty regular segment of `capacity` bytes.
 pub(crate) fn regular_batch_bytes_max(capacity: u64) -> usize {
-    capacity.saturating_sub(FRAMING.0 + capacity / FRAMING.1) as usize
+    capacity.saturating_sub(FRAMING_BYTES + capacity / FRAMING_DIVISOR) as usize
 }
 
 /// The requests to the preparer. Times are milliseconds since startup.

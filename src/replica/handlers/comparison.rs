@@ -64,7 +64,7 @@ impl<C: Clone> Replica<C> {
                 self.compare_at(checkpoint.index);
             }
             ReplicaMessage::StateHash(_) => {}
-            ReplicaMessage::LeaderTime { term, time, commit, stamp } => self.on_leader_time(from, (term, time), (commit, stamp)),
+            ReplicaMessage::LeaderTime { term, time, commit, stamp } => self.on_leader_time(from, term, time, commit, stamp),
             ReplicaMessage::Heard { stamp } => self.age.record_stamp(from, stamp),
             ReplicaMessage::Diverged { index, expected, found } => {
                 // The leader may have compared an older state: from before a snapshot was installed, or of an earlier process of this node.

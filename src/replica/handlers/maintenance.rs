@@ -110,7 +110,8 @@ impl<C: Clone> Replica<C> {
         }
         self.maintenance.check_at = self.now + self.limits.merge_look_ms;
         self.request_scrub();
-        (self.maintenance.bytes, self.maintenance.disk_bytes) = (self.log.file_bytes(), self.log.disk_bytes());
+        (self.maintenance.file_bytes, self.maintenance.live_bytes) = self.log.file_bytes();
+        self.maintenance.disk_bytes = self.log.disk_bytes();
         self.actions.discard.add(self.log.take_discardable());
         self.reclaim_space();
         self.seal_if_quiet();

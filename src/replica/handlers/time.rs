@@ -153,13 +153,13 @@ impl<C: Clone> Replica<C> {
     }
 
     /// Handles the leader's broadcast: its term and time, and its commit index with the echo of this node's timestamp.
-    pub(crate) fn on_leader_time(&mut self, from: NodeId, (term, time): (u64, u64), echo: (u64, u64)) {
+    pub(crate) fn on_leader_time(&mut self, from: NodeId, term: u64, time: u64, commit: u64, stamp: u64) {
         if self.node.is_leader() {
             return;
         }
         self.clock.time.hear(term, time, self.node.last().term);
         if term == self.node.term() {
-            self.age.record_echo(echo);
+            self.age.record_echo(commit, stamp);
             self.actions.notes.push((from, ReplicaMessage::Heard { stamp: self.age.now }));
         }
     }

@@ -321,7 +321,7 @@ fn a_batch_at_the_threshold_keeps_its_turn_and_gets_one_clock_record() {
     assert_eq!(leader.replica().admission(), AdmissionState::WritesPaused);
     leader.pass(20);
     assert_eq!([1, 2, 3, 4].map(|slot| leader.version(slot) - before), [1, 2, 4, 5]);
-    assert_eq!(leader.replica().position().disk_bytes % (1 << 20), 0, "all segments have the usual size");
+    assert_eq!(leader.replica().position().disk_bytes % (1 << 20), 0, "all segments have the regular size");
 }
 
 #[test]
