@@ -1,4 +1,7 @@
+use super::restart::EXIT_RESTART;
+use super::sigbus::TABLE;
 use super::*;
+use std::sync::atomic::Ordering;
 use std::{os::unix::process::ExitStatusExt, process::Command};
 
 const CHILD: &str = "APEXKV_TEST_SIGBUS_CHILD";

@@ -1,0 +1,73 @@
+//! Memory maps of real files. This module and its submodules hold all `unsafe` code.
+//!
+//! | module | contents |
+//! |---|---|
+//! | this one | the maps, which [`super::real`] creates |
+//! | `sigbus` | the handler that reports an unreadable page and restarts the process |
+//! | `restart` | re-executes the binary |
+//! | `fiemap` | asks the file system whether a file shares blocks with another |
+//!
+//! Safety contract for the maps: they are read-only and shared; ApexKV never truncates a mapped file or overwrites its data; callers of
+//! [`Mapping::with`] pass only ranges that are already written and never change again; and no reference into a map outlives that call. If
+//! another process truncates the file, or the device loses a sector, the kernel sends SIGBUS. That is not undefined behaviour: the process
+//! reports the file and offset, and restarts itself.
+
+#![allow(unsafe_code)]
+
+mod fiemap;
+mod restart;
+mod sigbus;
+
+pub(super) use fiemap::shares_blocks;
+pub use restart::{begin_anew, forbid_new_start, keep_arguments};
+pub(in crate::storage) use sigbus::NOTE;
+pub use sigbus::install_sigbus_handler;
+
+use crate::storage::disk::Mapping;
+use memmap2::{MmapOptions, MmapRaw};
+use sigbus::{MappingEntry, register};
+use std::{fmt, fs::File, io, path::Path, sync::Arc};
+
+/// A read-only map of a real file, at the file's length when it was mapped.
+struct FileMapping {
+    map: MmapRaw,
+    length: usize,
+    entry: Option<&'static MappingEntry>,
+}
+
+/// Maps `file` for reading, at its current length. `path` is used only in the handler's message.
+pub(in crate::storage) fn map(file: &File, path: &Path) -> io::Result<Arc<dyn Mapping>> {
+    let length = usize::try_from(file.metadata()?.len()).map_err(|_| io::Error::from(io::ErrorKind::FileTooLarge))?;
+    let map = MmapOptions::new().len(length).map_raw_read_only(file)?;
+    let entry = register(map.as_ptr() as usize, length, path);
+    Ok(Arc::new(FileMapping { map, length, entry }))
+}
+
+impl Mapping for FileMapping {
+    fn with(&self, offset: u64, length: usize, visit: &mut dyn FnMut(&[u8])) {
+        let end = usize::try_from(offset).ok().and_then(|offset| offset.checked_add(length));
+        assert!(end.is_some_and(|end| end <= self.length), "{length} bytes at offset {offset} exceed a mapping of {} bytes", self.length);
+        // SAFETY: the range lies inside the map, which lives as long as `self`. By the contract above these bytes never change again.
+        // The slice covers the range only: the end of the map may still be written.
+        let bytes = unsafe { std::slice::from_raw_parts(self.map.as_ptr().add(offset as usize), length) };
+        visit(bytes);
+    }
+}
+
+impl Drop for FileMapping {
+    fn drop(&mut self) {
+        // Must happen before the file is unmapped, because another map may get the same address immediately.
+        if let Some(entry) = self.entry {
+            entry.unregister();
+        }
+    }
+}
+
+impl fmt::Debug for FileMapping {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "FileMapping({} bytes)", self.length)
+    }
+}
+
+#[cfg(test)]
+mod tests;
