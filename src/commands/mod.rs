@@ -1,5 +1,5 @@
-//! The Redis commands that need the leader. **A new command is one row of [`TABLE`] and one function.** It then works alone, in pipelines, in
-//! MULTI, in scripts and through every node, with permissions, limits and expiry. This is all of RENAMENX:
+//! The Redis commands that need the leader. **A new command is one row of [`TABLE`] and one function.** It then works alone, in pipelines,
+//! in MULTI, in scripts and through every node, with permissions, limits and expiry. This is all of RENAMENX:
 //!
 //! ```text
 //! Command::new("renamenx", 3, KeySpec::All, WRITE, keys::renamenx),

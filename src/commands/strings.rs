@@ -70,7 +70,7 @@ fn inclusive_range(length: i64, from: i64, to: i64) -> Range<u32> {
 fn set_operation<'a>(key: &'a [u8], value: &'a [u8], expires_at: Option<u64>) -> Operation<'a> {
     match expires_at {
         Some(0) => Operation::Set { key, value },
-        Some(life) => Operation::SetWithLife { key, value, life },
+        Some(expires_at) => Operation::SetWithLife { key, value, life: expires_at },
         None => Operation::Remove { key },
     }
 }

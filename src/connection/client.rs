@@ -18,9 +18,11 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 /// The minimum and maximum of the exponential backoff between attempts.
-const BACKOFF: (Duration, Duration) = (Duration::from_micros(500), Duration::from_millis(8));
+const BACKOFF_MIN: Duration = Duration::from_micros(500);
+const BACKOFF_MAX: Duration = Duration::from_millis(8);
 /// The bounds of [`ConnectedClient::settle_after`].
-const SETTLE_AFTER_MS: (u64, u64) = (4, 32);
+const SETTLE_MIN_MS: u64 = 4;
+const SETTLE_MAX_MS: u64 = 32;
 /// The backoff after congestion. A batch that the leader had no memory for is large, so it is resent less often.
 const CONGESTION_BACKOFF: Duration = Duration::from_millis(100);
 /// A request is not forwarded with less of its timeout left.
@@ -77,7 +79,7 @@ pub(crate) struct ConnectedClient {
 impl ConnectedClient {
     pub(crate) fn new(host: Arc<Host>, session: ClientSession) -> ConnectedClient {
         let pipeline = Pipeline::new(Arc::clone(&host.node), Arc::clone(&session.replies), Scope::Redirected);
-        ConnectedClient { host, session, pipeline, forwarded: None, history: BatchHistory::default(), backoff: BACKOFF.0 }
+        ConnectedClient { host, session, pipeline, forwarded: None, history: BatchHistory::default(), backoff: BACKOFF_MIN }
     }
 
     pub(crate) fn node(&self) -> &NodeContext {
@@ -97,7 +99,7 @@ impl ConnectedClient {
     /// Returns the receive timeout while a batch is in flight, which may need to be resent. Changing the timeout and hitting it each cost a
     /// system call, so it takes few distinct values, well above the usual latency.
     pub(super) fn settle_after(&self) -> Duration {
-        Duration::from_millis((3 * self.history.latency.as_millis() as u64).clamp(SETTLE_AFTER_MS.0, SETTLE_AFTER_MS.1).next_power_of_two())
+        Duration::from_millis((3 * self.history.latency.as_millis() as u64).clamp(SETTLE_MIN_MS, SETTLE_MAX_MS).next_power_of_two())
     }
 
     /// Returns the approximate bytes of unanswered requests, or 0 if they are few.
@@ -133,7 +135,7 @@ impl ConnectedClient {
                 let is_deposed = |term| self.host.forwarder.get().is_some_and(|forwarder| forwarder.is_deposed(term));
                 let returned = batch.finish(&mut self.pipeline, &mut self.history, is_deposed)?;
                 if returned.is_empty() {
-                    self.backoff = BACKOFF.0;
+                    self.backoff = BACKOFF_MIN;
                 } else {
                     self.back_off(returned[0].timeout_ms);
                     rest.splice(..0, returned);
@@ -189,7 +191,7 @@ impl ConnectedClient {
     fn back_off(&mut self, timeout_ms: u32) {
         let pause = if self.history.is_congested { CONGESTION_BACKOFF } else { self.backoff };
         std::thread::sleep(pause.min(self.pipeline.time_left(timeout_ms)));
-        self.backoff = (2 * self.backoff).min(BACKOFF.1);
+        self.backoff = (2 * self.backoff).min(BACKOFF_MAX);
     }
 
     /// Runs a request on behalf of a local request, and waits for its outcome. The reply goes to the client.
@@ -223,7 +225,7 @@ impl ConnectedClient {
             if Instant::now() >= deadline {
                 return Route::None;
             }
-            std::thread::sleep(BACKOFF.1);
+            std::thread::sleep(BACKOFF_MAX);
         }
     }
 
@@ -236,10 +238,10 @@ impl ConnectedClient {
             match self.host.route() {
                 Route::Local(term) if confirm(Leader::this_node(term)) => return true,
                 // A link that ends after this check closes the subscriber.
-                Route::Link(link, term) if link.wait_until_synced(sequence, BACKOFF.1) && confirm(link.as_leader(term)) => {
+                Route::Link(link, term) if link.wait_until_synced(sequence, BACKOFF_MAX) && confirm(link.as_leader(term)) => {
                     return link.is_open();
                 }
-                _ => std::thread::sleep(BACKOFF.0),
+                _ => std::thread::sleep(BACKOFF_MIN),
             }
         }
         false

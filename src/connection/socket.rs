@@ -1,12 +1,13 @@
 //! A client's socket. All network I/O with clients goes through it. It has no buffer, and sends never block.
 
+use crate::service::session::SocketAddresses;
 use rustix::buffer::spare_capacity;
 use rustix::io::Errno;
 use rustix::net::sockopt::socket_incoming_cpu;
 use rustix::net::{RecvFlags, SendFlags, recv, send};
 use socket2::{SockRef, TcpKeepalive};
 use std::io;
-use std::net::{IpAddr, Shutdown, SocketAddr, TcpStream};
+use std::net::{IpAddr, Shutdown, TcpStream};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::time::Duration;
 
@@ -31,8 +32,8 @@ impl ClientSocket {
     }
 
     /// Returns the addresses of the client and of this server. Fails if the client has disconnected.
-    pub(crate) fn addresses(&self) -> io::Result<(SocketAddr, SocketAddr)> {
-        Ok((self.stream.peer_addr()?, self.stream.local_addr()?))
+    pub(crate) fn addresses(&self) -> io::Result<SocketAddresses> {
+        Ok(SocketAddresses { client: self.stream.peer_addr()?, server: self.stream.local_addr()? })
     }
 
     /// Appends received bytes to `buffer`, within its capacity, and returns their number; 0 means end of stream. Blocks until a byte

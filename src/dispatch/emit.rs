@@ -67,9 +67,10 @@ impl<'a> Emitter<'a> {
                 Ok(true) => {}
                 Ok(false) => return Ok(()),
                 Err(error) => {
-                    log::error!(target: "client_cut", "{:?}: closed, a stored value changed while being sent: {error}", self.pipeline.replies);
+                    let client = &self.pipeline.replies;
+                    log::error!(target: "client_cut", "{client:?}: closed, a stored value changed while it was being sent: {error}");
                     (self.values.on_damage)(&error);
-                    self.pipeline.replies.close();
+                    client.close();
                     return Err(Closed);
                 }
             }

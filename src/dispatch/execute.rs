@@ -2,7 +2,7 @@
 //! because each change of path would cost a commit.
 
 use crate::dispatch::node::Attached;
-use crate::dispatch::pipeline::{EXECUTOR_WINDOW_BYTES, Interrupt, Pipeline, Requester, Scope, WritePath, push_done};
+use crate::dispatch::pipeline::{EXECUTOR_WINDOW_BYTES, Interrupt, Piggybacked, Pipeline, Requester, Scope, WritePath, push_done};
 use crate::dispatch::request::Request;
 use crate::executor::inbox::{ClientJob, Commands, JobOrigin, Message};
 use crate::keyspace::command::flags::{BLIND, DIRECT, READ};
@@ -23,7 +23,7 @@ fn needs_executor(request: &Request<'_>) -> bool {
     !request.has(READ) && !request.has(BLIND)
 }
 
-fn may_piggyback(request: &Request<'_>, (count, bytes): (usize, usize)) -> bool {
+fn may_piggyback(request: &Request<'_>, Piggybacked { count, bytes }: Piggybacked) -> bool {
     let is_small = request.call().is_some_and(|call| call.args.len() <= PIGGYBACK_ARGS_MAX && call.args.wire().len() <= PIGGYBACK_SIZE_MAX);
     is_small && !request.has(DIRECT) && count < PIGGYBACK_COUNT_MAX && bytes < PIGGYBACK_BYTES_MAX
 }
@@ -41,7 +41,7 @@ pub(super) fn run(
     requests: &[Request<'_>],
     sender: &Requester<'_>,
 ) -> Result<usize, Interrupt> {
-    let mut piggybacked = if pipeline.path == WritePath::Executor { pipeline.piggybacked } else { (0, 0) };
+    let mut piggybacked = if pipeline.path == WritePath::Executor { pipeline.piggybacked } else { Piggybacked::default() };
     let (mut slots, mut works, mut cost, arrived) = (Vec::new(), Vec::new(), 0, Instant::now());
     let mut count = 0;
     for request in requests {
@@ -51,7 +51,11 @@ pub(super) fn run(
             let bytes = request.memory();
             // A write that turns out to read, like SET with GET, gets here even if it may not piggyback.
             let is_piggybacked = !needs_executor(request) && may_piggyback(request, piggybacked);
-            piggybacked = if is_piggybacked { (piggybacked.0 + 1, piggybacked.1 + bytes) } else { (0, 0) };
+            piggybacked = if is_piggybacked {
+                Piggybacked { count: piggybacked.count + 1, bytes: piggybacked.bytes + bytes }
+            } else {
+                Piggybacked::default()
+            };
             // Charge the bytes twice: for the command and for its entry.
             let pending = PendingRequest { cost: (REQUEST_OVERHEAD + 2 * bytes) as u32, arrived, key: KeyPrefix::of(request.subject()) };
             cost += pending.cost as usize;

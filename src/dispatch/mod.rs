@@ -3,7 +3,7 @@
 //! | request | steps |
 //! |---|---|
 //! | GET | runs over the snapshot; its reply is encoded and held back; ReadIndex confirms the leader; a responder sends |
-//! | SET, SET NX, DEL, MSET | run over the blind view, which appends the record to a batch; one event for the Raft thread; apply; a responder sends |
+//! | SET, SET NX, DEL, MSET | run over the blind view, which encodes records; the Raft thread commits and applies; a responder sends |
 //! | INCR, MULTI, EVAL | go to the executor, which proposes one conditional entry for each group |
 //!
 //! | file | contents |

@@ -74,6 +74,13 @@ pub(super) enum WritePath {
     Executor,
 }
 
+/// The consecutive commands of a client that went to the executor without needing it.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Piggybacked {
+    pub(super) count: usize,
+    pub(super) bytes: usize,
+}
+
 /// The requests of one client. Only one thread at a time uses it.
 pub(crate) struct Pipeline {
     pub(crate) node: Arc<NodeContext>,
@@ -83,8 +90,7 @@ pub(crate) struct Pipeline {
     /// its request is dispatched.
     pub(super) since: Option<Instant>,
     pub(super) path: WritePath,
-    /// The commands and bytes in a row that went to the executor without needing it.
-    pub(super) piggybacked: (usize, usize),
+    pub(super) piggybacked: Piggybacked,
     /// The first slot that was pushed after the current requests had arrived.
     pub(super) arrival: SlotId,
     /// Whether the current requests have been checked for overdue keys.
@@ -95,14 +101,13 @@ pub(crate) struct Pipeline {
 
 impl Pipeline {
     pub(crate) fn new(node: Arc<NodeContext>, replies: Arc<ReplyQueue>, scope: Scope) -> Pipeline {
-        let (since, path, followers) = (None, WritePath::None, (0, 0));
         Pipeline {
             node,
             replies,
             scope,
-            since,
-            path,
-            piggybacked: followers,
+            since: None,
+            path: WritePath::None,
+            piggybacked: Piggybacked::default(),
             arrival: 0,
             has_checked_expiry: false,
             unchecked_pushes: 0,

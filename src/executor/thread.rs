@@ -108,11 +108,11 @@ impl Executor {
         let start = BatchStart { term, applied, time, expired_at: time.time.max(overdue) };
         let mut node = StoreSource { values: &self.values, began: Instant::now() };
         let Some(entries) = scheduler.run(&mut node, start, &self.shared, finished) else { return false };
-        let BatchEntries { requests, mut records, confirmations, timed, timeout_ms: deadline_ms, permissions: rights } = entries;
+        let BatchEntries { requests, mut records, confirmations, timed, timeout_ms: deadline_ms, permissions } = entries;
         let client = || ReplyTo::Evaluator(self.inbox.0.clone());
         if !requests.is_empty() {
             bind_term(&mut records, term);
-            self.raft.submit(ClientBatch { client: client(), requests, records, barrier: None, deadline_ms, timed, rights });
+            self.raft.submit(ClientBatch { client: client(), requests, records, barrier: None, deadline_ms, timed, rights: permissions });
         }
         confirmations.into_iter().for_each(|slot| self.raft.confirm(EarlyRead { client: client(), slot, term, deadline_ms }));
         true

@@ -10,13 +10,20 @@ use crate::service::users::caller::Caller;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+/// The two ends of a client's connection.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct SocketAddresses {
+    pub(crate) client: SocketAddr,
+    pub(crate) server: SocketAddr,
+}
+
 /// The protocol-independent state of a connected client.
 #[derive(Clone)]
 pub(crate) struct ClientSession {
     pub(crate) caller: Arc<Caller>,
     pub(crate) replies: Arc<ReplyQueue>,
-    /// The addresses of the client and of this node, if the client is connected here.
-    pub(crate) addresses: Option<(SocketAddr, SocketAddr)>,
+    /// `None` if the client had already disconnected when the session began.
+    pub(crate) addresses: Option<SocketAddresses>,
 }
 
 /// The state of a node that commands use and that is not in the log.

@@ -1,4 +1,4 @@
-//! Lua for scripts: `engine` runs them within their limits, `convert` translates values, `library` and `prelude.lua` are what they may call.
+//! Lua scripts: `engine` runs them within their limits, `convert` translates values, and `library` and `prelude.lua` are their sandbox.
 
 mod convert;
 mod engine;

@@ -218,8 +218,8 @@ function base.rawset(value, ...)
 end
 setmetatable(base, { __index = unknown })
 
-local constants = { REDIS_VERSION = '7.2.4', REDIS_VERSION_NUM = 0x00070204, LOG_DEBUG = 0, LOG_VERBOSE = 1, LOG_NOTICE = 2, LOG_WARNING = 3,
-  REPL_NONE = 0, REPL_AOF = 1, REPL_SLAVE = 2, REPL_REPLICA = 2, REPL_ALL = 3, error_reply = native.error_reply,
+local constants = { REDIS_VERSION = '7.2.4', REDIS_VERSION_NUM = 0x00070204, LOG_DEBUG = 0, LOG_VERBOSE = 1, LOG_NOTICE = 2,
+  LOG_WARNING = 3, REPL_NONE = 0, REPL_AOF = 1, REPL_SLAVE = 2, REPL_REPLICA = 2, REPL_ALL = 3, error_reply = native.error_reply,
   status_reply = native.status_reply }
 function constants.replicate_commands()
   return true

@@ -37,8 +37,8 @@ pub(super) struct Adapter<'a>(pub(super) &'a mut dyn Source);
 impl overlay::KeySource for Adapter<'_> {
     fn lookup(&mut self, key: &[u8]) -> Result<Option<KeyEntry>, Stop> {
         let Some(Stored { version, state }) = self.0.look(key) else { return Ok(None) };
-        let State { value, life } = state.map_err(|reason| Stop::Abort(Fault::failed(reason)))?;
-        Ok(Some(KeyEntry { version, expires_at: life, value: EntryValue::InMemory(Arc::new(value)) }))
+        let State { value, life: expires_at } = state.map_err(|reason| Stop::Abort(Fault::failed(reason)))?;
+        Ok(Some(KeyEntry { version, expires_at, value: EntryValue::InMemory(Arc::new(value)) }))
     }
 
     fn load(&self, _: &reply::StoredValue<'_>) -> Result<Vec<u8>, Stop> {

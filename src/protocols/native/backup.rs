@@ -1,4 +1,4 @@
-//! BACKUP. A backup belongs to one connection, whose thread reads the files and builds the parts. The Raft thread only pins the state, once.
+//! BACKUP. A backup belongs to one connection, whose thread reads the files and builds the parts. The Raft thread only pins the state.
 
 use crate::connection::client::ConnectedClient;
 use crate::dispatch::admin::pin_state;

@@ -7,7 +7,7 @@ use crate::service::cluster::NodeInfo;
 use crate::service::fault::Fault;
 use crate::service::glob::Glob;
 use crate::service::reply::Reply;
-use std::net::SocketAddr;
+use crate::service::session::SocketAddresses;
 
 /// The release of Redis that the server claims to be, because libraries choose their commands by it.
 pub(super) const VERSION: &str = "7.2.4";
@@ -63,14 +63,9 @@ pub(super) fn role(facts: &NodeInfo) -> Reply<'static> {
     Reply::Array(vec![Reply::bytes("slave"), Reply::bytes(host), Reply::Int(port.parse().unwrap_or(0)), Reply::bytes(link), commit])
 }
 
-/// INFO: returns the sections that the arguments name, or all of them. `addresses` are those of the client and of this node.
-pub(super) fn info(
-    args: &Args<'_>,
-    context: &Context<'_>,
-    addresses: Option<(SocketAddr, SocketAddr)>,
-    is_always_master: bool,
-) -> Reply<'static> {
-    let (facts, port) = (&context.cluster.facts(), addresses.map_or(0, |(_, own)| own.port()));
+/// INFO: returns the sections that the arguments name, or all of them.
+pub(super) fn info(args: &Args<'_>, context: &Context<'_>, addresses: Option<SocketAddresses>, is_always_master: bool) -> Reply<'static> {
+    let (facts, port) = (&context.cluster.facts(), addresses.map_or(0, |addresses| addresses.server.port()));
     let is_named = |section: &str| (1..args.len()).any(|at| args.is(at, section));
     let all = args.len() == 1 || ["default", "all", "everything"].into_iter().any(is_named);
     let lines = |name| match name {

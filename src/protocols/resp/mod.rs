@@ -40,9 +40,9 @@ use crate::service::format::ReplyFormat;
 use crate::service::limits::LONG_TIMEOUT_MS;
 use crate::service::reply::Reply;
 use crate::service::reply_queue::Closed;
+use crate::service::session::SocketAddresses;
 use apexkv_client::protocol::{Command as Metric, Status};
 use apexkv_client::user::Need;
-use std::net::SocketAddr;
 use std::time::Duration;
 
 pub(crate) use forwarded::decode as decode_forwarded;
@@ -64,8 +64,8 @@ pub(crate) struct Resp {
 }
 
 impl Resp {
-    /// Creates the state of a connection. `addresses` are those of the client and of this node.
-    pub(crate) fn new(id: u64, addresses: Option<(SocketAddr, SocketAddr)>, options: &RespOptions) -> Resp {
+    /// Creates the state of a connection.
+    pub(crate) fn new(id: u64, addresses: Option<SocketAddresses>, options: &RespOptions) -> Resp {
         Resp { progress: ParseProgress::default(), state: RespState::new(id, addresses, options) }
     }
 

@@ -45,7 +45,7 @@ pub(super) fn split<'a>(bytes: &'a [u8], progress: &mut ParseProgress, value_byt
 fn array<'a>(bytes: &'a [u8], progress: &mut ParseProgress, value_bytes_max: usize) -> Result<Split<'a>, Cow<'static, str>> {
     let resumed = progress.at > 0;
     if !resumed {
-        let Some((count, next)) = line(bytes, 1).ok_or("too big mbulk count string")? else {
+        let Some((count, next)) = line(bytes, 1, "too big mbulk count string")? else {
             return Ok(Split::Incomplete(bytes.len() + 1));
         };
         let count = parse_integer(count).filter(|count| *count <= ARGUMENTS_MAX as i64).ok_or("invalid multibulk length")?;
@@ -58,7 +58,7 @@ fn array<'a>(bytes: &'a [u8], progress: &mut ParseProgress, value_bytes_max: usi
     // Many arguments may follow: let the buffer double.
     let unknown = || (2 * bytes.len()).min(bytes_max).max(bytes.len() + 1);
     while progress.left > 0 {
-        let Some((length, start)) = line(bytes, progress.at + 1).ok_or("too big bulk count string")? else {
+        let Some((length, start)) = line(bytes, progress.at + 1, "too big bulk count string")? else {
             return Ok(Split::Incomplete(unknown()));
         };
         if bytes[progress.at] != b'$' {
@@ -86,16 +86,15 @@ fn too_long(length: usize, limit: usize) -> Cow<'static, str> {
     format!("invalid bulk length: {length} bytes are over this server's limit of {limit} (--max-value-bytes)").into()
 }
 
-/// Returns the line at `start` without its terminator, and the offset of the next line. `Some(None)` if it is incomplete, `None` if it is
-/// too long.
-#[allow(clippy::option_option, reason = "two ways to have no line")]
-fn line(bytes: &[u8], start: usize) -> Option<Option<(&[u8], usize)>> {
+/// Returns the line at `start` without its terminator, and the offset of the next line, or `None` if it is incomplete. Fails with `error`
+/// if it is too long.
+fn line<'a>(bytes: &'a [u8], start: usize, error: &'static str) -> Result<Option<(&'a [u8], usize)>, &'static str> {
     let rest = bytes.get(start..).unwrap_or_default();
     let end = rest.iter().take(LINE_BYTES_MAX).position(|byte| *byte == b'\r');
     match end {
-        Some(end) if start + end + 2 <= bytes.len() => Some(Some((&rest[..end], start + end + 2))),
-        None if rest.len() >= LINE_BYTES_MAX => None,
-        _ => Some(None),
+        Some(end) if start + end + 2 <= bytes.len() => Ok(Some((&rest[..end], start + end + 2))),
+        None if rest.len() >= LINE_BYTES_MAX => Err(error),
+        _ => Ok(None),
     }
 }
 

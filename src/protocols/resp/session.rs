@@ -148,7 +148,7 @@ fn client(state: &mut RespState, _: &Context<'_>, args: &Args<'_>) -> CommandRes
         ("NO-EVICT" | "NO-TOUCH", 3) => return Err(SYNTAX.into()),
         ("INFO" | "LIST", _) => {
             let RespState { id, name, library_name, library_version, version, .. } = state;
-            let address = state.addresses.map_or(String::new(), |(client, _)| client.to_string());
+            let address = state.addresses.map_or(String::new(), |addresses| addresses.client.to_string());
             let line =
                 format!("id={id} addr={address} name={name} db=0 lib-name={library_name} lib-ver={library_version} resp={version}\n");
             return Ok(Reply::Verbatim(line));

@@ -17,10 +17,10 @@ use crate::service::memory::Reservation;
 use crate::service::pubsub::Subscriptions;
 use crate::service::reply::Reply;
 use crate::service::reply_queue::Closed;
+use crate::service::session::SocketAddresses;
 use crate::service::users::caller::Principal;
 use apexkv_client::protocol::Command as Metric;
 use std::collections::HashSet;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -36,15 +36,15 @@ pub(crate) struct RespOptions {
 }
 
 impl RespOptions {
-    /// Returns the Sentinel configuration if the connection is to the Sentinel port. `addresses` are those of the client and of this node.
-    pub(crate) fn sentinel_at(&self, addresses: Option<(SocketAddr, SocketAddr)>) -> Option<&SentinelPort> {
-        self.sentinel.as_ref().filter(|sentinel| addresses.is_some_and(|(_, own)| own.port() == sentinel.port))
+    /// Returns the Sentinel configuration if the connection is to the Sentinel port.
+    pub(crate) fn sentinel_at(&self, addresses: Option<SocketAddresses>) -> Option<&SentinelPort> {
+        self.sentinel.as_ref().filter(|sentinel| addresses.is_some_and(|addresses| addresses.server.port() == sentinel.port))
     }
 }
 
 pub(super) struct RespState {
     pub(super) id: u64,
-    pub(super) addresses: Option<(SocketAddr, SocketAddr)>,
+    pub(super) addresses: Option<SocketAddresses>,
     pub(super) is_always_master: bool,
     /// The RESP version: 2 or 3.
     pub(super) version: u64,
@@ -151,7 +151,7 @@ impl MultiQueue {
 }
 
 impl RespState {
-    pub(super) fn new(id: u64, addresses: Option<(SocketAddr, SocketAddr)>, options: &RespOptions) -> RespState {
+    pub(super) fn new(id: u64, addresses: Option<SocketAddresses>, options: &RespOptions) -> RespState {
         let (name, library_name, library_version, subscriptions, transaction, remote, local) = Default::default();
         RespState {
             id,

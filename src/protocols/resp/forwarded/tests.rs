@@ -34,8 +34,9 @@ fn a_transaction_arrives_with_its_watches_its_replies_and_each_script_once() {
     assert_eq!(bytes.windows(8).filter(|window| window == b"return 1").count(), 1);
     let requests = decode(&bytes, 2, &SharedState::default());
     let [Request { action: Action::Multi(multi), .. }] = &requests[..] else { panic!("not one transaction: {requests:?}") };
-    assert!(
-        matches!(&multi.commands[..], [QueuedCommand::Call(_), QueuedCommand::Answered(_, reply), QueuedCommand::Call(_)] if reply == b"+PONG\r\n")
-    );
+    let [QueuedCommand::Call(_), QueuedCommand::Answered(_, reply), QueuedCommand::Call(_)] = &multi.commands[..] else {
+        panic!("other commands: {multi:?}")
+    };
+    assert_eq!(reply, b"+PONG\r\n");
     assert!(!multi.lacks_script() && multi.watched == watched);
 }

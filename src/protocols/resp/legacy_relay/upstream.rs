@@ -71,8 +71,10 @@ pub(super) struct Upstream {
     /// False once a reply is overdue: it would be mistaken for the reply to the next command.
     pub(super) is_usable: bool,
     received: Vec<u8>,
-    /// The offsets in `received` at which the current reply starts, and up to which it has been scanned.
-    offsets: (usize, usize),
+    /// The bytes of `received` before this offset have been returned.
+    returned: usize,
+    /// The bytes of `received` before this offset have been scanned.
+    scanned: usize,
     scanner: ReplyScanner,
     /// The status of the current reply.
     status: Status,
@@ -131,7 +133,8 @@ impl Upstream {
             has_new_watch: false,
             is_usable: true,
             received: Vec::new(),
-            offsets: (0, 0),
+            returned: 0,
+            scanned: 0,
             scanner: ReplyScanner::default(),
             status: Status::Ok,
         };
@@ -177,9 +180,9 @@ impl Upstream {
     /// Whether this connection can be reused: it leads to `leader`, is open, and has no unread bytes. A command sent on it will then
     /// arrive, unless the leader fails at that very moment.
     pub(super) fn serves(&mut self, leader: &str, resp3: bool, client: &Arc<Principal>) -> bool {
-        let silent = self.offsets.0 == self.received.len();
+        let silent = self.returned == self.received.len();
         self.received.clear();
-        self.offsets = (0, 0);
+        (self.returned, self.scanned) = (0, 0);
         silent && self.leader == leader && self.resp3 == resp3 && Arc::ptr_eq(&self.client, client) && self.stream.is_silent()
     }
 
@@ -226,14 +229,12 @@ impl Upstream {
     /// Returns the next reply, or a chunk of it if it is large. Returns `None` if none will arrive; the connection must then be dropped.
     pub(super) fn reply(&mut self, wait: LeaderWait<'_>) -> Option<ReplyChunk<'_>> {
         loop {
-            let (begin, read) = self.offsets;
-            let unread = &self.received[read..];
+            let unread = &self.received[self.scanned..];
             let end = self.scanner.reply(unread, &mut |status| self.status = status);
-            let read = read + end.unwrap_or(unread.len());
-            self.offsets = (begin, read);
-            if end.is_some() || read - begin >= CHUNK_BYTES {
-                self.offsets.0 = read;
-                return Some(ReplyChunk { bytes: &self.received[begin..read], ends: end.is_some(), status: self.status });
+            self.scanned += end.unwrap_or(unread.len());
+            if end.is_some() || self.scanned - self.returned >= CHUNK_BYTES {
+                let start = std::mem::replace(&mut self.returned, self.scanned);
+                return Some(ReplyChunk { bytes: &self.received[start..self.scanned], ends: end.is_some(), status: self.status });
             }
             if !self.receive(wait) {
                 return None;
@@ -242,9 +243,8 @@ impl Upstream {
     }
 
     fn receive(&mut self, wait: LeaderWait<'_>) -> bool {
-        let (begin, read) = self.offsets;
-        self.received.drain(..begin);
-        self.offsets = (0, read - begin);
+        self.received.drain(..self.returned);
+        (self.returned, self.scanned) = (0, self.scanned - self.returned);
         loop {
             match receive(&self.stream, &mut self.received) {
                 Ok(0) => return false,
