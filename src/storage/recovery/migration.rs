@@ -67,7 +67,7 @@ impl ReservedKeySearch {
         } else if segment.header().data {
             self.keys(data_file::scan(&segment)?.keys().map(|found| found.key));
         } else if let Some(first) = first_header(&segment)? {
-            let seal = listed.state.in_log().or(listed.state.outside_log()).map(|extent| (extent.last, extent.end));
+            let seal = listed.state.in_log().or(listed.state.outside_log());
             let last = EntryId { term: 0, index: first.first_index.saturating_sub(1) };
             Walk { segment: &segment, cluster, seal, last, sequence: 0, previous: None }.run(self)?;
         }
@@ -106,8 +106,7 @@ impl Visitor for ReservedKeySearch {
 /// Returns false for a hinted segment that recovery could not read in full.
 fn is_intact(disk: &dyn Disk, cluster: u128, listed: &ManifestEntry) -> Result<bool> {
     let FileState::Hinted(extent) = listed.state else { return Ok(true) };
-    let (seal, last, mut search) =
-        (Some((extent.last, extent.end)), EntryId { term: 0, index: extent.first - 1 }, ReservedKeySearch::default());
+    let (seal, last, mut search) = (Some(extent), EntryId { term: 0, index: extent.first - 1 }, ReservedKeySearch::default());
     let walked = open_listed(disk, listed, cluster, listed.node)
         .and_then(|segment| Walk { segment: &segment, cluster, seal, last, sequence: 0, previous: None }.run(&mut search).map(drop));
     match walked {

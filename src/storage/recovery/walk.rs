@@ -11,6 +11,7 @@ use crate::error::{Error, Result};
 use crate::raft::EntryId;
 use crate::storage::files::batch::{self, ALIGNMENT, BatchHeader, HEADER_BYTES};
 use crate::storage::files::fields::NUMBER_MAX;
+use crate::storage::files::location::Extent;
 use crate::storage::files::record::{self, BadRecord};
 use crate::storage::files::segment::{HEADER_BLOCK, ReadWindow, Segment};
 use crate::storage::recovery::tail::{self, Tail};
@@ -46,8 +47,8 @@ type WalkStep = ControlFlow<Option<Tail>, u64>;
 pub(in crate::storage) struct Walk<'a> {
     pub(in crate::storage) segment: &'a Segment,
     pub(in crate::storage) cluster: u128,
-    /// The last index and the end offset, if the segment is sealed.
-    pub(in crate::storage) seal: Option<(u64, u64)>,
+    /// The extent in the manifest, if the segment is sealed.
+    pub(in crate::storage) seal: Option<Extent>,
     /// The last entry found so far.
     pub(in crate::storage) last: EntryId,
     /// The sequence number of the last batch found so far; initially that of an earlier segment's batch.
@@ -62,7 +63,7 @@ impl Walk<'_> {
     /// Fails on errors of the visitor or the disk, and with [`Error::Corrupt`] if intact batches contradict each other or the seal.
     pub(in crate::storage) fn run(mut self, visitor: &mut impl Visitor) -> Result<Option<Tail>> {
         let segment = self.segment;
-        let limit = self.seal.map_or(segment.length(), |(_, offset)| offset);
+        let limit = self.seal.map_or(segment.length(), |seal| seal.end);
         let (mut window, mut at) = (ReadWindow::until(segment, limit), HEADER_BLOCK);
         while at < limit && at + HEADER_BYTES <= segment.length() {
             let decoded = BatchHeader::decode(window.get(at, HEADER_BYTES)?, segment.seed());
@@ -76,7 +77,7 @@ impl Walk<'_> {
             }
         }
         match self.seal {
-            Some((last, _)) if self.last.index != last => {
+            Some(Extent { last, .. }) if self.last.index != last => {
                 Err(self.corrupt(at, format!("the segment ends with {}, the manifest seals it after entry {last}", self.last)))
             }
             _ => Ok(Some(Tail::Untouched)),
@@ -110,13 +111,13 @@ impl Walk<'_> {
         self.check_chain(at, header, visitor)?;
         let (start, end) = (at + HEADER_BYTES, at + HEADER_BYTES + u64::from(header.body));
         // If the seal falls inside the batch, its CRC also covers discarded records, so a mismatch is not corruption by itself.
-        let inner_seal = self.seal.filter(|(_, offset)| *offset < end);
+        let inner_seal = self.seal.filter(|seal| seal.end < end);
         let matches = crc32fast::hash(window.get(start, u64::from(header.body))?) == header.body_crc;
         let corrupt = inner_seal.is_none() && !matches;
         if corrupt && let Some(tail) = self.classify(at, Some(header), visitor)? {
             return Ok(Break(Some(tail)));
         }
-        let (last, stop) = inner_seal.unwrap_or((header.last_index, end));
+        let (last, stop) = inner_seal.map_or((header.last_index, end), |seal| (seal.last, seal.end));
         let reached = self.records(window, start, stop, last, true, visitor)?;
         let ends_well = reached == stop && self.last.index == last && (inner_seal.is_some() || self.last.term == header.last_term);
         if !ends_well {
@@ -127,7 +128,7 @@ impl Walk<'_> {
             visitor.corruption(corruption)?;
         }
         self.report_lost(last + 1, reached, visitor)?;
-        let next = if inner_seal.is_some() { stop } else { batch::align(end).min(self.seal.map_or(u64::MAX, |(_, offset)| offset)) };
+        let next = if inner_seal.is_some() { stop } else { batch::align(end).min(self.seal.map_or(u64::MAX, |seal| seal.end)) };
         let (padding, length) = batch::padding(self.segment.seed(), end);
         if inner_seal.is_none() && *window.get(end, next - end)? != padding[..length.min((next - end) as usize)] {
             visitor.corruption(self.corrupt(end, "the padding after this batch has changed"))?;
@@ -161,7 +162,7 @@ impl Walk<'_> {
     fn classify(&self, at: u64, header: Option<&BatchHeader>, visitor: &mut impl Visitor) -> Result<Option<Tail>> {
         let what = if header.is_some() { "the records of this batch do not match their CRC" } else { "no valid batch header begins here" };
         let classified = match self.seal {
-            Some((_, offset)) => Err(self.corrupt(at, format!("{what}, but the segment was sealed at {offset}"))),
+            Some(Extent { end, .. }) => Err(self.corrupt(at, format!("{what}, but the segment was sealed at {end}"))),
             None => tail::classify(self.segment, at, header),
         };
         match classified {
@@ -232,7 +233,7 @@ impl Walk<'_> {
         }
         let (stop, last) = match (self.find(window, at + ALIGNMENT)?, self.seal) {
             (Some((next, header)), _) => (next, header.first_index - 1),
-            (None, Some((last, offset))) => (offset, last),
+            (None, Some(seal)) => (seal.end, seal.last),
             // Records never equal the fill. If only fill follows, the corrupt header therefore belonged to an empty closing batch.
             (None, None) => return Ok(Break(self.segment.is_fill_from(at + HEADER_BYTES)?.then_some(Tail::Untouched))),
         };
@@ -247,7 +248,7 @@ impl Walk<'_> {
 
     /// Returns the next valid header at or after `from`.
     fn find(&self, window: &mut ReadWindow<'_>, mut from: u64) -> Result<Option<(u64, BatchHeader)>> {
-        let limit = self.seal.map_or(u64::MAX, |(_, offset)| offset);
+        let limit = self.seal.map_or(u64::MAX, |seal| seal.end);
         while let Some(at) = tail::find_batch(self.segment, from)?.filter(|at| *at < limit) {
             let decoded = BatchHeader::decode(window.get(at, HEADER_BYTES)?, self.segment.seed());
             if let Some((header, _)) = decoded.filter(|(header, _)| self.belongs(at, header)) {

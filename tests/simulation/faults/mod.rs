@@ -109,7 +109,7 @@ impl World {
             }
             Fault::HungDisk { node, time } => self.members[node].hung_until = self.now + time,
             Fault::IoError { node, nth, .. } => {
-                self.failing.insert(node, ());
+                self.failing.insert(node);
                 let fails = [OperationKind::Write, OperationKind::Sync];
                 let kind = Some(*self.random.pick(&fails));
                 let fault = DiskFault { kind, name: String::new(), nth, lasting: false, effect: Effect::Fail(Errno::IO) };

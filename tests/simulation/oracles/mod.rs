@@ -197,7 +197,7 @@ impl Oracle {
             return (floor < ghost.floor).then_some(ghost.floor);
         }
         let entries = |log: &[u64]| {
-            let committed = log.iter().zip(&self.committed).enumerate().filter(|(_, (aside, committed))| aside == committed);
+            let committed = log.iter().zip(&self.committed).enumerate().filter(|(_, (term, committed))| term == committed);
             let lost = committed
                 .filter(|(position, (term, _))| terms.get(*position) != Some(term))
                 .map(|(position, (term, _))| (position, *term))

@@ -75,7 +75,7 @@ fn capture_panics() {
         std::panic::set_hook(Box::new(move |info| {
             let name = std::thread::current().name().unwrap_or("").to_owned();
             if name.starts_with("seeds") {
-                let location = info.location().map_or(String::new(), |place| format!("{}:{}", place.file(), place.line()));
+                let location = info.location().map_or(String::new(), |at| format!("{}:{}", at.file(), at.line()));
                 let text = info.payload_as_str().unwrap_or("a panic without a message");
                 // A second panic during the first one aborts the process, so print everything now.
                 let before = LAST_PANIC.replace(format!("{text} ({location})"));

@@ -155,18 +155,18 @@ impl World {
         let mut applied = AppliedState { store: &process.store, corrupt };
         let mut replies = Vec::new();
         process.executor.expire(now, &mut replies);
-        if let Some(burst) = process.executor.burst(&mut applied, &moment, now, &mut replies) {
+        if let Some(batch) = process.executor.burst(&mut applied, &moment, now, &mut replies) {
             if moment.term > 0 {
                 TTLS.iter().for_each(|ttl| self.oracle.expiries.record(self.now, moment.deadline(*ttl), *ttl));
             }
             process.inbox.push(Event::Client(ClientBatch {
                 client: EXECUTOR,
-                requests: burst.requests,
-                records: burst.records,
+                requests: batch.requests,
+                records: batch.records,
                 barrier: None,
-                deadline_ms: burst.deadline_ms,
-                timed: burst.timed,
-                rights: burst.rights,
+                deadline_ms: batch.deadline_ms,
+                timed: batch.timed,
+                rights: batch.rights,
             }));
             self.wake_soon(node);
         }

@@ -249,7 +249,7 @@ impl World {
                 Some(other) => Some(DataStatus { last: other.corrupt.position(), ..DataStatus::default() }),
                 None => self.query_raft_thread(peer, None).map(|answer| answer.standing),
             };
-            statuses.extend(status.map(|standing| (number_of(peer), standing)));
+            statuses.extend(status.map(|status| (number_of(peer), status)));
         }
         self.feed(node, Event::Standings(statuses));
         self.wake_soon(node);

@@ -32,7 +32,7 @@ pub(crate) mod repair;
 pub(crate) mod transfers;
 
 use std::cmp::Reverse;
-use std::collections::{BinaryHeap, HashMap};
+use std::collections::{BinaryHeap, HashMap, HashSet};
 use std::sync::Arc;
 
 use apexkv::peers::wire::handshake::{Hello, LinkClass};
@@ -220,7 +220,7 @@ pub(crate) struct World {
     /// The nodes whose power will fail during a start: how, and how long they stay down.
     pub(crate) interrupted: HashMap<usize, (Death, Time)>,
     /// Nodes with an injected disk error that has not occurred yet.
-    pub(crate) failing: HashMap<usize, ()>,
+    pub(crate) failing: HashSet<usize>,
     /// Whether clients have stopped sending requests.
     pub(crate) quiet: bool,
     pub(crate) counts: Counts,
@@ -269,7 +269,7 @@ impl World {
             oracle: Oracle::new(plan.nodes, Expiries::new(&plan)),
             known: vec![0; plan.keys as usize],
             interrupted: HashMap::new(),
-            failing: HashMap::new(),
+            failing: HashSet::new(),
             quiet: false,
             counts: Counts::default(),
             trace: Trace(plan.seed),

@@ -348,8 +348,8 @@ pub(crate) fn assemble(
     let position = PublishedPosition::default();
     position.publish(Arc::new(Position { term: hard_state.term, last, floor, commit: opened.commit, ..Position::default() }));
     let mut replica = Replica::new(core, opened.log, opened.applier, plan.limits.clone());
-    if let Some(damage) = opened.damage {
-        replica.begin_damaged(&damage, opened.has_state);
+    if let Some(corruption) = opened.damage {
+        replica.begin_damaged(&corruption, opened.has_state);
     }
     let oversized = if plan.admission_control { replica.enable_admission_control() } else { usize::MAX };
     let process = NodeProcess {

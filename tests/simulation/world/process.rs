@@ -88,7 +88,7 @@ impl World {
             self.members[node].disk.clear_faults();
             self.end_disk(node, death);
             self.schedule(self.now + down, SimEvent::Start(node));
-        } else if self.failing.remove(&node).is_some() {
+        } else if self.failing.remove(&node) {
             member.disk.clear_faults();
             member.disk.kill();
             self.schedule(self.now + 100 * MILLISECOND, SimEvent::Start(node));
@@ -143,7 +143,7 @@ impl World {
 
     /// Lets a process exit after a fatal error.
     pub(crate) fn fatal(&mut self, node: usize, error: &Error) {
-        let known = self.failing.remove(&node).is_some() || self.members[node].is_corrupt();
+        let known = self.failing.remove(&node) || self.members[node].is_corrupt();
         assert!(known, "{node} exits without a disk fault: {error}");
         self.counts.fatal += 1;
         self.die(node, Death::Kill, Some(200 * MILLISECOND));

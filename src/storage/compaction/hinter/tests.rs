@@ -25,11 +25,11 @@ fn the_newest_operation_of_each_key_survives_any_sort_interval() {
 #[test]
 fn few_keys_take_little_memory_however_often_they_are_written() {
     let mut effects = EffectiveOps::new();
-    for version in 0..DEDUP_MIN.0 as u64 * 3 {
+    for version in 0..DEDUP_OPERATIONS_MIN as u64 * 3 {
         let key = [version as u8 % 10; 100];
         effects
             .push(&key, EffectiveOp { prefix: [0; 8], key: (0, 0), version, offset: 0, record_bytes: 0, value_bytes: None, expires_at: 0 });
-        assert!(effects.operations.len() <= DEDUP_MIN.0 && effects.keys.len() <= DEDUP_MIN.1 + 100);
+        assert!(effects.operations.len() <= DEDUP_OPERATIONS_MIN && effects.keys.len() <= DEDUP_KEY_BYTES_MIN + 100);
     }
     assert_eq!(effects.newest().len(), 10);
 }
