@@ -4,7 +4,6 @@
 use crate::admin::query::Query;
 use crate::error::Result;
 use crate::net::accept::{Acceptor, Connections};
-use crate::net::connection_limit::eviction_victim;
 use crate::net::sockets::WithDeadline;
 use crate::net::stream::Stream;
 use crate::net::tls::{Callers, TLS_ONLY, Tls};
@@ -94,10 +93,10 @@ pub(super) fn start(
     handler: impl Fn(&HttpRequest, &HttpConnection) -> HttpResponse + Send + Sync + 'static,
 ) -> Result<()> {
     let tls = tls.cloned();
-    let (connections, answer, waiting) = (Connections::new(), Arc::new(handler), Arc::<AtomicUsize>::default());
+    let (connections, answer, waiting) = (Connections::<HttpConnection>::new(), Arc::new(handler), Arc::<AtomicUsize>::default());
     let accept = move |socket| {
         let stream = Stream::new(socket, tls.clone());
-        evict_if_full(&connections);
+        connections.evict_if_full(CONNECTIONS_MAX, EVICTION_TIMEOUT, |connection| connection.is_serving.load(Relaxed));
         let opened = |_| HttpConnection { stream, is_serving: AtomicBool::new(false), waiting: Arc::clone(&waiting) };
         let (connection, answer) = (connections.open(opened), Arc::clone(&answer));
         spawn_with_stack(CONNECTION_STACK, "admin", move || connection.serve(&*answer)).map(drop)
@@ -114,18 +113,10 @@ pub(super) struct HttpConnection {
     waiting: Arc<AtomicUsize>,
 }
 
-/// At the connection limit, evicts one connection, preferably one that is not being served.
-fn evict_if_full(connections: &Connections<HttpConnection>) {
-    let open = connections.all();
-    if open.len() < CONNECTIONS_MAX {
-        return;
+impl AsRef<Stream> for HttpConnection {
+    fn as_ref(&self) -> &Stream {
+        &self.stream
     }
-    let idle: Vec<_> = open.iter().filter(|connection| !connection.is_serving.load(Relaxed)).collect();
-    let candidates = if idle.is_empty() { open.iter().collect() } else { idle };
-    let addresses: Vec<_> = candidates.iter().map(|connection| connection.stream.peer_addr().map(|address| address.ip()).ok()).collect();
-    // Interrupts any read or write in its thread. Ignore errors: the client may have disconnected.
-    let _ = candidates[eviction_victim(&addresses)].stream.shutdown(Shutdown::Both);
-    connections.wait_until_at_most(CONNECTIONS_MAX - 1, EVICTION_TIMEOUT);
 }
 
 impl HttpConnection {

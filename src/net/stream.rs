@@ -102,8 +102,8 @@ impl Stream {
             None => Ok(true),
             Some(tls) if self.starts_tls(timeout)? => {
                 let from = self.peer_addr();
-                let shaken = tls.shake_hands(callers, &mut WithDeadline::new(&self.socket, timeout));
-                let session = shaken.inspect_err(|error| tls.log_failure(callers, from, error))?;
+                let handshake = tls.shake_hands(callers, &mut WithDeadline::new(&self.socket, timeout));
+                let session = handshake.inspect_err(|error| tls.log_failure(callers, from, error))?;
                 self.install_session(session).map(|()| true)
             }
             Some(tls) => Ok(tls.allows_plain(callers)),
@@ -204,7 +204,7 @@ impl Stream {
         let _ = (&self.socket).read(&mut [0]);
     }
 
-    /// Like [`TcpStream::shutdown`]. With TLS, shutting down the write side sends `close_notify` first.
+    /// Like [`TcpStream::shutdown`]. With TLS, shutting down the write side sends a close_notify alert first.
     pub fn shutdown(&self, how: Shutdown) -> io::Result<()> {
         if let (Shutdown::Write, Some(session)) = (how, self.session.get()) {
             let mut tls = session.tls.lock();
@@ -229,17 +229,17 @@ impl Stream {
 impl Read for &Stream {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let Some(session) = self.session.get() else { return (&self.socket).read(buffer) };
-        let ReadBuffer { received, plaintext: opened, used, ended } = &mut *session.input.lock();
-        if *used == opened.len() && !*ended {
-            opened.clear();
+        let ReadBuffer { received, plaintext, used, ended } = &mut *session.input.lock();
+        if *used == plaintext.len() && !*ended {
+            plaintext.clear();
             *used = 0;
             let count = (&self.socket).read(received)?;
-            *ended = count == 0 || !session.tls.lock().open(&received[..count], |bytes| opened.extend_from_slice(bytes))?;
-            if opened.is_empty() && !*ended {
+            *ended = count == 0 || !session.tls.lock().open(&received[..count], |bytes| plaintext.extend_from_slice(bytes))?;
+            if plaintext.is_empty() && !*ended {
                 return Err(ErrorKind::Interrupted.into());
             }
         }
-        let count = (&opened[*used..]).read(buffer)?;
+        let count = (&plaintext[*used..]).read(buffer)?;
         *used += count;
         Ok(count)
     }

@@ -39,11 +39,11 @@ pub(crate) fn handle_join_request(shared: &PeerContext, stream: &Stream, hello: 
             format!("{id} is a live member with another disk: two machines have this name, stop one")
         }
         Some(_) => {
-            let order = format!("apexkv-client member replace {id}");
+            let command = format!("apexkv-client member replace {id}");
             let how = match shared.replace_after {
-                None => format!("to replace the old disk: {order}"),
-                Some(_) if needs_admin => format!("{}: {order}", without_uri()),
-                Some(after) => format!("it replaces the old disk once that has been silent for {after:?}, or now: {order}"),
+                None => format!("to replace the old disk: {command}"),
+                Some(_) if needs_admin => format!("{}: {command}", without_uri()),
+                Some(after) => format!("it replaces the old disk once that has been silent for {after:?}, or now: {command}"),
             };
             format!("{id} is a member of cluster {cluster:032x} with another disk; {how}")
         }
@@ -100,7 +100,7 @@ pub(crate) fn report_to_leader(shared: &PeerContext, reported: &mut Vec<JoinRequ
     }
     shared.join_requests.set_verified(&present);
     // These nodes need an admin's approval. With `JoinMode::Wait`, STATUS shows the command to run.
-    present.iter_mut().filter(|request| !eligible.contains(request)).for_each(|applicant| applicant.wish = JoinMode::Wait);
+    present.iter_mut().filter(|request| !eligible.contains(request)).for_each(|request| request.wish = JoinMode::Wait);
     shared.eligible.set(eligible);
     if !present.is_empty() || !reported.is_empty() {
         shared.registry.inbox().applicants(present.clone());

@@ -88,14 +88,15 @@ struct PeerProcess {
 
 struct OpenLink {
     generation: LinkGeneration,
-    /// Boot and nonce of the peer.
-    process: (u64, u64),
+    /// Identify the peer's process.
+    boot: u64,
+    nonce: u64,
     stream: Arc<Stream>,
 }
 
 impl OpenLink {
     fn new(peer: &Hello, stream: &Arc<Stream>) -> OpenLink {
-        OpenLink { generation: LinkGeneration::of(peer), process: (peer.boot, peer.nonce), stream: Arc::clone(stream) }
+        OpenLink { generation: LinkGeneration::of(peer), boot: peer.boot, nonce: peer.nonce, stream: Arc::clone(stream) }
     }
 }
 
@@ -137,7 +138,7 @@ impl ForwardLinks {
         if !state.allows(peer) {
             return;
         }
-        state.open_links().filter(|link| link.process.0 < peer.boot).for_each(|link| link.stream.sever());
+        state.open_links().filter(|link| link.boot < peer.boot).for_each(|link| link.stream.sever());
         // Handshakes can complete out of order, and a process never withdraws its offer.
         let has_offered = state.process.is_some_and(|known| known.boot == peer.boot && known.offers_forwarding);
         let offers_forwarding = has_offered || peer.features & OFFERS_FORWARDING != 0;
@@ -242,6 +243,6 @@ impl ForwardLinks {
     /// Closes the link from the process that sent this hello, and no other: a second process on a copy of the disk has a different nonce.
     pub(super) fn close_accepted(&self, refused: &Hello) {
         let state = self.state.lock();
-        state.accepted.iter().filter(|link| link.process == (refused.boot, refused.nonce)).for_each(|link| link.stream.sever());
+        state.accepted.iter().filter(|link| (link.boot, link.nonce) == (refused.boot, refused.nonce)).for_each(|link| link.stream.sever());
     }
 }

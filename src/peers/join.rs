@@ -71,8 +71,8 @@ pub(crate) fn bootstrap_or_join(config: &JoinConfig<'_>, stop: &AtomicBool) -> R
         unknown_peer_throttle: Throttle::new(Duration::from_secs(1)),
         finished: AtomicBool::new(false),
     });
-    let answering = Arc::clone(&responder);
-    let serve = Arc::new(move |stream: &Arc<Stream>, _: &mut PendingSlot| answering.serve(stream));
+    let serving = Arc::clone(&responder);
+    let serve = Arc::new(move |stream: &Arc<Stream>, _: &mut PendingSlot| serving.serve(stream));
     let mut acceptor = PeerPort::start(config.listeners, endpoint.tls.as_ref(), serve)?;
     let outcome = JoinPoller { config, empty, responder: &responder, leader: None, all_empty_since: None, notices: Notices::default() }
         .run(&wakeups, stop);
@@ -148,7 +148,8 @@ impl JoinPoller<'_> {
                 } else if since.elapsed() < self.config.endpoint.timing.listen {
                     return PollOutcome::Changed;
                 } else {
-                    log::info!(target: "founded", "bootstrap: this node founds cluster {:032x} with {} members", record.cluster, record.members.len());
+                    let (cluster, members) = (record.cluster, record.members.len());
+                    log::info!(target: "founded", "bootstrap: this node founds cluster {cluster:032x} with {members} members");
                     return PollOutcome::Admitted(Invitation::founded(record));
                 }
             }
@@ -318,28 +319,28 @@ impl JoinResponder {
     /// Whether the dialer is the node `id`, as far as TLS can tell. A certificate without the node URI may belong to another service on
     /// that host, so it is accepted only if the node presented the same one when it was dialed.
     fn is_peer(&self, stream: &Stream, id: &str) -> bool {
-        stream.certificate().is_none_or(|shown| stream.names_node(id) || self.certificates.lock().get(id) == Some(&shown))
+        stream.certificate().is_none_or(|presented| stream.names_node(id) || self.certificates.lock().get(id) == Some(&presented))
     }
 
     /// Replies to a hello. Only the other initial members learn this node's uuid. The leader of a running cluster gets just a proof that
     /// this node is at this address.
     fn answer(&self, stream: &Stream, hello: &Hello) -> exchange::HandshakeReply {
         let own = &self.hello;
-        let here = Some(RejectionCause::Empty(prove(ProofPurpose::Presence, own.uuid, hello)));
+        let presence = Some(RejectionCause::Empty(prove(ProofPurpose::Presence, own.uuid, hello)));
         if hello.cluster != 0 || hello.link != LinkClass::Founding {
             self.note(hello);
             // A full channel already holds a wake-up.
             let _ = self.wake_poller.try_send(());
-            return Err(Rejection { text: format!("{} does not belong to a cluster yet", own.id), grounds: here });
+            return Err(Rejection { text: format!("{} does not belong to a cluster yet", own.id), grounds: presence });
         }
         if let Some(cluster) = self.known_to() {
-            return Err(Rejection { text: format!("{cluster} knows {}", own.id), grounds: here });
+            return Err(Rejection { text: format!("{cluster} knows {}", own.id), grounds: presence });
         }
         if !own.members.contains(&hello.id) {
             return Err(format!("{} was started with the members {}: give all nodes the same set", own.id, own.members.join(",")).into());
         }
         if !self.is_peer(stream, &hello.id) {
-            return Err(Rejection { text: format!("{} has not seen this certificate at {} yet", own.id, hello.id), grounds: here });
+            return Err(Rejection { text: format!("{} has not seen this certificate at {} yet", own.id, hello.id), grounds: presence });
         }
         Ok(own.clone())
     }

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use crate::error::Result;
 use crate::net::accept::{Acceptor, Connections, OpenConnection};
-use crate::net::connection_limit::eviction_victim;
 use crate::net::stream::Stream;
 use crate::net::tls::Tls;
 use crate::runtime::notices::Throttle;
@@ -49,21 +48,14 @@ impl PeerPort {
         let log_throttle = Throttle::new(Duration::from_secs(1));
         let tls = tls.cloned();
         let take = move |socket| {
-            if unauthenticated.count() >= PENDING_MAX {
-                if let Some(left_out) = log_throttle.allow() {
-                    let reason = format!("{PENDING_MAX} connections have not completed the handshake");
-                    log::warn!(
-                        target: "stranger_closed",
-                        "peer port: a connection is evicted, because {reason}{left_out}"
-                    );
-                }
-                let open = unauthenticated.all();
-                let addresses: Vec<_> = open.iter().map(|stream| stream.peer_addr().map(|address| address.ip()).ok()).collect();
-                // Ignore errors: the other side may have disconnected.
-                let _ = open.get(eviction_victim(&addresses)).map(|stream| stream.shutdown(Shutdown::Both));
-                if unauthenticated.wait_until_at_most(PENDING_MAX - 1, EVICTION_TIMEOUT) >= PENDING_MAX {
-                    return Ok(());
-                }
+            if unauthenticated.count() >= PENDING_MAX
+                && let Some(left_out) = log_throttle.allow()
+            {
+                let reason = format!("{PENDING_MAX} connections have not completed the handshake");
+                log::warn!(target: "stranger_closed", "peer port: a connection is evicted, because {reason}{left_out}");
+            }
+            if !unauthenticated.evict_if_full(PENDING_MAX, EVICTION_TIMEOUT, |_| false) {
+                return Ok(());
             }
             let stream = open.open(|_| Stream::new(socket, tls.clone()));
             let (serve, mut pending) = (Arc::clone(&serve), PendingSlot(Some(unauthenticated.open(|_| Arc::clone(&stream)))));

@@ -56,29 +56,35 @@ impl fmt::Display for LeftOut {
 #[derive(Debug)]
 pub struct Throttle {
     interval: Duration,
-    state: Mutex<(Option<Instant>, u64)>,
+    state: Mutex<ThrottleState>,
+}
+
+#[derive(Debug, Default)]
+struct ThrottleState {
+    last_line: Option<Instant>,
+    suppressed: u64,
 }
 
 impl Throttle {
     /// Allows one line per `interval`.
     pub const fn new(interval: Duration) -> Throttle {
-        Throttle { interval, state: Mutex::new((None, 0)) }
+        Throttle { interval, state: Mutex::new(ThrottleState { last_line: None, suppressed: 0 }) }
     }
 
     /// If a line may be logged now, returns the number of lines suppressed since the last one.
     pub fn allow(&self) -> Option<LeftOut> {
         let mut state = self.state.lock();
         let now = Instant::now();
-        if state.0.is_some_and(|last| now.duration_since(last) < self.interval) {
-            state.1 += 1;
+        if state.last_line.is_some_and(|last| now.duration_since(last) < self.interval) {
+            state.suppressed += 1;
             return None;
         }
-        state.0 = Some(now);
-        Some(LeftOut(std::mem::take(&mut state.1)))
+        state.last_line = Some(now);
+        Some(LeftOut(std::mem::take(&mut state.suppressed)))
     }
 
     /// Resets the throttle, so that the next line is allowed immediately. Returns whether a line was logged since the last reset.
     pub fn settled(&self) -> bool {
-        std::mem::take(&mut *self.state.lock()).0.is_some()
+        std::mem::take(&mut *self.state.lock()).last_line.is_some()
     }
 }

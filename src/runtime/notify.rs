@@ -1,4 +1,4 @@
-//! Reports the node's status to the service manager (`sd_notify`): one datagram to the socket in `NOTIFY_SOCKET`. Without that variable
+//! Reports the node's status to the service manager like sd_notify(3): one datagram to the socket in `NOTIFY_SOCKET`. Without that variable
 //! nothing happens. No call blocks.
 //!
 //! Startup is reported as complete as soon as the node serves or waits for something external: DNS, other nodes or a leader. Such a wait is

@@ -16,36 +16,36 @@ pub(crate) struct JoinRequests(Mutex<Vec<PendingJoin>>);
 #[derive(Debug)]
 struct PendingJoin {
     request: JoinRequest,
-    heard: Instant,
+    last_seen: Instant,
     verified: bool,
 }
 
 impl JoinRequests {
     /// Records or refreshes a request. Returns whether it was added as a new one.
     pub(crate) fn record(&self, request: JoinRequest) -> bool {
-        let (mut list, heard) = (self.0.lock(), Instant::now());
-        list.retain(|known| known.heard.elapsed() < REQUEST_TTL);
-        if let Some(known) = list.iter_mut().find(|known| known.request.uuid == request.uuid) {
-            (known.request, known.heard) = (request, heard);
+        let (mut list, last_seen) = (self.0.lock(), Instant::now());
+        list.retain(|pending| pending.last_seen.elapsed() < REQUEST_TTL);
+        if let Some(pending) = list.iter_mut().find(|pending| pending.request.uuid == request.uuid) {
+            (pending.request, pending.last_seen) = (request, last_seen);
             return false;
         }
         if list.len() == JOIN_REQUESTS_MAX {
             // The list is in order of arrival.
-            let Some(oldest) = list.iter().position(|known| !known.verified) else { return false };
+            let Some(oldest) = list.iter().position(|pending| !pending.verified) else { return false };
             list.remove(oldest);
         }
-        list.push(PendingJoin { request, heard, verified: false });
+        list.push(PendingJoin { request, last_seen, verified: false });
         true
     }
 
     pub(crate) fn all(&self) -> Vec<JoinRequest> {
         let list = self.0.lock();
-        list.iter().filter(|known| known.heard.elapsed() < REQUEST_TTL).map(|known| known.request.clone()).collect()
+        list.iter().filter(|pending| pending.last_seen.elapsed() < REQUEST_TTL).map(|pending| pending.request.clone()).collect()
     }
 
     /// Marks the nodes that respond at their addresses as verified, and all others as not.
     pub(crate) fn set_verified(&self, present: &[JoinRequest]) {
-        self.0.lock().iter_mut().for_each(|known| known.verified = present.contains(&known.request));
+        self.0.lock().iter_mut().for_each(|pending| pending.verified = present.contains(&pending.request));
     }
 }
 

@@ -29,12 +29,12 @@ impl ReceivedStats {
 pub(crate) struct PeerStats {
     /// The epoch of [`NodeStats::sent`].
     started: Instant,
-    heard: Mutex<BTreeMap<NodeId, ReceivedStats>>,
+    received: Mutex<BTreeMap<NodeId, ReceivedStats>>,
 }
 
 impl Default for PeerStats {
     fn default() -> PeerStats {
-        PeerStats { started: Instant::now(), heard: Mutex::default() }
+        PeerStats { started: Instant::now(), received: Mutex::default() }
     }
 }
 
@@ -43,16 +43,16 @@ impl PeerStats {
         let now = self.now();
         // The echo may refer to an earlier process of this node, which had a different epoch.
         let round_trip = stats.echo.and_then(|(sent, held)| now.checked_sub(sent)?.checked_sub(held)).map(Duration::from_micros);
-        self.heard.lock().insert(peer, ReceivedStats { stats: Arc::new(stats), at: Instant::now(), round_trip });
+        self.received.lock().insert(peer, ReceivedStats { stats: Arc::new(stats), at: Instant::now(), round_trip });
     }
 
     pub(crate) fn of(&self, peer: NodeId) -> Option<ReceivedStats> {
-        self.heard.lock().get(&peer).cloned()
+        self.received.lock().get(&peer).cloned()
     }
 
     /// Returns `stats` with the timestamp and echo for sending to `peer` now.
     pub(crate) fn stamped_for(&self, peer: NodeId, stats: &NodeStats) -> NodeStats {
-        let echo = self.of(peer).map(|heard| (heard.stats.sent, heard.at.elapsed().as_micros() as u64));
+        let echo = self.of(peer).map(|received| (received.stats.sent, received.at.elapsed().as_micros() as u64));
         NodeStats { sent: self.now(), echo, ..stats.clone() }
     }
 

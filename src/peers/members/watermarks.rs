@@ -29,8 +29,9 @@ pub struct Watermarks {
     own: NodeId,
     table: Mutex<WatermarkTable>,
     file: Mutex<SlotFile>,
-    /// When this node started, and its durable term at that time.
-    start: (Instant, u64),
+    started: Instant,
+    /// This node's durable term when it started.
+    start_term: u64,
 }
 
 #[derive(Debug)]
@@ -43,7 +44,13 @@ impl Watermarks {
     /// Loads the watermarks from the newest payload of their slot file. `own` is this node's number and `term` its durable term.
     pub fn open(file: SlotFile, payload: &[u8], known_members: &KnownMembers, own: NodeId, term: u64) -> Result<Watermarks> {
         let (stored, now) = (decode_stored(payload)?, remembered(payload, known_members, own)?);
-        Ok(Watermarks { own, table: Mutex::new(WatermarkTable { now, stored }), file: Mutex::new(file), start: (Instant::now(), term) })
+        Ok(Watermarks {
+            own,
+            table: Mutex::new(WatermarkTable { now, stored }),
+            file: Mutex::new(file),
+            started: Instant::now(),
+            start_term: term,
+        })
     }
 
     /// Adds new members and forgets those that have left.
@@ -53,7 +60,7 @@ impl Watermarks {
 
     /// Returns the highest term that an honest peer can have reached by now.
     pub fn highest_term(&self) -> u64 {
-        highest_term(self.start.1, self.start.0.elapsed().as_secs())
+        highest_term(self.start_term, self.started.elapsed().as_secs())
     }
 
     /// Returns a peer's watermark, or `None` if it is not a member.

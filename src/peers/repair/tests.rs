@@ -303,8 +303,8 @@ fn corruption_of_uncommitted_entries_stops_no_node() {
             assert!(site.records() == expected, "{what}: other records");
         }
         let whole = sites.iter().filter(|site| matches!(site.state, RepairState::Running(_)) && !site.quarantined).count();
-        let aside = sites.iter().filter(|site| site.quarantined).count();
-        assert!(aside == 0 || whole >= count / 2, "APEXKV_SEED={seed}, round {round}: {aside} quarantined, {whole} intact");
+        let quarantined = sites.iter().filter(|site| site.quarantined).count();
+        assert!(quarantined == 0 || whole >= count / 2, "APEXKV_SEED={seed}, round {round}: {quarantined} quarantined, {whole} intact");
     }
 }
 

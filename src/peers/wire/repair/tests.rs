@@ -1,8 +1,9 @@
 use super::*;
+use crate::peers::wire::fixture::test_frames;
 use crate::raft::EntryId;
 use proptest::prelude::*;
 
-frame::test_frames!(RepairFrame, 60..75_u8);
+test_frames!(RepairFrame, 60..75_u8);
 
 fn message() -> impl Strategy<Value = RepairFrame> {
     let number = || 1..=1_u64 << 62;

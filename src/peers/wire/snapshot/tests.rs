@@ -1,4 +1,5 @@
 use super::*;
+use crate::peers::wire::fixture::test_frames;
 use crate::storage::recovery::directory::{BootstrapRecord, InitialMember};
 use proptest::prelude::*;
 
@@ -7,7 +8,7 @@ fn initial_membership() -> MembershipEntry {
     MembershipEntry::founded(&BootstrapRecord { cluster: 1, members })
 }
 
-frame::test_frames!(SnapshotFrame, 40..60_u8);
+test_frames!(SnapshotFrame, 40..60_u8);
 
 fn position() -> impl Strategy<Value = SnapshotPosition> {
     (any::<u32>(), any::<u32>()).prop_map(|(file, record)| SnapshotPosition { file, record })

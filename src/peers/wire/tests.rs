@@ -123,7 +123,7 @@ fn this_release_sends_and_understands_the_frames_of_0_1_0() {
     let mut frames: Vec<_> = link_frames().iter().map(|frame| round_trip(frame, encode_link, messages::decode)).collect();
     frames.extend(snapshot_frames().iter().map(|frame| round_trip(frame, snapshot::encode, snapshot::decode)));
     frames.extend(repair_frames().iter().map(|frame| round_trip(frame, repair::encode, repair::decode)));
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/peers/wire/frames_of_0.1.0");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/0.1.0/peer_frames");
     if std::env::var_os("APEXKV_BLESS").is_some() && !path.exists() {
         std::fs::write(&path, frames.iter().map(|(_, bytes)| format!("{bytes}\n")).collect::<String>()).expect("written");
     }
