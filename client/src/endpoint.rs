@@ -26,7 +26,7 @@ fn split(endpoint: &str) -> Result<(&str, u16), String> {
     if endpoint.contains(',') {
         return refuse("contains a comma, but must be a single address");
     }
-    if endpoint.contains(|letter: char| letter.is_whitespace() || letter == '\u{feff}') {
+    if endpoint.contains(|ch: char| ch.is_whitespace() || ch == '\u{feff}') {
         return refuse("contains whitespace or a byte order mark");
     }
     let Some((host, port)) = endpoint.rsplit_once(':') else {
@@ -37,7 +37,7 @@ fn split(endpoint: &str) -> Result<(&str, u16), String> {
     if host.is_empty() {
         return refuse("has no host");
     }
-    if host.contains(|letter: char| letter.is_control() || "/@[]".contains(letter)) {
+    if host.contains(|ch: char| ch.is_control() || "/@[]".contains(ch)) {
         return refuse("has an invalid character in its host");
     }
     if bracketed.is_none() && host.contains(':') {

@@ -7,7 +7,7 @@
 //! | `connection` | [`Connection`]: sends frames and receives responses on one socket |
 //! | `pipeline` | [`Pipeline`]: many requests before the first response |
 //! | `attempt`, `route` | classify the result of one attempt, and pick the node for the next |
-//! | `client`, `scan`, `transaction`, `update`, `member` | [`Client`]: operations that find the leader |
+//! | `client`, `scan`, `transaction`, `update`, `stale_read`, `member` | [`Client`]: operations that find the leader |
 //! | [`backup`], `backup_file` | backups as a stream and as a file |
 //! | `user` | users and permissions; needs the cargo feature `users`, which logging in does not |
 //! | [`tls`] | certificates and TLS sessions; needs the cargo feature `tls` |
@@ -30,6 +30,7 @@ mod pipeline;
 pub mod protocol;
 mod route;
 mod scan;
+mod stale_read;
 pub mod testing;
 pub mod text;
 #[cfg_attr(not(feature = "tls"), path = "tls/without.rs")]

@@ -55,7 +55,7 @@ impl Router {
     /// Records that the target is not the leader, and which node it redirects to. Returns the pause before the next attempt.
     pub(crate) fn redirected(&mut self, leader: Option<&str>) -> Duration {
         let untried =
-            leader.filter(|leader| *leader != self.target() && !self.tried.iter().any(|asked| asked == leader)).map(str::to_owned);
+            leader.filter(|leader| *leader != self.target() && !self.tried.iter().any(|tried| tried == leader)).map(str::to_owned);
         match untried {
             Some(leader) => {
                 self.tried.push(self.target().to_owned());

@@ -68,7 +68,7 @@ pub(crate) enum Command {
         key: OsString,
         /// The new TTL, for example 10s; never removes it
         #[arg(value_name = "DURATION", value_parser = ttl)]
-        life: Ttl,
+        ttl: Ttl,
         /// Only if the key has no TTL (endless), has one (ending), or would expire later or earlier than before; otherwise exit with 1
         #[arg(long = "if", value_name = "CONDITION", value_parser = ["endless", "ending", "later", "earlier"])]
         #[arg(ignore_case = true)]

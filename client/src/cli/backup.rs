@@ -19,7 +19,7 @@ const RESTARTS_MAX: u32 = 5;
 
 pub(crate) fn run(client: &mut Client, output: &mut Output, arguments: &BackupArguments) -> Result<Exit, CliError> {
     BackupFile::check(&arguments.file, arguments.force).map_err(Error::Usage)?;
-    let (header, written) = with_restarts(output, |begun| write_to_file(client, arguments, begun))?;
+    let (header, written) = with_restarts(output, |started| write_to_file(client, arguments, started))?;
     print(output, arguments, &header, &written)
 }
 
@@ -31,8 +31,9 @@ pub(crate) fn run_to_stdout(client: &mut Client, output: &mut Output, arguments:
         return Err(Error::Usage(reason.to_owned()).into());
     }
     let mut sink = StdoutSink { file, sha256: Sha256::new(), bytes: 0 };
-    let (header, written) = with_restarts(output, |begun| {
-        write_to_stdout(client, &mut sink, begun).map_err(|trouble| if sink.bytes == 0 { trouble } else { incomplete(trouble, sink.bytes) })
+    let (header, written) = with_restarts(output, |started| {
+        write_to_stdout(client, &mut sink, started)
+            .map_err(|failure| if sink.bytes == 0 { failure } else { incomplete(failure, sink.bytes) })
     })?;
     print(output, arguments, &header, &written)
 }

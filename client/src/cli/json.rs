@@ -15,7 +15,7 @@ pub(crate) fn object(ok: bool, status: &str) -> Object {
     object
 }
 
-/// Adds bytes as text under `name`, or as base64 under `name_base64` if they are not UTF-8.
+/// Adds bytes as text under `name`, or as base64 under `{name}_base64` if they are not UTF-8.
 pub(crate) fn put_bytes(object: &mut Object, name: &str, bytes: &[u8]) {
     match std::str::from_utf8(bytes) {
         Ok(text) => object.insert(name.to_owned(), json!(text)),
@@ -25,7 +25,7 @@ pub(crate) fn put_bytes(object: &mut Object, name: &str, bytes: &[u8]) {
 
 /// Adds `ttl_ms`: the remaining TTL in milliseconds, or null if the key does not expire.
 pub(crate) fn put_ttl(object: &mut Object, ttl: Option<Duration>) {
-    object.insert("ttl_ms".to_owned(), json!(ttl.map(|life| life.as_millis() as u64)));
+    object.insert("ttl_ms".to_owned(), json!(ttl.map(|ttl| ttl.as_millis() as u64)));
 }
 
 #[cfg(test)]

@@ -200,9 +200,9 @@ fn list(client: &mut Client, output: &mut Output) -> Result<Exit, CliError> {
     let status = match leader_status(client) {
         Ok(status) => status,
         // Without a leader, every node still knows the members.
-        Err(trouble) => {
+        Err(error) => {
             let known = client.endpoints().iter().find_map(|node| serde_json::from_str::<Value>(&client.status(node).ok()?).ok());
-            known.filter(|status| status["members"].as_array().is_some_and(|members| !members.is_empty())).ok_or(trouble)?
+            known.filter(|status| status["members"].as_array().is_some_and(|members| !members.is_empty())).ok_or(error)?
         }
     };
     if output.is_json() {

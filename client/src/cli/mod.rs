@@ -96,7 +96,7 @@ fn execute(arguments: &Arguments, command: &Command, client: &mut Client, output
         Command::Get { key, max_age } => keys::get(client, output, key, *max_age),
         Command::Getv { key, ttl } => keys::get_versioned(client, output, key, *ttl),
         Command::Ttl { key } => keys::time_to_live(client, output, key),
-        Command::Expire { key, life, condition } => keys::expire(client, output, key, *life, condition.as_deref()),
+        Command::Expire { key, ttl, condition } => keys::expire(client, output, key, *ttl, condition.as_deref()),
         Command::Incr { key, by } => keys::add(client, output, key, *by),
         Command::Append { key, value } => keys::append(client, output, key, value),
         Command::Txn { parts } => transaction::run(client, output, parts),

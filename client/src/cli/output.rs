@@ -101,18 +101,18 @@ impl Output {
     }
 
     /// Reports an error: as text on standard error, or as a JSON result on standard output. `key` is the key of the command.
-    pub(crate) fn print_error(&mut self, trouble: &CliError, key: Option<&[u8]>) {
-        if matches!(trouble, CliError::BrokenPipe) {
+    pub(crate) fn print_error(&mut self, error: &CliError, key: Option<&[u8]>) {
+        if matches!(error, CliError::BrokenPipe) {
             return;
         }
-        if self.is_json() && self.object(error_object(trouble, key)).and_then(|()| self.flush()).is_ok() {
+        if self.is_json() && self.object(error_object(error, key)).and_then(|()| self.flush()).is_ok() {
             return;
         }
         // Flush earlier results first. Ignore errors: the error being reported matters more.
         let _ = self.flush();
         // A node's message may contain control characters, which must not reach the terminal.
-        let message = escape(trouble.message().as_bytes());
-        let absent = key.filter(|_| matches!(trouble, CliError::NotFound)).map(|key| format!(": {}", escape(key))).unwrap_or_default();
+        let message = escape(error.message().as_bytes());
+        let absent = key.filter(|_| matches!(error, CliError::NotFound)).map(|key| format!(": {}", escape(key))).unwrap_or_default();
         let style = if coloured(&io::stderr()) { AnsiColor::Red.on_default().bold() } else { Style::new() };
         let _ = writeln!(io::stderr(), "{style}apexkv-client:{style:#} {message}{absent}");
     }
@@ -120,8 +120,7 @@ impl Output {
 
 /// Writes a warning to standard error, in all formats.
 pub(crate) fn warn(text: &str) {
-    let text: String =
-        text.chars().map(|letter| if letter.is_control() { letter.escape_default().to_string() } else { letter.into() }).collect();
+    let text: String = text.chars().map(|ch| if ch.is_control() { ch.escape_default().to_string() } else { ch.into() }).collect();
     // Ignore errors: the command works without its warning.
     let _ = writeln!(io::stderr(), "apexkv-client: warning: {text}");
 }

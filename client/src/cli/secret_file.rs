@@ -23,7 +23,7 @@ pub(crate) fn write(path: &Path, secret: &str) -> Result<(), CliError> {
         }
         opened => opened.map_err(failed)?,
     };
-    let dir = path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let written = writeln!(file, "{secret}").and_then(|()| file.sync_all()).and_then(|()| File::open(dir)?.sync_all());
     written.inspect_err(|_| discard(path)).map_err(failed)
 }

@@ -142,8 +142,8 @@ fn editor(interactive: bool) -> rustyline::Result<Editor<ShellCompleter, FileHis
 /// Returns the path of the history file, in `$XDG_STATE_HOME/apexkv` (by default `~/.local/state/apexkv`). Only its owner can read the
 /// file, because values may be secret. Lines that start with a space are not saved.
 fn history_file() -> Option<PathBuf> {
-    let folder = |variable: &str| std::env::var_os(variable).map(PathBuf::from).filter(|path| path.is_absolute());
-    let state = folder("XDG_STATE_HOME").or_else(|| folder("HOME").map(|home| home.join(".local/state")))?.join("apexkv");
+    let dir = |variable: &str| std::env::var_os(variable).map(PathBuf::from).filter(|path| path.is_absolute());
+    let state = dir("XDG_STATE_HOME").or_else(|| dir("HOME").map(|home| home.join(".local/state")))?.join("apexkv");
     std::fs::create_dir_all(&state).ok()?;
     Some(state.join("shell_history"))
 }
@@ -173,7 +173,7 @@ impl Completer for ShellCompleter {
 
     fn complete(&self, line: &str, position: usize, _: &Context<'_>) -> rustyline::Result<(usize, Vec<String>)> {
         let line = &line[..position];
-        let start = line.char_indices().rfind(|(_, letter)| letter.is_whitespace()).map_or(0, |(at, space)| at + space.len_utf8());
+        let start = line.char_indices().rfind(|(_, ch)| ch.is_whitespace()).map_or(0, |(at, space)| at + space.len_utf8());
         let before: Vec<&str> = line[..start].split_whitespace().collect();
         Ok((start, self.candidates(&before, &line[start..])))
     }

@@ -4,7 +4,7 @@ use super::exit::{CliError, Exit};
 use super::output::{Output, warn};
 use super::{json, secret_file};
 use apexkv_client::text::escape;
-use apexkv_client::user::{Grant, Hash, ROOT, SECRETS_MAX, User, UserEntry, new_secret, read_secret};
+use apexkv_client::user::{Grant, Hash, ROOT, SECRETS_MAX, User, new_secret, read_secret};
 use apexkv_client::{Client, Error, input};
 use clap::{Args, Subcommand, ValueHint};
 use serde_json::json;
@@ -101,8 +101,8 @@ fn parse_permission(text: &str) -> Result<Grant, String> {
 
 /// Adds a permission to a user, merging it with an existing grant on the same prefix.
 fn add_grant(user: &mut User, new: &Grant) {
-    match user.grants.iter_mut().find(|own| own.prefix == new.prefix) {
-        Some(own) => (own.read, own.write) = (own.read || new.read, own.write || new.write),
+    match user.grants.iter_mut().find(|held| held.prefix == new.prefix) {
+        Some(held) => (held.read, held.write) = (held.read || new.read, held.write || new.write),
         None => user.grants.push(new.clone()),
     }
 }
@@ -110,14 +110,14 @@ fn add_grant(user: &mut User, new: &Grant) {
 /// Removes a permission. Fails unless the user has it on exactly this prefix, because a broader grant could still cover the keys.
 fn revoke_grant(user: &mut User, old: &Grant) -> Result<(), CliError> {
     // The prefix may be given raw, or escaped as `user list` prints it.
-    let is_match = |own: &&mut Grant| own.prefix == old.prefix || escape(&own.prefix).as_bytes() == old.prefix;
+    let is_match = |held: &&mut Grant| held.prefix == old.prefix || escape(&held.prefix).as_bytes() == old.prefix;
     let mut matching: Vec<&mut Grant> = user.grants.iter_mut().filter(is_match).collect();
-    if old.read && !matching.iter().any(|own| own.read) || old.write && !matching.iter().any(|own| own.write) {
+    if old.read && !matching.iter().any(|held| held.read) || old.write && !matching.iter().any(|held| held.write) {
         let text = format!("the user has no permission {}:{}; see user list", old.may(), escape(&old.prefix));
         return Err(Error::Usage(text).into());
     }
-    matching.iter_mut().for_each(|own| (own.read, own.write) = (own.read && !old.read, own.write && !old.write));
-    user.grants.retain(|own| own.read || own.write);
+    matching.iter_mut().for_each(|held| (held.read, held.write) = (held.read && !old.read, held.write && !old.write));
+    user.grants.retain(|held| held.read || held.write);
     Ok(())
 }
 
@@ -139,8 +139,8 @@ struct NewSecret<'a> {
 pub(crate) fn run(client: &mut Client, output: &mut Output, arguments: &UserArguments) -> Result<Exit, CliError> {
     match &arguments.action {
         UserCommand::Add { name, grants, admin, no_secret, secret_from, secret_to } => {
-            let former = client.users()?.into_iter().find(|known| known.name == *name);
-            if former.as_ref().is_some_and(|known| !known.removed) {
+            let former = client.users()?.into_iter().find(|entry| entry.name == *name);
+            if former.as_ref().is_some_and(|entry| !entry.removed) {
                 return Err(Error::Usage(format!("the user {name} already exists; see user grant and user secret")).into());
             }
             let secret = if *no_secret || secret_from.is_some() { None } else { Some(generate_secret()?) };
@@ -148,13 +148,13 @@ pub(crate) fn run(client: &mut Client, output: &mut Output, arguments: &UserArgu
             let mut user = User { secrets, grants: Vec::new(), admin: *admin, disabled: false };
             grants.iter().for_each(|new| add_grant(&mut user, new));
             let secret = secret.as_deref().map(|text| NewSecret { text, file: secret_to.as_deref() });
-            store(client, output, name, (former.map_or(0, |known| known.version), &user), secret)
+            store(client, output, name, former.map_or(0, |entry| entry.version), &user, secret)
         }
         UserCommand::Grant { name, grants } => change(client, output, name, |user| grants.iter().for_each(|new| add_grant(user, new))),
         UserCommand::Revoke { name, grants } => {
             let (version, mut user) = find(client, name)?;
             grants.iter().try_for_each(|old| revoke_grant(&mut user, old))?;
-            store(client, output, name, (version, &user), None)
+            store(client, output, name, version, &user, None)
         }
         UserCommand::Secret { name, only: true, .. } => {
             change(client, output, name, |user| drop(user.secrets.drain(..user.secrets.len().saturating_sub(1))))
@@ -164,7 +164,7 @@ pub(crate) fn run(client: &mut Client, output: &mut Output, arguments: &UserArgu
             let (version, mut user) = find(client, name)?;
             user.secrets.drain(..user.secrets.len().saturating_sub(SECRETS_MAX - 1));
             user.secrets.push(Hash::of(secret.as_bytes()));
-            store(client, output, name, (version, &user), Some(NewSecret { text: &secret, file: secret_to.as_deref() }))
+            store(client, output, name, version, &user, Some(NewSecret { text: &secret, file: secret_to.as_deref() }))
         }
         UserCommand::Disable { name } => change(client, output, name, |user| user.disabled = true),
         UserCommand::Enable { name } => change(client, output, name, |user| user.disabled = false),
@@ -174,10 +174,10 @@ pub(crate) fn run(client: &mut Client, output: &mut Output, arguments: &UserArgu
             print_result(output, name, None)
         }
         UserCommand::List => {
-            for known in client.users()?.iter().filter(|known| !known.removed) {
-                match &known.user {
-                    Some(user) => print(output, (known, user))?,
-                    None => output.note(&newer_release_message(&known.name))?,
+            for entry in client.users()?.iter().filter(|entry| !entry.removed) {
+                match &entry.user {
+                    Some(user) => print(output, &entry.name, user)?,
+                    None => output.note(&newer_release_message(&entry.name))?,
                 }
             }
             Ok(Exit::Success)
@@ -198,9 +198,9 @@ fn find(client: &mut Client, name: &str) -> Result<(u64, User), CliError> {
     if name == ROOT {
         return Err(Error::Usage("root has no record: its secret is the file root.secret of each node".to_owned()).into());
     }
-    let known = client.users()?.into_iter().find(|known| known.name == name && !known.removed);
-    let known = known.ok_or_else(|| Error::Usage(format!("there is no user {name}; see user list")))?;
-    Ok((known.version, known.user.ok_or_else(|| Error::Usage(newer_release_message(name)))?))
+    let entry = client.users()?.into_iter().find(|entry| entry.name == name && !entry.removed);
+    let entry = entry.ok_or_else(|| Error::Usage(format!("there is no user {name}; see user list")))?;
+    Ok((entry.version, entry.user.ok_or_else(|| Error::Usage(newer_release_message(name)))?))
 }
 
 /// Stores a user and outputs its new secret, if there is one.
@@ -208,7 +208,8 @@ fn store(
     client: &mut Client,
     output: &mut Output,
     name: &str,
-    (version, user): (u64, &User),
+    version: u64,
+    user: &User,
     secret: Option<NewSecret<'_>>,
 ) -> Result<Exit, CliError> {
     if let Some(NewSecret { text, file: Some(file) }) = secret {
@@ -231,7 +232,7 @@ fn store(
 fn change(client: &mut Client, output: &mut Output, name: &str, change: impl FnOnce(&mut User)) -> Result<Exit, CliError> {
     let (version, mut user) = find(client, name)?;
     change(&mut user);
-    store(client, output, name, (version, &user), None)
+    store(client, output, name, version, &user, None)
 }
 
 /// Prints the result, including the new secret unless it was written to a file.
@@ -253,11 +254,11 @@ fn print_result(output: &mut Output, name: &str, secret: Option<NewSecret<'_>>) 
     Ok(Exit::Success)
 }
 
-fn print(output: &mut Output, (known, user): (&UserEntry, &User)) -> Result<(), CliError> {
+fn print(output: &mut Output, name: &str, user: &User) -> Result<(), CliError> {
     let grants = user.grants.iter().map(|grant| format!("{}:{}", grant.may(), escape(&grant.prefix)));
     if output.is_json() {
         let mut object = json::object(true, "OK");
-        object.insert("user".to_owned(), json!(known.name));
+        object.insert("user".to_owned(), json!(name));
         object.insert("admin".to_owned(), json!(user.admin));
         object.insert("disabled".to_owned(), json!(user.disabled));
         object.insert("secrets".to_owned(), json!(user.secrets.len()));
@@ -269,7 +270,7 @@ fn print(output: &mut Output, (known, user): (&UserEntry, &User)) -> Result<(), 
         (false, true) => "admin",
         (false, false) => "user",
     };
-    output.line(&format!("{}\t{state}\t{}", known.name, grants.collect::<Vec<_>>().join(" ")))
+    output.line(&format!("{name}\t{state}\t{}", grants.collect::<Vec<_>>().join(" ")))
 }
 
 #[cfg(test)]

@@ -15,7 +15,7 @@ pub(crate) fn split(line: &str) -> Result<(Vec<String>, Vec<String>), &'static s
         warnings.push("a CR without LF does not end a line, and is read as part of a word: save the file with LF or CRLF".to_owned());
     }
     for word in &words {
-        while chars.next_if(|(_, letter)| is_blank(*letter)).is_some() {}
+        while chars.next_if(|(_, ch)| is_blank(*ch)).is_some() {}
         let start = chars.peek().map_or(line.len(), |(at, _)| *at);
         if let Some(lost) = scan_word(&mut chars, line[start..].starts_with("--")) {
             let typed = &line[start..chars.peek().map_or(line.len(), |(at, _)| *at)];
@@ -23,7 +23,7 @@ pub(crate) fn split(line: &str) -> Result<(Vec<String>, Vec<String>), &'static s
             warnings.push(format!("{typed} is read as {word}, without its {lost}, as in sh: put it in {remedy} quotes to keep them"));
         }
     }
-    let comment: String = chars.map(|(_, letter)| letter).skip_while(|letter| is_blank(*letter)).collect();
+    let comment: String = chars.map(|(_, ch)| ch).skip_while(|ch| is_blank(*ch)).collect();
     if !words.is_empty() && comment.chars().nth(1).is_some_and(|second| !is_blank(second)) {
         warnings.push(format!("{comment} is read as a comment, as in sh: put it in single quotes to keep it"));
     }
@@ -43,7 +43,7 @@ fn is_special(ch: char) -> bool {
 /// around the end of a word are expected if it needs them (`name='a b'`) or is a flag.
 fn scan_word(chars: &mut Peekable<CharIndices<'_>>, is_flag: bool) -> Option<&'static str> {
     let (mut lost, mut has_bare, mut has_quotes) = (None, false, false);
-    while let Some((_, ch)) = chars.next_if(|(_, letter)| !is_blank(*letter)) {
+    while let Some((_, ch)) = chars.next_if(|(_, ch)| !is_blank(*ch)) {
         match ch {
             '\\' => {
                 if chars.next().is_some_and(|(_, escaped)| !is_special(escaped)) {

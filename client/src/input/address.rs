@@ -10,7 +10,7 @@ const ENCRYPTED: [&str; 5] = ["https", "rediss", "ssl", "tls", "valkeys"];
 /// Strips whitespace and the URL scheme from one entry of an address list. An empty entry stays empty. The caller validates host and port.
 pub fn address(text: &str) -> Result<String, String> {
     let text = trim(text);
-    if text.split(|letter: char| letter.is_whitespace() || letter == ';').filter(|part| part.contains(':')).count() > 1 {
+    if text.split(|ch: char| ch.is_whitespace() || ch == ';').filter(|part| part.contains(':')).count() > 1 {
         return Err("separate addresses with commas, as in host:port,host:port".to_owned());
     }
     let Some((scheme, rest)) = text.split_once("://") else { return Ok(text.trim_end_matches('/').to_owned()) };

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 
 /// Strips surrounding whitespace and byte order marks.
 pub(super) fn trim(text: &str) -> &str {
-    text.trim_matches(|letter: char| letter.is_whitespace() || letter == '\u{feff}')
+    text.trim_matches(|ch: char| ch.is_whitespace() || ch == '\u{feff}')
 }
 
 /// Like [`trim`], but also strips surrounding quotes, which `docker run --env-file` keeps.
@@ -39,11 +39,11 @@ pub fn variable(name: &std::ffi::OsStr) -> Option<OsString> {
 /// Returns a warning for each environment variable that is not in `known` but resembles a name that is.
 pub fn misspelt_variables(known: &[&str]) -> Vec<String> {
     let given = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
-    let meant = |name: String| {
-        let meant = closest_name(&name, known)?;
-        Some(format!("there is no setting {} in the environment; did you mean {meant}?", name.escape_default()))
+    let warning = |name: String| {
+        let candidate = closest_name(&name, known)?;
+        Some(format!("there is no setting {} in the environment; did you mean {candidate}?", name.escape_default()))
     };
-    given.filter_map(meant).collect()
+    given.filter_map(warning).collect()
 }
 
 /// Returns the known name that differs from `name` by at most two adjacent characters, ignoring case and a byte order mark.
@@ -52,18 +52,18 @@ fn closest_name<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
     if known.contains(&name) || !plain.starts_with("APEXKV_") {
         return None;
     }
-    let is_near = |meant: &&&str| {
+    let is_near = |candidate: &&&str| {
         let alike = |(one, other): &(u8, u8)| one == other;
-        let common_prefix = plain.bytes().zip(meant.bytes()).take_while(alike).count();
-        let common_suffix = plain.bytes().rev().zip(meant.bytes().rev()).take_while(alike).count();
-        common_prefix + common_suffix + 2 >= plain.len().max(meant.len())
+        let common_prefix = plain.bytes().zip(candidate.bytes()).take_while(alike).count();
+        let common_suffix = plain.bytes().rev().zip(candidate.bytes().rev()).take_while(alike).count();
+        common_prefix + common_suffix + 2 >= plain.len().max(candidate.len())
     };
-    known.iter().find(|meant| **meant == plain).or_else(|| known.iter().find(is_near)).copied()
+    known.iter().find(|candidate| **candidate == plain).or_else(|| known.iter().find(is_near)).copied()
 }
 
 /// Returns a warning if a duration uses the unit `M`, which means months, not minutes.
 pub fn duration_warning(text: &str) -> Option<String> {
-    let has_months = text.split(|letter: char| !letter.is_alphabetic()).any(|unit| unit == "M");
+    let has_months = text.split(|ch: char| !ch.is_alphabetic()).any(|unit| unit == "M");
     let (minutes, months) = (text.replace('M', "m"), text.replace('M', "months"));
     has_months.then(|| format!("the M in {text} means months: write {minutes} for minutes, or {months} to avoid this warning"))
 }

@@ -62,18 +62,18 @@ impl CertificateAndKey {
     }
 
     fn load(path: PathBuf, key_path: &Path) -> Result<CertificateAndKey, String> {
-        let own = CertificateAndKey { chain: pem::certificates(&path)?, key: pem::key(key_path)?, path };
-        let signer = rustls::crypto::ring::sign::any_supported_type(&own.key);
-        let signer = signer.map_err(|_| format!("{}: {}", key_path.display(), diagnosis::explain_key(&own.key)))?;
+        let identity = CertificateAndKey { chain: pem::certificates(&path)?, key: pem::key(key_path)?, path };
+        let signer = rustls::crypto::ring::sign::any_supported_type(&identity.key);
+        let signer = signer.map_err(|_| format!("{}: {}", key_path.display(), diagnosis::explain_key(&identity.key)))?;
         let matches_key =
             |certificate: &CertificateDer<'static>| CertifiedKey::new(vec![certificate.clone()], Arc::clone(&signer)).keys_match();
-        match matches_key(&own.chain[0]) {
-            Ok(()) => Ok(own),
-            Err(_) if own.chain[1..].iter().any(|later| matches_key(later).is_ok()) => Err(format!(
+        match matches_key(&identity.chain[0]) {
+            Ok(()) => Ok(identity),
+            Err(_) if identity.chain[1..].iter().any(|later| matches_key(later).is_ok()) => Err(format!(
                 "{}: the chain is in the wrong order; the certificate of the key must come first, then its issuer",
-                own.path.display()
+                identity.path.display()
             )),
-            Err(error) => Err(own.does_not_fit(&error)),
+            Err(error) => Err(identity.does_not_fit(&error)),
         }
     }
 

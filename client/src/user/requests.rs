@@ -60,11 +60,11 @@ impl Client {
             let decode = |_: Status, payload: &[u8]| decode_page(payload, b"", after.as_bytes());
             let value: [&[u8]; 3] = [&[AUTH_LIST], &SCAN_DEFAULT_LIMIT.to_le_bytes(), after.as_bytes()];
             let page = self.perform(Command::Auth, b"", &value, decode)?;
-            let known = |pair: Pair| {
+            let entry = |pair: Pair| {
                 let name = String::from_utf8_lossy(&pair.key).into_owned();
                 UserEntry { name, version: pair.version, user: User::decode(&pair.value), removed: pair.value.is_empty() }
             };
-            all.extend(page.pairs.into_iter().map(known));
+            all.extend(page.pairs.into_iter().map(entry));
             if !page.more {
                 return Ok(all);
             }

@@ -8,20 +8,19 @@
 //! |---|---|
 //! | `options` | defines the flags |
 //! | `prefill` | writes all keys before a workload with reads |
-//! | `worker` | drives one connection; `schedule` and `open_loop` implement the open loop |
+//! | `worker` | drives one connection; `schedule` paces the open loop |
 //! | `load` | builds the requests; `keys` and `zipf` pick their keys |
-//! | `tally` | counts latencies and errors; `progress` shows the current rate |
+//! | `stats` | counts latencies and errors; `progress` shows the current rate |
 //! | `report` | prints the result |
 
 mod keys;
 mod load;
-mod open_loop;
 pub(crate) mod options;
 mod prefill;
 mod progress;
 mod report;
 mod schedule;
-mod tally;
+mod stats;
 mod worker;
 mod zipf;
 
@@ -32,10 +31,10 @@ use load::RequestGenerator;
 use options::BenchOptions;
 use progress::BenchProgress;
 use schedule::Window;
+use stats::BenchStats;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 use std::time::Instant;
-use tally::BenchStats;
 use worker::BenchWorker;
 
 pub(crate) fn run(cluster: &ConnectionOptions, output: &mut Output, options: &BenchOptions) -> Result<Exit, CliError> {

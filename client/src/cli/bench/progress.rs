@@ -69,7 +69,7 @@ impl BenchProgress {
     }
 
     fn total(&self) -> u64 {
-        self.counters.iter().map(|answers| answers.0.load(Ordering::Relaxed)).sum()
+        self.counters.iter().map(|counter| counter.0.load(Ordering::Relaxed)).sum()
     }
 }
 

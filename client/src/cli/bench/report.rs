@@ -2,7 +2,7 @@
 
 use super::load::RequestKind;
 use super::options::{BenchOptions, Distribution, Workload};
-use super::tally::{BenchStats, Latencies};
+use super::stats::{BenchStats, Latencies};
 use crate::cli::exit::CliError;
 use crate::cli::json;
 use crate::cli::output::Output;
@@ -11,15 +11,15 @@ use serde_json::{Map, Value, json};
 const CSV_HEADER: &str = "workload,reads,keys_per_txn,ttl_ms,connections,depth,keys,key_size,value_size,distribution,theta,rate,\
 seconds,endpoint,operations,operations_per_second,p50_us,p90_us,p99_us,p999_us,max_us,errors";
 
-pub(crate) fn print(output: &mut Output, options: &BenchOptions, leader: &str, tally: &BenchStats) -> Result<(), CliError> {
+pub(crate) fn print(output: &mut Output, options: &BenchOptions, leader: &str, stats: &BenchStats) -> Result<(), CliError> {
     if output.is_json() {
-        return output.object(object(options, leader, tally));
+        return output.object(object(options, leader, stats));
     }
     if options.csv {
         output.line(CSV_HEADER)?;
-        return output.line(&csv(options, leader, tally));
+        return output.line(&csv(options, leader, stats));
     }
-    text(options, leader, tally).iter().try_for_each(|line| output.line(line))
+    text(options, leader, stats).iter().try_for_each(|line| output.line(line))
 }
 
 fn per_second(options: &BenchOptions, operations: u64) -> f64 {
@@ -31,7 +31,7 @@ fn kinds(options: &BenchOptions) -> &'static [(&'static str, RequestKind)] {
     if options.workload == Workload::Mixed { &[("set", RequestKind::Set), ("get", RequestKind::Get)] } else { &[] }
 }
 
-fn text(options: &BenchOptions, leader: &str, tally: &BenchStats) -> Vec<String> {
+fn text(options: &BenchOptions, leader: &str, stats: &BenchStats) -> Vec<String> {
     let BenchOptions { workload, connections, depth, key_size, value_size, .. } = options;
     let load = format!("{connections} connections, depth {depth}, {key_size} B keys, {value_size} B values");
     let distribution = match options.distribution {
@@ -41,19 +41,19 @@ fn text(options: &BenchOptions, leader: &str, tally: &BenchStats) -> Vec<String>
     let writes = if *workload == Workload::Txn { format!(" of {} keys", options.keys_per_txn()) } else { String::new() };
     let ttl = options.ttl.map_or_else(String::new, |ttl| format!(", TTL {} s", ttl.as_secs_f64()));
     let rate = options.rate.map_or_else(String::new, |rate| format!(", at {rate} requests/s, latencies from the scheduled send time"));
-    let operations = tally.operations();
+    let operations = stats.operations();
     let mut lines = vec![
         format!("{}{writes}: {load}{ttl}{distribution}{rate}, {} s, to {leader}", workload.name(), options.duration.as_secs_f64()),
         format!("  {:.0} ops/s ({operations} operations)", per_second(options, operations)),
-        format!("  {}", percentiles(&tally.latencies())),
+        format!("  {}", percentiles(&stats.latencies())),
     ];
     for (name, operation) in kinds(options) {
-        let latencies = tally.latencies_of(*operation);
+        let latencies = stats.latencies_of(*operation);
         lines.push(format!("  {name}: {:.0} ops/s   {}", per_second(options, latencies.count), percentiles(&latencies)));
     }
-    let errors: Vec<String> = tally.errors.iter().map(|(kind, count)| format!("{kind} {count}")).collect();
+    let errors: Vec<String> = stats.errors.iter().map(|(kind, count)| format!("{kind} {count}")).collect();
     lines.push(format!("  errors: {}", if errors.is_empty() { "none".to_owned() } else { errors.join(", ") }));
-    if let (Some(rate), Some(unsent)) = (options.rate, tally.errors.get("unsent")) {
+    if let (Some(rate), Some(unsent)) = (options.rate, stats.errors.get("unsent")) {
         lines.push(format!("  {rate} requests/s not reached: {unsent} due requests were not sent and are not in the latencies"));
     }
     lines
@@ -64,8 +64,8 @@ fn percentiles(latencies: &Latencies) -> String {
     format!("p50 {p50:.0} us   p90 {p90:.0} us   p99 {p99:.0} us   p99.9 {p999:.0} us   max {max:.0} us")
 }
 
-fn object(options: &BenchOptions, leader: &str, tally: &BenchStats) -> json::Object {
-    let ok = tally.operations() > 0;
+fn object(options: &BenchOptions, leader: &str, stats: &BenchStats) -> json::Object {
+    let ok = stats.operations() > 0;
     let mut object = json::object(ok, if ok { "OK" } else { "UNAVAILABLE" });
     let mut put = |name: &str, value: Value| object.insert(name.to_owned(), value);
     put("workload", json!(options.workload.name()));
@@ -81,13 +81,13 @@ fn object(options: &BenchOptions, leader: &str, tally: &BenchStats) -> json::Obj
     put("rate", json!(options.rate));
     put("seconds", json!(options.duration.as_secs_f64()));
     put("endpoint", json!(leader));
-    put("operations", json!(tally.operations()));
-    put("operations_per_second", json!(per_second(options, tally.operations()).round()));
-    tally.latencies().named().into_iter().for_each(|(name, value)| drop(put(name, json!(value))));
+    put("operations", json!(stats.operations()));
+    put("operations_per_second", json!(per_second(options, stats.operations()).round()));
+    stats.latencies().named().into_iter().for_each(|(name, value)| drop(put(name, json!(value))));
     for (name, operation) in kinds(options) {
-        put(name, kind_object(options, &tally.latencies_of(*operation)));
+        put(name, kind_object(options, &stats.latencies_of(*operation)));
     }
-    put("errors", json!(tally.errors));
+    put("errors", json!(stats.errors));
     object
 }
 
@@ -103,7 +103,7 @@ fn kind_object(options: &BenchOptions, latencies: &Latencies) -> Value {
     Value::Object(part)
 }
 
-fn csv(options: &BenchOptions, leader: &str, tally: &BenchStats) -> String {
+fn csv(options: &BenchOptions, leader: &str, stats: &BenchStats) -> String {
     let zipfian = options.distribution == Distribution::Zipfian;
     let mut fields = vec![
         options.workload.name().to_owned(),
@@ -120,11 +120,11 @@ fn csv(options: &BenchOptions, leader: &str, tally: &BenchStats) -> String {
         options.rate.map_or_else(String::new, |rate| rate.to_string()),
         options.duration.as_secs_f64().to_string(),
         leader.to_owned(),
-        tally.operations().to_string(),
-        format!("{:.0}", per_second(options, tally.operations())),
+        stats.operations().to_string(),
+        format!("{:.0}", per_second(options, stats.operations())),
     ];
-    fields.extend(tally.latencies().named().map(|(_, value)| value.to_string()));
-    fields.push(tally.failures().to_string());
+    fields.extend(stats.latencies().named().map(|(_, value)| value.to_string()));
+    fields.push(stats.failures().to_string());
     fields.join(",")
 }
 

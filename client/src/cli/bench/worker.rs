@@ -6,12 +6,14 @@ use super::load::{RequestGenerator, RequestKind};
 use super::options::BenchOptions;
 use super::progress::ResponseCounter;
 use super::schedule::{Schedule, Window};
-use super::tally::BenchStats;
+use super::stats::BenchStats;
 use crate::cli::cluster::ConnectionOptions;
 use apexkv_client::Pipeline;
 use apexkv_client::protocol::Status;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use std::collections::VecDeque;
 use std::io;
+use std::os::fd::AsFd;
 use std::sync::mpsc::{Receiver, Sender};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -39,19 +41,19 @@ struct InFlightRequest {
 /// The state of one connection.
 pub(crate) struct BenchWorker<'a> {
     cluster: &'a ConnectionOptions,
-    pub(super) options: &'a BenchOptions,
+    options: &'a BenchOptions,
     load: RequestGenerator,
     keys: KeyPicker,
     rng: Rng,
     number: u32,
     responses: &'a ResponseCounter,
     sent: VecDeque<InFlightRequest>,
-    tally: BenchStats,
-    pub(super) window: Window,
+    stats: BenchStats,
+    window: Window,
     /// Only in an open loop.
-    pub(super) schedule: Option<Schedule>,
+    schedule: Option<Schedule>,
     /// The node has returned `NOT_LEADER`, so it gets no more requests.
-    pub(super) leader_moved: bool,
+    leader_moved: bool,
 }
 
 impl<'a> BenchWorker<'a> {
@@ -72,7 +74,7 @@ impl<'a> BenchWorker<'a> {
             number,
             responses,
             sent: VecDeque::with_capacity(options.depth as usize),
-            tally: BenchStats::new(),
+            stats: BenchStats::new(),
             window: Window { begin: now, end: now },
             schedule: None,
             leader_moved: false,
@@ -83,29 +85,29 @@ impl<'a> BenchWorker<'a> {
     pub(crate) fn run(mut self, mut leader: String, ready: Sender<()>, window: &Receiver<Window>) -> BenchStats {
         let mut pipeline = self.connect(&leader);
         drop(ready);
-        let Ok(window) = window.recv() else { return self.tally };
+        let Ok(window) = window.recv() else { return self.stats };
         self.window = window;
         let start = window.begin - self.options.warmup;
         self.schedule = self.options.rate.map(|rate| Schedule::new(start, rate, self.options.connections, self.number));
         while Instant::now() < window.end {
             let result = match &mut pipeline {
                 Ok(pipeline) => self.drive(pipeline),
-                Err(broken) => {
-                    self.tally.fail(broken.0, 1);
-                    Err(*broken)
+                Err(disconnect) => {
+                    self.stats.fail(disconnect.0, 1);
+                    Err(*disconnect)
                 }
             };
-            let Err(broken) = result else { break };
-            self.fail_in_flight(broken);
+            let Err(disconnect) = result else { break };
+            self.fail_in_flight(disconnect);
             thread::sleep(RECONNECT_PAUSE);
             let remaining = window.end.saturating_duration_since(Instant::now()).max(RECONNECT_PAUSE);
             leader = self.cluster.find_leader(self.cluster.timeout.min(remaining)).unwrap_or(leader);
             pipeline = self.connect(&leader);
         }
         if let Some(schedule) = &self.schedule {
-            self.tally.fail("unsent", schedule.unsent(&window));
+            self.stats.fail("unsent", schedule.unsent(&window));
         }
-        self.tally
+        self.stats
     }
 
     fn connect(&self, leader: &str) -> Result<Pipeline, Disconnect> {
@@ -117,7 +119,7 @@ impl<'a> BenchWorker<'a> {
         if self.schedule.is_some() { self.drive_open(pipeline) } else { self.drive_closed(pipeline) }
     }
 
-    /// Sends a new request for every response, until the window ends or the connection fails.
+    /// The closed loop: sends a new request for every response, until the window ends or the connection fails.
     fn drive_closed(&mut self, pipeline: &mut Pipeline) -> Result<(), Disconnect> {
         let depth = self.options.depth as usize;
         let mut now = Instant::now();
@@ -132,13 +134,63 @@ impl<'a> BenchWorker<'a> {
         }
     }
 
+    /// The open loop: sends each request when it is due, unless `--depth` requests are in flight. Runs until every request sent has its
+    /// response, or until the connection fails. Requests that are still waiting at the end of the window are not sent.
+    fn drive_open(&mut self, pipeline: &mut Pipeline) -> Result<(), Disconnect> {
+        let _ = disable_timer_slack();
+        let depth = self.options.depth as usize;
+        let mut now = Instant::now();
+        loop {
+            let mut next = self.next_due(now);
+            while let Some(due) = next
+                && due <= now
+                && pipeline.outstanding() < depth
+            {
+                self.push(pipeline, due);
+                self.advance();
+                next = self.next_due(now);
+            }
+            now = match next {
+                Some(due) if due > now && !pipeline.has_response() => {
+                    self.flush(pipeline, now)?;
+                    match wait_readable(pipeline, due - now)? {
+                        true => self.collect_if_any(pipeline, now)?,
+                        false => Instant::now(),
+                    }
+                }
+                None if pipeline.outstanding() == 0 => return self.finish(),
+                // `--depth` is reached, or there is nothing more to send: wait for a response.
+                _ => self.collect(pipeline, now)?,
+            };
+        }
+    }
+
+    /// When the next request is due; `None` if no more are sent on this connection.
+    fn next_due(&self, now: Instant) -> Option<Instant> {
+        if self.leader_moved || now >= self.window.end {
+            return None;
+        }
+        self.schedule.as_ref().map(|schedule| schedule.due()).filter(|due| *due < self.window.end)
+    }
+
+    fn advance(&mut self) {
+        if let Some(schedule) = &mut self.schedule {
+            schedule.advance();
+        }
+    }
+
+    /// Reads responses. If no request is in flight, a readable socket means that the node has closed it.
+    fn collect_if_any(&mut self, pipeline: &mut Pipeline, now: Instant) -> Result<Instant, Disconnect> {
+        if pipeline.outstanding() == 0 { Err(Disconnect("connection")) } else { self.collect(pipeline, now) }
+    }
+
     /// Returns the result of a connection that has no more requests in flight.
-    pub(super) fn finish(&self) -> Result<(), Disconnect> {
+    fn finish(&self) -> Result<(), Disconnect> {
         if self.leader_moved { Err(Disconnect("moved")) } else { Ok(()) }
     }
 
     /// Queues a request whose latency is measured from `from`.
-    pub(super) fn push(&mut self, pipeline: &mut Pipeline, from: Instant) {
+    fn push(&mut self, pipeline: &mut Pipeline, from: Instant) {
         let operation = self.load.next(&mut self.rng);
         let number = self.keys.pick(&mut self.rng);
         pipeline.push_frame(self.load.frame(operation, number));
@@ -146,12 +198,12 @@ impl<'a> BenchWorker<'a> {
     }
 
     /// Sends the buffered requests.
-    pub(super) fn flush(&mut self, pipeline: &mut Pipeline, now: Instant) -> Result<(), Disconnect> {
+    fn flush(&mut self, pipeline: &mut Pipeline, now: Instant) -> Result<(), Disconnect> {
         pipeline.flush(now + self.cluster.timeout).map_err(|error| Disconnect::from(&error.source))
     }
 
     /// Sends the buffered requests, waits for the next response, and reads all that arrived with it. Returns their arrival time.
-    pub(super) fn collect(&mut self, pipeline: &mut Pipeline, now: Instant) -> Result<Instant, Disconnect> {
+    fn collect(&mut self, pipeline: &mut Pipeline, now: Instant) -> Result<Instant, Disconnect> {
         self.flush(pipeline, now)?;
         let deadline = now + self.cluster.timeout;
         let receive = |pipeline: &mut Pipeline| match pipeline.receive(deadline) {
@@ -166,7 +218,7 @@ impl<'a> BenchWorker<'a> {
             self.leader_moved |= status == Status::NotLeader;
             let sent = self.sent.pop_front().expect("every response belongs to a request that was pushed");
             if self.is_measured(sent.from, arrived) {
-                self.tally.record(sent.operation, status, arrived.saturating_duration_since(sent.from));
+                self.stats.record(sent.operation, status, arrived.saturating_duration_since(sent.from));
             }
             if pipeline.outstanding() == 0 || !pipeline.has_response() {
                 self.responses.add(count);
@@ -184,14 +236,33 @@ impl<'a> BenchWorker<'a> {
     }
 
     /// Counts all requests in flight as errors.
-    fn fail_in_flight(&mut self, broken: Disconnect) {
+    fn fail_in_flight(&mut self, disconnect: Disconnect) {
         let now = Instant::now();
         while let Some(sent) = self.sent.pop_front() {
             if self.is_measured(sent.from, now) {
-                self.tally.fail(broken.0, 1);
+                self.stats.fail(disconnect.0, 1);
             }
         }
     }
+}
+
+/// Waits up to `timeout` for the socket to become readable, and returns whether it did.
+fn wait_readable(pipeline: &Pipeline, timeout: Duration) -> Result<bool, Disconnect> {
+    let time = Timespec::try_from(timeout).map_err(|_| Disconnect("connection"))?;
+    let mut sockets = [PollFd::from_borrowed_fd(pipeline.as_fd(), PollFlags::IN)];
+    match poll(&mut sockets, Some(&time)) {
+        Ok(ready) => Ok(ready > 0),
+        Err(rustix::io::Errno::INTR) => Ok(false),
+        Err(_) => Err(Disconnect("connection")),
+    }
+}
+
+/// Turns off timer slack for this thread. Otherwise Linux wakes it up to 50 microseconds late, which would count as latency. A failure only
+/// makes the timing less precise.
+fn disable_timer_slack() -> Result<(), rustix::io::Errno> {
+    #[cfg(target_os = "linux")]
+    rustix::thread::set_current_timer_slack(std::num::NonZeroU64::new(1))?;
+    Ok(())
 }
 
 #[cfg(test)]

@@ -48,7 +48,7 @@ impl BenchStats {
 
     pub(crate) fn add(&mut self, other: &BenchStats) {
         for (sum, part) in [(&mut self.set, &other.set), (&mut self.get, &other.get)] {
-            sum.add(part).expect("all tallies have the same bounds");
+            sum.add(part).expect("all histograms have the same bounds");
         }
         other.errors.iter().for_each(|(kind, count)| self.fail(kind, *count));
     }
