@@ -137,27 +137,13 @@ pub(crate) fn large() -> Vec<Bounds> {
 
 impl fmt::Display for Bounds {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Bounds {
-            name,
-            nodes,
-            voters,
-            changes,
-            terms,
-            candidates,
-            proposals,
-            crashes,
-            duplicates,
-            heartbeat_timeouts: beats,
-            reads,
-            link,
-            ..
-        } = self;
+        let Bounds { name, nodes, voters, changes, terms, candidates, proposals, crashes, duplicates, reads, link, .. } = self;
         write!(f, "{name:<8} {nodes} nodes, ")?;
         if *changes > 0 {
             write!(f, "{voters} of them vote at first, {changes} changes, ")?;
         }
         write!(f, "{} candidates, {terms} terms, {proposals} proposals, {crashes} crashes, ", candidates.min(nodes))?;
-        write!(f, "{duplicates} duplicates, {beats} heartbeats, {reads} reads, {link} messages per link")?;
+        write!(f, "{duplicates} duplicates, {} heartbeat timeouts, {reads} reads, {link} messages per link", self.heartbeat_timeouts)?;
         for (flag, text) in [
             (self.led, "starts with a leader"),
             (self.lost.is_some(), "one disk lost"),

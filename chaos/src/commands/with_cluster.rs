@@ -35,18 +35,20 @@ fn run_command(arguments: &WithClusterArguments, scratch: &mut ScratchCluster) -
     let tls = tls.into_iter().filter(|_| arguments.scratch.tls);
     let spawned = Command::new(program).args(rest).env("APEXKV_ENDPOINTS", endpoints).envs(tls).spawn();
     let mut child = spawned.map_err(|error| Error::local(&doing, error))?;
-    wait(&mut child, scratch).map_err(|error| error.unwrap_or_else(|source| Error::local(doing, source)))
+    wait(&mut child, scratch, &doing)
 }
 
-/// Waits for the child, which receives Ctrl-C directly from the terminal. Kills the child if a node dies.
-fn wait(child: &mut Child, scratch: &mut ScratchCluster) -> Result<ExitStatus, Result<Error, std::io::Error>> {
+/// Waits for the child, which receives Ctrl-C directly from the terminal. Kills the child if a node dies. `doing` describes the
+/// operation in I/O errors.
+fn wait(child: &mut Child, scratch: &mut ScratchCluster, doing: &str) -> Result<ExitStatus, Error> {
+    let failed = |source| Error::local(doing, source);
     loop {
-        if let Some(status) = child.try_wait().map_err(Err)? {
+        if let Some(status) = child.try_wait().map_err(failed)? {
             return Ok(status);
         }
         if let Err(error) = scratch.check_alive() {
-            child.kill().and_then(|()| child.wait()).map_err(Err)?;
-            return Err(Ok(error));
+            child.kill().and_then(|()| child.wait()).map_err(failed)?;
+            return Err(error);
         }
         std::thread::sleep(POLL);
     }

@@ -28,10 +28,16 @@ pub(crate) struct Nemesis<'a> {
     screen: &'a Screen,
     started: Instant,
     injected: Vec<InjectedFault>,
-    /// The active faults, each as its index in the schedule and its index in `injected`.
-    active: Vec<(usize, usize)>,
+    active: Vec<ActiveFault>,
     /// The membership change in progress, and its index in `injected`.
     change: Option<(MembershipChange, usize)>,
+}
+
+/// A fault that has been injected and not healed yet.
+#[derive(Clone, Copy)]
+struct ActiveFault {
+    schedule_index: usize,
+    injected_index: usize,
 }
 
 /// The start or end of the fault with this index in the schedule. At equal times, an end sorts before a start.
@@ -52,8 +58,8 @@ impl Nemesis<'_> {
     /// failure. Fails if a node exits unexpectedly or a membership change times out.
     pub(crate) fn execute(mut self, faults: &[Fault], duration: Duration) -> (Vec<InjectedFault>, Result<(), Error>) {
         let mut outcome = self.run_schedule(faults, duration);
-        while let Some((fault, _)) = self.active.first().copied() {
-            outcome = outcome.and(self.heal(&faults[fault], fault));
+        while let Some(index) = self.active.first().map(|active| active.schedule_index) {
+            outcome = outcome.and(self.heal(&faults[index], index));
         }
         outcome = outcome.and_then(|()| self.complete_change());
         (self.injected, outcome)
@@ -110,7 +116,8 @@ impl Nemesis<'_> {
             // is down cannot be removed.
             let changing = self.change.as_ref().map(|(change, _)| change.node);
             let paused = |node: &usize| {
-                self.active.iter().any(|(_, at)| self.injected[*at].kind == FaultType::Pause && self.injected[*at].victims.contains(node))
+                let mut active = self.active.iter().map(|active| &self.injected[active.injected_index]);
+                active.any(|fault| fault.kind == FaultType::Pause && fault.victims.contains(node))
             };
             victims.retain(|node| changing != Some(*node) && self.scratch.pid(*node) != 0 && !paused(node));
         }
@@ -123,9 +130,9 @@ impl Nemesis<'_> {
         if victims.is_empty() {
             return Ok(());
         }
-        let what = describe(fault.action, &self.names(&victims, leader));
+        let description = describe(fault.action, &self.names(&victims, leader));
         let from = self.started.elapsed();
-        self.screen.line(self.screen.paint(Colour::Yellow, format!("{:>5.1} s  {what}", from.as_secs_f64())));
+        self.screen.line(self.screen.paint(Colour::Yellow, format!("{:>5.1} s  {description}", from.as_secs_f64())));
         match fault.action {
             FaultAction::Kill => self.scratch.kill(&victims),
             FaultAction::Pause => self.scratch.pause(&victims),
@@ -138,15 +145,15 @@ impl Nemesis<'_> {
                 }
             }
         }
-        self.active.push((number, self.injected.len()));
-        self.injected.push(InjectedFault { span: Span { from, to: from }, kind: fault.action.kind(), victims, description: what });
+        self.active.push(ActiveFault { schedule_index: number, injected_index: self.injected.len() });
+        self.injected.push(InjectedFault { span: Span { from, to: from }, kind: fault.action.kind(), victims, description });
         Ok(())
     }
 
     /// Heals the fault with this index, if it was injected.
     fn heal(&mut self, fault: &Fault, number: usize) -> Result<(), Error> {
-        let Some(position) = self.active.iter().position(|(active, _)| *active == number) else { return Ok(()) };
-        let (_, injected_index) = self.active.remove(position);
+        let Some(position) = self.active.iter().position(|active| active.schedule_index == number) else { return Ok(()) };
+        let injected_index = self.active.remove(position).injected_index;
         let victims = self.injected[injected_index].victims.clone();
         let done = match fault.action {
             FaultAction::Kill => "restart",

@@ -146,8 +146,18 @@ pub(super) fn compile(operations: &[&Operation], trusted: impl Fn(usize) -> bool
 #[derive(Default)]
 struct ValueUses {
     writers: u32,
-    /// If the value was read: its number, the earliest return time of such a read, and its version if a response includes it.
-    read: Option<(Value, u64, Option<u64>)>,
+    /// `None` if the value was never read.
+    read: Option<ValueReads>,
+}
+
+/// What the reads of one value have shown.
+#[derive(Clone, Copy)]
+struct ValueReads {
+    number: Value,
+    /// The earliest return time of such a read.
+    first_return: u64,
+    /// The value's version, if a response includes it.
+    version: Option<u64>,
 }
 
 /// All values of the key. Values that were never read share one number.
@@ -166,23 +176,24 @@ impl<'a> Values<'a> {
             }
             if let Some(Returned { at, answer: Answer::Found { version, value } }) = returned {
                 let known = values.entry(value).or_default();
-                let (number, first, known_version) = known.read.unwrap_or((next, *at, None));
-                next += Value::from(number == next);
-                known.read = Some((number, first.min(*at), known_version.or(*version)));
+                let read = known.read.get_or_insert(ValueReads { number: next, first_return: *at, version: None });
+                next += Value::from(read.number == next);
+                read.first_return = read.first_return.min(*at);
+                read.version = read.version.or(*version);
             }
         }
         Values(values)
     }
 
     fn number(&self, value: &[u8]) -> Value {
-        self.0.get(value).and_then(|known| known.read).map_or(NEVER_READ, |(number, ..)| number)
+        self.0.get(value).and_then(|known| known.read).map_or(NEVER_READ, |read| read.number)
     }
 
     /// If the value was read and only one operation can have written it, returns the time by which it was written and its version, if
     /// known.
     fn witness(&self, value: &[u8]) -> Option<(u64, Option<u64>)> {
         let known = self.0.get(value).filter(|known| known.writers == 1)?;
-        known.read.map(|(_, first, version)| (first, version))
+        known.read.map(|read| (read.first_return, read.version))
     }
 
     fn was_written(&self, value: &[u8]) -> bool {

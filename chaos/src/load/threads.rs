@@ -50,17 +50,23 @@ pub(crate) struct Load {
     mixed_clients: Vec<JoinHandle<()>>,
     bank_clients: Vec<JoinHandle<BankLedger>>,
     redis: Option<redis::clients::RedisClients>,
-    /// When the rate was last computed, the number of writes at that time, and the rate.
-    rate: (Instant, u64, f64),
+    rate: WriteRate,
+}
+
+/// The write rate that the progress line shows.
+struct WriteRate {
+    measured_at: Instant,
+    /// Acknowledged writes until `measured_at`.
+    total: u64,
+    per_second: f64,
 }
 
 impl Load {
     /// Starts all threads.
     pub(crate) fn start(settings: LoadSettings, screen: &Arc<Screen>) -> Result<Load, Error> {
         let session = Arc::new(LoadSession::new(settings, screen));
-        let now = session.started;
-        let mut load =
-            Load { session, writers: Vec::new(), mixed_clients: Vec::new(), bank_clients: Vec::new(), redis: None, rate: (now, 0, 0.0) };
+        let rate = WriteRate { measured_at: session.started, total: 0, per_second: 0.0 };
+        let mut load = Load { session, writers: Vec::new(), mixed_clients: Vec::new(), bank_clients: Vec::new(), redis: None, rate };
         for number in 0..load.session.settings.writers {
             let session = Arc::clone(&load.session);
             let spawned = thread::Builder::new().name(format!("writer-{number}")).spawn(move || writer::write(&session, number));
@@ -89,11 +95,11 @@ impl Load {
 
     /// Updates the progress line. To be called a few times a second.
     pub(crate) fn show_progress(&mut self) {
-        let (then, before, mut rate) = self.rate;
         let (now, total) = (Instant::now(), self.session.acknowledged_so_far());
-        if now - then >= RATE_WINDOW || rate == 0.0 {
-            rate = (total - before) as f64 / (now - then).as_secs_f64().max(1e-3);
-            self.rate = (now, total, rate);
+        let elapsed = now - self.rate.measured_at;
+        if elapsed >= RATE_WINDOW || self.rate.per_second == 0.0 {
+            let per_second = (total - self.rate.total) as f64 / elapsed.as_secs_f64().max(1e-3);
+            self.rate = WriteRate { measured_at: now, total, per_second };
         }
         self.session.screen.progress(|| {
             let tracker = self.session.tracker.lock();
@@ -102,7 +108,7 @@ impl Load {
                 (None, Some(leader)) => format!("via {}", short_endpoint(leader)),
                 (None, None) => "no leader yet".to_owned(),
             };
-            format!("{} writes, {}/s, {} failovers, {state}", grouped(total), grouped(rate as u64), tracker.failovers())
+            format!("{} writes, {}/s, {} failovers, {state}", grouped(total), grouped(self.rate.per_second as u64), tracker.failovers())
         });
     }
 

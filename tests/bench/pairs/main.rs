@@ -146,8 +146,8 @@ fn print(row: &Row, pairs: &[[Measurement; 2]]) {
     let [new_failed, base_failed] = [0, 1].map(|side| pairs.iter().map(|pair| pair[side].failed).sum::<u64>());
     let (Row { name, target, .. }, mark) = (row, if ratio < row.target { '!' } else { ' ' });
     println!(
-        "| {name:<28} | {new:>8.0} | {base:>8.0} | {ratio:>5.3} | {low:.2}-{high:.2} | {target:>5.2}{mark} | {new_cpu:>7.2} | {base_cpu:>8.2} \
-         | {cpu_ratio:>5.3} | {new_failed}, {base_failed} |"
+        "| {name:<28} | {new:>8.0} | {base:>8.0} | {ratio:>5.3} | {low:.2}-{high:.2} | {target:>5.2}{mark} | {new_cpu:>7.2} \
+         | {base_cpu:>8.2} | {cpu_ratio:>5.3} | {new_failed}, {base_failed} |"
     );
 }
 
