@@ -77,7 +77,7 @@ impl<'a> Members<'a> {
         let members = self.membership.members.iter().map(|member| self.member(member));
         // The list of join requests may be older than the membership, so skip nodes that have been admitted since.
         let join_requests = self.position.outlook.applicants.iter().filter(|one| self.membership.with_uuid(one.uuid).is_none());
-        members.chain(join_requests.map(|applicant| self.join_request(applicant))).collect()
+        members.chain(join_requests.map(|request| self.join_request(request))).collect()
     }
 
     fn member(&self, member: &Member) -> Value {

@@ -89,12 +89,8 @@ impl StatsBoard {
         let seen = self.member_stats();
         let fresh = || seen.iter().filter(|seen| seen.age < RATES_STALE_AFTER);
         let sum = |rate: fn(&NodeStats) -> u32| fresh().fold(0_u32, |sum, seen| sum.saturating_add(rate(&seen.stats)));
-        let row = [
-            sum(|vitals| vitals.reads),
-            sum(|vitals| vitals.writes),
-            sum(|vitals| vitals.syncs),
-            self.leader().map_or(0, |leader| leader.0),
-        ];
+        let row =
+            [sum(|stats| stats.reads), sum(|stats| stats.writes), sum(|stats| stats.syncs), self.leader().map_or(0, |leader| leader.0)];
         let mut latest = self.latest.lock();
         if latest.history.is_empty() && row[3] == 0 {
             // Do not record the node's own startup as a period without a leader.
@@ -221,7 +217,7 @@ impl StatsBoard {
 }
 
 fn node(seen: &MemberStats, leader: Option<NodeId>) -> Value {
-    let MemberStats { node, id, stats: vitals, age, is_up, .. } = seen;
+    let MemberStats { node, id, stats, age, is_up, .. } = seen;
     json!({
         "number": node.0,
         "id": id,
@@ -229,20 +225,20 @@ fn node(seen: &MemberStats, leader: Option<NodeId>) -> Value {
         "up": is_up,
         "away_ms": if *is_up { 0 } else { age.as_millis() as u64 },
         "leads": Some(*node) == leader,
-        "live": *is_up && vitals.live,
-        "ready": *is_up && vitals.ready,
-        "term": vitals.term,
-        "applied": vitals.applied,
-        "keys": vitals.keys,
-        "index_bytes": vitals.index_bytes,
-        "disk_bytes": vitals.disk_bytes,
-        "free_bytes": vitals.free_bytes,
-        "size_bytes": vitals.size_bytes,
-        "full": vitals.short_of_room,
-        "clients": vitals.clients,
-        "uptime_ms": vitals.uptime_ms,
-        "version": vitals.version,
-        "trouble": Some(&vitals.trouble).filter(|trouble| !trouble.is_empty()),
+        "live": *is_up && stats.live,
+        "ready": *is_up && stats.ready,
+        "term": stats.term,
+        "applied": stats.applied,
+        "keys": stats.keys,
+        "index_bytes": stats.index_bytes,
+        "disk_bytes": stats.disk_bytes,
+        "free_bytes": stats.free_bytes,
+        "size_bytes": stats.size_bytes,
+        "full": stats.short_of_room,
+        "clients": stats.clients,
+        "uptime_ms": stats.uptime_ms,
+        "version": stats.version,
+        "trouble": Some(&stats.trouble).filter(|trouble| !trouble.is_empty()),
     })
 }
 

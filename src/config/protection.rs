@@ -22,7 +22,7 @@ pub fn open_address(config: &Config) -> Option<&str> {
 pub fn check(config: &Config) -> Result<()> {
     let Some(open) = open_address(config) else { return Ok(()) };
     if config.flags.insecure {
-        log::warn!(target: "insecure", "other machines can reach {open}, and --insecure lets them in without TLS or without authentication");
+        log::warn!(target: "insecure", "other machines can reach {open}, and --insecure lets them in without TLS or without a login");
         return Ok(());
     }
     let others: Vec<&str> = config.members.iter().filter(|member| **member != config.id).map(String::as_str).collect();

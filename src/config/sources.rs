@@ -187,7 +187,7 @@ impl Settings {
             "environment" => arg.get_env().map(|variable| format!("{} in the environment", variable.display())),
             _ => None,
         });
-        Error::Config(location.map_or(text.clone(), |place| format!("{place}: {text}")))
+        Error::Config(location.map_or(text.clone(), |location| format!("{location}: {text}")))
     }
 }
 

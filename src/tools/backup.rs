@@ -26,7 +26,7 @@ pub(super) fn run(arguments: &OfflineBackupArguments, output: &mut ToolOutput) -
     let mut inspected = inspect_directory(&arguments.dir)?;
     inspected.commit_all()?;
     let written = write(arguments, &inspected, stream.as_mut())?;
-    let (Some(log), Some(founding), Some((identity, _))) = (&inspected.report.log, &inspected.report.founding, &inspected.report.node)
+    let (Some(log), Some(bootstrap), Some((identity, _))) = (&inspected.report.log, &inspected.report.founding, &inspected.report.node)
     else {
         unreachable!("a state was written, so there is a log");
     };
@@ -35,8 +35,8 @@ pub(super) fn run(arguments: &OfflineBackupArguments, output: &mut ToolOutput) -
     let is_voter = voters.iter().any(|voter| voter.uuid == identity.uuid);
     let voters: Vec<&str> = voters.iter().map(|voter| voter.id.as_str()).collect();
     let lines = match arguments.output {
-        OutputFormat::Text => summary(arguments, log, (&voters, is_voter), &written),
-        OutputFormat::Json => vec![object(arguments, founding.cluster, log, &voters, &written).to_string()],
+        OutputFormat::Text => summary(arguments, log, &voters, is_voter, &written),
+        OutputFormat::Json => vec![object(arguments, bootstrap.cluster, log, &voters, &written).to_string()],
     };
     if stream.is_some() {
         lines.iter().for_each(|line| note(line));
@@ -47,7 +47,7 @@ pub(super) fn run(arguments: &OfflineBackupArguments, output: &mut ToolOutput) -
 
 fn write(arguments: &OfflineBackupArguments, inspected: &Inspected, stream: Option<&mut BackupPipe>) -> Result<BackupSummary> {
     let last = inspected.report.log.as_ref().map_or(EntryId::default(), |log| log.last);
-    let cluster = inspected.report.founding.as_ref().map_or(0, |founding| founding.cluster);
+    let cluster = inspected.report.founding.as_ref().map_or(0, |bootstrap| bootstrap.cluster);
     if last.index == 0 {
         return Err(Error::Directory(format!("the log in {} is empty: there is nothing to back up", arguments.dir.display())));
     }
@@ -81,17 +81,17 @@ fn each_record(inspected: &Inspected, mut add: impl FnMut(&[u8]) -> io::Result<(
     Ok(())
 }
 
-fn summary(arguments: &OfflineBackupArguments, log: &LogReport, voters: (&[&str], bool), written: &BackupSummary) -> Vec<String> {
+fn summary(arguments: &OfflineBackupArguments, log: &LogReport, voters: &[&str], is_voter: bool, written: &BackupSummary) -> Vec<String> {
     let BackupSummary { records, bytes, sha256 } = written;
     let (last, file) = (log.last, escape(arguments.file.display().to_string().as_bytes()));
     let file = if file == "-" { "standard output" } else { &file };
     let wrote = format!("wrote {file}: {records} records, {bytes} bytes, the state at index {} of term {}", last.index, last.term);
-    [wrote, format!("sha256 {sha256}")].into_iter().chain(caveats(log, voters)).collect()
+    [wrote, format!("sha256 {sha256}")].into_iter().chain(caveats(log, voters, is_voter)).collect()
 }
 
 /// Explains which writes the backup may lack, and which of its writes may never have been acknowledged. `is_voter` says whether this node
 /// was one of the `voters`.
-fn caveats(log: &LogReport, (voters, is_voter): (&[&str], bool)) -> Vec<String> {
+fn caveats(log: &LogReport, voters: &[&str], is_voter: bool) -> Vec<String> {
     let mut lines = Vec::new();
     if let Some(floor) = log.floor {
         let known = format!(

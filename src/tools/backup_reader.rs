@@ -79,8 +79,8 @@ pub(super) fn hash_key(key: &[u8]) -> [u8; 16] {
 pub(super) fn renamed(key: &[u8], is_legacy: bool) -> Result<Cow<'_, [u8]>> {
     match is_legacy.then(|| rename_legacy(key)).flatten() {
         Some(name) if name.len() > MAX_KEY => Err(Error::Directory(format!(
-            "a key of {} bytes has a prefix that is now reserved, and is too long to be prefixed with `{RENAMED}`; delete or rename it with \
-             the binary of commit 5e1ee27",
+            "a key of {} bytes has a prefix that is now reserved, and is too long to be prefixed with `{RENAMED}`; delete or rename it \
+             with the binary of commit 5e1ee27",
             key.len()
         ))),
         name => Ok(name.map_or(Cow::Borrowed(key), Cow::Owned)),

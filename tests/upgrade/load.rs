@@ -1,6 +1,6 @@
 //! One native client and one Redis client per node. All increment one counter, so their replies must be consistent.
 
-use crate::harness::node::PATIENCE;
+use crate::harness::node::TIMEOUT;
 use crate::harness::redis::{Redis, Reply, sha_of};
 use crate::harness::{Cluster, wait_for};
 use apexkv_client::{Client, Error};
@@ -82,7 +82,7 @@ impl NodeClients {
     pub(crate) fn wait_progress(&self, count: usize) {
         let goals: Vec<usize> = self.workers.iter().map(|worker| worker.acknowledged.load(SeqCst) + count).collect();
         for (worker, goal) in self.workers.iter().zip(goals) {
-            wait_for(&format!("{} is served", worker.name), PATIENCE, || (worker.acknowledged.load(SeqCst) >= goal).then_some(()));
+            wait_for(&format!("{} is served", worker.name), TIMEOUT, || (worker.acknowledged.load(SeqCst) >= goal).then_some(()));
         }
     }
 
@@ -96,7 +96,7 @@ impl NodeClients {
             tally.sums.iter().for_each(|sum| assert!(sums.insert(*sum), "two additions had the sum {sum}"));
             unknown += tally.unknown;
         }
-        let total = cluster.client(PATIENCE).add(COUNTER.as_bytes(), 0).expect("the cluster serves");
+        let total = cluster.client(TIMEOUT).add(COUNTER.as_bytes(), 0).expect("the cluster serves");
         assert!(sums.last().is_some_and(|highest| *highest <= total), "the counter is {total}, after {:?}", sums.last());
         assert!(total as usize <= sums.len() + unknown, "the counter is {total} after {} additions and {unknown} unknown", sums.len());
         sums.len() as u64

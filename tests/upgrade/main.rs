@@ -11,7 +11,7 @@ mod load;
 mod pubsub;
 
 use harness::ledger::{self, Load};
-use harness::node::{Node, PATIENCE};
+use harness::node::{Node, TIMEOUT};
 use harness::tool::run;
 use harness::{Cluster, STEADY, wait_for};
 use load::NodeClients;
@@ -45,7 +45,7 @@ fn a_cluster_with_tls_and_users_is_upgraded_and_downgraded() {
 }
 
 fn up_and_down(mut cluster: Cluster) {
-    cluster.nodes.iter_mut().for_each(|node| node.program = old());
+    cluster.nodes.iter_mut().for_each(|node| node.binary = old());
     cluster.start_all();
     let (writers, clients) = (Load::with_length(&cluster, 64), NodeClients::start(&cluster));
     let pubsub = PubSub::start(&cluster);
@@ -55,11 +55,11 @@ fn up_and_down(mut cluster: Cluster) {
         pubsub.wait_progress();
     };
     serve();
-    for (version, program) in [("new", new()), ("old", old())] {
+    for (version, binary) in [("new", new()), ("old", old())] {
         for number in 0..3 {
             println!("node {number} restarts with the {version} version");
             cluster.nodes[number].stop();
-            cluster.nodes[number].program.clone_from(&program);
+            cluster.nodes[number].binary.clone_from(&binary);
             restart(&mut cluster, number);
             for leader in 0..3 {
                 cluster.transfer_to(leader);
@@ -97,16 +97,16 @@ fn restart(cluster: &mut Cluster, number: usize) {
 
 /// Writes and reads through each node with the `apexkv-client` beside `server`.
 fn use_command_line(cluster: &Cluster, server: &Path) {
-    let (program, certs) = (server.with_file_name("apexkv-client"), cluster.scratch().join("certs"));
+    let (binary, certs) = (server.with_file_name("apexkv-client"), cluster.scratch().join("certs"));
     for node in &cluster.nodes {
         let client = |args: &[&str]| {
-            let mut command = Command::new(&program);
+            let mut command = Command::new(&binary);
             command.env_clear().args(["--endpoints", &node.client_address, "--timeout", "20s"]);
             if node.tls.is_some() {
                 command.args(["--user", "root", "--tls-dir"]).arg(&certs).arg("--secret-file").arg(certs.join("root.secret"));
             }
             let output = command.args(args).output().expect("both versions of the client are built");
-            assert!(output.status.success(), "{} {args:?} at {}: {output:?}", program.display(), node.id);
+            assert!(output.status.success(), "{} {args:?} at {}: {output:?}", binary.display(), node.id);
             String::from_utf8_lossy(&output.stdout).into_owned()
         };
         let value = rand::random::<u64>().to_string();
@@ -121,9 +121,9 @@ fn use_command_line(cluster: &Cluster, server: &Path) {
 fn send_snapshot(cluster: &mut Cluster, leader: usize, follower: usize) {
     cluster.transfer_to(leader);
     cluster.nodes[follower].stop();
-    let mut client = cluster.client(PATIENCE);
+    let mut client = cluster.client(TIMEOUT);
     let missed = client.set(b"bulk", b"").expect("a majority runs");
-    wait_for("the log has moved on", 3 * PATIENCE, || {
+    wait_for("the log has moved on", 3 * TIMEOUT, || {
         client.set(b"bulk", &[b'x'; 200 << 10]).expect("a majority runs");
         (cluster.nodes[leader].status()?.number("first_index") > missed).then_some(())
     });
@@ -148,16 +148,16 @@ fn assert_same_state(cluster: &mut Cluster) {
     let (leader, _) = cluster.wait_leader();
     // `dump` shows only entries that the directory proves to be committed, which takes a later write.
     for _ in 0..2 {
-        cluster.client(PATIENCE).delete(b"absent").expect("the cluster serves");
+        cluster.client(TIMEOUT).delete(b"absent").expect("the cluster serves");
         cluster.wait_caught_up(leader);
     }
     cluster.nodes.iter().for_each(|node| drop(node.wait_status("has no alarm", |status| status.0["state_hash_alarm"].is_null())));
     cluster.stop_all();
     let mut dumps = Vec::new();
-    for (node, program) in cluster.nodes.iter().flat_map(|node| [(node, old()), (node, new())]) {
-        let checked = run(Command::new(&program).arg("check").arg(&node.data));
-        assert_eq!(checked.code, Some(0), "{}", checked.said());
-        let dump = run(Command::new(&program).arg("dump").arg(&node.data)).out;
+    for (node, binary) in cluster.nodes.iter().flat_map(|node| [(node, old()), (node, new())]) {
+        let checked = run(Command::new(&binary).arg("check").arg(&node.data));
+        assert_eq!(checked.code, Some(0), "{}", checked.output());
+        let dump = run(Command::new(&binary).arg("dump").arg(&node.data)).out;
         // The clock record moves on until the leader stops.
         dumps.push(dump.lines().filter(|line| !line.starts_with("\\xff")).map(str::to_owned).collect::<Vec<_>>());
     }

@@ -1,7 +1,7 @@
 //! One publisher and one subscriber for each node. A subscriber may be disconnected, but while it is connected it receives every
 //! acknowledged message, once and in order.
 
-use crate::harness::node::PATIENCE;
+use crate::harness::node::TIMEOUT;
 use crate::harness::redis::{Redis, Reply, is_closed};
 use crate::harness::{Cluster, wait_for};
 use crate::load::log_in;
@@ -70,7 +70,7 @@ impl PubSub {
     /// Waits until each subscriber has received further messages from each publisher.
     pub(crate) fn wait_progress(&self) {
         let before = self.received.lock().concat();
-        wait_for("messages pass between all nodes", PATIENCE, || {
+        wait_for("messages pass between all nodes", TIMEOUT, || {
             self.received.lock().concat().iter().zip(&before).all(|(now, before)| *now >= before + 5).then_some(())
         });
     }
