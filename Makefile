@@ -98,7 +98,7 @@ upgrade-test: cargo
 
 bless: cargo
 	APEXKV_BLESS=1 $(CARGO) test --test raft scripts
-	APEXKV_BLESS=1 $(CARGO) test --test fuzz sound_inputs
+	APEXKV_BLESS=1 $(CARGO) test --test fuzz valid_inputs
 
 sim: cargo
 	@APEXKV_PROGRESS=1 APEXKV_SEEDS=$(SEEDS) APEXKV_FIRST=$(FIRST) $(CARGO) test --release -p apexkv --lib \
