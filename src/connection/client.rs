@@ -14,6 +14,7 @@ use crate::service::reply::Reply;
 use crate::service::reply_queue::Closed;
 use crate::service::session::ClientSession;
 use crate::service::users::caller::Principal;
+use apexkv_client::protocol::Status;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -204,7 +205,11 @@ impl ConnectedClient {
         self.run(protocol, &[request], principal)?;
         self.settle(protocol)?;
         self.pipeline.wait_for_replies()?;
-        Ok(self.session.replies.with(|slots| slots.last()))
+        let last = self.session.replies.with(|slots| slots.last());
+        if last.status == Status::Ok {
+            self.pipeline.note_progress(Instant::now());
+        }
+        Ok(last)
     }
 
     /// Queues the reply to a local request.
