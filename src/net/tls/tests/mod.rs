@@ -1,3 +1,5 @@
+//! Tests of the TLS configuration.
+
 mod files;
 
 use super::*;
