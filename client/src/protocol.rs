@@ -29,6 +29,7 @@
 //! | MEMBER | | action (see below) | progress u8, text |
 //! | AUTH | user name | action (see below) | |
 //! | PEEK | key or prefix | max age u32 (ms), min index u64; for a prefix, also SCAN options | see below |
+//! | WATCH, LEASE, SESSION | | see [`coordination`] | |
 //!
 //! The SCAN options are: limit u32 (0 means 1,000), flags u8 (1: keys only), cursor (the last key of the previous page, or empty). A page
 //! is: more u8 (1: there are further keys), then for each pair: key length u32, value length u32, version u64, key, value.
@@ -46,7 +47,7 @@
 //!
 //! A *TTL* is in milliseconds from now, at most 2^62; 0 means no expiry. A key never expires early. It expires late by any time during
 //! which the cluster has no leader, and by up to 10 s after a restart of all nodes. All reads return the key until it has expired. A later
-//! write without a TTL removes the expiry. A delete has TTL 0 and no value.
+//! write without a TTL removes the expiry. A delete has TTL 0 and no value. A TTL from 2^63 on names a [lease](coordination#leases).
 //!
 //! | status | payload | |
 //! |---|---|---|
@@ -111,6 +112,7 @@
 //! | 3 promote a learner to voter | | the member | |
 //! | 4 replace | | the member to replace | the `--id` of the new node; empty to keep the same id |
 //! | 5 transfer leadership | | the new leader | |
+//! | 6 raise the feature level to the highest that the leader supports | | 0 | |
 //!
 //! *Progress* is 0 if the change is complete, 1 while it is in progress or waiting, and 2 if it must be confirmed with flag 1. The leader
 //! does not remember the request after responding, so the client repeats it until it is complete. Repeating is safe because member numbers
@@ -143,6 +145,8 @@
 //!
 //! A request must arrive in full within 10 s of its first byte, plus 1 s for each 256 KiB received. Otherwise the node closes the
 //! connection, after sending `BUSY` if it lacked the memory to receive the request. An incomplete request has no effect.
+
+pub mod coordination;
 
 use byteorder::{ByteOrder, LE};
 
@@ -315,9 +319,9 @@ impl Status {
 pub struct Extension {
     /// Echoed in the response.
     pub request_id: u64,
-    /// 0: none. Sessions are not supported yet.
+    /// The id of the request's [session](coordination#sessions), or 0 for none.
     pub session: u64,
-    /// The number of the request in its session.
+    /// The version of the session's last write.
     pub sequence: u64,
     /// Timeout in milliseconds; 0 selects the server's default.
     pub deadline_ms: u32,
@@ -393,9 +397,14 @@ pub fn encode_request(out: &mut Vec<u8>, command: Command, key: &[u8], value: &[
 
 /// Appends an extended request to `out`. Computes the CRC, ignoring the one in `extension`.
 pub fn encode_extended_request(out: &mut Vec<u8>, command: Command, key: &[u8], value: &[&[u8]], extension: Extension) {
+    encode_raw_request(out, command as u8, key, value, extension);
+}
+
+/// Like [`encode_extended_request`], for any command byte, such as those of [`coordination`].
+pub fn encode_raw_request(out: &mut Vec<u8>, command: u8, key: &[u8], value: &[&[u8]], extension: Extension) {
     let start = out.len();
     let value_length: usize = value.iter().map(|part| part.len()).sum();
-    out.push(command as u8 | EXTENDED);
+    out.push(command | EXTENDED);
     out.extend_from_slice(&(key.len() as u32).to_le_bytes());
     out.extend_from_slice(&(value_length as u32).to_le_bytes());
     out.extend_from_slice(&extension.request_id.to_le_bytes());
@@ -411,9 +420,14 @@ pub fn encode_extended_request(out: &mut Vec<u8>, command: Command, key: &[u8], 
 
 /// Appends a response to `out`. It is extended if there is a request id.
 pub fn encode_response(out: &mut Vec<u8>, status: Status, payload: &[&[u8]], request_id: Option<u64>) {
+    encode_raw_response(out, status as u8, payload, request_id);
+}
+
+/// Like [`encode_response`], for any status byte, such as those of [`coordination`].
+pub fn encode_raw_response(out: &mut Vec<u8>, status: u8, payload: &[&[u8]], request_id: Option<u64>) {
     let start = out.len();
     let length: usize = payload.iter().map(|part| part.len()).sum();
-    out.push(status as u8 | if request_id.is_some() { EXTENDED } else { 0 });
+    out.push(status | if request_id.is_some() { EXTENDED } else { 0 });
     out.extend_from_slice(&(length as u32).to_le_bytes());
     if let Some(id) = request_id {
         out.extend_from_slice(&id.to_le_bytes());
