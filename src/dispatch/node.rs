@@ -42,6 +42,11 @@ pub(crate) struct Backups {
 }
 
 impl NodeContext {
+    /// Returns the cluster's feature level as far as this node knows it.
+    pub(crate) fn level(&self) -> u32 {
+        self.attached.get().map_or(1, |attached| attached.raft.read_index.level())
+    }
+
     /// Returns the term in which this node leads and serves clients, or 0.
     pub(crate) fn serving(&self) -> u64 {
         self.attached.get().map_or(0, |attached| attached.raft.read_index.serving())
