@@ -15,7 +15,7 @@ pub(crate) const NO_LEADER: &str = "NOLEADER no node leads ApexKV yet, or its le
 /// Returns the error text, prefixed with its code.
 pub(crate) fn error_line(Fault { kind, text }: &Fault) -> Cow<'_, str> {
     match kind {
-        FaultKind::Invalid | FaultKind::Failed => format!("ERR {text}").into(),
+        FaultKind::Invalid | FaultKind::Failed | FaultKind::LeaseGone | FaultKind::Repeated(_) => format!("ERR {text}").into(),
         FaultKind::Coded => (**text).into(),
         FaultKind::Unauthenticated => "NOAUTH Authentication required.".into(),
         FaultKind::Forbidden => "NOPERM this user has no permissions to access one of the keys used as arguments".into(),

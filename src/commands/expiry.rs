@@ -106,7 +106,10 @@ fn change(txn: &mut Txn<'_>, key: &[u8], expiry: Expiry, condition: Condition) -
     txn.require(apexkv_client::user::Need::Write(key))?;
     // A time in the past is earlier than every expiry.
     let new = expiry.resolve(None, txn).unwrap_or(0);
-    let Some(entry) = txn.get(key)?.filter(|entry| condition.holds(entry.expires_at, new)) else { return Ok(Reply::Int(0)) };
+    let Some(entry) = txn.get(key)? else { return Ok(Reply::Int(0)) };
+    if !condition.holds(txn.deadline(&entry)?, new) {
+        return Ok(Reply::Int(0));
+    }
     expiry.apply(txn, key, &entry)?;
     Ok(Reply::Int(1))
 }
@@ -130,21 +133,21 @@ pub(super) fn persist<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResul
 }
 
 /// Replies -2 for an absent key, -1 for a key without a TTL, and otherwise `ms(expires_at)` rounded to the unit.
-fn report(entry: Option<KeyEntry>, unit_ms: i64, ms: impl FnOnce(u64) -> i64) -> CommandResult<'static> {
-    Ok(Reply::Int(match entry {
+fn report(txn: &mut Txn<'_>, key: &[u8], unit_ms: i64, ms: fn(&mut Txn<'_>, u64) -> i64) -> CommandResult<'static> {
+    Ok(Reply::Int(match txn.get(key)?.map(|entry| txn.deadline(&entry)).transpose()? {
         None => -2,
-        Some(KeyEntry { expires_at: 0, .. }) => -1,
-        Some(entry) => ms(entry.expires_at).saturating_add(unit_ms / 2) / unit_ms,
+        Some(0) => -1,
+        Some(expires_at) => ms(txn, expires_at).saturating_add(unit_ms / 2) / unit_ms,
     }))
 }
 
 /// TTL and PTTL.
 pub(super) fn ttl<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>, unit_ms: i64) -> CommandResult<'a> {
     // Subtract the millisecond that was added to the expiry time so that the key never expires early.
-    report(txn.get(&args[1])?, unit_ms, |expires_at| txn.now().left(expires_at) as i64 - 1)
+    report(txn, &args[1], unit_ms, |txn, expires_at| txn.now().left(expires_at) as i64 - 1)
 }
 
 /// EXPIRETIME and PEXPIRETIME.
 pub(super) fn expiretime<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>, unit_ms: i64) -> CommandResult<'a> {
-    report(txn.get(&args[1])?, unit_ms, |expires_at| txn.shared.time.unix_ms_at(expires_at))
+    report(txn, &args[1], unit_ms, |txn, expires_at| txn.shared.time.unix_ms_at(expires_at))
 }

@@ -46,6 +46,8 @@ pub(crate) struct Context<'a> {
     pub(crate) session_memory: &'a Share,
     /// Whether the client's requests will run on another node, which may know users that this one does not.
     pub(crate) is_remote: bool,
+    /// The feature level as far as this node knows it.
+    pub(crate) level: u32,
 }
 
 /// What happens to a connection after a local request.

@@ -164,7 +164,8 @@ impl ReceiveLoop<'_> {
         let (node, caller) = (client.node(), &*client.session.caller);
         let (outlet, is_remote) = (&node.outlet, client.is_remote());
         let (cluster, metrics, session_memory) = (outlet.cluster.as_ref(), &*outlet.metrics, &outlet.memory.session);
-        let context = Context { shared: &node.shared, cluster, metrics, users: &node.users, caller, session_memory, is_remote };
+        let context =
+            Context { shared: &node.shared, cluster, metrics, users: &node.users, caller, session_memory, is_remote, level: node.level() };
         let (mut requests, used, pause) = decode(self.protocol.as_mut(), input, &context);
         if used == 0 {
             return Ok(pause);

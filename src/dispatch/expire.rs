@@ -3,6 +3,8 @@
 //! for them as for any earlier write of their client. **Absence is reported only once it is committed**; if a removal is refused, the key
 //! is still served.
 //!
+//! A leased key is never overdue, because a renewal may be in the log. Its expiry field is above every time.
+//!
 //! The executor does the same within its own entries. SCAN, KEYS, DBSIZE and PEEK may show overdue keys.
 
 use crate::dispatch::node::Attached;
@@ -13,7 +15,7 @@ use crate::replica::event::{self, ClientBatch};
 use crate::replica::permissions::Permissions;
 use crate::runtime::slow::KeyPrefix;
 use crate::service::format::ReplyFormat;
-use crate::service::reply::Reply;
+use crate::service::reply::{Guards, Reply};
 use crate::service::slots::{PendingRequest, REQUEST_OVERHEAD, ReplySlot};
 use crate::storage::files::record::{HEADER_BYTES, Operation, encode_operation};
 use crate::storage::files::reserved::is_reserved;
@@ -46,7 +48,7 @@ pub(super) fn remove_overdue(pipeline: &mut Pipeline, attached: &Attached, reque
         encode_operation(&mut records, &end);
         let pending = PendingRequest { cost: (REQUEST_OVERHEAD + HEADER_BYTES + end.bytes()) as u32, arrived, key: KeyPrefix::of(key) };
         cost += pending.cost as usize;
-        slots.push(ReplySlot::Write(pending, UNANSWERED, |_| Reply::Silent));
+        slots.push(ReplySlot::Write(pending, UNANSWERED, |_| Reply::Silent, Guards::default()));
     }
     // Leave half of the timeout for the requests themselves.
     let Ok(ticket) = pipeline.admit(cost, true, requests[0].timeout_ms.div_ceil(2))? else { return Ok(()) };

@@ -14,15 +14,19 @@
 //! | `route` | chooses one of the three paths |
 //! | `read`, `write`, `execute` | the three paths; `emit` passes large replies to the client in chunks |
 //! | `expire` | removes the overdue keys of requests before they run |
+//! | `lease`, `session` | the requests for leases and sessions, in the steps of `blocking` |
 //! | `admin` | membership requests, and pinning the state for a backup |
 
 pub(crate) mod admin;
+pub(crate) mod blocking;
 mod emit;
 mod execute;
 mod expire;
+pub(crate) mod lease;
 pub(crate) mod node;
 pub(crate) mod pipeline;
 mod read;
 pub(crate) mod request;
 pub(crate) mod route;
+pub(crate) mod session;
 pub(crate) mod write;

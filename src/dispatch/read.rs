@@ -165,7 +165,7 @@ fn look_up_early(reader: ReadContext<'_>, reads: &[Request<'_>]) -> Option<Box<U
 }
 
 /// Asks the Raft thread to answer a slot once ReadIndex has confirmed this node as leader.
-fn confirm(pipeline: &Pipeline, attached: &Attached, slot: SlotId, &Ticket { term, timeout_ms: deadline_ms }: &Ticket) {
+pub(super) fn confirm(pipeline: &Pipeline, attached: &Attached, slot: SlotId, &Ticket { term, timeout_ms: deadline_ms }: &Ticket) {
     let client = pipeline.reply_to();
     if term > 0 {
         return attached.raft.confirm(EarlyRead { client, slot, term, deadline_ms });

@@ -71,7 +71,7 @@ impl<'a> WriteBatch<'a> {
         self.add_awaited(request, REQUEST_OVERHEAD + key.len());
     }
 
-    fn add_write(&mut self, request: &'a Request<'a>, BlindProposal { reply, looks }: BlindProposal, record_bytes: usize) {
+    fn add_write(&mut self, request: &'a Request<'a>, BlindProposal { reply, looks, guards }: BlindProposal, record_bytes: usize) {
         let (slot, cost) = (self.slots.len() as u64, REQUEST_OVERHEAD + record_bytes + looks.as_ref().map_or(0, |looks| looks.bytes()));
         self.events.push(match looks {
             Some(looks) => event::Request::Transaction { slot, looks },
@@ -79,7 +79,7 @@ impl<'a> WriteBatch<'a> {
         });
         let Some(reply) = reply else { return self.add_awaited(request, cost) };
         let pending = PendingRequest { cost: cost as u32, arrived: self.arrived, key: KeyPrefix::of(request.subject()) };
-        self.slots.push(ReplySlot::Write(pending, request.format, reply));
+        self.slots.push(ReplySlot::Write(pending, request.format, reply, guards));
         self.cost += cost;
     }
 

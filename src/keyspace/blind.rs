@@ -1,13 +1,15 @@
 //! The view for blind writes, which read nothing. It encodes the record on the client's thread; conditions are checked when the entry is
 //! applied.
 
+use crate::keyspace::guards::encode_guarded;
+use crate::keyspace::session::SessionWrite;
 use crate::keyspace::txn::{AtomicWrite, CommandResult, KeyspaceView, Stop};
 use crate::replica::event::TransactionReads;
 use crate::replica::outcome::Transacted;
 use crate::replica::time::LeaderTimeSample;
 use crate::service::clock::PublishedTime;
 use crate::service::limits::{OPERATIONS_MAX, WRITE_BYTES_MAX};
-use crate::service::reply::WriteReply;
+use crate::service::reply::{Guards, WriteReply};
 use crate::storage::files::record::{Change, MAX_BODY, Operation, encode_operations};
 
 /// A write that was just encoded.
@@ -17,6 +19,7 @@ pub(crate) struct BlindProposal {
     pub(crate) reply: Option<WriteReply>,
     /// The keys that the Raft thread looks up at the entry.
     pub(crate) looks: Option<Box<TransactionReads>>,
+    pub(crate) guards: Guards,
 }
 
 /// Collects the records of one batch of blind writes.
@@ -36,15 +39,25 @@ impl<'a> BlindView<'a> {
         BlindView { time, now: None, records: Vec::new(), proposal: None, timed: 0 }
     }
 
-    fn propose(&mut self, operations: &[Operation<'_>], proposal: BlindProposal) -> Stop {
+    fn propose(
+        &mut self,
+        operations: &[Operation<'_>],
+        session: Option<SessionWrite>,
+        reply: Option<WriteReply>,
+        looks: Option<Box<TransactionReads>>,
+    ) -> Stop {
         if let Err(stop) = check(operations) {
             return stop;
         }
-        if operations.iter().any(|operation| matches!(operation, Operation::SetWithLife { .. })) {
-            self.timed = self.now().timed();
-        }
-        encode_operations(&mut self.records, operations);
-        self.proposal = Some(proposal);
+        let guards = if session.is_some() || operations.iter().any(|operation| matches!(operation, Operation::SetWithLife { .. })) {
+            let now = self.now();
+            self.timed = now.timed();
+            encode_guarded(&mut self.records, operations, session, now)
+        } else {
+            encode_operations(&mut self.records, operations);
+            Guards::default()
+        };
+        self.proposal = Some(BlindProposal { reply, looks, guards });
         Stop::Proposed
     }
 }
@@ -54,16 +67,21 @@ impl KeyspaceView for BlindView<'_> {
         *self.now.get_or_insert_with(|| self.time.moment())
     }
 
-    fn write(&mut self, AtomicWrite { operations, counts, reply }: AtomicWrite<'_>) -> CommandResult<'static> {
+    fn write(&mut self, AtomicWrite { operations, session, counts, reply }: AtomicWrite<'_>) -> CommandResult<'static> {
         let before = || TransactionReads {
             before: operations.iter().map(|operation| operation.key().into()).collect(),
             ..TransactionReads::default()
         };
-        Err(self.propose(operations, BlindProposal { reply: Some(reply), looks: counts.then(|| Box::new(before())) }))
+        Err(self.propose(operations, session, Some(reply), counts.then(|| Box::new(before()))))
     }
 
-    fn write_and_read(&mut self, operations: &[Operation<'_>], looks: TransactionReads) -> Result<Transacted, Stop> {
-        Err(self.propose(operations, BlindProposal { reply: None, looks: Some(Box::new(looks)) }))
+    fn write_and_read(
+        &mut self,
+        operations: &[Operation<'_>],
+        session: Option<SessionWrite>,
+        looks: TransactionReads,
+    ) -> Result<Transacted, Stop> {
+        Err(self.propose(operations, session, None, Some(Box::new(looks))))
     }
 }
 

@@ -3,6 +3,7 @@
 
 use crate::keyspace::txn::{EntryValue, KeyEntry};
 use crate::storage::files::record::Operation;
+use crate::storage::files::reserved::IdKey;
 use ahash::RandomState;
 use smallvec::{SmallVec, smallvec};
 use std::collections::HashMap;
@@ -40,6 +41,8 @@ pub(crate) struct CellState {
     /// A result depends on the stored state, so the entry has a condition for it.
     pub(crate) is_read: bool,
     pub(crate) is_changed: bool,
+    /// The key of the lease that the written value belongs to. It gets no cell, so renewals neither wait for the entry nor fail it.
+    pub(crate) lease: Option<IdKey>,
     /// A WATCH relies on the key having been absent all the time.
     pub(crate) is_watched_absent: bool,
     /// A result depends on the leader time or on which keys exist. No condition can check that, so the result is valid only in its term.
@@ -58,7 +61,7 @@ impl Cell {
 
     fn operations_in<'a>(&'a self, state: &'a CellState) -> SmallVec<[Operation<'a>; 2]> {
         let (key, version) = (&*self.key, self.version);
-        match &state.entry {
+        let mut operations = match &state.entry {
             Some(KeyEntry { value: EntryValue::InMemory(value), expires_at, .. }) if state.is_changed => match (state.is_read, *expires_at)
             {
                 (false, 0) => smallvec![Operation::Set { key, value }],
@@ -70,7 +73,10 @@ impl Cell {
             None if state.is_changed || self.is_expired && state.is_read => smallvec![Operation::End { key, version }],
             _ if state.is_read => smallvec![Operation::Check { key, version }],
             _ => SmallVec::new(),
-        }
+        };
+        // If the lease is gone, the command runs again until the key is gone too. Otherwise a busy key could outlive its lease.
+        operations.extend(state.lease.iter().map(|key| Operation::Present { key }));
+        operations
     }
 
     /// Returns the bytes that the cell adds to a record in this state.

@@ -7,14 +7,17 @@
 //! | `overlay` | all else, and everything in MULTI or a script | the executor | its group's entry; ReadIndex if the group wrote nothing |
 //!
 //! `command` defines a row of a command table, `args` the arguments of a call, and `multi` a queued transaction. `cells` holds the keys of
-//! an execution batch, and `cpu_budget` limits how long a transaction or script may run.
+//! an execution batch, and `cpu_budget` limits how long a transaction or script may run. `session` and `guards` add the conditions of
+//! sessions and leases to a write.
 
 pub(crate) mod args;
 pub(crate) mod blind;
 pub(crate) mod cells;
 pub(crate) mod command;
 pub(crate) mod cpu_budget;
+pub(crate) mod guards;
 pub(crate) mod multi;
 pub(crate) mod overlay;
+pub(crate) mod session;
 pub(crate) mod snapshot;
 pub(crate) mod txn;

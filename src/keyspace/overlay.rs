@@ -13,6 +13,7 @@ use crate::service::pubsub::ChannelMessage;
 use crate::service::reply::{PENDING_VERSION, StoredValue, WriteResult};
 use crate::service::session::SharedState;
 use crate::storage::files::record::{Change, Operation};
+use crate::storage::files::reserved::{SESSIONS, lease_in, lease_key};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -143,7 +144,9 @@ impl<'a, 'b> Overlay<'a, 'b> {
         }
         let mut size = WriteSize::default();
         for cell in cells() {
-            let changed = cell.state.is_changed.then(|| cell.key.len() + cell.state.entry.as_ref().map_or(0, KeyEntry::len));
+            // A session does not make a write one of several keys, which has a lower limit.
+            let is_changed = cell.state.is_changed && !cell.key.starts_with(SESSIONS);
+            let changed = is_changed.then(|| cell.key.len() + cell.state.entry.as_ref().map_or(0, KeyEntry::len));
             size.add(cell.operations().len(), cell.bytes_in(&cell.state), changed);
         }
         size.check_in_group()
@@ -209,6 +212,10 @@ impl KeyspaceView for Overlay<'_, '_> {
         Ok(self.read(key)?.state.entry.clone())
     }
 
+    fn peek(&mut self, key: &[u8]) -> Result<Option<KeyEntry>, Stop> {
+        self.base.source.lookup(key)
+    }
+
     fn get_all(&mut self, keys: &[&[u8]]) -> Result<(u64, Vec<Option<KeyEntry>>), Stop> {
         Ok((PENDING_VERSION, keys.iter().map(|key| self.get(key)).collect::<Result<_, _>>()?))
     }
@@ -227,6 +234,7 @@ impl KeyspaceView for Overlay<'_, '_> {
         let added = value.as_ref().map_or(0, |(value, _)| value.len());
         state.is_changed = true;
         state.is_timed |= value.as_ref().is_some_and(|(_, expires_at)| *expires_at > 0);
+        state.lease = value.as_ref().and_then(|(_, expires_at)| lease_in(*expires_at)).map(lease_key);
         state.entry = value.map(|(value, expires_at)| KeyEntry {
             version: PENDING_VERSION,
             expires_at,
@@ -237,7 +245,8 @@ impl KeyspaceView for Overlay<'_, '_> {
         if self.value_bytes > WORKING_BYTES_MAX { Err(Stop::beyond_limit("too many bytes for one transaction; split it")) } else { Ok(()) }
     }
 
-    fn write(&mut self, AtomicWrite { operations, counts, reply }: AtomicWrite<'_>) -> CommandResult<'static> {
+    fn write(&mut self, AtomicWrite { operations, session, counts, reply }: AtomicWrite<'_>) -> CommandResult<'static> {
+        assert!(session.is_none(), "blind writes in a session take the direct path");
         let mut existed = 0;
         for (number, operation) in operations.iter().enumerate() {
             let expected = match *operation {

@@ -1,6 +1,7 @@
 //! The view for reads: the applied state, read on the client's thread. It looks up locations under a short lock, and the encoder copies the
 //! values later.
 
+use crate::keyspace::session::SessionWrite;
 use crate::keyspace::txn::{KeyEntry, KeyspaceView, Names, Stop};
 use crate::replica::event::TransactionReads;
 use crate::replica::outcome::{Outcome, Transacted};
@@ -48,6 +49,10 @@ impl KeyspaceView for SnapshotView<'_> {
         })
     }
 
+    fn peek(&mut self, key: &[u8]) -> Result<Option<KeyEntry>, Stop> {
+        Ok(self.values.store.lookup(key).map(Into::into))
+    }
+
     fn get_all(&mut self, keys: &[&[u8]]) -> Result<(u64, Vec<Option<KeyEntry>>), Stop> {
         self.look_up_once()?;
         let (index, found) = self.values.store.lookup_all(keys);
@@ -58,7 +63,7 @@ impl KeyspaceView for SnapshotView<'_> {
         load(self.values, stored)
     }
 
-    fn write_and_read(&mut self, _: &[Operation<'_>], _: TransactionReads) -> Result<Transacted, Stop> {
+    fn write_and_read(&mut self, _: &[Operation<'_>], _: Option<SessionWrite>, _: TransactionReads) -> Result<Transacted, Stop> {
         if let Some(Outcome::Transacted(done)) = self.supplied.take() { Ok(*done) } else { Err(Stop::NeedsExecutor) }
     }
 

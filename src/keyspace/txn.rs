@@ -1,5 +1,7 @@
 //! The keys as a command sees them. [`Txn`] checks permissions and limits on each access, and a [`KeyspaceView`] does the work.
 
+use crate::keyspace::guards::guards_of;
+use crate::keyspace::session::SessionWrite;
 use crate::replica::event::TransactionReads;
 use crate::replica::outcome::Transacted;
 use crate::replica::permissions::Permissions;
@@ -7,11 +9,11 @@ use crate::replica::time::LeaderTimeSample;
 use crate::service::fault::Fault;
 use crate::service::limits::{NAMES_BYTES_MAX, READ_KEYS_MAX, REPLY_BYTES_MAX};
 use crate::service::pubsub::ChannelMessage;
-use crate::service::reply::{Reply, StoredValue, WriteReply};
+use crate::service::reply::{PENDING_VERSION, Reply, StoredValue, WriteReply};
 use crate::service::session::SharedState;
 use crate::service::values::Values;
 use crate::storage::files::record::{Change, MAX_BODY, Operation};
-use crate::storage::files::reserved::is_reserved;
+use crate::storage::files::reserved::{is_reserved, lease_in, lease_key, session_key};
 use crate::storage::index::state::Located;
 use apexkv_client::user::Need;
 use std::borrow::Cow;
@@ -57,9 +59,9 @@ pub(crate) type CommandResult<'a> = Result<Reply<'a>, Stop>;
 /// An existing key. Its value is read only on demand.
 #[derive(Clone, Debug)]
 pub(crate) struct KeyEntry {
-    /// [`PENDING_VERSION`](crate::service::reply::PENDING_VERSION) if it is not applied yet.
+    /// [`PENDING_VERSION`] if it is not applied yet.
     pub(crate) version: u64,
-    /// In leader time; 0 without a TTL.
+    /// The expiry field: 0 without a TTL, a leader time, or a lease. Pass it on to keep it; for arithmetic use [`Txn::deadline`].
     pub(crate) expires_at: u64,
     pub(crate) value: EntryValue,
 }
@@ -104,6 +106,8 @@ impl KeyEntry {
 pub(crate) struct AtomicWrite<'a> {
     /// No key is written twice.
     pub(crate) operations: &'a [Operation<'a>],
+    /// Only for the blind view. A command in the executor calls [`Txn::check_session`] and [`Txn::advance_session`].
+    pub(crate) session: Option<SessionWrite>,
     /// Whether the reply needs to know how many of the keys existed.
     pub(crate) counts: bool,
     pub(crate) reply: WriteReply,
@@ -120,6 +124,10 @@ pub(crate) trait KeyspaceView {
     fn get(&mut self, _key: &[u8]) -> Result<Option<KeyEntry>, Stop> {
         Err(Stop::NeedsExecutor)
     }
+    /// Looks a key up without making the transaction depend on it.
+    fn peek(&mut self, _key: &[u8]) -> Result<Option<KeyEntry>, Stop> {
+        Err(Stop::NeedsExecutor)
+    }
     fn get_all(&mut self, _keys: &[&[u8]]) -> Result<(u64, Vec<Option<KeyEntry>>), Stop> {
         Err(Stop::NeedsExecutor)
     }
@@ -132,7 +140,12 @@ pub(crate) trait KeyspaceView {
     fn write(&mut self, _write: AtomicWrite<'_>) -> CommandResult<'static> {
         Err(Stop::NeedsExecutor)
     }
-    fn write_and_read(&mut self, _operations: &[Operation<'_>], _looks: TransactionReads) -> Result<Transacted, Stop> {
+    fn write_and_read(
+        &mut self,
+        _operations: &[Operation<'_>],
+        _session: Option<SessionWrite>,
+        _looks: TransactionReads,
+    ) -> Result<Transacted, Stop> {
         Err(Stop::NeedsExecutor)
     }
     fn names(&mut self, _prefix: &[u8], _after: &[u8], _limit: usize) -> Result<Names, Stop> {
@@ -164,11 +177,13 @@ pub(crate) struct Txn<'t> {
     pub(crate) is_nested: bool,
     /// Whether reserved keys may be used.
     pub(crate) is_system: bool,
+    /// The session of the command's write, if it has one.
+    pub(crate) session: Option<SessionWrite>,
 }
 
 impl<'t> Txn<'t> {
     pub(crate) fn new(view: &'t mut dyn KeyspaceView, permissions: &'t Permissions, shared: &'t SharedState) -> Txn<'t> {
-        Txn { view, permissions, shared, is_nested: false, is_system: false }
+        Txn { view, permissions, shared, is_nested: false, is_system: false, session: None }
     }
 
     /// Returns this transaction for the commands of a MULTI or a script.
@@ -209,6 +224,33 @@ impl<'t> Txn<'t> {
         self.view.get_all(keys)
     }
 
+    /// Returns the leader time at which a key expires, or 0 if it has no TTL. For a leased key, that is the expiry time of its lease.
+    pub(crate) fn deadline(&mut self, entry: &KeyEntry) -> Result<u64, Stop> {
+        let Some(lease) = lease_in(entry.expires_at) else { return Ok(entry.expires_at) };
+        // Without its lease, the key is overdue.
+        Ok(self.view.peek(&lease_key(lease))?.map_or(1, |lease| lease.expires_at))
+    }
+
+    /// In the executor: fails if the command's session has moved on. The session is read like any key, so commands of many sessions can
+    /// share an entry, and all run again if one of the sessions changes first.
+    pub(crate) fn check_session(&mut self) -> Result<(), Stop> {
+        let Some(session) = self.session else { return Ok(()) };
+        let key = session_key(session.id);
+        match self.view.get(&key)?.map_or(0, |entry| entry.version) {
+            // Another attempt has run in this batch, and its version is not known yet.
+            PENDING_VERSION => Err(Stop::KeyBusy(key.into())),
+            version if version == session.sequence => Ok(()),
+            version => Err(Fault::repeated(version).into()),
+        }
+    }
+
+    /// In the executor, as the last step after [`Txn::check_session`]: records the command and its result in its session.
+    pub(crate) fn advance_session(&mut self, result: &[u8]) -> Result<(), Stop> {
+        let Some(session) = self.session else { return Ok(()) };
+        let expires_at = self.now().deadline(SessionWrite::ttl_ms(session.id));
+        self.view.put(&session_key(session.id), Some((session.record(result).into_vec(), expires_at)))
+    }
+
     /// Whether a key exists. This needs write permission only: a client that may change a key may also know that it exists.
     pub(crate) fn exists_to_change(&mut self, key: &[u8]) -> Result<bool, Stop> {
         self.require(Need::Write(key))?;
@@ -240,7 +282,7 @@ impl<'t> Txn<'t> {
         (self.shared.limits.value_bytes_max as usize).min(MAX_BODY.saturating_sub(2 * key.len() + RECORD_OVERHEAD))
     }
 
-    /// Sets a key. `expires_at` is a leader time, or 0 for no TTL.
+    /// Sets a key. `expires_at` is its expiry field; see [`KeyEntry::expires_at`].
     pub(crate) fn put(&mut self, key: &[u8], value: Vec<u8>, expires_at: u64) -> Result<(), Stop> {
         self.require(Need::Write(key))?;
         self.check_value(key, &value)?;
@@ -263,20 +305,24 @@ impl<'t> Txn<'t> {
     /// checked when it is applied.
     pub(crate) fn write(&mut self, operations: &[Operation<'_>], reply: WriteReply) -> CommandResult<'static> {
         self.require_operations(operations)?;
-        self.view.write(AtomicWrite { operations, counts: false, reply })
+        self.view.write(AtomicWrite { operations, session: self.session, counts: false, reply })
     }
 
     /// Like [`Txn::write`], but also tells `reply` how many of the keys existed.
     pub(crate) fn write_and_count(&mut self, operations: &[Operation<'_>], reply: WriteReply) -> CommandResult<'static> {
         self.require_operations(operations)?;
-        self.view.write(AtomicWrite { operations, counts: true, reply })
+        self.view.write(AtomicWrite { operations, session: self.session, counts: true, reply })
     }
 
     /// Writes, and reads keys immediately before or after the write. The caller must check the read permissions. The command runs twice:
     /// the first run proposes the entry, and the second receives its outcome.
     pub(crate) fn write_and_read(&mut self, operations: &[Operation<'_>], looks: TransactionReads) -> Result<Transacted, Stop> {
         self.require_operations(operations)?;
-        self.view.write_and_read(operations, looks)
+        let mut done = self.view.write_and_read(operations, self.session, looks)?;
+        if let Err((operation, current)) = &mut done.result {
+            *operation = guards_of(operations, self.session).explain(*operation, *current)?;
+        }
+        Ok(done)
     }
 
     fn require_operations(&self, operations: &[Operation<'_>]) -> Result<(), Stop> {

@@ -21,6 +21,10 @@ pub(crate) enum FaultKind {
     Busy(Cause),
     /// The write may have taken effect, or may still do so.
     Unknown,
+    /// The lease that the request names does not exist.
+    LeaseGone,
+    /// The write's session has this version (0 if it is gone), not the one that the write names.
+    Repeated(u64),
 }
 
 /// An error reply.
@@ -42,6 +46,12 @@ impl Fault {
         "this user lacks the permission: `apexkv-client user grant` gives access to keys; backups, members and users need an admin",
     );
     pub(crate) const WRONG_SECRET: Fault = Fault::constant(FaultKind::WrongSecret, "unknown user, disabled user, or wrong secret");
+    pub(crate) const LEASE_GONE: Fault =
+        Fault::constant(FaultKind::LeaseGone, "the lease has expired, was revoked or never existed; grant a new one");
+
+    pub(crate) const fn repeated(version: u64) -> Fault {
+        Fault::constant(FaultKind::Repeated(version), "the session has moved on or has expired")
+    }
 
     const fn constant(kind: FaultKind, text: &'static str) -> Fault {
         Fault { kind, text: Cow::Borrowed(text) }

@@ -81,6 +81,11 @@ pub(crate) const SENTINEL_SUBSCRIPTIONS_MAX: usize = 8;
 /// A subscriber with this many bytes of unsent messages is closed.
 pub(crate) const UNSENT_MESSAGES_BYTES_MAX: usize = 1 << 20;
 
+// Leases and sessions.
+
+/// Both together. Each takes memory on every node until it expires, whoever has asked for it.
+pub(crate) const LEASES_AND_SESSIONS_MAX: usize = 1_000_000;
+
 // Connections.
 
 /// A Redis client with this many bytes of pending requests is treated as a bulk loader. Its commands get `--request-timeout` instead of

@@ -62,6 +62,27 @@ pub(crate) enum WriteResult {
 /// Builds the reply to a write. It runs on whichever thread learns the outcome, so it must not read values.
 pub(crate) type WriteReply = fn(WriteResult) -> Reply<'static>;
 
+/// The operations that the server has put before those of the client: two for a session, then one for each lease.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Guards {
+    pub(crate) has_session: bool,
+    pub(crate) leases: u16,
+}
+
+impl Guards {
+    /// Explains the failed condition of an entry: either its position among the client's operations, or the error of a guard.
+    pub(crate) fn explain(self, operation: u16, current: u64) -> Result<u16, Fault> {
+        let of_leases = operation.checked_sub(2 * u16::from(self.has_session)).ok_or(Fault::repeated(current))?;
+        of_leases.checked_sub(self.leases).ok_or(Fault::LEASE_GONE)
+    }
+
+    /// Builds the reply to a write with these guards.
+    pub(crate) fn reply(self, result: WriteResult, reply: WriteReply) -> Reply<'static> {
+        let WriteResult::Refused { operation, current } = result else { return reply(result) };
+        self.explain(operation, current).map_or_else(Reply::Error, |operation| reply(WriteResult::Refused { operation, current }))
+    }
+}
+
 impl<'a> Reply<'a> {
     pub(crate) const OK: Reply<'static> = Reply::simple("OK");
 

@@ -9,7 +9,7 @@ use crate::service::cluster::NodeView;
 use crate::service::fault::{Fault, FaultKind};
 use crate::service::format::{Encoded, ReplyFormat, ReplySummary};
 use crate::service::limits::{PIPELINE_REPLIES_BYTES_MAX, UNSENT_MESSAGES_BYTES_MAX};
-use crate::service::reply::{Reply, WriteReply, WriteResult};
+use crate::service::reply::{Guards, Reply, WriteReply, WriteResult};
 use smallvec::SmallVec;
 use std::collections::VecDeque;
 use std::time::Instant;
@@ -44,7 +44,7 @@ pub(crate) struct Unconfirmed {
 #[derive(Debug)]
 pub(crate) enum ReplySlot {
     /// A write that the Raft thread answers.
-    Write(PendingRequest, ReplyFormat, WriteReply),
+    Write(PendingRequest, ReplyFormat, WriteReply, Guards),
     /// A command that the executor answers.
     Executed(PendingRequest, ReplyFormat),
     /// Reads that wait for the Raft thread's confirmation.
@@ -129,7 +129,7 @@ impl ReplySlots {
     /// Handles an outcome from the Raft thread. Returns the cost of the request, for the caller to release.
     pub(crate) fn apply_outcome(&mut self, id: SlotId, outcome: Outcome, now: Instant, cluster: &dyn NodeView, metrics: &Metrics) -> usize {
         let cost = match self.take(id) {
-            ReplySlot::Write(pending, format, reply) => {
+            ReplySlot::Write(pending, format, reply, guards) => {
                 self.writes -= 1;
                 let decided = write_result(&outcome);
                 if decided.is_some() {
@@ -137,7 +137,11 @@ impl ReplySlots {
                 }
                 let version = if let Some(WriteResult::Written { version, .. }) = decided { Some(version) } else { None };
                 pending.record_write(now, version, outcome.failure(), metrics);
-                self.reply(id, format, &decided.map_or_else(|| fault(&outcome, true, cluster).into(), reply));
+                self.reply(
+                    id,
+                    format,
+                    &decided.map_or_else(|| fault(&outcome, true, cluster).into(), |result| guards.reply(result, reply)),
+                );
                 pending.cost
             }
             ReplySlot::Reads(pending, reads) => {

@@ -9,7 +9,7 @@ use crate::keyspace::args::Args;
 use crate::keyspace::command::flags::{BLIND, DIRECT, LOGIN, READ};
 use crate::keyspace::command::{Call, Command, KeySpec};
 use crate::keyspace::txn::{CommandResult, Txn};
-use crate::protocols::native::commands::{KEY, VALUE, page, version_or_conflict};
+use crate::protocols::native::commands::{KEY, VALUE, in_session, page, version_or_conflict};
 use crate::raft::NodeId;
 use crate::replica::PERMISSIONS_CHANGED;
 use crate::replica::controller::commands::{CommandVerdict, MembershipCommand};
@@ -70,7 +70,7 @@ pub(super) fn log_in(
 /// Stores a user. The value has the kind, the expected version, and the record; an empty record removes the user.
 fn put_user<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let (expected, record) = args[VALUE][1..].split_at(8);
-    txn.as_admin()?.write(
+    in_session(txn, args).as_admin()?.write(
         &[Operation::CompareAndSet { key: &user_key(&args[KEY]), expected: LE::read_u64(expected), value: record }],
         version_or_conflict,
     )

@@ -3,6 +3,7 @@
 use crate::keyspace::args::Args;
 use crate::keyspace::command::flags::{BLIND, DIRECT, POINT, READ, STALE};
 use crate::keyspace::command::{Command, KeySpec};
+use crate::keyspace::session::SessionWrite;
 use crate::keyspace::txn::{CommandResult, KeyEntry, RESERVED, Txn};
 use crate::service::fault::Fault;
 use crate::service::reply::{Reply, WriteResult};
@@ -12,7 +13,7 @@ use crate::storage::files::record::Operation;
 use crate::storage::files::reserved::is_reserved;
 use crate::storage::index::store::Page;
 use apexkv_client::protocol::{
-    Command as Metric, LARGEST_KEY, SCAN_DEFAULT_LIMIT, SCAN_KEYS_ONLY, SCAN_MAX_LIMIT, SCAN_PAGE_BYTES, Status,
+    Command as Metric, Extension, LARGEST_KEY, RequestHeader, SCAN_DEFAULT_LIMIT, SCAN_KEYS_ONLY, SCAN_MAX_LIMIT, SCAN_PAGE_BYTES, Status,
 };
 use apexkv_client::user::Need;
 use byteorder::{ByteOrder, LE};
@@ -30,6 +31,18 @@ pub(super) static DEL: Command = Command::new("DEL", 3, KeySpec::First, BLIND | 
 pub(super) static CAS: Command = Command::new("CAS", 3, KeySpec::First, BLIND | DIRECT, cas).counted_as(Metric::Cas);
 pub(super) static SCAN: Command = Command::new("SCAN", 3, KeySpec::None, READ | DIRECT, scan).counted_as(Metric::Scan);
 pub(super) static PEEK: Command = Command::new("PEEK", 3, KeySpec::None, STALE, peek).counted_as(Metric::Peek);
+
+/// Returns the session that the header of a write names, if any.
+pub(super) fn session_of(header: &RequestHeader) -> Option<SessionWrite> {
+    let Extension { session: id, sequence, request_id, .. } = header.extension?;
+    (id != 0).then_some(SessionWrite { id, sequence, request_id })
+}
+
+/// Puts the command's write into the session of its frame.
+pub(super) fn in_session<'r, 't>(txn: &'r mut Txn<'t>, args: &Args<'_>) -> &'r mut Txn<'t> {
+    txn.session = RequestHeader::parse(args.wire()).as_ref().and_then(session_of);
+    txn
+}
 
 fn get<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     Ok(txn.get(&args[KEY])?.map_or(Reply::Nil, |entry| entry.reply(&args[KEY])))
@@ -50,17 +63,18 @@ pub(super) fn version_or_conflict(decided: WriteResult) -> Reply<'static> {
 }
 
 fn set<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    txn.write(&[Operation::Set { key: &args[KEY], value: &args[VALUE] }], version_or_conflict)
+    in_session(txn, args).write(&[Operation::Set { key: &args[KEY], value: &args[VALUE] }], version_or_conflict)
 }
 
 fn del<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let reply = |decided| if let WriteResult::Written { version, .. } = decided { Reply::Version(version) } else { Reply::Nil };
-    txn.write(&[Operation::Delete { key: &args[KEY] }], reply)
+    in_session(txn, args).write(&[Operation::Delete { key: &args[KEY] }], reply)
 }
 
 fn cas<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let (expected, value) = args[VALUE].split_at(8);
-    txn.write(&[Operation::CompareAndSet { key: &args[KEY], expected: LE::read_u64(expected), value }], version_or_conflict)
+    in_session(txn, args)
+        .write(&[Operation::CompareAndSet { key: &args[KEY], expected: LE::read_u64(expected), value }], version_or_conflict)
 }
 
 /// The options of a SCAN.

@@ -1,9 +1,10 @@
 //! Encodes replies. A response is a status and a payload; the fields of a reply are concatenated without tags or lengths.
 
-use crate::service::fault::FaultKind;
+use crate::service::fault::{Fault, FaultKind};
 use crate::service::format::{ReplyFormat, ReplyWriter};
 use crate::service::reply::Reply;
 use crate::storage::files::fields::Put;
+use apexkv_client::protocol::coordination::{GONE, REPEATED};
 use apexkv_client::protocol::{EXTENDED, EXTENDED_RESPONSE_HEADER, RESPONSE_HEADER, Status};
 use byteorder::{ByteOrder, LE};
 use crc32fast::Hasher;
@@ -27,15 +28,23 @@ fn encode(out: &mut ReplyWriter<'_>, id: Option<u64>, reply: &Reply<'_>) -> Stat
             FaultKind::NotLeader => Status::NotLeader,
             FaultKind::Busy(_) => Status::Busy,
             FaultKind::Unknown => Status::Unknown,
+            // Only for the metrics: these two have status bytes of their own.
+            FaultKind::LeaseGone => Status::NotFound,
+            FaultKind::Repeated(_) => Status::Conflict,
         },
         _ => Status::Ok,
+    };
+    let status_byte = match reply {
+        Reply::Error(Fault { kind: FaultKind::LeaseGone, .. }) => GONE,
+        Reply::Error(Fault { kind: FaultKind::Repeated(_), .. }) => REPEATED,
+        _ => status as u8,
     };
     let start = out.bytes.len();
     let payload = start + if id.is_some() { EXTENDED_RESPONSE_HEADER } else { RESPONSE_HEADER };
     out.bytes.resize(payload, 0);
     put(out, reply);
     let length = u32::try_from(out.length_from(payload)).expect("the limits keep replies below 4 GiB");
-    out.bytes[start] = status as u8 | if id.is_some() { EXTENDED } else { 0 };
+    out.bytes[start] = status_byte | if id.is_some() { EXTENDED } else { 0 };
     LE::write_u32(&mut out.bytes[start + 1..], length);
     if let Some(id) = id {
         let mut crc = Hasher::new();
@@ -55,6 +64,7 @@ fn put(out: &mut ReplyWriter<'_>, reply: &Reply<'_>) {
         Reply::Bytes(bytes) => out.bytes.extend_from_slice(bytes),
         Reply::Stored(stored) => out.stored(stored),
         Reply::Tagged(_, fields) => fields.iter().for_each(|field| put(out, field)),
+        Reply::Error(Fault { kind: FaultKind::Repeated(version), .. }) => out.bytes.put_u64(*version),
         Reply::Error(fault) => out.bytes.extend_from_slice(fault.text.as_bytes()),
         other => unreachable!("no command of this protocol returns {other:?}"),
     }

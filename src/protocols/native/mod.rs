@@ -5,11 +5,13 @@
 //! | `parse` | parses and validates requests |
 //! | `commands`, `transaction`, `update` | the commands on keys; TXN; UPDATE |
 //! | `admin`, `backup` | logins, users and members; backups |
+//! | `coordination` | LEASE and SESSION |
 //! | `encode` | encodes replies |
 
 mod admin;
 mod backup;
 mod commands;
+mod coordination;
 mod encode;
 mod parse;
 mod transaction;
@@ -73,6 +75,11 @@ impl Protocol for Native {
         if let LocalRequest::Login(candidate) = &local {
             return admin::log_in(client, self, candidate, request(&admin::CHECK_LOGIN));
         }
+        if let LocalRequest::Coordination(coordination) = local {
+            let reply = coordination.run(client, timeout_ms)?;
+            client.reply(format, reply.unwrap_or_else(Into::into));
+            return Ok(Flow::Continue);
+        }
         client.pipeline.wait_for_replies()?;
         let (principal, permissions) = (client.session.caller.principal(), client.session.caller.permissions());
         if !permissions.include(apexkv_client::user::Need::Admin) {
@@ -82,7 +89,7 @@ impl Protocol for Native {
             LocalRequest::Member(order) => admin::member(client.node(), order),
             LocalRequest::OpenBackup => backup::open(&mut self.backup, client, &permissions, timeout_ms)?,
             LocalRequest::BackupPart { id, position } => backup::part(&mut self.backup, id, position),
-            LocalRequest::Login(_) => unreachable!("a login needs no permission"),
+            LocalRequest::Login(_) | LocalRequest::Coordination(_) => unreachable!("these need no admin, and are handled above"),
         };
         client.reply(format, reply.unwrap_or_else(Into::into));
         Ok(Flow::Continue)

@@ -3,10 +3,12 @@
 use crate::connection::protocol::Context;
 use crate::dispatch::request::Action;
 use crate::keyspace::args::Args;
+use crate::keyspace::command::flags::WRITE;
 use crate::keyspace::command::{Call, Command as Row};
 use crate::keyspace::txn::RESERVED;
 use crate::protocols::native::admin::{self, LIST_USERS, PUT_USER};
-use crate::protocols::native::commands::{CAS, DEL, GET, GETV, PEEK, PEEK_BYTES, SCAN, SET, ScanRequest};
+use crate::protocols::native::commands::{CAS, DEL, GET, GETV, PEEK, PEEK_BYTES, SCAN, SET, ScanRequest, session_of};
+use crate::protocols::native::coordination::{Coordination, FENCE};
 use crate::protocols::native::transaction;
 use crate::protocols::native::update::{UPDATE, UpdateOp};
 use crate::replica::controller::commands::MembershipCommand;
@@ -15,6 +17,7 @@ use crate::service::limits::{Limits, USER_RECORD_BYTES_MAX};
 use crate::service::reply::Reply;
 use crate::service::users::caller::Principal;
 use crate::storage::files::reserved::is_reserved;
+use apexkv_client::protocol::coordination::{LEASE, SESSION, SESSION_FENCE, SESSION_QUERY};
 use apexkv_client::protocol::{
     AUTH_LIST, AUTH_LOGIN, AUTH_PUT, BACKUP_NEXT, BACKUP_OPEN, Command, EXTENDED, EXTENDED_REQUEST_HEADER, MAX_PING, REQUEST_HEADER,
     RequestHeader, request_crc,
@@ -56,6 +59,7 @@ pub(super) enum FrameContent<'a> {
 pub(super) enum LocalRequest {
     Login(Arc<Principal>),
     Member(MembershipCommand),
+    Coordination(Coordination),
     OpenBackup,
     BackupPart { id: u64, position: u64 },
 }
@@ -107,18 +111,31 @@ fn too_long(key_length: u32, value_length: u32, limits: &Limits) -> Option<Strin
 }
 
 fn parse_content<'a>(header: &RequestHeader, frame: &'a [u8], context: &Context<'_>) -> Result<FrameContent<'a>, Fault> {
-    let Some(command) = Command::from_byte(header.command) else {
-        return Err(format!("command {:#04x} is not known to this server (protocol version 1)", header.command).into());
-    };
-    if header.extension.is_some_and(|extension| extension.session != 0) {
-        return Err("sessions are not supported; send session 0".into());
-    }
     let (key, value) = frame[header.header_bytes()..].split_at(header.key_length as usize);
-    check_fields(command, key, value)?;
+    let session = session_of(header);
+    let is_below_level = |needs_level: bool| needs_level && context.level < 2;
     let call = |command: &'static Row| {
+        if is_below_level(session.is_some() && command.has(WRITE)) {
+            return FrameContent::Local(LocalRequest::Coordination(Coordination::BelowLevel));
+        }
         let [key, value, end] = [header.header_bytes(), frame.len() - value.len(), frame.len()].map(|at| at as u32);
         FrameContent::Action(Action::Call(Call { command, args: Args::new(frame, smallvec![0..1, key..value, value..end]) }))
     };
+    let coordination = |request| FrameContent::Local(LocalRequest::Coordination(request));
+    // With version 0, a write would create a session under an id that the client has chosen, and could be applied again after its expiry.
+    if session.is_some_and(|session| session.sequence == 0) && (header.command, value) != (SESSION, &[SESSION_QUERY]) {
+        return Err("a request in a session must name the session's version as its sequence; open a session first".into());
+    }
+    let Some(command) = Command::from_byte(header.command) else {
+        return match header.command {
+            LEASE | SESSION if !key.is_empty() => Err(format!("LEASE and SESSION take no key, {} bytes were sent", key.len()).into()),
+            LEASE => Coordination::parse_lease(value).map(coordination),
+            SESSION if value == [SESSION_FENCE] && session.is_some() => Ok(call(&FENCE)),
+            SESSION => Coordination::parse_session(value, session.map_or(0, |session| session.id)).map(coordination),
+            other => Err(format!("command {other:#04x} is not known to this server (protocol version 1)").into()),
+        };
+    };
+    check_fields(command, key, value)?;
     let limits = &context.shared.limits;
     let shape = match command {
         Command::Get => return Ok(call(&GET)),
@@ -129,7 +146,10 @@ fn parse_content<'a>(header: &RequestHeader, frame: &'a [u8], context: &Context<
         Command::Scan => return ScanRequest::parse(key, value).map(|_| call(&SCAN)),
         Command::Peek => return check_peek(key, value).map(|()| call(&PEEK)),
         Command::Update => return UpdateOp::parse(value).map(|_| call(&UPDATE)),
-        Command::Txn => return transaction::command(value, limits).map(call),
+        Command::Txn => match transaction::validate(value, limits)? {
+            valid if is_below_level(valid.names_lease) => coordination(Coordination::BelowLevel),
+            valid => return Ok(call(valid.command)),
+        },
         Command::Auth => match (value, key) {
             ([AUTH_LOGIN, secret @ ..], _) if secret.len() <= SECRET_BYTES_MAX => {
                 FrameContent::Local(LocalRequest::Login(context.caller.candidate(check_name(key)?, secret)?))

@@ -4,14 +4,14 @@ use crate::keyspace::args::Args;
 use crate::keyspace::command::flags::{BLIND, DIRECT, READ};
 use crate::keyspace::command::{Command, KeySpec};
 use crate::keyspace::txn::{CommandResult, EntryValue, KeyEntry, RESERVED, Stop, Txn};
-use crate::protocols::native::commands::VALUE;
+use crate::protocols::native::commands::{VALUE, in_session};
 use crate::replica::event::TransactionReads;
 use crate::service::fault::Fault;
 use crate::service::limits::Limits;
 use crate::service::reply::{Reply, WriteResult};
 use crate::storage::files::fields::{Fields, Malformed, Put};
 use crate::storage::files::record::Operation;
-use crate::storage::files::reserved::is_reserved;
+use crate::storage::files::reserved::{LEASED, is_reserved};
 use apexkv_client::protocol::{NOT_SENT, Status, TXN_ANSWER_BYTES, TXN_BYTES_MAX, TXN_LIFE_MAX, TXN_PARTS_MAX, TXN_RETURNS};
 use apexkv_client::user::Need;
 
@@ -21,11 +21,20 @@ const COPIED_BYTES_MAX: usize = 32 << 10;
 static READING: Command = Command::new("TXN", 3, KeySpec::Custom(keys), READ | DIRECT, read);
 static WRITING: Command = Command::new("TXN", 3, KeySpec::Custom(keys), BLIND | DIRECT, write);
 
-/// Validates the value of a TXN, and returns the command that runs it.
-pub(super) fn command(value: &[u8], limits: &Limits) -> Result<&'static Command, Fault> {
+/// A valid TXN.
+pub(super) struct ValidTxn {
+    /// The command that runs it.
+    pub(super) command: &'static Command,
+    pub(super) names_lease: bool,
+}
+
+/// Validates the value of a TXN.
+pub(super) fn validate(value: &[u8], limits: &Limits) -> Result<ValidTxn, Fault> {
     let transaction = TxnRequest::parse(value).map_err(malformed)?;
     transaction.check(limits)?;
-    Ok(if transaction.operations.len() == transaction.conditions { &READING } else { &WRITING })
+    let command = if transaction.operations.len() == transaction.conditions { &READING } else { &WRITING };
+    let names_lease = transaction.operations.iter().any(|operation| matches!(operation, Operation::SetWithLife { life: LEASED.., .. }));
+    Ok(ValidTxn { command, names_lease })
 }
 
 fn malformed(Malformed(reason): Malformed) -> Fault {
@@ -52,7 +61,7 @@ struct TxnRequest<'a> {
 }
 
 impl<'a> TxnRequest<'a> {
-    /// Parses a transaction that [`command`] has validated, and checks the permissions for its reads.
+    /// Parses a transaction that [`validate`] has validated, and checks the permissions for its reads.
     fn of(args: &'a Args<'_>, txn: &Txn<'_>) -> Result<TxnRequest<'a>, Stop> {
         let transaction = TxnRequest::parse(&args[VALUE]).map_err(malformed)?;
         transaction.before.iter().chain(transaction.reads()).try_for_each(|read| txn.require(Need::Read(read.key)))?;
@@ -131,7 +140,7 @@ fn parse_write<'a>(fields: &mut Fields<'a>) -> Result<(Operation<'a>, bool), Mal
     let (key, value) = (fields.bytes(key as usize)?, fields.bytes(value as usize)?);
     let operation = match (kind & !TXN_RETURNS, ttl) {
         (1, 0) => Operation::Set { key, value },
-        (1, ttl) if ttl <= TXN_LIFE_MAX => Operation::SetWithLife { key, value, life: ttl },
+        (1, ttl) if ttl <= TXN_LIFE_MAX || ttl > LEASED => Operation::SetWithLife { key, value, life: ttl },
         (2, 0) if value.is_empty() => Operation::Remove { key },
         (1, ttl) => return Err(Malformed(format!("a TTL of {ttl} ms; the maximum is {TXN_LIFE_MAX} ms, and 0 means none"))),
         _ => return Err(Malformed(format!("a write of kind {kind} with {} bytes of value and a TTL of {ttl}", value.len()))),
@@ -169,9 +178,10 @@ fn read<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
 }
 
 fn write<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
+    let txn = in_session(txn, args);
     let TxnRequest { mut operations, before, after, otherwise, .. } = TxnRequest::of(args, txn)?;
     for operation in &mut operations {
-        if let Operation::SetWithLife { life, .. } = operation {
+        if let Operation::SetWithLife { life: life @ ..LEASED, .. } = operation {
             *life = txn.now().deadline(*life);
         }
     }
@@ -207,7 +217,7 @@ fn build_reply<'a>(
     let (now, mut fields, mut sent) = (txn.now(), Vec::new(), 0);
     for (TxnRead { key, with_value }, entry) in reads {
         bytes.put_u64(entry.as_ref().map_or(0, |entry| entry.version));
-        bytes.put_u64(entry.as_ref().map_or(0, |entry| now.left(entry.expires_at)));
+        bytes.put_u64(entry.as_ref().and_then(|entry| txn.deadline(entry).ok()).map_or(0, |deadline| now.left(deadline)));
         let wanted = entry.filter(|entry| with_value && (sent == 0 || sent + entry.len() <= TXN_ANSWER_BYTES));
         let length = wanted.as_ref().map_or(0, KeyEntry::len);
         let value = wanted.and_then(|entry| match &entry.value {

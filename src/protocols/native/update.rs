@@ -5,7 +5,7 @@ use crate::keyspace::args::Args;
 use crate::keyspace::command::flags::WRITE;
 use crate::keyspace::command::{Command, KeySpec};
 use crate::keyspace::txn::{CommandResult, Txn};
-use crate::protocols::native::commands::{KEY, VALUE};
+use crate::protocols::native::commands::{KEY, VALUE, in_session};
 use crate::replica::outcome::ComputeError;
 use crate::service::fault::Fault;
 use crate::service::reply::{PENDING_VERSION, Reply};
@@ -54,6 +54,7 @@ impl UpdateOp<'_> {
 fn update<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let (key, impossible) = (&args[KEY], |why: ComputeError| Fault::failed(why.to_string()));
     txn.require(Need::Write(key))?;
+    in_session(txn, args).check_session()?;
     let entry = txn.get(key)?;
     let current = || entry.as_ref().map(|entry| txn.value(key, entry)).transpose();
     let mut expires_at = entry.as_ref().map_or(0, |entry| entry.expires_at);
@@ -73,7 +74,7 @@ fn update<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
         UpdateOp::Expire(ttl, holds) => {
             let (Some(value), Some(entry)) = (current()?, &entry) else { return Ok(Reply::Nil) };
             expires_at = if ttl == 0 { 0 } else { txn.now().deadline(ttl) };
-            let [current, new] = [entry.expires_at, expires_at].map(|at| if at == 0 { u64::MAX } else { at });
+            let [current, new] = [txn.deadline(entry)?, expires_at].map(|at| if at == 0 { u64::MAX } else { at });
             if !holds(current, new) {
                 return Ok(Reply::Tagged(Status::Conflict, vec![Reply::Version(entry.version)]));
             }
@@ -84,5 +85,6 @@ fn update<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
         return Err(impossible(ComputeError::Length(value.len(), txn.value_bytes_max(key))).into());
     }
     txn.put(key, value, expires_at)?;
+    txn.advance_session(number.map(i64::to_le_bytes).as_slice().as_flattened())?;
     Ok(Reply::Tagged(Status::Ok, [Reply::Version(PENDING_VERSION)].into_iter().chain(number.map(Reply::Int)).collect()))
 }

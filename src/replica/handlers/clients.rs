@@ -116,7 +116,7 @@ impl<C: Clone> Replica<C> {
     /// Checks whether these client records may be staged now. `bytes` is their size, including any clock record before them.
     fn admit(&mut self, records: &[u8], bytes: usize) -> Result<(), WriteRefusal> {
         // Earlier writes may still add or delete the key, so every write that could add a key counts as if it did.
-        if self.applier.index_bytes() >= self.limits.index_bytes && record::may_add_values(records) {
+        if self.applier.index_bytes() >= self.limits.index_bytes && record::may_grow_index(records) {
             let text = "the index of keys has reached --max-index-bytes; delete keys, or restart the nodes with a higher limit";
             return Err(WriteRefusal::new(RefusalReason::Persistent, Busy::new(Cause::Index, text)).counted(|all| &all.busy_index));
         }

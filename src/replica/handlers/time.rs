@@ -5,8 +5,9 @@ use crate::replica::Replica;
 use crate::replica::event::ReplicaMessage;
 use crate::replica::outcome::{Busy, Cause};
 use crate::replica::time::{HANDOVER, LeaderClock, TIME_UNKNOWN};
-use crate::storage::files::record::{Operation, encode_operation};
-use crate::storage::files::reserved::CLOCK;
+use crate::storage::files::record::{Operation, encode_operation, encode_operations};
+use crate::storage::files::reserved::{CLOCK, lease_key};
+use crate::storage::index::leases::Orphans;
 
 /// Interval at which the leader broadcasts its time, in milliseconds.
 const BROADCAST_INTERVAL_MS: u64 = 50;
@@ -19,6 +20,8 @@ const EXPIRY_GROUP_MAX_DISK_FULL: (usize, usize) = (64, 16 << 10);
 const RETRY_AFTER: u64 = 100;
 /// While a key is overdue, the time for expiry on access is refreshed this often, in milliseconds.
 const OVERDUE_EVERY: u64 = 2;
+
+const ONLY_LONG_KEYS: &str = "the keys that are due are too long for a full disk";
 
 impl<C: Clone> Replica<C> {
     /// Returns the term and the leader time, if this node is the leader and knows the time.
@@ -86,23 +89,25 @@ impl<C: Clone> Replica<C> {
         }
     }
 
-    /// Proposes the expiry of the next group of keys that are due, unless the previous group is not applied yet.
+    /// Proposes the deletion of the next group of keys that are due or whose lease is gone, unless the previous group is not applied.
     fn expire_keys(&mut self, time: u64) -> Result<(), Busy> {
         if self.clock.last_expiry > self.applier.applied() || !self.held.may_overtake() {
             return Ok(());
         }
-        let mut records = Vec::new();
         let limits =
             if self.preparing.is_disk_full() || self.node.is_obstructed(false) { EXPIRY_GROUP_MAX_DISK_FULL } else { EXPIRY_GROUP_MAX };
-        let expired = self.applier.store().ended(time, limits);
-        for (key, version) in &expired {
-            let expiry = Operation::End { key, version: *version };
-            encode_operation(&mut records, &expiry);
+        let store = self.applier.store();
+        // Each has a budget of its own, so that neither starves the other.
+        let groups = [orphan_records(&store.orphans(limits)), expiry_records(&store.ended(time, limits))];
+        let mut result = Err(Busy::new(Cause::Disk, ONLY_LONG_KEYS));
+        for (records, count) in groups.into_iter().filter(|(_, count)| *count > 0) {
+            let proposed = self.propose_own(records, count).map(|first| {
+                self.clock.last_expiry = first.index + count - 1;
+                self.held.note_overtaken();
+            });
+            result = result.or(proposed);
         }
-        let first = self.propose_own(records, expired.len() as u64)?;
-        self.clock.last_expiry = first.index + expired.len() as u64 - 1;
-        self.held.note_overtaken();
-        Ok(())
+        result
     }
 
     /// Returns a new clock record if the latest one is too old.
@@ -163,4 +168,24 @@ impl<C: Clone> Replica<C> {
             self.actions.notes.push((from, ReplicaMessage::Heard { stamp: self.age.now }));
         }
     }
+}
+
+/// Returns a record for each expired key, and their number.
+fn expiry_records(expired: &[(Box<[u8]>, u64)]) -> (Vec<u8>, u64) {
+    let mut records = Vec::new();
+    expired.iter().for_each(|(key, version)| encode_operation(&mut records, &Operation::End { key, version: *version }));
+    (records, expired.len() as u64)
+}
+
+/// Returns a record for the keys of each lease that is gone, and their number. The keys of a lease vanish at one revision. If one of them is
+/// overwritten first, the entry has no effect, and the next group has the remaining ones.
+fn orphan_records(orphans: &[Orphans]) -> (Vec<u8>, u64) {
+    let mut records = Vec::new();
+    for Orphans { lease, keys } in orphans {
+        let lease = lease_key(*lease);
+        let deletions = keys.iter().map(|(key, version)| Operation::End { key, version: *version });
+        let operations: Vec<_> = [Operation::Check { key: &lease, version: 0 }].into_iter().chain(deletions).collect();
+        encode_operations(&mut records, &operations);
+    }
+    (records, orphans.len() as u64)
 }

@@ -1,8 +1,8 @@
 //! Reserved keys: internal replicated state, stored among the clients' keys. Clients cannot access these keys, and SCAN skips their range.
 //! The log, hints, merges, snapshots, backups and the state hash treat them like any other key.
 //!
-//! A reserved key is [`PREFIX`], a kind (1 byte), then an id. Kind 3 is the clock and 4 is users; 1 and 2 are set aside for leases and
-//! sessions.
+//! A reserved key is [`PREFIX`], a kind (1 byte), then an id. The kinds are 1 for leases, 2 for sessions, 3 for the clock and 4 for
+//! users.
 
 /// Reserved keys begin with these bytes.
 pub const PREFIX: &[u8] = b"\xffapexkv\0";
@@ -13,6 +13,40 @@ pub const CLOCK: &[u8] = b"\xffapexkv\0\x03\0\0\0\0\0\0\0\0";
 
 /// The prefix of the keys of user records; the user's name follows. These records are updated but never removed.
 pub const USERS: &[u8] = b"\xffapexkv\0\x04";
+
+/// The prefixes of the keys of leases and of sessions; the id follows as 8 bytes.
+pub(crate) const LEASES: &[u8] = b"\xffapexkv\0\x01";
+pub(crate) const SESSIONS: &[u8] = b"\xffapexkv\0\x02";
+/// The expiry field of a leased key is this plus the id of its lease. It is not a time, so resolve it before any arithmetic.
+pub(crate) const LEASED: u64 = 1 << 63;
+
+/// The key of a lease or a session.
+pub(crate) type IdKey = [u8; LEASES.len() + 8];
+
+pub(crate) fn lease_key(id: u64) -> IdKey {
+    id_key(LEASES, id)
+}
+
+pub(crate) fn session_key(id: u64) -> IdKey {
+    id_key(SESSIONS, id)
+}
+
+fn id_key(prefix: &[u8], id: u64) -> IdKey {
+    let mut key = IdKey::default();
+    key[..prefix.len()].copy_from_slice(prefix);
+    key[prefix.len()..].copy_from_slice(&id.to_le_bytes());
+    key
+}
+
+/// Returns the id of the lease whose key this is, if it is one.
+pub(crate) fn lease_of_key(key: &[u8]) -> Option<u64> {
+    key.strip_prefix(LEASES)?.try_into().ok().map(u64::from_le_bytes)
+}
+
+/// Returns the id of the lease that an expiry field names, if it names one.
+pub(crate) fn lease_in(expires_at: u64) -> Option<u64> {
+    expires_at.checked_sub(LEASED)
+}
 
 /// The key of a user's record.
 pub fn user_key(name: &[u8]) -> Box<[u8]> {

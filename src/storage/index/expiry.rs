@@ -1,41 +1,63 @@
-//! The expiry times of values, by keydir slot and in order of expiry. Plain data that decides nothing: a value expires only when a log
-//! entry removes it.
+//! The expiry fields of values, by keydir slot, in order of expiry, and by lease. Plain data that decides nothing: a value expires only when
+//! a log entry removes it.
 
+use crate::storage::files::reserved::{CLOCK, SESSIONS, is_reserved, lease_in, lease_of_key};
+use crate::storage::index::leases::Leases;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Expiry times from here on are reserved: such a value has no deadline of its own.
-const RESERVED_FROM: u64 = 1 << 63;
 /// Approximate memory use of one entry in each of the two collections.
 const BY_SLOT_BYTES: usize = 22;
 const BY_DEADLINE_BYTES: usize = 26;
 
-/// The expiry times of all values that have one.
+/// The expiry fields of all values that have one.
 #[derive(Debug, Default)]
 pub(in crate::storage) struct Expiry {
     /// Not a hash table, which would move all entries at once when it grows.
     by_slot: BTreeMap<u32, u64>,
-    /// Deadline and slot of each value that expires.
+    /// Deadline and slot of each value that expires by itself, including leases and sessions.
     by_deadline: BTreeSet<(u64, u32)>,
-    /// The sum of all deadlines in `by_deadline`.
+    /// The number of clients' keys in `by_deadline`, and the sum of their deadlines.
+    expiring: usize,
     deadline_sum: u128,
+    pub(in crate::storage) leases: Leases,
+    pub(in crate::storage) sessions: usize,
 }
 
 impl Expiry {
-    /// Sets the expiry time of the value in `slot`; 0 clears it. Unless `expires` is set, the time is stored but the value never expires.
-    pub(in crate::storage) fn set(&mut self, slot: u32, expires_at: u64, expires: bool) {
+    /// Sets the expiry field of `key`, whose value is in `slot`; 0 clears it.
+    pub(in crate::storage) fn set(&mut self, slot: u32, key: &[u8], expires_at: u64) {
         let before = if expires_at > 0 { self.by_slot.insert(slot, expires_at) } else { self.by_slot.remove(&slot) };
-        if let Some(before) = before
-            && self.by_deadline.remove(&(before, slot))
-        {
-            self.deadline_sum -= u128::from(before);
+        if key == CLOCK {
+            return;
         }
-        if expires && (1..RESERVED_FROM).contains(&expires_at) {
-            self.by_deadline.insert((expires_at, slot));
-            self.deadline_sum += u128::from(expires_at);
+        if let Some(before) = before {
+            self.index(slot, key, before, false);
+        }
+        if expires_at > 0 {
+            self.index(slot, key, expires_at, true);
+        }
+        if before.is_some() != (expires_at > 0) && is_reserved(key) {
+            if let Some(id) = lease_of_key(key) {
+                self.leases.set_granted(id, expires_at > 0);
+            } else if key.starts_with(SESSIONS) {
+                self.sessions = if expires_at > 0 { self.sessions + 1 } else { self.sessions - 1 };
+            }
         }
     }
 
-    /// The expiry time of the value in `slot`; 0 if it has none.
+    /// Adds an expiry field to the indexes, or removes it.
+    fn index(&mut self, slot: u32, key: &[u8], expires_at: u64, add: bool) {
+        if let Some(id) = lease_in(expires_at) {
+            return self.leases.set_attached(id, slot, add);
+        }
+        _ = if add { self.by_deadline.insert((expires_at, slot)) } else { self.by_deadline.remove(&(expires_at, slot)) };
+        if !is_reserved(key) {
+            let (count, sum, deadline) = (self.expiring, self.deadline_sum, u128::from(expires_at));
+            (self.expiring, self.deadline_sum) = if add { (count + 1, sum + deadline) } else { (count - 1, sum - deadline) };
+        }
+    }
+
+    /// The expiry field of the value in `slot`; 0 if it has none.
     pub(in crate::storage) fn expires_at(&self, slot: u32) -> u64 {
         self.by_slot.get(&slot).copied().unwrap_or(0)
     }
@@ -45,19 +67,19 @@ impl Expiry {
         self.by_deadline.iter().copied()
     }
 
-    /// The mean deadline of the expiring values; `None` if there are none.
+    /// The mean deadline of the clients' keys with a TTL; `None` if there are none.
     pub(in crate::storage) fn mean_deadline(&self) -> Option<u64> {
-        self.deadline_sum.checked_div(self.by_deadline.len() as u128).map(|mean| mean as u64)
+        self.deadline_sum.checked_div(self.expiring as u128).map(|mean| mean as u64)
     }
 
-    /// Number of expiring values.
+    /// Number of clients' keys with a TTL.
     pub(in crate::storage) fn expiring(&self) -> usize {
-        self.by_deadline.len()
+        self.expiring
     }
 
     /// Approximate memory use in bytes.
     pub(in crate::storage) fn bytes(&self) -> usize {
-        self.by_slot.len() * BY_SLOT_BYTES + self.by_deadline.len() * BY_DEADLINE_BYTES
+        self.by_slot.len() * BY_SLOT_BYTES + self.by_deadline.len() * BY_DEADLINE_BYTES + self.leases.bytes()
     }
 }
 

@@ -1,14 +1,33 @@
 use super::*;
+use crate::storage::files::reserved::{LEASED, lease_key, session_key};
 
 #[test]
 fn a_slot_has_one_expiry_time_and_appears_once_in_the_order() {
     let mut expiry = Expiry::default();
-    for (slot, expires_at) in [(1, 30), (2, 20), (1, 10), (3, 5), (3, 0), (4, RESERVED_FROM), (2, 20)] {
-        expiry.set(slot, expires_at, true);
+    for (slot, expires_at) in [(1, 30), (2, 20), (1, 10), (3, 5), (3, 0), (4, 9), (4, LEASED + 7), (2, 20)] {
+        expiry.set(slot, b"key", expires_at);
     }
-    expiry.set(5, 1, false);
+    expiry.set(5, CLOCK, 1);
     assert!(expiry.by_deadline().eq([(10, 1), (20, 2)]));
-    assert_eq!([1, 2, 3, 4, 5].map(|slot| expiry.expires_at(slot)), [10, 20, 0, RESERVED_FROM, 1]);
-    [1, 2, 4, 5].iter().for_each(|slot| expiry.set(*slot, 0, true));
-    assert!(expiry.by_slot.is_empty() && expiry.by_deadline.is_empty());
+    assert_eq!([1, 2, 3, 4, 5].map(|slot| expiry.expires_at(slot)), [10, 20, 0, LEASED + 7, 1]);
+    [1, 2, 4].iter().for_each(|slot| expiry.set(*slot, b"key", 0));
+    expiry.set(5, CLOCK, 0);
+    assert_eq!(expiry.bytes(), 0);
+}
+
+#[test]
+fn leases_and_sessions_expire_but_are_not_counted_as_keys_with_a_ttl() {
+    let mut expiry = Expiry::default();
+    expiry.set(1, b"key", 10);
+    expiry.set(2, b"leased", LEASED + 7);
+    for deadline in [20, 30] {
+        expiry.set(3, &lease_key(7), deadline);
+        expiry.set(4, &session_key(7), deadline + 1);
+    }
+    assert!(expiry.by_deadline().eq([(10, 1), (30, 3), (31, 4)]) && expiry.leases.orphaned().next().is_none());
+    assert_eq!((expiry.expiring(), expiry.mean_deadline(), expiry.leases.count(), expiry.sessions), (1, Some(10), 1, 1));
+    expiry.set(3, &lease_key(7), 0);
+    expiry.set(4, &session_key(7), 0);
+    assert!(expiry.leases.orphaned().eq([7]));
+    assert_eq!((expiry.leases.count(), expiry.sessions), (0, 0));
 }

@@ -1,0 +1,173 @@
+//! Requests on the system's own keys, in steps for which the client's thread waits: a write, or a confirmation by ReadIndex. They take the
+//! direct path, because in the executor a long script would delay them.
+
+use crate::dispatch::node::{Attached, NodeContext};
+use crate::dispatch::pipeline::{Interrupt, Pipeline, Ticket};
+use crate::dispatch::read;
+use crate::keyspace::snapshot::load;
+use crate::keyspace::txn::Stop;
+use crate::replica::event::{self, ClientBatch, Slot as SlotId};
+use crate::replica::outcome::Outcome;
+use crate::replica::permissions::Permissions;
+use crate::replica::time::LeaderTimeSample;
+use crate::service::fault::Fault;
+use crate::service::format::Encoded;
+use crate::service::limits::{LEASES_AND_SESSIONS_MAX, timeout_ms};
+use crate::service::reply::StoredValue;
+use crate::service::reply_queue::Closed;
+use crate::service::slots::{REQUEST_OVERHEAD, ReplySlot, Wait, fault};
+use crate::service::users::caller::Principal;
+use crate::storage::files::record::{Operation, encode_operations};
+use apexkv_client::user::Need;
+use std::time::{Duration, Instant};
+
+const NEEDS_UPGRADE: &str = "leases and sessions need feature level 2, and this cluster is at level 1. When all nodes run this release, \
+                             run `apexkv-client upgrade`; after that, 0.1.0 cannot open the data";
+const TIMEOUT: &str = "the request timed out; nothing was done; try again";
+
+/// Why a request has no result.
+#[derive(Debug)]
+pub(crate) enum Failure {
+    Closed,
+    Fault(Fault),
+}
+
+impl From<Fault> for Failure {
+    fn from(fault: Fault) -> Failure {
+        Failure::Fault(fault)
+    }
+}
+
+impl From<Closed> for Failure {
+    fn from(_: Closed) -> Failure {
+        Failure::Closed
+    }
+}
+
+/// One request. All earlier requests of its client have their replies.
+pub(crate) struct Blocking<'a> {
+    pipeline: &'a mut Pipeline,
+    pub(super) node: &'a NodeContext,
+    pub(super) attached: &'a Attached,
+    principal: &'a Principal,
+    deadline: Instant,
+}
+
+impl<'a> Blocking<'a> {
+    /// Waits for the client's earlier requests. Fails unless the client is logged in and the cluster has feature level 2.
+    pub(crate) fn begin(
+        pipeline: &'a mut Pipeline,
+        node: &'a NodeContext,
+        principal: &'a Principal,
+        timeout_ms: u32,
+    ) -> Result<Blocking<'a>, Failure> {
+        pipeline.wait_for_replies()?;
+        let (attached, deadline) =
+            (node.attached.get().ok_or(Fault::NO_LEADER)?, Instant::now() + Duration::from_millis(timeout_ms.into()));
+        let mut request = Blocking { pipeline, node, attached, principal, deadline };
+        request.check(|_, _| if node.level() < 2 { Err(Fault::failed(NEEDS_UPGRADE)) } else { Ok(()) })?;
+        Ok(request)
+    }
+
+    /// Runs a check against this node's state, and returns its result with the client's permissions. The state may be stale, so a failure
+    /// counts only if it happens again after ReadIndex. A success is not confirmed: it must be followed by a conditional write.
+    pub(super) fn check<T>(&mut self, check: impl Fn(&Self, &Permissions) -> Result<T, Fault>) -> Result<(T, Permissions), Failure> {
+        if let Ok(passed) = self.evaluate(&check) { Ok(passed) } else { self.read(check) }
+    }
+
+    /// Runs a linearizable read.
+    pub(super) fn read<T>(&mut self, read: impl Fn(&Self, &Permissions) -> Result<T, Fault>) -> Result<(T, Permissions), Failure> {
+        match self.exchange(REQUEST_OVERHEAD, false, read::confirm)? {
+            Outcome::Proceed => Ok(self.evaluate(&read)?),
+            failed => Err(fault(&failed, false, self.node.outlet.cluster.as_ref()).into()),
+        }
+    }
+
+    fn evaluate<T>(&self, read: &impl Fn(&Self, &Permissions) -> Result<T, Fault>) -> Result<(T, Permissions), Fault> {
+        let permissions = self.principal.permissions();
+        if permissions.include(Need::User) { Ok((read(self, &permissions)?, permissions)) } else { Err(self.principal.denial()) }
+    }
+
+    /// Returns the version and the value of a key in this node's state.
+    pub(super) fn get(&self, key: &[u8]) -> Result<Option<(u64, Vec<u8>)>, Fault> {
+        let Some(located) = self.attached.values.store.lookup(key) else { return Ok(None) };
+        let (version, range) = (located.version, 0..located.value_bytes);
+        match load(&self.attached.values, &StoredValue { key: key.into(), located, range }) {
+            Ok(value) => Ok(Some((version, value))),
+            Err(Stop::Abort(fault)) => Err(fault),
+            Err(stop) => unreachable!("loading a value does not end with {stop:?}"),
+        }
+    }
+
+    /// Stores a key with a TTL if it has the version `expected`. Returns its new version, or `None` if it has another one.
+    pub(super) fn put(
+        &mut self,
+        (key, expected): (&[u8], u64),
+        value: &[u8],
+        ttl_ms: u64,
+        permissions: Permissions,
+    ) -> Result<Option<u64>, Failure> {
+        let now = self.node.shared.time.moment();
+        let operations = [Operation::Check { key, version: expected }, Operation::SetWithLife { key, value, life: now.deadline(ttl_ms) }];
+        self.commit(&operations, Some(now), permissions)
+    }
+
+    /// Commits an entry. Returns its index, or `None` if a condition failed. `now` is the time from which its TTLs were computed.
+    pub(super) fn commit(
+        &mut self,
+        operations: &[Operation<'_>],
+        now: Option<LeaderTimeSample>,
+        rights: Permissions,
+    ) -> Result<Option<u64>, Failure> {
+        let mut records = Vec::new();
+        encode_operations(&mut records, operations);
+        let (cost, timed) = (REQUEST_OVERHEAD + records.len(), now.map_or(0, |now| now.timed()));
+        let submit = |pipeline: &Pipeline, attached: &Attached, slot, ticket: &Ticket| {
+            let (client, requests) = (pipeline.reply_to(), vec![event::Request::Write { slot }]);
+            attached.raft.submit(ClientBatch { client, requests, records, barrier: None, deadline_ms: ticket.timeout_ms, timed, rights });
+        };
+        match self.exchange(cost, true, submit)? {
+            Outcome::Written { version } => Ok(Some(version)),
+            Outcome::Refused { .. } => Ok(None),
+            failed => Err(fault(&failed, true, self.node.outlet.cluster.as_ref()).into()),
+        }
+    }
+
+    /// Submits something to the Raft thread, and waits for its outcome.
+    fn exchange(
+        &mut self,
+        cost: usize,
+        writes: bool,
+        submit: impl FnOnce(&Pipeline, &Attached, SlotId, &Ticket),
+    ) -> Result<Outcome, Failure> {
+        let left = self.time_left().ok_or(Fault::overload(TIMEOUT))?;
+        let ticket = match self.pipeline.admit(cost, writes, timeout_ms(left)) {
+            Ok(admitted) => admitted?,
+            Err(Interrupt::Closed) => return Err(Failure::Closed),
+            Err(Interrupt::NotLeading) => return Err(Fault::NO_LEADER.into()),
+        };
+        let slot = self.pipeline.replies.next_slot();
+        self.pipeline.push([ReplySlot::Awaited { cost: cost as u32 }]);
+        submit(self.pipeline, self.attached, slot, &ticket);
+        self.pipeline.replies.wait(Wait::Writes)?;
+        Ok(self.pipeline.replies.with(|slots| {
+            slots.fill(slot, Encoded::default());
+            slots.take_outcomes().pop().expect("the slot is answered").1
+        }))
+    }
+
+    /// Returns what is left of the timeout, or `None` if it has passed or the connection is closed.
+    pub(super) fn time_left(&self) -> Option<Duration> {
+        let is_open = self.pipeline.replies.with(|slots| !slots.is_closed());
+        self.deadline.checked_duration_since(Instant::now()).filter(|_| is_open)
+    }
+
+    /// Fails if the cluster has its maximum of leases and sessions.
+    pub(super) fn check_capacity(&self) -> Result<(), String> {
+        let store = &self.attached.values.store;
+        if store.leases() + store.sessions() < LEASES_AND_SESSIONS_MAX {
+            return Ok(());
+        }
+        Err(format!("the cluster has its maximum of {LEASES_AND_SESSIONS_MAX} leases and sessions; revoke leases, or use shorter TTLs"))
+    }
+}

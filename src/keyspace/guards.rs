@@ -1,0 +1,45 @@
+//! The operations that the server puts before those of a client: the check and update of its session, and a condition for each lease that
+//! it attaches a key to.
+
+use crate::keyspace::session::SessionWrite;
+use crate::replica::time::LeaderTimeSample;
+use crate::service::reply::Guards;
+use crate::storage::files::record::{Operation, encode_operations};
+use crate::storage::files::reserved::{IdKey, lease_in, lease_key, session_key};
+use smallvec::SmallVec;
+
+/// Returns the keys of the leases that the operations name, each once.
+fn leases(operations: &[Operation<'_>]) -> Vec<IdKey> {
+    let lease = |operation: &Operation<'_>| if let Operation::SetWithLife { life, .. } = operation { lease_in(*life) } else { None };
+    let mut keys: Vec<IdKey> = operations.iter().filter_map(lease).map(lease_key).collect();
+    keys.sort_unstable();
+    keys.dedup();
+    keys
+}
+
+/// Returns the guards that [`encode_guarded`] adds to these operations.
+pub(crate) fn guards_of(operations: &[Operation<'_>], session: Option<SessionWrite>) -> Guards {
+    Guards { has_session: session.is_some(), leases: leases(operations).len() as u16 }
+}
+
+/// Appends the record of a client's operations with their guards.
+///
+/// Every entry that stores a leased key requires the lease to exist. Otherwise a key that is written all the time could outlive its lease.
+pub(crate) fn encode_guarded(
+    out: &mut Vec<u8>,
+    operations: &[Operation<'_>],
+    session: Option<SessionWrite>,
+    now: LeaderTimeSample,
+) -> Guards {
+    let (leases, record) = (leases(operations), session.map(|session| (session, session_key(session.id), session.record(&[]))));
+    let mut all = SmallVec::<[Operation<'_>; 4]>::new();
+    if let Some((session, key, value)) = &record {
+        // The session comes first, so that a duplicate is reported as such even if the original has made another condition false.
+        all.push(Operation::Check { key, version: session.sequence });
+        all.push(Operation::SetWithLife { key, value, life: now.deadline(SessionWrite::ttl_ms(session.id)) });
+    }
+    all.extend(leases.iter().map(|key| Operation::Present { key }));
+    all.extend_from_slice(operations);
+    encode_operations(out, &all);
+    Guards { has_session: session.is_some(), leases: leases.len() as u16 }
+}
