@@ -11,7 +11,7 @@
 //! ```text
 //! offset size field
 //!      0    8 magic          "ApexKVbk"
-//!      8    4 version        2
+//!      8    4 version        2; 3 if the cluster is at feature level 2
 //!     12   16 cluster id     of the source cluster
 //!     28    8 term           of the last entry in the state
 //!     36    8 index          of that entry; no version in the file is higher
@@ -32,6 +32,15 @@
 //!
 //! A key may appear several times. The record with the highest version wins; among equal versions, the last one wins. If the winning record
 //! is a delete, the key is absent.
+//!
+//! # Feature levels
+//!
+//! The backup of a cluster above feature level 1 begins with a *level record*. It sets the system key `ff "apexkv" 00 09 "level"` to the
+//! level (u32), and has version and term 0, so it is not part of the state. Such a backup may hold leases and sessions, and an expiry field
+//! of 2^63 + id names a lease. [`Header::encode_before`] gives it format version 3.
+//!
+//! A program that was written for release 0.1.0 stores the same records under version 2. That file restores just as well, because the level
+//! record decides. Release 0.1.0 refuses both: the first as too new, the second as corrupt.
 
 use crate::attempt::decode_u64;
 use crate::connection::Connection;
@@ -46,6 +55,11 @@ pub const HEADER_BYTES: usize = 48;
 pub const TRAILER_BYTES: usize = 28;
 
 const VERSION: u32 = 2;
+/// The version of a backup that begins with a level record.
+const LEVEL_VERSION: u32 = 3;
+const LEVEL_KEY: &[u8] = b"\xffapexkv\0\x09level";
+/// Where the level is in a level record: after the record's header, the operation's header, and the key.
+const LEVEL_OFFSET: usize = 32 + 9 + LEVEL_KEY.len();
 const MAGIC: &[u8; 8] = b"ApexKVbk";
 const END_MAGIC: &[u8; 8] = b"ApexKVbe";
 
@@ -61,11 +75,16 @@ pub struct Header {
 }
 
 impl Header {
-    /// Encodes the header.
+    /// Encodes the header with format version 2. Prefer [`Header::encode_before`].
     pub fn encode(&self) -> [u8; HEADER_BYTES] {
+        self.encode_before(&[])
+    }
+
+    /// Encodes the header of a file that continues with `records`, the first chunk of the backup. They determine the format version.
+    pub fn encode_before(&self, records: &[u8]) -> [u8; HEADER_BYTES] {
         let mut bytes = [0; HEADER_BYTES];
         bytes[..8].copy_from_slice(MAGIC);
-        LE::write_u32(&mut bytes[8..], VERSION);
+        LE::write_u32(&mut bytes[8..], if level_of(records).is_some() { LEVEL_VERSION } else { VERSION });
         LE::write_u128(&mut bytes[12..], self.cluster);
         LE::write_u64(&mut bytes[28..], self.term);
         LE::write_u64(&mut bytes[36..], self.index);
@@ -83,12 +102,34 @@ impl Header {
             return Err("its header does not match its CRC".to_owned());
         }
         match LE::read_u32(&bytes[8..]) {
-            1..=VERSION => {
+            1..=LEVEL_VERSION => {
                 Ok(Header { cluster: LE::read_u128(&bytes[12..]), term: LE::read_u64(&bytes[28..]), index: LE::read_u64(&bytes[36..]) })
             }
-            version => Err(format!("it has format version {version}, this release reads up to {VERSION}: use the release that wrote it")),
+            version => {
+                Err(format!("it has format version {version}, this release reads up to {LEVEL_VERSION}: use the release that wrote it"))
+            }
         }
     }
+}
+
+/// Encodes the level record of a backup.
+#[doc(hidden)]
+pub fn level_record(level: u32) -> Vec<u8> {
+    let payload = [&[1][..], &(LEVEL_KEY.len() as u32).to_le_bytes(), &4_u32.to_le_bytes(), LEVEL_KEY, &level.to_le_bytes()].concat();
+    let mut header = [0; 32];
+    LE::write_u32(&mut header, payload.len() as u32);
+    header[4] = 2;
+    LE::write_u32(&mut header[24..], crc32fast::hash(&payload));
+    let crc = crc32fast::hash(&header[..28]);
+    LE::write_u32(&mut header[28..], crc);
+    [&header[..], &payload].concat()
+}
+
+/// Returns the feature level if `records` begin with a level record.
+#[doc(hidden)]
+pub fn level_of(records: &[u8]) -> Option<u32> {
+    let level = LE::read_u32(records.get(LEVEL_OFFSET..LEVEL_OFFSET + 4)?);
+    records.starts_with(&level_record(level)).then_some(level)
 }
 
 /// The trailer of a backup file: record counts and the CRC of the whole file.

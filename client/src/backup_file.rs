@@ -19,6 +19,8 @@ pub struct BackupFile {
     replace: bool,
     file: BufWriter<File>,
     sha256: Sha256,
+    /// The header until it is written. Its format version depends on the first records.
+    header: Option<Header>,
     trailer: Trailer,
 }
 
@@ -54,11 +56,15 @@ impl BackupFile {
         temporary.push(".tmp");
         let temporary = PathBuf::from(temporary);
         let file = create(&temporary).map_err(|error| with_path(&temporary, error))?;
-        let header_bytes = header.encode();
-        let (file, trailer) = (BufWriter::with_capacity(1 << 20, file), Trailer::behind(&header_bytes));
-        let mut file = BackupFile { target: target.to_owned(), temporary, replace, file, sha256: Sha256::new(), trailer };
-        file.write(&header_bytes)?;
-        Ok(file)
+        let (file, trailer) = (BufWriter::with_capacity(1 << 20, file), Trailer::behind(&header.encode()));
+        Ok(BackupFile { target: target.to_owned(), temporary, replace, file, sha256: Sha256::new(), header: Some(*header), trailer })
+    }
+
+    /// Writes the header, unless it has been written.
+    fn begin(&mut self, records: &[u8]) -> io::Result<()> {
+        let Some(header) = self.header.take().map(|header| header.encode_before(records)) else { return Ok(()) };
+        self.trailer = Trailer::behind(&header);
+        self.write(&header)
     }
 
     fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
@@ -68,6 +74,7 @@ impl BackupFile {
 
     /// Appends `count` encoded records.
     pub fn add(&mut self, count: u64, records: &[u8]) -> io::Result<()> {
+        self.begin(records)?;
         self.trailer.add(count, records);
         self.write(records)
     }
@@ -79,6 +86,7 @@ impl BackupFile {
 
     /// Writes the trailer, syncs the file, and durably renames it to its target.
     pub fn finish(mut self) -> io::Result<BackupSummary> {
+        self.begin(&[])?;
         self.write(&self.trailer.encode())?;
         let synced = self.file.flush().and_then(|()| self.file.get_ref().sync_all()).and_then(|()| self.file.get_ref().metadata());
         let bytes = synced.map_err(|error| with_path(&self.temporary, error))?.len();

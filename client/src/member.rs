@@ -1,9 +1,12 @@
-//! Membership changes and leadership transfer. [`crate::protocol`] specifies the wire format.
+//! Membership changes, leadership transfer and upgrades. [`crate::protocol`] specifies the wire format.
 
 use crate::attempt::DecodeResponse;
 use crate::client::Client;
 use crate::error::Error;
 use crate::protocol::{Command, Status};
+
+/// The value of the MEMBER request that raises the feature level.
+const UPGRADE: [u8; 6] = [6, 0, 0, 0, 0, 0];
 
 /// A membership change or leadership transfer. Members are identified by their number in STATUS, because an id can be reused by another
 /// machine.
@@ -69,6 +72,25 @@ impl Client {
     /// [`Error::Refused`], with the reason and the remedy, if the change is not possible.
     pub fn member(&mut self, request: &MemberRequest) -> Result<MemberProgress, Error> {
         self.perform(Command::Member, &[], &[&request.encode()], decode())
+    }
+
+    /// Raises the cluster's feature level to the highest that the leader supports. Leases and exactly-once writes need level 2, at which
+    /// new clusters start. **There is no way back**: afterwards, release 0.1.0 can neither join the cluster nor open its files.
+    ///
+    /// Repeat the call until it returns [`MemberProgress::Done`]. Every member must be running, learners included; until then,
+    /// [`MemberProgress::UnderWay`] names those that are down. In a cluster that is upgraded already, the call changes nothing.
+    ///
+    /// # Errors
+    /// [`Error::Refused`], which names the nodes, if any of them runs an older release.
+    pub fn upgrade(&mut self) -> Result<MemberProgress, Error> {
+        match self.perform(Command::Member, &[], &[&UPGRADE], decode()) {
+            Err(Error::Refused { status: Status::BadRequest, endpoint, .. }) => {
+                let message =
+                    format!("{endpoint} is too old for an upgrade of the feature level: restart every node with the new release first");
+                Err(Error::Refused { status: Status::Error, endpoint, message })
+            }
+            result => result,
+        }
     }
 }
 

@@ -3,9 +3,9 @@
 
 use crate::peers::Peers;
 use crate::raft::{NodeId, RoleName};
-use crate::replica::controller::{AutoJoinList, JoinMode, JoinRequest, MemberHealth, Quorum};
+use crate::replica::controller::{AutoJoinList, JoinMode, JoinRequest, MemberHealth, Quorum, SupportedLevels};
 use crate::replica::position::Position;
-use crate::storage::files::membership::{Member, Membership, Plan, Role};
+use crate::storage::files::membership::{LEVEL_MAX, Member, Membership, Plan, Role};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,6 +20,8 @@ pub(super) struct Members<'a> {
     position: &'a Position,
     membership: &'a Membership,
     contacts: BTreeMap<NodeId, MemberHealth>,
+    own: NodeId,
+    levels: Arc<SupportedLevels>,
 }
 
 impl<'a> Members<'a> {
@@ -45,7 +47,7 @@ impl<'a> Members<'a> {
             };
             membership.members.iter().map(|member| (member.number, contact(member.number))).collect()
         };
-        Some(Members { eligible: peers.eligible(), position, membership, contacts })
+        Some(Members { eligible: peers.eligible(), position, membership, contacts, own: peers.own(), levels: peers.supported_levels() })
     }
 
     fn contact(&self, number: NodeId) -> MemberHealth {
@@ -96,6 +98,7 @@ impl<'a> Members<'a> {
             "match_index": if own { Some(position.last.index) } else { matched },
             "heard_ms": contact.silent_ms,
             "live": contact.live,
+            "supported_level": if member.number == self.own { Some(LEVEL_MAX) } else { self.levels.of(member.number) },
             "reason": self.describe(member, contact),
         })
     }

@@ -12,17 +12,33 @@ use crate::service::format::Encoded;
 use crate::service::reply_queue::Closed;
 use crate::service::slots::{ReplySlot, Wait, fault};
 use crate::storage::compaction::backup::StateAt;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The Raft thread answers much sooner, unless it is overloaded.
 const ORDER_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// What an operator asks of the membership controller.
+#[derive(Debug)]
+pub(crate) enum MemberAction {
+    Change(MembershipCommand),
+    /// Raise the feature level.
+    Upgrade,
+}
+
 /// Submits a membership request, and returns the leader's verdict. These requests are idempotent, so one that timed out can be repeated.
-pub(crate) fn request_membership_change(node: &NodeContext, order: MembershipCommand) -> Result<CommandVerdict, Fault> {
+pub(crate) fn request_membership_change(node: &NodeContext, action: MemberAction) -> Result<CommandVerdict, Fault> {
     let attached = node.attached.get().ok_or(Fault::overload("this node has no data yet; try again, or ask another node"))?;
     let (reply_to, replies) = bounded(1);
+    let event = match action {
+        MemberAction::Change(order) => Event::Order(MembershipRequest { order, answer: reply_to }),
+        MemberAction::Upgrade => {
+            attached.raft.read_index.request_upgrade(reply_to);
+            Event::Reads(Arc::clone(&attached.raft.read_index))
+        }
+    };
     // Ignore errors: the process is stopping, and no answer comes.
-    let _ = attached.raft.events.send(Event::Order(MembershipRequest { order, answer: reply_to }));
+    let _ = attached.raft.events.send(event);
     let verdict =
         replies.recv_timeout(ORDER_TIMEOUT).map_err(|_| Fault::overload("this node is too busy to handle the request; try again"))?;
     verdict.map_err(|leader| fault(&Outcome::NotLeader { leader }, false, node.outlet.cluster.as_ref()))

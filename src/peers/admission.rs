@@ -7,7 +7,8 @@
 
 use crate::net::stream::Stream;
 use crate::net::tls::names::node_uri;
-use crate::peers::exchange::{self, HandshakeError, greet};
+use crate::peers::exchange::{self, HandshakeError, greet, log_refusal_text};
+use crate::peers::members::level::check_level;
 use crate::peers::shared::PeerContext;
 use crate::peers::wire::handshake::{Hello, LinkClass, Rejection, RejectionCause, bare_hello};
 use crate::peers::wire::proof::{ProofPurpose, prove};
@@ -26,6 +27,10 @@ pub(crate) fn handle_join_request(shared: &PeerContext, stream: &Stream, hello: 
     let (known_members, cluster) = (shared.known_members(), shared.bootstrap.cluster);
     if hello.cluster != 0 {
         return Err(format!("{} belongs to cluster {cluster:032x}", shared.endpoint.id).into());
+    }
+    if let Err(text) = check_level(hello, known_members.level()) {
+        log_refusal_text(shared, hello, &text);
+        return Err(Rejection { text, grounds: Some(known_members.refuse(cluster, None)) });
     }
     if let Some(invitation) = known_members.invitation_of(hello, &shared.bootstrap) {
         return Ok(Hello { invitation: Some(Box::new(invitation)), ..shared.hello(hello.link) });

@@ -24,7 +24,7 @@ use crate::peers::wire::proof::{ProofPurpose, prove};
 use crate::replica::controller::JoinMode;
 use crate::runtime::notices::{Notices, Throttle};
 use crate::runtime::notify;
-use crate::storage::files::membership::{LEVEL, MembershipEntry};
+use crate::storage::files::membership::{LEVEL_MAX, MembershipEntry};
 use crate::storage::recovery::directory::InitialMember;
 
 /// Pause between polling rounds.
@@ -248,8 +248,8 @@ fn describe(invitation: &Invitation, uuid: u128) -> String {
 /// Refuses to join a cluster whose feature level is newer than this binary supports.
 fn check_level(invitation: Invitation) -> Result<Invitation> {
     let level = invitation.members.membership.level;
-    if level > LEVEL {
-        return Err(Error::Config(format!("this cluster uses feature level {level}, but this binary supports {LEVEL}: upgrade it")));
+    if level > LEVEL_MAX {
+        return Err(Error::Config(format!("this cluster uses feature level {level}, but this binary supports {LEVEL_MAX}: upgrade it")));
     }
     Ok(invitation)
 }

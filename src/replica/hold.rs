@@ -25,6 +25,8 @@ pub(crate) enum RefusalReason {
     Backlog,
     /// The next segment is being prepared.
     NoSegment,
+    /// A new cluster is raising its feature level. The batch's reads wait, too.
+    Upgrade,
     /// The batch is bound to another term. Its reads are refused, too.
     OtherTerm,
     /// Anything else: a full disk, a full index, a lost majority, changed permissions.
@@ -42,7 +44,7 @@ impl WriteRefusal {
 
     /// Whether the shortage ends by itself.
     pub(crate) fn is_temporary(&self) -> bool {
-        matches!(self.reason, RefusalReason::Backlog | RefusalReason::NoSegment)
+        matches!(self.reason, RefusalReason::Backlog | RefusalReason::NoSegment | RefusalReason::Upgrade)
     }
 }
 

@@ -28,7 +28,7 @@ impl<C: Clone> Replica<C> {
     /// Appends a membership to the log, where it takes effect immediately. It may use space that is denied to clients' records, because a
     /// membership change may be the way out of a full disk.
     pub fn change_members(&mut self, membership: &Membership) -> Result<EntryId, ConfigChangeError> {
-        if membership.fault().is_some() {
+        if membership.fault().is_some() || membership.level < self.membership().level {
             return Err(ConfigChangeError::Malformed);
         }
         let mut bytes = Vec::new();

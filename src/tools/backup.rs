@@ -8,10 +8,10 @@ use super::streams::BackupPipe;
 use crate::error::{Error, Result};
 use crate::raft::{EntryId, quorum};
 use crate::storage::files::data_file::operation;
-use crate::storage::files::membership::{Member, Role};
+use crate::storage::files::membership::{LEVEL, Member, Role};
 use crate::storage::files::record::{self, Change};
 use crate::storage::inspect::{Inspected, LogReport};
-use apexkv_client::backup::Header;
+use apexkv_client::backup::{Header, level_record};
 use apexkv_client::backup_file::{BackupFile, BackupSummary};
 use apexkv_client::text::escape;
 use serde_json::{Value, json};
@@ -52,13 +52,14 @@ fn write(arguments: &OfflineBackupArguments, inspected: &Inspected, stream: Opti
         return Err(Error::Directory(format!("the log in {} is empty: there is nothing to back up", arguments.dir.display())));
     }
     let header = Header { cluster, term: last.term, index: last.index };
+    let level_record = inspected.report.level().filter(|level| *level > LEVEL).map(level_record);
     if let Some(stream) = stream {
-        let mut writer = stream.begin(&header).map_err(failed)?;
-        each_record(inspected, |record| writer.add(record))?;
+        let mut writer = stream.begin(header.encode_before(level_record.as_deref().unwrap_or_default())).map_err(failed)?;
+        each_record(level_record, inspected, |record| writer.add(record))?;
         return writer.finish().map_err(failed);
     }
     let mut file = BackupFile::create(&arguments.file, arguments.force, &header).map_err(failed)?;
-    each_record(inspected, |record| file.add(1, record))?;
+    each_record(level_record, inspected, |record| file.add(1, record))?;
     file.finish().map_err(failed)
 }
 
@@ -66,8 +67,9 @@ fn failed(source: io::Error) -> Error {
     Error::Io { doing: "write the backup".to_owned(), source }
 }
 
-/// Encodes each key as a record and passes it to `add`.
-fn each_record(inspected: &Inspected, mut add: impl FnMut(&[u8]) -> io::Result<()>) -> Result<()> {
+/// Passes the level record, if any, and then a record for each key to `add`.
+fn each_record(level_record: Option<Vec<u8>>, inspected: &Inspected, mut add: impl FnMut(&[u8]) -> io::Result<()>) -> Result<()> {
+    level_record.iter().try_for_each(|record| add(record)).map_err(failed)?;
     let (mut bytes, mut renamed_keys) = (Vec::new(), 0);
     inspected.keys(|key, written, value, expires_at| {
         let name = renamed(key, inspected.is_legacy)?;

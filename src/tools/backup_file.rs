@@ -68,6 +68,11 @@ impl VerifiedBackup {
         self.contents.last()
     }
 
+    /// Returns the feature level of the backup, which the restored cluster gets.
+    pub(super) fn level(&self) -> u32 {
+        self.contents.level
+    }
+
     /// Returns the number of user keys.
     pub(super) fn keys(&self) -> usize {
         self.contents.keys()
@@ -99,7 +104,8 @@ impl VerifiedBackup {
     /// Creates the data directory of the member `id`. See [`crate::storage::recovery::restore`] for what a crash leaves behind.
     pub(super) fn restore(&self, disk: Arc<dyn Disk>, id: &str, members: &[String], progress: ProgressFn<'_>) -> Result<BootstrapRecord> {
         let bootstrap = self.bootstrap_record(members);
-        let mut restorer = Restorer::begin(disk, id, bootstrap.clone(), goes_on_after(self.last(), self.restore_count))?;
+        let mut restorer =
+            Restorer::begin(disk, id, bootstrap.clone(), goes_on_after(self.last(), self.restore_count))?.with_level(self.level());
         self.copy_values(&mut restorer, progress)?;
         restorer.finish()?;
         Ok(bootstrap)

@@ -5,10 +5,11 @@ use super::streams::BackupInput;
 use crate::error::{Error, Result};
 use crate::raft::EntryId;
 use crate::storage::files::data_file::only_operation;
+use crate::storage::files::membership::{LEVEL, LEVEL_MAX};
 use crate::storage::files::record::{self, Change, MAX_KEY};
 use crate::storage::files::reserved::{RENAMED, is_reserved, rename_legacy};
 use crate::storage::recovery::restore::goes_on_after;
-use apexkv_client::backup::{HEADER_BYTES, Header, TRAILER_BYTES, Trailer};
+use apexkv_client::backup::{HEADER_BYTES, Header, TRAILER_BYTES, Trailer, level_of};
 use apexkv_client::text::hex;
 use byteorder::{ByteOrder, LE};
 use sha2::{Digest, Sha256};
@@ -93,6 +94,8 @@ pub(super) struct BackupContents {
     pub(super) header: Header,
     /// Whether commit 5e1ee27 wrote it.
     pub(super) is_legacy: bool,
+    /// The feature level of the cluster.
+    pub(super) level: u32,
     pub(super) records: u64,
     /// The length of the file.
     pub(super) bytes: u64,
@@ -131,6 +134,15 @@ impl BackupContents {
 
 fn corrupt(name: &str, offset: u64, reason: impl Into<String>) -> Error {
     Error::Corrupt { file: name.to_owned(), offset, reason: reason.into() }
+}
+
+/// Fails if this release does not support the feature level of the backup `name`.
+fn check_level(name: &str, level: u32) -> Result<u32> {
+    if level > LEVEL_MAX {
+        let reason = format!("it has feature level {level}, this release supports up to {LEVEL_MAX}: use the release that wrote it");
+        return Err(Error::Directory(format!("{name} is a backup of a newer apexkv: {reason}")));
+    }
+    Ok(level)
 }
 
 /// Reads the header, records and trailer of a backup in order.
@@ -247,7 +259,16 @@ pub(super) fn verify(
     let (mut trailer, mut sum) = (Trailer::behind(&front), Sha256::new_with_prefix(front));
     let (mut secret, mut locations) = (Sha256::new_with_prefix(b"apexkv restore").chain_update(front), Vec::new());
     copy(&front)?;
+    let mut level = LEVEL;
     while let Some((offset, bytes)) = records.next()? {
+        trailer.add(1, bytes);
+        sum.update(bytes);
+        secret.update(bytes);
+        copy(bytes)?;
+        if let Some(found) = (trailer.records == 1).then(|| level_of(bytes)).flatten().filter(|found| *found > LEVEL) {
+            level = check_level(name, found)?;
+            continue;
+        }
         let (record, _) = record::view(bytes);
         let id = record.id;
         let known = (1..=header.index).contains(&id.index) && (1..=header.term).contains(&id.term);
@@ -257,10 +278,6 @@ pub(super) fn verify(
         let restored = renamed(key, is_legacy)?;
         let (is_tombstone, reserved, renamed) = (change == Change::Removed, is_reserved(&restored), restored.len() != key.len());
         locations.push(RecordLocation { key_hash: hash_key(key), version: id.index, offset, is_tombstone, reserved, renamed });
-        trailer.add(1, bytes);
-        sum.update(bytes);
-        secret.update(bytes);
-        copy(bytes)?;
         progress(offset, input.length.unwrap_or(offset));
     }
     let end = HEADER_BYTES as u64 + trailer.record_bytes;
@@ -281,5 +298,14 @@ pub(super) fn verify(
     locations.dedup_by_key(|location| location.key_hash);
     locations.retain(|location| !location.is_tombstone);
     locations.sort_unstable_by_key(|location| location.offset);
-    Ok(BackupContents { header, is_legacy, records: trailer.records, bytes, sha256: found, secret: secret.finalize().into(), locations })
+    Ok(BackupContents {
+        header,
+        is_legacy,
+        level,
+        records: trailer.records,
+        bytes,
+        sha256: found,
+        secret: secret.finalize().into(),
+        locations,
+    })
 }

@@ -3,7 +3,7 @@
 use super::output::note;
 use crate::error::{Error, Result};
 use crate::storage::disk::real::sync_if_regular;
-use apexkv_client::backup::{HEADER_BYTES, Header, TRAILER_BYTES, Trailer};
+use apexkv_client::backup::{HEADER_BYTES, TRAILER_BYTES, Trailer};
 use apexkv_client::backup_file::BackupSummary;
 use apexkv_client::text::hex;
 use sha2::{Digest, Sha256};
@@ -76,8 +76,7 @@ impl BackupPipe {
     }
 
     /// Writes the header.
-    pub(super) fn begin(&mut self, header: &Header) -> io::Result<StreamWriter<'_>> {
-        let front = header.encode();
+    pub(super) fn begin(&mut self, front: [u8; HEADER_BYTES]) -> io::Result<StreamWriter<'_>> {
         let mut out = BufWriter::with_capacity(1 << 20, &self.0);
         out.write_all(&front)?;
         Ok(StreamWriter { out, sum: Sha256::new_with_prefix(front), trailer: Trailer::behind(&front) })

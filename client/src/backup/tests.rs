@@ -23,3 +23,14 @@ fn a_trailer_covers_all_bytes_before_it() {
     assert_eq!(LE::read_u64(&file[file.len() - 16..]), 2);
     assert_eq!(LE::read_u64(&file[file.len() - 8..]), 7);
 }
+
+#[test]
+fn only_a_level_record_raises_the_format_version() {
+    let header = Header { cluster: 1, term: 2, index: 3 };
+    let mut records = [level_record(2), b"more".to_vec()].concat();
+    assert_eq!((level_of(&records), header.encode_before(&records)[8]), (Some(2), 3));
+    assert_eq!(Header::decode(&header.encode_before(&records)), Ok(header));
+    records[8] = 1;
+    assert_eq!((level_of(&records), header.encode_before(&records)), (None, header.encode()));
+    assert_eq!(header.encode()[8], 2);
+}

@@ -93,9 +93,10 @@ fn write_to_stdout(client: &mut Client, sink: &mut StdoutSink, started: &mut boo
     let mut backup = client.backup()?;
     *started = true;
     let (bar, header) = (progress_bar(backup.bytes()), backup.header());
-    let mut trailer = Trailer::behind(&header.encode());
     let mut next = backup.next_records()?;
-    sink.write(&header.encode())?;
+    let front = header.encode_before(next.map_or(&[], |(_, records)| records));
+    let mut trailer = Trailer::behind(&front);
+    sink.write(&front)?;
     while let Some((count, records)) = next {
         trailer.add(count, records);
         sink.write(records)?;

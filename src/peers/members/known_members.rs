@@ -92,6 +92,11 @@ impl KnownMembers {
         self.committed.membership.last_number
     }
 
+    /// Returns the feature level that is known to be committed.
+    pub(crate) fn level(&self) -> u32 {
+        self.committed.membership.level
+    }
+
     /// Returns the invitation for the sender of `hello`, or `None` if the committed membership does not include it.
     pub fn invitation_of(&self, hello: &Hello, bootstrap: &BootstrapRecord) -> Option<Invitation> {
         self.committed.membership.with_uuid(hello.uuid).filter(|member| member.id == hello.id)?;

@@ -109,7 +109,7 @@ fn run(opened: OpenedStorage) -> RepairState {
     let recovered = recovered(opened.hard_state, &opened.log, opened.commit);
     let mut node = Node::new(opened.admission.number, Settings::default(), 1, recovered);
     node.set_floor(opened.floor);
-    node.set_changed(!opened.seen.is_first());
+    node.set_changed(!opened.log.has_initial_members(&opened.seen));
     RepairState::Running(Box::new(Replica::new(node, opened.log, opened.applier, Limits::default())))
 }
 

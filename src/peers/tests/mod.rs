@@ -2,6 +2,7 @@
 
 mod changes;
 mod forward;
+mod levels;
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};

@@ -2,7 +2,7 @@
 
 use crate::connection::client::{ConnectedClient, Forwarding};
 use crate::connection::protocol::Flow;
-use crate::dispatch::admin::request_membership_change;
+use crate::dispatch::admin::{MemberAction, request_membership_change};
 use crate::dispatch::node::NodeContext;
 use crate::dispatch::request::{Action, Request};
 use crate::keyspace::args::Args;
@@ -84,7 +84,7 @@ fn list_users<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
 }
 
 /// Parses the value of a MEMBER.
-pub(super) fn parse_member_request(value: &[u8]) -> Result<MembershipCommand, Fault> {
+pub(super) fn parse_member_request(value: &[u8]) -> Result<MemberAction, Fault> {
     let Some((&[action, flags, a, b, c, d], id)) = value.split_first_chunk::<6>() else {
         let shape = "an action and flags (1 byte each), a number (4 bytes) and a name";
         return Err(format!("MEMBER takes {shape}; {} bytes were sent", value.len()).into());
@@ -99,17 +99,19 @@ pub(super) fn parse_member_request(value: &[u8]) -> Result<MembershipCommand, Fa
         (3, 0) => MembershipCommand::Promote(member),
         (4, 0) => MembershipCommand::Replace { member, id },
         (5, 0) => MembershipCommand::Transfer(member),
+        (6, 0) if member.0 == 0 && id.is_empty() => return Ok(MemberAction::Upgrade),
+        (6, 0) => return Err("an upgrade applies to the whole cluster: send MEMBER without a number and a name".into()),
         _ => return Err(format!("a MEMBER with action {action} and flags {flags:#04x} is not known to this server").into()),
     };
     if !matches!(order, MembershipCommand::Add { .. }) && member.0 == 0 {
         return Err("MEMBER needs the number of the member; see apexkv-client member list".into());
     }
-    Ok(order)
+    Ok(MemberAction::Change(order))
 }
 
 /// Runs a MEMBER request. The reply has its progress (0 done, 1 in progress, 2 needs confirmation) and a text.
-pub(super) fn member(node: &NodeContext, order: MembershipCommand) -> Result<Reply<'static>, Fault> {
-    let (progress, text) = match request_membership_change(node, order)? {
+pub(super) fn member(node: &NodeContext, action: MemberAction) -> Result<Reply<'static>, Fault> {
+    let (progress, text) = match request_membership_change(node, action)? {
         CommandVerdict::Done(text) => (0, text),
         CommandVerdict::Waits(text) | CommandVerdict::Change(_, text) | CommandVerdict::HandOver(_, text) => (1, text),
         CommandVerdict::Asks(text) => (2, text),

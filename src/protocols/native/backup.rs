@@ -12,6 +12,8 @@ use crate::service::reply::Reply;
 use crate::service::reply_queue::Closed;
 use crate::storage::compaction::backup::StateReader;
 use crate::storage::files::fields::Put;
+use crate::storage::files::membership::LEVEL;
+use apexkv_client::backup::level_record;
 use apexkv_client::protocol::BACKUP_PART_BYTES;
 use byteorder::{ByteOrder, LE};
 use std::sync::Arc;
@@ -36,6 +38,8 @@ impl Drop for BackupPermit {
 
 pub(super) struct OpenBackup {
     id: u64,
+    /// The level record, until it is sent; empty at level 1.
+    level_record: Vec<u8>,
     reader: StateReader,
     /// The position that the client must ask for next.
     next: u64,
@@ -73,10 +77,11 @@ pub(super) fn open(
     let (id, mut reply) = (node.backups.last_id.fetch_add(1, SeqCst) + 1, Vec::new());
     reply.put_u64(id);
     reply.put_u128(maker.cluster());
-    [state.last.term, state.last.index, state.bytes()].into_iter().for_each(|number| reply.put_u64(number));
+    let level_record = if state.level > LEVEL { level_record(state.level) } else { Vec::new() };
+    [state.last.term, state.last.index, state.bytes() + level_record.len() as u64].into_iter().for_each(|number| reply.put_u64(number));
     let (used, on_corruption) = (Instant::now(), Arc::clone(&attached.values.on_damage));
     let deadline = used + TIME_MIN + Duration::from_secs(state.bytes() / RATE_MIN);
-    *current = Some(OpenBackup { id, reader: maker.read_state(state), next: 0, used, deadline, on_corruption, _permit });
+    *current = Some(OpenBackup { id, level_record, reader: maker.read_state(state), next: 0, used, deadline, on_corruption, _permit });
     Ok(Ok(Reply::Bytes(reply.into())))
 }
 
@@ -90,7 +95,9 @@ pub(super) fn part(current: &mut Option<OpenBackup>, id: u64, position: u64) -> 
     };
     // Whether more follow (1 byte), the next position (8), and the number of keys (4).
     let mut reply = vec![0; 13];
-    let count = backup.reader.read(BACKUP_PART_BYTES, &mut reply).map_err(|error| {
+    let mut count = u32::from(!backup.level_record.is_empty());
+    reply.append(&mut backup.level_record);
+    count += backup.reader.read(BACKUP_PART_BYTES, &mut reply).map_err(|error| {
         log::error!(target: "backup_failed", "a backup failed: {error}");
         if let Error::Corrupt { .. } = error {
             (backup.on_corruption)(&error);

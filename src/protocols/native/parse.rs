@@ -1,6 +1,7 @@
 //! Parses requests, and enforces all rules of the protocol on lengths and layout. A request borrows the received bytes.
 
 use crate::connection::protocol::Context;
+use crate::dispatch::admin::MemberAction;
 use crate::dispatch::request::Action;
 use crate::keyspace::args::Args;
 use crate::keyspace::command::flags::WRITE;
@@ -11,7 +12,6 @@ use crate::protocols::native::commands::{CAS, DEL, GET, GETV, PEEK, PEEK_BYTES, 
 use crate::protocols::native::coordination::{Coordination, FENCE};
 use crate::protocols::native::transaction;
 use crate::protocols::native::update::{UPDATE, UpdateOp};
-use crate::replica::controller::commands::MembershipCommand;
 use crate::service::fault::Fault;
 use crate::service::limits::{Limits, USER_RECORD_BYTES_MAX};
 use crate::service::reply::Reply;
@@ -58,7 +58,7 @@ pub(super) enum FrameContent<'a> {
 #[derive(Debug)]
 pub(super) enum LocalRequest {
     Login(Arc<Principal>),
-    Member(MembershipCommand),
+    Member(MemberAction),
     Coordination(Coordination),
     OpenBackup,
     BackupPart { id: u64, position: u64 },

@@ -9,6 +9,7 @@
 //! | `commands.rs` | operators' commands |
 //! | `auto_join.rs` | which nodes may join without a command |
 //! | `catch_up.rs` | whether a learner has caught up enough to be promoted |
+//! | `upgrade.rs` | whether the members allow a higher feature level; `handlers/upgrade.rs` proposes it |
 //!
 //! Rules and commands are pure functions of the [`ClusterView`]. Only the membership itself carries over from one leader to the next.
 
@@ -16,9 +17,11 @@ mod auto_join;
 pub(super) mod catch_up;
 pub mod commands;
 pub mod rules;
+pub(super) mod upgrade;
 pub mod view;
 
 pub(crate) use auto_join::AutoJoinList;
+pub(crate) use upgrade::SupportedLevels;
 pub use view::{ClusterView, JoinMode, JoinRequest, MemberHealth, Quorum};
 
 use crate::raft::NodeId;
@@ -59,6 +62,10 @@ pub(crate) struct MembershipController {
     pub(super) repairing_until: u64,
     /// The nodes that may join without a command; `None` for all.
     pub(super) eligible: Option<Arc<AutoJoinList>>,
+    /// The feature levels that the peers support; `None` if the host does not report them.
+    pub(super) levels: Option<Arc<SupportedLevels>>,
+    /// The term in which this node stopped keeping clients waiting for the first upgrade.
+    pub(super) unblocked_term: u64,
 }
 
 /// A change of the voters that is not in the log yet.

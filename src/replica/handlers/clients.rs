@@ -13,6 +13,7 @@ use crate::storage::log::LogSpace;
 use crate::storage::log::spare::Purpose;
 
 const OTHER_TERM: &str = "the leader has changed since the request was sent; try again";
+const FIRST_UPGRADE: &str = "this new cluster is waiting for all its members to connect; try again";
 
 impl<C: Clone> Replica<C> {
     pub(crate) fn on_client(&mut self, batch: ClientBatch<C>) {
@@ -84,6 +85,9 @@ impl<C: Clone> Replica<C> {
 
     /// Proposes the writes of a batch. If that fails because of a temporary shortage, the batch is unchanged.
     fn write(&mut self, batch: &mut ClientBatch<C>, deadline: u64) -> Result<(), WriteRefusal> {
+        if self.awaits_first_upgrade() {
+            return Err(WriteRefusal::new(RefusalReason::Upgrade, Busy::new(Cause::Leader, FIRST_UPGRADE)));
+        }
         if batch.records.is_empty() {
             return Ok(());
         }

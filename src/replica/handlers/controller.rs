@@ -37,8 +37,8 @@ impl<C: Clone> Replica<C> {
     pub(crate) fn run_controller(&mut self) {
         if !self.node.is_leader() {
             if self.controller.leads_since.is_some() {
-                let (mending_until, eligible) = (self.controller.repairing_until, self.controller.eligible.take());
-                self.controller = MembershipController { repairing_until: mending_until, eligible, ..MembershipController::default() };
+                let MembershipController { repairing_until, eligible, levels, .. } = std::mem::take(&mut self.controller);
+                self.controller = MembershipController { repairing_until, eligible, levels, ..MembershipController::default() };
             }
             return;
         }
@@ -190,7 +190,7 @@ impl<C: Clone> Replica<C> {
     }
 
     /// Explains why a command has to wait.
-    fn explain(&self, refused: ConfigChangeError) -> String {
+    pub(super) fn explain(&self, refused: ConfigChangeError) -> String {
         match refused {
             ConfigChangeError::NotLeading => "leadership is being transferred".to_owned(),
             ConfigChangeError::NotSettled => "the leader was elected only a moment ago".to_owned(),

@@ -11,7 +11,7 @@
 //! | `time.rs`, `age.rs` | leader time and expiry; the staleness of the state |
 //! | `maintenance.rs`, `snapshots.rs`, `restart.rs` | file maintenance, snapshots, restarts after corruption |
 //! | `comparison.rs` | the nodes' state hashes |
-//! | `controller.rs` | membership changes |
+//! | `controller.rs`, `upgrade.rs` | membership changes; raising the feature level |
 
 mod age;
 mod apply;
@@ -27,3 +27,4 @@ mod reads;
 mod restart;
 mod snapshots;
 mod time;
+mod upgrade;

@@ -10,6 +10,7 @@ impl<C: Clone> Replica<C> {
     /// Dequeues the reads from the ReadIndex queue. A round that is already in progress cannot confirm them, so during one they stay queued
     /// and do not wake the Raft thread. `force` dequeues them even then, so that they time out if the round never completes.
     pub(crate) fn dequeue_reads(&mut self, force: bool) {
+        self.answer_upgrade_requests();
         let confirming = self.node.is_confirming();
         if confirming && !force {
             return;
@@ -20,6 +21,13 @@ impl<C: Clone> Replica<C> {
             self.on_reads(reads);
         } else if !confirming {
             self.read_queue = None;
+        }
+    }
+
+    fn answer_upgrade_requests(&mut self) {
+        for answer in self.read_queue.as_ref().map_or(Vec::new(), |queue| queue.take_upgrade_requests()) {
+            // Ignore errors: the client has disconnected.
+            let _ = answer.try_send(self.execute_upgrade());
         }
     }
 
@@ -49,10 +57,11 @@ impl<C: Clone> Replica<C> {
     }
 
     /// Returns the value for [`ReadIndexQueue::serving`](crate::replica::reads::ReadIndexQueue::serving): the current term if this node is
-    /// the leader and its state includes all writes acknowledged in earlier terms, otherwise 0.
+    /// the leader and its state includes all writes acknowledged in earlier terms, otherwise 0. It is also 0 while a new cluster upgrades itself,
+    /// so that no client sees the level that is about to end.
     pub fn serving(&self) -> u64 {
         let current = self.node.leads_from().is_some_and(|first| self.applier.applied() >= first);
-        if current && !self.is_without_state() { self.node.term() } else { 0 }
+        if current && !self.is_without_state() && !self.awaits_first_upgrade() { self.node.term() } else { 0 }
     }
 
     /// Registers a backup. Like a read, it waits for a ReadIndex round, and until all writes acknowledged before it are applied.

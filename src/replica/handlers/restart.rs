@@ -55,7 +55,7 @@ impl<C: Clone> Replica<C> {
         // Repairing the log at startup needs only the reserve. For other corruption the node fetches all data again while it keeps the old
         // files, and a full disk cannot hold both.
         let has_space = !self.preparing.is_disk_full() || self.maintenance.lacks_hints();
-        let is_initial_membership = self.membership_entry().is_first();
+        let is_initial_membership = self.log.has_initial_members(self.membership_entry());
         if suffice(voters.len(), is_initial_membership, &lasts, Some(self.node.last().max(self.node.floor()))) && !is_needed && has_space {
             log::warn!(target: "begins_anew", "restarting to repair this node's corrupt files from the other nodes");
             self.actions.begin_anew = true;

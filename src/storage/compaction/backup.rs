@@ -18,6 +18,8 @@ const SLICE_BYTES: u64 = 1 << 20;
 pub struct StateAt {
     /// The last entry that it includes.
     pub last: EntryId,
+    /// The feature level at that entry.
+    pub(crate) level: u32,
     snapshot: Option<Snapshot>,
     /// The entries after the snapshot.
     slices: Vec<LogSlice>,
@@ -45,7 +47,8 @@ impl Log {
             next += count;
         }
         let effects = if applied > hinted { applier.effects(hinted + 1, applied) } else { Vec::new() };
-        StateAt { last: EntryId { term: self.term_of(applied), index: applied }, snapshot: self.snapshot(), slices, effects }
+        let (last, level) = (EntryId { term: self.term_of(applied), index: applied }, self.membership_at(applied).membership.level);
+        StateAt { last, level, snapshot: self.snapshot(), slices, effects }
     }
 }
 

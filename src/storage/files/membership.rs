@@ -27,8 +27,10 @@ use std::sync::Arc;
 pub const MEMBERS_MAX: usize = 16;
 /// Maximum number of voters.
 pub const VOTERS_MAX: usize = 9;
-/// The highest feature level that this release supports.
+/// The feature level of an initial membership, and the only one that release 0.1.0 supports. Only a log entry raises a cluster's level.
 pub const LEVEL: u32 = 1;
+/// The highest feature level that this release supports. Level 2 adds leases and sessions.
+pub(crate) const LEVEL_MAX: u32 = 2;
 /// Longest id or address in bytes.
 const TEXT_MAX: usize = 300;
 /// Longest record.
@@ -100,6 +102,12 @@ impl Membership {
         };
         let members: Vec<Member> = (1..).zip(&bootstrap.members).map(member).collect();
         Membership { level: LEVEL, last_number: members.len() as u32, members }
+    }
+
+    /// Whether the two memberships differ at most in their feature level. Numbers are never reused, so no other member has been in the
+    /// cluster between them.
+    pub(crate) fn has_members_of(&self, other: &Membership) -> bool {
+        self.last_number == other.last_number && self.members == other.members
     }
 
     /// What the Raft core needs to know: the numbers of voters and learners.

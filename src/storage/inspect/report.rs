@@ -47,6 +47,13 @@ pub struct Report {
     pub notes: Vec<Finding>,
 }
 
+impl Report {
+    /// The feature level at the end of the log, if there is a log.
+    pub(crate) fn level(&self) -> Option<u32> {
+        Some(self.log.as_ref()?.members.as_ref()?.membership.level)
+    }
+}
+
 /// The report on the segments.
 #[derive(Debug, Default)]
 pub struct LogReport {

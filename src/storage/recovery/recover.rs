@@ -14,7 +14,7 @@ use crate::storage::files::data_file::{FileNumbers, FileOwner, ValueFile};
 use crate::storage::files::hint::HintLog;
 use crate::storage::files::identity::{Admission, BootstrapRecord, Identity};
 use crate::storage::files::manifest::{FileState, Manifest, ManifestEntry};
-use crate::storage::files::membership::{Membership, MembershipEntry};
+use crate::storage::files::membership::{LEVEL, Membership, MembershipEntry};
 use crate::storage::files::reserve::Reserve;
 use crate::storage::files::segment::{HEADER_BLOCK, Segment, data_id_of, data_name, file_name, id_of, spare_length};
 use crate::storage::files::state_hash::StateHash;
@@ -235,6 +235,7 @@ impl UnopenedLog {
             base_hash,
             terms,
             memberships,
+            initial_membership: Membership::founded(&bootstrap),
             segments,
             files: sorted.files.into_iter().map(|file| (file.segment.id(), file)).collect(),
             merging: MergeState::default(),
@@ -289,7 +290,8 @@ fn newest_seen(manifest: &Manifest, memberships: &[MembershipEntry], commit: u64
     let is_lost = |seen: &MembershipEntry| memberships.iter().all(|entry| entry.id != seen.id);
     let is_obsolete = |seen: &&MembershipEntry| is_lost(seen) && (seen.id.index <= commit || seen.membership.is_sole_voter(own));
     let seen = manifest.seen.iter().filter(|seen| !is_obsolete(seen));
-    seen.chain(memberships).filter(|entry| !entry.is_first()).max_by_key(|entry| entry.id).cloned()
+    // The initial membership follows from the bootstrap record, unless a restore has given it a higher level.
+    seen.chain(memberships).filter(|entry| !entry.is_first() || entry.membership.level > LEVEL).max_by_key(|entry| entry.id).cloned()
 }
 
 /// Recovers the log up to the open segment: from hints as long as they are usable, then from the segments. Also returns the number of hints

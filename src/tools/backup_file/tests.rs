@@ -5,7 +5,7 @@ use crate::storage::disk::simulated::SimulatedDisk;
 use crate::storage::inspect::{InspectHooks, inspect};
 use crate::storage::repair::OpenOutcome;
 use crate::storage::tests::fixtures;
-use apexkv_client::backup::{Header, Trailer};
+use apexkv_client::backup::{Header, Trailer, level_record};
 use apexkv_client::text::hex;
 use std::collections::BTreeMap;
 
@@ -169,4 +169,35 @@ fn a_crafted_file_is_refused() {
     assert!(open_with_sum(&good, Some(&sum)).is_ok() && open_with_sum(&good, Some(&sum.to_uppercase())).is_ok());
     let refused = open_with_sum(&file_of(41), Some(&sum)).expect_err("another file").to_string();
     assert!(refused.contains("SHA-256") && refused.contains(&sum) && refused.contains("nothing was restored"), "{refused}");
+}
+
+/// Builds a backup of one key, with a level record before it or after it.
+fn file_with_level(level: u32, is_first: bool) -> Vec<u8> {
+    let mut records = [level_record(level), Vec::new()];
+    record(&mut records[1], 7, &Operation::Set { key: b"key", value: b"value" });
+    records.rotate_left(usize::from(!is_first));
+    // A program written for 0.1.0 encodes the header like this.
+    let header = Header { cluster: 5, term: 3, index: 9 }.encode();
+    let mut trailer = Trailer::behind(&header);
+    trailer.add(2, &records.concat());
+    [&header[..], &records.concat(), &trailer.encode()].concat()
+}
+
+#[test]
+fn the_level_record_of_a_backup_is_restored_as_the_level_and_survives_a_start() {
+    for (file, level, keys) in [(file_of(40), 1, 4), (file_with_level(2, true), 2, 1)] {
+        let (backup, device) = (open(&file).expect("intact"), SimulatedDisk::new(1));
+        backup.restore(device.boot(), MEMBERS[0], &members(), &|_, _| {}).expect("restored");
+        assert_eq!(contents(&device, MEMBERS[0], backup.last()).len(), keys);
+        device.kill();
+        let inspected = inspect(device.boot(), &InspectHooks { marks: &|_| Ok(()), progress: &|_, _| {} }).expect("readable");
+        assert_eq!(inspected.report.level(), Some(level));
+        drop(inspected);
+        // This membership survives a quarantine.
+        let seen = crate::storage::recovery::directory::Directory::open(device.boot(), MEMBERS[0]).and_then(|directory| directory.seen());
+        assert_eq!(seen.expect("readable").membership.level, level);
+    }
+    let refused = |file: Vec<u8>| open(&file).expect_err("refused").to_string();
+    assert!(refused(file_with_level(3, true)).contains("newer apexkv: it has feature level 3"));
+    assert!(refused(file_with_level(2, false)).contains("is not valid in a backup"));
 }

@@ -160,10 +160,12 @@ impl Cluster {
         self.ports.peer(self.nodes.len() + number)
     }
 
-    /// Starts all nodes and waits for a leader.
+    /// Starts all nodes and waits for a leader, and until a new cluster has upgraded itself.
     pub(crate) fn start_all(&mut self) {
+        let is_new =
+            self.nodes.iter().all(|node| !node.data.join("cluster").exists() && node.binary == Path::new(env!("CARGO_BIN_EXE_apexkv")));
         self.nodes.iter_mut().for_each(Node::start);
-        self.wait_leader();
+        wait_for("the upgrade of a new cluster", TIMEOUT, || (self.wait_leader().1.0["feature_level"] == 2 || !is_new).then_some(()));
     }
 
     /// Stops all nodes with SIGTERM at the same time.

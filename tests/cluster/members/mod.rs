@@ -6,8 +6,10 @@
 //! | `changes` | replacing machines, growing and shrinking clusters |
 //! | `company_ca` | certificates from a CA that also certifies other services |
 //! | `impostors` | wiped, foreign, copied and rolled-back directories |
+//! | `levels` | the feature level of new, upgraded and restored clusters |
 
 mod bootstrap;
 mod changes;
 mod company_ca;
 mod impostors;
+mod levels;

@@ -15,14 +15,14 @@ fn a_node_that_replies_immediately_has_caught_up_however_short_the_election_time
 }
 
 /// Lets node 3 acknowledge the entries up to `matched` for `ms` milliseconds.
-fn follow(leading: &mut LeaderFixture, matched: u64, ms: u64) {
+pub(super) fn follow(leading: &mut LeaderFixture, matched: u64, ms: u64) {
     for _ in 0..ms {
         leading.receive(THIRD, Message::Appended { matched, round: 0 });
         leading.pass(1);
     }
 }
 
-fn execute(leading: &mut LeaderFixture, command: MembershipCommand) -> CommandVerdict {
+pub(super) fn execute(leading: &mut LeaderFixture, command: MembershipCommand) -> CommandVerdict {
     let (answer, answers) = bounded(1);
     leading.node.replica.handle(Event::Order(MembershipRequest { order: command, answer }));
     answers.try_recv().expect("the reply is immediate").expect("it leads")
@@ -61,7 +61,7 @@ fn a_voter_whose_disk_hangs_is_not_needed_by_a_change() {
 }
 
 /// Whether clients can write.
-fn writes(leading: &mut LeaderFixture) -> bool {
+pub(super) fn writes(leading: &mut LeaderFixture) -> bool {
     let before = leading.node.replica.node().last();
     leading.write(20_000);
     leading.node.replica.node().last() > before

@@ -1,6 +1,7 @@
 //! Tests of the controller's rules and commands: a table of cases, and every combination of dead, live and ready members.
 
 mod leading;
+mod upgrade;
 
 use super::commands::{CommandVerdict, MembershipCommand, judge};
 use super::rules::{ControllerAction, next_step};

@@ -1,0 +1,41 @@
+//! Feature levels: what the peers support follows their current links, and a node that is too old is kept out.
+
+use crate::peers::fixture::*;
+use crate::peers::wire::handshake::{Hello, LinkClass, SUPPORTS_LEVEL_2};
+use crate::raft::{EntryId, NodeId};
+use crate::replica::event::LinkChange;
+use crate::storage::files::membership::{Membership, MembershipEntry};
+use std::sync::Arc;
+
+#[test]
+fn a_supported_level_is_that_of_the_current_hello() {
+    let (mut sites, bootstrap) = sites(2);
+    sites[0].timing = long_timeouts();
+    let (node, peer) = (sites[0].start(1, &bootstrap), NodeId(2));
+    let levels = node.peers.supported_levels();
+    for (boot, features, level) in [(1, SUPPORTS_LEVEL_2, 2), (2, 0, 1)] {
+        let link = welcomed(&sites[0], &bootstrap, Hello { features, ..sites[1].hello(&bootstrap, LinkClass::Control, boot, 1) });
+        node.wait_up(peer);
+        assert_eq!(levels.of(peer), Some(level));
+        drop(link);
+        node.wait_link(peer, LinkChange::Down);
+        assert_eq!(levels.of(peer), None);
+    }
+}
+
+#[test]
+fn a_node_that_is_too_old_can_neither_return_nor_join() {
+    let (sites, bootstrap) = sites(2);
+    let node = sites[0].start(1, &bootstrap);
+    let membership = Arc::new(Membership { level: 2, ..Membership::founded(&bootstrap) });
+    let upgraded = MembershipEntry { id: EntryId { term: 1, index: 2 }, membership };
+    node.follow(&upgraded, &upgraded);
+    let old = |link| Hello { features: 0, ..sites[1].hello(&bootstrap, link, 1, 1) };
+    let joining = Hello { cluster: 0, id: "new:1".to_owned(), uuid: 7, ..old(LinkClass::Founding) };
+    for hello in [old(LinkClass::Control), old(LinkClass::Snapshot), old(LinkClass::Repair), joining] {
+        let expected = format!("the cluster is at feature level 2, and the release of {} supports only level 1", hello.id);
+        let text = refused(&sites[0], hello);
+        assert!(text.starts_with(&expected), "{text}");
+    }
+    assert_eq!(node.peers.shared.join_requests.all(), []);
+}

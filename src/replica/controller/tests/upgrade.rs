@@ -1,0 +1,101 @@
+//! Tests of raising the feature level on a leader of three voters.
+
+use super::leading::{execute, follow, writes};
+use crate::raft::{ConfigChangeError, Settings};
+use crate::replica::controller::SupportedLevels;
+use crate::replica::controller::commands::{CommandVerdict, MembershipCommand};
+use crate::replica::maintenance::tests::{LeaderFixture, SECOND, THIRD};
+use crate::storage::files::membership::Membership;
+use std::sync::Arc;
+
+/// A leader whose log holds only its no-op. Node 2 supports level 2. Node 3 replies to heartbeats, but has sent no hello.
+fn new_cluster() -> (LeaderFixture, Arc<SupportedLevels>) {
+    let (mut leading, levels) = (LeaderFixture::with(Settings::default()), Arc::new(SupportedLevels::default()));
+    leading.hangs = true;
+    leading.node.replica.enable_admission_control();
+    leading.node.replica.enable_upgrades(Arc::clone(&levels));
+    levels.set(SECOND, 2);
+    (leading, levels)
+}
+
+/// Like [`new_cluster`], but node 3 runs an older release, and clients have written.
+fn used_cluster() -> (LeaderFixture, Arc<SupportedLevels>) {
+    let (mut leading, levels) = new_cluster();
+    levels.set(THIRD, 1);
+    assert!(writes(&mut leading), "clients do not wait for a member that is too old");
+    (leading, levels)
+}
+
+fn upgrade(leading: &mut LeaderFixture) -> CommandVerdict {
+    leading.node.replica.execute_upgrade().expect("it leads")
+}
+
+#[test]
+fn a_new_cluster_upgrades_itself_before_its_first_write() {
+    let (mut leading, levels) = new_cluster();
+    assert!(!writes(&mut leading), "the write waits for node 3");
+    assert_eq!((leading.node.replica.level(), leading.node.replica.serving()), (1, 0));
+    levels.set(THIRD, 2);
+    leading.pass(50);
+    let replica = &leading.node.replica;
+    assert_eq!((replica.level(), replica.serving()), (2, replica.node().term()));
+    assert_eq!((replica.committed_membership().id.index, replica.position().applied), (2, 3), "the upgrade, then the write");
+    assert!(replica.log.has_initial_members(replica.membership_entry()));
+}
+
+#[test]
+fn a_new_cluster_serves_at_level_1_if_a_member_stays_away() {
+    let (mut leading, _) = new_cluster();
+    leading.pass(10_000);
+    assert!(writes(&mut leading));
+    assert_eq!((leading.node.replica.level(), leading.node.replica.serving()), (1, leading.node.replica.node().term()));
+}
+
+#[test]
+fn a_used_cluster_is_upgraded_only_on_command() {
+    let (mut leading, levels) = used_cluster();
+    levels.set(THIRD, 2);
+    leading.pass(1_000);
+    assert_eq!(leading.node.replica.membership().level, 1);
+    for _ in 0..2 {
+        assert_eq!(upgrade(&mut leading), CommandVerdict::Waits("raising the feature level to 2".to_owned()));
+    }
+    assert_eq!((leading.node.replica.membership().level, leading.node.replica.level()), (2, 1), "features wait for the commit");
+    leading.pass(50);
+    assert_eq!(upgrade(&mut leading), CommandVerdict::Done("the cluster is at feature level 2".to_owned()));
+    assert_eq!(leading.node.replica.log.memberships().len(), 2, "one entry for all three commands");
+    let lowered = Membership { level: 1, ..Membership::clone(leading.node.replica.membership()) };
+    assert_eq!(leading.node.replica.change_members(&lowered), Err(ConfigChangeError::Malformed));
+}
+
+#[test]
+fn an_upgrade_names_the_members_that_are_too_old_or_down() {
+    let (mut leading, levels) = used_cluster();
+    levels.forget(SECOND);
+    let text = "feature level 2 needs every member; too old: n3:1 (restart with the new release); down: n2:1 (start, replace or remove)";
+    assert_eq!(upgrade(&mut leading), CommandVerdict::Refused(text.to_owned()));
+    // Node 3 goes silent, and its link stays open.
+    [SECOND, THIRD].into_iter().for_each(|peer| levels.set(peer, 2));
+    leading.hangs = false;
+    leading.pass(1_000);
+    let text = "feature level 2 needs every member; down: n3:1 (start, replace or remove)";
+    assert_eq!(upgrade(&mut leading), CommandVerdict::Waits(text.to_owned()));
+    assert_eq!(leading.node.replica.membership().level, 1);
+}
+
+#[test]
+fn an_upgrade_waits_for_a_pending_change_of_the_voters() {
+    let (mut leading, levels) = used_cluster();
+    levels.set(THIRD, 2);
+    let last = leading.node.replica.node().last().index;
+    follow(&mut leading, last, 500);
+    let verdict = execute(&mut leading, MembershipCommand::Remove { member: THIRD, accepts_less: true });
+    assert!(matches!(verdict, CommandVerdict::Change(..)), "{verdict:?}");
+    assert_eq!(upgrade(&mut leading), CommandVerdict::Busy("another membership change is in progress".to_owned()));
+    leading.pass(100);
+    upgrade(&mut leading);
+    leading.pass(50);
+    let replica = &leading.node.replica;
+    assert_eq!((replica.level(), replica.membership().members.len()), (2, 2));
+    assert!(!replica.log.has_initial_members(replica.membership_entry()));
+}

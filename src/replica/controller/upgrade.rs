@@ -1,0 +1,65 @@
+//! Whether the cluster's feature level can be raised: which level each member supports, and which members are in the way.
+
+use crate::raft::NodeId;
+use crate::storage::files::membership::{LEVEL_MAX, Membership};
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+
+/// The highest feature level that each connected peer supports, from the hello of its control link. Shared between the peer port and the
+/// membership controller. A level is forgotten when the link closes, because the peer may come back with another release.
+#[derive(Debug, Default)]
+pub(crate) struct SupportedLevels(Mutex<BTreeMap<NodeId, u32>>);
+
+impl SupportedLevels {
+    pub(crate) fn set(&self, peer: NodeId, level: u32) {
+        self.0.lock().insert(peer, level);
+    }
+
+    pub(crate) fn forget(&self, peer: NodeId) {
+        self.0.lock().remove(&peer);
+    }
+
+    /// Returns `None` if the peer is not connected.
+    pub(crate) fn of(&self, peer: NodeId) -> Option<u32> {
+        self.0.lock().get(&peer).copied()
+    }
+}
+
+/// The ids of the members, learners included, that prevent an upgrade to [`LEVEL_MAX`].
+#[derive(Debug, Default)]
+pub(crate) struct UpgradeBlockers {
+    pub(crate) too_old: Vec<String>,
+    pub(crate) down: Vec<String>,
+}
+
+impl UpgradeBlockers {
+    /// `supported` returns the level that a member supports, or `None` if it does not respond.
+    pub(crate) fn find(membership: &Membership, supported: impl Fn(NodeId) -> Option<u32>) -> UpgradeBlockers {
+        let mut blockers = UpgradeBlockers::default();
+        for member in &membership.members {
+            match supported(member.number) {
+                Some(level) if level >= LEVEL_MAX => {}
+                Some(_) => blockers.too_old.push(member.id.clone()),
+                None => blockers.down.push(member.id.clone()),
+            }
+        }
+        blockers
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.too_old.is_empty() && self.down.is_empty()
+    }
+
+    /// Names the members and the remedy.
+    pub(crate) fn describe(&self) -> String {
+        let (too_old, down) = (self.too_old.join(", "), self.down.join(", "));
+        let mut text = format!("feature level {LEVEL_MAX} needs every member");
+        if !too_old.is_empty() {
+            text.push_str(&format!("; too old: {too_old} (restart with the new release)"));
+        }
+        if !down.is_empty() {
+            text.push_str(&format!("; down: {down} (start, replace or remove)"));
+        }
+        text
+    }
+}

@@ -1,0 +1,100 @@
+//! Raises the cluster's feature level: on an operator's command, or automatically in a new cluster.
+//!
+//! The level is part of the membership, so an upgrade is a membership entry with the same members. It is proposed only if the current
+//! process of every member supports the level, and features may be used once it is committed.
+//!
+//! Every cluster starts at level 1. While its log has never held a command, there is nothing that an older release could go back to, so
+//! the leader upgrades it unasked. Clients wait for that, because their first write would end the chance.
+
+use crate::raft::{ConfigChangeError, NodeId};
+use crate::replica::Replica;
+use crate::replica::controller::SupportedLevels;
+use crate::replica::controller::commands::CommandVerdict;
+use crate::replica::controller::upgrade::UpgradeBlockers;
+use crate::storage::files::membership::{LEVEL_MAX, Membership};
+use std::sync::Arc;
+
+/// How long the leader of a new cluster keeps clients waiting for members that have not connected yet, in milliseconds.
+const FIRST_UPGRADE_WAIT_MS: u64 = 10_000;
+
+impl<C: Clone> Replica<C> {
+    /// Allows upgrades. The host must keep `levels` up to date.
+    pub(crate) fn enable_upgrades(&mut self, levels: Arc<SupportedLevels>) {
+        self.controller.levels = Some(levels);
+    }
+
+    /// The feature level of the committed membership. No record of a higher level may be proposed.
+    pub(crate) fn level(&self) -> u32 {
+        self.committed_membership().membership.level
+    }
+
+    /// Whether this leader keeps clients waiting because a new cluster is about to upgrade itself. Once false, it stays false for the term.
+    pub(crate) fn awaits_first_upgrade(&self) -> bool {
+        self.may_upgrade_unasked() && self.controller.unblocked_term != self.node.term()
+    }
+
+    fn may_upgrade_unasked(&self) -> bool {
+        self.controller.levels.is_some() && self.node.is_leader() && self.level() < LEVEL_MAX && self.log.has_never_held_commands()
+    }
+
+    /// Upgrades a new cluster as soon as all members allow it, or lets clients in without the upgrade.
+    pub(crate) fn upgrade_new_cluster(&mut self) {
+        if !self.may_upgrade_unasked() || self.membership().level >= LEVEL_MAX {
+            return;
+        }
+        let blockers = self.upgrade_blockers();
+        if blockers.is_empty() && self.propose_upgrade().is_ok() {
+            return;
+        }
+        let is_late = self.controller.leads_since.is_some_and(|since| self.now >= since + FIRST_UPGRADE_WAIT_MS);
+        if self.awaits_first_upgrade() && (is_late || !blockers.too_old.is_empty()) {
+            self.controller.unblocked_term = self.node.term();
+            log::warn!(
+                target: "feature_level",
+                "this new cluster serves clients at feature level {}, without leases and sessions: {}. Then run apexkv-client upgrade",
+                self.level(),
+                blockers.describe()
+            );
+        }
+    }
+
+    /// Evaluates an operator's upgrade command, and starts to execute it. The error is the leader, if this node knows it.
+    pub(crate) fn execute_upgrade(&mut self) -> Result<CommandVerdict, Option<NodeId>> {
+        if !self.node.is_leader() {
+            return Err(self.node.leader());
+        }
+        if self.level() >= LEVEL_MAX {
+            return Ok(CommandVerdict::Done(format!("the cluster is at feature level {}", self.level())));
+        }
+        if self.membership().level < LEVEL_MAX {
+            let blockers = self.upgrade_blockers();
+            if !blockers.too_old.is_empty() {
+                return Ok(CommandVerdict::Refused(blockers.describe()));
+            }
+            if !blockers.down.is_empty() {
+                return Ok(CommandVerdict::Waits(blockers.describe()));
+            }
+            if let Err(refused) = self.propose_upgrade() {
+                return Ok(CommandVerdict::Busy(self.explain(refused)));
+            }
+        }
+        Ok(CommandVerdict::Waits(format!("raising the feature level to {LEVEL_MAX}")))
+    }
+
+    fn upgrade_blockers(&self) -> UpgradeBlockers {
+        // The link of a machine that has lost power stays open for some seconds.
+        let responds = |member| self.node.contact(member).is_some_and(|contact| u64::from(contact.silent) < self.node.patience());
+        UpgradeBlockers::find(self.membership(), |member| match member == self.node.id() {
+            true => Some(LEVEL_MAX),
+            false => self.controller.levels.as_ref()?.of(member).filter(|_| responds(member)),
+        })
+    }
+
+    fn propose_upgrade(&mut self) -> Result<(), ConfigChangeError> {
+        // A pending change of the voters holds a copy of the membership, with the old level.
+        if self.controller.proposal.is_some() {
+            return Err(ConfigChangeError::UnderWay);
+        }
+        self.change_members(&Membership { level: LEVEL_MAX, ..Membership::clone(self.membership()) }).map(drop)
+    }
+}
