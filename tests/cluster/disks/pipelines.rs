@@ -49,7 +49,7 @@ fn a_backup_goes_through_pipes_and_is_the_same_as_a_file() {
         assert!(written.out.is_empty() && written.err.contains(&format!("sha256 {sum}")), "{line}: {}", written.output());
     }
     let summary: Value = serde_json::from_str(&succeeds(&cluster, "apexkv backup -o json old - >/dev/null").err).expect("one object");
-    assert_eq!((&summary["sha256"], &summary["records"]), (&sum.as_str().into(), &5.into()));
+    assert_eq!((&summary["sha256"], &summary["records"]), (&sum.as_str().into(), &6.into()), "five keys and the level");
     let broken = shell(&cluster, "apexkv backup old - | head -c 1 >/dev/null");
     assert!(broken.code == Some(7) && broken.err.contains("cannot write the backup"), "{}", broken.output());
 

@@ -47,7 +47,7 @@ fn what_was_written_is_dumped_and_the_directory_stays_as_it_is() {
     assert!(checked.out.contains(&cluster.nodes[0].id) && checked.out.contains("keys      5\n"), "{}", checked.out);
     assert!(checked.out.ends_with("OK        a start would work\n") && checked.err.is_empty(), "{}{}", checked.out, checked.err);
     let summary = &json_lines(&tool(&["check", "-o", "json"], &dir).out)[0];
-    assert_eq!((&summary["ok"], &summary["keys"], &summary["entries"]), (&true.into(), &5.into(), &9.into()), "{summary}");
+    assert_eq!((&summary["ok"], &summary["keys"], &summary["entries"]), (&true.into(), &5.into(), &10.into()), "{summary}");
 
     let dumped = tool(&["dump", "-o", "json"], &dir);
     assert_eq!((dumped.code, dumped.err.as_str()), (Some(0), ""));
@@ -67,9 +67,9 @@ fn what_was_written_is_dumped_and_the_directory_stays_as_it_is() {
 
     let log = json_lines(&tool(&["dump", "--log", "--output", "json"], &dir).out);
     let operations: Vec<&str> = log.iter().map(|entry| entry["operation"].as_str().unwrap_or("-")).collect();
-    assert_eq!(operations, ["-", "set", "set", "set", "set", "set", "cas", "set", "del"]);
-    assert_eq!((&log[6]["expected"], &log[3]["value_bytes"]), (&2.into(), &600_000.into()));
-    assert_eq!(log[3]["value_preview"], "é".repeat(16));
+    assert_eq!(operations, ["-", "-", "set", "set", "set", "set", "set", "cas", "set", "del"]);
+    assert_eq!((&log[7]["expected"], &log[4]["value_bytes"]), (&3.into(), &600_000.into()));
+    assert_eq!(log[4]["value_preview"], "é".repeat(16));
     for (index, entry) in (1..).zip(&log) {
         assert_eq!((&entry["index"], &entry["committed"]), (&index.into(), &true.into()), "{entry}");
         let file = std::fs::File::open(dir.join(entry["file"].as_str().expect("a name"))).expect("it is there");
@@ -119,7 +119,7 @@ fn corruption_is_reported_with_file_and_offset_and_a_torn_write_is_not_corruptio
     let dumped = tool(&["dump"], &node.data);
     assert_eq!((dumped.code, dumped.out.as_str()), (Some(7), ""), "the state is not known");
     let dumped = tool(&["dump", "--log"], &node.data);
-    assert_eq!((dumped.code, dumped.out.lines().count()), (Some(7), 4), "the entries before the corruption: {}", dumped.out);
+    assert_eq!((dumped.code, dumped.out.lines().count()), (Some(7), 5), "the entries before the corruption: {}", dumped.out);
     for file in ["identity", "cluster", "hardstate", "marks", "manifest"] {
         let (path, area) = (node.data.join(file), node.data.join(file).metadata().expect("it is there").len() / 4);
         let flip_pair = || [0, 2].iter().for_each(|copy| flip_byte(&path, copy * area + 50));
