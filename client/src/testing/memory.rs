@@ -1,15 +1,19 @@
-//! The store and the command handlers of the in-memory node; see [`crate::testing`]. Requests are validated only for the errors that a user
-//! of this crate can make.
+//! The keys and leases of the in-memory node, and the commands on them; see [`crate::testing`]. Requests are validated only for the errors
+//! that a user of this crate can make.
 
+use super::reply::{Reply, random};
+use crate::protocol::coordination::{GONE, LEASE_GRANT, LEASE_RENEW, LEASE_REVOKE, LEASE_TTL_MIN, LEASED};
 use crate::protocol::{AUTH_LOGIN, Command, DEFAULT_MAX_VALUE, MAX_PING, NOT_SENT, PROTOCOL_VERSION, SCAN_DEFAULT_LIMIT};
-use crate::protocol::{SCAN_KEYS_ONLY, SCAN_MAX_LIMIT, SCAN_PAGE_BYTES, Status, TXN_BYTES_MAX, TXN_PARTS_MAX, TXN_RETURNS};
+use crate::protocol::{SCAN_KEYS_ONLY, SCAN_MAX_LIMIT, SCAN_PAGE_BYTES, Status, TXN_BYTES_MAX, TXN_LIFE_MAX, TXN_PARTS_MAX, TXN_RETURNS};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::time::{Duration, Instant};
 
 /// The prefix of system keys.
-const RESERVED: &[u8] = b"\xffapexkv\0";
+pub(super) const RESERVED: &[u8] = b"\xffapexkv\0";
+/// The value of a MEMBER request that raises the feature level.
+const UPGRADE: [u8; 6] = [6, 0, 0, 0, 0, 0];
 
 /// Status and payload.
 type StatusAndPayload = (Status, Vec<u8>);
@@ -19,16 +23,43 @@ type StatusAndPayload = (Status, Vec<u8>);
 struct StoredValue {
     version: u64,
     value: Vec<u8>,
+    expiry: Expiry,
+}
+
+/// When a key is removed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Expiry {
+    Never,
+    At(Instant),
+    /// With the lease of this id.
+    Lease(u64),
+}
+
+#[derive(Clone, Copy, Debug)]
+struct StoredLease {
+    ttl_ms: u64,
     expires_at: Option<Instant>,
 }
 
-/// All keys.
+/// A write of one key.
+#[derive(Clone, Debug)]
+pub(super) struct Change {
+    pub(super) revision: u64,
+    pub(super) key: Vec<u8>,
+    /// `None` for a deletion.
+    pub(super) value: Option<Vec<u8>>,
+}
+
+/// All keys and leases.
 #[derive(Debug, Default)]
-pub(crate) struct MemoryStore {
+pub(super) struct MemoryStore {
     last_version: u64,
     values: BTreeMap<Vec<u8>, StoredValue>,
-    /// Whether any value may have an expiry time.
-    may_expire: bool,
+    leases: BTreeMap<u64, StoredLease>,
+    /// No key or lease expires before this time.
+    next_expiry: Option<Instant>,
+    /// The changes since the last [`MemoryStore::take_changes`].
+    changes: Vec<Change>,
 }
 
 fn bad_request(reason: &str) -> StatusAndPayload {
@@ -40,36 +71,41 @@ fn expiry_time(ttl_ms: u64) -> Option<Instant> {
     if ttl_ms == 0 { None } else { Instant::now().checked_add(Duration::from_millis(ttl_ms)) }
 }
 
+fn gone(lease: u64) -> Reply {
+    Reply { status: GONE, payload: format!("lease {lease:x} has expired, was revoked, or never existed; grant a new one").into_bytes() }
+}
+
 impl MemoryStore {
-    pub(crate) fn handle(&mut self, command: Command, key: &[u8], value: &[u8], address: SocketAddr) -> StatusAndPayload {
+    pub(super) fn handle(&mut self, command: Command, key: &[u8], value: &[u8], address: SocketAddr) -> Reply {
         let keyed = !matches!(
             command,
             Command::Ping | Command::Status | Command::Scan | Command::Backup | Command::Txn | Command::Peek | Command::Member
         );
         if keyed == key.is_empty() && !matches!(command, Command::Scan | Command::Peek | Command::Auth) || key.starts_with(RESERVED) {
-            return bad_request("a key is missing, reserved or not allowed");
+            return Reply::bad_request("a key is missing, reserved or not allowed");
         }
         let bare = matches!(command, Command::Get | Command::Getv | Command::Del | Command::Status);
         if bare && !value.is_empty() || command == Command::Set && value.len() > DEFAULT_MAX_VALUE as usize {
-            return bad_request("a value is not allowed or too long");
+            return Reply::bad_request("a value is not allowed or too long");
         }
-        if self.may_expire {
-            let now = Instant::now();
-            self.values.retain(|_, stored| stored.expires_at.is_none_or(|end| end > now));
-        }
-        match command {
+        Reply::from(match command {
             Command::Auth if value.first() == Some(&AUTH_LOGIN) => (Status::Ok, vec![]),
             Command::Auth => (Status::Error, b"an in-memory node has no users".to_vec()),
             Command::Backup => (Status::Error, b"an in-memory node does not support backups".to_vec()),
+            Command::Member if value == UPGRADE => (Status::Ok, b"\0the cluster is at feature level 2".to_vec()),
             Command::Member => (Status::Error, b"an in-memory node does not support membership changes".to_vec()),
-            Command::Txn => self.transact(value).unwrap_or_else(|| bad_request("a malformed TXN")),
+            Command::Txn => return self.transact(value).unwrap_or_else(|| Reply::bad_request("a malformed TXN")),
             Command::Update => self.update(key, value).unwrap_or_else(|| bad_request("a malformed UPDATE")),
             Command::Peek => self.peek(key, value),
-            Command::Set => self.store(key, value, None),
+            Command::Set => self.store(key, value, Expiry::Never),
             Command::Get => self.values.get(key).map_or((Status::NotFound, vec![]), |stored| (Status::Ok, stored.value.clone())),
             Command::Getv => self.versioned(key, &[]),
-            Command::Del if self.values.remove(key).is_none() => (Status::NotFound, vec![]),
-            Command::Del => (Status::Ok, self.next_version()),
+            Command::Del if !self.values.contains_key(key) => (Status::NotFound, vec![]),
+            Command::Del => {
+                let version = self.next_version();
+                self.remove(key);
+                (Status::Ok, version)
+            }
             Command::Cas => match value.split_first_chunk() {
                 Some((expected, value)) => self.compare_and_set(key, u64::from_le_bytes(*expected), value),
                 None => bad_request("a CAS begins with a version of 8 bytes"),
@@ -78,10 +114,97 @@ impl MemoryStore {
             Command::Ping if value.len() <= MAX_PING as usize => (Status::Ok, value.to_vec()),
             Command::Ping => bad_request("a PING of more than 1024 bytes"),
             Command::Status => (Status::Ok, self.status(address)),
+        })
+    }
+
+    /// Serves a LEASE.
+    pub(super) fn lease(&mut self, value: &[u8]) -> Reply {
+        let Some((&action, Ok(number))) = value.split_first().map(|(action, rest)| (action, rest.try_into().map(u64::from_le_bytes)))
+        else {
+            return Reply::bad_request("a LEASE has 9 bytes of value");
+        };
+        match action {
+            LEASE_GRANT if (LEASE_TTL_MIN..=TXN_LIFE_MAX).contains(&number) => {
+                let id = (random() % LEASED).max(1);
+                self.start_lease(id, number);
+                Reply::ok(&id.to_le_bytes())
+            }
+            LEASE_GRANT => Reply::bad_request("the TTL of a lease is from 100 ms to 2^62 ms"),
+            LEASE_RENEW | LEASE_REVOKE if !(1..LEASED).contains(&number) => Reply::bad_request("a lease id is from 1 to 2^63 - 1"),
+            LEASE_RENEW if let Some(&StoredLease { ttl_ms, .. }) = self.leases.get(&number) => {
+                self.start_lease(number, ttl_ms);
+                Reply::ok(&ttl_ms.to_le_bytes())
+            }
+            LEASE_REVOKE if self.end_lease(number) => Reply::ok(&[]),
+            LEASE_RENEW | LEASE_REVOKE => gone(number),
+            _ => Reply::bad_request("an unknown action of LEASE"),
         }
     }
 
-    fn next_version(&mut self) -> Vec<u8> {
+    fn start_lease(&mut self, id: u64, ttl_ms: u64) {
+        let expires_at = expiry_time(ttl_ms);
+        self.last_version += 1;
+        self.leases.insert(id, StoredLease { ttl_ms, expires_at });
+        self.next_expiry = self.next_expiry.into_iter().chain(expires_at).min();
+    }
+
+    /// Removes a lease, and its keys at one revision. Returns whether it existed.
+    pub(super) fn end_lease(&mut self, id: u64) -> bool {
+        let existed = self.leases.remove(&id).is_some();
+        if existed {
+            self.remove_all(|expiry| expiry == Expiry::Lease(id));
+        }
+        existed
+    }
+
+    pub(super) fn lease_ids(&self) -> Vec<u64> {
+        self.leases.keys().copied().collect()
+    }
+
+    /// Removes the leases and keys that are due.
+    pub(super) fn expire(&mut self, now: Instant) {
+        if self.next_expiry.is_none_or(|next| next > now) {
+            return;
+        }
+        let due = self.leases.iter().filter(|(_, lease)| lease.expires_at.is_some_and(|end| end <= now));
+        for id in due.map(|(id, _)| *id).collect::<Vec<_>>() {
+            self.end_lease(id);
+        }
+        let is_due = |expiry| matches!(expiry, Expiry::At(end) if end <= now);
+        if self.values.values().any(|stored| is_due(stored.expiry)) {
+            self.remove_all(is_due);
+        }
+        let of_keys = self.values.values().filter_map(|stored| self.expires_at(stored.expiry));
+        self.next_expiry = of_keys.chain(self.leases.values().filter_map(|lease| lease.expires_at)).min();
+    }
+
+    pub(super) fn next_expiry(&self) -> Option<Instant> {
+        self.next_expiry
+    }
+
+    fn expires_at(&self, expiry: Expiry) -> Option<Instant> {
+        match expiry {
+            Expiry::Never => None,
+            Expiry::At(end) => Some(end),
+            Expiry::Lease(id) => self.leases.get(&id)?.expires_at,
+        }
+    }
+
+    /// The revision of the last write.
+    pub(super) fn revision(&self) -> u64 {
+        self.last_version
+    }
+
+    pub(super) fn take_changes(&mut self) -> Vec<Change> {
+        std::mem::take(&mut self.changes)
+    }
+
+    /// Returns key, version and value of each key from `first` on.
+    pub(super) fn pairs_from(&self, first: &[u8]) -> impl Iterator<Item = (&[u8], u64, &[u8])> {
+        self.values.range::<[u8], _>((Included(first), Unbounded)).map(|(key, stored)| (&key[..], stored.version, &stored.value[..]))
+    }
+
+    pub(super) fn next_version(&mut self) -> Vec<u8> {
         self.last_version += 1;
         self.last_version.to_le_bytes().to_vec()
     }
@@ -90,20 +213,34 @@ impl MemoryStore {
         self.values.get(key).map_or(0, |stored| stored.version)
     }
 
-    fn put(&mut self, key: &[u8], value: &[u8], expires_at: Option<Instant>) {
-        self.may_expire |= expires_at.is_some();
-        self.values.insert(key.to_vec(), StoredValue { version: self.last_version, value: value.to_vec(), expires_at });
+    fn put(&mut self, key: &[u8], value: &[u8], expiry: Expiry) {
+        self.next_expiry = self.next_expiry.into_iter().chain(self.expires_at(expiry)).min();
+        self.values.insert(key.to_vec(), StoredValue { version: self.last_version, value: value.to_vec(), expiry });
+        self.changes.push(Change { revision: self.last_version, key: key.to_vec(), value: Some(value.to_vec()) });
     }
 
-    fn store(&mut self, key: &[u8], value: &[u8], expires_at: Option<Instant>) -> StatusAndPayload {
+    fn remove(&mut self, key: &[u8]) {
+        if self.values.remove(key).is_some() {
+            self.changes.push(Change { revision: self.last_version, key: key.to_vec(), value: None });
+        }
+    }
+
+    /// Removes the keys with such an expiry, at one new revision.
+    fn remove_all(&mut self, has_ended: impl Fn(Expiry) -> bool) {
+        self.last_version += 1;
+        let ended = self.values.extract_if(.., |_, stored| has_ended(stored.expiry));
+        self.changes.extend(ended.map(|(key, _)| Change { revision: self.last_version, key, value: None }));
+    }
+
+    fn store(&mut self, key: &[u8], value: &[u8], expiry: Expiry) -> StatusAndPayload {
         let version = self.next_version();
-        self.put(key, value, expires_at);
+        self.put(key, value, expiry);
         (Status::Ok, version)
     }
 
     fn compare_and_set(&mut self, key: &[u8], expected: u64, value: &[u8]) -> StatusAndPayload {
         let current = self.version(key);
-        if current == expected { self.store(key, value, None) } else { (Status::Conflict, current.to_le_bytes().to_vec()) }
+        if current == expected { self.store(key, value, Expiry::Never) } else { (Status::Conflict, current.to_le_bytes().to_vec()) }
     }
 
     fn versioned(&self, key: &[u8], header: &[u8]) -> StatusAndPayload {
@@ -147,7 +284,8 @@ impl MemoryStore {
     /// Returns `None` if the request is malformed.
     fn update(&mut self, key: &[u8], value: &[u8]) -> Option<StatusAndPayload> {
         let (kind, rest) = value.split_first()?;
-        let (present, old_expiry) = self.values.get(key).map_or((None, None), |stored| (Some(stored.value.clone()), stored.expires_at));
+        let (present, old_expiry) =
+            self.values.get(key).map_or((None, Expiry::Never), |stored| (Some(stored.value.clone()), stored.expiry));
         let (new, number) = match kind {
             1 => {
                 let by = i64::from_le_bytes(rest.try_into().ok()?);
@@ -177,10 +315,10 @@ impl MemoryStore {
 
     fn set_ttl(&mut self, key: &[u8], rest: &[u8]) -> Option<StatusAndPayload> {
         let (ttl, [when]) = rest.split_first_chunk()? else { return None };
-        let Some(StoredValue { version, value, expires_at: before }) = self.values.get(key).cloned() else {
+        let Some(StoredValue { version, value, expiry }) = self.values.get(key).cloned() else {
             return Some((Status::NotFound, vec![]));
         };
-        let new = expiry_time(u64::from_le_bytes(*ttl));
+        let (before, new) = (self.expires_at(expiry), expiry_time(u64::from_le_bytes(*ttl)));
         // Order "no expiry" after every expiry time.
         let rank = |end: Option<Instant>| (end.is_none(), end);
         let holds = match when {
@@ -191,13 +329,18 @@ impl MemoryStore {
             4 => rank(new) < rank(before),
             _ => return None,
         };
-        Some(if holds { self.store(key, &value, new) } else { (Status::Conflict, version.to_le_bytes().to_vec()) })
+        Some(if holds {
+            self.store(key, &value, new.map_or(Expiry::Never, Expiry::At))
+        } else {
+            (Status::Conflict, version.to_le_bytes().to_vec())
+        })
     }
 
     fn state(&self, key: &[u8], with_value: bool, out: &mut Vec<u8>) {
         let stored = self.values.get(key);
-        let remaining_ms =
-            stored.and_then(|stored| stored.expires_at).map_or(0, |end| end.saturating_duration_since(Instant::now()).as_millis().max(1));
+        let remaining_ms = stored
+            .and_then(|stored| self.expires_at(stored.expiry))
+            .map_or(0, |end| end.saturating_duration_since(Instant::now()).as_millis().max(1));
         let value = stored.map(|stored| &stored.value[..]).filter(|_| with_value);
         out.extend(self.version(key).to_le_bytes());
         out.extend((remaining_ms as u64).to_le_bytes());
@@ -206,7 +349,7 @@ impl MemoryStore {
     }
 
     /// Returns `None` if the request is malformed.
-    fn transact(&mut self, mut value: &[u8]) -> Option<StatusAndPayload> {
+    fn transact(&mut self, mut value: &[u8]) -> Option<Reply> {
         let rest = &mut value;
         let counts = [take_u16(rest)?, take_u16(rest)?, take_u16(rest)?, take_u16(rest)?];
         let mut parts = |group: usize| (0..counts[group]).map(|_| TxnPart::take(rest, group)).collect::<Option<Vec<_>>>();
@@ -216,12 +359,15 @@ impl MemoryStore {
         }
         let mut all = [&conditions, &writes, &reads, &otherwise].into_iter().flatten();
         if all.clone().count() > TXN_PARTS_MAX || all.any(|part| part.key.is_empty() || part.key.starts_with(RESERVED)) {
-            return Some(bad_request("a TXN of too many parts, or with a key that is empty or reserved"));
+            return Some(Reply::bad_request("a TXN of too many parts, or with a key that is empty or reserved"));
         }
         let bytes: usize = conditions.iter().chain(&writes).map(|part| 17 + part.key.len() + part.value.len()).sum();
         let keys: BTreeSet<&[u8]> = writes.iter().map(|write| write.key).collect();
         if keys.len() < writes.len() || writes.len() > 1 && bytes > TXN_BYTES_MAX {
-            return Some(bad_request("a TXN that writes a key twice, or too many bytes"));
+            return Some(Reply::bad_request("a TXN that writes a key twice, or too many bytes"));
+        }
+        if let Some(id) = writes.iter().filter_map(|write| write.number.checked_sub(LEASED)).find(|id| !self.leases.contains_key(id)) {
+            return Some(gone(id));
         }
         let fails = |(number, part): (usize, &TxnPart<'_>)| {
             let current = self.version(part.key);
@@ -231,7 +377,7 @@ impl MemoryStore {
         let mut out = Vec::new();
         if let Some((number, current)) = conditions.iter().enumerate().find_map(fails) {
             otherwise.iter().for_each(|read| self.state(read.key, read.kind == 1, &mut out));
-            return Some((Status::Conflict, [&current.to_le_bytes()[..], &number.to_le_bytes(), &out].concat()));
+            return Some((Status::Conflict, [&current.to_le_bytes()[..], &number.to_le_bytes(), &out].concat()).into());
         }
         self.last_version += u64::from(!writes.is_empty());
         for write in &writes {
@@ -239,12 +385,13 @@ impl MemoryStore {
                 self.state(write.key, true, &mut out);
             }
             match write.kind & !TXN_RETURNS {
-                1 => self.put(write.key, write.value, expiry_time(write.number)),
-                _ => drop(self.values.remove(write.key)),
+                1 if write.number >= LEASED => self.put(write.key, write.value, Expiry::Lease(write.number - LEASED)),
+                1 => self.put(write.key, write.value, expiry_time(write.number).map_or(Expiry::Never, Expiry::At)),
+                _ => self.remove(write.key),
             }
         }
         reads.iter().for_each(|read| self.state(read.key, read.kind == 1, &mut out));
-        Some((Status::Ok, [&self.last_version.to_le_bytes()[..], &out].concat()))
+        Some((Status::Ok, [&self.last_version.to_le_bytes()[..], &out].concat()).into())
     }
 
     fn status(&self, address: SocketAddr) -> Vec<u8> {

@@ -1,17 +1,22 @@
-//! An in-memory node for testing applications. It runs inside the test process, speaks the plain frames of the native protocol, and looks
-//! like a healthy single-node cluster. Nothing is replicated or durable, so never use it for real data.
+//! An in-memory node for testing applications. It runs inside the test process, speaks the native protocol with watches, leases and
+//! sessions, and looks like a healthy single-node cluster. Nothing is replicated or durable, so never use it for real data.
 
+mod connection;
 mod memory;
+mod node;
+mod reply;
+mod sessions;
+mod watches;
 
-use crate::protocol::{Command, DEFAULT_MAX_KEY, DEFAULT_MAX_VALUE, RequestHeader, Status, encode_response};
-use memory::MemoryStore;
-use std::io::{self, BufReader, Read, Write};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use node::Node;
+use std::io;
+use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 
-/// An in-memory node on a free loopback port. Dropping it stops the listener.
+/// An in-memory node on a free loopback port. Dropping it stops the listener. Its methods cause the faults that an application must
+/// survive: a lost lease, a watch that has to resynchronize, broken connections and a cluster without a leader.
 ///
 /// ```
 /// use apexkv_client::{Client, testing::MemoryNode};
@@ -26,6 +31,7 @@ use std::thread;
 pub struct MemoryNode {
     address: SocketAddr,
     stopped: Arc<AtomicBool>,
+    node: Arc<Node>,
 }
 
 impl MemoryNode {
@@ -34,23 +40,67 @@ impl MemoryNode {
         let listener = TcpListener::bind("127.0.0.1:0")?;
         let address = listener.local_addr()?;
         let stopped = Arc::new(AtomicBool::new(false));
-        let (stop, map) = (stopped.clone(), Arc::new(Mutex::new(MemoryStore::default())));
+        let node = Arc::new(Node::new(address));
+        let (stop, shared) = (stopped.clone(), node.clone());
         thread::spawn(move || {
-            for socket in listener.incoming().flatten() {
+            for (number, socket) in (0..).zip(listener.incoming().flatten()) {
                 if stop.load(Ordering::SeqCst) {
                     return;
                 }
-                let map = map.clone();
+                let node = shared.clone();
                 // Ignore errors: the client notices a broken connection itself.
-                thread::spawn(move || serve(socket, address, &map));
+                thread::spawn(move || connection::serve(&node, number, &socket));
             }
         });
-        Ok(MemoryNode { address, stopped })
+        Ok(MemoryNode { address, stopped, node })
     }
 
     /// Returns the node's address as `host:port`.
     pub fn endpoint(&self) -> String {
         self.address.to_string()
+    }
+
+    /// Returns the ids of all leases, in ascending order.
+    pub fn leases(&self) -> Vec<u64> {
+        self.node.with(|state| state.store.lease_ids())
+    }
+
+    /// Expires a lease now and deletes its keys, as if its holder had been paused for the whole TTL. Returns whether the lease existed.
+    pub fn expire_lease(&self, id: u64) -> bool {
+        self.node.with(|state| state.store.end_lease(id))
+    }
+
+    /// Expires all sessions of exactly-once writes, as if their clients had been idle for the whole TTL.
+    pub fn expire_sessions(&self) {
+        self.node.with(|state| state.sessions.clear());
+    }
+
+    /// Returns the number of open watches.
+    pub fn watches(&self) -> usize {
+        self.node.with(|state| state.watches.count())
+    }
+
+    /// Forgets all changes so far, as a restart of a real node does. The keys stay. A watch that has not been sent one of these changes
+    /// must resynchronize; to arrange that, make the changes while the watches are [paused](MemoryNode::pause_watches).
+    pub fn drop_history(&self) {
+        self.node.with(|state| state.watches.compact(state.store.revision()));
+    }
+
+    /// Sets whether watches are paused. They then get no responses, and fall behind.
+    pub fn pause_watches(&self, paused: bool) {
+        self.node.with(|state| state.are_watches_paused = paused);
+    }
+
+    /// Sets whether the node serves requests. An unavailable node acts like one without a leader: it returns `NOT_LEADER` to everything but
+    /// PING, STATUS and stale reads, and ends watches with `BUSY`. Keys and leases that become due expire when it is available again.
+    pub fn set_available(&self, available: bool) {
+        self.node.with(|state| state.is_available = available);
+    }
+
+    /// Closes all open connections. Clients can connect again.
+    pub fn disconnect(&self) {
+        // Ignore errors: the client may have closed the connection already.
+        self.node.with(|state| state.sockets.values().for_each(|socket| drop(socket.shutdown(Shutdown::Both))));
     }
 }
 
@@ -60,33 +110,4 @@ impl Drop for MemoryNode {
         // Wakes the listener, which then stops.
         let _ = TcpStream::connect(self.address);
     }
-}
-
-fn serve(mut socket: TcpStream, address: SocketAddr, map: &Mutex<MemoryStore>) -> io::Result<()> {
-    socket.set_nodelay(true)?;
-    let mut input = BufReader::new(socket.try_clone()?);
-    loop {
-        let mut head = [0; 9];
-        input.read_exact(&mut head)?;
-        let mut response = Vec::new();
-        let Some(header) = RequestHeader::parse(&head).filter(is_within_limits) else {
-            encode_response(&mut response, Status::BadRequest, &[b"the request is not a plain frame within the limits"], None);
-            return socket.write_all(&response);
-        };
-        let mut body = vec![0; header.key_length as usize + header.value_length as usize];
-        input.read_exact(&mut body)?;
-        let (key, value) = body.split_at(header.key_length as usize);
-        let mut map = map.lock().unwrap_or_else(PoisonError::into_inner);
-        let (status, payload) = match Command::from_byte(header.command) {
-            Some(command) => map.handle(command, key, value, address),
-            None => (Status::BadRequest, b"no such command".to_vec()),
-        };
-        drop(map);
-        encode_response(&mut response, status, &[&payload], None);
-        socket.write_all(&response)?;
-    }
-}
-
-fn is_within_limits(header: &RequestHeader) -> bool {
-    header.key_length <= DEFAULT_MAX_KEY && header.value_length <= DEFAULT_MAX_VALUE + 8
 }
