@@ -6,6 +6,7 @@ use crate::protocol::{Command, EXTENDED, EXTENDED_RESPONSE_HEADER, ResponseHeade
 use crate::tls::{ClientSession, Tls};
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
+#[cfg(not(windows))]
 use std::os::fd::{AsFd, BorrowedFd};
 use std::time::{Duration, Instant};
 use std::{error, fmt};
@@ -72,6 +73,10 @@ impl error::Error for SendError {
 
 fn invalid(reason: String) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, reason)
+}
+
+fn closed() -> io::Error {
+    io::Error::new(io::ErrorKind::UnexpectedEof, "the node closed the connection")
 }
 
 fn is_timeout(error: &io::Error) -> bool {
@@ -148,7 +153,8 @@ impl Connection {
                 }
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
                 Err(error) if is_timeout(&error) && Instant::now() < deadline => match self.read_available() {
-                    Ok(()) => continue,
+                    // The end of the stream is left for `receive` to report.
+                    Ok(_) => continue,
                     Err(error) => error,
                 },
                 Err(error) if is_timeout(&error) => io::Error::new(io::ErrorKind::TimedOut, "timed out while sending"),
@@ -159,18 +165,19 @@ impl Connection {
         Ok(())
     }
 
-    /// Buffers the bytes that have arrived, without blocking. End of stream is left for [`Connection::receive`] to report.
-    fn read_available(&mut self) -> io::Result<()> {
+    /// Buffers the bytes that have arrived, without blocking. Returns false at the end of the stream.
+    fn read_available(&mut self) -> io::Result<bool> {
         self.reserve_input()?;
         self.stream.set_nonblocking(true)?;
         let result = self.read();
         self.stream.set_nonblocking(false)?;
         match result {
+            Ok(0) => return Ok(false),
             Ok(count) => self.end += count,
             Err(error) if is_timeout(&error) || error.kind() == io::ErrorKind::Interrupted => {}
             Err(error) => return Err(error),
         }
-        Ok(())
+        Ok(true)
     }
 
     /// Reads once from the socket into the free end of the input buffer.
@@ -231,6 +238,32 @@ impl Connection {
         io::Error::new(error.kind(), text)
     }
 
+    /// Waits until a whole response has arrived, and returns false if none has by `deadline` or after `idle_timeout` without a byte. The
+    /// connection then stays usable. Bytes that have already arrived count even if the deadline has passed.
+    pub(crate) fn await_response(&mut self, deadline: Instant, idle_timeout: Duration) -> io::Result<bool> {
+        while !self.has_response() {
+            let before = self.buffered();
+            match self.fill(deadline, idle_timeout) {
+                Ok(()) => {}
+                Err(error) if is_timeout(&error) => {
+                    if !self.read_available()? {
+                        return Err(self.explain(closed()));
+                    }
+                    if self.buffered() == before {
+                        return Ok(false);
+                    }
+                }
+                Err(error) => return Err(self.explain(error)),
+            }
+        }
+        Ok(true)
+    }
+
+    /// The number of bytes that are received but not yet consumed.
+    pub(crate) fn buffered(&self) -> usize {
+        self.end - self.start
+    }
+
     /// Whether a whole response has arrived, so that [`Connection::receive`] does not wait.
     pub fn has_response(&self) -> bool {
         matches!(self.complete_response(), Ok(Some(_)) | Err(_))
@@ -263,7 +296,7 @@ impl Connection {
                 self.read_timeout = slice;
             }
             match self.read() {
-                Ok(0) => return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the node closed the connection")),
+                Ok(0) => return Err(closed()),
                 Ok(count) => {
                     self.end += count;
                     return Ok(());
@@ -314,6 +347,7 @@ impl Connection {
 }
 
 /// The socket, for waiting with `poll`. The caller must not read from it or write to it.
+#[cfg(not(windows))]
 impl AsFd for Connection {
     fn as_fd(&self) -> BorrowedFd<'_> {
         self.stream.as_fd()

@@ -4,6 +4,7 @@
 use crate::connection::{Connection, Response, SendError};
 use crate::protocol::{Command, encode_request};
 use std::io;
+#[cfg(not(windows))]
 use std::os::fd::{AsFd, BorrowedFd};
 use std::time::Instant;
 
@@ -86,6 +87,7 @@ impl Pipeline {
 }
 
 /// The socket, for waiting with `poll`. A response may already be in the pipeline's buffer: see [`Pipeline::has_response`].
+#[cfg(not(windows))]
 impl AsFd for Pipeline {
     fn as_fd(&self) -> BorrowedFd<'_> {
         self.connection.as_fd()

@@ -6,8 +6,8 @@
 
 use std::time::Duration;
 
-const PAUSE_MIN: Duration = Duration::from_millis(5);
-const PAUSE_MAX: Duration = Duration::from_millis(50);
+pub(crate) const PAUSE_MIN: Duration = Duration::from_millis(5);
+pub(crate) const PAUSE_MAX: Duration = Duration::from_millis(50);
 /// A node that returns `BUSY` is retried after a pause. After this many in a row, the client tries another node, which may know a newer
 /// leader.
 const BUSY_IN_A_ROW_MAX: u32 = 3;
@@ -29,6 +29,11 @@ impl Router {
     pub(crate) fn new(endpoints: Vec<String>) -> Router {
         assert!(!endpoints.is_empty(), "the builder refuses an empty list of endpoints");
         Router { endpoints, turn: 0, leader: None, tried: Vec::new(), pause: PAUSE_MIN, busy_in_a_row: 0 }
+    }
+
+    /// Returns a router that starts at the same node.
+    pub(crate) fn fork(&self) -> Router {
+        Router { turn: self.turn, leader: self.leader.clone(), ..Router::new(self.endpoints.clone()) }
     }
 
     pub(crate) fn endpoints(&self) -> &[String] {

@@ -1,5 +1,7 @@
 //! Builds transactions and decodes their results. Does no I/O.
 
+use crate::lease_id::LeaseId;
+use crate::protocol::coordination::LEASED;
 use crate::protocol::{NOT_SENT, Status, TXN_LIFE_MAX, TXN_RETURNS};
 use byteorder::{ByteOrder, LE};
 use std::time::Duration;
@@ -17,6 +19,10 @@ pub struct Transaction {
     writes: Parts,
     reads: Parts,
     otherwise: Parts,
+    /// The first lease that a write names.
+    lease: Option<LeaseId>,
+    returns_previous: bool,
+    reads_optional: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -94,6 +100,13 @@ impl Transaction {
         self.write(1, key, value, ttl_millis(ttl))
     }
 
+    /// Stores a value that is deleted when the lease ends. If it has ended, the transaction fails with
+    /// [`Error::LeaseLost`](crate::Error::LeaseLost). A later write without the lease detaches the key from it.
+    pub fn set_leased(mut self, key: &[u8], value: &[u8], lease: LeaseId) -> Transaction {
+        self.lease.get_or_insert(lease);
+        self.write(1, key, value, LEASED + lease.get())
+    }
+
     /// Deletes the key if it exists.
     pub fn remove(self, key: &[u8]) -> Transaction {
         self.write(2, key, b"", 0)
@@ -110,6 +123,7 @@ impl Transaction {
     }
 
     fn write(mut self, kind: u8, key: &[u8], value: &[u8], ttl_ms: u64) -> Transaction {
+        self.returns_previous |= kind & TXN_RETURNS != 0;
         self.writes.push(&[&[kind], &length(key), &length(value), &ttl_ms.to_le_bytes(), key, value]);
         self
     }
@@ -130,6 +144,31 @@ impl Transaction {
     pub fn otherwise(mut self, key: &[u8]) -> Transaction {
         self.otherwise.push(&[&[1], &length(key), key]);
         self
+    }
+
+    /// Accepts [`Transacted::Done`] without any key states if the writes took effect but the response was lost. Without this, that case
+    /// is an [`Error::Unknown`](crate::Error::Unknown).
+    pub fn reads_optional(mut self) -> Transaction {
+        self.reads_optional = true;
+        self
+    }
+
+    pub(crate) fn has_writes(&self) -> bool {
+        self.writes.count > 0
+    }
+
+    pub(crate) fn lease(&self) -> Option<LeaseId> {
+        self.lease
+    }
+
+    /// Whether [`Transacted::Done`] has key states.
+    pub(crate) fn returns_keys(&self) -> bool {
+        self.returns_previous || self.reads.count > 0
+    }
+
+    /// Whether the transaction writes, and the caller relies on the key states of [`Transacted::Done`].
+    pub(crate) fn needs_keys(&self) -> bool {
+        self.has_writes() && self.returns_keys() && !self.reads_optional
     }
 
     /// Encodes the value field of the TXN request.

@@ -340,7 +340,8 @@ fn an_early_refusal_of_a_large_value_is_reported() {
             drained += read;
         }
     });
-    let outcome = client([&endpoint]).set(b"k", &vec![0; 48 << 20]);
+    let mut client = client([&endpoint]).settings().exactly_once(false).build().expect("good settings");
+    let outcome = client.set(b"k", &vec![0; 48 << 20]);
     assert!(matches!(&outcome, Err(Error::Refused { status: Status::BadRequest, .. })), "{outcome:?}");
     server.join().expect("the server saw what it expected");
 }

@@ -6,6 +6,8 @@ fn settings_that_cannot_work_are_refused() {
     assert!(usage(Client::builder()));
     assert!(usage(Client::builder().endpoints(["localhost"])));
     assert!(usage(Client::builder().endpoints(["localhost:1"]).timeout(Duration::ZERO)));
+    assert!(usage(Client::builder().endpoints(["localhost:1"]).session_ttl(Duration::from_millis(999))));
+    assert!(usage(Client::builder().endpoints(["localhost:1"]).session_ttl(Duration::from_secs(65_536))));
     assert!(Client::builder().endpoints(["localhost:1"]).build().is_ok());
 }
 

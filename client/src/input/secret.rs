@@ -2,7 +2,7 @@
 //! secret in that very form, so the form as written is always kept as a fallback.
 
 use super::text::{decode, unquote};
-use crate::client::Builder;
+use crate::builder::Builder;
 use crate::error::Error;
 use crate::protocol::{AUTH_LOGIN, Command, Status};
 use crate::user::SECRET_BYTES_MIN;

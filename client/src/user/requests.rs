@@ -32,7 +32,8 @@ impl Client {
         self.put_record(name, expected, &[])
     }
 
-    /// If the response is lost, retries once to learn the outcome. This is safe because at most one attempt can match the expected version.
+    /// If the outcome is unknown, as after a lost response without a session, retries once to learn it. This is safe because at most one
+    /// attempt can match the expected version.
     fn put_record(&mut self, name: &str, expected: u64, record: &[u8]) -> Result<u64, Error> {
         let value: [&[u8]; 3] = [&[AUTH_PUT], &expected.to_le_bytes(), record];
         let put = |client: &mut Client| client.perform(Command::Auth, name.as_bytes(), &value, decode_version);

@@ -3,10 +3,14 @@
 
 #![allow(dead_code)] // Each test binary uses its part.
 
-use apexkv_client::protocol::{RequestHeader, Status, encode_response};
+use apexkv_client::protocol::coordination::SESSION;
+use apexkv_client::protocol::{
+    EXTENDED, EXTENDED_REQUEST_HEADER, REQUEST_HEADER, RequestHeader, Status, encode_raw_response, encode_response,
+};
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::Receiver;
 use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -23,6 +27,8 @@ pub(crate) enum Act {
     SendAndDiscard(Vec<u8>),
     /// Keeps the connection open without a response.
     Silence,
+    /// Sends what arrives on this channel, until its sender is dropped. Then reads the next request.
+    Later(Receiver<Vec<u8>>),
 }
 
 type NodeScript = Arc<Mutex<dyn FnMut(&[u8], usize) -> Act + Send>>;
@@ -36,8 +42,18 @@ pub(crate) struct FakeNode {
 }
 
 impl FakeNode {
-    /// Starts a node. `script` gets each request and the number of earlier requests on all connections.
+    /// Starts a node. `script` gets each request and the number of earlier requests on all connections. Like release 0.1.0, the node
+    /// refuses to open a session, and the script does not see that request.
     pub(crate) fn start(script: impl FnMut(&[u8], usize) -> Act + Send + 'static) -> FakeNode {
+        FakeNode::listen(false, script)
+    }
+
+    /// Like [`FakeNode::start`], but the script also gets the SESSION requests.
+    pub(crate) fn with_sessions(script: impl FnMut(&[u8], usize) -> Act + Send + 'static) -> FakeNode {
+        FakeNode::listen(true, script)
+    }
+
+    fn listen(has_sessions: bool, script: impl FnMut(&[u8], usize) -> Act + Send + 'static) -> FakeNode {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a free port on this machine");
         let endpoint = listener.local_addr().expect("a bound listener has an address").to_string();
         let frames = Arc::new(Mutex::new(Vec::new()));
@@ -50,7 +66,7 @@ impl FakeNode {
                     return;
                 }
                 let (script, seen) = (script.clone(), seen.clone());
-                thread::spawn(move || socket.map(|socket| serve(socket, &script, &seen)));
+                thread::spawn(move || socket.map(|socket| serve(socket, has_sessions, &script, &seen)));
             }
         });
         FakeNode { endpoint, frames, stopped }
@@ -74,11 +90,15 @@ impl Drop for FakeNode {
     }
 }
 
-fn serve(mut socket: TcpStream, script: &NodeScript, seen: &Mutex<Vec<Vec<u8>>>) {
+fn serve(mut socket: TcpStream, has_sessions: bool, script: &NodeScript, seen: &Mutex<Vec<Vec<u8>>>) {
     while let Some(frame) = read_frame(&mut socket) {
         // The empty PING that a client sends on a new connection before a write.
         if frame == b"\x07\0\0\0\0\0\0\0\0" {
             let _ = socket.write_all(&response(Status::Ok, b""));
+            continue;
+        }
+        if frame[0] == SESSION | EXTENDED && !has_sessions {
+            let _ = socket.write_all(&reply_to(&frame, Status::BadRequest as u8, b"command 0x0f is not known to this server"));
             continue;
         }
         let before = {
@@ -90,6 +110,11 @@ fn serve(mut socket: TcpStream, script: &NodeScript, seen: &Mutex<Vec<Vec<u8>>>)
         match act {
             Act::Send(bytes) => {
                 if socket.write_all(&bytes).is_err() {
+                    return;
+                }
+            }
+            Act::Later(parts) => {
+                if parts.iter().any(|bytes| socket.write_all(&bytes).is_err()) {
                     return;
                 }
             }
@@ -113,12 +138,20 @@ fn serve(mut socket: TcpStream, script: &NodeScript, seen: &Mutex<Vec<Vec<u8>>>)
 }
 
 fn read_frame(socket: &mut TcpStream) -> Option<Vec<u8>> {
-    let mut frame = vec![0; 9];
+    let mut frame = vec![0; REQUEST_HEADER];
     socket.read_exact(&mut frame).ok()?;
-    let size = RequestHeader::parse(&frame).expect("nine bytes are a plain header").frame_bytes();
-    frame.resize(size, 0);
-    socket.read_exact(&mut frame[9..]).ok()?;
+    let (key_length, value_length) = RequestHeader::lengths(&frame).expect("nine bytes have the lengths");
+    let header = if frame[0] & EXTENDED == 0 { REQUEST_HEADER } else { EXTENDED_REQUEST_HEADER };
+    frame.resize(header + key_length as usize + value_length as usize, 0);
+    socket.read_exact(&mut frame[REQUEST_HEADER..]).ok()?;
     Some(frame)
+}
+
+/// The response to `request` with any status byte. It is extended if the request is.
+pub(crate) fn reply_to(request: &[u8], status: u8, payload: &[u8]) -> Vec<u8> {
+    let (mut bytes, header) = (Vec::new(), RequestHeader::parse(request).expect("a whole frame"));
+    encode_raw_response(&mut bytes, status, &[payload], header.extension.map(|extension| extension.request_id));
+    bytes
 }
 
 /// A plain response.
