@@ -124,7 +124,7 @@ fn this_release_reads_a_backup_of_5e1ee27_and_names_a_newer_one() {
     backup.restore(device.boot(), MEMBERS[0], &members(), &|_, _| {}).expect("restored");
     assert_eq!(contents(&device, MEMBERS[0], backup.last()), fixtures::legacy_keys("small"));
 
-    bytes[8] = 3;
+    bytes[8] = 4;
     let crc = crc32fast::hash(&bytes[..44]);
     bytes[44..48].copy_from_slice(&crc.to_le_bytes());
     assert!(matches!(open(&bytes), Err(Error::Directory(text)) if text.contains("a newer apexkv")));

@@ -76,6 +76,8 @@ fn an_upgrade_names_the_members_that_are_too_old_or_down() {
     assert_eq!(upgrade(&mut leading), CommandVerdict::Refused(text.to_owned()));
     // Node 3 goes silent, and its link stays open.
     [SECOND, THIRD].into_iter().for_each(|peer| levels.set(peer, 2));
+    let last = leading.node.replica.node().last().index;
+    follow(&mut leading, last, 1);
     leading.hangs = false;
     leading.pass(1_000);
     let text = "feature level 2 needs every member; down: n3:1 (start, replace or remove)";
