@@ -30,3 +30,6 @@ pub(crate) mod request;
 pub(crate) mod route;
 pub(crate) mod session;
 pub(crate) mod write;
+
+#[cfg(test)]
+mod tests;

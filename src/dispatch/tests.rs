@@ -1,18 +1,18 @@
 //! What the dispatcher hands to the Raft thread and the executor, neither of which answers here.
 
-use crate::dispatch::node::{Attached, Node};
+use crate::dispatch::node::{Attached, NodeContext};
 use crate::dispatch::pipeline::{Pipeline, Scope};
 use crate::dispatch::request::{Action, Request};
 use crate::dispatch::route::dispatch;
-use crate::executor::inbox::{Asker, Message, RaftInbox};
+use crate::executor::inbox::{Message, RaftInbox, ReplyTo};
 use crate::keyspace::args::Args;
 use crate::keyspace::command::flags::{BLIND, POINT};
-use crate::keyspace::command::{Call, Command, Keys};
+use crate::keyspace::command::{Call, Command, KeySpec};
 use crate::raft::EntryId;
 use crate::replica::event::Event;
 use crate::runtime::mailbox::{Receiver, unbounded};
 use crate::service::flusher::Flusher;
-use crate::service::memory::Memory;
+use crate::service::memory::ClientMemory;
 use crate::service::reply::Reply;
 use crate::service::reply_queue::fixture::{Collected, FORMAT, NoCluster};
 use crate::service::reply_queue::{Outlet, ReplyQueue};
@@ -23,16 +23,16 @@ use crate::storage::disk::simulated::SimulatedDisk;
 use crate::storage::files::record::{self, Operation};
 use crate::storage::index::store::Store;
 use crate::storage::log::jobs::{Completion, Job};
-use crate::storage::recovery::Opened;
-use crate::storage::recovery::directory::{Directory, Founding, FoundingMember};
-use crate::storage::repair::Attempt;
+use crate::storage::recovery::OpenedStorage;
+use crate::storage::recovery::directory::{BootstrapRecord, Directory, InitialMember};
+use crate::storage::repair::OpenOutcome;
 use std::sync::Arc;
 
 static SET: Command =
-    Command::new("set", 2, Keys::First, BLIND, |txn, args| txn.write(&[Operation::Set { key: &args[1], value: b"" }], |_| Reply::OK));
-static GET: Command = Command::new("get", 2, Keys::First, POINT, |txn, args| txn.get(&args[1]).map(|_| Reply::Nil));
+    Command::new("set", 2, KeySpec::First, BLIND, |txn, args| txn.write(&[Operation::Set { key: &args[1], value: b"" }], |_| Reply::OK));
+static GET: Command = Command::new("get", 2, KeySpec::First, POINT, |txn, args| txn.get(&args[1]).map(|_| Reply::Nil));
 /// A blind write that turns out to read.
-static SET_GET: Command = Command::new("set", 2, Keys::First, BLIND, |txn, args| txn.get(&args[1]).map(|_| Reply::Nil));
+static SET_GET: Command = Command::new("set", 2, KeySpec::First, BLIND, |txn, args| txn.get(&args[1]).map(|_| Reply::Nil));
 
 fn request(command: &'static Command, key: &str, timeout_ms: u32) -> Request<'static> {
     Request { action: Action::Call(Call { command, args: Args::from_parts(&[command.name, key]) }), format: FORMAT, timeout_ms }
@@ -41,10 +41,10 @@ fn request(command: &'static Command, key: &str, timeout_ms: u32) -> Request<'st
 /// A store that has applied this operation with index 1.
 fn store_with(operation: &Operation<'_>) -> Arc<Store> {
     let mut directory = Directory::open(SimulatedDisk::new(1).boot(), "n1:1").expect("a healthy disk");
-    let members = vec![FoundingMember { id: "n1:1".to_owned(), uuid: directory.identity().uuid }];
-    directory.found(&Founding { cluster: 1, members }).expect("a healthy disk");
-    let opened = directory.open_log(&Options { segment_bytes: 1 << 20, reserve_bytes: 0 }).and_then(Attempt::or_quarantine);
-    let Opened { mut log, mut applier, mut workers, store, .. } = opened.expect("a healthy disk");
+    let members = vec![InitialMember { id: "n1:1".to_owned(), uuid: directory.identity().uuid }];
+    directory.found(&BootstrapRecord { cluster: 1, members }).expect("a healthy disk");
+    let opened = directory.open_log(&Options { segment_bytes: 1 << 20, reserve_bytes: 0 }).and_then(OpenOutcome::or_quarantine);
+    let OpenedStorage { mut log, mut applier, mut workers, store, .. } = opened.expect("a healthy disk");
     let segment = workers.preparer.prepare(0).expect("space on the disk");
     let Ok(Completion::Listed(segment)) = workers.writer.run(Job::List(segment)) else { panic!("the segment is not listed") };
     log.add_prepared(segment);
@@ -59,19 +59,19 @@ fn store_with(operation: &Operation<'_>) -> Arc<Store> {
 
 /// A client of the leader of term 1, at leader time 1,000, with the inboxes of the Raft thread and the executor. The key `overdue` has
 /// expired.
-fn leader() -> (Pipeline, Receiver<Event<Asker>>, Receiver<Message>) {
+fn leader() -> (Pipeline, Receiver<Event<ReplyTo>>, Receiver<Message>) {
     let store = store_with(&Operation::SetWithLife { key: b"overdue", value: b"", life: 900 });
     let ((events, raft_inbox), (executor, executor_inbox)) = (unbounded(), unbounded());
-    let raft = RaftInbox { reads: events.clone(), events, gate: Arc::default() };
-    raft.gate.set_serving(1);
-    raft.gate.set_overdue(1_000);
+    let raft = RaftInbox { reads: events.clone(), events, read_index: Arc::default() };
+    raft.read_index.set_serving(1);
+    raft.read_index.set_overdue(1_000);
     let values = Values::new(store, Arc::default(), Arc::new(|error| panic!("{error}")));
     let attached = Attached { raft, executor, contested: Arc::default(), values }.into();
     let flusher = Flusher::new().expect("a descriptor");
-    let outlet = Arc::new(Outlet { metrics: Arc::default(), cluster: Arc::new(NoCluster), memory: Memory::new(1 << 30), flusher });
+    let outlet = Arc::new(Outlet { metrics: Arc::default(), cluster: Arc::new(NoCluster), memory: ClientMemory::new(1 << 30), flusher });
     let replies = Arc::new(ReplyQueue::new(1, Arc::new(Collected::default()), Arc::clone(&outlet)));
     let (shared, users, backups, is_stopping) = Default::default();
-    let node = Arc::new(Node { shared, outlet, users, tls: None, attached, backups, is_stopping });
+    let node = Arc::new(NodeContext { shared, outlet, users, tls: None, attached, backups, is_stopping });
     let mut pipeline = Pipeline::new(node, replies, Scope::Redirected);
     pipeline.begin(None);
     (pipeline, raft_inbox, executor_inbox)
