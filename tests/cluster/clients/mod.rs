@@ -11,6 +11,7 @@
 //! | `root_secret` | a follower that lacks the root secret |
 //! | `forwarding` | Redis clients of followers: wrong addresses, users, large values, subscribers |
 //! | `transactions` | scripts inside MULTI, and WATCH, across leader changes |
+//! | `leases`, `sessions` | LEASE and SESSION, frame by frame |
 //! | `expiry` | expired keys, while many keys expire |
 //! | `bulk` | backpressure, and the limits of one Redis command |
 //! | `role` | `--redis-role` |
@@ -19,10 +20,12 @@ mod bulk;
 mod expiry;
 mod forwarding;
 mod hostile;
+mod leases;
 mod limits;
 mod outsiders;
 mod role;
 mod root_secret;
+mod sessions;
 mod sizes;
 mod tls;
 mod transactions;

@@ -7,7 +7,7 @@
 //! | `proxy` | links between nodes that a test can partition or throttle |
 //! | `ledger` | writers, and a check that their acknowledged writes survive |
 //! | `files` | corrupting and copying files |
-//! | `redis` | a minimal Redis client |
+//! | `raw`, `redis` | minimal clients of the two protocols |
 //! | `small_disk` | a file system of a few megabytes |
 //! | `tool` | running the subcommands of the server binary |
 
@@ -16,6 +16,7 @@ pub(crate) mod ledger;
 pub(crate) mod node;
 mod ports;
 pub(crate) mod proxy;
+pub(crate) mod raw;
 pub(crate) mod redis;
 pub(crate) mod small_disk;
 pub(crate) mod tool;

@@ -36,7 +36,7 @@ fn a_malformed_payload_is_told_apart_from_one_of_a_newer_release() {
     assert_eq!(check(&[], |_| {}), Err(BadRecord::Malformed), "no operation");
     assert_eq!(check(&OPERATIONS, |payload| payload.truncate(payload.len() - 1)), Err(BadRecord::Malformed), "truncated");
     assert_eq!(check(&[OPERATIONS[0], OPERATIONS[0]], |_| {}), Err(BadRecord::Malformed), "a key written twice");
-    let keys: Vec<[u8; 2]> = (0..=MAX_OPERATIONS as u16).map(u16::to_be_bytes).collect();
+    let keys: Vec<[u8; 2]> = (0..=u16::MAX).map(u16::to_le_bytes).collect();
     let many: Vec<Operation<'_>> = keys.iter().map(|key| Operation::Remove { key }).collect();
     assert_eq!(check(&many[1..], |_| {}), Ok(()));
     assert_eq!(check(&many, |_| {}), Err(BadRecord::Malformed), "too many operations");
@@ -44,4 +44,21 @@ fn a_malformed_payload_is_told_apart_from_one_of_a_newer_release() {
         let newer = |payload: &mut Vec<u8>| payload.extend([code, 1, 2]);
         assert_eq!(check(&OPERATIONS, newer), Err(BadRecord::Unknown), "operation {code}");
     }
+}
+
+#[test]
+fn only_updates_of_existing_sessions_and_leases_are_exempt_from_shortages() {
+    use crate::storage::files::reserved::{lease_key, session_key};
+    let judge = |key: &[u8], version, more: &[Operation<'_>]| {
+        let mut records = Vec::new();
+        let update = [Operation::Check { key, version }, Operation::SetWithLife { key, value: b"", life: 9 }];
+        encode_operations(&mut records, &[&update, more].concat());
+        (may_add_values(&records), may_grow_index(&records))
+    };
+    assert_eq!(judge(&session_key(1), 5, &[Operation::Delete { key: b"k" }]), (false, false));
+    assert_eq!(judge(&session_key(1), 5, &[Operation::Set { key: b"k", value: b"" }]), (true, true));
+    assert_eq!(judge(&session_key(1), 0, &[]), (true, true));
+    assert_eq!(judge(&lease_key(1), 5, &[]), (true, false));
+    assert_eq!(judge(&lease_key(1), 0, &[]), (true, true));
+    assert_eq!(judge(b"k", 5, &[]), (true, true));
 }
