@@ -15,9 +15,9 @@ use crate::storage::files::record::{Change, MAX_BODY, Operation, encode_operatio
 /// A write that was just encoded.
 #[derive(Debug)]
 pub(crate) struct BlindProposal {
-    /// `None` if the command runs again with the outcome.
+    /// `None` if the reply needs values; the command then runs a second time to build it.
     pub(crate) reply: Option<WriteReply>,
-    /// The keys that the Raft thread looks up at the entry.
+    /// The keys that the Raft thread reads when it applies the entry.
     pub(crate) looks: Option<Box<TransactionReads>>,
     pub(crate) guards: Guards,
 }

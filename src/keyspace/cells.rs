@@ -26,7 +26,7 @@ pub(crate) struct Cell {
     pub(crate) state: CellState,
     /// Whether a command that was not rolled back has used it.
     pub(crate) is_used: bool,
-    /// The number of the last run that used it.
+    /// The number of the last command execution that used it.
     pub(crate) run: u64,
     /// Union-find parent: another cell of its group, or its own index.
     group: usize,

@@ -23,8 +23,8 @@ const RECORD_EVERY: u64 = 10_000;
 /// A new leader writes clock records more often: the interval is its time in office divided by this, but at least `RECORD_EVERY_MIN`.
 const RECORD_INTERVAL_DIVISOR: u64 = 4;
 const RECORD_EVERY_MIN: u64 = 100;
-/// The leader time is always less than this far ahead of the published one, however old that is. It is republished once it has advanced by
-/// a tenth of a second, and the tick in between adds at most a second.
+/// Upper bound on how far the published time lags the leader time. The time is republished once it has advanced by a tenth of a second,
+/// and the tick in between adds at most a second.
 const PUBLISHED_MAX: u64 = 2 * TICK_MAX;
 
 /// The leader time as a node knows it.

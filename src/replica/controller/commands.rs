@@ -105,7 +105,7 @@ fn admit(next: Option<Membership>, request: &JoinRequest) -> CommandVerdict {
 fn wait_for_node(view: &ClusterView<'_>, id: &str) -> CommandVerdict {
     let several = view.applicants.iter().filter(|request| request.id == id).count() > 1;
     if several {
-        return CommandVerdict::Waits(format!("several machines are called {id}: stop all but one"));
+        return CommandVerdict::Waits(format!("several nodes have the id {id}: stop all but one"));
     }
     let peers: Vec<&str> = view.membership.members.iter().take(3).map(|member| &*member.address).collect();
     CommandVerdict::Waits(format!("waiting for {id}: start it with an empty data directory and --id {id} --peers {}", peers.join(",")))
