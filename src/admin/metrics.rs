@@ -7,6 +7,7 @@ use crate::admin::status::{ClusterHandles, StatusView};
 use crate::raft::{RoleName, quorum};
 use crate::replica::position::Position;
 use crate::runtime::log_output;
+use crate::watch::node::Watches;
 use rustix::process::{Resource, getrlimit};
 use rustix::time::{ClockId, clock_gettime};
 use std::time::SystemTime;
@@ -22,6 +23,7 @@ pub(super) fn render(status: &StatusView, board: &StatsBoard) -> String {
     if let Some(member) = status.member.get() {
         add_cluster(&mut text, &position, member, board);
     }
+    status.watches.get().into_iter().for_each(|watches| add_watches(&mut text, watches));
     let (version, revision) = (env!("CARGO_PKG_VERSION"), option_env!("APEXKV_REVISION").unwrap_or("unknown"));
     let build = format!("build_info{{version=\"{version}\",revision=\"{}\"}}", label(revision));
     text.gauge(&build, "Version and revision of this node.", 1.0);
@@ -66,6 +68,14 @@ fn add_cluster(text: &mut MetricsText, position: &Position, member: &ClusterHand
     }
     text.gauge("keys", "Number of keys.", member.store.keys() as f64);
     text.gauge("index_bytes", "Memory used by the key index.", member.store.index_bytes() as f64);
+    text.gauge("leases", "Number of leases.", member.store.leases() as f64);
+    text.gauge("sessions", "Number of sessions for exactly-once writes.", member.store.sessions() as f64);
+    let history = member.store.history();
+    text.gauge("history_bytes", "Memory used by the history of changes.", history.bytes() as f64);
+    text.gauge("history_oldest_revision", "The first revision whose changes are still in the history.", history.oldest() as f64);
+    if let Some(committed) = &position.committed_members {
+        text.gauge("feature_level", "The feature level of the cluster.", f64::from(committed.membership.level));
+    }
     if position.role != Some(RoleName::Leader) {
         return;
     }
@@ -82,6 +92,15 @@ fn add_cluster(text: &mut MetricsText, position: &Position, member: &ClusterHand
         let up = u8::from(member.peers.alive(*node));
         text.gauge(&format!("raft_peer_up{{peer=\"{}\"}}", id(*node)), "Whether the link from a peer is open.", f64::from(up));
     }
+}
+
+fn add_watches(text: &mut MetricsText, watches: &Watches) {
+    let metrics = &watches.metrics;
+    text.counter("requests_total{command=\"watch\"}", "Well-formed requests, by command.", metrics.requests.get() as f64);
+    text.gauge("watches", "Number of open watches.", watches.count() as f64);
+    text.counter("watch_events_total", "Events sent to watchers.", metrics.events.get() as f64);
+    let help = "Times that a watcher was sent the whole state, because the history no longer had its next events.";
+    text.counter("watch_resyncs_total", help, metrics.resyncs.get() as f64);
 }
 
 /// Omits any metric that the operating system does not report.

@@ -99,6 +99,11 @@ impl Settings {
         self.added_flags().redis_role == RedisRole::Master
     }
 
+    /// Returns the memory limit of the history.
+    pub(crate) fn history_bytes(&self) -> u64 {
+        self.added_flags().history_bytes()
+    }
+
     fn check_added_flags(&self) -> Result<()> {
         self.added_flags().check(&self.flags()).map_err(|error| self.locate(error))
     }

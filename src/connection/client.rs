@@ -14,6 +14,7 @@ use crate::service::reply::Reply;
 use crate::service::reply_queue::Closed;
 use crate::service::session::ClientSession;
 use crate::service::users::caller::Principal;
+use crate::watch::node::Watches;
 use apexkv_client::protocol::Status;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
@@ -42,10 +43,11 @@ pub(crate) trait Forwarding {
     }
 }
 
-/// A node, and its links to the others once it has any.
+/// A node, its links to the others once it has any, and its watches once it serves any.
 pub(crate) struct Host {
     pub(crate) node: Arc<NodeContext>,
     pub(crate) forwarder: OnceLock<Arc<Forwarder>>,
+    pub(crate) watches: OnceLock<Arc<Watches>>,
 }
 
 impl Host {

@@ -3,6 +3,7 @@
 
 use crate::connection::client::{ConnectedClient, Forwarding};
 use crate::connection::input::ReceiveBuffer;
+use crate::connection::socket::ClientSocket;
 use crate::dispatch::pipeline::Scope;
 use crate::dispatch::request::Request;
 use crate::runtime::metrics::Metrics;
@@ -79,6 +80,12 @@ pub(crate) trait Protocol {
     }
 
     fn poll(&mut self, _client: &ConnectedClient) {}
+
+    /// Called before each receive, which blocks for at most `timeout`. A protocol that sends messages unasked does so here, until `socket`
+    /// has input. Returns false if the timeout has passed first.
+    fn wait_for_input(&mut self, _: &ConnectedClient, _socket: &ClientSocket, _timeout: Option<Duration>) -> Result<bool, Closed> {
+        Ok(true)
+    }
 
     /// Frees what can be recreated. Called when the client has been idle for a while.
     fn shrink(&mut self) {}

@@ -215,7 +215,8 @@ impl ReceiveLoop<'_> {
             } else if let Some(refused) = self.prepare_frame(frame_bytes, is_oversized)? {
                 return Ok(refused);
             }
-            let received = self.input.receive();
+            let has_input = self.protocol.wait_for_input(&self.client, self.connection.socket(), self.timeout)?;
+            let received = if has_input { self.input.receive() } else { Err(Errno::AGAIN) };
             self.receives = self.receives.wrapping_add(1);
             if self.receives % 16 == 1 {
                 self.connection.socket().processor().into_iter().for_each(|processor| self.connection.replies.set_processor(processor));

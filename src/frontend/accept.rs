@@ -22,6 +22,8 @@ pub(super) struct Port {
     pub(super) host: Arc<Host>,
     pub(super) protocols: Protocols,
     pub(super) members: Arc<Mutex<Vec<IpAddr>>>,
+    /// The file descriptors that clients may use. A connection with watches takes two.
+    pub(super) descriptors: usize,
     pub(super) connections: Arc<Connections<Connection>>,
 }
 
@@ -48,7 +50,8 @@ impl Port {
     /// Whether a new client from `address` gets a connection slot. If another client is evicted for it, waits until that one has closed.
     fn has_slot(&self, address: IpAddr) -> bool {
         let (limits, members) = (&self.host.node.shared.limits, self.members.lock());
-        let rules = SlotPolicy { slots: limits.connections_max, idle_min: limits.idle_time, members: &members };
+        let descriptors = self.descriptors.saturating_sub(self.host.watches.get().map_or(0, |watches| watches.connections()));
+        let rules = SlotPolicy { slots: limits.connections_max.min(descriptors), idle_min: limits.idle_time, members: &members };
         if rules.has_plenty(self.connections.count()) {
             return true;
         }

@@ -24,6 +24,7 @@ use crate::peers::Peers;
 use crate::replica::position::PublishedPosition;
 use crate::runtime::mailbox::unbounded;
 use crate::runtime::metrics::Metrics;
+use crate::runtime::system;
 use crate::runtime::threads::{join_thread, spawn};
 use crate::service::cluster::NodeView;
 use crate::service::flusher::Flusher;
@@ -33,6 +34,8 @@ use crate::service::session::SharedState;
 use crate::service::users::Users;
 use crate::service::values::Values;
 use crate::storage::compaction::snapshot::SnapshotMaker;
+use crate::watch::node::{WatchLimits, Watches};
+use crate::watch::notifier::Notifier;
 use parking_lot::Mutex;
 use std::net::{IpAddr, TcpListener};
 use std::sync::Arc;
@@ -68,10 +71,11 @@ impl Frontend {
         let FrontendConfig { listeners, protocols, tls, users, members, shared, memory, metrics, cluster } = config;
         metrics.connections_limit.set(shared.limits.connections_max as u64);
         let (limits, outlet) = (shared.limits.clone(), Arc::new(Outlet { metrics, cluster, memory, flusher: Flusher::new()? }));
-        let (attached, backups, is_stopping, forwarder) = Default::default();
+        let (attached, backups, is_stopping, forwarder, watches) = Default::default();
         let node =
             Arc::new(NodeContext { shared: Arc::new(shared), outlet: Arc::clone(&outlet), users, tls, attached, backups, is_stopping });
-        let port = Arc::new(Port { host: Arc::new(Host { node, forwarder }), protocols, members, connections: Connections::new() });
+        let (host, descriptors) = (Arc::new(Host { node, forwarder, watches }), system::client_files().max(limits.connections_max));
+        let port = Arc::new(Port { host, protocols, members, descriptors, connections: Connections::new() });
         let mut frontend = Frontend { port: Arc::clone(&port), acceptor: None, threads: Vec::new() };
         let stall_time = limits.stall_time;
         frontend.threads.push(spawn("client-flusher", move || outlet.flusher.run(stall_time, || outlet.memory.output.is_exhausted()))?);
@@ -106,6 +110,13 @@ impl Frontend {
     /// Enables backups, which are refused until then.
     pub(crate) fn serve_backups(&self, snapshots: SnapshotMaker) {
         assert!(self.node().backups.maker.set(snapshots).is_ok(), "the client port serves backups already");
+    }
+
+    /// Enables watches, which are refused until then. The Raft thread must tell the returned notifier when it has applied entries.
+    pub(crate) fn serve_watches(&self, values: Values, cluster: u128) -> Result<Notifier> {
+        let watches = Arc::new(Watches::new(values, cluster, self.node().outlet.memory.watch.clone(), WatchLimits::default()));
+        assert!(self.port.host.watches.set(Arc::clone(&watches)).is_ok(), "the client port serves watches already");
+        Notifier::start(watches)
     }
 
     /// Closes the listeners, lets open requests be answered for a short while, closes all connections and waits for their threads. Calling

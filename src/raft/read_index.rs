@@ -116,11 +116,18 @@ impl Node {
     }
 
     pub(super) fn send_heartbeat(&mut self, peer: NodeId) {
-        let Some(leadership) = self.leadership() else { return };
-        let Some(progress) = leadership.progress.get(&peer) else { return };
+        if let Some(heartbeat) = self.heartbeat_for(peer) {
+            self.send(peer, heartbeat);
+        }
+    }
+
+    /// Returns a heartbeat for `peer`, if this node leads it. The host may send one at any time.
+    pub(crate) fn heartbeat_for(&self, peer: NodeId) -> Option<Message> {
+        let leadership = self.leadership()?;
+        let progress = leadership.progress.get(&peer)?;
         let commit = self.commit.min(progress.matched);
         let round = leadership.rounds.latest;
-        self.send(peer, Message::Heartbeat { commit, round });
+        Some(Message::Heartbeat { commit, round })
     }
 
     /// Records a message from follower `from` in this term, which acknowledges ReadIndex round `round`.

@@ -3,6 +3,7 @@
 
 use crate::raft::EntryId;
 use crate::storage::compaction::merge::TombstonePass;
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 /// The state of one kind of maintenance task.
@@ -52,6 +53,10 @@ pub(crate) struct Maintenance {
     pub(crate) live_bytes: u64,
     /// The latest result of [`crate::storage::log::Log::disk_bytes`], which visits thousands of files.
     pub(crate) disk_bytes: u64,
+    /// The free space of the file system, if the host reports it.
+    pub(crate) free_bytes: Option<u64>,
+    /// For the merges whose inputs the history may still pin: when it must release them, and up to which revision that compacts it.
+    pub(super) history_releases: VecDeque<(u64, u64)>,
     pub(super) clearing_floor: bool,
     /// The vote floor that the manifest holds.
     pub(super) stored_floor: Option<EntryId>,

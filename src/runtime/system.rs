@@ -71,8 +71,17 @@ pub fn raise_open_files() {
 /// Raises the limit on open files. Returns how many are left for clients, and a description of the limit with its remedy.
 fn files_for_clients(reserved: usize) -> (usize, String) {
     raise_open_files();
-    let files = getrlimit(Resource::Nofile).current.map_or(usize::MAX, |files| usize::try_from(files).unwrap_or(usize::MAX));
+    let files = open_files_max();
     (files - reserved.min(files / 2), format!("the system allows {files} open files; raise ulimit -n for more"))
+}
+
+/// Returns how many file descriptors the current limit leaves for clients.
+pub(crate) fn client_files() -> usize {
+    open_files_max() - OWN_FILES.min(open_files_max() / 2)
+}
+
+fn open_files_max() -> usize {
+    getrlimit(Resource::Nofile).current.map_or(usize::MAX, |files| usize::try_from(files).unwrap_or(usize::MAX))
 }
 
 /// Returns how many threads are left for clients, which need one each, and a description of the limit with its remedy.

@@ -18,7 +18,7 @@ pub(crate) trait BlockedClient: Send + Sync {
     /// Sends more, and returns whether anything is left. Closes the connection if the client has read nothing for `stall`.
     fn flush(self: Arc<Self>, stall: Duration) -> bool;
 
-    /// Returns the number of unsent bytes.
+    /// Returns the number of unsent bytes in the output share.
     fn unsent(self: Arc<Self>) -> usize;
 
     /// Whether authentication is required and the client has not logged in.

@@ -55,6 +55,13 @@ pub(crate) const NAMES_BYTES_MAX: usize = SCAN_PAGE_BYTES;
 pub(crate) const CURSORS_MAX: usize = 16 << 10;
 pub(crate) const CURSORS_BYTES_MAX: usize = 16 << 20;
 
+// Watches on ranges of keys.
+
+/// They take turns on the connection's thread.
+pub(crate) const WATCHES_PER_CONNECTION_MAX: usize = 1_000;
+/// Each gets a message every 5 s, even if nothing changes.
+pub(crate) const WATCHES_MAX: usize = 100_000;
+
 // Scripts.
 
 /// Compilation cannot be interrupted, and its time can be quadratic in the length of the script.

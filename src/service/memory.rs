@@ -1,4 +1,4 @@
-//! The node's memory for clients: one total, divided into four fixed shares.
+//! The node's memory for clients: one total, divided into four fixed shares, and an eighth of it again for watches.
 //!
 //! | share | holds | when it is exhausted |
 //! |---|---|---|
@@ -6,6 +6,7 @@
 //! | in flight | requests that wait for the Raft thread or the executor | further requests wait |
 //! | output | unsent replies | reads wait, and the slowest client is evicted |
 //! | session | MULTI, WATCH and subscriptions | the command is refused |
+//! | watch | watches on ranges of keys, and their unsent messages | watches wait, and the watcher that is blocked longest is evicted |
 //!
 //! A request acquires input memory before in-flight memory. The executor, the Raft thread and the readers of forwarding links never wait
 //! for a share.
@@ -16,13 +17,14 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 
-/// The four shares.
+/// The shares.
 #[derive(Clone, Debug)]
 pub(crate) struct ClientMemory {
     pub(crate) input: Arc<InputBudget>,
     pub(crate) in_flight: Arc<AdmissionControl>,
     pub(crate) output: Share,
     pub(crate) session: Share,
+    pub(crate) watch: Share,
 }
 
 impl ClientMemory {
@@ -34,6 +36,7 @@ impl ClientMemory {
             in_flight: Arc::new(AdmissionControl::new(eighth)),
             output: Share::new(3 * eighth, Arc::default()),
             session: Share::new(2 * eighth, Arc::default()),
+            watch: Share::new(eighth, Arc::default()),
         }
     }
 }
@@ -48,6 +51,10 @@ pub(crate) struct Share {
 impl Share {
     pub(crate) fn new(limit: usize, used: Arc<AtomicUsize>) -> Share {
         Share { limit, used }
+    }
+
+    pub(crate) fn limit(&self) -> usize {
+        self.limit
     }
 
     pub(crate) fn is_exhausted(&self) -> bool {
@@ -92,6 +99,15 @@ impl Reservation {
             self.resize(self.bytes - bytes);
         }
         fits
+    }
+
+    /// Adds `bytes` unless the share is exhausted already, and returns whether it did. So any size succeeds in the end, and the limit is
+    /// exceeded by at most one such addition.
+    pub(crate) fn grow_unless_exhausted(&mut self, bytes: usize) -> bool {
+        let Share { limit, used } = &self.share;
+        let has_grown = used.try_update(Relaxed, Relaxed, |used| (used <= *limit).then_some(used + bytes)).is_ok();
+        self.bytes += if has_grown { bytes } else { 0 };
+        has_grown
     }
 
     /// Sets the reservation to `bytes`, even if that exceeds the limit.

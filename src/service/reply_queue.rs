@@ -14,7 +14,7 @@ use crate::runtime::metrics::Metrics;
 use crate::service::cluster::NodeView;
 use crate::service::flusher::{BlockedClient, Flusher};
 use crate::service::format::{Encoded, ReplyFormat};
-use crate::service::memory::ClientMemory;
+use crate::service::memory::{ClientMemory, Share};
 use crate::service::reply::Reply;
 use crate::service::slots::{ReplySlot, ReplySlots, Wait};
 use parking_lot::Mutex;
@@ -91,9 +91,18 @@ struct QueueState {
     /// Whether the flusher is watching this queue.
     watched: bool,
     waiter: Option<(Wait, Thread)>,
-    /// The bytes that are charged to the output share.
+    /// The bytes that are charged to [`QueueState::share`].
     charged: usize,
+    /// See [`ReplyQueue::dedicate_to_watches`].
+    has_watches: bool,
     finishing: bool,
+}
+
+impl QueueState {
+    /// The share that holds the unsent bytes.
+    fn share<'a>(&self, memory: &'a ClientMemory) -> &'a Share {
+        if self.has_watches { &memory.watch } else { &memory.output }
+    }
 }
 
 enum DeferredChange {
@@ -163,7 +172,7 @@ impl ReplyQueue {
             Some(mut state) => {
                 self.apply_backlog(&mut state);
                 state.slots.push(slots);
-                state.slots.sends_first = state.slots.sends_first && self.may_send_first();
+                state.slots.sends_first = state.slots.sends_first && self.may_send_first(&state);
                 if state.slots.sends_first && state.blocked.is_some() {
                     // The stall timeout starts only when the client has finished sending.
                     state.blocked = Some(Instant::now());
@@ -226,7 +235,7 @@ impl ReplyQueue {
                 // Any wait may depend on the client reading: the executor runs no commands of a client with many unsent replies.
                 let is_not_reading = state.blocked.is_some_and(|since| since.elapsed() >= SENDS_FIRST_TIME);
                 let sends_first = state.slots.sends_first || is_not_reading && self.sink.has_input();
-                state.slots.sends_first = sends_first && self.may_send_first();
+                state.slots.sends_first = sends_first && self.may_send_first(state);
                 let done = self.result_of(wait, state);
                 state.waiter = done.is_none().then(|| (wait, std::thread::current()));
                 (done, state.blocked.is_some())
@@ -251,8 +260,16 @@ impl ReplyQueue {
         (state.slots.satisfies(wait) && (wait != Wait::Drained || self.sink.buffered() == 0)).then_some(Ok(()))
     }
 
-    fn may_send_first(&self) -> bool {
-        !self.outlet.memory.output.is_above(4)
+    fn may_send_first(&self, state: &QueueState) -> bool {
+        !state.has_watches && !self.outlet.memory.output.is_above(4)
+    }
+
+    /// From now on, charges unsent bytes to the share of the watches, so that a slow watcher holds up no other client.
+    pub(crate) fn dedicate_to_watches(self: &Arc<Self>) {
+        self.with_state(|state| {
+            state.share(&self.outlet.memory).replace(std::mem::take(&mut state.charged), 0);
+            state.has_watches = true;
+        });
     }
 
     /// Resumes sending after the sink has become writable.
@@ -365,7 +382,7 @@ impl ReplyQueue {
             self.outlet.flusher.watch(Arc::clone(self) as Arc<dyn BlockedClient>);
         }
         let unsent = if state.slots.is_closed() { 0 } else { state.slots.unsent() + self.sink.buffered() };
-        self.outlet.memory.output.replace(std::mem::replace(&mut state.charged, unsent), unsent);
+        state.share(&self.outlet.memory).replace(std::mem::replace(&mut state.charged, unsent), unsent);
         if state.waiter.as_ref().is_some_and(|(wait, _)| self.result_of(*wait, state).is_some())
             && let Some((_, thread)) = state.waiter.take()
         {
@@ -400,7 +417,7 @@ impl BlockedClient for ReplyQueue {
     }
 
     fn unsent(self: Arc<Self>) -> usize {
-        self.with_state(|state| state.charged)
+        self.with_state(|state| if state.has_watches { 0 } else { state.charged })
     }
 
     fn is_unauthenticated(&self) -> bool {
@@ -415,7 +432,8 @@ impl BlockedClient for ReplyQueue {
 
 impl Drop for ReplyQueue {
     fn drop(&mut self) {
-        self.outlet.memory.output.replace(self.state.get_mut().charged, 0);
+        let state = self.state.get_mut();
+        state.share(&self.outlet.memory).replace(state.charged, 0);
     }
 }
 

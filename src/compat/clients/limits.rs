@@ -109,6 +109,8 @@ impl ClientLimits {
             in_flight: Arc::new(AdmissionControl::new(self.in_flight_bytes)),
             output: Share::new(self.unsent_bytes_total, Arc::default()),
             session: Share::new(SESSION_BYTES_MAX, Arc::clone(&self.queued)),
+            // An embedded port serves no watches.
+            watch: Share::new(0, Arc::default()),
         }
     }
 }

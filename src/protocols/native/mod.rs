@@ -7,6 +7,7 @@
 //! | `admin`, `backup` | logins, users and members; backups |
 //! | `coordination` | LEASE and SESSION |
 //! | `encode` | encodes replies |
+//! | `watch` | WATCH, and the connections that are dedicated to it |
 
 mod admin;
 mod backup;
@@ -16,14 +17,17 @@ mod encode;
 mod parse;
 mod transaction;
 mod update;
+mod watch;
 
 use crate::connection::client::{ConnectedClient, Forwarding};
 use crate::connection::input::ReceiveBuffer;
 use crate::connection::protocol::{Context, Decoded, Flow, Protocol};
+use crate::connection::socket::ClientSocket;
 use crate::dispatch::pipeline::Scope;
 use crate::dispatch::request::{Action, Request};
 use crate::protocols::native::backup::OpenBackup;
 use crate::protocols::native::parse::{FrameContent, LocalRequest, Parsed};
+use crate::protocols::native::watch::{DEDICATED, WatchConnection};
 use crate::service::fault::Fault;
 use crate::service::format::ReplyFormat;
 use crate::service::limits::timeout_ms;
@@ -32,14 +36,16 @@ use std::time::Duration;
 
 pub(crate) use parse::HEADER_WITH_ID;
 
-/// How often a connection checks whether its backup was abandoned.
-const BACKUP_POLL: Duration = Duration::from_secs(10);
+/// How often a connection checks whether its backup was abandoned, or frees the buffers of its watches.
+const POLL_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The state of one connection.
 #[derive(Default)]
 pub(crate) struct Native {
     local: Option<(LocalRequest, ReplyFormat, u32)>,
     backup: Option<OpenBackup>,
+    /// Set once the connection is dedicated to watches.
+    watches: Option<WatchConnection>,
 }
 
 impl Forwarding for Native {}
@@ -56,6 +62,10 @@ impl Protocol for Native {
         };
         let timeout_ms = if deadline_ms > 0 { deadline_ms } else { timeout_ms(context.shared.limits.request_timeout) };
         let action = match shape {
+            Ok(_) if self.watches.is_some() && !watch::may_follow(input[0]) => {
+                context.metrics.requests_refused.increment();
+                Action::Done(Fault::from(DEDICATED).into())
+            }
             Ok(FrameContent::Action(action)) => action,
             Ok(FrameContent::Local(local)) => {
                 self.local = Some((local, format, timeout_ms));
@@ -71,6 +81,9 @@ impl Protocol for Native {
 
     fn run_local(&mut self, client: &mut ConnectedClient, _: &mut ReceiveBuffer) -> Result<Flow, Closed> {
         let (local, format, timeout_ms) = self.local.take().expect("a local request was decoded");
+        if let LocalRequest::Watch(command) = local {
+            return watch::run(&mut self.watches, client, format, command).map(|()| Flow::Continue);
+        }
         let request = |command| Request { action: admin::call(command), format, timeout_ms };
         if let LocalRequest::Login(candidate) = &local {
             return admin::log_in(client, self, candidate, request(&admin::CHECK_LOGIN));
@@ -89,7 +102,9 @@ impl Protocol for Native {
             LocalRequest::Member(order) => admin::member(client.node(), order),
             LocalRequest::OpenBackup => backup::open(&mut self.backup, client, &permissions, timeout_ms)?,
             LocalRequest::BackupPart { id, position } => backup::part(&mut self.backup, id, position),
-            LocalRequest::Login(_) | LocalRequest::Coordination(_) => unreachable!("these need no admin, and are handled above"),
+            LocalRequest::Login(_) | LocalRequest::Coordination(_) | LocalRequest::Watch(_) => {
+                unreachable!("these need no admin, and are handled above")
+            }
         };
         client.reply(format, reply.unwrap_or_else(Into::into));
         Ok(Flow::Continue)
@@ -108,7 +123,11 @@ impl Protocol for Native {
     }
 
     fn poll_interval(&self) -> Option<Duration> {
-        self.backup.as_ref().map(|_| BACKUP_POLL)
+        (self.backup.is_some() || self.watches.as_ref().is_some_and(WatchConnection::has_watches)).then_some(POLL_INTERVAL)
+    }
+
+    fn wait_for_input(&mut self, client: &ConnectedClient, socket: &ClientSocket, timeout: Option<Duration>) -> Result<bool, Closed> {
+        self.watches.as_mut().map_or(Ok(true), |watches| watches.send_until_input(client, socket, timeout))
     }
 
     fn poll(&mut self, _: &ConnectedClient) {

@@ -12,12 +12,13 @@ use crate::protocols::native::commands::{CAS, DEL, GET, GETV, PEEK, PEEK_BYTES, 
 use crate::protocols::native::coordination::{Coordination, FENCE};
 use crate::protocols::native::transaction;
 use crate::protocols::native::update::{UPDATE, UpdateOp};
+use crate::protocols::native::watch::WatchCommand;
 use crate::service::fault::Fault;
 use crate::service::limits::{Limits, USER_RECORD_BYTES_MAX};
 use crate::service::reply::Reply;
 use crate::service::users::caller::Principal;
 use crate::storage::files::reserved::is_reserved;
-use apexkv_client::protocol::coordination::{LEASE, SESSION, SESSION_FENCE, SESSION_QUERY};
+use apexkv_client::protocol::coordination::{LEASE, SESSION, SESSION_FENCE, SESSION_QUERY, WATCH};
 use apexkv_client::protocol::{
     AUTH_LIST, AUTH_LOGIN, AUTH_PUT, BACKUP_NEXT, BACKUP_OPEN, Command, EXTENDED, EXTENDED_REQUEST_HEADER, MAX_PING, REQUEST_HEADER,
     RequestHeader, request_crc,
@@ -62,6 +63,7 @@ pub(super) enum LocalRequest {
     Coordination(Coordination),
     OpenBackup,
     BackupPart { id: u64, position: u64 },
+    Watch(WatchCommand),
 }
 
 /// Parses the frame at the start of `bytes`. The checks follow the protocol's order: lengths, CRC, command, layout.
@@ -132,6 +134,7 @@ fn parse_content<'a>(header: &RequestHeader, frame: &'a [u8], context: &Context<
             LEASE => Coordination::parse_lease(value).map(coordination),
             SESSION if value == [SESSION_FENCE] && session.is_some() => Ok(call(&FENCE)),
             SESSION => Coordination::parse_session(value, session.map_or(0, |session| session.id)).map(coordination),
+            WATCH => WatchCommand::parse(header, key, value).map(|command| FrameContent::Local(LocalRequest::Watch(command))),
             other => Err(format!("command {other:#04x} is not known to this server (protocol version 1)").into()),
         };
     };

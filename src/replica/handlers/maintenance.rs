@@ -17,6 +17,10 @@ const QUIET_GAIN_DIVISOR: u64 = 2;
 /// On a full disk with many spare segments, the leader keeps entries for a lagging member only until it has accepted none for this many
 /// ticks. The member may be restarting or freeing space, and has no space for a snapshot.
 const RESTART_TICKS: u32 = 60_000;
+/// The history may keep the inputs of a merge on the disk for this long, for the previous values in them.
+const HISTORY_PIN_MS: u64 = 600_000;
+/// It keeps none while the disk has less free space than this many segments.
+const LOW_DISK_SEGMENTS: u64 = 16;
 
 impl<C: Clone> Replica<C> {
     /// Starts all maintenance that is due. `lagging` lists the followers that need a snapshot.
@@ -53,6 +57,8 @@ impl<C: Clone> Replica<C> {
                 self.node.compacted(retirement.last());
             }
             Completion::Merged(_) => {
+                let release = (self.now + HISTORY_PIN_MS, self.applier.store().history().pins_dropped());
+                self.maintenance.history_releases.push_back(release);
                 self.maintenance.merge.running = false;
                 self.maintenance.check_at = self.now;
             }
@@ -105,14 +111,15 @@ impl<C: Clone> Replica<C> {
 
     /// Periodically checks all files: requests scrubs and merges, and retires old segments from the log.
     fn check_files(&mut self) {
-        if self.now < self.maintenance.check_at {
+        // The next merge may need the space of the files that the history releases.
+        if self.now < self.maintenance.check_at || !self.release_dropped_files() {
             return;
         }
         self.maintenance.check_at = self.now + self.limits.merge_look_ms;
         self.request_scrub();
         (self.maintenance.file_bytes, self.maintenance.live_bytes) = self.log.file_bytes();
         self.maintenance.disk_bytes = self.log.disk_bytes();
-        self.actions.discard.add(self.log.take_discardable());
+        self.actions.discard.add(self.log.take_unpinned());
         self.reclaim_space();
         self.seal_if_quiet();
         if !self.maintenance.retiring {
@@ -130,6 +137,19 @@ impl<C: Clone> Replica<C> {
             self.maintenance.merge.running = true;
             self.actions.merge = Some(job);
         }
+    }
+
+    /// Compacts the history past the changes that pin the inputs of old merges, or of all merges if the disk is low. Returns false while
+    /// chunks are left to free.
+    fn release_dropped_files(&mut self) -> bool {
+        let is_low = self.preparing.is_disk_full()
+            || self.log.merges_lack_room()
+            || self.maintenance.free_bytes.is_some_and(|free| free < LOW_DISK_SEGMENTS * self.log.usual_bytes());
+        let history = self.applier.store().history();
+        while let Some((_, revision)) = self.maintenance.history_releases.pop_front_if(|(at, _)| is_low || *at <= self.now) {
+            history.compact(revision);
+        }
+        !history.trim()
     }
 
     /// Whether writes are too few to drive compaction. A full disk has rules of its own.

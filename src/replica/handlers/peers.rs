@@ -1,7 +1,8 @@
-//! Handles Raft messages from peers, and changes of the links to them.
+//! Handles Raft messages from peers, and changes of the links to them. Announces the commit index to followers.
 
-use crate::raft::{Message, NodeId};
+use crate::raft::{Envelope, Message, NodeId};
 use crate::replica::Replica;
+use crate::replica::actions::Outgoing;
 use crate::replica::event::{Incoming, LinkChange};
 use crate::storage::files::record;
 
@@ -30,6 +31,35 @@ impl<C: Clone> Replica<C> {
         records.drain(..skip);
         self.clock.time.appended(term);
         self.stage(records);
+    }
+
+    /// Limits the commit index in the outgoing messages to the applied index, and adds the heartbeats that announce it. Reads use the
+    /// leader's applied state, so a follower that is ahead of it could send a watcher an event that the next read contradicts.
+    pub(crate) fn announce_commit(&mut self) {
+        let (node, announcer, applied) = (&self.node, &mut self.announcer, self.applier.applied());
+        let limit = |message: &mut Message| {
+            let (commit, verified) = match message {
+                Message::Append { prev, entries, commit, .. } => (commit, prev.index + entries.count()),
+                Message::Heartbeat { commit, .. } => (commit, u64::MAX),
+                _ => return None,
+            };
+            *commit = applied.min(*commit);
+            Some(verified.min(*commit))
+        };
+        for Outgoing { envelope, .. } in &mut self.actions.send {
+            if let Some(index) = limit(&mut envelope.message) {
+                announcer.note_sent(envelope.to, index);
+            }
+        }
+        announcer.retain(|peer| node.matched(peer).is_some());
+        for &to in node.config().voters.iter().chain(&node.config().learners) {
+            if let Some(mut message) = node.heartbeat_for(to)
+                && limit(&mut message).is_some_and(|index| announcer.is_due(to, index, applied == node.last().index, self.now))
+            {
+                let envelope = Envelope { from: node.id(), to, term: node.term(), message };
+                self.actions.send.push(Outgoing { envelope, records: Vec::new() });
+            }
+        }
     }
 
     pub(crate) fn on_link(&mut self, peer: NodeId, change: LinkChange) {

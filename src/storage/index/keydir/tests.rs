@@ -20,7 +20,7 @@ fn it_behaves_like_an_ordered_map() {
         let key: Box<[u8]> = format!("{:x}", random.next_u32() % 5_000).into_bytes().into();
         match random.random_range(0..3) {
             0 => {
-                assert_eq!(keydir.remove(&key).map(|value| value.version), model.remove(&key), "seed {seed}");
+                assert_eq!(keydir.remove(&key).map(|(value, _)| value.version), model.remove(&key), "seed {seed}");
             }
             _ => {
                 keydir.put(&key, value(version), 0);

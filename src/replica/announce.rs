@@ -1,0 +1,78 @@
+//! Decides when the leader sends a heartbeat only to announce its commit index, which the watches of a follower wait for.
+//!
+//! Under load the next append carries the index, so the leader waits for one. When writes are far apart, that wait only delays events.
+//! So after waiting in vain a few times in a row, the leader announces immediately for a while, and then tries waiting again.
+
+use crate::raft::NodeId;
+use std::collections::BTreeMap;
+
+/// How long a new commit index waits for a message that carries it, in milliseconds.
+const WAIT_MS: u64 = 2;
+/// After this many vain waits in a row, [`IMMEDIATE_ANNOUNCEMENTS`] are sent without one.
+const VAIN_WAITS_MAX: u32 = 2;
+const IMMEDIATE_ANNOUNCEMENTS: u32 = 512;
+
+#[derive(Debug, Default)]
+struct Follower {
+    /// The highest index that the messages to it allow it to apply.
+    announced: u64,
+    /// When it gets a heartbeat, unless another message reaches it first.
+    due_at: Option<u64>,
+}
+
+/// What the leader has announced to each follower. Lost messages are made up for by the regular heartbeats.
+#[derive(Debug, Default)]
+pub(crate) struct CommitAnnouncer {
+    followers: BTreeMap<NodeId, Follower>,
+    vain_waits: u32,
+    /// When the last vain wait ended. Followers that have waited together count once.
+    vain_at: u64,
+    immediate_left: u32,
+}
+
+impl CommitAnnouncer {
+    /// Records a message that lets `peer` apply the entries up to `index`.
+    pub(crate) fn note_sent(&mut self, peer: NodeId, index: u64) {
+        let follower = self.followers.entry(peer).or_default();
+        if index > follower.announced {
+            follower.announced = index;
+            if follower.due_at.take().is_some() {
+                (self.vain_waits, self.immediate_left) = (0, 0);
+            }
+        }
+    }
+
+    /// Whether `peer`, which could apply the entries up to `index`, must be sent a heartbeat now. `is_idle`: no write is in flight.
+    pub(crate) fn is_due(&mut self, peer: NodeId, index: u64, is_idle: bool, now: u64) -> bool {
+        let follower = self.followers.entry(peer).or_default();
+        if index <= follower.announced {
+            follower.due_at = None;
+            return false;
+        }
+        if is_idle && self.immediate_left > 0 {
+            self.immediate_left -= 1;
+        } else if now < *follower.due_at.get_or_insert(now + WAIT_MS) {
+            return false;
+        } else if now >= self.vain_at + WAIT_MS {
+            (self.vain_waits, self.vain_at) = (VAIN_WAITS_MAX.min(self.vain_waits + 1), now);
+            if self.vain_waits == VAIN_WAITS_MAX {
+                self.immediate_left = IMMEDIATE_ANNOUNCEMENTS;
+            }
+        }
+        *follower = Follower { announced: index, due_at: None };
+        true
+    }
+
+    /// Forgets the followers for which `is_follower` is false.
+    pub(crate) fn retain(&mut self, is_follower: impl Fn(NodeId) -> bool) {
+        self.followers.retain(|peer, _| is_follower(*peer));
+    }
+
+    /// Milliseconds until the next heartbeat is due.
+    pub(crate) fn ms_to_deadline(&self, now: u64) -> u64 {
+        self.followers.values().filter_map(|follower| follower.due_at).min().map_or(u64::MAX, |at| at.saturating_sub(now))
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,284 @@
+//! The history: the recent changes of clients' keys, in memory, for watches and for reads at an earlier revision. A *revision* is a log
+//! index. A change holds its key and the locations of the values before and after it, not the values.
+//!
+//! Each apply slice publishes one immutable chunk, which pins the files that it points into. So readers must not keep a [`Change`], or a
+//! [`Located`] from one, while they wait for a client: a full disk could not reclaim that space.
+//!
+//! All changes from the revision [`History::oldest`] on are present. Earlier revisions are *compacted*.
+
+use crate::storage::files::location::Location;
+use crate::storage::files::reserved::is_reserved;
+use crate::storage::files::segment::Segment;
+use crate::storage::index::keydir::ValueEntry;
+use crate::storage::index::state::{AppliedState, Located};
+use parking_lot::RwLock;
+use smallvec::SmallVec;
+use std::collections::VecDeque;
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+/// The default memory limit: about 700,000 changes of short keys.
+pub(crate) const HISTORY_BYTES: u64 = 64 << 20;
+/// The maximum number of chunks that one [`History::trim`] frees.
+const FREED_CHUNKS_MAX: usize = 1024;
+/// The number of chunks that a reader takes per acquisition of the lock.
+const CHUNKS_PER_LOCK: usize = 16;
+/// What the allocator and the list of chunks need for a chunk, in addition to its contents.
+const CHUNK_OVERHEAD: usize = 96;
+/// The recorder keeps a buffer for keys of at most this size between slices.
+const KEPT_KEY_BYTES: usize = 256 << 10;
+
+/// The history no longer reaches back to the revision that a read needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Compacted;
+
+/// A value and its expiry field, or their absence.
+#[derive(Clone, Copy, Debug)]
+struct KeyState {
+    /// The version is 0 if the key is absent.
+    value: ValueEntry,
+    expires_at: u64,
+}
+
+impl KeyState {
+    fn of(state: Option<(ValueEntry, u64)>) -> KeyState {
+        let (value, expires_at) = state.unwrap_or((ValueEntry::new(0, Location::default(), 0, false), 0));
+        KeyState { value, expires_at }
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+struct StoredChange {
+    revision: u64,
+    /// Where the key is among the chunk's key bytes.
+    key_start: u32,
+    key_end: u32,
+    before: KeyState,
+    after: KeyState,
+}
+
+/// The changes of one apply slice, in revision order.
+#[derive(Debug)]
+struct Chunk {
+    changes: Box<[StoredChange]>,
+    keys: Box<[u8]>,
+    /// The files that the changes point into, ordered by number.
+    files: SmallVec<[Arc<Segment>; 2]>,
+}
+
+impl Chunk {
+    fn bytes(&self) -> u64 {
+        (size_of::<Chunk>() + CHUNK_OVERHEAD + size_of_val(&*self.changes) + self.keys.len() + size_of_val(&*self.files)) as u64
+    }
+}
+
+/// The change of one key by one entry. An entry changes no key twice.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Change<'a> {
+    chunk: &'a Chunk,
+    position: usize,
+}
+
+/// Names a change without pinning anything.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct ChangeId {
+    revision: u64,
+    position: usize,
+}
+
+impl<'a> Change<'a> {
+    fn stored(&self) -> &'a StoredChange {
+        &self.chunk.changes[self.position]
+    }
+
+    pub(super) fn id(&self) -> ChangeId {
+        ChangeId { revision: self.revision(), position: self.position }
+    }
+
+    pub(crate) fn revision(&self) -> u64 {
+        self.stored().revision
+    }
+
+    pub(crate) fn key(&self) -> &'a [u8] {
+        &self.chunk.keys[self.stored().key_start as usize..self.stored().key_end as usize]
+    }
+
+    /// The version that the key had before; 0 if it was absent.
+    pub(super) fn version_before(&self) -> u64 {
+        self.stored().before.value.version
+    }
+
+    /// The previous value; `None` if the key was created.
+    pub(crate) fn before(&self) -> Option<Located> {
+        self.pin(&self.stored().before)
+    }
+
+    /// The new value; `None` if the key was deleted.
+    pub(crate) fn after(&self) -> Option<Located> {
+        self.pin(&self.stored().after)
+    }
+
+    fn pin(&self, state: &KeyState) -> Option<Located> {
+        (state.value.version > 0).then(|| {
+            let files = &self.chunk.files;
+            let file = files.binary_search_by_key(&state.value.location.segment, |file| file.id());
+            Located::new(&state.value, state.expires_at, Arc::clone(&files[file.expect("a chunk pins the files of its changes")]))
+        })
+    }
+}
+
+/// Collects the changes of an apply slice.
+#[derive(Debug, Default)]
+pub(super) struct Recorder {
+    changes: Vec<StoredChange>,
+    keys: Vec<u8>,
+    /// The numbers of the files that the changes point into, with duplicates.
+    files: Vec<u32>,
+}
+
+impl Recorder {
+    /// Records that the entry `revision` changed a key. Each state is a value with its expiry field, or `None` for an absent key.
+    pub(super) fn record(&mut self, revision: u64, key: &[u8], before: Option<(ValueEntry, u64)>, after: Option<(ValueEntry, u64)>) {
+        if is_reserved(key) || before.is_none() && after.is_none() {
+            return;
+        }
+        for (value, _) in before.iter().chain(&after) {
+            // Most slices point into very few files.
+            if !self.files.iter().rev().take(4).any(|file| *file == value.location.segment) {
+                self.files.push(value.location.segment);
+            }
+        }
+        let offset = |keys: &[u8]| u32::try_from(keys.len()).expect("the entries of a slice have less than 4 GiB of keys");
+        let key_start = offset(&self.keys);
+        self.keys.extend_from_slice(key);
+        let (key_end, before, after) = (offset(&self.keys), KeyState::of(before), KeyState::of(after));
+        self.changes.push(StoredChange { revision, key_start, key_end, before, after });
+    }
+
+    /// Adds the recorded changes to `history`. `state` must have been locked since the first of them, so that their files are still there.
+    pub(super) fn publish(&mut self, state: &mut AppliedState, history: &History) {
+        let Some(last) = self.changes.last().map(|change| change.revision) else { return };
+        self.files.sort_unstable();
+        self.files.dedup();
+        let files = self.files.drain(..).map(|file| state.pin_for_history(file, last)).collect();
+        let chunk = Arc::new(Chunk { changes: self.changes[..].into(), keys: self.keys[..].into(), files });
+        self.changes.clear();
+        self.keys.clear();
+        self.keys.shrink_to(KEPT_KEY_BYTES);
+        history.bytes.fetch_add(chunk.bytes(), Relaxed);
+        history.chunks.write().list.push_back((last, chunk));
+    }
+}
+
+#[derive(Debug, Default)]
+struct Chunks {
+    /// Each chunk with its last revision. The first ones may be compacted and wait to be freed.
+    list: VecDeque<(u64, Arc<Chunk>)>,
+    oldest: u64,
+}
+
+impl Chunks {
+    /// The chunks with changes from `revision` on.
+    fn since(&self, revision: u64) -> Result<impl Iterator<Item = &(u64, Arc<Chunk>)>, Compacted> {
+        let first = self.list.partition_point(|(last, _)| *last < revision);
+        if revision < self.oldest { Err(Compacted) } else { Ok(self.list.range(first..)) }
+    }
+}
+
+/// The recent changes. Any thread reads them; only the thread that applies entries changes them.
+#[derive(Debug)]
+pub(crate) struct History {
+    chunks: RwLock<Chunks>,
+    bytes: AtomicU64,
+    limit: AtomicU64,
+    /// The last revision whose chunk pins a file that a merge has dropped.
+    pins_dropped: AtomicU64,
+}
+
+impl Default for History {
+    fn default() -> History {
+        let (chunks, bytes, pins_dropped) = Default::default();
+        History { chunks, bytes, limit: AtomicU64::new(HISTORY_BYTES), pins_dropped }
+    }
+}
+
+impl History {
+    /// The first revision whose changes are all present. It may be one beyond the last applied entry.
+    pub(crate) fn oldest(&self) -> u64 {
+        self.chunks.read().oldest
+    }
+
+    /// The allocated memory.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.bytes.load(Relaxed)
+    }
+
+    /// Sets the memory limit. The newest chunk stays even if it exceeds it.
+    pub(crate) fn set_limit(&self, bytes: u64) {
+        self.limit.store(bytes, Relaxed);
+    }
+
+    /// Visits the changes of the revisions `first ..= last` in order, until `visit` breaks. `last` must be applied. May fail after some
+    /// visits, but never in the middle of a revision.
+    pub(crate) fn read(&self, mut first: u64, last: u64, mut visit: impl FnMut(Change<'_>) -> ControlFlow<()>) -> Result<(), Compacted> {
+        while first <= last {
+            let chunks: SmallVec<[_; CHUNKS_PER_LOCK]> = self.chunks.read().since(first)?.take(CHUNKS_PER_LOCK).cloned().collect();
+            for (end, chunk) in &chunks {
+                for position in chunk.changes.partition_point(|change| change.revision < first)..chunk.changes.len() {
+                    let change = Change { chunk, position };
+                    if change.revision() > last || visit(change).is_break() {
+                        return Ok(());
+                    }
+                }
+                first = end + 1;
+            }
+            if chunks.len() < CHUNKS_PER_LOCK {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns [`Change::before`] of a change that was visited earlier.
+    pub(super) fn before(&self, id: ChangeId) -> Result<Option<Located>, Compacted> {
+        let chunks = self.chunks.read();
+        let (_, chunk) = chunks.since(id.revision)?.next().expect("a change is present until it is compacted");
+        Ok(Change { chunk, position: id.position }.before())
+    }
+
+    /// Compacts the revisions up to `last`, which must be applied. Their memory and files are released by [`History::trim`].
+    pub(crate) fn compact(&self, last: u64) {
+        let mut chunks = self.chunks.write();
+        chunks.oldest = chunks.oldest.max(last + 1);
+    }
+
+    /// Frees some of the chunks that are compacted or exceed the memory limit. Returns whether more are left to free.
+    pub(crate) fn trim(&self) -> bool {
+        for _ in 0..FREED_CHUNKS_MAX {
+            let is_needless = |chunks: &Chunks| {
+                let is_over_limit = self.bytes() > self.limit.load(Relaxed) && chunks.list.len() > 1;
+                is_over_limit || chunks.list.front().is_some_and(|(last, _)| *last < chunks.oldest)
+            };
+            if !is_needless(&self.chunks.read()) {
+                return false;
+            }
+            let mut chunks = self.chunks.write();
+            let Some((last, chunk)) = chunks.list.pop_front() else { return false };
+            chunks.oldest = chunks.oldest.max(last + 1);
+            drop(chunks);
+            self.bytes.fetch_sub(chunk.bytes(), Relaxed);
+        }
+        true
+    }
+
+    /// Records that a merge has dropped a file, which the chunks up to revision `last` may pin.
+    pub(super) fn note_dropped(&self, last: u64) {
+        self.pins_dropped.fetch_max(last, Relaxed);
+    }
+
+    /// The revision up to which the history must be compacted, so that it pins none of the files that were dropped so far.
+    pub(crate) fn pins_dropped(&self) -> u64 {
+        self.pins_dropped.load(Relaxed)
+    }
+}

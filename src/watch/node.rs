@@ -1,0 +1,196 @@
+//! What the watches of a node share: the registry, the freshness of the node's state, their limits and their memory. All times are
+//! milliseconds of one monotonic clock.
+
+use crate::runtime::metrics::Counter;
+use crate::service::fault::Fault;
+use crate::service::limits::{WATCHES_MAX, WATCHES_PER_CONNECTION_MAX};
+use crate::service::memory::{Reservation, Share};
+use crate::service::values::Values;
+use crate::storage::index::history_range::KeyRange;
+use crate::watch::registry::{Backlog, Mailbox, Registry, SlotId, Watcher};
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::SeqCst, fence};
+
+/// A node serves watches only while its state is at most this old.
+const AGE_MAX_MS: u64 = 5_000;
+/// When memory is exhausted, a client that has not read its last message for this long may be evicted.
+const BLOCKED_MIN_MS: u64 = 500;
+/// Approximate memory use of a watch, without its key.
+const WATCH_BYTES: usize = 400;
+
+const NO_MEMORY: &str = "this node has no memory left for watches; use fewer or shorter prefixes, or another node";
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct WatchLimits {
+    pub(crate) per_connection: usize,
+    pub(crate) per_node: usize,
+    /// A message ends with the revision, and a page before the key, that reaches this size.
+    pub(crate) message_bytes: usize,
+    pub(crate) page_keys: usize,
+    /// The changes that the notifier reads while it holds its lock once.
+    pub(crate) notify_changes: usize,
+}
+
+impl Default for WatchLimits {
+    fn default() -> WatchLimits {
+        let (per_connection, per_node) = (WATCHES_PER_CONNECTION_MAX, WATCHES_MAX);
+        WatchLimits { per_connection, per_node, message_bytes: 64 << 10, page_keys: 1_000, notify_changes: 1_024 }
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct WatchMetrics {
+    pub(crate) requests: Counter,
+    pub(crate) events: Counter,
+    pub(crate) resyncs: Counter,
+}
+
+/// The registry, and the memory of the watches in it.
+struct Registered {
+    registry: Registry,
+    memory: Reservation,
+}
+
+/// The watches of a node.
+pub(crate) struct Watches {
+    pub(super) values: Values,
+    pub(crate) cluster: u128,
+    pub(super) memory: Share,
+    pub(super) limits: WatchLimits,
+    pub(crate) metrics: WatchMetrics,
+    registered: Mutex<Registered>,
+    /// Copies of the registry's length and position, for threads that must not wait for its lock.
+    count: AtomicUsize,
+    position: AtomicU64,
+    /// The connections, by number.
+    watchers: Mutex<BTreeMap<u64, Arc<dyn Watcher>>>,
+    /// The latest time at which the state is known to have been up to date, plus one; 0 if there is none.
+    fresh_before: AtomicU64,
+    /// The last change of a user that the connections were woken for.
+    users: AtomicU64,
+}
+
+impl Watches {
+    /// `memory` holds the watches and their messages. The host charges it with those that are unsent.
+    pub(crate) fn new(values: Values, cluster: u128, memory: Share, limits: WatchLimits) -> Watches {
+        let registered = Mutex::new(Registered { registry: Registry::default(), memory: memory.reservation() });
+        let (metrics, count, position, watchers, fresh_before, users) = Default::default();
+        Watches { values, cluster, memory, limits, metrics, registered, count, position, watchers, fresh_before, users }
+    }
+
+    /// The number of watches.
+    pub(crate) fn count(&self) -> usize {
+        self.count.load(SeqCst)
+    }
+
+    /// The number of connections that have, or had, watches.
+    pub(crate) fn connections(&self) -> usize {
+        self.watchers.lock().len()
+    }
+
+    /// Whether [`Watches::notify`] has work. Takes no lock, so the Raft thread may call it.
+    pub(crate) fn has_unread(&self) -> bool {
+        // Pairs with the fence in `register`: either this thread sees the first watch, or that watch starts after the applied entries.
+        fence(SeqCst);
+        self.count() > 0 && self.position.load(SeqCst) < self.values.store.applied()
+    }
+
+    /// The notifier's step: marks the watches that the next changes concern, and wakes their connections. Returns whether there were any.
+    pub(crate) fn notify(&self) -> bool {
+        let store = &self.values.store;
+        let mut registered = self.registered.lock();
+        let progress = registered.registry.advance(store.history(), || store.applied(), self.limits.notify_changes);
+        self.position.store(registered.registry.position, SeqCst);
+        drop(registered);
+        progress.to_wake.iter().for_each(|watcher| watcher.wake());
+        progress.has_marked
+    }
+
+    /// Records the age of the node's state: the result of [`age_at`](crate::replica::age::age_at). An unknown age does not erase what was
+    /// known before, so a leader whose Raft thread pauses for a moment keeps its watches.
+    pub(crate) fn note_age(&self, now: u64, age: Option<u64>) {
+        match age.map(|age| (now + 1).saturating_sub(age)) {
+            None => self.fresh_before.store(0, SeqCst),
+            Some(time) if time > self.fresh_before.load(SeqCst) => _ = self.fresh_before.fetch_max(time, SeqCst),
+            Some(_) => {}
+        }
+    }
+
+    /// Whether the node's state has everything that was committed at `time`.
+    pub(super) fn is_fresh_at(&self, time: u64) -> bool {
+        self.fresh_before.load(SeqCst) > time
+    }
+
+    /// Whether the node may serve watches.
+    pub(super) fn may_serve(&self, now: u64) -> bool {
+        self.is_fresh_at(now.saturating_sub(AGE_MAX_MS))
+    }
+
+    /// Does what no change triggers; to be called several times per second. Wakes all connections if they may have to end watches, and
+    /// evicts the slowest ones while memory is exhausted.
+    pub(crate) fn supervise(&self, now: u64) {
+        let users = self.values.store.users();
+        let must_wake = (self.users.swap(users, SeqCst) != users || !self.may_serve(now)) && self.count() > 0;
+        if !must_wake && !self.memory.is_exhausted() {
+            return;
+        }
+        let watchers: Vec<Arc<dyn Watcher>> = self.watchers.lock().values().cloned().collect();
+        watchers.iter().filter(|_| must_wake).for_each(|watcher| watcher.wake());
+        let mut blocked: Vec<_> = watchers.iter().filter_map(|watcher| Some((watcher.blocked_since()?, watcher))).collect();
+        blocked.sort_by_key(|(since, _)| *since);
+        let slowest = blocked.iter().take_while(|(since, _)| since + BLOCKED_MIN_MS <= now && self.memory.is_exhausted());
+        slowest.for_each(|(_, watcher)| watcher.evict());
+    }
+
+    /// Adds a connection, and returns its number.
+    pub(super) fn connect(&self, watcher: Arc<dyn Watcher>) -> u64 {
+        let mut watchers = self.watchers.lock();
+        let number = watchers.last_key_value().map_or(0, |(last, _)| last + 1);
+        watchers.insert(number, watcher);
+        number
+    }
+
+    pub(super) fn disconnect(&self, number: u64) {
+        self.watchers.lock().remove(&number);
+    }
+
+    /// Registers a watch that has everything up to `seen`.
+    pub(super) fn register(&self, range: &KeyRange, seen: u64, mailbox: &Arc<Mailbox>, id: u64) -> Result<SlotId, Fault> {
+        let Registered { registry, memory } = &mut *self.registered.lock();
+        let (bytes, limit) = (memory.bytes() + bytes_of(range), self.limits.per_node);
+        if registry.len() >= limit {
+            return Err(Fault::overload(format!("this node has its maximum of {limit} watches; use another node, or shorter prefixes")));
+        }
+        // The other half is for messages, so that they never wait for memory that no eviction frees.
+        if bytes > self.memory.limit() / 2 {
+            return Err(Fault::overload(NO_MEMORY));
+        }
+        memory.resize(bytes);
+        if self.count.fetch_add(1, SeqCst) == 0 {
+            // The notifier does not run without watches.
+            fence(SeqCst);
+            registry.position = self.values.store.applied();
+            self.position.store(registry.position, SeqCst);
+        }
+        Ok(registry.add(range, seen.saturating_add(1), Arc::clone(mailbox), id))
+    }
+
+    pub(super) fn unregister(&self, range: &KeyRange, slot: SlotId) {
+        let Registered { registry, memory } = &mut *self.registered.lock();
+        registry.remove(range, slot);
+        memory.resize(memory.bytes() - bytes_of(range));
+        self.count.fetch_sub(1, SeqCst);
+    }
+
+    /// See [`Registry::take`].
+    pub(super) fn take_backlog(&self, range: &KeyRange, slot: SlotId) -> Backlog {
+        self.registered.lock().registry.take(range, slot)
+    }
+}
+
+/// The watch and its group each hold the key.
+fn bytes_of(range: &KeyRange) -> usize {
+    WATCH_BYTES + 2 * range.prefix().len()
+}

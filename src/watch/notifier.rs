@@ -1,0 +1,75 @@
+//! The notifier's thread. It runs [`Watches::notify`] after entries are applied, so that the Raft thread's work does not depend on the
+//! number of watches.
+
+use crate::error::Result;
+use crate::runtime::threads::{join_thread, spawn};
+use crate::service::clock::machine_time;
+use crate::watch::node::Watches;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+/// How often [`Watches::supervise`] runs, in milliseconds.
+const SUPERVISE_MS: u64 = 100;
+/// The pause after changes that nobody watches. Without it, idle watches would cost a context switch for each group of writes.
+const PAUSE: Duration = Duration::from_millis(1);
+
+/// The running thread. Dropping it stops it.
+pub(crate) struct Notifier {
+    watches: Arc<Watches>,
+    is_stopping: Arc<AtomicBool>,
+    thread: Option<JoinHandle<()>>,
+}
+
+impl Notifier {
+    pub(crate) fn start(watches: Arc<Watches>) -> Result<Notifier> {
+        let mut notifier = Notifier { watches: Arc::clone(&watches), is_stopping: Arc::default(), thread: None };
+        let is_stopping = Arc::clone(&notifier.is_stopping);
+        notifier.thread = Some(spawn("notifier", move || run(&watches, &is_stopping))?);
+        Ok(notifier)
+    }
+
+    pub(crate) fn watches(&self) -> &Arc<Watches> {
+        &self.watches
+    }
+
+    /// Wakes the thread if entries were applied while there are watches. Never blocks.
+    pub(crate) fn wake_if_behind(&self) {
+        self.thread.iter().filter(|_| self.watches.has_unread()).for_each(|thread| thread.thread().unpark());
+    }
+}
+
+impl Drop for Notifier {
+    fn drop(&mut self) {
+        self.is_stopping.store(true, SeqCst);
+        self.thread.take().inspect(|thread| thread.thread().unpark()).into_iter().for_each(join_thread);
+    }
+}
+
+/// Tells `watches` the age of the node's state, and returns the current time.
+pub(crate) fn refresh(watches: &Watches) -> u64 {
+    // In this order, the state never seems fresher than it is.
+    let now = machine_time();
+    watches.note_age(now, watches.values.time.age());
+    now
+}
+
+fn run(watches: &Watches, is_stopping: &AtomicBool) {
+    let mut supervise_at = 0;
+    while !is_stopping.load(SeqCst) {
+        let is_unwatched = watches.has_unread() && !watches.notify();
+        let now = machine_time();
+        if now >= supervise_at {
+            watches.supervise(refresh(watches));
+            supervise_at = now + SUPERVISE_MS;
+        }
+        if watches.has_unread() {
+            continue;
+        }
+        if is_unwatched {
+            std::thread::sleep(PAUSE);
+        }
+        std::thread::park_timeout(Duration::from_millis(supervise_at - now));
+    }
+}
