@@ -74,3 +74,6 @@ pub use {scan::decode_page, transaction::decode_transacted};
 // The name in release 0.1.0.
 #[doc(hidden)]
 pub use self::MemberRequest as MemberOrder;
+
+#[cfg(test)]
+mod fixture;

@@ -1,7 +1,7 @@
 //! Golden bytes of the protocol, which must never change. The CRCs were computed with an independent implementation.
 
-use apexkv_client::Transaction;
 use apexkv_client::protocol::*;
+use apexkv_client::{LeaseId, Transaction};
 use std::time::Duration;
 
 fn request(command: Command, key: &[u8], value: &[&[u8]]) -> Vec<u8> {
@@ -107,3 +107,10 @@ fn bytes_and_names_of_commands_and_statuses() {
 
 const REQUEST_CRC: u32 = 0xb876289a;
 const RESPONSE_CRC: u32 = 0xed1ff156;
+
+#[test]
+fn a_leased_write() {
+    let transaction = Transaction::new().set_leased(b"k", b"v", LeaseId::new(0x0102).expect("a valid id"));
+    assert_eq!(transaction.encode(), b"\0\0\x01\0\0\0\0\0\x01\x01\0\0\0\x01\0\0\0\x02\x01\0\0\0\0\0\x80kv");
+    assert_eq!((LeaseId::new(0), LeaseId::new(1 << 63)), (None, None));
+}

@@ -1,6 +1,12 @@
 //! The library behaviour that applications rely on: which node is tried, what is retried, and what each error means.
 
+#[path = "library/exactly_once.rs"]
+mod exactly_once;
 mod fake;
+#[path = "library/leases.rs"]
+mod leases;
+#[path = "library/watches.rs"]
+mod watches;
 
 use apexkv_client::protocol::{Command, Status};
 use apexkv_client::testing::MemoryNode;

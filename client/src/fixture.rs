@@ -1,0 +1,39 @@
+//! What several unit tests share: the exhaustive search of a model, and the items of a watch.
+
+use crate::watch::Item;
+use std::collections::HashSet;
+use std::hash::Hash;
+
+/// Whether long tests run all their cases, as in `make proof`.
+pub(crate) fn is_thorough() -> bool {
+    std::env::var_os("APEXKV_THOROUGH").is_some_and(|value| value == "1")
+}
+
+/// Visits every state that `next` can reach from `start`. Returns them all, or the first error of `check` with its state.
+pub(crate) fn search<S: Clone + Eq + Hash>(
+    start: S,
+    next: impl Fn(&S, &mut Vec<S>),
+    check: impl Fn(&S) -> Result<(), &'static str>,
+) -> Result<HashSet<S>, (&'static str, S)> {
+    let (mut seen, mut open) = (HashSet::new(), vec![start]);
+    while let Some(state) = open.pop() {
+        if seen.contains(&state) {
+            continue;
+        }
+        if let Err(violation) = check(&state) {
+            return Err((violation, state));
+        }
+        next(&state, &mut open);
+        seen.insert(state);
+    }
+    Ok(seen)
+}
+
+/// A key with the value `v`.
+pub(crate) fn put(key: &str, version: u64) -> Item {
+    Item { key: key.into(), value: Some(b"v".to_vec()), version, created: version }
+}
+
+pub(crate) fn deletion(key: &str, version: u64) -> Item {
+    Item { value: None, ..put(key, version) }
+}
