@@ -12,11 +12,13 @@
 //! | `forwarding` | Redis clients of followers: wrong addresses, users, large values, subscribers |
 //! | `transactions` | scripts inside MULTI, and WATCH, across leader changes |
 //! | `leases`, `sessions` | LEASE and SESSION, frame by frame |
+//! | `coordination` | the client library: exactly-once writes, watches and locks across failovers |
 //! | `expiry` | expired keys, while many keys expire |
 //! | `bulk` | backpressure, and the limits of one Redis command |
 //! | `role` | `--redis-role` |
 
 mod bulk;
+mod coordination;
 mod expiry;
 mod forwarding;
 mod hostile;
