@@ -2,6 +2,7 @@
 
 use crate::watch::Item;
 use std::collections::HashSet;
+use std::fmt::Debug;
 use std::hash::Hash;
 
 /// Whether long tests run all their cases, as in `make proof`.
@@ -9,19 +10,20 @@ pub(crate) fn is_thorough() -> bool {
     std::env::var_os("APEXKV_THOROUGH").is_some_and(|value| value == "1")
 }
 
-/// Visits every state that `next` can reach from `start`. Returns them all, or the first error of `check` with its state.
-pub(crate) fn search<S: Clone + Eq + Hash>(
+/// Visits every state that `next` can reach from `start`. Returns them all, or the first error of `check`, whose state it prints.
+pub(crate) fn search<S: Debug + Eq + Hash>(
     start: S,
     next: impl Fn(&S, &mut Vec<S>),
     check: impl Fn(&S) -> Result<(), &'static str>,
-) -> Result<HashSet<S>, (&'static str, S)> {
+) -> Result<HashSet<S>, &'static str> {
     let (mut seen, mut open) = (HashSet::new(), vec![start]);
     while let Some(state) = open.pop() {
         if seen.contains(&state) {
             continue;
         }
         if let Err(violation) = check(&state) {
-            return Err((violation, state));
+            eprintln!("{violation}: {state:?}");
+            return Err(violation);
         }
         next(&state, &mut open);
         seen.insert(state);

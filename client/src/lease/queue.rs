@@ -1,5 +1,5 @@
-//! The queue of a lock: one key `NAME/<lease id in hex>` for each holder and waiter, ordered by creation. Keys and order are those of etcd's
-//! Go client. Does no I/O.
+//! The queue of a lock: one key `NAME/<lease id in hex>` for each holder and waiter, ordered by creation. Keys and order are those of
+//! etcd's Go client. Does no I/O.
 
 use crate::lease_id::LeaseId;
 use crate::watch::Item;

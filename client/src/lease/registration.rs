@@ -21,8 +21,14 @@ use std::time::Duration;
 #[must_use = "dropping a registration deletes its key"]
 pub struct Registration {
     status: Arc<Mutex<Status>>,
-    /// The thread, which ends when the sender is dropped.
-    running: Option<(Sender<()>, JoinHandle<Result<(), Error>>)>,
+    running: Option<Running>,
+}
+
+#[derive(Debug)]
+struct Running {
+    /// Dropping it ends the thread.
+    stop: Sender<()>,
+    thread: JoinHandle<Result<(), Error>>,
 }
 
 #[derive(Debug, Default)]
@@ -54,7 +60,7 @@ impl Client {
         let (stop, stopped) = mpsc::channel();
         let work = move || client.revoke_lease(registrar.run(&stopped));
         match thread::Builder::new().name("apexkv-register".to_owned()).spawn(work) {
-            Ok(thread) => Ok(Registration { status, running: Some((stop, thread)) }),
+            Ok(thread) => Ok(Registration { status, running: Some(Running { stop, thread }) }),
             Err(error) => Err(Error::LeaseLost { lease, reason: format!("cannot start the thread that renews it: {error}") }),
         }
     }
@@ -77,7 +83,7 @@ impl Registration {
     }
 
     fn stop(&mut self) -> Result<(), Error> {
-        let Some((stop, thread)) = self.running.take() else { return Ok(()) };
+        let Some(Running { stop, thread }) = self.running.take() else { return Ok(()) };
         drop(stop);
         // Only the caller's observer can make the thread panic. The key then expires.
         thread.join().unwrap_or_else(|_| Err(Error::Usage("the client's observer has panicked".to_owned())))

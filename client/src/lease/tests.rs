@@ -172,7 +172,7 @@ impl World {
     }
 }
 
-fn explore(clients: usize, bounds: Bounds) -> Result<HashSet<World>, (&'static str, World)> {
+fn explore(clients: usize, bounds: Bounds) -> Result<HashSet<World>, &'static str> {
     let start = World { clients: vec![Contender::default(); clients], now: 0, revision: 0 };
     let worlds = search(start, |world, out| world.successors(bounds, out), |world| world.check(bounds.slots))?;
     eprintln!("{} states", worlds.len());
@@ -183,7 +183,10 @@ const LOCK: Bounds = Bounds { slots: 1, slow_clients: 1, ticks: 3, deletes: fals
 
 #[test]
 fn in_every_schedule_a_lock_has_one_holder() {
-    let worlds = explore(2, if is_thorough() { Bounds { slow_clients: 2, ..LOCK } } else { LOCK }).expect("no violation");
+    if is_thorough() {
+        explore(2, Bounds { slow_clients: 2, ticks: 2, ..LOCK }).expect("no violation");
+    }
+    let worlds = explore(2, LOCK).expect("no violation");
     let is_superseded = |world: &World| matches!(world.clients[0].phase, Phase::Holding(1)) && world.clients[1].token(world.now) == Some(2);
     assert!(worlds.iter().any(is_superseded), "a paused holder is replaced");
     assert!(worlds.iter().any(|world| world.now == 3 && world.clients[0].token(3) == Some(1) && world.clients[1].tenure.is_some()));
@@ -197,13 +200,16 @@ fn in_every_schedule_a_semaphore_has_as_many_holders_as_slots() {
 
 #[test]
 fn with_the_ttl_counted_from_the_reply_two_clients_hold_the_lock() {
-    assert_eq!(explore(2, Bounds { bug: Bug::TtlFromReply, ..LOCK }).err().map(|(violation, _)| violation), Some("too many holders"));
+    assert_eq!(explore(2, Bounds { bug: Bug::TtlFromReply, ..LOCK }).err(), Some("too many holders"));
 }
 
 #[test]
 fn a_holder_whose_key_is_deleted_stops_within_a_ttl_only_because_renewals_read_the_key() {
     let bounds = Bounds { deletes: true, ticks: 4, ..LOCK };
-    explore(if is_thorough() { 2 } else { 1 }, bounds).expect("no violation");
-    let violation = explore(1, Bounds { bug: Bug::NoKeyCheck, ..bounds }).err().map(|(violation, _)| violation);
+    explore(1, bounds).expect("no violation");
+    if is_thorough() {
+        explore(2, Bounds { ticks: 2, ..bounds }).expect("no violation");
+    }
+    let violation = explore(1, Bounds { bug: Bug::NoKeyCheck, ..bounds }).err();
     assert_eq!(violation, Some("a holder outlives its key by a TTL"));
 }

@@ -9,7 +9,7 @@ use std::time::Instant;
 pub enum Tls {}
 
 impl Tls {
-    pub(crate) fn shows_certificate(&self) -> bool {
+    pub(crate) fn has_client_certificate(&self) -> bool {
         match *self {}
     }
 }

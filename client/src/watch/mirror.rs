@@ -43,7 +43,8 @@ pub struct Changes {
     pub events: Vec<Event>,
     /// Whether changes were missed, because the node's history no longer has them or the cluster was replaced. The `events` are then the
     /// net differences: a put for each key that was written since, and a deletion at `revision` for each missing key that this watch has
-    /// reported. A watch that [began with the state](crate::WatchOptions::with_state) has reported all keys; otherwise compare with `state`.
+    /// reported. A watch that [began with the state](crate::WatchOptions::with_state) has reported all keys; otherwise compare with
+    /// `state`.
     pub resynchronized: bool,
     /// The whole range, if the watch begins with the state or was resynchronized.
     pub state: Option<Snapshot>,

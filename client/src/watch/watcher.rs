@@ -33,7 +33,8 @@ impl WatchOptions {
         WatchOptions { flags: WATCH_EXACT, ..WatchOptions::prefix(key) }
     }
 
-    /// Starts with the changes after this revision, such as that of a [`Snapshot`] or of an earlier watch. Revision 0 starts with the state.
+    /// Starts with the changes after this revision, such as that of a [`Snapshot`] or of an earlier watch. With 0, starts with the
+    /// state.
     pub fn after(mut self, revision: u64) -> WatchOptions {
         self.after = (revision > 0).then_some(revision);
         if revision == 0 { self.with_state() } else { self }

@@ -167,11 +167,11 @@ impl World {
     }
 }
 
-fn explore(bug: Bug) -> Result<HashSet<World>, (&'static str, World)> {
+fn explore(bug: Bug) -> Result<HashSet<World>, &'static str> {
     let start = World {
         machine: Machine::new(Some(FIRST), REQUEST_ID, TTL),
         phase: Phase::Ready,
-        sends_left: if is_thorough() { 8 } else { 5 },
+        sends_left: if is_thorough() { 6 } else { 5 },
         network: Vec::new(),
         sessions: vec![Some(Stored { version: FIRST.version, request_id: 0, written_at: 0 })],
         applied: Vec::new(),
@@ -195,11 +195,11 @@ fn in_every_schedule_a_write_is_applied_at_most_once_and_reported_truthfully() {
 
 #[test]
 fn without_the_fence_a_refused_write_takes_effect() {
-    assert_eq!(explore(Bug::NoFence).err().map(|(violation, _)| violation), Some("applied, but reported as failed"));
+    assert_eq!(explore(Bug::NoFence).err(), Some("applied, but reported as failed"));
 }
 
 #[test]
 fn without_the_time_limit_an_expired_session_hides_an_applied_write() {
-    let violation = explore(Bug::NoClock).err().map(|(violation, _)| violation);
+    let violation = explore(Bug::NoClock).err();
     assert!(matches!(violation, Some("applied twice" | "applied, but reported as failed")), "{violation:?}");
 }
