@@ -93,7 +93,8 @@ impl Transport {
         let result = loop {
             let (endpoint, began) = (self.route.target().to_owned(), Instant::now());
             let encoded = EncodedRequest { kind: request.kind, frame: &operation.frame, deadline: operation.deadline, idle_timeout };
-            let failure = match self.connect(&endpoint, matches!(effect, Effect::Write | Effect::Idempotent), operation.deadline) {
+            // A new connection is pinged first, so that a hung node costs one short timeout rather than the doubled one below.
+            let failure = match self.connect(&endpoint, effect != Effect::Read, operation.deadline) {
                 AttemptOutcome::Fail(error) => break Err(unknown.clone().unwrap_or(error)),
                 AttemptOutcome::Retry(failure) => failure,
                 AttemptOutcome::Done(connection) => match self.attempt_on(connection, &encoded, &decode) {

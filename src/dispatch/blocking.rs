@@ -12,7 +12,7 @@ use crate::replica::permissions::Permissions;
 use crate::replica::time::LeaderTimeSample;
 use crate::service::fault::Fault;
 use crate::service::format::Encoded;
-use crate::service::limits::{LEASES_AND_SESSIONS_MAX, timeout_ms};
+use crate::service::limits::timeout_ms;
 use crate::service::reply::StoredValue;
 use crate::service::reply_queue::Closed;
 use crate::service::slots::{REQUEST_OVERHEAD, ReplySlot, Wait, fault};
@@ -162,12 +162,12 @@ impl<'a> Blocking<'a> {
         self.deadline.checked_duration_since(Instant::now()).filter(|_| is_open)
     }
 
-    /// Fails if the cluster has its maximum of leases and sessions.
-    pub(super) fn check_capacity(&self) -> Result<(), String> {
+    /// Fails if the cluster has `maximum` leases and sessions.
+    pub(super) fn check_capacity(&self, maximum: usize) -> Result<(), String> {
         let store = &self.attached.values.store;
-        if store.leases() + store.sessions() < LEASES_AND_SESSIONS_MAX {
+        if store.leases() + store.sessions() < maximum {
             return Ok(());
         }
-        Err(format!("the cluster has its maximum of {LEASES_AND_SESSIONS_MAX} leases and sessions; revoke leases, or use shorter TTLs"))
+        Err(format!("the cluster already has {maximum} leases and sessions; revoke leases, or use shorter TTLs"))
     }
 }

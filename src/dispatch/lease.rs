@@ -6,6 +6,7 @@
 use crate::dispatch::blocking::{Blocking, Failure};
 use crate::replica::permissions::Permissions;
 use crate::service::fault::{Fault, FaultKind};
+use crate::service::limits::LEASES_AND_SESSIONS_MAX;
 use crate::storage::files::record::Operation;
 use crate::storage::files::reserved::{LEASED, USERS, lease_key};
 use apexkv_client::user::{Need, ROOT};
@@ -27,7 +28,7 @@ struct Lease {
 /// Grants a lease, and returns its id.
 pub(crate) fn grant(request: &mut Blocking<'_>, ttl_ms: u64) -> Result<u64, Failure> {
     loop {
-        let ((), permissions) = request.check(|request, _| request.check_capacity().map_err(Fault::overload))?;
+        let ((), permissions) = request.check(|request, _| request.check_capacity(LEASES_AND_SESSIONS_MAX).map_err(Fault::overload))?;
         let (id, value) = (rand::random_range(1..LEASED), [&ttl_ms.to_le_bytes(), user_name(&permissions)].concat());
         if request.put((&lease_key(id), 0), &value, ttl_ms, permissions)?.is_some() {
             return Ok(id);

@@ -92,6 +92,8 @@ pub(crate) const UNSENT_MESSAGES_BYTES_MAX: usize = 1 << 20;
 
 /// Both together. Each takes memory on every node until it expires, whoever has asked for it.
 pub(crate) const LEASES_AND_SESSIONS_MAX: usize = 1_000_000;
+/// New sessions are refused earlier. A client can write without one, so short-lived clients must not crowd out the leases of locks.
+pub(crate) const NEW_SESSIONS_BELOW: usize = 900_000;
 
 // Connections.
 

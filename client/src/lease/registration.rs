@@ -54,7 +54,8 @@ impl Client {
         let mut client = Client::over(self.transport.fork());
         let lease = client.grant_lease(ttl)?;
         let status = Arc::new(Mutex::new(Status { registered_until: client.transport.last_sent + ttl, refusal: None }));
-        client.transact_as(Effect::Idempotent, &Transaction::new().set_leased(key, value, lease))?;
+        // The write may have been applied even if it fails. If the revocation fails too, the key expires.
+        client.set_leased(key, value, lease).inspect_err(|_| _ = client.revoke_lease(lease))?;
         let (key, value) = (key.to_vec(), value.to_vec());
         let registrar = Registrar { client: client.for_renewals(ttl), key, value, ttl, lease, status: status.clone() };
         let (stop, stopped) = mpsc::channel();

@@ -105,6 +105,10 @@ impl Stream {
         self.position.seen
     }
 
+    pub(crate) fn is_established(&self) -> bool {
+        self.position.cluster != 0
+    }
+
     pub(crate) fn endpoint(&self) -> Option<&str> {
         self.link.as_ref().map(|link| link.connection.endpoint())
     }

@@ -115,6 +115,11 @@ impl Watch {
         self.stream.seen()
     }
 
+    /// Whether any node has served the watch yet.
+    pub fn is_established(&self) -> bool {
+        self.stream.is_established()
+    }
+
     /// Returns the node that serves the watch; `None` between two nodes.
     pub fn endpoint(&self) -> Option<&str> {
         self.stream.endpoint()

@@ -32,7 +32,7 @@ pub(super) struct Position {
     key: Vec<u8>,
     flags: u8,
     /// 0 until a node has told it.
-    cluster: u128,
+    pub(super) cluster: u128,
     /// All changes up to this revision have been returned.
     pub(super) seen: u64,
     /// The revision and the items of an incomplete state.
