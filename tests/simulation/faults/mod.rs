@@ -40,6 +40,11 @@ impl World {
             Fault::Clock { node, per_mille } => self.members[node].set_clock(self.now, per_mille),
             Fault::Transfer { node } => self.order_transfer(node),
             Fault::Shutdown { node, down } => self.ask_to_stop(node, down),
+            Fault::NewRelease { node, down } => {
+                self.members[node].has_new_release = true;
+                self.ask_to_stop(node, down);
+            }
+            Fault::Upgrade => self.order_upgrade(),
             _ => {
                 self.inject_network_fault(fault);
                 self.inject_disk_fault(fault);

@@ -8,13 +8,19 @@
 //! | `model` | the state that the committed commands produce |
 //! | `replies` | replies to clients must follow from the committed commands |
 //! | `time` | expiry and staleness |
+//! | `level` | the feature level |
+//! | `watches`, `leases`, `sessions` | the guarantees of each |
 //! | `history` | the clients' history, for the linearizability checker |
 
 pub(crate) mod ghost;
 pub(crate) mod history;
+pub(crate) mod leases;
+mod level;
 pub(crate) mod model;
 mod replies;
+pub(crate) mod sessions;
 pub(crate) mod time;
+mod watches;
 
 use std::collections::BTreeMap;
 
@@ -24,7 +30,10 @@ use apexkv::storage::files::state_hash::StateHash;
 use apexkv::storage::index::store::Store;
 
 use crate::simulation::oracles::ghost::{Ghost, common_prefix};
+use crate::simulation::oracles::leases::LeaseClaims;
+use crate::simulation::oracles::level::Levels;
 use crate::simulation::oracles::model::Model;
+use crate::simulation::oracles::sessions::SessionOperation;
 use crate::simulation::oracles::time::Expiries;
 use crate::simulation::plan::Time;
 use crate::simulation::world::node::{RecoveredState, number_of, position_of};
@@ -41,6 +50,8 @@ fn has_operations(record: &[u8]) -> bool {
 #[derive(Clone, Debug)]
 struct EntryOrigin {
     operation: Option<usize>,
+    /// Whether it is from a scheduler, whose deletions look like expiry.
+    is_scheduled: bool,
     /// Its record, known from the end of the round in which a leader wrote it.
     record: Option<Vec<u8>>,
     /// The term of the entry before it, once known.
@@ -65,7 +76,10 @@ pub(crate) struct Oracle {
     hashes: BTreeMap<u64, StateHash>,
     pub(crate) model: Model,
     pub(crate) operations: Vec<ClientOperation>,
-    /// The highest log index that any reply relied on.
+    pub(crate) levels: Levels,
+    pub(crate) leases: LeaseClaims,
+    session_writes: Vec<SessionOperation>,
+    /// The highest log index that any reply relied on, or that any watch could have reported.
     pub(crate) high_water: u64,
     /// The index of the last acknowledged write.
     pub(crate) acknowledged: u64,
@@ -305,7 +319,7 @@ impl Oracle {
         if self.entries.len() <= id.index as usize {
             self.entries.resize(id.index as usize + 1, Vec::new());
         }
-        self.entries[id.index as usize].push((id.term, EntryOrigin { operation, record: None, previous: None }));
+        self.entries[id.index as usize].push((id.term, EntryOrigin { operation, is_scheduled: false, record: None, previous: None }));
         new
     }
 
@@ -314,6 +328,12 @@ impl Oracle {
         assert!(self.create(id, Some(operation)), "the entry {id} is proposed twice");
         let before = self.operations[operation].entry.replace(id);
         assert!(before.is_none(), "{:?} is proposed a second time, as {id}", self.operations[operation]);
+    }
+
+    /// Records that a leader has appended an entry of its scheduler to its log.
+    pub(crate) fn scheduled(&mut self, id: EntryId) {
+        assert!(self.create(id, None), "the entry {id} is proposed twice");
+        self.origin(id).into_iter().for_each(|origin| origin.is_scheduled = true);
     }
 
     /// Whether the content of an entry is not known yet.
@@ -388,6 +408,8 @@ impl Oracle {
         if applied != before {
             assert!(applied > before, "{node} has applied {before} and then {applied}");
             self.model.compare_changes(node, before, applied, store);
+            // A watch at this node may report these entries at once.
+            self.high_water = self.high_water.max(applied);
         }
         let fresh = applied != before && (before == 0 || replaced.is_some());
         if fresh || self.nodes[node].observations.is_multiple_of(FULL_CHECK_EVERY) {
@@ -506,14 +528,19 @@ impl Oracle {
         self.committed.push(id.term);
         self.committed_in.push(term);
         self.committed_at.push(self.now);
-        let Some(EntryOrigin { operation, record: Some(record), .. }) = self.origin(id).cloned() else {
+        let Some(EntryOrigin { operation, is_scheduled, record: Some(record), .. }) = self.origin(id).cloned() else {
             panic!("{node} commits {id}, and no leader has shown its record");
         };
         if let Some(operation) = operation.map(|number| &mut self.operations[number]) {
             operation.committed = true;
             assert!(!operation.refused, "{id} commits {operation:?}, which was refused");
         }
-        for (key, version) in self.model.apply(record) {
+        self.check_level(id.index, &record);
+        let mut expired = self.model.apply(record);
+        self.check_leases(id.index, &expired, is_scheduled);
+        self.check_sessions(id.index);
+        expired.retain(|(key, _)| !self.ends_without_deadline(key));
+        for (key, version) in expired {
             let (value, expires_at) = self.model.value(&key, version);
             assert!(
                 self.expiries.may_have_expired(expires_at, self.now),

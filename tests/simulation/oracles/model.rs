@@ -1,8 +1,10 @@
 //! A simple model of the state machine: the committed records, and the version of each key after each of them.
 
 use std::collections::BTreeMap;
+use std::ops::Bound;
 
 use apexkv::storage::files::record::{self, Change, Operation};
+use apexkv::storage::files::reserved::{LEASES, SESSIONS};
 use apexkv::storage::index::applier::Effect;
 use apexkv::storage::index::store::Store;
 
@@ -11,8 +13,8 @@ use apexkv::storage::index::store::Store;
 struct ModelEntry {
     record: Vec<u8>,
     effect: Effect,
-    /// The keys that it wrote.
-    changed: Vec<Vec<u8>>,
+    /// The keys that it wrote, with their versions before and after it.
+    changed: Vec<(Vec<u8>, u64, u64)>,
 }
 
 /// The history of all states.
@@ -52,8 +54,9 @@ impl Model {
         for operation in operations.iter().filter(|_| effect == Effect::Written) {
             let Some(change) = operation.change() else { continue };
             let version = if let Change::Stored { .. } = change { index } else { 0 };
-            self.versions.entry(operation.key().to_vec()).or_default().push((index, version));
-            changed.push(operation.key().to_vec());
+            let history = self.versions.entry(operation.key().to_vec()).or_default();
+            changed.push((operation.key().to_vec(), history.last().map_or(0, |(_, before)| *before), version));
+            history.push((index, version));
             if let Operation::End { key, version: version @ 1.. } = operation {
                 expired.push((key.to_vec(), *version));
             }
@@ -64,6 +67,19 @@ impl Model {
 
     pub(crate) fn effect(&self, index: u64) -> Effect {
         self.entries[index as usize - 1].effect
+    }
+
+    /// Returns the net effect of an entry: the keys that it stored or removed, with their new versions. Version 0 means absent.
+    pub(crate) fn changes(&self, index: u64) -> impl Iterator<Item = (&[u8], u64)> {
+        let changed = self.entries[index as usize - 1].changed.iter().filter(|(_, before, after)| before != after);
+        changed.map(|(key, _, after)| (key.as_slice(), *after))
+    }
+
+    /// Returns the keys with this prefix that exist right after the entry at `index`, in order, with their versions.
+    pub(crate) fn state(&self, prefix: &[u8], index: u64) -> impl Iterator<Item = (&[u8], u64)> {
+        let keys = self.versions.range::<[u8], _>((Bound::Included(prefix), Bound::Unbounded)).map(|(key, _)| key.as_slice());
+        let keys = keys.take_while(move |key| key.starts_with(prefix));
+        keys.map(move |key| (key, self.version_at(key, index))).filter(|(_, version)| *version > 0)
     }
 
     /// Returns the entries that changed a key, with the resulting versions. Version 0 means absent.
@@ -90,7 +106,7 @@ impl Model {
 
     /// Compares a node's changes since the entry `before` with the model.
     pub(crate) fn compare_changes(&self, node: usize, before: u64, applied: u64, store: &Store) {
-        for key in self.entries[before as usize..applied as usize].iter().flat_map(|entry| &entry.changed) {
+        for (key, ..) in self.entries[before as usize..applied as usize].iter().flat_map(|entry| &entry.changed) {
             let found = store.lookup(key).map_or(0, |located| located.version);
             let version = self.version_at(key, applied);
             assert!(found == version, "at {applied}, {node} holds version {found} of {}, the model {version}", key.escape_ascii());
@@ -101,7 +117,7 @@ impl Model {
     pub(crate) fn compare(&self, node: usize, applied: u64, store: &Store, corrupt: bool) {
         let page = store.scan_all(b"", usize::MAX, usize::MAX);
         let mut found = page.entries.iter();
-        let mut bytes = Vec::new();
+        let (mut bytes, mut counts) = (Vec::new(), (0, 0));
         for key in self.versions.keys() {
             let version = self.version_at(key, applied);
             if version == 0 {
@@ -111,6 +127,7 @@ impl Model {
             let Some((_, located)) = next else {
                 panic!("at {applied}, {node} has no version {version} of {}: {:?}", key.escape_ascii(), page.entries);
             };
+            counts = (counts.0 + usize::from(key.starts_with(LEASES)), counts.1 + usize::from(key.starts_with(SESSIONS)));
             let (value, expires_at) = self.value(key, version);
             assert!(located.life == expires_at, "{node} holds version {version} with the expiry time {}, not {expires_at}", located.life);
             bytes.clear();
@@ -121,5 +138,7 @@ impl Model {
         }
         let more = found.next();
         assert!(more.is_none() && !page.more, "at {applied}, {node} holds {more:?}, which the model does not");
+        let counted = (store.leases(), store.sessions());
+        assert!(counted == counts, "at {applied}, {node} counts {counted:?} leases and sessions, the model {counts:?}");
     }
 }

@@ -23,9 +23,14 @@ impl Expiries {
         Expiries { earliest: BTreeMap::new(), fastest: speeds.max().unwrap_or(0).max(1000) }
     }
 
+    /// Returns when a TTL of `ttl` milliseconds that begins at `now` ends on the fastest clock.
+    pub(crate) fn earliest_end(&self, now: Time, ttl: u64) -> Time {
+        now + ttl * MILLISECOND * 1000 / self.fastest
+    }
+
     /// Records that a TTL of `ttl` milliseconds was turned into this deadline at `now`.
     pub(crate) fn record(&mut self, now: Time, deadline: u64, ttl: u64) {
-        let earliest = now + ttl * MILLISECOND * 1000 / self.fastest;
+        let earliest = self.earliest_end(now, ttl);
         self.earliest.entry(deadline).and_modify(|earlier| *earlier = earliest.min(*earlier)).or_insert(earliest);
     }
 

@@ -140,6 +140,32 @@ pub(crate) struct Counts {
     pub(crate) handovers: u64,
     /// States of followers whose age was known.
     pub(crate) peeks: u64,
+    /// Clusters that reached feature level 2.
+    pub(crate) upgrades: u64,
+    /// Of these, clusters that had committed commands before.
+    pub(crate) upgrades_with_data: u64,
+    pub(crate) watch_events: u64,
+    /// States that were sent because the history had left a watch behind.
+    pub(crate) watch_resyncs: u64,
+    /// Pages of a state that were read after later entries had been applied.
+    pub(crate) watch_pages_undone: u64,
+    /// Acknowledged grants and renewals.
+    pub(crate) leases_kept: u64,
+    pub(crate) leases_revoked: u64,
+    /// Acknowledged increments of leased keys.
+    pub(crate) leases_inherited: u64,
+    /// Entries that deleted the keys of a lease.
+    pub(crate) leased_deletions: u64,
+    /// Of these, entries of another leader than the one that removed the lease.
+    pub(crate) leased_deletions_resumed: u64,
+    /// Writes in sessions that were reported as done.
+    pub(crate) session_writes: u64,
+    /// Of these, writes whose client learned that from a refused repetition and a query.
+    pub(crate) duplicates_refused: u64,
+    pub(crate) session_writes_unknown: u64,
+    pub(crate) fences: u64,
+    /// Replies that a session is gone.
+    pub(crate) sessions_expired: u64,
     /// Operations in the histories that were checked.
     pub(crate) checked: u64,
     pub(crate) undecided: u64,
@@ -150,7 +176,7 @@ pub(crate) struct Counts {
 type CounterField = fn(&mut Counts) -> &mut u64;
 
 /// All counters, with their labels.
-pub(crate) const COUNTERS: [(&str, CounterField); 79] = [
+pub(crate) const COUNTERS: [(&str, CounterField); 94] = [
     ("core events", |all| &mut all.events),
     ("messages sent", |all| &mut all.messages),
     ("messages lost unnoticed", |all| &mut all.lost),
@@ -228,13 +254,28 @@ pub(crate) const COUNTERS: [(&str, CounterField); 79] = [
     ("rounds of draining", |all| &mut all.drain_waits),
     ("drained handovers", |all| &mut all.handovers),
     ("ages of states", |all| &mut all.peeks),
+    ("upgrades to level 2", |all| &mut all.upgrades),
+    ("of these with data", |all| &mut all.upgrades_with_data),
+    ("events of watches", |all| &mut all.watch_events),
+    ("watches resynchronized", |all| &mut all.watch_resyncs),
+    ("pages of earlier states", |all| &mut all.watch_pages_undone),
+    ("leases granted or renewed", |all| &mut all.leases_kept),
+    ("leases revoked", |all| &mut all.leases_revoked),
+    ("leases inherited", |all| &mut all.leases_inherited),
+    ("leases whose keys went", |all| &mut all.leased_deletions),
+    ("of these by a new leader", |all| &mut all.leased_deletions_resumed),
+    ("writes in sessions", |all| &mut all.session_writes),
+    ("of these repeated", |all| &mut all.duplicates_refused),
+    ("unknown despite a session", |all| &mut all.session_writes_unknown),
+    ("fences", |all| &mut all.fences),
+    ("sessions found expired", |all| &mut all.sessions_expired),
     ("operations checked", |all| &mut all.checked),
     ("histories undecided", |all| &mut all.undecided),
 ];
 
 impl Counts {
     /// Returns the counters that a thorough run must cover: each of them must be nonzero.
-    pub(crate) fn coverage(&self) -> [(&'static str, u64); 32] {
+    pub(crate) fn coverage(&self) -> [(&'static str, u64); 42] {
         [
             ("hints", self.hints),
             ("retirements", self.retirements),
@@ -268,6 +309,16 @@ impl Counts {
             ("drains that had to wait", self.drain_waits),
             ("handovers after a complete drain", self.handovers),
             ("followers that knew the age of their state", self.peeks),
+            ("upgrades of clusters with data", self.upgrades_with_data),
+            ("events of watches", self.watch_events),
+            ("resynchronized watches", self.watch_resyncs),
+            ("pages of earlier states", self.watch_pages_undone),
+            ("revoked leases", self.leases_revoked),
+            ("inherited leases", self.leases_inherited),
+            ("keys of a lease deleted by a new leader", self.leased_deletions_resumed),
+            ("refused repetitions of writes", self.duplicates_refused),
+            ("fences", self.fences),
+            ("expired sessions", self.sessions_expired),
         ]
     }
 

@@ -21,6 +21,8 @@ use crate::simulation::plan::{Death, Fault, Healed, MILLISECOND, Plan, Time};
 use crate::simulation::runs::counts::Counts;
 use crate::simulation::world::members::membership_is_settled;
 use crate::simulation::world::node::number_of;
+use crate::simulation::world::upgrade::upgrade_is_due;
+use crate::simulation::world::watchers::watches_are_complete;
 use crate::simulation::world::{SimEvent, World};
 
 /// A healed majority must elect a leader and serve within this many ticks, and converge within as many more. That covers a few of the
@@ -102,6 +104,9 @@ fn play(world: &mut World) -> RunReport {
     let agreed_after = wait_for(world, world.now, "does not agree", |world| agree(world, isolated));
     if !world.plan.corrupts_all {
         wait_for(world, world.now, "does not expire its values", |world| agree(world, isolated) && all_have_expired(world, isolated));
+        wait_for(world, world.now, "keeps leases, their keys or sessions", |world| world.oracle.has_no_leases());
+        wait_for(world, world.now, "withholds events from a watch", watches_are_complete);
+        wait_for(world, world.now, "does not upgrade", |world| agree(world, isolated) && !upgrade_is_due(world, isolated));
     }
     if world.plan.changes {
         wait_for(world, world.now, "does not admit all machines", |world| agree(world, isolated) && membership_is_settled(world));
@@ -130,10 +135,18 @@ fn play(world: &mut World) -> RunReport {
     }
     world.check_history();
     world.check_counters();
-    world.counts.expired = world.oracle.expired.len() as u64;
+    world.oracle.check_promises();
+    count_from_oracle(world);
     lose_power(world);
     let (counts, trace) = (world.counts.clone(), world.trace.0);
     RunReport { counts, trace, served_after, agreed_after, committed: world.oracle.commit() }
+}
+
+fn count_from_oracle(World { counts, oracle, .. }: &mut World) {
+    counts.expired = oracle.expired.len() as u64;
+    (counts.leased_deletions, counts.leased_deletions_resumed) = (oracle.leases.deletions, oracle.leases.resumed);
+    counts.upgrades = u64::from(oracle.levels.raised_at.is_some());
+    counts.upgrades_with_data = counts.upgrades * u64::from(oracle.levels.has_old_commands);
 }
 
 /// Without clients and TTLs, compaction must end, and nothing may be appended to the log.

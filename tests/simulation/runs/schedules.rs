@@ -1,9 +1,10 @@
-//! Hand-written regression schedules. Each once left a cluster without a leader, or killed a node, although enough nodes had all the data.
+//! Hand-written regression schedules. Most once left a cluster without a leader, or killed a node, although enough nodes had all the data.
 
 use apexkv::raft::EntryId;
 
 use crate::simulation::faults::full::{fill, interrupt_writes, replace_leader, serves_reads};
-use crate::simulation::plan::{Death, Healed, MILLISECOND, Plan, SECOND};
+use crate::simulation::oracles::leases::COUNTERS;
+use crate::simulation::plan::{Coordination, Death, Healed, MILLISECOND, Plan, Release, SECOND};
 use crate::simulation::runs::{agree, wait_for};
 use crate::simulation::world::{SimEvent, World};
 
@@ -12,6 +13,7 @@ fn three_nodes(change: impl FnOnce(&mut Plan)) -> World {
     let plan = (0..).map(Plan::of).find(|plan| plan.nodes == 3 && plan.sync.1 < 5 * MILLISECOND && plan.silent_loss == 0);
     let plan = plan.expect("every third seed is like this");
     let mut plan = Plan { faults: Vec::new(), healed: Healed::All, latency: (100, 500), clients: 4, think: (100, 5_000), ..plan };
+    (plan.coordination, plan.watches) = (Coordination::default(), None);
     plan.mix.set = 100;
     plan.limits.retain_log_bytes = u64::MAX;
     plan.limits.scrub_round_ms = u64::MAX / 1000;
@@ -206,4 +208,34 @@ fn a_node_that_has_lost_only_its_state_still_replicates_its_entries() {
     assert!(world.members[ahead].repairing.is_some(), "no corruption is found: {:?}", world.counts);
     let began = world.now;
     wait_for(&mut world, began, "has no leader", |world| serves_reads(world, 1 << gone));
+}
+
+/// The leader dies right after it has removed a lease. Nothing else has a TTL, so only the keys of the lease tell the next leader of its work.
+#[test]
+fn a_new_leader_deletes_the_keys_of_a_lease_that_is_gone() {
+    let mut world = three_nodes(|plan| {
+        (plan.clients, plan.coordination.release) = (0, Release::New);
+    });
+    let run_until = |world: &mut World, what: &str, done: &dyn Fn(&World) -> bool| {
+        let deadline = world.now + 10 * SECOND;
+        while !done(world) {
+            assert!(world.now < deadline, "the cluster does not {what}");
+            world.run_until(world.now + 1);
+        }
+    };
+    let leader = world.leader().expect("a leader");
+    world.lease_client.server = leader;
+    world.grant(3_600_000);
+    run_until(&mut world, "grant the lease", &|world| !world.lease_client.leases.is_empty());
+    let (id, _) = world.lease_client.leases[0];
+    let keys = |world: &World| world.oracle.leased_keys(world.oracle.commit()).count();
+    world.attach(COUNTERS.iter().map(|key| (*key, id)).collect());
+    run_until(&mut world, "attach the keys", &|world| keys(world) == COUNTERS.len());
+    world.revoke(id);
+    run_until(&mut world, "remove the lease", &|world| !world.oracle.has_lease(id, world.oracle.commit()));
+    world.isolate_only(1 << leader);
+    world.die(leader, Death::Kill, None);
+    let began = world.now;
+    wait_for(&mut world, began, "keeps the keys", |world| keys(world) == 0);
+    assert_eq!((world.oracle.leases.deletions, world.oracle.leases.resumed), (1, 1));
 }

@@ -17,6 +17,7 @@ use crate::simulation::world::counters::EXECUTOR;
 use crate::simulation::world::dispatch::DISPATCHER;
 use crate::simulation::world::node::{number_of, position_of};
 use crate::simulation::world::operations::{ClientAction, TwoKeyTransaction, key_bytes};
+use crate::simulation::world::requests::{DIRECT, SCHEDULER};
 use crate::simulation::world::{SimEvent, World};
 
 /// A request that awaits its reply.
@@ -345,6 +346,12 @@ impl World {
         }
         if reply.client == DISPATCHER {
             return self.answer_dispatcher(reply.slot, &reply.outcome);
+        }
+        if reply.client == DIRECT {
+            return self.answer_direct(node, reply.slot, &reply.outcome);
+        }
+        if reply.client == SCHEDULER {
+            return self.answer_scheduler(node, reply.slot, &reply.outcome);
         }
         let number = (reply.client >> 32) as usize;
         if self.clients[number].epoch != reply.client & 0xffff_ffff {

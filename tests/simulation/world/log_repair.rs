@@ -10,7 +10,9 @@ use apexkv::peers::repair::decision::{Inquiry, RepairDecision};
 use apexkv::raft::{EntryId, NodeId};
 use apexkv::replica::event::{DataStatus, Event, RepairEntries, RepairQuery, RepairReply};
 use apexkv::runtime::mailbox::bounded;
+use apexkv::storage::files::membership::Membership;
 use apexkv::storage::files::slots::SlotFile;
+use apexkv::storage::recovery::directory::BootstrapRecord;
 use apexkv::storage::repair::{CorruptLog, EntryRequest, EntryResponse, MissingReason, OpenOutcome};
 
 use crate::simulation::plan::{Death, MILLISECOND, Time};
@@ -65,9 +67,9 @@ enum EntryRead {
 
 impl Repairing {
     /// Starts a new round of requests to all members known so far.
-    fn begin_round(&mut self, own: NodeId) {
+    fn begin_round(&mut self, own: NodeId, bootstrap: &BootstrapRecord) {
         let others: Vec<_> = self.known_members.members().filter(|member| member.number != own).collect();
-        self.inquiry.follow(&others, self.known_members.newest());
+        self.inquiry.follow_since(&Membership::founded(bootstrap), &others, self.known_members.newest());
         self.inquiry.begin();
         self.peers = others.iter().map(|member| position_of(member.number)).collect();
         self.asked = self.members();
@@ -122,7 +124,7 @@ impl World {
         let (inquiry, asked, peers) = (Inquiry::new(&[]), Vec::new(), VecDeque::new());
         let mut repairing =
             Repairing { incarnation, seed, corrupt, watermarks, known_members, inquiry, asked, peers, requests: None, held: None, repairs };
-        repairing.begin_round(number_of(node));
+        repairing.begin_round(number_of(node), &self.bootstrap);
         self.members[node].repairing = Some(Box::new(repairing));
         self.schedule(self.now + MILLISECOND, SimEvent::Repair { node, incarnation });
     }
@@ -138,14 +140,14 @@ impl World {
         let asked = if let Some(peer) = repairing.peers.front().copied() {
             self.ask(node, peer, &mut repairing)
         } else if repairing.members() != repairing.asked {
-            repairing.begin_round(number_of(node));
+            repairing.begin_round(number_of(node), &self.bootstrap);
             Ok(())
         } else {
             let wanted = repairing.wanted();
             match repairing.inquiry.decide(repairing.corrupt.last(), &wanted, repairing.corrupt.is_complete(), repairing.corrupt.has_log())
             {
                 RepairDecision::Wait(_) => {
-                    repairing.begin_round(number_of(node));
+                    repairing.begin_round(number_of(node), &self.bootstrap);
                     pause = ROUND;
                     Ok(())
                 }

@@ -21,7 +21,7 @@ use apexkv::storage::disk::simulated::SimulatedDisk;
 use apexkv::storage::files::membership::{MembershipEntry, Plan as Intent, Role, VOTERS_MAX};
 use apexkv::storage::recovery::directory::Directory;
 
-use crate::simulation::plan::{Death, Fault, MILLISECOND, SECOND, Time};
+use crate::simulation::plan::{Death, Fault, MILLISECOND, Release, SECOND, Time};
 use crate::simulation::world::node::{CLASSES, LinkOut, SimulatedNode, number_of, position_of};
 use crate::simulation::world::{SimEvent, World};
 
@@ -224,7 +224,8 @@ impl World {
         directory.admit(&self.bootstrap, told).unwrap_or_else(|error| panic!("{} cannot join: {error}", own.id));
         drop(directory);
         disk.kill();
-        self.members[node] = SimulatedNode::new(request.id, disk);
+        let has_new_release = self.plan.coordination.release != Release::Old;
+        self.members[node] = SimulatedNode { has_new_release, ..SimulatedNode::new(request.id, disk) };
         self.counts.admitted += 1;
         self.schedule(self.now + MILLISECOND, SimEvent::Start(node));
     }

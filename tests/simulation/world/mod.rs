@@ -16,12 +16,17 @@
 //! | `counters` | commands through the executor |
 //! | `admission` | the hold queue, and the drain before a leadership transfer |
 //! | `dispatch` | expiry on access, and records that are bound to an index or a term |
+//! | `upgrade` | raising the feature level |
+//! | `watchers` | clients that watch keys, and the threads that serve them |
+//! | `leases`, `sessions` | clients that use these; `requests` and `blocking` are their path through a node |
 
 pub(crate) mod admission;
+pub(crate) mod blocking;
 pub(crate) mod clients;
 pub(crate) mod counters;
 pub(crate) mod disk_threads;
 pub(crate) mod dispatch;
+pub(crate) mod leases;
 pub(crate) mod log_repair;
 pub(crate) mod members;
 pub(crate) mod network;
@@ -29,7 +34,11 @@ pub(crate) mod node;
 pub(crate) mod operations;
 pub(crate) mod process;
 pub(crate) mod repair;
+pub(crate) mod requests;
+pub(crate) mod sessions;
 pub(crate) mod transfers;
+pub(crate) mod upgrade;
+pub(crate) mod watchers;
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashMap, HashSet};
@@ -43,16 +52,20 @@ use apexkv::storage::recovery::directory::BootstrapRecord;
 
 use crate::simulation::oracles::Oracle;
 use crate::simulation::oracles::time::Expiries;
-use crate::simulation::plan::{Death, Fault, Plan, Time};
+use crate::simulation::plan::{Death, Fault, Plan, Release, SECOND, Time};
 use crate::simulation::random::Random;
 use crate::simulation::runs::counts::Counts;
 use crate::simulation::world::clients::SimulatedClient;
 use crate::simulation::world::counters::Counters;
 use crate::simulation::world::dispatch::Dispatch;
+use crate::simulation::world::leases::LeaseClient;
 use crate::simulation::world::members::Changes;
 use crate::simulation::world::network::{Handshake, Network};
 use crate::simulation::world::node::{SimulatedNode, bootstrap_cluster, name_of};
+use crate::simulation::world::requests::{Frontend, Message, Recipient};
+use crate::simulation::world::sessions::SessionClient;
 use crate::simulation::world::transfers::{SnapshotTransfer, TransferStep};
+use crate::simulation::world::watchers::Watchers;
 
 /// A scheduled event.
 pub(crate) enum SimEvent {
@@ -148,6 +161,34 @@ pub(crate) enum SimEvent {
         read: usize,
         located: Box<Located>,
     },
+    LeaseClient,
+    SessionClient(usize),
+    /// A request of one of these clients arrives.
+    Request {
+        node: usize,
+        request: Box<(Recipient, Message)>,
+    },
+    /// A revocation checks whether the keys of the lease `id` are gone.
+    PollLeasedKeys {
+        node: usize,
+        incarnation: u64,
+        id: u64,
+        recipient: Box<Recipient>,
+    },
+    Watcher(usize),
+    /// A step of the notifier.
+    Notify {
+        node: usize,
+        incarnation: u64,
+    },
+    /// The thread of a watcher's connection asks for the next message.
+    WatchRead {
+        node: usize,
+        incarnation: u64,
+        watcher: usize,
+    },
+    /// The operator repeats the upgrade command.
+    Upgrade,
     Fault(Fault),
     /// The second part of [`Fault::KillThenPowerCut`].
     CutPower {
@@ -214,6 +255,12 @@ pub(crate) struct World {
     pub(crate) counters: Counters,
     pub(crate) dispatch: Dispatch,
     pub(crate) clients: Vec<SimulatedClient>,
+    pub(crate) lease_client: LeaseClient,
+    pub(crate) session_clients: Vec<SessionClient>,
+    pub(crate) frontend: Frontend,
+    pub(crate) watchers: Watchers,
+    /// Whether an operator has sent the upgrade command.
+    pub(crate) wants_upgrade: bool,
     pub(crate) oracle: Oracle,
     /// The newest version that any client has learned, for each key.
     pub(crate) known: Vec<u64>,
@@ -226,6 +273,9 @@ pub(crate) struct World {
     pub(crate) counts: Counts,
     pub(crate) trace: Trace,
 }
+
+/// How long a leader with the fastest clock waits for the members of a new cluster, before it serves clients without the upgrade.
+const FIRST_UPGRADE_WAIT: Time = 5 * SECOND;
 
 /// Freshly bootstrapped clusters, by number of nodes.
 type BootstrappedClusters = HashMap<usize, (Arc<BootstrapRecord>, Vec<DiskImage>)>;
@@ -248,11 +298,11 @@ fn bootstrapped(nodes: usize) -> (Arc<BootstrapRecord>, Vec<DiskImage>) {
 impl World {
     pub(crate) fn new(plan: Plan) -> World {
         let (bootstrap, images) = bootstrapped(plan.nodes);
-        let mut members = Vec::new();
+        let (mut members, has_new_release) = (Vec::new(), plan.coordination.release == Release::New);
         for (node, image) in images.into_iter().enumerate() {
             let disk = SimulatedDisk::new(plan.seed ^ node as u64);
             disk.restore(image);
-            members.push(SimulatedNode::new(name_of(node), disk));
+            members.push(SimulatedNode { has_new_release, ..SimulatedNode::new(name_of(node), disk) });
         }
         let mut world = World {
             now: 0,
@@ -266,6 +316,11 @@ impl World {
             counters: Counters::default(),
             dispatch: Dispatch::default(),
             clients: vec![SimulatedClient::default(); plan.clients],
+            lease_client: LeaseClient::default(),
+            session_clients: vec![SessionClient::default(); plan.coordination.sessions],
+            frontend: Frontend::default(),
+            watchers: Watchers::new(plan.watches.as_ref(), plan.seed),
+            wants_upgrade: false,
             oracle: Oracle::new(plan.nodes, Expiries::new(&plan)),
             known: vec![0; plan.keys as usize],
             interrupted: HashMap::new(),
@@ -282,6 +337,15 @@ impl World {
         for client in 0..world.plan.clients {
             let at = world.random.below(300_000);
             world.schedule(at, SimEvent::Client(client));
+        }
+        let leases = world.plan.coordination.leases.then_some(SimEvent::LeaseClient);
+        let (sessions, watchers) = (0..world.session_clients.len(), 0..world.watchers.len());
+        for turn in leases.into_iter().chain(sessions.map(SimEvent::SessionClient)).chain(watchers.map(SimEvent::Watcher)) {
+            world.schedule(100_000, turn);
+        }
+        // The no-op before a change of the voters also ends the wait.
+        if has_new_release && !world.plan.changes {
+            world.oracle.levels.new_until = FIRST_UPGRADE_WAIT;
         }
         if world.plan.changes {
             world.schedule(0, SimEvent::Members);
@@ -319,7 +383,8 @@ impl World {
             | SimEvent::AskPeers { node, .. }
             | SimEvent::Repair { node, .. }
             | SimEvent::FlushWatermarks { node, .. } => Some(*node),
-            SimEvent::Value { node, .. } => Some(*node),
+            SimEvent::Value { node, .. } | SimEvent::Request { node, .. } | SimEvent::PollLeasedKeys { node, .. } => Some(*node),
+            SimEvent::Notify { node, .. } | SimEvent::WatchRead { node, .. } => Some(*node),
             SimEvent::Dial { from, .. } => Some(*from),
             SimEvent::Hello(handshake) => Some(handshake.to),
             SimEvent::Welcome(handshake) => Some(handshake.from),
@@ -374,6 +439,17 @@ impl World {
             SimEvent::Members => self.membership_tick(),
             SimEvent::Read { client, epoch } => self.read_now(client, epoch),
             SimEvent::Value { node, incarnation, read, located } => self.read_value(node, incarnation, read, &located),
+            SimEvent::LeaseClient => self.lease_turn(),
+            SimEvent::SessionClient(number) => self.session_turn(number),
+            SimEvent::Request { node, request } => self.request_arrives(node, request.0, request.1),
+            SimEvent::PollLeasedKeys { node, incarnation, id, recipient } if self.alive(node, incarnation) => {
+                self.await_leased_keys(node, *recipient, id);
+            }
+            SimEvent::PollLeasedKeys { .. } => {}
+            SimEvent::Watcher(number) => self.watcher_turn(number),
+            SimEvent::Notify { node, incarnation } => self.notify(node, incarnation),
+            SimEvent::WatchRead { node, incarnation, watcher } => self.read_watches(node, incarnation, watcher),
+            SimEvent::Upgrade => self.order_upgrade(),
             SimEvent::Fault(fault) => self.inject(fault),
             SimEvent::CutPower { node, death, down } => self.cut_power(node, death, down),
             SimEvent::FreeSpace(node) => self.free_space(node),

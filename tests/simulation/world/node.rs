@@ -12,7 +12,7 @@ use apexkv::peers::members::identity::ThisNode;
 use apexkv::peers::members::known_members::KnownMembers;
 use apexkv::peers::members::watermarks::Watermarks;
 use apexkv::peers::registry::Registry;
-use apexkv::peers::wire::handshake::{Hello, LinkClass, bare_hello};
+use apexkv::peers::wire::handshake::{Hello, LinkClass, SUPPORTS_LEVEL_2, bare_hello};
 use apexkv::raft::{EntryId, HardState, Node, NodeId};
 use apexkv::replica::Replica;
 use apexkv::replica::age::NO_STATE;
@@ -48,6 +48,8 @@ use crate::simulation::world::admission::Traffic;
 use crate::simulation::world::counters::TEXT_MAX;
 use crate::simulation::world::log_repair::Repairing;
 use crate::simulation::world::repair::InjectedCorruption;
+use crate::simulation::world::requests::Requests;
+use crate::simulation::world::watchers::NodeWatches;
 
 /// The persistent connections from one node to another.
 pub(crate) const CLASSES: [LinkClass; 2] = [LinkClass::Control, LinkClass::Bulk];
@@ -166,6 +168,11 @@ pub(crate) struct NodeProcess {
     /// The newest leader time that the Raft thread has published, and the local millisecond when it did.
     pub(crate) time: (LeaderTimeSample, u64),
     pub(crate) executor: Evaluator<u64>,
+    /// The requests of the clients with leases and sessions.
+    pub(crate) coordination: Requests,
+    /// `None` if the plan has no watchers.
+    pub(crate) watches: Option<NodeWatches>,
+    pub(crate) supports_level_2: bool,
     /// The freshness of the state, as the Raft thread has published it.
     pub(crate) fresh_at: u64,
     /// This node's timestamps that leaders have echoed, with the terms of those leaders.
@@ -195,6 +202,8 @@ pub(crate) struct SimulatedNode {
     pub(crate) repairing: Option<Box<Repairing>>,
     /// The number of starts, including failed ones.
     pub(crate) incarnations: u64,
+    /// Whether its next process supports feature level 2.
+    pub(crate) has_new_release: bool,
     /// Whether a snapshot was installed while the node had a vote floor.
     pub(crate) filled_by_snapshot: bool,
     /// Whether the machine has power, so that its kernel resets dead connections.
@@ -230,6 +239,7 @@ impl SimulatedNode {
             process: None,
             repairing: None,
             incarnations: 0,
+            has_new_release: false,
             filled_by_snapshot: false,
             powered: true,
             paused_until: 0,
@@ -341,7 +351,7 @@ pub(crate) fn assemble(
     let terms = (base.index + 1..=last.index).map(|index| recovered.outline.term_of(index).unwrap_or(0)).collect();
     let mut core = Node::new(number_of(node), plan.settings.clone(), seed, recovered);
     core.set_floor(floor);
-    core.set_changed(!seen.is_first());
+    core.set_changed(!opened.log.has_initial_members(&seen));
     let (inbox, known_members) = (RaftInbox::new(), KnownMembers::new(bootstrap, seen.clone()));
     let others = known_members.members().filter(|peer| peer.number != number_of(node) && peer.id != member.name);
     let links = others.flat_map(|peer| CLASSES.map(|class| ((position_of(peer.number), class), LinkOut::default()))).collect();
@@ -352,6 +362,11 @@ pub(crate) fn assemble(
         replica.begin_damaged(&corruption, opened.has_state);
     }
     let oversized = if plan.admission_control { replica.enable_admission_control() } else { usize::MAX };
+    let registry = Registry::new(Box::new(inbox.first.clone()));
+    if member.has_new_release {
+        replica.enable_upgrades(Arc::clone(&registry.levels));
+    }
+    let watches = plan.watches.as_ref().map(|plan| NodeWatches::new(plan, &opened.store, bootstrap.cluster));
     let process = NodeProcess {
         incarnation: member.incarnations,
         replica,
@@ -369,7 +384,7 @@ pub(crate) fn assemble(
         followed: None,
         name: member.name.clone(),
         position,
-        registry: Registry::new(Box::new(inbox.first.clone())),
+        registry,
         inbox,
         identity: opened.identity,
         jobs: VecDeque::new(),
@@ -382,6 +397,9 @@ pub(crate) fn assemble(
         arriving: None,
         time: (LeaderTimeSample::default(), 0),
         executor: Evaluator::new(TEXT_MAX),
+        coordination: Requests::new(),
+        watches,
+        supports_level_2: member.has_new_release,
         fresh_at: NO_STATE,
         stamps: BTreeMap::new(),
         ticked: 0,
@@ -406,6 +424,7 @@ impl NodeProcess {
             term: position.term,
             last: position.last_promised(),
             attempt: self.attempts,
+            features: if self.supports_level_2 { SUPPORTS_LEVEL_2 } else { 0 },
             ..bare_hello(&self.name, "", self.identity, Vec::new(), link)
         }
     }

@@ -18,6 +18,7 @@ use crate::simulation::world::counters::EXECUTOR;
 use crate::simulation::world::dispatch::DISPATCHER;
 use crate::simulation::world::log_repair::REQUEST_TIME;
 use crate::simulation::world::node::{MergerJob, NodeProcess, RecoveredState, StartOutcome, WriterJob, start};
+use crate::simulation::world::requests::{DIRECT, SCHEDULER};
 use crate::simulation::world::{SimEvent, World};
 
 /// The maximum number of events that a Raft thread takes from its inbox before it flushes.
@@ -54,6 +55,7 @@ impl World {
     /// Puts a process that has opened its log into service.
     pub(crate) fn has_started(&mut self, node: usize, process: NodeProcess, found: RecoveredState) {
         self.counts.starts += 1;
+        self.oracle.levels.supported.extend(process.supports_level_2.then_some(node));
         let rolled_back = self.is_rolled_back(node, &found);
         if !rolled_back {
             let guessed = self.oracle.never_reached(node, found.floor);
@@ -254,6 +256,7 @@ impl World {
         if self.members[node].rolled_back.is_none() {
             let state = (!process.replica.is_without_state()).then_some(&*process.store);
             self.oracle.observe(node, process.replica.node(), state, self.members[node].is_corrupt());
+            self.oracle.observe_level(node, process.replica.node().commit(), process.read_queue.level());
             if state.is_some() {
                 self.oracle.observe_hash(node, process.store.applied(), process.replica.state_hash());
             }
@@ -261,6 +264,7 @@ impl World {
         let position = process.replica.node();
         let facts = [0, node as u64, position.term(), position.commit(), position.durable(), position.last().index];
         self.trace.note(&facts);
+        self.publish_to_watches(node);
         // This comes after the observations, because the end of a drain may stage a clock record that only the next flush makes readable.
         let more = self.publish_admission(node, &actions.replies) || actions.more;
         let deadline = self.members[node].process.as_ref().map_or(0, |process| process.replica.ms_to_deadline());
@@ -315,8 +319,10 @@ impl World {
         let new: Vec<_> = process.replica.waiting.writes().rev().take_while(|(entry, ..)| *entry > before).collect();
         for (entry, &client, slot) in new.into_iter().rev() {
             process.traffic.proposed((client, slot), entry);
-            if client != EXECUTOR && client != DISPATCHER {
-                self.oracle.proposed(entry, (slot >> 32) as usize);
+            match client {
+                EXECUTOR | DISPATCHER | DIRECT => {}
+                SCHEDULER => self.oracle.scheduled(entry),
+                _ => self.oracle.proposed(entry, (slot >> 32) as usize),
             }
         }
     }
@@ -356,6 +362,7 @@ impl World {
     /// Publishes the replica's position for handshakes, as the Raft thread does.
     fn publish(&mut self, node: usize) {
         let Some(process) = &mut self.members[node].process else { return };
+        process.read_queue.set_level(process.replica.level());
         process.read_queue.set_serving(process.replica.serving());
         process.read_queue.set_overdue(process.replica.overdue());
         process.position.publish(Arc::new(process.replica.position()));
