@@ -10,7 +10,6 @@ impl<C: Clone> Replica<C> {
     /// Dequeues the reads from the ReadIndex queue. A round that is already in progress cannot confirm them, so during one they stay queued
     /// and do not wake the Raft thread. `force` dequeues them even then, so that they time out if the round never completes.
     pub(crate) fn dequeue_reads(&mut self, force: bool) {
-        self.answer_upgrade_requests();
         let confirming = self.node.is_confirming();
         if confirming && !force {
             return;
@@ -24,7 +23,8 @@ impl<C: Clone> Replica<C> {
         }
     }
 
-    fn answer_upgrade_requests(&mut self) {
+    /// May propose an entry, so it must not run during a flush, after the staged records are frozen.
+    pub(crate) fn answer_upgrade_requests(&mut self) {
         for answer in self.read_queue.as_ref().map_or(Vec::new(), |queue| queue.take_upgrade_requests()) {
             // Ignore errors: the client has disconnected.
             let _ = answer.try_send(self.execute_upgrade());
