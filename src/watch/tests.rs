@@ -1,1 +1,419 @@
+//! Tests of watches on a real store, without threads.
 
+use crate::raft::{EntryId, HardState};
+use crate::runtime::fixture::{rounds, seed};
+use crate::service::fault::FaultKind;
+use crate::service::memory::{Reservation, Share};
+use crate::service::values::Values;
+use crate::storage::Options;
+use crate::storage::disk::simulated::SimulatedDisk;
+use crate::storage::files::record::{self, Operation};
+use crate::storage::files::reserved::user_key;
+use crate::storage::index::history_range::KeyRange;
+use crate::storage::log::jobs::{Completion, Job};
+use crate::storage::recovery::OpenedStorage;
+use crate::storage::recovery::directory::{BootstrapRecord, Directory, InitialMember};
+use crate::storage::repair::OpenOutcome;
+use crate::watch::message::{Body, Failure, Item, Message, Value, WatchRequest};
+use crate::watch::node::{WatchLimits, Watches};
+use crate::watch::registry::Watcher;
+use crate::watch::stream::WatchStream;
+use parking_lot::Mutex;
+use rand::{Rng, RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+
+const CLUSTER: u128 = 7;
+const MEMORY: usize = 1 << 20;
+const NOW: u64 = 100_000;
+
+/// A node that applies each write immediately. Its state is up to date at [`NOW`].
+struct Node {
+    disk: Arc<SimulatedDisk>,
+    storage: OpenedStorage,
+    memory: Share,
+    watches: Arc<Watches>,
+}
+
+#[derive(Default)]
+struct Client {
+    is_woken: AtomicBool,
+    /// Since when it has not read a message, and the memory of that.
+    unsent: Mutex<Option<(u64, Reservation)>>,
+}
+
+impl Watcher for Client {
+    fn wake(&self) {
+        self.is_woken.store(true, SeqCst);
+    }
+
+    fn blocked_since(&self) -> Option<u64> {
+        self.unsent.lock().as_ref().map(|(since, _)| *since)
+    }
+
+    fn evict(&self) {
+        *self.unsent.lock() = None;
+    }
+}
+
+impl Node {
+    fn new() -> Node {
+        Node::with(WatchLimits::default())
+    }
+
+    fn with(limits: WatchLimits) -> Node {
+        let disk = SimulatedDisk::new(1);
+        let mut directory = Directory::open(disk.boot(), "n:1").expect("the disk works");
+        let members = vec![InitialMember { id: "n:1".to_owned(), uuid: directory.identity().uuid }];
+        directory.found(&BootstrapRecord { cluster: CLUSTER, members }).expect("the disk works");
+        let opened = directory.open_log(&Options { segment_bytes: 1 << 20, reserve_bytes: 0 }).and_then(OpenOutcome::or_quarantine);
+        let mut storage = opened.expect("the disk works");
+        let (segment, writer) = (storage.workers.preparer.prepare(0).expect("space on the disk"), &mut storage.workers.writer);
+        writer.run(Job::HardState { ticket: 1, state: HardState { term: 1, vote: None } }).expect("the disk works");
+        let Ok(Completion::Listed(segment)) = writer.run(Job::List(segment)) else { panic!("the segment is not listed") };
+        storage.log.add_prepared(segment);
+        let (values, memory) =
+            (Values::new(Arc::clone(&storage.store), Arc::default(), Arc::new(|_| {})), Share::new(MEMORY, Arc::default()));
+        let watches = Arc::new(Watches::new(values, CLUSTER, memory.clone(), limits));
+        watches.note_age(NOW, Some(0));
+        Node { disk, storage, memory, watches }
+    }
+
+    /// Applies an entry without running the notifier, and returns its revision.
+    fn apply(&mut self, operations: &[Operation<'_>]) -> u64 {
+        let (OpenedStorage { log, applier, store, .. }, mut records) = (&mut self.storage, Vec::new());
+        record::encode_operations(&mut records, operations);
+        record::seal(&mut records, EntryId { term: 1, index: store.applied() + 1 });
+        applier.stage(&records);
+        applier.place(&log.append(records));
+        log.freeze();
+        applier.slice().apply_next();
+        store.history().trim();
+        store.applied()
+    }
+
+    fn set(&mut self, key: &[u8], value: &[u8]) -> u64 {
+        let revision = self.apply(&[Operation::Set { key, value }]);
+        self.notify();
+        revision
+    }
+
+    fn notify(&self) {
+        while self.watches.has_unread() {
+            self.watches.notify();
+        }
+    }
+
+    fn connect(&self) -> (WatchStream, Arc<Client>) {
+        let client = Arc::new(Client::default());
+        (WatchStream::new(Arc::clone(&self.watches), client.clone()), client)
+    }
+
+    /// Opens watch 1 after the last entry, and takes its first message.
+    fn watch(&mut self, request: WatchRequest) -> (WatchStream, Arc<Client>) {
+        let (seen, (mut stream, client)) = (self.set(b"unwatched", b""), self.connect());
+        stream.open(1, WatchRequest { seen, ..request }, NOW).expect("within the limits");
+        assert_eq!(drain(&mut stream, NOW), [(seen, Body::Events(Vec::new()))]);
+        (stream, client)
+    }
+}
+
+fn prefix(prefix: &[u8]) -> WatchRequest {
+    WatchRequest::new(KeyRange::Prefix(prefix.into()))
+}
+
+fn put(key: &[u8], revision: u64, value: &[u8]) -> Item {
+    Item { key: key.into(), revision, value: Some(value.to_vec()), previous: None }
+}
+
+fn state(items: Vec<Item>) -> Body {
+    Body::State { is_first: true, is_last: true, items }
+}
+
+fn drain(stream: &mut WatchStream, now: u64) -> Vec<(u64, Body)> {
+    std::iter::from_fn(|| stream.next(now, &|_| true)).map(|message| (message.revision, message.body)).collect()
+}
+
+/// Asserts that the only watch of `stream` ends with an error that contains `text`, and returns its kind.
+fn failure(stream: &mut WatchStream, now: u64, text: &str) -> FaultKind {
+    match &drain(stream, now)[..] {
+        [(_, Body::Failed(Failure::Fault(fault)))] if fault.text.contains(text) && stream.is_empty() => fault.kind,
+        other => panic!("no failure with '{text}': {other:?}"),
+    }
+}
+
+/// The version and the value of each key.
+type State = BTreeMap<Box<[u8]>, (u64, Vec<u8>)>;
+
+/// What a client knows about one watch.
+struct Mirror {
+    range: KeyRange,
+    revision: u64,
+    pages: Vec<Item>,
+}
+
+impl Mirror {
+    /// Checks a message against the states at all revisions. Returns whether the watch goes on.
+    fn check(&mut self, Message { revision, body, .. }: Message, states: &[State]) -> bool {
+        let in_range = |revision: u64| states[revision as usize].iter().filter(|(key, _)| self.range.contains(key));
+        assert!(revision >= self.revision);
+        match body {
+            Body::Events(items) => {
+                let mut expected = Vec::new();
+                for revision in self.revision + 1..=revision {
+                    for key in in_range(revision - 1).chain(in_range(revision)).map(|(key, _)| key).collect::<BTreeSet<_>>() {
+                        let [before, after] = [revision - 1, revision].map(|revision| states[revision as usize].get(key).cloned());
+                        if before != after {
+                            let previous = before.map(|(version, bytes)| Value { version, bytes });
+                            expected.push(Item { key: key.clone(), revision, value: after.map(|(_, value)| value), previous });
+                        }
+                    }
+                }
+                assert_eq!(items, expected, "{:?} from {} to {revision}", self.range, self.revision);
+                self.revision = revision;
+            }
+            Body::State { is_first, is_last, items } => {
+                self.pages.retain(|_| !is_first);
+                self.pages.extend(items);
+                if is_last {
+                    let expected: Vec<Item> = in_range(revision).map(|(key, (version, value))| put(key, *version, value)).collect();
+                    assert_eq!(self.pages, expected, "{:?} at {revision}", self.range);
+                    self.revision = revision;
+                }
+            }
+            Body::Failed(Failure::Fault(fault)) if fault.text.contains("changed faster") => return false,
+            other => panic!("{other:?}"),
+        }
+        true
+    }
+}
+
+/// Writes, the notifier and the watchers take turns at random. A watcher runs only if it was woken, so a lost wake-up shows at the end.
+#[test]
+fn every_watch_gets_each_change_once_or_the_state() {
+    let mut random = ChaCha8Rng::seed_from_u64(seed());
+    let key = |random: &mut ChaCha8Rng| {
+        let padding = if random.random_bool(0.2) { 130 } else { 0 };
+        format!("{}{:padding$}/{}", random.random_range(0..3), "", random.random_range(0..5)).into_bytes()
+    };
+    for round in 0..rounds(20, 1_000) {
+        let mut node = Node::with(WatchLimits { message_bytes: 200, page_keys: 3, notify_changes: 4, ..WatchLimits::default() });
+        node.storage.store.history().set_limit([1 << 20, 6_000, 1_500, 0][round as usize % 4]);
+        let mut states = vec![State::new()];
+        let mut clients: Vec<_> = (0..3).map(|_| (node.connect(), BTreeMap::<u64, Mirror>::new())).collect();
+        let run = |((stream, client), mirrors): &mut ((WatchStream, Arc<Client>), BTreeMap<u64, Mirror>), states: &[State], now| {
+            let Some(message) = client.is_woken.swap(false, SeqCst).then(|| stream.next(now, &|_| true)).flatten() else { return false };
+            let id = message.id;
+            if !mirrors.get_mut(&id).expect("an open watch").check(message, states) {
+                mirrors.remove(&id);
+            }
+            client.wake();
+            true
+        };
+        for id in 0..600 {
+            let chosen = &mut clients[random.random_range(0..3)];
+            match random.random_range(0..40) {
+                0 => {
+                    let key = key(&mut random);
+                    let range = match [0, 1, key.len() - 1, key.len()][random.random_range(0..4)] {
+                        length if length == key.len() => KeyRange::Key(key.into()),
+                        length => KeyRange::Prefix(key[..length].into()),
+                    };
+                    let seen = (states.len() as u64 - 1).saturating_sub(random.random_range(0..20));
+                    let request = WatchRequest { seen, with_previous: true, ..WatchRequest::new(range.clone()) };
+                    chosen.0.0.open(id, request, NOW).expect("within the limits");
+                    chosen.0.1.wake();
+                    chosen.1.insert(id, Mirror { range, revision: seen, pages: Vec::new() });
+                }
+                1 if id % 2 == 0 => chosen.1.pop_first().into_iter().for_each(|(id, _)| assert!(chosen.0.0.cancel(id).is_some())),
+                1..10 => {
+                    let keys: BTreeSet<_> = (0..random.random_range(1..4)).map(|_| key(&mut random)).collect();
+                    let (mut next, value, mut operations) = (states[states.len() - 1].clone(), random.next_u64().to_le_bytes(), Vec::new());
+                    for key in &keys {
+                        if random.random_bool(0.3) {
+                            next.remove(&key[..]);
+                            operations.push(Operation::Remove { key });
+                        } else {
+                            next.insert(key[..].into(), (states.len() as u64, value.to_vec()));
+                            operations.push(Operation::Set { key, value: &value });
+                        }
+                    }
+                    node.apply(&operations);
+                    states.push(next);
+                }
+                10..15 => _ = node.watches.has_unread() && node.watches.notify(),
+                _ => _ = run(chosen, &states, NOW),
+            }
+        }
+        node.notify();
+        for client in &mut clients {
+            while run(client, &states, NOW) {}
+            for Mirror { range, revision, .. } in client.1.values() {
+                let in_range = |state: &State| state.clone().into_iter().filter(|(key, _)| range.contains(key)).collect::<Vec<_>>();
+                assert_eq!(in_range(&states[*revision as usize]), in_range(&states[states.len() - 1]), "{range:?} rests at {revision}");
+            }
+            client.0.1.wake();
+            while run(client, &states, NOW + 5_000) {}
+            assert!(client.1.values().all(|mirror| mirror.revision == states.len() as u64 - 1), "each watch reports its progress");
+        }
+        drop(clients);
+        assert!(node.watches.count() == 0 && node.watches.connections() == 0 && !node.memory.is_above(usize::MAX));
+    }
+}
+
+#[test]
+fn a_quiet_watch_is_neither_woken_nor_compacted() {
+    let mut node = Node::new();
+    node.storage.store.history().set_limit(0);
+    let (mut stream, client) = node.watch(prefix(b"quiet/"));
+    (0..10).for_each(|_| _ = node.set(b"busy", b""));
+    assert!(!client.is_woken.load(SeqCst) && stream.deadline() == NOW + 5_000);
+    let revision = node.set(b"quiet/a", b"1");
+    assert!(client.is_woken.load(SeqCst));
+    assert_eq!(drain(&mut stream, NOW), [(revision, Body::Events(vec![put(b"quiet/a", revision, b"1")]))]);
+    assert_eq!((node.watches.metrics.events.get(), node.watches.metrics.resyncs.get()), (1, 0));
+}
+
+#[test]
+fn a_change_that_is_compacted_before_the_notifier_reads_it_causes_a_resynchronization() {
+    let mut node = Node::new();
+    node.storage.store.history().set_limit(0);
+    let (mut stream, client) = node.watch(prefix(b"a"));
+    let lost = node.apply(&[Operation::Set { key: b"a", value: b"1" }]);
+    let last = node.set(b"other", b"");
+    assert!(client.is_woken.load(SeqCst));
+    assert_eq!(drain(&mut stream, NOW), [(last, state(vec![put(b"a", lost, b"1")]))]);
+    assert_eq!(node.watches.metrics.resyncs.get(), 1);
+}
+
+#[test]
+fn three_states_that_are_compacted_midway_end_the_watch() {
+    let mut node = Node::with(WatchLimits { page_keys: 1, ..WatchLimits::default() });
+    node.storage.store.history().set_limit(0);
+    let (mut stream, _) = node.connect();
+    stream.open(1, prefix(b""), NOW).expect("within the limits");
+    for attempt in 0..4 {
+        [b"a", b"b"].into_iter().for_each(|key| _ = node.set(key, b""));
+        if attempt < 3 {
+            let body = stream.next(NOW, &|_| true).map(|message| message.body);
+            assert!(matches!(body, Some(Body::State { is_first: true, is_last: false, .. })), "{body:?}");
+        }
+    }
+    assert!(matches!(failure(&mut stream, NOW, "--history-bytes"), FaultKind::Busy(_)));
+}
+
+#[test]
+fn the_flags_and_the_cluster_decide_how_a_watch_starts() {
+    let mut node = Node::new();
+    let (seen, last) = (node.set(b"a", b"1"), node.set(b"ab", b"2"));
+    let first_messages = |request| {
+        let (mut stream, _) = node.connect();
+        stream.open(1, request, NOW).expect("within the limits");
+        drain(&mut stream, NOW).into_iter().map(|(revision, body)| (revision == last).then_some(body)).collect::<Option<Vec<_>>>()
+    };
+    let (request, all) = (|| WatchRequest { seen, ..prefix(b"a") }, || state(vec![put(b"a", seen, b"1"), put(b"ab", last, b"2")]));
+    assert_eq!(first_messages(WatchRequest { cluster: CLUSTER, ..request() }), Some(vec![Body::Events(vec![put(b"ab", last, b"2")])]));
+    assert_eq!(first_messages(WatchRequest { keys_only: true, ..request() }), Some(vec![Body::Events(vec![put(b"ab", last, b"")])]));
+    assert_eq!(first_messages(WatchRequest { cluster: CLUSTER + 1, seen: u64::MAX, ..request() }), Some(vec![all()]));
+    assert_eq!(first_messages(WatchRequest { with_state: true, ..request() }), Some(vec![all()]));
+    assert_eq!(first_messages(WatchRequest { state_only: true, ..request() }), Some(vec![all(), Body::Ended]));
+    assert_eq!(first_messages(WatchRequest::new(KeyRange::Key((*b"a").into()))), Some(vec![state(vec![put(b"a", seen, b"1")])]));
+}
+
+#[test]
+fn a_watch_waits_for_the_node_to_catch_up_but_not_forever() {
+    let mut node = Node::new();
+    let (mut stream, _) = node.connect();
+    stream.open(1, WatchRequest { seen: 1, ..prefix(b"") }, NOW).expect("within the limits");
+    assert_eq!((drain(&mut stream, NOW), stream.deadline()), (Vec::new(), NOW + 1));
+    [b"1", b"2"].into_iter().for_each(|value| _ = node.set(b"a", value));
+    assert_eq!(drain(&mut stream, NOW + 1), [(2, Body::Events(vec![put(b"a", 2, b"2")]))]);
+    stream.cancel(1);
+    stream.open(2, WatchRequest { seen: u64::MAX, ..prefix(b"") }, NOW).expect("within the limits");
+    assert_eq!(drain(&mut stream, NOW + 4_999), []);
+    assert!(matches!(failure(&mut stream, NOW + 5_000, "has not caught up"), FaultKind::Busy(_)));
+}
+
+#[test]
+fn a_node_with_old_or_partial_data_ends_its_watches() {
+    for (now, age) in [(NOW + 5_001, Some(5_001)), (NOW + 5_001, Some(u64::MAX)), (NOW + 2, None)] {
+        let mut node = Node::new();
+        let (mut stream, client) = node.watch(prefix(b"a"));
+        node.watches.note_age(NOW + 1, Some(u64::MAX));
+        node.watches.supervise(NOW + 1);
+        assert!(drain(&mut stream, NOW + 1).is_empty() && !client.is_woken.load(SeqCst), "the state was up to date a moment ago");
+        node.watches.note_age(now, age);
+        node.watches.supervise(now);
+        assert!(client.is_woken.load(SeqCst));
+        assert!(matches!(failure(&mut stream, now, "another node"), FaultKind::Busy(_)));
+    }
+}
+
+#[test]
+fn a_revocation_ends_busy_and_idle_watches_and_a_denial_waits_for_fresh_data() {
+    let mut node = Node::new();
+    let ((mut busy, _), (mut idle, client)) = (node.watch(prefix(b"a")), node.watch(prefix(b"b")));
+    let denied = |stream: &mut WatchStream, now| stream.next(now, &|_| false).map(|message| message.body);
+    node.set(b"a", b"secret");
+    assert_eq!(denied(&mut busy, NOW), Some(Body::Failed(Failure::Denied)));
+    node.set(&user_key(b"user"), b"");
+    node.watches.supervise(NOW);
+    assert!(client.is_woken.load(SeqCst));
+    assert_eq!(denied(&mut idle, NOW), Some(Body::Failed(Failure::Denied)));
+
+    idle.open(2, prefix(b"a"), NOW + 10).expect("within the limits");
+    assert_eq!(denied(&mut idle, NOW + 10), None, "the permission may have been granted in the last 10 ms");
+    node.watches.note_age(NOW + 60, Some(50));
+    assert_eq!(denied(&mut idle, NOW + 60), Some(Body::Failed(Failure::Denied)));
+    assert_eq!(node.watches.count(), 0);
+}
+
+#[test]
+fn an_unreadable_value_ends_the_watch() {
+    let mut node = Node::new();
+    let (mut stream, _) = node.watch(prefix(b"a"));
+    let (revision, value) = (node.set(b"a", b"the value to corrupt"), b"the value to corrupt");
+    let OpenedStorage { log, workers, .. } = &mut node.storage;
+    while let Some((job, _)) = log.next_job(revision) {
+        log.completed(&workers.writer.run(job).expect("the disk works"));
+    }
+    let file = node.disk.list().expect("the disk works").into_iter().find(|name| name.ends_with(".log")).expect("a segment");
+    let offset = node.disk.durable(&file).expect("the disk works").windows(value.len()).position(|bytes| bytes == value);
+    node.disk.rot(&file, offset.expect("the value is written") as u64, 1).expect("the disk works");
+    assert_eq!(failure(&mut stream, NOW, "cannot read the value"), FaultKind::Failed);
+}
+
+#[test]
+fn the_number_and_the_memory_of_watches_are_limited() {
+    let node = Node::with(WatchLimits { per_connection: 2, per_node: 3, ..WatchLimits::default() });
+    let ((mut one, _), (mut other, _)) = (node.connect(), node.connect());
+    let refusal =
+        |stream: &mut WatchStream, id, key: &[u8]| stream.open(id, prefix(key), NOW).map_or_else(|fault| fault.text, |()| "".into());
+    assert!(refusal(&mut one, 1, &[0; MEMORY / 4]).contains("no memory left"));
+    assert_eq!([refusal(&mut one, 1, b"a"), refusal(&mut one, 2, b"a"), refusal(&mut other, 1, b"a")], ["", "", ""]);
+    assert!(refusal(&mut one, 3, b"a").contains("a connection may have 2 watches"));
+    assert!(refusal(&mut other, 2, b"a").contains("its maximum of 3 watches"));
+    assert!(refusal(&mut one, 2, b"a").contains("the same id"));
+    assert_eq!((refusal(&mut other, 2, b"a"), node.watches.count()), ("".into(), 3));
+}
+
+#[test]
+fn exhausted_memory_evicts_the_client_that_is_blocked_longest_and_loses_no_event() {
+    let mut node = Node::new();
+    let (mut stream, _) = node.watch(prefix(b"a"));
+    let blocked = [NOW + 1, NOW].map(|since| {
+        let ((stream, client), mut unsent) = (node.connect(), node.memory.reservation());
+        unsent.resize(MEMORY / 2);
+        *client.unsent.lock() = Some((since, unsent));
+        (stream, client)
+    });
+    let are_blocked = || blocked.each_ref().map(|(_, client)| client.blocked_since().is_some());
+    let revision = node.set(b"a", b"1");
+    node.watches.supervise(NOW + 100);
+    assert_eq!((drain(&mut stream, NOW + 100), are_blocked()), (Vec::new(), [true, true]), "they may be about to read");
+    node.watches.supervise(NOW + 1_000);
+    assert_eq!(are_blocked(), [true, false]);
+    assert_eq!(drain(&mut stream, NOW + 1_000), [(revision, Body::Events(vec![put(b"a", revision, b"1")]))]);
+}

@@ -50,6 +50,15 @@ fn the_redis_role_comes_from_flag_or_file_also_for_a_command_of_the_public_flags
 }
 
 #[test]
+fn the_history_takes_its_size_from_the_flag_unless_the_unit_seems_to_be_missing() {
+    let read =
+        |size: &str| Settings::read(["apexkv", "--id", "a:1", "--history-bytes", size].map(OsString::from).to_vec()).expect("a size");
+    assert_eq!(read("2MiB").history_bytes(), 2 << 20);
+    let error = read("64").check().expect_err("too small").to_string();
+    assert!(error.starts_with("--history-bytes 64 is too small") && error.contains("64MiB"), "{error}");
+}
+
+#[test]
 fn a_file_is_read_again_only_as_a_whole() {
     let scratch = tempfile::tempdir().expect("a scratch directory");
     let path = scratch.path().join("x.toml");

@@ -38,3 +38,18 @@ fn a_message_leaves_after_the_replies_to_earlier_requests_and_before_later_ones(
     queue.complete([(0, Outcome::Written { version: 7 })]);
     assert_eq!(sink.text(), "Version(7);message;Nil;");
 }
+
+#[test]
+fn unsent_messages_of_watches_hold_up_no_other_client() {
+    let (queue, _) = fixture::queue(1);
+    let memory = queue.outlet.memory.clone();
+    let are_charged = || [&memory.output, &memory.watch].map(|share| share.is_above(usize::MAX));
+    // A reply that waits for an earlier one is unsent.
+    queue.reserve_slot();
+    queue.push_reply(fixture::FORMAT, &Reply::OK);
+    assert_eq!(are_charged(), [true, false]);
+    queue.dedicate_to_watches();
+    assert_eq!(are_charged(), [false, true]);
+    drop(queue);
+    assert_eq!(are_charged(), [false, false]);
+}

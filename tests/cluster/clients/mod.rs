@@ -14,6 +14,7 @@
 //! | `leases`, `sessions` | LEASE and SESSION, frame by frame |
 //! | `coordination` | the client library: exactly-once writes, watches and locks across failovers |
 //! | `expiry` | expired keys, while many keys expire |
+//! | `watches` | WATCH in raw frames: failovers, permissions, limits, clients that never read, full disks |
 //! | `bulk` | backpressure, and the limits of one Redis command |
 //! | `role` | `--redis-role` |
 
@@ -32,3 +33,4 @@ mod sizes;
 mod tls;
 mod transactions;
 mod users;
+mod watches;

@@ -2,7 +2,8 @@
 
 use super::resp::array;
 use apexkv_client::Transaction;
-use apexkv_client::protocol::{Command, Extension, encode_extended_request, encode_request};
+use apexkv_client::protocol::coordination::{LEASE, SESSION, WATCH};
+use apexkv_client::protocol::{Command, Extension, encode_extended_request, encode_raw_request, encode_request};
 use std::sync::OnceLock;
 use std::time::Duration;
 
@@ -329,9 +330,38 @@ fn transaction(count: u8, bytes: &mut impl Iterator<Item = u8>) -> Option<Vec<u8
     Some(made.encode())
 }
 
+/// Generates a WATCH, a LEASE, a SESSION, or a write in a session. Most have the right layout.
+fn coordination(kind: u8, bytes: &mut impl Iterator<Item = u8>) -> Option<Vec<u8>> {
+    let (first, chosen, in_session) = (bytes.next()?, bytes.next()?, bytes.next()?);
+    let (key, number, operation) = (argument(chosen & 0x3F), choose(NUMBERS, chosen).to_le_bytes(), [first % 4]);
+    let (command, key, mut value) = match kind % 4 {
+        0 => (WATCH, key, [&[first & 0x9F][..], &u128::from(in_session % 3).to_le_bytes(), &number].concat()),
+        1 => (LEASE, Vec::new(), [&operation[..], &number].concat()),
+        2 => (SESSION, Vec::new(), [&operation[..], &number[..if operation == [1] { 2 } else { 0 }]].concat()),
+        _ => (choose(&[Command::Set, Command::Del, Command::Cas, Command::Update], first) as u8, key, number.to_vec()),
+    };
+    if kind & 0x1C == 0 {
+        value.pop();
+    }
+    let [session, sequence] = [in_session >> 4, in_session & 0xF].map(|byte| choose(NUMBERS, byte));
+    let mut request = Vec::new();
+    encode_raw_request(
+        &mut request,
+        command,
+        &key,
+        &[&value],
+        Extension { request_id: first.into(), session, sequence, ..Extension::default() },
+    );
+    Some(request)
+}
+
 fn request(extended: bool, bytes: &mut impl Iterator<Item = u8>) -> Option<Vec<u8>> {
     let known: Vec<Command> = (0..0x7F).filter_map(Command::from_byte).collect();
-    let (command, key, count) = (choose(&known, bytes.next()?), argument(bytes.next()? & 0x3F), bytes.next()?);
+    let kind = bytes.next()?;
+    if extended && kind >= 0xC0 {
+        return coordination(kind, bytes);
+    }
+    let (command, key, count) = (choose(&known, kind), argument(bytes.next()? & 0x3F), bytes.next()?);
     let mut value = if command == Command::Txn { transaction(count % 8, bytes)? } else { Vec::new() };
     for _ in 0..count / 8 % 6 {
         match bytes.next()? {
