@@ -16,7 +16,7 @@ use smallvec::SmallVec;
 use std::collections::VecDeque;
 use std::ops::ControlFlow;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
 /// The default memory limit: about 700,000 changes of short keys.
 pub(crate) const HISTORY_BYTES: u64 = 64 << 20;
@@ -192,14 +192,16 @@ pub(crate) struct History {
     chunks: RwLock<Chunks>,
     bytes: AtomicU64,
     limit: AtomicU64,
+    /// Whether compacted chunks may wait to be freed.
+    has_compacted: AtomicBool,
     /// The last revision whose chunk pins a file that a merge has dropped.
     pins_dropped: AtomicU64,
 }
 
 impl Default for History {
     fn default() -> History {
-        let (chunks, bytes, pins_dropped) = Default::default();
-        History { chunks, bytes, limit: AtomicU64::new(HISTORY_BYTES), pins_dropped }
+        let (chunks, bytes, has_compacted, pins_dropped) = Default::default();
+        History { chunks, bytes, limit: AtomicU64::new(HISTORY_BYTES), has_compacted, pins_dropped }
     }
 }
 
@@ -251,21 +253,23 @@ impl History {
     pub(crate) fn compact(&self, last: u64) {
         let mut chunks = self.chunks.write();
         chunks.oldest = chunks.oldest.max(last + 1);
+        self.has_compacted.store(true, Relaxed);
     }
 
     /// Frees some of the chunks that are compacted or exceed the memory limit. Returns whether more are left to free.
     pub(crate) fn trim(&self) -> bool {
         for _ in 0..FREED_CHUNKS_MAX {
-            let is_needless = |chunks: &Chunks| {
-                let is_over_limit = self.bytes() > self.limit.load(Relaxed) && chunks.list.len() > 1;
-                is_over_limit || chunks.list.front().is_some_and(|(last, _)| *last < chunks.oldest)
-            };
-            if !is_needless(&self.chunks.read()) {
+            let is_over_limit = self.bytes() > self.limit.load(Relaxed);
+            if !is_over_limit && !self.has_compacted.load(Relaxed) {
                 return false;
             }
             let mut chunks = self.chunks.write();
-            let Some((last, chunk)) = chunks.list.pop_front() else { return false };
-            chunks.oldest = chunks.oldest.max(last + 1);
+            let (must_shrink, oldest) = (is_over_limit && chunks.list.len() > 1, chunks.oldest);
+            let Some((last, chunk)) = chunks.list.pop_front_if(|(last, _)| must_shrink || *last < oldest) else {
+                self.has_compacted.store(false, Relaxed);
+                return false;
+            };
+            chunks.oldest = oldest.max(last + 1);
             drop(chunks);
             self.bytes.fetch_sub(chunk.bytes(), Relaxed);
         }
