@@ -1,4 +1,4 @@
-//! Invariants of the feature level: it never falls, it rises only when every member supports it, and nothing of level 2 is committed before.
+//! Invariants of the feature level: it never falls, it rises only when every member supports it, and nothing uses it before.
 
 use std::collections::BTreeSet;
 

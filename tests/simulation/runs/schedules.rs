@@ -210,7 +210,7 @@ fn a_node_that_has_lost_only_its_state_still_replicates_its_entries() {
     wait_for(&mut world, began, "has no leader", |world| serves_reads(world, 1 << gone));
 }
 
-/// The leader dies right after it has removed a lease. Nothing else has a TTL, so only the keys of the lease tell the next leader of its work.
+/// The leader dies right after it has removed a lease. Nothing else has a TTL, so only the keys tell the next leader of its work.
 #[test]
 fn a_new_leader_deletes_the_keys_of_a_lease_that_is_gone() {
     let mut world = three_nodes(|plan| {
