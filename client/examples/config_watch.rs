@@ -1,4 +1,4 @@
-//! Stores an application's configuration in one key, and watches it by polling the key's version.
+//! Stores an application's configuration in one key, and watches it for changes.
 //!
 //! ```text
 //! make cluster                                                       # in another terminal
@@ -6,47 +6,30 @@
 //! cargo run -p apexkv-client --example config_watch -- 'workers=8'   # in a third terminal: stores a new one
 //! ```
 //!
-//! A key is replaced atomically, so the application never sees a partial change. Polling returns only the latest configuration: if it
-//! changes twice between two polls, the application sees just the second change.
+//! A key is replaced atomically, so the application never sees a partial change. The watch starts with the current configuration and
+//! continues across failovers, so no change can slip between the first read and the first event.
 #![allow(clippy::print_stdout)] // An example prints.
 
-use apexkv_client::{Client, Error};
-use std::thread;
-use std::time::Duration;
+use apexkv_client::{Client, Error, Watch, WatchOptions};
 
 const KEY: &[u8] = b"example/config";
 
-/// Watches one key.
-#[derive(Default)]
-pub struct ConfigWatcher {
-    /// The last version seen; 0 while the key is absent.
-    version: u64,
-}
+/// Follows one key.
+pub struct ConfigWatcher(Watch);
 
 impl ConfigWatcher {
-    /// Returns the configuration if it has changed since the last call. A deleted key yields an empty configuration.
-    pub fn poll(&mut self, client: &mut Client, key: &[u8]) -> Result<Option<Vec<u8>>, Error> {
-        let (version, text) = client.get_versioned(key)?.unwrap_or_default();
-        let changed = version != self.version;
-        self.version = version;
-        Ok(changed.then_some(text))
+    /// Starts to watch.
+    pub fn new(client: &mut Client, key: &[u8]) -> Result<ConfigWatcher, Error> {
+        client.watch(&WatchOptions::key(key).with_state()).map(ConfigWatcher)
     }
-}
 
-/// Replaces the configuration if it still has version `seen`, and returns the new version. [`Error::Conflict`] means that someone else
-/// changed it first: read it again and reconsider.
-pub fn replace(client: &mut Client, key: &[u8], seen: u64, text: &[u8]) -> Result<u64, Error> {
-    loop {
-        match client.compare_and_set(key, seen, text) {
-            // The response was lost, so the write may have taken effect. Retrying is safe: both attempts expect version `seen`, so at most
-            // one succeeds. (For version 0 this holds only if the key is never deleted, as is the case here.)
-            Err(Error::Unknown { .. }) => {}
-            // The conflict may be with our own earlier attempt, whose response was lost. In that case the stored text is ours.
-            Err(Error::Conflict { current }) => match client.get_versioned(key)? {
-                Some((version, stored)) if stored == text => return Ok(version),
-                _ => return Err(Error::Conflict { current }),
-            },
-            outcome => return outcome,
+    /// Waits until the key changes, and returns its newest version and configuration. The first call returns the current ones, if the key
+    /// exists. A deleted key yields an empty configuration.
+    pub fn wait(&mut self) -> Result<(u64, Vec<u8>), Error> {
+        loop {
+            if let Some(newest) = self.0.wait()?.events.pop() {
+                return Ok((newest.version, newest.value.unwrap_or_default()));
+            }
         }
     }
 }
@@ -56,18 +39,16 @@ pub fn main() -> Result<(), Error> {
     let endpoints = std::env::var("APEXKV_ENDPOINTS").unwrap_or("localhost:9001,localhost:9002,localhost:9003".to_owned());
     let mut client = Client::builder().endpoints(endpoints.split(',')).build()?;
     if let Some(text) = std::env::args().nth(1) {
-        let seen = client.get_versioned(KEY)?.map_or(0, |(version, _)| version);
-        println!("Stored as version {}", replace(&mut client, KEY, seen, text.as_bytes())?);
+        println!("Stored as version {}", client.set(KEY, text.as_bytes())?);
         return Ok(());
     }
-    let mut watch = ConfigWatcher::default();
+    let mut watcher = ConfigWatcher::new(&mut client, KEY)?;
     loop {
-        match watch.poll(&mut client, KEY) {
-            Ok(Some(text)) => println!("Version {}: {}", watch.version, String::from_utf8_lossy(&text)),
-            Ok(None) => {}
-            // While the cluster is unavailable, the application keeps its current configuration.
-            Err(error) => println!("No new configuration: {error}"),
+        match watcher.wait() {
+            Ok((version, text)) => println!("Version {version}: {}", String::from_utf8_lossy(&text)),
+            // The application keeps its current configuration, and the watch later continues where it was.
+            Err(error @ Error::Unavailable { .. }) => println!("No new configuration: {error}"),
+            Err(error) => return Err(error),
         }
-        thread::sleep(Duration::from_secs(1));
     }
 }

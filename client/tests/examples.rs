@@ -1,4 +1,4 @@
-//! Runs the functions of the examples against a node that drops every third response.
+//! Runs the functions of the examples against an in-memory node with faults.
 
 #[path = "../examples/config_watch.rs"]
 #[allow(dead_code, unreachable_pub, reason = "an example is a program of its own")]
@@ -6,75 +6,85 @@ mod config_watch;
 #[path = "../examples/counter.rs"]
 #[allow(dead_code, unreachable_pub, reason = "an example is a program of its own")]
 mod counter;
-mod fake;
 #[path = "../examples/lock.rs"]
 #[allow(dead_code, unreachable_pub, reason = "an example is a program of its own")]
 mod lock;
+#[path = "../examples/service_discovery.rs"]
+#[allow(dead_code, unreachable_pub, reason = "an example is a program of its own")]
+mod service_discovery;
 
 use apexkv_client::testing::MemoryNode;
-use apexkv_client::{Client, Connection, Error};
-use fake::{Act, FakeNode, response};
-use std::time::{Duration, Instant};
+use apexkv_client::{Client, Error};
+use std::thread;
+use std::time::Duration;
 
-/// A node that executes every request, but closes the connection instead of sending every third response.
-fn lossy_node() -> (MemoryNode, FakeNode) {
-    let store = MemoryNode::start().expect("a free port");
-    let deadline = Instant::now() + Duration::from_secs(60);
-    let mut connection = Connection::open(&store.endpoint(), Duration::from_secs(1), deadline).expect("the node listens");
-    let node = FakeNode::start(move |frame, before| {
-        connection.send(frame, deadline).expect("the node reads");
-        let answer = connection.receive(deadline).expect("the node answers");
-        if before % 3 == 2 { Act::Close } else { Act::Send(response(answer.status, answer.payload)) }
-    });
-    (store, node)
-}
+/// Only wrong behaviour takes this long.
+const LONG: Duration = Duration::from_secs(60);
 
-fn client(node: &FakeNode) -> Client {
-    Client::builder().endpoints([&node.endpoint]).build().expect("good settings")
+fn start() -> (MemoryNode, Client) {
+    let node = MemoryNode::start().expect("a free port");
+    let client = Client::builder().endpoints([node.endpoint()]).timeout(LONG).build().expect("good settings");
+    (node, client)
 }
 
 #[test]
-fn the_counter_counts_every_increment_once() {
-    let (_store, node) = lossy_node();
-    std::thread::scope(|scope| {
-        for name in ["ada", "grace", "edsger"] {
-            let mut client = client(&node);
-            scope.spawn(move || {
-                for number in 1..=20 {
-                    assert!(counter::raise(&mut client, b"k", name, number).expect("a leader") >= number);
-                }
-            });
-        }
-    });
-    let (_, increments) = counter::read(&mut client(&node), b"k").expect("a leader");
-    assert_eq!(increments.into_values().collect::<Vec<_>>(), [20, 20, 20]);
-}
-
-#[test]
-fn a_watch_returns_each_new_configuration_once() {
-    let (_store, node) = lossy_node();
-    let (mut client, mut watch, mut version) = (client(&node), config_watch::ConfigWatcher::default(), 0);
-    assert_eq!(watch.poll(&mut client, b"k"), Ok(None));
-    for text in [b"workers=1", b"workers=2", b"workers=3", b"workers=4"] {
-        let seen = version;
-        version = config_watch::replace(&mut client, b"k", seen, text).expect("the version is current");
-        assert_eq!(watch.poll(&mut client, b"k"), Ok(Some(text.to_vec())));
-        assert_eq!(watch.poll(&mut client, b"k"), Ok(None));
-        assert_eq!(config_watch::replace(&mut client, b"k", seen, b"late"), Err(Error::Conflict { current: version }));
+fn the_counter_counts_every_increment_once_while_connections_break() {
+    let (node, client) = start();
+    let settings = client.settings();
+    let counting = thread::spawn(move || counter::count(&settings, b"k", 3, 100));
+    for _ in (0..20).take_while(|_| !counting.is_finished()) {
+        thread::sleep(Duration::from_millis(2));
+        node.disconnect();
     }
+    let mut values = counting.join().expect("no panic").expect("a leader");
+    values.sort_unstable();
+    assert_eq!(values, (1..=300).collect::<Vec<_>>());
 }
 
 #[test]
-fn a_lock_has_one_holder_and_an_old_token_is_refused() {
-    let (_store, node) = lossy_node();
-    let mut client = client(&node);
-    let write = |client: &mut Client, token| lock::write_fenced(client, b"data", token, b"x").expect("a leader");
-    let mut old = 0;
-    for _ in 0..5 {
-        let token = lock::try_lock(&mut client, b"k", "ada").expect("a leader").expect("the lock is free");
-        assert_eq!(lock::try_lock(&mut client, b"k", "grace"), Ok(None));
-        assert!(token > old && write(&mut client, token) && !write(&mut client, old));
-        lock::unlock(&mut client, b"k", token).expect("a leader");
-        old = token;
+fn a_watch_returns_the_current_and_each_new_configuration() -> Result<(), Error> {
+    let (node, mut client) = start();
+    let first = client.set(b"k", b"workers=1")?;
+    let mut watcher = config_watch::ConfigWatcher::new(&mut client, b"k")?;
+    assert_eq!(watcher.wait()?, (first, b"workers=1".to_vec()));
+    for text in [b"workers=2", b"workers=3"] {
+        client.set(b"k2", b"another key")?;
+        let version = client.set(b"k", text)?;
+        assert_eq!(watcher.wait()?, (version, text.to_vec()));
+        node.disconnect();
     }
+    let deleted = client.delete(b"k")?.expect("the key exists");
+    assert_eq!(watcher.wait()?, (deleted, Vec::new()));
+    Ok(())
+}
+
+#[test]
+fn a_holder_whose_lease_has_expired_cannot_write() -> Result<(), Error> {
+    let (node, mut client) = start();
+    let old = client.lock(b"lock", LONG)?;
+    assert!(lock::write_locked(&mut client, &old, b"data", b"first")?);
+    assert!(node.expire_lease(node.leases()[0]));
+    let new = client.lock(b"lock", LONG)?;
+    assert!(new.token() > old.token());
+    assert!(lock::write_locked(&mut client, &new, b"data", b"second")?);
+    assert!(!lock::write_locked(&mut client, &old, b"data", b"late")?);
+    assert_eq!(client.get(b"data")?, Some(b"second".to_vec()));
+    Ok(())
+}
+
+#[test]
+fn the_directory_follows_the_instances_also_without_history() -> Result<(), Error> {
+    let (node, mut client) = start();
+    let first = service_discovery::register(&client, "a:1")?;
+    let mut directory = service_discovery::Directory::new(&mut client)?;
+    assert_eq!(directory.wait()?, ["a:1"]);
+    let _second = service_discovery::register(&client, "b:1")?;
+    while directory.wait()? != ["a:1", "b:1"] {}
+    node.pause_watches(true);
+    first.deregister()?;
+    let _third = service_discovery::register(&client, "c:1")?;
+    node.drop_history();
+    node.pause_watches(false);
+    while directory.wait()? != ["b:1", "c:1"] {}
+    Ok(())
 }

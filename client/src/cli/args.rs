@@ -4,8 +4,8 @@ use super::bench::options::BenchOptions;
 use super::cluster::ConnectionOptions;
 use super::output::{Format, warn};
 use super::users::UserArguments;
-use super::values::{Ttl, duration, ttl};
-use apexkv_client::input;
+use super::values::{Ttl, Wait, duration, lease_id, lease_ttl, ttl, wait};
+use apexkv_client::{LeaseId, input};
 use clap::builder::Resettable;
 use clap::error::{ContextKind, ContextValue};
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
@@ -19,7 +19,8 @@ use std::time::Duration;
 /// Any one endpoint of the cluster is enough: the client finds the leader, and finds it again after a failover.
 ///
 /// Exit codes: 0 ok; 1 the operation failed; 2 usage; 3 key not found; 4 no connection, no leader or only BUSY until the timeout; 5 not
-/// logged in or permission denied; 6 outcome unknown (the write may have taken effect); 7 local I/O; 130 Ctrl-C.
+/// logged in or permission denied; 6 outcome unknown (the write may have taken effect); 7 local I/O; 8 lock not acquired within
+/// --wait; 9 lock or lease lost; 130 Ctrl-C. lock, elect and register pass on the exit code of their COMMAND.
 #[derive(Debug, Parser)]
 #[command(name = "apexkv-client", version, max_term_width = 110, subcommand_required = true, arg_required_else_help = true)]
 pub(crate) struct Arguments {
@@ -119,6 +120,36 @@ pub(crate) enum Command {
     },
     /// List keys in byte order: KEY, TAB, VERSION, TAB, VALUE per line, escaped with backslashes
     Scan(ScanArguments),
+    /// Print every change of the keys with a prefix, until Ctrl-C
+    ///
+    /// Prints put, KEY, VERSION, VALUE or delete, KEY, VERSION, separated by TABs and escaped with backslashes. Changes come in order, once
+    /// and without gaps, also across failovers. If the cluster no longer has some of them, the watch says so and prints the net changes.
+    Watch(WatchArguments),
+    /// Run a command while holding a lock
+    ///
+    /// Waiters get the lock in the order of their arrival. COMMAND gets the fencing token in APEXKV_LOCK_TOKEN and the lock's key in
+    /// APEXKV_LOCK_KEY, and its exit code is passed on. The lock is released when all processes of its process group have ended.
+    ///
+    /// If the lock cannot be renewed, the group gets SIGTERM after half of the TTL and SIGKILL after nine tenths, and the exit code is 9.
+    /// The group is also killed if this program is.
+    Lock(LockArguments),
+    /// Stand for an election, and run a command while being its leader
+    ///
+    /// An election is a lock whose holder publishes a value, which `leader` prints. COMMAND runs as with `lock`.
+    Elect(ElectArguments),
+    /// Print the value of an election's leader; exits with 3 if there is none
+    Leader {
+        /// The name of the election
+        name: OsString,
+    },
+    /// Keep a key for as long as a command runs, for service discovery
+    ///
+    /// The key is deleted when COMMAND ends, or one TTL after this program dies. After an outage it is stored again; COMMAND keeps running
+    /// meanwhile. Its exit code is passed on.
+    Register(RegisterArguments),
+    /// Grant, renew and revoke leases; `set --lease` attaches a key to one
+    #[command(subcommand)]
+    Lease(LeaseCommand),
     /// Show the status of every node; one endpoint is enough
     Status(StatusArguments),
     /// List, add, remove and replace cluster members
@@ -132,6 +163,10 @@ pub(crate) enum Command {
         /// The new leader's --id, client address or member number [default: the voter with the longest log]
         id: Option<String>,
     },
+    /// Turn on the features of this release, once all nodes run it; they then cannot go back to an earlier one
+    ///
+    /// Raises the cluster's feature level, which leases, locks and exactly-once writes need. A new cluster does not need it. Safe to repeat.
+    Upgrade,
     /// Measure the round-trip time to the first endpoint that responds
     Ping,
     /// Run commands interactively, with history and completion, or read a script from standard input
@@ -199,6 +234,104 @@ pub(crate) enum MemberCommand {
     },
 }
 
+#[derive(Debug, Subcommand)]
+pub(crate) enum LeaseCommand {
+    /// Create a lease; prints its id
+    Grant {
+        /// The lease expires, and its keys are deleted, if it is not renewed for this long
+        #[arg(value_name = "DURATION", value_parser = lease_ttl)]
+        ttl: Duration,
+    },
+    /// Start the TTL of a lease again; prints the TTL, or exits with 9 if the lease is gone
+    Renew {
+        /// The id of the lease
+        #[arg(value_parser = lease_id)]
+        id: LeaseId,
+    },
+    /// End a lease and delete its keys; also succeeds if it is already gone
+    Revoke {
+        /// The id of the lease
+        #[arg(value_parser = lease_id)]
+        id: LeaseId,
+    },
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct WatchArguments {
+    /// Watch the keys with this prefix; '' for all keys
+    pub(crate) prefix: OsString,
+    /// Watch only the key that equals PREFIX
+    #[arg(long)]
+    pub(crate) exact: bool,
+    /// Start with the changes of this revision; to resume, give the last version printed plus 1 [default: the next change]
+    #[arg(long, value_name = "REVISION", value_parser = clap::value_parser!(u64).range(1..))]
+    pub(crate) from: Option<u64>,
+    /// Start with a put for each existing key, and run COMMAND once for this state
+    #[arg(long, conflicts_with = "from")]
+    pub(crate) initial: bool,
+    /// Omit the values
+    #[arg(long)]
+    pub(crate) keys_only: bool,
+    /// Exit after this many events, and the others of the same revision
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    pub(crate) limit: Option<u64>,
+    /// A program to run after changes, with the revision in APEXKV_WATCH_REVISION. All changes during one run cause one further run
+    #[arg(last = true)]
+    pub(crate) command: Vec<OsString>,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct LockArguments {
+    /// The name of the lock; its keys have the prefix NAME/
+    pub(crate) name: OsString,
+    /// How long the lock stays held after its holder dies. A longer TTL survives a longer outage
+    #[arg(long, value_name = "DURATION", value_parser = lease_ttl, default_value = "10s")]
+    pub(crate) ttl: Duration,
+    /// Exit with 8 if the lock is not acquired within this time; 0 does not wait, and forever has no limit
+    #[arg(long, value_name = "DURATION", value_parser = wait, default_value = "1m")]
+    pub(crate) wait: Wait,
+    /// Admit this many holders at a time, as a semaphore; all clients must give the same number
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
+    pub(crate) slots: u32,
+    /// If the lock is not acquired within --wait, print nothing and exit with 0
+    #[arg(long, requires = "command")]
+    pub(crate) or_skip: bool,
+    /// The program to run, and its arguments [default: print the lock's key and token, and hold it until Ctrl-C]
+    #[arg(last = true)]
+    pub(crate) command: Vec<OsString>,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ElectArguments {
+    /// The name of the election; its keys have the prefix NAME/
+    pub(crate) name: OsString,
+    /// What `leader` prints while this candidate leads, for example its address
+    pub(crate) value: OsString,
+    /// How long a dead leader stays the leader. A longer TTL survives a longer outage
+    #[arg(long, value_name = "DURATION", value_parser = lease_ttl, default_value = "10s")]
+    pub(crate) ttl: Duration,
+    /// Exit with 8 if not elected within this time; 0 does not wait
+    #[arg(long, value_name = "DURATION", value_parser = wait, default_value = "forever")]
+    pub(crate) wait: Wait,
+    /// The program to run, and its arguments [default: print the leader's key and token, and lead until Ctrl-C]
+    #[arg(last = true)]
+    pub(crate) command: Vec<OsString>,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct RegisterArguments {
+    /// The key, which should be unique to this instance of the service
+    pub(crate) key: OsString,
+    /// The value, for example the address of the service
+    pub(crate) value: OsString,
+    /// How long the key stays after this program dies
+    #[arg(long, value_name = "DURATION", value_parser = lease_ttl, default_value = "10s")]
+    pub(crate) ttl: Duration,
+    /// The program to run, and its arguments [default: keep the key until Ctrl-C]
+    #[arg(last = true)]
+    pub(crate) command: Vec<OsString>,
+}
+
 #[derive(Debug, Args)]
 pub(crate) struct SetArguments {
     /// The key
@@ -209,6 +342,9 @@ pub(crate) struct SetArguments {
     /// Expire the key after this time; it never expires early
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     pub(crate) ttl: Option<Duration>,
+    /// Delete the key when this lease ends; see `lease grant`
+    #[arg(long, value_name = "ID", value_parser = lease_id, conflicts_with_all = ["ttl", "keep_ttl"])]
+    pub(crate) lease: Option<LeaseId>,
     /// Keep the key's current expiry time
     #[arg(long, conflicts_with_all = ["ttl", "if_absent", "if_version"])]
     pub(crate) keep_ttl: bool,
@@ -256,10 +392,7 @@ pub(crate) struct ScanArguments {
 }
 
 /// Subcommands that etcd users may try, each with a hint at the ApexKV equivalent.
-const ETCD_HINTS: [(&str, &str); 9] = [
-    ("watch", "there are no watches yet; client/examples/config_watch.rs shows how to poll"),
-    ("lock", "client/examples/lock.rs shows a lock"),
-    ("lease", "`set KEY VALUE --ttl 10s` stores a key that expires"),
+const ETCD_HINTS: [(&str, &str); 6] = [
     ("snapshot", "`backup FILE` writes a consistent snapshot of the cluster"),
     ("restore", "use the server binary: apexkv restore FILE"),
     ("endpoint", "`status` shows every node"),
@@ -301,10 +434,22 @@ impl Command {
         matches!(self, Command::Backup(BackupArguments { file, .. }) if names.contains(&file.as_path()))
     }
 
+    /// Whether the command runs another program.
+    pub(crate) fn runs_command(&self) -> bool {
+        match self {
+            Command::Watch(WatchArguments { command, .. })
+            | Command::Lock(LockArguments { command, .. })
+            | Command::Elect(ElectArguments { command, .. })
+            | Command::Register(RegisterArguments { command, .. }) => !command.is_empty(),
+            _ => false,
+        }
+    }
+
     /// Returns the key of a single-key command.
     pub(crate) fn key(&self) -> Option<&[u8]> {
         match self {
             Command::Set(SetArguments { key, .. })
+            | Command::Register(RegisterArguments { key, .. })
             | Command::Get { key, .. }
             | Command::Getv { key, .. }
             | Command::Del { key }
@@ -314,7 +459,8 @@ impl Command {
             | Command::Incr { key, .. }
             | Command::Append { key, .. } => Some(bytes(key)),
             Command::Check | Command::Scan(_) | Command::Status(_) | Command::Ping | Command::Bench(_) | Command::Backup(_) => None,
-            Command::Member(_) | Command::Transfer { .. } => None,
+            Command::Member(_) | Command::Transfer { .. } | Command::Upgrade => None,
+            Command::Watch(_) | Command::Lock(_) | Command::Elect(_) | Command::Leader { .. } | Command::Lease(_) => None,
             Command::Txn { .. } | Command::User(_) | Command::Shell | Command::Man { .. } | Command::Completions { .. } => None,
         }
     }

@@ -9,6 +9,10 @@ use clap::{Args, ValueHint};
 use std::fmt;
 use std::time::{Duration, Instant};
 
+/// The TTL of the session of exactly-once writes. It is short, because most runs write once and exit.
+const SESSION_TTL: Duration = Duration::from_secs(30);
+const SESSION_TTL_MAX: Duration = Duration::from_secs(u16::MAX as u64);
+
 // The connection flags. Not a doc comment, because clap would use that as the binary's help text.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct ConnectionOptions {
@@ -77,7 +81,9 @@ impl ConnectionOptions {
         // On high-latency links, connecting takes longer than the library's default connect timeout.
         let connect = Duration::from_millis(250).max(self.timeout / 10);
         let settings = Client::builder().endpoints(self.endpoints.clone()).timeout(self.timeout).connect_timeout(connect);
-        let settings = settings.tls(self.tls.clone()).insecure(self.insecure);
+        // A session must outlast the retries of a write.
+        let session_ttl = self.timeout.saturating_mul(2).clamp(SESSION_TTL, SESSION_TTL_MAX);
+        let settings = settings.tls(self.tls.clone()).insecure(self.insecure).session_ttl(session_ttl);
         match (&self.user, &self.secret_file) {
             (Some(user), Some(Secret(secret))) => settings.login(user, secret),
             _ => settings,

@@ -6,17 +6,39 @@ use std::io;
 
 /// The exit codes. They are part of the public interface.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[repr(i32)]
 pub(crate) enum Exit {
-    Success = 0,
-    Failed = 1,
-    Usage = 2,
-    NotFound = 3,
-    Unavailable = 4,
-    Denied = 5,
-    Unknown = 6,
-    Local = 7,
-    Interrupted = 130,
+    Success,
+    Failed,
+    Usage,
+    NotFound,
+    Unavailable,
+    Denied,
+    Unknown,
+    Local,
+    NotAcquired,
+    Lost,
+    Interrupted,
+    /// The exit code of a COMMAND.
+    Command(i32),
+}
+
+impl Exit {
+    pub(crate) fn code(self) -> i32 {
+        match self {
+            Exit::Success => 0,
+            Exit::Failed => 1,
+            Exit::Usage => 2,
+            Exit::NotFound => 3,
+            Exit::Unavailable => 4,
+            Exit::Denied => 5,
+            Exit::Unknown => 6,
+            Exit::Local => 7,
+            Exit::NotAcquired => 8,
+            Exit::Lost => 9,
+            Exit::Interrupted => 130,
+            Exit::Command(code) => code,
+        }
+    }
 }
 
 /// Why a command failed.
@@ -32,6 +54,12 @@ pub(crate) enum CliError {
     LocalIo(&'static str, io::Error),
     /// The operation has not completed yet or is not possible now, for the given reason.
     Unavailable(String),
+    /// The election of this name has no candidate.
+    NoLeader(String),
+    /// Others held the lock for the whole wait, as the text says.
+    NotAcquired(String),
+    /// The lock was lost while it was held, for the given reason.
+    LockLost(String),
     /// The reader of standard output has closed it.
     BrokenPipe,
 }
@@ -55,7 +83,10 @@ impl CliError {
         match self {
             CliError::BrokenPipe => Exit::Success,
             CliError::WrongResult(_) => Exit::Failed,
-            CliError::NotFound => Exit::NotFound,
+            CliError::NotFound | CliError::NoLeader(_) => Exit::NotFound,
+            CliError::NotAcquired(_) => Exit::NotAcquired,
+            CliError::LockLost(_) | CliError::Client(Error::LeaseLost { .. }) => Exit::Lost,
+            CliError::Client(Error::Cancelled) => Exit::Interrupted,
             CliError::LocalIo(..) => Exit::Local,
             CliError::Unavailable(_) | CliError::Client(Error::Unavailable { .. }) => Exit::Unavailable,
             CliError::Client(Error::Refused { status: Status::Denied, .. }) => Exit::Denied,
@@ -69,7 +100,10 @@ impl CliError {
     pub(crate) fn status(&self) -> &'static str {
         match self {
             CliError::BrokenPipe => Status::Ok.name(),
-            CliError::NotFound => Status::NotFound.name(),
+            CliError::NotFound | CliError::NoLeader(_) => Status::NotFound.name(),
+            CliError::NotAcquired(_) => "NOT_ACQUIRED",
+            CliError::LockLost(_) => "LOST",
+            CliError::Client(Error::LeaseLost { .. }) => "GONE",
             CliError::WrongResult(_) => "WRONG",
             CliError::LocalIo(..) => "LOCAL_IO",
             CliError::Client(Error::Conflict { .. }) => Status::Conflict.name(),
@@ -103,7 +137,9 @@ impl CliError {
         match self {
             CliError::BrokenPipe => String::new(),
             CliError::NotFound => "key not found".to_owned(),
+            CliError::NoLeader(name) => format!("the election {name} has no leader"),
             CliError::WrongResult(reason) | CliError::Unavailable(reason) => reason.clone(),
+            CliError::NotAcquired(reason) | CliError::LockLost(reason) => reason.clone(),
             CliError::LocalIo(action, source) => format!("cannot {action}: {source}"),
             CliError::Client(error @ Error::Unavailable { waited, .. }) if let Some((endpoint, reason)) = busy(error) => {
                 format!("{endpoint} refused for {} ms: {reason}", waited.as_millis())

@@ -14,23 +14,29 @@ use std::io::{self, Read};
 use std::time::Duration;
 
 pub(crate) fn set(client: &mut Client, output: &mut Output, arguments: &SetArguments) -> Result<Exit, CliError> {
-    let SetArguments { key, value, ttl, keep_ttl, if_absent, if_version } = arguments;
+    let SetArguments { key, value, ttl, lease, keep_ttl, if_absent, if_version } = arguments;
     let (name, value) = (bytes(key), read_value(value)?);
     if *keep_ttl {
         client.set_keeping_life(name, &value)?;
         return finish(client, output, key);
     }
     let expected = if *if_absent { Some(0) } else { *if_version };
-    let version = match (expected, ttl) {
-        (None, None) => client.set(name, &value)?,
-        (Some(expected), None) => client.compare_and_set(name, expected, &value)?,
-        (None, Some(ttl)) => client.set_for(name, &value, *ttl)?,
-        (Some(expected), Some(ttl)) => match client.transact(&Transaction::new().check(name, expected).set_for(name, &value, *ttl))? {
-            Transacted::Done { version, .. } => version,
-            Transacted::Refused { current, .. } => return Err(Error::Conflict { current }.into()),
-        },
+    let condition = expected.map_or_else(Transaction::new, |expected| Transaction::new().check(name, expected));
+    let version = match (expected, ttl, lease) {
+        (_, _, Some(lease)) => write(client, &condition.set_leased(name, &value, *lease))?,
+        (_, Some(ttl), None) => write(client, &condition.set_for(name, &value, *ttl))?,
+        (Some(expected), None, None) => client.compare_and_set(name, expected, &value)?,
+        (None, None, None) => client.set(name, &value)?,
     };
     print_version(client, output, key, version)
+}
+
+/// Runs a transaction that writes one key, and returns the version.
+fn write(client: &mut Client, transaction: &Transaction) -> Result<u64, Error> {
+    match client.transact(transaction)? {
+        Transacted::Done { version, .. } => Ok(version),
+        Transacted::Refused { current, .. } => Err(Error::Conflict { current }),
+    }
 }
 
 pub(crate) fn expire(client: &mut Client, output: &mut Output, key: &OsStr, ttl: Ttl, condition: Option<&str>) -> Result<Exit, CliError> {

@@ -1,4 +1,4 @@
-//! The `member` and `transfer` commands. They repeat a request until it is complete, and print its progress.
+//! The `member`, `transfer` and `upgrade` commands. They repeat a request until it is complete, and print its progress.
 
 use super::args::MemberCommand;
 use super::exit::{CliError, Exit, busy};
@@ -33,7 +33,7 @@ pub(crate) fn run(client: &mut Client, output: &mut Output, command: &MemberComm
             vec![MemberRequest::Replace { number: number_of(client, output, id)?, id: new.unwrap_or_default() }]
         }
     };
-    run_until_done(client, output, requests, timeout)
+    run_until_done(output, requests, timeout, |request| client.member(request), confirm)
 }
 
 /// Runs `transfer`. Without an id, picks the live voter with the longest log.
@@ -48,11 +48,22 @@ pub(crate) fn transfer(client: &mut Client, output: &mut Output, id: Option<&str
             member_number(furthest.ok_or_else(none)?)
         }
     };
-    run_until_done(client, output, vec![MemberRequest::Transfer(number)], timeout)
+    run_until_done(output, vec![MemberRequest::Transfer(number)], timeout, |request| client.member(request), confirm)
+}
+
+/// Runs `upgrade`.
+pub(crate) fn upgrade(client: &mut Client, output: &mut Output, timeout: Duration) -> Result<Exit, CliError> {
+    run_until_done(output, vec![()], timeout, |()| client.upgrade(), |(), text| Err(CliError::WrongResult(text.to_owned())))
 }
 
 /// Repeats all requests until all are complete in the same round, because two new members may be waiting for each other.
-fn run_until_done(client: &mut Client, output: &mut Output, mut requests: Vec<MemberRequest>, timeout: Duration) -> Result<Exit, CliError> {
+fn run_until_done<R>(
+    output: &mut Output,
+    mut requests: Vec<R>,
+    timeout: Duration,
+    mut send: impl FnMut(&R) -> Result<MemberProgress, Error>,
+    confirm: impl Fn(&mut R, &str) -> Result<(), CliError>,
+) -> Result<Exit, CliError> {
     let mut deadline = Instant::now() + timeout;
     let mut last_progress = vec![String::new(); requests.len()];
     loop {
@@ -63,7 +74,7 @@ fn run_until_done(client: &mut Client, output: &mut Output, mut requests: Vec<Me
                 Some((_, reason)) => Ok(MemberProgress::UnderWay(reason.to_owned())),
                 None => Err(error),
             };
-            let progress = client.member(request).or_else(under_way)?;
+            let progress = send(request).or_else(under_way)?;
             let (is_done, text) = match progress {
                 MemberProgress::Done(text) => (true, text),
                 MemberProgress::UnderWay(text) => (false, text),
@@ -209,6 +220,7 @@ fn list(client: &mut Client, output: &mut Output) -> Result<Exit, CliError> {
         let mut object = json::object(true, "OK");
         object.insert("members".to_owned(), status["members"].clone());
         object.insert("quorum".to_owned(), status["quorum"].clone());
+        object.insert("feature_level".to_owned(), status["feature_level"].clone());
         output.object(object)?;
         return Ok(Exit::Success);
     }

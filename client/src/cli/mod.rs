@@ -4,6 +4,9 @@
 //! |---|---|
 //! | `args` | defines subcommands and flags, with `values` (parsers) and `cluster` (connection flags) |
 //! | `keys`, `transaction`, `scan`, `status`, `member`, `check`, `backup`, `users` | run these commands |
+//! | `watch`, `lock`, `lease` | run `watch`; `lock`, `elect` and `leader`; `lease` and `register` |
+//! | `job` | runs their COMMAND |
+//! | `signals` | receives Ctrl-C and other signals |
 //! | `bench` | generates load |
 //! | `shell` | reads lines and runs each as a command |
 //! | `words` | splits the lines of `shell` and `txn` |
@@ -18,18 +21,23 @@ mod bench;
 mod check;
 mod cluster;
 mod exit;
+mod job;
 mod json;
 mod keys;
+mod lease;
+mod lock;
 mod manual;
 mod member;
 mod output;
 mod scan;
 mod secret_file;
 mod shell;
+mod signals;
 mod status;
 mod transaction;
 mod users;
 mod values;
+mod watch;
 mod words;
 
 use apexkv_client::{Client, Error, Failure};
@@ -44,9 +52,11 @@ const MEMBER_CHANGE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Runs the command line and returns the exit code.
 pub(crate) fn run() -> Exit {
-    // Exit with code 130 on Ctrl-C. Ignore errors: without the handler, the signal still terminates the process.
-    let _ = ctrlc::set_handler(|| std::process::exit(Exit::Interrupted as i32));
+    if let Some(exit) = job::run_as_helper() {
+        return exit;
+    }
     let mut arguments = Arguments::read();
+    signals::start(arguments.command.runs_command());
     let mut client = match arguments.cluster.choose_secret().and_then(|()| arguments.cluster.client()) {
         Ok(client) => client,
         Err(error) => return report(&mut output_of(&arguments, &arguments.command), None, Err(error.into())),
@@ -103,10 +113,17 @@ fn execute(arguments: &Arguments, command: &Command, client: &mut Client, output
         Command::Del { key } => keys::delete(client, output, key),
         Command::Cas { key, version, value } => keys::compare_and_set(client, output, key, *version, value),
         Command::Scan(options) => scan::run(client, output, options),
+        Command::Watch(options) => watch::run(client, output, options, matches!(arguments.command, Command::Shell)),
+        Command::Lock(options) => lock::lock(client, output, options),
+        Command::Elect(options) => lock::elect(client, output, options),
+        Command::Leader { name } => lock::leader(client, output, name),
+        Command::Register(options) => lease::register(client, output, options),
+        Command::Lease(command) => lease::run(client, output, command),
         Command::Status(options) => status::run(client, output, options),
         Command::Ping => status::ping(client, output),
         Command::Member(command) => member::run(client, output, command, arguments.cluster.timeout.max(MEMBER_CHANGE_TIMEOUT)),
         Command::Transfer { id } => member::transfer(client, output, id.as_deref(), arguments.cluster.timeout.max(MEMBER_CHANGE_TIMEOUT)),
+        Command::Upgrade => member::upgrade(client, output, arguments.cluster.timeout.max(MEMBER_CHANGE_TIMEOUT)),
         Command::Backup(options) if command.streams_to_stdout() => backup::run_to_stdout(client, output, options),
         Command::Backup(options) => backup::run(client, output, options),
         Command::User(options) => users::run(client, output, options),

@@ -8,6 +8,7 @@ use anstyle::{AnsiColor, Style};
 use apexkv_client::Error;
 use apexkv_client::text::escape;
 use clap::ValueEnum;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde_json::{Value, json};
 use std::fs::File;
 use std::io::{self, BufWriter, IsTerminal, StdoutLock, Write};
@@ -100,9 +101,16 @@ impl Output {
         self.stdout.flush().map_err(CliError::from_output)
     }
 
+    /// Fails if standard output is a pipe without a reader. A command that writes rarely would otherwise notice that too late.
+    pub(crate) fn check_reader(&self) -> Result<(), CliError> {
+        let mut stdout = [PollFd::new(self.stdout.get_ref(), PollFlags::empty())];
+        let has_event = poll(&mut stdout, Some(&Timespec::default())) == Ok(1);
+        if has_event && stdout[0].revents().intersects(PollFlags::ERR | PollFlags::HUP) { Err(CliError::BrokenPipe) } else { Ok(()) }
+    }
+
     /// Reports an error: as text on standard error, or as a JSON result on standard output. `key` is the key of the command.
     pub(crate) fn print_error(&mut self, error: &CliError, key: Option<&[u8]>) {
-        if matches!(error, CliError::BrokenPipe) {
+        if matches!(error, CliError::BrokenPipe | CliError::Client(Error::Cancelled)) {
             return;
         }
         if self.is_json() && self.object(error_object(error, key)).and_then(|()| self.flush()).is_ok() {
@@ -120,9 +128,14 @@ impl Output {
 
 /// Writes a warning to standard error, in all formats.
 pub(crate) fn warn(text: &str) {
+    complain(&format!("warning: {text}"));
+}
+
+/// Writes a message to standard error, in all formats.
+pub(crate) fn complain(text: &str) {
     let text: String = text.chars().map(|ch| if ch.is_control() { ch.escape_default().to_string() } else { ch.into() }).collect();
-    // Ignore errors: the command works without its warning.
-    let _ = writeln!(io::stderr(), "apexkv-client: warning: {text}");
+    // Ignore errors: the command works without its message.
+    let _ = writeln!(io::stderr(), "apexkv-client: {text}");
 }
 
 fn coloured(stream: &impl RawStream) -> bool {

@@ -3,10 +3,11 @@
 use super::args::{Arguments, Command, SetArguments};
 use super::exit::{CliError, Exit};
 use super::output::{Output, warn};
-use super::{perform, words};
+use super::{perform, signals, words};
 use apexkv_client::input;
 use apexkv_client::{Client, Error};
 use clap::{CommandFactory, Parser, Subcommand};
+use nix::sys::signal::Signal;
 use rustyline::completion::Completer;
 use rustyline::error::ReadlineError;
 use rustyline::highlight::Highlighter;
@@ -82,6 +83,10 @@ pub(crate) fn run(arguments: &Arguments, client: &mut Client) -> Exit {
             Some(failed) => last_failure = failed,
             None => break,
         }
+        // On a terminal, Ctrl-C ends only a command that waits for it, such as `watch`.
+        if signals::take_interrupt().is_some_and(|signal| !interactive || signal != Signal::SIGINT) {
+            return Exit::Interrupted;
+        }
     }
     if interactive { Exit::Success } else { last_failure }
 }
@@ -107,6 +112,10 @@ fn interpret(arguments: &Arguments, client: &mut Client, line: &str) -> Option<E
         }
         Ok(ShellLine { word: ShellCommand::Command(command) }) if command.streams_to_stdout() => {
             Some(report_error(arguments, Error::Usage("the shell prints its results to standard output; name a file".to_owned()).into()))
+        }
+        Ok(ShellLine { word: ShellCommand::Command(command) }) if command.runs_command() => {
+            let reason = "this shell starts no programs; leave out -- COMMAND, or run apexkv-client from your system's shell";
+            Some(report_error(arguments, Error::Usage(reason.to_owned()).into()))
         }
         Ok(ShellLine { word: ShellCommand::Command(command) }) => Some(perform(arguments, &command, client)),
         Err(error) => {

@@ -26,7 +26,7 @@ pub(crate) fn run(client: &mut Client, output: &mut Output, parts: &[OsString]) 
     for line in lines.iter().filter(|line| !line.trim().is_empty() && !line.starts_with('#')) {
         parsed = parsed.add(line).map_err(|reason| Error::Usage(format!("{line:?}: {reason}")))?;
     }
-    match client.transact(&parsed.transaction)? {
+    match client.transact(&parsed.transaction.reads_optional())? {
         Transacted::Done { version, keys } => {
             if output.is_json() {
                 let mut object = json::object(true, "OK");
@@ -34,6 +34,9 @@ pub(crate) fn run(client: &mut Client, output: &mut Output, parts: &[OsString]) 
                 output.object(object)?;
             } else {
                 output.line(&version.to_string())?;
+            }
+            if keys.len() < parsed.reads.len() {
+                warn("the transaction was applied, but the results of its reads were lost with the response");
             }
             print(client, output, &parsed.reads, &keys)?;
             Ok(Exit::Success)

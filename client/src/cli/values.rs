@@ -1,5 +1,7 @@
 //! Parsers for flag values that have a unit. Each error gives an example of a valid value.
 
+use apexkv_client::LeaseId;
+use apexkv_client::protocol::coordination::LEASE_TTL_MIN;
 use std::time::Duration;
 
 /// Parses `host:port`. Accepts the empty entry that follows a trailing comma.
@@ -36,6 +38,30 @@ impl std::fmt::Display for Ttl {
             None => f.write_str("never"),
         }
     }
+}
+
+/// The TTL of a lease.
+pub(crate) fn lease_ttl(text: &str) -> Result<Duration, String> {
+    let ttl = duration(text)?;
+    if ttl.as_millis() < LEASE_TTL_MIN.into() { Err(format!("it must be at least {LEASE_TTL_MIN}ms, for example 10s")) } else { Ok(ttl) }
+}
+
+/// The id of a lease, in hexadecimal.
+pub(crate) fn lease_id(text: &str) -> Result<LeaseId, String> {
+    let id = u64::from_str_radix(text.trim(), 16).ok().and_then(LeaseId::new);
+    id.ok_or_else(|| "give the hexadecimal id that `lease grant` printed".to_owned())
+}
+
+/// How long to wait for a lock; `None` means without limit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Wait(pub(crate) Option<Duration>);
+
+/// A duration that may be zero, or `forever`.
+pub(crate) fn wait(text: &str) -> Result<Wait, String> {
+    if text.trim().eq_ignore_ascii_case("forever") {
+        return Ok(Wait(None));
+    }
+    duration_or_zero(text).map(|wait| Wait(Some(wait))).map_err(|reason| format!("{reason}, or 0, or forever"))
 }
 
 /// A size in bytes, plain or with a unit.

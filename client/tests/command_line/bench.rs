@@ -3,6 +3,7 @@
 use crate::fake::{Act, FakeNode, eventually, response, version};
 use crate::program::{code, objects, run};
 use apexkv_client::protocol::Status;
+use apexkv_client::testing::MemoryNode;
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::process::Output;
@@ -30,6 +31,19 @@ fn bench_reports_what_it_measured() {
     let output = measure(&node.endpoint, &[&["bench"][..], &short].concat());
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     assert!(text.contains("ops/s") && text.contains("p99") && text.contains("errors: none"), "{text}");
+}
+
+#[test]
+fn bench_runs_the_blocking_client_with_and_without_sessions() {
+    let node = MemoryNode::start().expect("a free port");
+    for client in ["blocking", "exactly-once"] {
+        let flags =
+            ["bench", "-o", "json", "--client", client, "--connections", "2", "--keys", "1", "--duration", "50ms", "--warmup", "0s"];
+        let result = &objects(&measure(&node.endpoint(), &flags))[0];
+        assert_eq!((&result["client"], &result["errors"]), (&json!(client), &json!({})));
+        assert_eq!(code(&run(&node.endpoint(), &["bench", "--client", client, "--depth", "2"])), 2);
+    }
+    assert_eq!(run(&node.endpoint(), &["get", "bench:0000000000"]).stdout.len(), 256);
 }
 
 #[test]

@@ -3,13 +3,17 @@
 #[path = "../fake/mod.rs"]
 mod fake;
 mod program;
+mod running;
 
 mod backups;
 mod bench;
 mod exit_codes;
 mod keys;
+mod leases;
 mod lenient_input;
+mod locks;
 mod nodes;
 mod releases;
 mod shell;
 mod users;
+mod watches;

@@ -9,10 +9,12 @@
 //! | `options` | defines the flags |
 //! | `prefill` | writes all keys before a workload with reads |
 //! | `worker` | drives one connection; `schedule` paces the open loop |
+//! | `blocking` | drives one connection through the library's `Client` instead |
 //! | `load` | builds the requests; `keys` and `zipf` pick their keys |
 //! | `stats` | counts latencies and errors; `progress` shows the current rate |
 //! | `report` | prints the result |
 
+mod blocking;
 mod keys;
 mod load;
 pub(crate) mod options;
@@ -27,8 +29,9 @@ mod zipf;
 use super::cluster::ConnectionOptions;
 use super::exit::{CliError, Exit};
 use super::output::Output;
+use blocking::BlockingWorker;
 use load::RequestGenerator;
-use options::BenchOptions;
+use options::{BenchOptions, ClientKind};
 use progress::BenchProgress;
 use schedule::Window;
 use stats::BenchStats;
@@ -64,9 +67,14 @@ fn measure(
         for number in 0..options.connections {
             // If a later thread cannot be started, this worker never receives a window and exits.
             let (start, window): (Sender<Window>, Receiver<Window>) = channel();
-            let worker = BenchWorker::new(cluster, options, load.clone(), number, progress.counter(number));
-            let (ready, leader) = (ready.clone(), leader.to_owned());
-            let work = move || worker.run(leader, ready, &window);
+            let (ready, leader, responses) = (ready.clone(), leader.to_owned(), progress.counter(number));
+            let work: Box<dyn FnOnce() -> BenchStats + Send> = if options.client == ClientKind::Pipeline {
+                let worker = BenchWorker::new(cluster, options, load.clone(), number, responses);
+                Box::new(move || worker.run(leader, ready, &window))
+            } else {
+                let worker = BlockingWorker::new(cluster, options, load.clone(), number, responses)?;
+                Box::new(move || worker.run(ready, &window))
+            };
             let builder = thread::Builder::new().name(format!("bench-{number}"));
             let thread =
                 builder.spawn_scoped(scope, work).map_err(|error| CliError::LocalIo("start a thread for each connection", error))?;

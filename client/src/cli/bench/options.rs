@@ -25,6 +25,9 @@ pub(crate) struct BenchOptions {
     /// TTL of the keys written by the set and txn workloads
     #[arg(long, env = "APEXKV_TTL", value_name = "DURATION", value_parser = duration)]
     pub(crate) ttl: Option<Duration>,
+    /// How requests are sent
+    #[arg(long, value_enum, default_value = "pipeline")]
+    pub(crate) client: ClientKind,
     /// Number of connections, each with its own thread
     #[arg(long, env = "APEXKV_CONNECTIONS", value_name = "N", default_value_t = 64)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=10_000))]
@@ -80,6 +83,17 @@ pub(crate) enum Workload {
     Txn,
 }
 
+/// How requests are sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum ClientKind {
+    /// As prepared frames, which costs the least
+    Pipeline,
+    /// Through the library's blocking client, without exactly-once writes
+    Blocking,
+    /// Through the library's blocking client, with exactly-once writes
+    ExactlyOnce,
+}
+
 /// How keys are chosen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Distribution {
@@ -108,6 +122,16 @@ impl Workload {
             Workload::Mixed => "mixed",
             Workload::Incr => "incr",
             Workload::Txn => "txn",
+        }
+    }
+}
+
+impl ClientKind {
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            ClientKind::Pipeline => "pipeline",
+            ClientKind::Blocking => "blocking",
+            ClientKind::ExactlyOnce => "exactly-once",
         }
     }
 }
@@ -149,6 +173,11 @@ impl BenchOptions {
         }
         if self.ttl.is_some() && !matches!(self.workload, Workload::Set | Workload::Txn) {
             return Err(Error::Usage("--ttl needs --workload set or txn; add it, or leave out --ttl".to_owned()));
+        }
+        let is_plain = matches!(self.workload, Workload::Set | Workload::Get | Workload::Mixed) && self.ttl.is_none();
+        if self.client != ClientKind::Pipeline && !(is_plain && self.depth == 1 && self.rate.is_none()) {
+            let remedy = "use --workload set, get or mixed, and leave out --depth, --rate and --ttl";
+            return Err(Error::Usage(format!("--client {} sends one SET or GET after another; {remedy}", self.client.name())));
         }
         if self.csv && output.is_json() {
             return Err(Error::Usage("the result is either CSV or JSON; leave out --csv or --output json".to_owned()));

@@ -1,7 +1,7 @@
 //! Prints the result as text, as a JSON object, or as CSV with a header line.
 
 use super::load::RequestKind;
-use super::options::{BenchOptions, Distribution, Workload};
+use super::options::{BenchOptions, ClientKind, Distribution, Workload};
 use super::stats::{BenchStats, Latencies};
 use crate::cli::exit::CliError;
 use crate::cli::json;
@@ -33,7 +33,11 @@ fn kinds(options: &BenchOptions) -> &'static [(&'static str, RequestKind)] {
 
 fn text(options: &BenchOptions, leader: &str, stats: &BenchStats) -> Vec<String> {
     let BenchOptions { workload, connections, depth, key_size, value_size, .. } = options;
-    let load = format!("{connections} connections, depth {depth}, {key_size} B keys, {value_size} B values");
+    let client = match options.client {
+        ClientKind::Pipeline => format!("depth {depth}"),
+        kind => format!("{} client", kind.name()),
+    };
+    let load = format!("{connections} connections, {client}, {key_size} B keys, {value_size} B values");
     let distribution = match options.distribution {
         Distribution::Uniform => String::new(),
         Distribution::Zipfian => format!(", zipfian {}", options.theta),
@@ -71,6 +75,7 @@ fn object(options: &BenchOptions, leader: &str, stats: &BenchStats) -> json::Obj
     put("workload", json!(options.workload.name()));
     put("keys_per_txn", json!((options.workload == Workload::Txn).then_some(options.keys_per_txn())));
     put("ttl_ms", json!(ttl_ms(options)));
+    put("client", json!(options.client.name()));
     put("connections", json!(options.connections));
     put("depth", json!(options.depth));
     put("keys", json!(options.keys));

@@ -15,7 +15,7 @@ const LATENCY_MAX: u64 = 600_000_000_000;
 pub(crate) struct BenchStats {
     set: Histogram<u64>,
     get: Histogram<u64>,
-    /// Error counts, keyed by status name, or by `timeout`, `connection`, `connect` or `unsent`.
+    /// Error counts, keyed by status name, or by `timeout`, `connection`, `connect`, `unsent` or `no_session`.
     pub(crate) errors: BTreeMap<&'static str, u64>,
 }
 

@@ -1,0 +1,134 @@
+//! The commands `lock`, `elect` and `leader`. An election is a lock whose key has a value.
+
+use super::args::{ElectArguments, LockArguments, bytes};
+use super::exit::{CliError, Exit};
+use super::job::Job;
+use super::json;
+use super::output::{Output, warn};
+use super::signals::Interruptible;
+use apexkv_client::text::escape;
+use apexkv_client::{Cancel, Client, Error, Lock, LockOptions};
+use serde_json::json;
+use std::ffi::{OsStr, OsString};
+use std::os::unix::ffi::OsStrExt;
+use std::time::{Duration, Instant};
+
+/// How often a holder without a COMMAND looks for an interrupt.
+const TICK: Duration = Duration::from_millis(50);
+
+/// What `lock` and `elect` have in common.
+struct Request<'a> {
+    name: &'a [u8],
+    options: LockOptions,
+    ttl: Duration,
+    wait: Option<Duration>,
+    command: &'a [OsString],
+}
+
+pub(crate) fn lock(client: &Client, output: &mut Output, arguments: &LockArguments) -> Result<Exit, CliError> {
+    let LockArguments { name, ttl, wait, slots, or_skip, command } = arguments;
+    let options = LockOptions::new(bytes(name)).slots(*slots as usize);
+    match run(client, output, Request { name: bytes(name), options, ttl: *ttl, wait: wait.0, command }) {
+        Err(CliError::NotAcquired(_)) if *or_skip => Ok(Exit::Success),
+        result => result,
+    }
+}
+
+pub(crate) fn elect(client: &Client, output: &mut Output, arguments: &ElectArguments) -> Result<Exit, CliError> {
+    let ElectArguments { name, value, ttl, wait, command } = arguments;
+    let options = LockOptions::new(bytes(name)).value(bytes(value));
+    run(client, output, Request { name: bytes(name), options, ttl: *ttl, wait: wait.0, command })
+}
+
+pub(crate) fn leader(client: &mut Client, output: &mut Output, name: &OsStr) -> Result<Exit, CliError> {
+    let leader = client.leader(bytes(name))?.ok_or_else(|| CliError::NoLeader(String::from_utf8_lossy(bytes(name)).into_owned()))?;
+    if output.is_json() {
+        let mut object = holder(&leader.key, leader.version);
+        json::put_bytes(&mut object, "value", &leader.value);
+        output.object(object)?;
+    } else {
+        output.raw(&leader.value)?;
+        output.newline_on_terminal()?;
+    }
+    Ok(Exit::Success)
+}
+
+fn holder(key: &[u8], token: u64) -> json::Object {
+    let mut object = json::object(true, "OK");
+    json::put_bytes(&mut object, "key", key);
+    object.insert("token".to_owned(), json!(token));
+    object
+}
+
+fn run(client: &Client, output: &mut Output, request: Request<'_>) -> Result<Exit, CliError> {
+    let Request { name, options, ttl, wait, command } = request;
+    let name = String::from_utf8_lossy(name);
+    let interruptible = Interruptible::new();
+    let lock = acquire(client, options, ttl, wait, &interruptible.0).map_err(|error| match (error, wait) {
+        (Error::NotAcquired { .. }, Some(Duration::ZERO)) => CliError::NotAcquired(format!("{name} is held by another client")),
+        (Error::NotAcquired { .. }, Some(wait)) => {
+            let wait = humantime::format_duration(wait);
+            CliError::NotAcquired(format!("{name} is still held by another client after {wait}; raise --wait, or use --wait forever"))
+        }
+        // Nothing has run, so the exit code must not be that of a lost lock.
+        (error @ Error::LeaseLost { .. }, _) => CliError::Unavailable(format!("gave up waiting for {name}: {error}")),
+        (error, _) => error.into(),
+    })?;
+    let lost = |reason: String| CliError::LockLost(format!("lost {name}: {reason}"));
+    let exit = if command.is_empty() {
+        hold(output, &lock, &interruptible.0)?;
+        Ok(Exit::Success)
+    } else {
+        let token = lock.token().to_string();
+        let variables = [("APEXKV_LOCK_TOKEN", token.as_ref()), ("APEXKV_LOCK_KEY", OsStr::from_bytes(lock.key()))];
+        let job = Job { command, variables: &variables, lease: Some(&lock.monitor()), whole_group: true, cancel: &interruptible.0 };
+        let ended = job.run(|| {})?;
+        let cause = lock.check().map_or_else(|error| error.to_string(), |()| "its lease was not renewed for half of --ttl".to_owned());
+        match ended.was_stopped {
+            true => Err(lost(format!("{cause}; the command was stopped, and ended with code {}", ended.code))),
+            false => Ok(Exit::Command(ended.code)),
+        }
+    };
+    let released = lock.release();
+    let exit = exit?;
+    match released {
+        Ok(()) => Ok(exit),
+        Err(error @ Error::LeaseLost { .. }) if command.is_empty() => Err(lost(error.to_string())),
+        Err(error @ Error::LeaseLost { .. }) => Err(lost(format!("{error}; the command had ended with code {}", exit.code()))),
+        Err(error) => {
+            warn(&format!("{name} stays locked until its TTL ends: {error}"));
+            Ok(exit)
+        }
+    }
+}
+
+/// Waits for the lock. A waiter that loses its lease, as in an outage, takes a new one and joins the queue again.
+fn acquire(client: &Client, options: LockOptions, ttl: Duration, wait: Option<Duration>, cancel: &Cancel) -> Result<Lock, Error> {
+    let (began, options) = (Instant::now(), options.cancel(cancel));
+    let left = || wait.map_or(Duration::MAX, |wait| wait.saturating_sub(began.elapsed()));
+    let mut has_queued = false;
+    loop {
+        match client.lease(ttl).and_then(|lease| lease.acquire(&options.clone().timeout(left()))) {
+            Err(_) if cancel.is_cancelled() => return Err(Error::Cancelled),
+            Err(error @ Error::LeaseLost { .. }) if !left().is_zero() => {
+                warn(&format!("joining the queue again: {error}"));
+                has_queued = true;
+            }
+            Err(Error::Unavailable { .. } | Error::Unknown { .. }) if has_queued && !left().is_zero() => {}
+            result => return result,
+        }
+    }
+}
+
+/// Prints the lock, and returns after an interrupt or when the lock is lost.
+fn hold(output: &mut Output, lock: &Lock, cancel: &Cancel) -> Result<(), CliError> {
+    if output.is_json() {
+        output.object(holder(lock.key(), lock.token()))?;
+    } else {
+        output.line(&format!("{}\t{}", escape(lock.key()), lock.token()))?;
+    }
+    output.flush()?;
+    let monitor = lock.monitor();
+    while !cancel.is_cancelled() && monitor.wait_lost(TICK).is_none() {}
+    Ok(())
+}

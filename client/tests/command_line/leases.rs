@@ -1,0 +1,61 @@
+//! The commands `lease`, `register` and `upgrade`.
+
+use crate::fake::{Act, FakeNode, response};
+use crate::program::{code, objects, run};
+use crate::running::{Running, cluster};
+use apexkv_client::protocol::Status;
+use nix::sys::signal::Signal;
+use serde_json::json;
+
+#[test]
+fn the_keys_of_a_lease_end_with_it() {
+    let (node, _) = cluster();
+    let text = |arguments: &[&str]| {
+        let output = run(&node.endpoint(), arguments);
+        (code(&output), String::from_utf8_lossy(&output.stdout).trim().to_owned())
+    };
+    let (_, id) = text(&["lease", "grant", "1h"]);
+    assert_eq!(id, format!("{:x}", node.leases()[0]));
+    assert_eq!(text(&["set", "k", "v", "--lease", &id]), (0, "2".to_owned()));
+    assert_eq!(text(&["set", "k", "w", "--lease", &id, "--if-absent"]).0, 1);
+    assert_eq!(text(&["lease", "renew", &id]), (0, "3600s".to_owned()));
+    let renewed = objects(&run(&node.endpoint(), &["lease", "renew", &id, "-o", "json"]));
+    assert_eq!(renewed, [json!({"ok": true, "status": "OK", "lease": id, "ttl_ms": 3_600_000})]);
+    assert_eq!(text(&["get", "k"]), (0, "v".to_owned()));
+    let after: [(&[&str], i32); 8] = [
+        (&["lease", "revoke", &id], 0),
+        (&["get", "k"], 3),
+        (&["lease", "revoke", &id], 0),
+        (&["lease", "renew", &id], 9),
+        (&["set", "k", "v", "--lease", &id], 9),
+        (&["set", "k", "v", "--lease", &id, "--ttl", "1s"], 2),
+        (&["lease", "renew", "xyz"], 2),
+        (&["lease", "grant", "99ms"], 2),
+    ];
+    for (arguments, expected) in after {
+        assert_eq!(text(arguments), (expected, String::new()), "{arguments:?}");
+    }
+}
+
+#[test]
+fn a_key_is_registered_while_its_command_or_its_client_runs() {
+    let (node, mut client) = cluster();
+    let mut service = Running::start(&node, &["register", "web/1", "a:1", "--ttl", "1h", "--", "sh", "-c", "echo up; cat; exit 3"]);
+    assert_eq!((&*service.line(), client.get(b"web/1")), ("up", Ok(Some(b"a:1".to_vec()))));
+    drop(service.child.stdin.take());
+    assert_eq!((service.finish().0, client.get(b"web/1")), (3, Ok(None)));
+
+    let alone = Running::start(&node, &["register", "web/2", "b:1", "--ttl", "1h"]);
+    assert_eq!((&*alone.line(), client.get(b"web/2")), ("registered web/2", Ok(Some(b"b:1".to_vec()))));
+    alone.signal(Signal::SIGTERM);
+    assert_eq!((alone.finish().0, client.get(b"web/2")), (0, Ok(None)));
+}
+
+#[test]
+fn upgrade_asks_until_it_is_done() {
+    let node = FakeNode::start(|_, before| Act::Send(response(Status::Ok, if before == 0 { b"\x01waiting" } else { b"\x00level 2" })));
+    let output = run(&node.endpoint, &["upgrade"]);
+    assert_eq!((code(&output), &*output.stdout), (0, &b"waiting\nlevel 2\n"[..]));
+    assert_eq!(node.frames(), [b"\x12\0\0\0\0\x06\0\0\0\x06\0\0\0\0\0"; 2]);
+    assert_eq!(code(&run(&cluster().0.endpoint(), &["upgrade"])), 0);
+}
