@@ -18,7 +18,7 @@ use crate::service::reply_queue::Closed;
 use crate::service::slots::{REQUEST_OVERHEAD, ReplySlot, Wait, fault};
 use crate::service::users::caller::Principal;
 use crate::storage::files::record::{Operation, encode_operations};
-use apexkv_client::user::Need;
+use apexkv_client::user::{Need, User};
 use std::time::{Duration, Instant};
 
 const NEEDS_UPGRADE: &str = "leases and sessions need feature level 2, and this cluster is at level 1. When all nodes run this release, \
@@ -162,12 +162,17 @@ impl<'a> Blocking<'a> {
         self.deadline.checked_duration_since(Instant::now()).filter(|_| is_open)
     }
 
-    /// Fails if the cluster has `maximum` leases and sessions.
-    pub(super) fn check_capacity(&self, maximum: usize) -> Result<(), String> {
+    /// Checks that the client may create a lease or a session. Both take memory as keys do, so it must be allowed to write some key. If the
+    /// cluster already has `maximum` of them, `full` makes the error.
+    pub(super) fn may_create(&self, permissions: &Permissions, maximum: usize, full: fn(String) -> Fault) -> Result<(), Fault> {
+        let writes = |user: &User| user.admin || user.grants.iter().any(|grant| grant.write);
+        if matches!(permissions, Permissions::User(record) if !record.user.as_ref().is_some_and(writes)) {
+            return Err(self.principal.denial());
+        }
         let store = &self.attached.values.store;
         if store.leases() + store.sessions() < maximum {
             return Ok(());
         }
-        Err(format!("the cluster already has {maximum} leases and sessions; revoke leases, or use shorter TTLs"))
+        Err(full(format!("the cluster already has {maximum} leases and sessions; revoke leases, or use shorter TTLs")))
     }
 }

@@ -28,7 +28,8 @@ struct Lease {
 /// Grants a lease, and returns its id.
 pub(crate) fn grant(request: &mut Blocking<'_>, ttl_ms: u64) -> Result<u64, Failure> {
     loop {
-        let ((), permissions) = request.check(|request, _| request.check_capacity(LEASES_AND_SESSIONS_MAX).map_err(Fault::overload))?;
+        let ((), permissions) =
+            request.check(|request, permissions| request.may_create(permissions, LEASES_AND_SESSIONS_MAX, Fault::overload))?;
         let (id, value) = (rand::random_range(1..LEASED), [&ttl_ms.to_le_bytes(), user_name(&permissions)].concat());
         if request.put((&lease_key(id), 0), &value, ttl_ms, permissions)?.is_some() {
             return Ok(id);

@@ -11,7 +11,7 @@ use crate::storage::files::reserved::session_key;
 /// writes without a session: that write may be the delete that ends the shortage.
 pub(crate) fn open(request: &mut Blocking<'_>, ttl_seconds: u16) -> Result<(u64, u64), Failure> {
     loop {
-        let ((), permissions) = request.check(|request, _| request.check_capacity(NEW_SESSIONS_BELOW).map_err(Fault::failed))?;
+        let ((), permissions) = request.check(|request, permissions| request.may_create(permissions, NEW_SESSIONS_BELOW, Fault::failed))?;
         let id = SessionWrite::new_id(ttl_seconds, rand::random());
         match request.put((&session_key(id), 0), &[0; 8], SessionWrite::ttl_ms(id), permissions) {
             Ok(Some(version)) => return Ok((id, version)),

@@ -75,7 +75,9 @@ impl Flusher {
                 !due || Arc::clone(connection).flush(stall)
             });
             if try_all && std::mem::replace(&mut was_exhausted, is_exhausted()) && was_exhausted {
-                let largest = watched.iter().max_by_key(|connection| Arc::clone(connection).unsent());
+                // Watchers have no bytes in this share.
+                let unsent = |connection: &&Arc<dyn BlockedClient>| Arc::clone(connection).unsent();
+                let largest = watched.iter().max_by_key(unsent).filter(|connection| unsent(connection) > 0);
                 let unauthenticated = watched.iter().filter(|connection| connection.is_unauthenticated());
                 largest.into_iter().chain(unauthenticated).for_each(|connection| Arc::clone(connection).evict_for_memory());
             }

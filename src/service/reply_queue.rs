@@ -272,6 +272,11 @@ impl ReplyQueue {
         });
     }
 
+    /// While the sink is blocked and the client is not closed, returns the time since the sink last accepted a byte.
+    pub(crate) fn stalled_for(self: &Arc<Self>) -> Option<Duration> {
+        self.with_state(|state| state.blocked.filter(|_| !state.slots.is_closed()).map(|since| since.elapsed()))
+    }
+
     /// Resumes sending after the sink has become writable.
     pub(crate) fn resume(self: &Arc<Self>) {
         self.with_state(|state| self.send(state));

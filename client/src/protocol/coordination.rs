@@ -41,7 +41,8 @@
 //! | `3`, id u64 | revokes it, and waits until its keys are deleted | |
 //!
 //! LEASE takes no key. A request that names a missing lease gets [`GONE`]; for a revocation, that also means that the keys are deleted. Only
-//! the user who was granted a lease, or an admin, may renew or revoke it. All three are safe to repeat: a lease whose id was lost expires.
+//! the user who was granted a lease, or an admin, may renew or revoke it. Granting a lease or opening a session needs write
+//! permission on some key. All three are safe to repeat: a lease whose id was lost expires.
 //!
 //! # Sessions
 //!

@@ -122,12 +122,15 @@ pub(super) fn run(
     Ok(())
 }
 
+/// A client that is still reading one message after this long counts as blocked, although it makes progress.
+const READING_MS_MAX: u64 = 5_000;
+
 /// A dedicated connection, as the notifier sees it.
 struct Signals {
     wake: Wake,
     replies: Arc<ReplyQueue>,
     /// When the last message was queued, while anything is unsent; otherwise 0.
-    blocked_since: AtomicU64,
+    queued_at: AtomicU64,
 }
 
 impl Watcher for Signals {
@@ -136,11 +139,13 @@ impl Watcher for Signals {
     }
 
     fn blocked_since(&self) -> Option<u64> {
-        Some(self.blocked_since.load(Relaxed)).filter(|since| *since > 0)
+        let last_progress = machine_time().saturating_sub(self.replies.stalled_for()?.as_millis() as u64);
+        let too_slow_from = Some(self.queued_at.load(Relaxed)).filter(|at| *at > 0).map_or(u64::MAX, |at| at + READING_MS_MAX);
+        Some(last_progress.min(too_slow_from))
     }
 
     fn evict(&self) {
-        self.blocked_since.store(0, Relaxed);
+        self.queued_at.store(0, Relaxed);
         self.replies.evict(format_args!("the watcher had not read its messages while the node's memory for watches was exhausted"));
     }
 }
@@ -161,7 +166,7 @@ impl WatchConnection {
             return Err(client.session.caller.principal().denial());
         }
         let wake = Wake::new().ok().filter(|wake| has_spare_files(&wake.descriptor())).ok_or(Fault::overload(NO_DESCRIPTOR))?;
-        let signals = Arc::new(Signals { wake, replies: Arc::clone(&client.session.replies), blocked_since: AtomicU64::new(0) });
+        let signals = Arc::new(Signals { wake, replies: Arc::clone(&client.session.replies), queued_at: AtomicU64::new(0) });
         signals.replies.dedicate_to_watches();
         let stream = WatchStream::new(Arc::clone(&watches), Arc::clone(&signals) as Arc<dyn Watcher>);
         Ok(WatchConnection { watches, stream, signals, format })
@@ -187,7 +192,10 @@ impl WatchConnection {
             let now = machine_time();
             unsent = unsent_now()?;
             if unsent == 0 {
-                signals.blocked_since.store(0, Relaxed);
+                signals.queued_at.store(0, Relaxed);
+            } else {
+                // Replies to other requests use the same memory.
+                let _ = signals.queued_at.compare_exchange(0, now, Relaxed, Relaxed);
             }
             let wake_at = match (unsent < limit, has_more) {
                 (true, true) => now,
@@ -213,7 +221,7 @@ impl WatchConnection {
                 unsent = unsent_now()?;
             }
         }
-        signals.blocked_since.store(0, Relaxed);
+        signals.queued_at.store(0, Relaxed);
         Ok(true)
     }
 
@@ -242,7 +250,7 @@ impl WatchConnection {
         };
         if !messages.is_empty() {
             self.signals.replies.push([ReplySlot::Ready(Box::new(encoded))], |_| ());
-            self.signals.blocked_since.store(machine_time(), Relaxed);
+            self.signals.queued_at.store(machine_time(), Relaxed);
         }
         has_more
     }

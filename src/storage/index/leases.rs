@@ -6,6 +6,10 @@ use std::collections::BTreeSet;
 /// Approximate memory use of one entry of a set.
 const LEASE_BYTES: usize = 14;
 const KEY_BYTES: usize = 26;
+/// Keys in one entry for a lease that is split.
+const SPLIT_KEYS_MAX: usize = 64;
+/// The search for leases that fit ends after it has passed over this many rounds' worth of keys. It runs on the Raft thread.
+const SKIPPED_ROUNDS_MAX: usize = 8;
 
 /// The leases and their keys.
 #[derive(Debug, Default)]
@@ -62,27 +66,39 @@ pub(crate) struct Orphans {
     pub(crate) keys: Vec<(Box<[u8]>, u64)>,
 }
 
-/// Chooses the orphans of one round of deletions: at most `keys_max` keys of `bytes_max` bytes in total. A lease is split only if it does
-/// not fit into a round of its own. A key that is longer than `bytes_max` is skipped.
+/// Chooses the orphans of one round of deletions: at most `keys_max` keys of `bytes_max` bytes in total. Each result becomes one entry. A
+/// key that is longer than `bytes_max` is skipped.
+///
+/// A lease is split only if it does not fit into a round of its own. It then gets what the others leave of the round, so that it delays no
+/// lock, and small entries, because one overwritten key makes a whole entry fail.
 pub(super) fn choose_orphans<'a>(
     leases: impl Iterator<Item = (u64, impl Iterator<Item = (&'a [u8], u64)>)>,
     keys_max: usize,
     bytes_max: usize,
 ) -> Vec<Orphans> {
-    let (mut round, mut count, mut bytes) = (Vec::new(), 0, 0);
+    let orphans =
+        |lease, keys: &[(&[u8], u64)]| Orphans { lease, keys: keys.iter().map(|&(key, version)| (key.into(), version)).collect() };
+    let (mut round, mut keys_left, mut bytes_left, mut oversized, mut skipped) = (Vec::new(), keys_max, bytes_max, None, 0);
     for (lease, keys) in leases {
-        let mut fitting = keys.filter(|(key, _)| key.len() <= bytes_max).take_while(|(key, _)| {
-            (count, bytes) = (count + 1, bytes + key.len());
-            count <= keys_max && bytes <= bytes_max
-        });
-        let keys: Vec<_> = fitting.by_ref().map(|(key, version)| (key.into(), version)).collect();
-        let is_full = count > keys_max || bytes > bytes_max;
-        if !keys.is_empty() && (!is_full || round.is_empty()) {
-            round.push(Orphans { lease, keys });
+        let keys: Vec<_> = keys.filter(|(key, _)| key.len() <= bytes_max).take(keys_max + 1).collect();
+        let bytes: usize = keys.iter().map(|(key, _)| key.len()).sum();
+        if keys.len() <= keys_left && bytes <= bytes_left {
+            (keys_left, bytes_left) = (keys_left - keys.len(), bytes_left - bytes);
+            round.extend((!keys.is_empty()).then(|| orphans(lease, &keys)));
+            continue;
         }
-        if is_full {
+        skipped += keys.len();
+        if keys.len() > keys_max || bytes > bytes_max {
+            oversized.get_or_insert((lease, keys));
+        }
+        if keys_left == 0 || skipped > SKIPPED_ROUNDS_MAX * keys_max {
             break;
         }
+    }
+    if let Some((lease, keys)) = oversized {
+        let fits = |(key, _): &&(&[u8], u64)| bytes_left.checked_sub(key.len()).map(|left| bytes_left = left).is_some();
+        let count = keys.iter().take(keys_left).take_while(fits).count();
+        round.extend(keys[..count].chunks(SPLIT_KEYS_MAX).map(|keys| orphans(lease, keys)));
     }
     round
 }

@@ -153,6 +153,10 @@ fn only_the_owner_or_an_admin_renews_and_revokes() {
         client
     });
     assert_eq!(lease(&mut RawClient::connect(&cluster.nodes[0]), LEASE_GRANT, HOUR_MS).0, Status::Denied as u8);
+    admin.put_user("reader", 0, &User { grants: Grant::named("read", b"").into_iter().collect(), ..user(false) }).expect("an admin may");
+    let mut reader = RawClient::connect(&cluster.nodes[0]);
+    reader.call(Command::Auth as u8, b"reader", &[&[AUTH_LOGIN], SECRET]).numbers(OK);
+    assert_eq!(lease(&mut reader, LEASE_GRANT, HOUR_MS).0, Status::Denied as u8, "a user who cannot write has no use for a lease");
     let id = grant(&mut owner, HOUR_MS);
     for action in [LEASE_RENEW, LEASE_REVOKE] {
         let refusal = lease(&mut other, action, id);

@@ -26,8 +26,10 @@ fn only_a_lease_that_is_larger_than_a_round_is_split() {
         choose_orphans(leases, 3, 6).iter().map(|orphans| (orphans.lease, orphans.keys.len())).collect::<Vec<_>>()
     };
     assert_eq!(round(&[&["a"], &["b", "c"], &["d"]]), [(0, 1), (1, 2)]);
-    assert_eq!(round(&[&["a", "b"], &["c", "d"], &["e"]]), [(0, 2)]);
+    assert_eq!(round(&[&["a", "b"], &["c", "d"], &["e"]]), [(0, 2), (2, 1)]);
+    assert_eq!(round(&[&["a", "b"], &["c", "d"]]), [(0, 2)]);
     assert_eq!(round(&[&["aaaa"], &["b", "cc"]]), [(0, 1)]);
-    assert_eq!(round(&[&["a", "b", "c", "d"], &["e"]]), [(0, 3)]);
+    assert_eq!(round(&[&["a", "b", "c", "d"], &["e"]]), [(1, 1), (0, 2)], "a large lease delays no other");
+    assert_eq!(round(&[&["aaaa", "bbbb"]]), [(0, 1)]);
     assert_eq!(round(&[&["too long"], &["a", "too long", "b"]]), [(1, 2)]);
 }
