@@ -123,12 +123,19 @@ pub(crate) struct LoadArguments {
     /// message while its connection stays open
     #[arg(long)]
     pub(crate) redis: bool,
+    /// Also check watches at every node, a lock, leases and an exactly-once counter, as far as the cluster supports them [default: true for
+    /// run, otherwise false]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    pub(crate) coordination: Option<bool>,
     /// Write the operations of the mixed clients to this file, one JSON object per line; a long run keeps only the last million
     #[arg(long, value_name = "FILE")]
     pub(crate) history: Option<PathBuf>,
     /// Write a report to this file: a self-contained HTML page with a plot of the timeline
     #[arg(long, value_name = "FILE")]
     pub(crate) report: Option<PathBuf>,
+    /// Write the report to this file as one JSON object
+    #[arg(long, value_name = "FILE")]
+    pub(crate) json: Option<PathBuf>,
     /// Total number of keys, divided among the writers
     #[arg(long, value_name = "N", default_value_t = 1000, value_parser = clap::value_parser!(u64).range(1..=10_000_000))]
     pub(crate) keys: u64,
@@ -144,7 +151,7 @@ pub(crate) struct LoadArguments {
     /// Timeout of a write; after it the outcome is unknown and the writer tries another node
     #[arg(long, value_name = "DURATION", default_value = "500ms", value_parser = duration)]
     pub(crate) attempt_timeout: Duration,
-    /// Stop reading back after this long without a successful read
+    /// How long to wait for a read-back, or a watcher, to succeed
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = duration)]
     pub(crate) patience: Duration,
     /// Print every write instead of one per second
@@ -161,11 +168,13 @@ impl LoadArguments {
             writers: usize::from(self.writers),
             mixed: usize::from(self.mixed.unwrap_or(0)),
             redis: self.redis,
+            coordination: self.coordination.unwrap_or(false),
             keys: self.keys.max(u64::from(self.writers)),
             rate: self.rate,
             depth: usize::from(self.depth),
             value_bytes: self.value_bytes.unwrap_or(0) as usize,
             attempt_timeout: self.attempt_timeout,
+            patience: self.patience,
             seed,
             show_events: true,
         }

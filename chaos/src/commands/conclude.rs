@@ -4,10 +4,10 @@ use crate::arguments::LoadArguments;
 use crate::cluster::quote;
 use crate::error::Error;
 use crate::faults::injected::InjectedFault;
-use crate::load::report::{self, ReportRow, RunVerdict};
+use crate::load::report::{self, ReportRow, RunReport, RunVerdict};
 use crate::load::session::LoadSettings;
 use crate::load::threads::Evidence;
-use crate::load::{mixed, verify};
+use crate::load::{json, mixed, verify};
 use crate::screen::Screen;
 use crate::timeline::page::{self, Heading};
 use crate::timeline::{Timeline, availability_text, terminal};
@@ -19,7 +19,7 @@ pub(crate) fn preflight(arguments: &LoadArguments, tls: bool) -> Result<(), Erro
     if arguments.redis && tls {
         return Err(Error::Usage("--redis: its clients support neither TLS nor login; omit --redis, or omit TLS and the login".to_owned()));
     }
-    for path in [&arguments.history, &arguments.report].into_iter().flatten() {
+    for path in [&arguments.history, &arguments.report, &arguments.json].into_iter().flatten() {
         let opened = OpenOptions::new().create(true).append(true).open(path);
         opened.map_err(|error| Error::local(format!("write {}", path.display()), error))?;
     }
@@ -44,7 +44,7 @@ pub(crate) fn conclude(
     let available = ReportRow::new("Available", availability_text(timeline.availability()));
     report::print_rows(screen, &[available]);
     report::print(screen, &report);
-    let written = write_files(screen, arguments, evidence, || page::render(heading, &report, &timeline));
+    let written = write_files(screen, arguments, evidence, &report, || page::render(heading, &report, &timeline));
     match written {
         // A violation matters more than a file that could not be written.
         Err(error) if report.verdict.is_violation() => screen.line(format_args!("{error}")),
@@ -53,9 +53,19 @@ pub(crate) fn conclude(
     Ok(report.verdict)
 }
 
-fn write_files(screen: &Screen, arguments: &LoadArguments, evidence: &Evidence, page: impl FnOnce() -> String) -> Result<(), Error> {
+fn write_files(
+    screen: &Screen,
+    arguments: &LoadArguments,
+    evidence: &Evidence,
+    report: &RunReport,
+    page: impl FnOnce() -> String,
+) -> Result<(), Error> {
     if let Some(path) = &arguments.history {
         mixed::write_history(&evidence.history, path)?;
+    }
+    if let Some(path) = &arguments.json {
+        let text = format!("{}\n", json::render(report, evidence));
+        std::fs::write(path, text).map_err(|error| Error::local(format!("write the report to {}", path.display()), error))?;
     }
     if let Some(path) = &arguments.report {
         std::fs::write(path, page()).map_err(|error| Error::local(format!("write the report to {}", path.display()), error))?;

@@ -20,7 +20,8 @@ const MIXED_CLIENTS: u16 = 4;
 /// Runs the command and returns the exit code.
 pub(crate) fn run(arguments: &RunArguments) -> Result<u8, Error> {
     let seed = arguments.seed.unwrap_or_else(|| rand::random::<u32>().into());
-    let load = LoadArguments { mixed: Some(arguments.load.mixed.unwrap_or(MIXED_CLIENTS)), ..arguments.load.clone() };
+    let (mixed, coordination) = (arguments.load.mixed.or(Some(MIXED_CLIENTS)), arguments.load.coordination.or(Some(true)));
+    let load = LoadArguments { mixed, coordination, ..arguments.load.clone() };
     if !arguments.endpoints.is_empty() {
         let endpoints = EndpointArguments {
             endpoints: arguments.endpoints.clone(),

@@ -142,10 +142,10 @@ fn read_all_accounts(settings: &LoadSettings) -> Transaction {
     (0..ACCOUNTS).fold(Transaction::new(), |view, number| view.read(&account(settings, number)))
 }
 
-/// Runs one bank client until the session ends.
+/// Runs one bank client until the session ends. The first one repeats writes exactly once.
 pub(crate) fn run_client(session: &Arc<LoadSession>, number: usize) -> BankLedger {
     let settings = &session.settings;
-    let mut client = session.client(|_| ()).expect("endpoints and timeouts were validated during argument parsing");
+    let mut client = session.client(number == 0);
     let mut rng = ChaCha8Rng::seed_from_u64(settings.seed.wrapping_add(0x6261_6e6b_0000 + number as u64));
     let (mut ledger, mut last_sum, mut expiring) = (BankLedger::default(), 0, None);
     while session.is_writing() {

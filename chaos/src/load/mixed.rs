@@ -1,8 +1,8 @@
 //! Mixed clients: each sends SET, GET, DEL and CAS on a few shared keys, one operation at a time, and records every call and response. The
 //! history is checked for linearizability at the end of the run; in a long run, older parts are checked earlier.
 //!
-//! Half of the clients follow the leader, as applications do. The other half send to random nodes. Half of those only read, so that a
-//! hanging write cannot make them miss the responses of a deposed leader.
+//! Half of the clients follow the leader, as applications do; every second one of them repeats writes exactly once. The other half send
+//! to random nodes. Half of those only read, so that a hanging write cannot make them miss the responses of a deposed leader.
 //!
 //! All clients periodically move to a new set of keys, which keeps each key's history short enough to check quickly.
 
@@ -45,7 +45,7 @@ fn check_old_set(session: &LoadSession, client: &mut Client, mut history: Histor
 /// Sends operations until the session ends.
 pub(crate) fn run_client(session: &Arc<LoadSession>, number: usize) {
     let settings = &session.settings;
-    let client = session.client(|_| ()).expect("endpoints and timeouts were validated during argument parsing");
+    let client = session.client(number.is_multiple_of(4));
     let seed = settings.seed.wrapping_add(0x6d69_7865_6400 + number as u64);
     let rng = ChaCha8Rng::seed_from_u64(seed);
     let direct = (number % 2 == 1).then(|| DirectClient::new(&settings.endpoints));

@@ -8,14 +8,18 @@
 //! | `record` | stores the operations of the mixed clients |
 //! | `bank` | transfers money between accounts, increments a counter and sets keys with a TTL |
 //! | `redis` | Redis clients at every node: commands, transactions, scripts and subscriptions, with their checks |
+//! | `coordination` | watchers, locks, leases and an exactly-once counter, with their checks |
 //! | `session` | state shared by these threads; `outage` derives outages, `throughput` counts responses |
 //! | `threads` | starts and stops the threads, and collects what they recorded as `Evidence` |
 //! | `verify` | reads all keys back |
 //! | `report` | computes the verdict; [`apexkv_chaos::linearizability`] checks the shared keys |
+//! | `json` | renders the report as JSON |
 
 pub(crate) mod bank;
+pub(crate) mod coordination;
 mod direct;
 pub(crate) mod history;
+pub(crate) mod json;
 pub(crate) mod mixed;
 pub(crate) mod outage;
 mod record;

@@ -2,6 +2,7 @@
 //! [`crate::timeline`] draws the timeline.
 
 use super::bank::BankLedger;
+use super::coordination::findings::{CoordinationFindings, Violations};
 use super::record::MixedCounts;
 use super::redis;
 use super::session::LoadSettings;
@@ -29,6 +30,8 @@ pub(crate) enum RunVerdict {
     BankViolated,
     /// A Redis client got a wrong reply, missed a message or lost its connection.
     RedisViolated,
+    /// A watch, a lock, a lease or the exactly-once counter broke its guarantee.
+    CoordinationViolated { what: &'static str },
     /// This many keys could not be read; all others match.
     Unproved { unread: u64 },
     /// The linearizability check of a shared key's history hit its limit.
@@ -42,6 +45,9 @@ impl RunVerdict {
     pub(crate) fn of(settings: &LoadSettings, evidence: &Evidence, read_back: &ReadBack, mixed: &linearizability::Verdict) -> RunVerdict {
         let wrong: BTreeSet<u64> = evidence.findings.violations.iter().map(|(key, _)| *key).collect();
         let redis = evidence.redis.as_ref();
+        if let Some(what) = evidence.coordination.as_ref().and_then(CoordinationFindings::violated).filter(|_| wrong.is_empty()) {
+            return RunVerdict::CoordinationViolated { what };
+        }
         match (wrong.len(), read_back.unread) {
             (0, _) if matches!(mixed, linearizability::Verdict::Violation { .. }) => RunVerdict::NotLinearizable,
             (0, _) if !evidence.ledger.violations.is_empty() => RunVerdict::BankViolated,
@@ -68,9 +74,11 @@ impl RunVerdict {
     pub(crate) fn exit_code(self) -> u8 {
         match self {
             RunVerdict::Passed => EXIT_OK,
-            RunVerdict::Violated { .. } | RunVerdict::NotLinearizable | RunVerdict::BankViolated | RunVerdict::RedisViolated => {
-                EXIT_VIOLATION
-            }
+            RunVerdict::Violated { .. }
+            | RunVerdict::NotLinearizable
+            | RunVerdict::BankViolated
+            | RunVerdict::RedisViolated
+            | RunVerdict::CoordinationViolated { .. } => EXIT_VIOLATION,
             RunVerdict::Unproved { .. } | RunVerdict::Undecided | RunVerdict::Idle { .. } => EXIT_UNREACHABLE,
         }
     }
@@ -86,7 +94,8 @@ fn idle(settings: &LoadSettings, evidence: &Evidence) -> Option<&'static str> {
         (settings.has_bank() && ledger.added == 0, "no increment of the bank's counter was acknowledged"),
         (evidence.faults == Some(0), "no fault was injected"),
     ];
-    idle.into_iter().find(|(is_idle, _)| *is_idle).map(|(_, what)| what).or_else(|| evidence.redis.as_ref()?.idle())
+    let idle = idle.into_iter().find(|(is_idle, _)| *is_idle).map(|(_, what)| what);
+    idle.or_else(|| evidence.redis.as_ref()?.idle()).or_else(|| evidence.coordination.as_ref()?.idle())
 }
 
 /// A labelled row of the report.
@@ -126,6 +135,7 @@ pub(crate) fn compose(settings: &LoadSettings, evidence: &Evidence, read_back: &
         rows.push(bank_row(&evidence.ledger));
     }
     rows.extend(evidence.redis.as_ref().map(redis_row));
+    rows.extend(evidence.coordination.iter().flat_map(coordination_rows));
     let headline = match verdict {
         RunVerdict::Passed => "lost = 0: every acknowledged write is there".to_owned(),
         RunVerdict::Violated { keys } => format!("VIOLATED: lost = {keys} (keys that contradict their history)"),
@@ -133,6 +143,7 @@ pub(crate) fn compose(settings: &LoadSettings, evidence: &Evidence, read_back: &
         RunVerdict::NotLinearizable => "VIOLATED: the responses on a shared key contradict each other".to_owned(),
         RunVerdict::BankViolated => "VIOLATED: a transaction, an increment or a TTL went wrong: see Bank".to_owned(),
         RunVerdict::RedisViolated => "VIOLATED: a Redis client got a wrong result: see Redis".to_owned(),
+        RunVerdict::CoordinationViolated { what } => format!("VIOLATED: {what}"),
         RunVerdict::Undecided => "UNPROVED: a shared key's history could not be decided".to_owned(),
         RunVerdict::Idle { what } => format!("UNPROVED: {what}"),
     };
@@ -140,7 +151,8 @@ pub(crate) fn compose(settings: &LoadSettings, evidence: &Evidence, read_back: &
     let mut details: Vec<String> = violations.map(|(key, violation)| format!("{}: {violation}", settings.key(*key))).collect();
     let reason = read_back.last_failure.as_ref().filter(|_| read_back.unread > 0);
     let refusal = evidence.findings.last_refusal.as_ref().filter(|_| evidence.findings.latencies.is_empty());
-    details.extend(reason.or(refusal).map(|reason| format!("last failure: {reason}")));
+    let start_failure = evidence.coordination.as_ref().and_then(|findings| findings.start_failure.as_ref());
+    details.extend(reason.or(refusal).or(start_failure).map(|reason| format!("last failure: {reason}")));
     RunReport { verdict, headline, details, rows }
 }
 
@@ -220,6 +232,47 @@ fn redis_row(findings: &redis::findings::RedisFindings) -> ReportRow {
     ];
     lines.extend(findings.violations.iter().flat_map(|text| text.lines()).map(str::to_owned));
     ReportRow { label: "Redis", lines, is_bad: !findings.violations.is_empty() }
+}
+
+fn coordination_rows(findings: &CoordinationFindings) -> Vec<ReportRow> {
+    let row = |label, lines: &[String], violations: &Violations| ReportRow {
+        label,
+        lines: [lines, violations.list()].concat(),
+        is_bad: !violations.list().is_empty(),
+    };
+    let mut rows = Vec::new();
+    if let Some(found) = &findings.watches {
+        let [events, writes, states, resynchronizations, reads] =
+            [found.events, found.writes, found.states, found.resynchronizations, found.reads].map(grouped);
+        let behind = if found.behind > 0 { format!(", {} watchers behind", found.behind) } else { String::new() };
+        let lines = [
+            format!("{events} events of {writes} writes, from {} nodes{behind}", found.nodes.len()),
+            format!("{states} states, {resynchronizations} resynchronizations, {reads} reads after an event"),
+        ];
+        rows.push(row("Watches", &lines, &found.violations));
+    }
+    if let Some(found) = &findings.locks {
+        let [held, lost, abandoned, writes] = [found.held, found.lost, found.abandoned, found.fenced_writes].map(grouped);
+        rows.push(row(
+            "Locks",
+            &[format!("{held} holders, {lost} lost, {abandoned} abandoned, {writes} fenced writes")],
+            &found.violations,
+        ));
+    }
+    if let Some(found) = &findings.leases {
+        let [revoked, expired, renewals] = [found.revoked, found.expired, found.renewals].map(grouped);
+        rows.push(row("Leases", &[format!("{revoked} revoked, {expired} expired, {renewals} renewals")], &found.violations));
+    }
+    if let Some(found) = &findings.counter {
+        let [acknowledged, repeated, unknown] = [found.sums.len() as u64, found.repeated, found.unknown].map(grouped);
+        let value = found.value.map_or("unread".to_owned(), |value| u64::try_from(value).map_or(value.to_string(), grouped));
+        let text = format!("{value} after {acknowledged} acknowledged ({repeated} repeated), {unknown} unknown");
+        rows.push(row("Counter", &[text], &found.violations));
+    }
+    if !findings.skipped.is_empty() {
+        rows.push(row("Skipped", &findings.skipped, &Violations::default()));
+    }
+    rows
 }
 
 fn numbers(evidence: &Evidence) -> Vec<ReportRow> {

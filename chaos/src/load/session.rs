@@ -15,6 +15,9 @@ use std::time::{Duration, Instant};
 /// Timeout for connecting to one address of a node.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(200);
 
+/// The TTL of a client's exactly-once session, which stays in the cluster for this long after the run.
+const SESSION_TTL: Duration = Duration::from_secs(60);
+
 /// The parameters of the load.
 #[derive(Clone, Debug)]
 pub(crate) struct LoadSettings {
@@ -28,6 +31,8 @@ pub(crate) struct LoadSettings {
     pub(crate) mixed: usize,
     /// Whether there are Redis clients at every node.
     pub(crate) redis: bool,
+    /// Whether watches, locks, leases and the exactly-once counter are checked.
+    pub(crate) coordination: bool,
     /// Total number of the writers' keys; at least one per writer.
     pub(crate) keys: u64,
     /// Maximum writes per second, summed over all writers.
@@ -38,6 +43,8 @@ pub(crate) struct LoadSettings {
     pub(crate) value_bytes: usize,
     /// Timeout of a write. After it the outcome is unknown and the writer tries another node.
     pub(crate) attempt_timeout: Duration,
+    /// How long watchers may take to catch up after the last write.
+    pub(crate) patience: Duration,
     /// Seed of the order in which keys are written.
     pub(crate) seed: u64,
     /// Whether writes, outages and new leaders are printed while the load runs.
@@ -125,9 +132,10 @@ impl LoadSession {
         self.acknowledged.load(Ordering::Relaxed)
     }
 
-    /// Builds a client for one thread. The client calls `observer` after each failed attempt.
-    pub(crate) fn client(&self, observer: impl Fn(&FailedAttempt) + Send + Sync + 'static) -> Result<Client, apexkv_client::Error> {
-        client(&self.settings.endpoints, self.settings.attempt_timeout).observer(observer).build()
+    /// Builds a client for one thread. If `exactly_once`, it repeats a write whose response was lost, where the cluster supports that.
+    pub(crate) fn client(&self, exactly_once: bool) -> Client {
+        let builder = client(&self.settings.endpoints, self.settings.attempt_timeout).exactly_once(exactly_once);
+        builder.build().expect("endpoints and timeouts were validated during argument parsing")
     }
 
     /// Counts an acknowledged write or a completed operation of a mixed client, for the throughput plot.
@@ -207,10 +215,12 @@ impl LoadSession {
     }
 }
 
-/// Returns a client builder with the chaos tool's standard settings.
+/// Returns a client builder with the chaos tool's standard settings. Its clients send each write at most once, so that every lost
+/// response shows as an unknown outcome.
 pub(crate) fn client(endpoints: &[String], timeout: Duration) -> apexkv_client::Builder {
     let attempt = timeout.min(Duration::from_millis(500));
-    tls::client().endpoints(endpoints).timeout(timeout).connect_timeout(CONNECT_TIMEOUT.min(timeout)).read_attempt_timeout(attempt)
+    let builder = tls::client().endpoints(endpoints).exactly_once(false).session_ttl(SESSION_TTL);
+    builder.timeout(timeout).connect_timeout(CONNECT_TIMEOUT.min(timeout)).read_attempt_timeout(attempt)
 }
 
 /// The clock of recorded histories: microseconds since `started`.

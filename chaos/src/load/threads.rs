@@ -1,12 +1,13 @@
 //! Starts and stops all client threads, and collects what they recorded as [`Evidence`].
 
 use super::bank::{self, BankLedger};
+use super::coordination::findings::CoordinationFindings;
 use super::outage::Outage;
 use super::record::MixedCounts;
 use super::session::{LoadSession, LoadSettings};
 use super::throughput::Throughput;
 use super::writer::{self, WriterFindings};
-use super::{mixed, redis};
+use super::{coordination, mixed, redis};
 use crate::error::Error;
 use crate::screen::{Screen, grouped, short_endpoint, short_time};
 use apexkv_chaos::linearizability;
@@ -28,6 +29,8 @@ pub(crate) struct Evidence {
     pub(crate) ledger: BankLedger,
     /// What the Redis clients have found; `None` if there were none.
     pub(crate) redis: Option<redis::findings::RedisFindings>,
+    /// What the coordination workloads have found; `None` if they were not requested.
+    pub(crate) coordination: Option<CoordinationFindings>,
     /// How many faults were injected; `None` if the command injects none.
     pub(crate) faults: Option<usize>,
     pub(crate) outages: Vec<Outage>,
@@ -50,6 +53,7 @@ pub(crate) struct Load {
     mixed_clients: Vec<JoinHandle<()>>,
     bank_clients: Vec<JoinHandle<BankLedger>>,
     redis: Option<redis::clients::RedisClients>,
+    coordination: Option<JoinHandle<CoordinationFindings>>,
     rate: WriteRate,
 }
 
@@ -66,7 +70,15 @@ impl Load {
     pub(crate) fn start(settings: LoadSettings, screen: &Arc<Screen>) -> Result<Load, Error> {
         let session = Arc::new(LoadSession::new(settings, screen));
         let rate = WriteRate { measured_at: session.started, total: 0, per_second: 0.0 };
-        let mut load = Load { session, writers: Vec::new(), mixed_clients: Vec::new(), bank_clients: Vec::new(), redis: None, rate };
+        let mut load = Load {
+            session,
+            writers: Vec::new(),
+            mixed_clients: Vec::new(),
+            bank_clients: Vec::new(),
+            redis: None,
+            coordination: None,
+            rate,
+        };
         for number in 0..load.session.settings.writers {
             let session = Arc::clone(&load.session);
             let spawned = thread::Builder::new().name(format!("writer-{number}")).spawn(move || writer::write(&session, number));
@@ -84,6 +96,11 @@ impl Load {
         }
         if load.session.settings.redis {
             load.redis = Some(redis::clients::RedisClients::start(&load.session)?);
+        }
+        if load.session.settings.coordination {
+            let session = Arc::clone(&load.session);
+            let spawned = thread::Builder::new().name("coordination".to_owned()).spawn(move || coordination::clients::run(&session));
+            load.coordination = Some(spawned.map_err(|error| Error::local("start a client thread", error))?);
         }
         Ok(load)
     }
@@ -112,7 +129,7 @@ impl Load {
         });
     }
 
-    /// Stops all threads. Waits for their requests in flight, which takes at most one attempt timeout.
+    /// Stops all threads. Waits for their requests in flight, and for the watchers to catch up.
     pub(crate) fn finish(self) -> Evidence {
         let ended = Instant::now();
         self.session.writing.store(false, Ordering::Relaxed);
@@ -129,6 +146,7 @@ impl Load {
         }
         let (redis, increments) = self.redis.map(redis::clients::RedisClients::finish).unzip();
         ledger.add(increments.unwrap_or_default());
+        let coordination = self.coordination.map(|thread| thread.join().expect("a panic aborts the process, so every client returns"));
         let (history, mixed) = std::mem::take(&mut *self.session.record.lock()).finish();
         self.session.screen.end_progress();
         findings.histories.sort_by_key(|(key, _)| *key);
@@ -139,6 +157,7 @@ impl Load {
             mixed,
             ledger,
             redis,
+            coordination,
             faults: None,
             outages: tracker.outages().to_vec(),
             failovers: tracker.failovers(),

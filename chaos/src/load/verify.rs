@@ -3,7 +3,7 @@
 
 use super::session::{LoadSettings, client};
 use super::threads::Evidence;
-use super::{bank, mixed, redis};
+use super::{bank, coordination, mixed, redis};
 use crate::tls;
 use apexkv_client::protocol::{Command, Status};
 use apexkv_client::{Client, Pipeline};
@@ -46,6 +46,9 @@ pub(crate) fn read_back(evidence: &mut Evidence, settings: &LoadSettings, timeou
     }
     if settings.has_bank() {
         retry.read(&mut result, || evidence.ledger.verify(&mut client, settings));
+    }
+    if let Some(counter) = evidence.coordination.as_mut().and_then(|findings| findings.counter.as_mut()) {
+        retry.read(&mut result, || coordination::counter::verify(counter, &mut client, settings));
     }
     result.took = started.elapsed();
     result
@@ -92,6 +95,9 @@ pub(crate) fn remove_keys(evidence: &Evidence, settings: &LoadSettings, timeout:
     left.extend(if settings.has_bank() { bank::keys(settings) } else { Vec::new() });
     if let Some(findings) = &evidence.redis {
         left.extend(redis::registers::keys(settings, findings.rounds).chain(redis::accounts::keys(settings)).map(String::into_bytes));
+    }
+    if settings.coordination {
+        left.extend(coordination::clients::keys(settings));
     }
     let mut client = build(settings, READ_TIMEOUT.min(timeout));
     while !left.is_empty() && Instant::now() < deadline {

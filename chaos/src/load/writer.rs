@@ -75,7 +75,9 @@ pub(crate) fn write(session: &Arc<LoadSession>, number: usize) -> WriterFindings
             session.attempt_failed(failed, attempt_began);
         }
     };
-    let client = session.client(observer).expect("endpoints and timeouts were validated during argument parsing");
+    // Not exactly once: outages and latencies are those of the cluster, without the requests that resolve a lost response.
+    let client =
+        session.client(false).settings().observer(observer).build().expect("endpoints and timeouts were validated during argument parsing");
     let own = (number as u64..settings.keys).step_by(settings.writers);
     let mut findings = WriterFindings::new();
     findings.histories = own.map(|key| (key, KeyHistory::default())).collect();

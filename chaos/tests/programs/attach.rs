@@ -169,8 +169,9 @@ fn a_run_on_a_running_cluster_breaks_nothing_and_writes_the_same_report() {
     let fake = FakeCluster::start(3);
     let folder = tempfile::tempdir().expect("a scratch folder");
     let path = folder.path().join("report.html").display().to_string();
-    let output =
-        run(&["run", "--endpoints", &fake.endpoints(), "--duration", "1s", "--attempt-timeout", "30s", "--report", &path]).expect_code(0);
+    let json = folder.path().join("report.json").display().to_string();
+    let flags = ["--duration", "1s", "--attempt-timeout", "30s", "--report", &path, "--json", &json];
+    let output = run(&[&["run", "--endpoints", &fake.endpoints()], &flags[..]].concat()).expect_code(0);
     for expected in ["Timeline  0 s", "11111111", "Available 100 % of the time", " by 4 clients on ", ": linearizable", "lost = 0"] {
         assert!(output.contains(expected), "{expected:?} is missing in:\n{output}");
     }
@@ -183,6 +184,10 @@ fn a_run_on_a_running_cluster_breaks_nothing_and_writes_the_same_report() {
     {
         assert!(page.contains(expected), "{expected:?} is missing in:\n{page}");
     }
+    let json: serde_json::Value = serde_json::from_slice(&std::fs::read(&json).expect("it was written")).expect("JSON");
+    let skipped = ["watches: the server is too old", "locks, leases and the counter: the server is too old"];
+    assert!(skipped.iter().all(|text| output.contains(text) && page.contains(text)), "{output}");
+    assert_eq!((&json["verdict"], &json["skipped"]), (&"passed".into(), &skipped.as_slice().into()));
     assert_eq!(fake.keys(), [""; 0], "all keys are removed");
 }
 

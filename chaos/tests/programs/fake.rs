@@ -1,8 +1,9 @@
 //! A fake cluster without Raft: in-process nodes that share one map, with one of them as the leader. Tests can make it lose writes, return
 //! stale reads and drop connections. Commands that only the bank uses go to the client library's in-memory node, which has its own keys.
+//! Like release 0.1.0, it has no watches, leases or sessions.
 
 use apexkv_client::Connection;
-use apexkv_client::protocol::{Command, RequestHeader, Status, encode_response};
+use apexkv_client::protocol::{Command, EXTENDED, EXTENDED_REQUEST_HEADER, RequestHeader, Status, encode_response};
 use apexkv_client::testing::MemoryNode;
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
@@ -131,13 +132,17 @@ impl FakeCluster {
         if let Ok(copy) = stream.try_clone() {
             self.state().connections.push((node, copy));
         }
-        while let Some((command, key, value)) = read_request(&mut stream) {
-            let Some((status, payload)) = self.respond(node, command, key, &value) else {
+        while let Some((header, key, value)) = read_request(&mut stream) {
+            let response = match Command::from_byte(header.command) {
+                Some(command) => self.respond(node, command, key, &value),
+                None => Some((Status::BadRequest, b"unknown command".to_vec())),
+            };
+            let Some((status, payload)) = response else {
                 let _ = stream.shutdown(Shutdown::Both);
                 return;
             };
             let mut frame = Vec::new();
-            encode_response(&mut frame, status, &[&payload], None);
+            encode_response(&mut frame, status, &[&payload], header.extension.map(|extension| extension.request_id));
             if stream.write_all(&frame).is_err() {
                 return;
             }
@@ -149,6 +154,9 @@ impl FakeCluster {
         let mut state = self.state();
         if command == Command::Status {
             return Some((Status::Ok, self.status(node, &state).into_bytes()));
+        }
+        if command == Command::Ping {
+            return Some((Status::Ok, value.to_vec()));
         }
         if state.leader != Some(node) {
             let leader = state.leader.map_or_else(String::new, |leader| self.addresses[leader].clone());
@@ -215,13 +223,16 @@ impl FakeState {
     }
 }
 
-fn read_request(stream: &mut TcpStream) -> Option<(Command, Vec<u8>, Vec<u8>)> {
-    let mut header = [0; 9];
-    stream.read_exact(&mut header).ok()?;
+fn read_request(stream: &mut TcpStream) -> Option<(RequestHeader, Vec<u8>, Vec<u8>)> {
+    let mut header = [0; EXTENDED_REQUEST_HEADER];
+    stream.read_exact(&mut header[..9]).ok()?;
+    if header[0] & EXTENDED != 0 {
+        stream.read_exact(&mut header[9..]).ok()?;
+    }
     let header = RequestHeader::parse(&header)?;
     let mut key = vec![0; header.key_length as usize];
     let mut value = vec![0; header.value_length as usize];
     stream.read_exact(&mut key).ok()?;
     stream.read_exact(&mut value).ok()?;
-    Some((Command::from_byte(header.command)?, key, value))
+    Some((header, key, value))
 }

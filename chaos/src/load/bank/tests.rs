@@ -8,11 +8,13 @@ fn settings(node: &MemoryNode) -> LoadSettings {
         writers: 0,
         mixed: 1,
         redis: false,
+        coordination: false,
         keys: 1,
         rate: None,
         depth: 1,
         value_bytes: 0,
         attempt_timeout: Duration::from_secs(5),
+        patience: Duration::from_secs(5),
         seed: 1,
         show_events: false,
     }

@@ -13,7 +13,7 @@ fn a_long_run_checks_its_oldest_operations_and_keeps_recording() {
     let settings = arguments.attach.load.settings(vec![node.endpoint()], 1);
     let screen = Arc::new(Screen::new(Arc::new(Stop::default()), false));
     let session = Arc::new(LoadSession::new(settings, &screen));
-    let mut client = session.client(|_| ()).expect("good settings");
+    let mut client = session.client(false);
     let sets = SETS_MAX as u64 + 2;
     for set in 0..sets {
         let (key, value) = (name(&session.settings, set * KEYS), b"v".to_vec());

@@ -1,5 +1,6 @@
 use super::*;
 use crate::arguments::Arguments;
+use crate::load::coordination::findings::{CounterFindings, LeaseFindings, LockFindings, WatchFindings};
 use crate::load::history::Violation;
 use crate::load::throughput::Throughput;
 use crate::load::writer::WriterFindings;
@@ -34,6 +35,7 @@ fn evidence(ledger: BankLedger, writes: u64, unread: u64, wrong_keys: &[u64]) ->
         mixed: MixedCounts::default(),
         ledger,
         redis: None,
+        coordination: None,
         faults: None,
         outages: Vec::new(),
         failovers: 0,
@@ -79,6 +81,66 @@ fn the_findings_of_redis_clients_decide_the_exit_code() {
         let is_shown = report.rows.iter().any(|row| row.is_bad && row.lines.iter().any(|line| line.contains("arrived twice")));
         assert_eq!((report.verdict.exit_code(), is_shown), (code, code == 1), "{report:?}");
     }
+}
+
+fn good_coordination() -> CoordinationFindings {
+    CoordinationFindings {
+        watches: Some(WatchFindings { events: 1, ..Default::default() }),
+        locks: Some(LockFindings { held: 1, ..Default::default() }),
+        leases: Some(LeaseFindings { revoked: 1, ..Default::default() }),
+        counter: Some(CounterFindings { sums: vec![1], unknown: 2, value: Some(3), ..Default::default() }),
+        ..Default::default()
+    }
+}
+
+/// Returns the report, as text and as JSON, of a run that is good except for what `change` does.
+fn coordination_report(change: impl FnOnce(&mut CoordinationFindings) -> Option<()>) -> (RunReport, serde_json::Value) {
+    let (mut evidence, read_back) = evidence(BankLedger::default(), 5, 0, &[]);
+    change(evidence.coordination.insert(good_coordination())).expect("all workloads ran");
+    let report = compose(&settings(0), &evidence, &read_back);
+    let json = crate::load::json::render(&report, &evidence);
+    (report, json)
+}
+
+#[test]
+fn a_violation_of_each_coordination_workload_is_in_its_row_and_in_the_verdict() {
+    for label in ["Watches", "Locks", "Leases", "Counter"] {
+        let (report, json) = coordination_report(|findings| {
+            let violations = match label {
+                "Watches" => &mut findings.watches.as_mut()?.violations,
+                "Locks" => &mut findings.locks.as_mut()?.violations,
+                "Leases" => &mut findings.leases.as_mut()?.violations,
+                _ => &mut findings.counter.as_mut()?.violations,
+            };
+            violations.record(Err("wrong".to_owned()));
+            Some(())
+        });
+        let bad: Vec<_> = report.rows.iter().filter(|row| row.is_bad).map(|row| (row.label, row.lines.last().cloned())).collect();
+        assert_eq!(bad, [(label, Some("wrong".to_owned()))]);
+        assert!(report.verdict.is_violation() && report.headline.ends_with(label), "{report:?}");
+        assert_eq!((&json["verdict"], &json[label.to_lowercase()]["violations"][0]), (&"violated".into(), &"wrong".into()), "{json}");
+    }
+}
+
+#[test]
+fn an_idle_coordination_workload_proves_nothing_but_a_skipped_one_passes() {
+    let changes: [fn(&mut CoordinationFindings) -> Option<()>; 6] = [
+        |findings| findings.watches.as_mut().map(|found| found.events = 0),
+        |findings| findings.watches.as_mut().map(|found| found.behind = 1),
+        |findings| findings.locks.as_mut().map(|found| found.held = 0),
+        |findings| findings.leases.as_mut().map(|found| found.revoked = 0),
+        |findings| findings.counter.as_mut().map(|found| found.sums.clear()),
+        |findings| findings.start_failure.replace("no leader".to_owned()).is_none().then_some(()),
+    ];
+    assert_eq!(changes.map(|change| coordination_report(change).0.verdict.exit_code()), [4; 6]);
+    let (report, json) = coordination_report(|findings| {
+        findings.skipped.push("watches: too old".to_owned());
+        findings.watches.take().map(drop)
+    });
+    let lines = |label| report.rows.iter().find(|row| row.label == label).map(|row| row.lines.join("\n"));
+    assert_eq!((report.verdict, lines("Watches"), lines("Skipped").as_deref()), (RunVerdict::Passed, None, Some("watches: too old")));
+    assert_eq!(lines("Counter").as_deref(), Some("3 after 1 acknowledged (0 repeated), 2 unknown"));
+    assert!(json["verdict"] == "passed" && json["watches"].is_null() && json["counter"]["unknown"] == 2, "{json}");
 }
 
 #[test]

@@ -1,0 +1,59 @@
+//! The report of a run as one JSON object, for scripts.
+
+use super::report::RunReport;
+use super::threads::Evidence;
+use serde_json::{Value, json};
+
+/// Returns the verdict, the rows of the text report, and the counts of the writers and the coordination workloads.
+pub(crate) fn render(report: &RunReport, evidence: &Evidence) -> Value {
+    let verdict = if report.verdict.is_good() {
+        "passed"
+    } else if report.verdict.is_violation() {
+        "violated"
+    } else {
+        "unproved"
+    };
+    let rows: Vec<Value> =
+        report.rows.iter().map(|row| json!({ "label": row.label, "lines": row.lines, "violated": row.is_bad })).collect();
+    let (writers, coordination) = (&evidence.findings, evidence.coordination.as_ref());
+    json!({
+        "verdict": verdict,
+        "headline": report.headline,
+        "details": report.details,
+        "rows": rows,
+        "faults": evidence.faults,
+        "failovers": evidence.failovers,
+        "writes": { "acknowledged": writers.latencies.len(), "unknown": writers.unknown, "refused": writers.refused },
+        "watches": coordination.and_then(|all| all.watches.as_ref()).map(|found| json!({
+            "writes": found.writes,
+            "events": found.events,
+            "nodes": found.nodes,
+            "states": found.states,
+            "resynchronizations": found.resynchronizations,
+            "reads": found.reads,
+            "behind": found.behind,
+            "violations": found.violations.list(),
+        })),
+        "locks": coordination.and_then(|all| all.locks.as_ref()).map(|found| json!({
+            "held": found.held,
+            "lost": found.lost,
+            "abandoned": found.abandoned,
+            "fenced_writes": found.fenced_writes,
+            "violations": found.violations.list(),
+        })),
+        "leases": coordination.and_then(|all| all.leases.as_ref()).map(|found| json!({
+            "revoked": found.revoked,
+            "expired": found.expired,
+            "renewals": found.renewals,
+            "violations": found.violations.list(),
+        })),
+        "counter": coordination.and_then(|all| all.counter.as_ref()).map(|found| json!({
+            "value": found.value,
+            "acknowledged": found.sums.len(),
+            "repeated": found.repeated,
+            "unknown": found.unknown,
+            "violations": found.violations.list(),
+        })),
+        "skipped": coordination.map_or(&[][..], |all| &all.skipped),
+    })
+}
