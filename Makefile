@@ -17,7 +17,7 @@ RELEASED := 5d66a8e
 .DEFAULT_GOAL := help
 .PHONY: help cargo build test check proof bless sim cluster kill-leader demo chaos faults bench bench-peers bench-redis growth
 .PHONY: failover model bugbank fuzz fulldisk redis-tests install uninstall deb clean
-.PHONY: doc package upgrade-test bench-build bench-pairs btrfs-test alerts-test lua-test manual-test
+.PHONY: doc package upgrade-test bench-build bench-pairs bench-coordination btrfs-test alerts-test lua-test manual-test
 
 help:
 	@echo 'make build        build the server, the client and the chaos tool (release)'
@@ -39,6 +39,7 @@ help:
 	@echo 'make bench-peers  the same load on ApexKV, Redis, ZooKeeper and etcd, as far as they are installed'
 	@echo 'make bench-redis  redis-benchmark on ApexKV and on Redis, one after the other'
 	@echo 'make bench-pairs  this build against the last release (or the programs in OLD=DIR) and Redis, in pairs: four minutes'
+	@echo 'make bench-coordination  watches and locks against etcd; the cost of idle watches and exactly-once writes: two minutes'
 	@echo 'make growth       throughput as keys, connections and values grow, on scratch clusters: RUNS=$(RUNS) of SECONDS=$(or $(SECONDS),3)'
 	@echo '                  for each point, some six minutes; KEYS_MAX=10000000 adds ten million keys, ARGS="--plot FILE.svg" a plot'
 	@echo 'make failover     kill the leader of a cluster of its own 50 times; ARGS="--how pause" silences it'
@@ -142,6 +143,17 @@ bench-redis: build
 bench-pairs: bench-build
 	@old=$(or $(OLD),$$(CARGO='$(CARGO)' tests/upgrade/build-release.sh $(RELEASED) $(BUILD)/releases optimised)) && \
 	$(BIN)/pairs --new $(BIN) --old "$$old" --scratch-in $(SCRATCH) $(ARGS)
+
+# The etcd server, and where the source of its Go client is installed.
+ETCD ?= etcd
+ETCD_GOPATH ?= /usr/share/gocode
+$(BUILD)/etcd-load: tests/bench/etcd-load/main.go
+	@command -v go >/dev/null && test -d $(ETCD_GOPATH)/src/go.etcd.io/etcd/clientv3 || { echo 'make: this needs etcd, Go and the Go client of' \
+	'etcd 3.4. On Debian 12: apt-get install etcd-server golang-go golang-etcd-server-dev; elsewhere set ETCD and ETCD_GOPATH' >&2; exit 1; }
+	GOPATH=$(ETCD_GOPATH) GO111MODULE=off go build -o $@ $<
+
+bench-coordination: $(BUILD)/etcd-load bench-build
+	@$(BIN)/pairs coordination --new $(BIN) --etcd $(ETCD) --etcd-load $(BUILD)/etcd-load --scratch-in $(SCRATCH) $(ARGS)
 
 # Up to so many keys.
 KEYS_MAX ?= 1000000

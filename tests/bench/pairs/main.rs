@@ -1,9 +1,11 @@
-//! Compares this build with a release, a follower with its leader, and ApexKV with Redis: `make bench-pairs`.
+//! Compares this build with a release, a follower with its leader, and ApexKV with Redis: `make bench-pairs`. The subcommand
+//! [`coordination`] compares it with etcd.
 //!
 //! The two sides of a row run alternately, so that a temporary slowdown of the machine affects both.
 
 #![allow(clippy::print_stdout, reason = "the table is the program's result")]
 
+mod coordination;
 mod load;
 mod servers;
 
@@ -18,6 +20,21 @@ use std::time::{Duration, Instant};
 
 /// Measures throughput and the servers' CPU time per request in pairs, on scratch clusters of three nodes
 #[derive(Parser)]
+#[command(args_conflicts_with_subcommands = true, arg_required_else_help = true)]
+struct Arguments {
+    #[command(flatten)]
+    options: Option<Options>,
+    #[command(subcommand)]
+    command: Option<Command>,
+}
+
+#[derive(clap::Subcommand)]
+enum Command {
+    /// Compare watches and locks with etcd's, and measure the cost of idle watches and of exactly-once writes
+    Coordination(coordination::Options),
+}
+
+#[derive(clap::Args)]
 struct Options {
     /// Directory with the apexkv and apexkv-chaos binaries to measure
     #[arg(long, value_name = "DIR")]
@@ -187,7 +204,12 @@ fn compare(options: &Options) -> Result<()> {
 }
 
 fn main() -> ExitCode {
-    match compare(&Options::parse()) {
+    let result = match Arguments::parse() {
+        Arguments { command: Some(Command::Coordination(options)), .. } => coordination::compare(&options),
+        Arguments { options: Some(options), .. } => compare(&options),
+        Arguments { .. } => Err(Error::other("give --new and --old, or a subcommand")),
+    };
+    match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("pairs: {error}");

@@ -1,4 +1,4 @@
-//! The servers under test: a scratch cluster or a Redis, with their addresses and the CPU time of their processes.
+//! The servers under test: a scratch cluster, a Redis or an etcd cluster, with their addresses, and the CPU time and memory of their processes.
 
 use crate::load::Connection;
 use std::collections::HashMap;
@@ -35,19 +35,61 @@ impl Servers {
         Servers::start(Command::new("sh").args(["-c", SCRIPT, "sh"]).arg(scratch).arg(port.to_string()))
     }
 
-    /// Starts a command whose first line of output has the addresses.
-    fn start(command: &mut Command) -> Result<Servers> {
+    /// Starts three nodes of etcd with its default settings. They may not be ready yet.
+    pub(crate) fn etcd(server: &Path, scratch: &Path) -> Result<Servers> {
+        const SCRIPT: &str = r#"etcd=$1 members=a=http://$3,b=http://$5,c=http://$7 pids=
+            dir=$(mktemp -d "$2/etcd-XXXXXX") || exit 1
+            shift 2
+            for name in a b c; do
+                "$etcd" --name $name --data-dir "$dir/$name" --initial-cluster "$members" \
+                    --listen-peer-urls "http://$1" --initial-advertise-peer-urls "http://$1" \
+                    --listen-client-urls "http://$2" --advertise-client-urls "http://$2" >"$dir/$name.log" 2>&1 &
+                pids="$pids $!"; shift 2
+            done
+            trap : INT; echo $pids; read -r _; kill -9 $pids; wait; rm -r "$dir""#;
+        let listeners = (0..6).map(|_| TcpListener::bind("127.0.0.1:0")).collect::<Result<Vec<_>>>()?;
+        let addresses = listeners.into_iter().map(|listener| Ok(listener.local_addr()?.to_string())).collect::<Result<Vec<_>>>()?;
+        let (mut servers, pids) = Servers::spawn(Command::new("sh").args(["-c", SCRIPT, "sh"]).arg(server).arg(scratch).args(&addresses))?;
+        servers.addresses = addresses.into_iter().skip(1).step_by(2).collect();
+        servers.pids = pids.split(' ').map(str::to_owned).collect();
+        Ok(servers)
+    }
+
+    /// Starts a command, and returns its first line of output.
+    fn spawn(command: &mut Command) -> Result<(Servers, String)> {
         let program = command.get_program().display().to_string();
         let spawned = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
         let mut child = spawned.map_err(|error| Error::other(format!("cannot start {program}: {error}")))?;
         let line = child.stdout.take().and_then(|output| BufReader::new(output).lines().next());
-        let mut servers = Servers { child, addresses: Vec::new(), pids: Vec::new() };
+        let servers = Servers { child, addresses: Vec::new(), pids: Vec::new() };
         let line = line.ok_or_else(|| Error::other(format!("{program} has not started its servers")))??;
+        Ok((servers, line))
+    }
+
+    /// Starts a command whose first line of output has the addresses of servers that speak the Redis protocol.
+    fn start(command: &mut Command) -> Result<Servers> {
+        let (mut servers, line) = Servers::spawn(command)?;
         for address in line.split(',') {
             servers.pids.push(retry(|| info(address, "process_id"))?);
             servers.addresses.push(address.to_owned());
         }
         Ok(servers)
+    }
+
+    pub(crate) fn addresses(&self) -> &[String] {
+        &self.addresses
+    }
+
+    /// Returns the process ids, in the order of the addresses.
+    pub(crate) fn pids(&self) -> &[String] {
+        &self.pids
+    }
+
+    /// Returns the resident memory of the server with this address.
+    pub(crate) fn resident_bytes(address: &str) -> Result<f64> {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", info(address, "process_id")?))?;
+        let kib = status.split_once("VmRSS:").and_then(|(_, rest)| rest.split_whitespace().next()?.parse::<f64>().ok());
+        kib.map(|kib| kib * 1024.0).ok_or_else(|| Error::other(format!("the process at {address} has no VmRSS")))
     }
 
     /// Returns the address of the leader, or of a follower.
