@@ -89,7 +89,14 @@ fn run(client: &Client, output: &mut Output, request: Request<'_>) -> Result<Exi
             false => Ok(Exit::Command(ended.code)),
         }
     };
-    let released = lock.release();
+    let released = match lock.check() {
+        Ok(()) => lock.release(),
+        Err(error) => {
+            // The key is gone or about to expire. A release would only wait for a cluster that may be out of reach.
+            std::mem::forget(lock);
+            Err(error)
+        }
+    };
     let exit = exit?;
     match released {
         Ok(()) => Ok(exit),
