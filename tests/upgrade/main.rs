@@ -1,4 +1,4 @@
-//! A rolling upgrade from the last release and back, under load: `make upgrade-test`.
+//! A rolling upgrade from the last release, back, and up again to feature level 2, under load: `make upgrade-test`.
 //!
 //! `APEXKV_OLD` is the directory with that release's binaries. After each restart, every node leads once, the leader is killed once, and
 //! the clients of every node must be served. While the versions are mixed, each also sends a snapshot to the other, and admits a
@@ -7,29 +7,22 @@
 #[allow(dead_code, reason = "the tests in `cluster` use the rest")]
 #[path = "../cluster/harness/mod.rs"]
 mod harness;
+mod level;
 mod load;
+mod nodes;
 mod pubsub;
 
 use harness::ledger::{self, Load};
 use harness::node::{Node, TIMEOUT};
 use harness::tool::run;
-use harness::{Cluster, STEADY, wait_for};
+use harness::{Cluster, STEADY};
 use load::NodeClients;
+use nodes::{new, old, restart, send_snapshot, use_command_line};
 use pubsub::PubSub;
-use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// Small enough that files leave the log and are merged during the test.
 const FLAGS: [&str; 4] = ["--retain-log-bytes", "1MiB", "--replace-after", "2s"];
-
-fn old() -> PathBuf {
-    PathBuf::from(std::env::var_os("APEXKV_OLD").expect("APEXKV_OLD names the binaries of a release: run `make upgrade-test`"))
-        .join("apexkv")
-}
-
-fn new() -> PathBuf {
-    PathBuf::from(env!("CARGO_BIN_EXE_apexkv"))
-}
 
 #[test]
 fn a_plain_cluster_is_upgraded_and_downgraded() {
@@ -88,48 +81,7 @@ fn up_and_down(mut cluster: Cluster) {
     let acknowledged: u64 = ledgers.iter().map(|ledger| ledger.acknowledged).sum();
     assert_same_state(&mut cluster);
     println!("{} acknowledged writes, none lost", acknowledged + counted);
-}
-
-fn restart(cluster: &mut Cluster, number: usize) {
-    cluster.nodes[number].start();
-    cluster.nodes.iter().for_each(Node::wait_ready);
-}
-
-/// Writes and reads through each node with the `apexkv-client` beside `server`.
-fn use_command_line(cluster: &Cluster, server: &Path) {
-    let (binary, certs) = (server.with_file_name("apexkv-client"), cluster.scratch().join("certs"));
-    for node in &cluster.nodes {
-        let client = |args: &[&str]| {
-            let mut command = Command::new(&binary);
-            command.env_clear().args(["--endpoints", &node.client_address, "--timeout", "20s"]);
-            if node.tls.is_some() {
-                command.args(["--user", "root", "--tls-dir"]).arg(&certs).arg("--secret-file").arg(certs.join("root.secret"));
-            }
-            let output = command.args(args).output().expect("both versions of the client are built");
-            assert!(output.status.success(), "{} {args:?} at {}: {output:?}", binary.display(), node.id);
-            String::from_utf8_lossy(&output.stdout).into_owned()
-        };
-        let value = rand::random::<u64>().to_string();
-        client(&["set", "command line", &value, "--ttl", "1h"]);
-        assert_eq!(client(&["get", "command line"]), value);
-        let status = client(&["status"]);
-        assert!(cluster.nodes.iter().all(|node| status.contains(&node.client_address)), "{status}");
-    }
-}
-
-/// Keeps `follower` down until `leader` no longer has the entries that it lacks.
-fn send_snapshot(cluster: &mut Cluster, leader: usize, follower: usize) {
-    cluster.transfer_to(leader);
-    cluster.nodes[follower].stop();
-    let mut client = cluster.client(TIMEOUT);
-    let missed = client.set(b"bulk", b"").expect("a majority runs");
-    wait_for("the log has moved on", 3 * TIMEOUT, || {
-        client.set(b"bulk", &[b'x'; 200 << 10]).expect("a majority runs");
-        (cluster.nodes[leader].status()?.number("first_index") > missed).then_some(())
-    });
-    restart(cluster, follower);
-    cluster.wait_caught_up(leader);
-    assert!(cluster.nodes[follower].output().contains("snapshot"), "{}", cluster.nodes[follower].output());
+    level::raise(&mut cluster);
 }
 
 /// Replaces the node `lost` by restarting it with an empty directory.
