@@ -182,7 +182,7 @@ impl SlowLog {
 
     fn json(&self) -> String {
         let requests: Vec<SlowEntry> = self.recent.lock().requests.iter().rev().copied().collect();
-        requests.iter().map(SlowEntry::to_json).collect::<Value>().to_string()
+        requests.iter().map(SlowEntry::json).collect::<Value>().to_string()
     }
 }
 
@@ -201,7 +201,7 @@ impl SlowEntry {
         ])
     }
 
-    fn to_json(&self) -> Value {
+    fn json(&self) -> Value {
         let SlowEntry { at, took, request, .. } = self;
         let mut object = Map::new();
         let mut put = |name: &str, value: Value| object.insert(name.to_owned(), value);

@@ -173,7 +173,7 @@ fn check_versions(client: &mut Client, static_keys: &BTreeMap<Vec<u8>, (u64, Vec
 #[test]
 fn a_restore_refuses_a_corrupt_file_and_a_directory_that_is_not_empty() {
     let cluster = Cluster::started(1);
-    let mut client = cluster.client(TIMEOUT);
+    let mut client = cluster.client_without_session(TIMEOUT);
     client.set(b"key", &[7; 5000]).expect("the node works");
     let file = cluster.scratch().join("backup");
     back_up(&mut client, &file, || {}).expect("the node works");

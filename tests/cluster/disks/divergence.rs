@@ -41,7 +41,7 @@ fn write_until(leader: &Node, index: u64) {
 
 /// Writes the key, and enough data after it that every node seals the segment and writes its hint file.
 fn write_hinted_key(cluster: &Cluster) {
-    let mut client = cluster.client(TIMEOUT);
+    let mut client = cluster.client_without_session(TIMEOUT);
     let half_a_segment = vec![0; 600 << 10];
     let version = client.set(KEY, &half_a_segment).expect("the cluster works");
     client.set(b"another key", &half_a_segment).expect("the cluster works");

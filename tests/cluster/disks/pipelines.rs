@@ -27,7 +27,7 @@ fn succeeds(cluster: &Cluster, line: &str) -> ToolResult {
 /// A stopped node with more data than a pipe holds. Its directory is moved to `old`, and its backup is `file`.
 fn backed_up() -> Cluster {
     let mut cluster = Cluster::started(1);
-    let mut client = cluster.client(TIMEOUT);
+    let mut client = cluster.client_without_session(TIMEOUT);
     for number in 0..5 {
         client.set(&[number], &vec![number; 500_000]).expect("the node works");
     }

@@ -115,7 +115,8 @@ fn wait_equal(cluster: &Cluster, behind: usize) {
 fn dump(node: &Node) -> BTreeMap<String, (u64, String)> {
     let dumped = tool(&["dump", "--keys", "-o", "json"], &node.data);
     assert_eq!(dumped.code, Some(0), "{}: {}", node.id, dumped.err);
-    let pairs = dumped.out.lines().map(|line| {
+    // The keys of sessions are reserved, and not UTF-8.
+    let pairs = dumped.out.lines().filter(|line| !line.contains("key_base64")).map(|line| {
         let pair: Value = serde_json::from_str(line).unwrap_or_else(|error| panic!("{error}: {line}"));
         let text = |name: &str| pair[name].as_str().unwrap_or_else(|| panic!("no {name}: {line}")).to_owned();
         (text("key"), (pair["version"].as_u64().expect("a version"), text("value")))

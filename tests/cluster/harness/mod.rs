@@ -233,6 +233,12 @@ impl Cluster {
         self.client_of(&(0..self.nodes.len()).collect::<Vec<_>>(), timeout)
     }
 
+    /// A client that knows all nodes, and sends each write at most once. It stores nothing but the test's keys.
+    pub(crate) fn client_without_session(&self, timeout: Duration) -> Client {
+        let builder = Client::builder().endpoints(self.nodes.iter().map(|node| node.client_address.clone())).timeout(timeout);
+        self.nodes[0].settings(builder.exactly_once(false)).build().expect("the settings are valid")
+    }
+
     /// A client that knows some nodes.
     pub(crate) fn client_of(&self, numbers: &[usize], timeout: Duration) -> Client {
         let endpoints = numbers.iter().map(|number| self.nodes[*number].client_address.clone());

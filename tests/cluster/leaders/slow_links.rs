@@ -29,7 +29,8 @@ fn a_value_that_takes_seconds_to_replicate_deposes_no_leader() {
     let (mut large, mut small) = (Ledger::default(), Ledger::default());
     thread::scope(|scope| {
         let writer = scope.spawn(|| {
-            let mut client = cluster.client(TIMEOUT);
+            // With a session, the client would send a value again after each request timeout.
+            let mut client = cluster.client_without_session(TIMEOUT);
             for (seed, bytes) in [(1, LARGE_BYTES), (2, LARGE_BYTES / 4)] {
                 large.set(&mut client, b"large", vec![seed; bytes]);
             }

@@ -151,7 +151,7 @@ fn unprivileged(node: &Node, scratch: &Path) -> Node {
 /// A node with some values in its log, stopped.
 pub(crate) fn stopped_with_values() -> Cluster {
     let mut cluster = Cluster::started(1);
-    let mut client = cluster.client(TIMEOUT);
+    let mut client = cluster.client_without_session(TIMEOUT);
     for number in 0..20 {
         client.set(format!("key {number}").as_bytes(), format!("needle {number} ").repeat(40).as_bytes()).expect("the node works");
     }

@@ -30,7 +30,7 @@ fn json_lines(text: &str) -> Vec<Value> {
 #[test]
 fn what_was_written_is_dumped_and_the_directory_stays_as_it_is() {
     let mut cluster = Cluster::started(1);
-    let mut client = cluster.client(TIMEOUT);
+    let mut client = cluster.client_without_session(TIMEOUT);
     let odd: &[u8] = b"tab\tbackslash\\line\n\x1b[31m";
     let long = "é".repeat(300_000);
     let pairs: [(&[u8], &[u8]); 5] = [(b"a", b""), (b"b", b"\xff\xfe\xfd"), (b"c", long.as_bytes()), (b"\xc3", b"latin"), (odd, odd)];

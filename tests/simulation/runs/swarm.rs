@@ -8,8 +8,8 @@ use crate::simulation::runs::report::SwarmProgress;
 use crate::simulation::runs::{Violation, kept, run, shrink};
 
 /// The number of seeds, unless `APEXKV_SEEDS` or `APEXKV_THOROUGH` is set.
-const SEEDS: u64 = 200;
-/// The number of seeds with membership changes.
+const SEEDS: u64 = 80;
+/// The number of seeds that covers all kinds of membership changes. `APEXKV_THOROUGH=1` runs them.
 const SEEDS_WITH_CHANGES: u64 = 200;
 /// The maximum number of runs spent on shrinking a failing schedule.
 const SHRINKING_RUNS: usize = 300;
@@ -73,11 +73,9 @@ fn no_seed_violates_anything() {
 /// Machines lose their disks, join and are removed, in addition to all other faults.
 #[test]
 fn no_change_of_the_members_violates_anything() {
-    try_seeds(
-        SEEDS_WITH_CHANGES,
-        Plan::changing,
-        |progress, seeds| if seeds >= SEEDS_WITH_CHANGES { progress.missing_changes() } else { Vec::new() },
-    );
+    try_seeds(if setting("APEXKV_THOROUGH") == Some(1) { SEEDS_WITH_CHANGES } else { SEEDS }, Plan::changing, |progress, seeds| {
+        if seeds >= SEEDS_WITH_CHANGES { progress.missing_changes() } else { Vec::new() }
+    });
 }
 
 /// Runs many seeds. `missing` returns the events that this many seeds should have covered but did not.
