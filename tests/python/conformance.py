@@ -142,8 +142,8 @@ def the_connection_survives_wrong_shapes():
         "PING of 1025 bytes": request(PING, b"", bytes(1025)), "STATUS with a value": request(STATUS, b"", b"v"),
         "command 0": request(0, b"k", b"v"), "command 31": request(31, b"k", b"v"), "extended command 127": extended_request(127, b"k", b"v"),
     }
-    head = struct.pack("<BIIQQQI", EXTENDED | SET, 1, 0, 5, 0, 1, 0)
-    shapes["a sequence without a session"] = head + struct.pack("<I", zlib.crc32(head + b"k")) + b"k"
+    head = struct.pack("<BIIQQQI", EXTENDED | SET, 1, 0, 5, 1, 0, 0)
+    shapes["a session without a sequence"] = head + struct.pack("<I", zlib.crc32(head + b"k")) + b"k"
     for what, frame in shapes.items():
         answer, lives = exchange(frame)
         check(what, (answer[0] & ~EXTENDED, lives, len(answer) > 20), (BAD_REQUEST, True, True))
