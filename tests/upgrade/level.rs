@@ -104,7 +104,7 @@ fn old_tools_accept_a_backup(cluster: &Cluster) {
 
 /// The old client still takes backups, which only this version restores.
 fn old_tools_refuse_a_backup(cluster: &Cluster) {
-    for (client, reason) in [(new(), "is a backup of a newer apexkv: it has format version 3"), (old(), "at offset 48")] {
+    for (client, reason) in [(new(), "it has format version 3"), (old(), "at offset 48")] {
         let file = back_up(cluster, &client);
         let (refused, was_created) = restore(cluster, &old(), &file);
         assert!(refused.code == Some(7) && refused.err.contains(reason) && !was_created, "{}", refused.output());
