@@ -3,6 +3,7 @@
 use crate::harness::node::TIMEOUT;
 use crate::harness::raw::{OK, RawClient, RawResponse, txn};
 use crate::harness::redis::Reply;
+use crate::harness::tool::tool;
 use crate::harness::{Cluster, rounds, wait_for};
 use apexkv_client::protocol::coordination::{GONE, LEASE, LEASE_GRANT, LEASE_RENEW, LEASE_REVOKE, LEASED};
 use apexkv_client::protocol::{AUTH_LOGIN, Command, Extension, Status};
@@ -84,7 +85,7 @@ fn redis_commands_report_inherit_and_replace_a_lease() {
 
 #[test]
 fn a_key_that_is_incremented_all_the_time_does_not_outlive_its_lease() {
-    let cluster = Cluster::for_redis(1, &[]);
+    let mut cluster = Cluster::for_redis(1, &[]);
     let (mut client, mut redis) = (RawClient::connect(&cluster.nodes[0]), cluster.nodes[0].redis());
     for _ in 0..rounds(3, 30) {
         let id = grant(&mut client, HOUR_MS);
@@ -100,6 +101,16 @@ fn a_key_that_is_incremented_all_the_time_does_not_outlive_its_lease() {
             assert!(matches!(redis.receive(), Ok(Reply::Number(_))));
         }
     }
+
+    // The deletion may also win by luck, so check the log: every entry that stores a leased key requires the lease.
+    cluster.stop_all();
+    let log = tool(&["dump", "--log", "-o", "json"], &cluster.nodes[0].data).out;
+    let lines: Vec<serde_json::Value> = log.lines().map(|line| serde_json::from_str(line).expect("a line is JSON")).collect();
+    let entries_with = |operation: &str| -> Vec<_> {
+        lines.iter().filter(|line| line["operation"] == operation).map(|line| line["index"].clone()).collect()
+    };
+    assert!(entries_with("set-leased").len() > 1, "the increments inherit the lease: {log}");
+    assert_eq!(entries_with("set-leased"), entries_with("present"));
 }
 
 #[test]
