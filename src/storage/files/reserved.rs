@@ -1,8 +1,10 @@
 //! Reserved keys: internal replicated state, stored among the clients' keys. Clients cannot access these keys, and SCAN skips their range.
 //! The log, hints, merges, snapshots, backups and the state hash treat them like any other key.
 //!
-//! A reserved key is [`PREFIX`], a kind (1 byte), then an id. The kinds are 1 for leases, 2 for sessions, 3 for the clock and 4 for
-//! users.
+//! A reserved key is [`PREFIX`], a kind (1 byte), then an id. The kinds are 1 for leases, 2 for sessions, 3 for the clock, 4 for users, 5
+//! for the elements of collections, 6 for the keys of Redis databases other than 0, 7 for pop receipts and 9 for cluster settings.
+
+use std::borrow::Cow;
 
 /// Reserved keys begin with these bytes.
 pub const PREFIX: &[u8] = b"\xffapexkv\0";
@@ -20,7 +22,18 @@ pub(crate) const SESSIONS: &[u8] = b"\xffapexkv\0\x02";
 /// The expiry field of a leased key is this plus the id of its lease. It is not a time, so resolve it before any arithmetic.
 pub(crate) const LEASED: u64 = 1 << 63;
 
-/// The key of a lease or a session.
+/// The prefix of the keys of elements. The id of the collection follows as 8 bytes, then the element's key within it.
+pub(crate) const ELEMENTS: &[u8] = b"\xffapexkv\0\x05";
+/// The prefix of the keys of databases 1 to 15. The number of the database follows as 1 byte, then the name.
+pub(crate) const DATABASES: &[u8] = b"\xffapexkv\0\x06";
+/// The number of Redis databases.
+pub(crate) const DATABASE_COUNT: u8 = 16;
+/// The prefix of the keys of pop receipts; a random id follows.
+pub(crate) const RECEIPTS: &[u8] = b"\xffapexkv\0\x07";
+/// The prefix of the keys of cluster settings; the name follows.
+pub(crate) const SETTINGS: &[u8] = b"\xffapexkv\0\x09";
+
+/// The key of a lease or a session, or the prefix of the elements of a collection.
 pub(crate) type IdKey = [u8; LEASES.len() + 8];
 
 pub(crate) fn lease_key(id: u64) -> IdKey {
@@ -29,6 +42,25 @@ pub(crate) fn lease_key(id: u64) -> IdKey {
 
 pub(crate) fn session_key(id: u64) -> IdKey {
     id_key(SESSIONS, id)
+}
+
+/// The prefix that the keys of the elements of a collection share.
+pub(crate) fn element_prefix(collection: u64) -> IdKey {
+    id_key(ELEMENTS, collection)
+}
+
+/// Returns the key under which `name` is stored in a database.
+pub(crate) fn database_key(database: u8, name: &[u8]) -> Cow<'_, [u8]> {
+    if database == 0 { name.into() } else { [DATABASES, &[database], name].concat().into() }
+}
+
+/// Returns the database and the name of a client's key, or `None` for a key of the system.
+pub(crate) fn split_database(key: &[u8]) -> Option<(u8, &[u8])> {
+    if is_reserved(key) { key.strip_prefix(DATABASES)?.split_first().map(|(database, name)| (*database, name)) } else { Some((0, key)) }
+}
+
+pub(crate) fn setting_key(name: &str) -> Box<[u8]> {
+    [SETTINGS, name.as_bytes()].concat().into()
 }
 
 fn id_key(prefix: &[u8], id: u64) -> IdKey {
