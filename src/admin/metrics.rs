@@ -70,6 +70,8 @@ fn add_cluster(text: &mut MetricsText, position: &Position, member: &ClusterHand
     text.gauge("index_bytes", "Memory used by the key index.", member.store.index_bytes() as f64);
     text.gauge("leases", "Number of leases.", member.store.leases() as f64);
     text.gauge("sessions", "Number of sessions for exactly-once writes.", member.store.sessions() as f64);
+    let orphaned = member.store.orphaned_elements();
+    text.gauge("orphaned_elements", "Elements of deleted collections that are still to be removed.", orphaned as f64);
     let history = member.store.history();
     text.gauge("history_bytes", "Memory used by the history of changes.", history.bytes() as f64);
     text.gauge("history_oldest_revision", "The first revision whose changes are still in the history.", history.oldest() as f64);

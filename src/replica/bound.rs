@@ -44,7 +44,7 @@ fn failed_operations(records: &[u8], applier: &Applier) -> Vec<Option<u16>> {
     let mut failed = Vec::new();
     for record in record::split(records) {
         let first = record::bound_index(record).and_then(|index| {
-            let is_stale = |key| removed_at[key] > index || applier.store().removed_after(key, index);
+            let is_stale = |key| removed_at[key] > index || applier.removed_after(key, index);
             operations(record).position(|operation| expects_absent(&operation) && is_stale(operation.key()))
         });
         if first.is_none() {

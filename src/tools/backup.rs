@@ -2,14 +2,13 @@
 //! writes may be missing.
 
 use super::arguments::OfflineBackupArguments;
-use super::backup_reader::renamed;
+use super::backup_reader::{renamed, with_key};
 use super::output::{EarlyExit, OutputFormat, ToolOutput, inspect_directory, note, warn_renamed};
 use super::streams::BackupPipe;
 use crate::error::{Error, Result};
 use crate::raft::{EntryId, quorum};
-use crate::storage::files::data_file::operation;
+use crate::storage::files::data_file::encode_record;
 use crate::storage::files::membership::{LEVEL, Member, Role};
-use crate::storage::files::record::{self, Change};
 use crate::storage::inspect::{Inspected, LogReport};
 use apexkv_client::backup::{Header, level_record};
 use apexkv_client::backup_file::{BackupFile, BackupSummary};
@@ -71,12 +70,11 @@ fn failed(source: io::Error) -> Error {
 fn each_record(level_record: Option<Vec<u8>>, inspected: &Inspected, mut add: impl FnMut(&[u8]) -> io::Result<()>) -> Result<()> {
     level_record.iter().try_for_each(|record| add(record)).map_err(failed)?;
     let (mut bytes, mut renamed_keys) = (Vec::new(), 0);
-    inspected.keys(|key, written, value, expires_at| {
-        let name = renamed(key, inspected.is_legacy)?;
-        renamed_keys += usize::from(name.len() != key.len());
+    inspected.puts(|written, op| {
+        let name = renamed(op.key(), inspected.is_legacy)?;
+        renamed_keys += usize::from(name.len() != op.key().len());
         bytes.clear();
-        record::encode_operation(&mut bytes, &operation(&name, Change::Stored { value, life: expires_at }));
-        record::seal(&mut bytes, written);
+        encode_record(&mut bytes, written, with_key(op, &name));
         add(&bytes).map_err(failed)
     })?;
     warn_renamed(renamed_keys);

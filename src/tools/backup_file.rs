@@ -10,14 +10,14 @@
 //! Restoring the same file for the same members again yields the same identity, unless `--again` is given. In either case all members must
 //! be restored, because the others would refuse a single restored member as an old copy.
 
-use super::backup_reader::{BackupContents, ProgressFn, RecordReader, hash_key, renamed, verify};
+use super::backup_reader::{BackupContents, ProgressFn, RecordReader, hash_key, renamed, verify, with_key};
 use super::streams::BackupInput;
 use crate::error::{Error, Result};
 use crate::raft::EntryId;
 use crate::storage::disk::Disk;
 use crate::storage::disk::real::{nearest_existing, unnamed_file};
-use crate::storage::files::data_file::only_operation;
-use crate::storage::files::record::{self, Change};
+use crate::storage::files::data_file::only_op;
+use crate::storage::files::record::{self, Change, Op};
 use crate::storage::recovery::directory::{BootstrapRecord, InitialMember};
 use crate::storage::recovery::restore::{Restorer, goes_on_after};
 use sha2::{Digest, Sha256};
@@ -123,11 +123,9 @@ impl VerifiedBackup {
             };
             records.skip_to(location.offset)?;
             let (record, _) = record::view(records.next()?.ok_or_else(changed)?.1);
-            let same = |(key, _): &(&[u8], _)| record.id.index == location.version && hash_key(key) == location.key_hash;
-            let Some((key, Change::Stored { value, life: expires_at })) = only_operation(&record).filter(same) else {
-                return Err(changed());
-            };
-            restorer.append(record.id, &renamed(key, self.contents.is_legacy)?, value, expires_at)?;
+            let same = |op: &Op<'_>| record.id.index == location.version && hash_key(op.key()) == location.key_hash;
+            let op = only_op(&record).filter(|op| same(op) && op.untyped().change() != Some(Change::Removed)).ok_or_else(changed)?;
+            restorer.append_op(record.id, with_key(op, &renamed(op.key(), self.contents.is_legacy)?))?;
             progress(location.offset, self.contents.bytes);
         }
         Ok(())

@@ -4,10 +4,10 @@
 use super::streams::BackupInput;
 use crate::error::{Error, Result};
 use crate::raft::EntryId;
-use crate::storage::files::data_file::only_operation;
+use crate::storage::files::data_file::{only_op, operation};
 use crate::storage::files::membership::{LEVEL, LEVEL_MAX};
-use crate::storage::files::record::{self, Change, MAX_KEY};
-use crate::storage::files::reserved::{RENAMED, is_reserved, rename_legacy};
+use crate::storage::files::record::{self, Change, MAX_KEY, Op, TypedPut};
+use crate::storage::files::reserved::{RENAMED, rename_legacy, split_database};
 use crate::storage::recovery::restore::goes_on_after;
 use apexkv_client::backup::{HEADER_BYTES, Header, TRAILER_BYTES, Trailer, level_of};
 use apexkv_client::text::hex;
@@ -65,7 +65,7 @@ pub(super) struct RecordLocation {
     pub(super) offset: u64,
     /// Whether the record is a tombstone.
     is_tombstone: bool,
-    /// Whether the key is in the reserved key space.
+    /// Whether the key belongs to the system or is an element, and so is not a key of any database.
     reserved: bool,
     /// Whether the key is restored under another name.
     renamed: bool,
@@ -85,6 +85,14 @@ pub(super) fn renamed(key: &[u8], is_legacy: bool) -> Result<Cow<'_, [u8]>> {
             key.len()
         ))),
         name => Ok(name.map_or(Cow::Borrowed(key), Cow::Owned)),
+    }
+}
+
+/// Returns the operation of a backup's record with another key.
+pub(super) fn with_key<'a>(op: Op<'a>, key: &'a [u8]) -> Op<'a> {
+    match op {
+        Op::Plain(plain) => operation(key, plain.change().expect("a backup holds no mere condition")).into(),
+        Op::Typed(put) => Op::Typed(TypedPut { key, ..put }),
     }
 }
 
@@ -113,7 +121,7 @@ impl BackupContents {
         EntryId { term: self.header.term, index: self.header.index }
     }
 
-    /// Returns the number of user keys.
+    /// Returns the number of clients' keys in all databases.
     pub(super) fn keys(&self) -> usize {
         self.locations.iter().filter(|location| !location.reserved).count()
     }
@@ -272,11 +280,12 @@ pub(super) fn verify(
         let (record, _) = record::view(bytes);
         let id = record.id;
         let known = (1..=header.index).contains(&id.index) && (1..=header.term).contains(&id.term);
-        let (key, change) = only_operation(&record)
-            .filter(|_| known)
+        let op = only_op(&record)
+            .filter(|op| known && (op.typed().is_none() || level > LEVEL))
             .ok_or_else(|| corrupt(name, offset, format!("record {id} is not valid in a backup")))?;
+        let (key, is_tombstone) = (op.key(), op.untyped().change() == Some(Change::Removed));
         let restored = renamed(key, is_legacy)?;
-        let (is_tombstone, reserved, renamed) = (change == Change::Removed, is_reserved(&restored), restored.len() != key.len());
+        let (reserved, renamed) = (split_database(&restored).is_none(), restored.len() != key.len());
         locations.push(RecordLocation { key_hash: hash_key(key), version: id.index, offset, is_tombstone, reserved, renamed });
         progress(offset, input.length.unwrap_or(offset));
     }

@@ -8,16 +8,38 @@ impl<C: Clone> Replica<C> {
     pub(crate) fn apply(&mut self, commit: u64) {
         let mut left = self.limits.apply_turn;
         while self.applier.applied() < commit && left > 0 {
-            left = left.saturating_sub(self.apply_slice(commit, left.min(self.limits.apply_slice)));
+            let budget = left.min(self.limits.apply_slice);
+            left = match self.applier.is_next_large() {
+                false => left.saturating_sub(self.apply_slice(commit, budget)),
+                // The turn ends with the entry, so that a run of large entries does not starve the work that needs a whole state.
+                true if self.apply_part(budget) => 0,
+                true => left - budget,
+            };
         }
     }
 
-    /// Applies entries up to `commit` until `budget` operations are done, and returns the number done. An entry without operations counts
-    /// as one, and so does each key that is looked up for a reply.
+    /// Continues a large entry for `budget` steps, and returns whether it is applied. Its write stays queued until then, so that it still
+    /// fails when its deadline passes or leadership is lost.
+    fn apply_part(&mut self, budget: u64) -> bool {
+        let is_first = !self.applier.is_within_entry();
+        let mut slice = self.applier.slice();
+        let index = slice.applied() + 1;
+        if is_first {
+            self.waiting.begin_large_write(index, |key| slice.lookup(key), &mut self.actions.replies);
+        }
+        let Some(applied) = slice.apply_part(usize::try_from(budget).unwrap_or(usize::MAX)) else { return false };
+        if let Some((waiter, before)) = self.waiting.take_large_write(index) {
+            waiter.answer((applied.id, applied.effect), before, |key| slice.lookup(key), &mut self.actions.replies);
+        }
+        true
+    }
+
+    /// Applies entries up to `commit` until `budget` operations are done or a large entry is next, and returns the number done. An entry
+    /// without operations counts as one, and so does each key that is looked up for a reply.
     fn apply_slice(&mut self, commit: u64, budget: u64) -> u64 {
         let mut slice = self.applier.slice();
         let mut done = 0;
-        while slice.applied() < commit && done < budget {
+        while slice.applied() < commit && done < budget && !slice.is_next_large() {
             let waiter = self.waiting.take_write(slice.applied() + 1);
             if let Some(waiter) = &waiter {
                 waiter.answer_lookups(|key| slice.lookup(key), &mut self.actions.replies);

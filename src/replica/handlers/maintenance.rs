@@ -111,8 +111,8 @@ impl<C: Clone> Replica<C> {
 
     /// Periodically checks all files: requests scrubs and merges, and retires old segments from the log.
     fn check_files(&mut self) {
-        // The next merge may need the space of the files that the history releases.
-        if self.now < self.maintenance.check_at || !self.release_dropped_files() {
+        // The next merge may need the space of the files that the history releases. It cannot release those of a half-applied entry.
+        if self.now < self.maintenance.check_at || self.applier.is_within_entry() || !self.release_dropped_files() {
             return;
         }
         self.maintenance.check_at = self.now + self.limits.merge_look_ms;

@@ -9,6 +9,7 @@
 //! | `apply.rs` | applying committed entries, and replying |
 //! | `handover.rs` | the drain before a planned handover, and shutdown |
 //! | `time.rs`, `age.rs` | leader time and expiry; the staleness of the state |
+//! | `orphans.rs` | garbage collection of the elements of deleted collections |
 //! | `maintenance.rs`, `snapshots.rs`, `restart.rs` | file maintenance, snapshots, restarts after corruption |
 //! | `comparison.rs` | the nodes' state hashes |
 //! | `controller.rs`, `upgrade.rs` | membership changes; raising the feature level |
@@ -21,6 +22,7 @@ mod controller;
 mod disk;
 mod handover;
 mod maintenance;
+mod orphans;
 mod peers;
 mod preparing;
 mod reads;

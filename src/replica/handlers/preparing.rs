@@ -12,6 +12,11 @@ use crate::storage::log::spare::{Purpose, REMOVAL_MAX};
 const GIVEN_UP_TICKS: u32 = 5_000;
 
 impl<C: Clone> Replica<C> {
+    /// Whether this node or too many others accept only small deletes.
+    pub(super) fn are_disks_full(&self) -> bool {
+        self.preparing.is_disk_full() || self.node.is_obstructed(false)
+    }
+
     /// Checks whether enough nodes have space for these client records. `removes` tells whether they only delete keys.
     pub(crate) fn check_cluster_space(&mut self, records: &[u8], removes: impl Fn() -> bool) -> Result<(), Busy> {
         if !self.node.is_obstructed(false) {

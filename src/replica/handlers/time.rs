@@ -17,7 +17,7 @@ const EXPIRY_GROUP_MAX: (usize, usize) = (4096, 1 << 20);
 /// The limit on full disks, where the log continues in small segments. Longer keys expire once there is space again.
 const EXPIRY_GROUP_MAX_DISK_FULL: (usize, usize) = (64, 16 << 10);
 /// Delay before clock and expiry records are retried if the log had no space for them, in milliseconds.
-const RETRY_AFTER: u64 = 100;
+pub(super) const RETRY_AFTER: u64 = 100;
 /// While a key is overdue, the time for expiry on access is refreshed this often, in milliseconds.
 const OVERDUE_EVERY: u64 = 2;
 
@@ -65,7 +65,7 @@ impl<C: Clone> Replica<C> {
     /// Initializes the leader time as soon as this node serves clients, because replies report remaining TTLs.
     pub(crate) fn learn_time(&mut self) {
         if self.clock.time.now() == 0 && self.serving() > 0 {
-            self.clock.time.learn(self.applier.store().lookup(CLOCK).map_or(0, |clock| clock.life));
+            self.clock.time.learn(self.applier.expires_at(CLOCK));
         }
     }
 
@@ -91,11 +91,10 @@ impl<C: Clone> Replica<C> {
 
     /// Proposes the deletion of the next group of keys that are due or whose lease is gone, unless the previous group is not applied.
     fn expire_keys(&mut self, time: u64) -> Result<(), Busy> {
-        if self.clock.last_expiry > self.applier.applied() || !self.held.may_overtake() {
+        if self.clock.last_expiry > self.applier.applied() || !self.held.may_overtake() || self.applier.is_within_entry() {
             return Ok(());
         }
-        let limits =
-            if self.preparing.is_disk_full() || self.node.is_obstructed(false) { EXPIRY_GROUP_MAX_DISK_FULL } else { EXPIRY_GROUP_MAX };
+        let limits = if self.are_disks_full() { EXPIRY_GROUP_MAX_DISK_FULL } else { EXPIRY_GROUP_MAX };
         let store = self.applier.store();
         // Each has a budget of its own, so that neither starves the other.
         let groups = [orphan_records(&store.orphans(limits)), expiry_records(&store.ended(time, limits))];
@@ -141,7 +140,7 @@ impl<C: Clone> Replica<C> {
     }
 
     /// Proposes `count` of the leader's own records, if the log would accept as many bytes from a client that deletes keys.
-    fn propose_own(&mut self, records: Vec<u8>, count: u64) -> Result<EntryId, Busy> {
+    pub(super) fn propose_own(&mut self, records: Vec<u8>, count: u64) -> Result<EntryId, Busy> {
         self.admit_own(&records).map_err(|refusal| refusal.busy)?;
         let first = self.node.propose(count).ok_or_else(|| Busy::new(Cause::Leader, HANDOVER))?;
         self.stage_proposals(records, first, count);

@@ -111,11 +111,9 @@ impl StateReader {
             if !took_effect {
                 continue;
             }
-            for operation in record::operations(entry.payload).flatten() {
-                if let Some(change) = operation.change() {
-                    data_file::encode_record(out, entry.id, operation.key(), change);
-                    count += 1;
-                }
+            for op in record::ops(entry.payload).filter_map(|op| op?.effect()) {
+                data_file::encode_record(out, entry.id, op);
+                count += 1;
             }
         }
         Ok(count)

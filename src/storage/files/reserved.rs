@@ -49,6 +49,11 @@ pub(crate) fn element_prefix(collection: u64) -> IdKey {
     id_key(ELEMENTS, collection)
 }
 
+/// Returns the id of the collection and the element's key within it, if this is the key of an element.
+pub(crate) fn split_element(key: &[u8]) -> Option<(u64, &[u8])> {
+    key.strip_prefix(ELEMENTS)?.split_first_chunk().map(|(id, rest)| (u64::from_le_bytes(*id), rest))
+}
+
 /// Returns the key under which `name` is stored in a database.
 pub(crate) fn database_key(database: u8, name: &[u8]) -> Cow<'_, [u8]> {
     if database == 0 { name.into() } else { [DATABASES, &[database], name].concat().into() }

@@ -16,6 +16,19 @@ pub(crate) enum ValueType {
 }
 
 impl ValueType {
+    /// The type with this number in the file formats, if this release knows it.
+    pub(in crate::storage) fn from_number(number: u8) -> Option<ValueType> {
+        match number {
+            0 => Some(ValueType::String),
+            2 => Some(ValueType::Hash),
+            3 => Some(ValueType::List),
+            4 => Some(ValueType::Set),
+            5 => Some(ValueType::SortedSet),
+            6 => Some(ValueType::Stream),
+            _ => None,
+        }
+    }
+
     /// The name that Redis has for it.
     pub(crate) fn name(self) -> &'static str {
         match self {

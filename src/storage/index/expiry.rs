@@ -1,7 +1,7 @@
 //! The expiry fields of values, by keydir slot, in order of expiry, and by lease. Plain data that decides nothing: a value expires only when
 //! a log entry removes it.
 
-use crate::storage::files::reserved::{CLOCK, SESSIONS, is_reserved, lease_in, lease_of_key};
+use crate::storage::files::reserved::{CLOCK, DATABASE_COUNT, SESSIONS, is_reserved, lease_in, lease_of_key, split_database};
 use crate::storage::index::leases::Leases;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,9 +16,8 @@ pub(in crate::storage) struct Expiry {
     by_slot: BTreeMap<u32, u64>,
     /// Deadline and slot of each value that expires by itself, including leases and sessions.
     by_deadline: BTreeSet<(u64, u32)>,
-    /// The number of clients' keys in `by_deadline`, and the sum of their deadlines.
-    expiring: usize,
-    deadline_sum: u128,
+    /// For each database: the number of its keys in `by_deadline`, and the sum of their deadlines.
+    expiring: [(usize, u128); DATABASE_COUNT as usize],
     pub(in crate::storage) leases: Leases,
     pub(in crate::storage) sessions: usize,
 }
@@ -51,9 +50,9 @@ impl Expiry {
             return self.leases.set_attached(id, slot, add);
         }
         _ = if add { self.by_deadline.insert((expires_at, slot)) } else { self.by_deadline.remove(&(expires_at, slot)) };
-        if !is_reserved(key) {
-            let (count, sum, deadline) = (self.expiring, self.deadline_sum, u128::from(expires_at));
-            (self.expiring, self.deadline_sum) = if add { (count + 1, sum + deadline) } else { (count - 1, sum - deadline) };
+        if let Some(expiring) = split_database(key).and_then(|(database, _)| self.expiring.get_mut(usize::from(database))) {
+            let ((count, sum), deadline) = (*expiring, u128::from(expires_at));
+            *expiring = if add { (count + 1, sum + deadline) } else { (count - 1, sum - deadline) };
         }
     }
 
@@ -67,14 +66,15 @@ impl Expiry {
         self.by_deadline.iter().copied()
     }
 
-    /// The mean deadline of the clients' keys with a TTL; `None` if there are none.
-    pub(in crate::storage) fn mean_deadline(&self) -> Option<u64> {
-        self.deadline_sum.checked_div(self.expiring as u128).map(|mean| mean as u64)
+    /// The mean deadline of a database's keys with a TTL; `None` if there are none.
+    pub(in crate::storage) fn mean_deadline(&self, database: u8) -> Option<u64> {
+        let (count, sum) = self.expiring[usize::from(database)];
+        sum.checked_div(count as u128).map(|mean| mean as u64)
     }
 
-    /// Number of clients' keys with a TTL.
-    pub(in crate::storage) fn expiring(&self) -> usize {
-        self.expiring
+    /// Number of a database's keys with a TTL.
+    pub(in crate::storage) fn expiring(&self, database: u8) -> usize {
+        self.expiring[usize::from(database)].0
     }
 
     /// Approximate memory use in bytes.

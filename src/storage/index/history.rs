@@ -1,5 +1,5 @@
-//! The history: the recent changes of clients' keys, in memory, for watches and for reads at an earlier revision. A *revision* is a log
-//! index. A change holds its key and the locations of the values before and after it, not the values.
+//! The history: the recent changes of clients' keys in all databases, in memory, for watches and for reads at an earlier revision. A
+//! *revision* is a log index. A change holds its key and the locations of the values before and after it, not the values.
 //!
 //! Each apply slice publishes one immutable chunk, which pins the files that it points into. So readers must not keep a [`Change`], or a
 //! [`Located`] from one, while they wait for a client: a full disk could not reclaim that space.
@@ -7,7 +7,7 @@
 //! All changes from the revision [`History::oldest`] on are present. Earlier revisions are *compacted*.
 
 use crate::storage::files::location::Location;
-use crate::storage::files::reserved::is_reserved;
+use crate::storage::files::reserved::split_database;
 use crate::storage::files::segment::Segment;
 use crate::storage::index::keydir::ValueEntry;
 use crate::storage::index::state::{AppliedState, Located};
@@ -140,7 +140,7 @@ pub(super) struct Recorder {
 impl Recorder {
     /// Records that the entry `revision` changed a key. Each state is a value with its expiry field, or `None` for an absent key.
     pub(super) fn record(&mut self, revision: u64, key: &[u8], before: Option<(ValueEntry, u64)>, after: Option<(ValueEntry, u64)>) {
-        if is_reserved(key) || before.is_none() && after.is_none() {
+        if split_database(key).is_none() || before.is_none() && after.is_none() {
             return;
         }
         for (value, _) in before.iter().chain(&after) {

@@ -1,6 +1,7 @@
 //! Reads a range of keys as it was at one revision, page by page, while writes go on. Each page is taken from the current state, and the
 //! changes since that revision are undone with the [`history`](super::history).
 
+use crate::storage::files::reserved::is_reserved;
 use crate::storage::index::history::{ChangeId, Compacted};
 use crate::storage::index::store::{Page, Store};
 use std::collections::BTreeMap;
@@ -9,7 +10,7 @@ use std::ops::ControlFlow;
 /// Approximate memory use of an entry of the undo map, without its key.
 const UNDO_ENTRY_BYTES: usize = 80;
 
-/// Some of the clients' keys.
+/// Some of the clients' keys. A prefix covers only database 0, although the history also has the keys of the others.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum KeyRange {
     Key(Box<[u8]>),
@@ -20,7 +21,7 @@ impl KeyRange {
     pub(crate) fn contains(&self, key: &[u8]) -> bool {
         match self {
             KeyRange::Key(only) => key == &**only,
-            KeyRange::Prefix(prefix) => key.starts_with(prefix),
+            KeyRange::Prefix(prefix) => key.starts_with(prefix) && !is_reserved(key),
         }
     }
 

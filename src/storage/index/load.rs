@@ -4,7 +4,7 @@ use crate::runtime::system;
 use crate::storage::files::hint::{self, Hint, HintKey};
 use crate::storage::files::location::Location;
 use crate::storage::files::segment::Segment;
-use crate::storage::index::keydir::ValueEntry;
+use crate::storage::index::keydir::{IndexedValue, ValueEntry};
 use crate::storage::index::store::Store;
 use std::sync::Arc;
 
@@ -57,12 +57,13 @@ pub(in crate::storage) fn apply_tombstones(store: &Store, hint: &Hint) {
     store.load(hint.keys().filter(|key| key.value_bytes.is_none()).map(|key| index_entry((0, key))), 0);
 }
 
-/// Converts a key of a hint to its form in the index: key, version, and the value with its expiry time (`None` for a tombstone).
-fn index_entry((segment, key): (u32, HintKey<'_>)) -> (&[u8], u64, Option<(ValueEntry, u64)>) {
-    let location = Location { segment, offset: key.offset, bytes: key.record_bytes };
-    (
-        key.key,
-        key.version,
-        key.value_bytes.map(|value_bytes| (ValueEntry::new(key.version, location, value_bytes, key.expires_at > 0), key.expires_at)),
-    )
+/// Converts a key of a hint to its form in the index: key, version, and the value (`None` for a tombstone).
+fn index_entry((segment, key): (u32, HintKey<'_>)) -> (&[u8], u64, Option<IndexedValue>) {
+    let HintKey { key, version, offset, record_bytes, value_bytes, expires_at, typed } = key;
+    let value = value_bytes.map(|value_bytes| {
+        let entry = ValueEntry::new(version, Location { segment, offset, bytes: record_bytes }, value_bytes, expires_at > 0);
+        let collection = typed.map_or(0, |kind| kind.collection);
+        IndexedValue { entry: entry.with_type(typed.map(|kind| kind.value_type)), expires_at, collection }
+    });
+    (key, version, value)
 }

@@ -98,11 +98,11 @@ fn a_hint_of_a_newer_version_is_refused_and_not_quarantined() {
     let name = hints(&device).remove(0);
     let known = device.durable(&name).expect("it exists");
     let mut newer = known.clone();
-    hint::set_version(&mut newer, 4);
+    hint::set_version(&mut newer, 5);
     device.delete(&name).expect("it exists");
     device.put(&name, &newer);
     let error = open(&device).expect_err("it started");
-    assert!(matches!(&error, Error::Directory(text) if text.contains(&name) && text.contains("version 4")), "{error}");
+    assert!(matches!(&error, Error::Directory(text) if text.contains(&name) && text.contains("version 5")), "{error}");
     device.crash(&CrashPolicy::LoseAll);
     device.delete(&name).expect("it exists");
     device.put(&name, &known);

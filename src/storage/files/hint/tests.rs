@@ -8,7 +8,15 @@ fn header(id: u32) -> SegmentHeader {
 }
 
 fn key(key: &'static [u8], version: u64, value_bytes: Option<u32>) -> HintKey<'static> {
-    HintKey { key, version, offset: [4192, 5000, 6000, 7000][version as usize - 10], record_bytes: 60, value_bytes, expires_at: 0 }
+    HintKey {
+        key,
+        version,
+        offset: [4192, 5000, 6000, 7000][version as usize - 10],
+        record_bytes: 60,
+        value_bytes,
+        expires_at: 0,
+        typed: None,
+    }
 }
 
 fn log() -> HintLog {
@@ -53,7 +61,7 @@ fn a_record_is_checked_once_while_its_bytes_are_in_memory() {
     let segment = Segment::new(device.boot().open("file").expect("the file exists"), header(4), 0, 0).expect("mapped");
     let read = |window: &mut ReadWindow<'_>, key| {
         let found = HintKey { key, record_bytes: bytes.len() as u32, ..self::key(b"", 10, Some(1)) };
-        read_record(&segment, window, &found, &mut Vec::new()).is_ok()
+        read_record(window, &found).is_ok()
     };
     let mut window = ReadWindow::until(&segment, 0);
     assert!(read(&mut window, b"a") && window.checked.is_some());

@@ -3,8 +3,9 @@ use rand::{Rng, RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use std::collections::BTreeMap;
 
-fn value(version: u64) -> ValueEntry {
-    ValueEntry::new(version, Location { segment: 1, offset: version as u32, bytes: 40 }, 3, false)
+fn value(version: u64) -> IndexedValue {
+    let entry = ValueEntry::new(version, Location { segment: 1, offset: version as u32, bytes: 40 }, 3, false);
+    IndexedValue { entry, expires_at: 0, collection: 0 }
 }
 
 #[test]
@@ -15,7 +16,7 @@ fn it_behaves_like_an_ordered_map() {
     for _ in 0..random.random_range(0..3_000) {
         model.insert(format!("{:x}", random.next_u32() % 5_000).into_bytes().into(), 0);
     }
-    let mut keydir = Keydir::from_sorted(model.keys().map(|key| (&**key, value(0), 0)), 0);
+    let mut keydir = Keydir::from_sorted(model.keys().map(|key| (&**key, value(0))), 0);
     for version in 1..30_000 {
         let key: Box<[u8]> = format!("{:x}", random.next_u32() % 5_000).into_bytes().into();
         match random.random_range(0..3) {
@@ -23,7 +24,7 @@ fn it_behaves_like_an_ordered_map() {
                 assert_eq!(keydir.remove(&key).map(|(value, _)| value.version), model.remove(&key), "seed {seed}");
             }
             _ => {
-                keydir.put(&key, value(version), 0);
+                keydir.put(&key, value(version));
                 model.insert(key.clone(), version);
             }
         }
@@ -47,24 +48,24 @@ fn a_key_takes_little_more_than_its_bytes() {
     let mut keydir = Keydir::default();
     let empty = keydir.bytes();
     for version in 0..200_000 {
-        keydir.put(&random.random::<[u8; 16]>(), value(version), 0);
+        keydir.put(&random.random::<[u8; 16]>(), value(version));
     }
     let (bytes, ordered) = ((keydir.bytes() - empty) / 200_000, keydir.ordered.bytes() / 200_000);
     assert!(bytes - 16 <= 56, "seed {seed}: {bytes} bytes for a key of 16");
     assert!(ordered <= 12, "seed {seed}: {ordered} bytes of them for the order");
-    let mut again = Keydir::from_sorted(keydir.page(b"", b"").map(|(key, value)| (key, *value, 0)), 0);
+    let mut again = Keydir::from_sorted(keydir.page(b"", b"").map(|(key, value)| (key, self::value(value.version))), 0);
     assert!(again.bytes() <= keydir.bytes(), "seed {seed}: {} bytes after a start", again.bytes());
     let keys: Vec<Vec<u8>> = keydir.page(b"", b"").map(|(key, _)| key.to_vec()).collect();
     let full = again.bytes();
     keys.iter().for_each(|key| assert!(again.remove(key).is_some()));
-    keys.iter().for_each(|key| assert!(again.put(key, value(1), 0).is_none()));
+    keys.iter().for_each(|key| assert!(again.put(key, value(1)).is_none()));
     assert!(again.bytes() <= full + full / 5, "seed {seed}: {full} bytes became {}", again.bytes());
 }
 
 #[test]
 fn expected_keys_reserve_no_more_capacity_than_growing_would_take() {
     let keys: Vec<[u8; 4]> = (0..20_000_u32).map(|number| std::array::from_fn(|digit| (number >> (24 - 8 * digit)) as u8)).collect();
-    let pairs = || keys.iter().map(|key| (&key[..], value(1), 0));
+    let pairs = || keys.iter().map(|key| (&key[..], value(1)));
     let (alone, expecting) = (Keydir::from_sorted(pairs(), 0), Keydir::from_sorted(pairs(), usize::MAX));
     assert!(expecting.table_bytes <= 3 * alone.table_bytes, "{} bytes, and {}", expecting.table_bytes, alone.table_bytes);
     assert!(expecting.get(&keys[19_999]).is_some() && expecting.len() == 20_000);

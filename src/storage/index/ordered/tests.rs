@@ -14,7 +14,7 @@ impl<const N: usize> SortedRun<N> {
     }
 }
 
-impl<const BLOCK_MAX: usize> Ordered<BLOCK_MAX> {
+impl<const BLOCK_MAX: usize, const GROUP: usize> Ordered<BLOCK_MAX, GROUP> {
     fn check<'a>(&self, seed: u64, key_of: &impl Fn(u32) -> &'a [u8]) {
         self.blocks.iter().for_each(|block| block.check(seed, key_of));
         self.heads.check(seed, key_of);
@@ -52,7 +52,7 @@ fn insert_and_remove(seed: u64, random: &mut ChaCha8Rng) {
         assert!(there[number as usize].get(), "seed {seed}: the key of {number} is asked for, which is not in the list");
         &*keys[number as usize]
     };
-    let (mut ordered, mut model) = (Ordered::<16>::default(), BTreeSet::new());
+    let (mut ordered, mut model) = (Ordered::<16, 3>::default(), BTreeSet::new());
     let (mut ends, mut growth) = (false, 0.9);
     for step in 0..1_500 {
         if step % 100 == 0 {
@@ -77,6 +77,12 @@ fn insert_and_remove(seed: u64, random: &mut ChaCha8Rng) {
             let from = [&keys[anywhere as usize][..], &[0][..random.random_range(0..2)]].concat();
             let first = keys.partition_point(|key| *key < from) as u32;
             assert!(ordered.range(&from, &key_of).eq(model.range(first..).copied()), "seed {seed}, step {step}, from {from:?}");
+            assert_eq!(ordered.rank(&from, &key_of), model.range(..first).count() as u64, "seed {seed}, step {step}, rank of {from:?}");
+            let [start, end] = [(); 2].map(|()| random.random_range(0..model.len() + 3));
+            let expected: Vec<u32> = model.iter().copied().take(end).skip(start).collect();
+            let selected = || ordered.select(start as u64..end as u64);
+            assert!(selected().eq(expected.iter().copied()), "seed {seed}, step {step}, ranks {start}..{end}");
+            assert!(selected().rev().eq(expected.into_iter().rev()), "seed {seed}, step {step}, ranks {start}..{end}");
         }
     }
     for number in model {
@@ -99,7 +105,20 @@ fn ascending_keys_fill_their_blocks_whether_inserted_or_bulk_loaded() {
         assert!(ordered.range(b"", &key_of).eq(0..100_000));
         assert!(ordered.range(b"key:0005", &key_of).eq(50_000..100_000));
         assert_eq!(ordered.range(b"kez", &key_of).next(), None);
+        assert_eq!([&b""[..], b"key:0005", b"kez"].map(|key| ordered.rank(key, &key_of)), [0, 50_000, 100_000]);
+        assert!(ordered.select(99_000..u64::MAX).eq(99_000..100_000));
     }
+}
+
+#[test]
+fn sparse_blocks_are_joined() {
+    let keys: Vec<String> = (0..20_000).map(|number| format!("key:{number:08}")).collect();
+    let key_of = |number: u32| keys[number as usize].as_bytes();
+    let mut ordered = Ordered::<512, 4>::from_sorted(20_000, &key_of);
+    (0..20_000).filter(|number| number % 100 > 0).for_each(|number| ordered.remove(key_of(number), &key_of));
+    ordered.check(0, &key_of);
+    assert!(ordered.blocks.len() <= 2, "{} blocks for 200 keys", ordered.blocks.len());
+    assert!(ordered.select(0..200).eq((0..20_000).step_by(100)));
 }
 
 #[test]

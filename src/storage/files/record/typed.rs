@@ -1,0 +1,162 @@
+//! Operation 9, the typed put: stores a value with its type, from feature level 2 on. It has a CRC of its own, so a reader verifies one
+//! value without reading the rest of a large record.
+//!
+//! ```text
+//! offset size field
+//!      0    1 operation     9
+//!      1    4 key length
+//!      5    4 value length
+//!      9    8 expiry time
+//!     17    1 tag           the number of the ValueType; bit 7 means *shrinks*
+//!     18    4 CRC           CRC-32 (IEEE) of all other bytes of the operation
+//!     22    8 collection    the id of the elements, 0 if they are inline; only in the head of a collection
+//!      …    … key, then value
+//! ```
+
+use super::Operation;
+use crate::storage::files::fields::Put;
+use crate::storage::files::value_type::{ValueKind, ValueType};
+use byteorder::{ByteOrder, LE};
+
+pub(super) const CODE: u8 = 9;
+const TAG_AT: usize = 17;
+const CRC_AT: usize = 18;
+const METADATA_AT: usize = 22;
+const SHRINKS: u8 = 1 << 7;
+
+/// Stores a value with its type. It has no condition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct TypedPut<'a> {
+    pub(crate) key: &'a [u8],
+    pub(crate) value: &'a [u8],
+    /// The expiry time; 0 if the value never expires.
+    pub(crate) expires_at: u64,
+    pub(crate) kind: ValueKind,
+    /// The put is part of a removal, so it is admitted like a delete while the disk or the index is full.
+    pub(crate) shrinks: bool,
+}
+
+/// The size of a typed put with a key and a value of these lengths.
+pub(in crate::storage) fn typed_put_bytes(value_type: ValueType, key: usize, value: usize) -> usize {
+    METADATA_AT + if value_type == ValueType::String { 0 } else { 8 } + key + value
+}
+
+fn crc_of(operation: &[u8]) -> u32 {
+    let mut crc = crc32fast::Hasher::new();
+    crc.update(&operation[..CRC_AT]);
+    crc.update(&operation[METADATA_AT..]);
+    crc.finalize()
+}
+
+/// Whether the typed put at the start of `bytes` has a type from a newer release.
+pub(super) fn has_unknown_type(bytes: &[u8]) -> bool {
+    bytes.get(TAG_AT).is_some_and(|tag| ValueType::from_number(tag & !SHRINKS).is_none())
+}
+
+impl<'a> TypedPut<'a> {
+    /// Its size in a payload.
+    pub(super) fn bytes(&self) -> usize {
+        typed_put_bytes(self.kind.value_type, self.key.len(), self.value.len())
+    }
+
+    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+        let start = out.len();
+        out.push(CODE);
+        out.put_u32(self.key.len() as u32);
+        out.put_u32(self.value.len() as u32);
+        out.put_u64(self.expires_at);
+        out.push(self.kind.value_type as u8 | if self.shrinks { SHRINKS } else { 0 });
+        out.put_u32(0);
+        if self.kind.is_head() {
+            out.put_u64(self.kind.collection);
+        }
+        out.extend_from_slice(self.key);
+        out.extend_from_slice(self.value);
+        let crc = crc_of(&out[start..]);
+        LE::write_u32(&mut out[start + CRC_AT..], crc);
+    }
+
+    /// Parses the typed put at the start of `bytes`, whose key and value have these lengths. Also returns the rest. Checks no CRC.
+    pub(super) fn parse(bytes: &'a [u8], key_length: usize, value_length: usize) -> Option<(TypedPut<'a>, &'a [u8])> {
+        let (fixed, rest) = bytes.split_at_checked(METADATA_AT)?;
+        let value_type = ValueType::from_number(fixed[TAG_AT] & !SHRINKS)?;
+        let (collection, rest) = match value_type {
+            ValueType::String => (0, rest),
+            _ => rest.split_first_chunk().map(|(id, rest)| (u64::from_le_bytes(*id), rest))?,
+        };
+        let (key, rest) = rest.split_at_checked(key_length)?;
+        let (value, rest) = rest.split_at_checked(value_length)?;
+        let (expires_at, shrinks) = (LE::read_u64(&fixed[9..]), fixed[TAG_AT] & SHRINKS != 0);
+        Some((TypedPut { key, value, expires_at, kind: ValueKind { value_type, collection }, shrinks }, rest))
+    }
+
+    /// Parses and verifies `bytes` as exactly one typed put of this key and type. The error says what was found instead.
+    pub(in crate::storage) fn verified(bytes: &'a [u8], key: &[u8], value_type: ValueType) -> Result<TypedPut<'a>, String> {
+        let Some((Op::Typed(put), [])) = super::parse_op(bytes) else {
+            return Err(format!("expected a typed put of {} bytes", bytes.len()));
+        };
+        if crc_of(bytes) != LE::read_u32(&bytes[CRC_AT..]) {
+            return Err("a typed put does not match its CRC".to_owned());
+        }
+        if put.key != key || put.kind.value_type != value_type {
+            return Err(format!("a typed put does not store the {} that points to it", value_type.name()));
+        }
+        Ok(put)
+    }
+}
+
+/// One operation of a command, including those that the public [`Operation`] cannot express.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Op<'a> {
+    Plain(Operation<'a>),
+    Typed(TypedPut<'a>),
+}
+
+impl<'a> From<Operation<'a>> for Op<'a> {
+    fn from(operation: Operation<'a>) -> Op<'a> {
+        Op::Plain(operation)
+    }
+}
+
+impl<'a> Op<'a> {
+    pub(crate) fn key(&self) -> &'a [u8] {
+        self.untyped().key()
+    }
+
+    /// Its size in a payload.
+    pub(crate) fn bytes(&self) -> usize {
+        match self {
+            Op::Plain(operation) => operation.bytes(),
+            Op::Typed(put) => put.bytes(),
+        }
+    }
+
+    /// The type of the value, if this is a typed put.
+    pub(crate) fn typed(&self) -> Option<ValueKind> {
+        if let Op::Typed(put) = self { Some(put.kind) } else { None }
+    }
+
+    /// The operation with the same condition, key, value and expiry time, but without a type.
+    pub(crate) fn untyped(&self) -> Operation<'a> {
+        match *self {
+            Op::Plain(operation) => operation,
+            Op::Typed(TypedPut { key, value, expires_at: 0, .. }) => Operation::Set { key, value },
+            Op::Typed(TypedPut { key, value, expires_at, .. }) => Operation::SetWithLife { key, value, life: expires_at },
+        }
+    }
+
+    /// The operation that data files, snapshots and backups hold for this one; `None` if it is only a condition.
+    pub(crate) fn effect(&self) -> Option<Op<'a>> {
+        match self {
+            Op::Plain(operation) => operation.change().map(|change| change.of(operation.key()).into()),
+            Op::Typed(_) => Some(*self),
+        }
+    }
+
+    pub(super) fn encode(&self, out: &mut Vec<u8>) {
+        match self {
+            Op::Plain(operation) => operation.encode(out),
+            Op::Typed(put) => put.encode(out),
+        }
+    }
+}

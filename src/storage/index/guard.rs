@@ -1,0 +1,53 @@
+//! Reads several keys, ranks and ranges from one consistent state.
+
+use crate::storage::index::keydir::ValueEntry;
+use crate::storage::index::state::{AppliedState, Located};
+use parking_lot::RwLockReadGuard;
+use std::ops::Range;
+
+/// The read lock on the applied state, which shows only whole entries. The Raft thread waits for it, so hold it only briefly. Its holder
+/// must not call a method of the store that takes the lock again: that deadlocks if the Raft thread has begun to wait meanwhile.
+#[derive(Debug)]
+pub(crate) struct IndexGuard<'a>(pub(super) RwLockReadGuard<'a, AppliedState>);
+
+impl IndexGuard<'_> {
+    /// The version of a key, 0 if it is absent.
+    pub(crate) fn version(&self, key: &[u8]) -> u64 {
+        self.0.version(key)
+    }
+
+    /// The location of the value of `key`, if the key exists.
+    pub(crate) fn lookup(&self, key: &[u8]) -> Option<Located> {
+        self.0.lookup(key)
+    }
+
+    /// Number of keys that are less than `key`, including reserved ones.
+    pub(crate) fn rank(&self, key: &[u8]) -> u64 {
+        self.0.keydir().rank(key)
+    }
+
+    /// The keys with these ranks, in byte order. Ranks beyond the last key are ignored.
+    pub(crate) fn range(&self, ranks: Range<u64>) -> impl DoubleEndedIterator<Item = IndexEntry<'_>> {
+        let state = &*self.0;
+        state.keydir().select(ranks).map(move |(key, value)| IndexEntry { state, key, value })
+    }
+}
+
+/// A key under an [`IndexGuard`].
+#[derive(Clone, Copy)]
+pub(crate) struct IndexEntry<'a> {
+    state: &'a AppliedState,
+    key: &'a [u8],
+    value: &'a ValueEntry,
+}
+
+impl<'a> IndexEntry<'a> {
+    pub(crate) fn key(&self) -> &'a [u8] {
+        self.key
+    }
+
+    /// The location of its value, which stays valid after the guard is dropped.
+    pub(crate) fn pin(&self) -> Located {
+        self.state.pin(self.key, self.value)
+    }
+}
