@@ -48,7 +48,7 @@ impl Expiry {
     /// Sets the expiry of an existing key. The expiry time is part of the record, so the value is rewritten.
     pub(super) fn apply(self, txn: &mut Txn<'_>, key: &[u8], entry: &KeyEntry) -> Result<(), Stop> {
         match self.resolve(Some(entry), txn) {
-            Some(expires_at) => txn.put(key, txn.value(key, entry)?, expires_at),
+            Some(expires_at) => txn.move_value((key, entry), key, expires_at),
             None => txn.remove(key),
         }
     }
@@ -106,7 +106,7 @@ fn change(txn: &mut Txn<'_>, key: &[u8], expiry: Expiry, condition: Condition) -
     txn.require(apexkv_client::user::Need::Write(key))?;
     // A time in the past is earlier than every expiry.
     let new = expiry.resolve(None, txn).unwrap_or(0);
-    let Some(entry) = txn.get(key)? else { return Ok(Reply::Int(0)) };
+    let Some(entry) = txn.get_any(key)? else { return Ok(Reply::Int(0)) };
     if !condition.holds(txn.deadline(&entry)?, new) {
         return Ok(Reply::Int(0));
     }
@@ -134,7 +134,7 @@ pub(super) fn persist<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResul
 
 /// Replies -2 for an absent key, -1 for a key without a TTL, and otherwise `ms(expires_at)` rounded to the unit.
 fn report(txn: &mut Txn<'_>, key: &[u8], unit_ms: i64, ms: fn(&mut Txn<'_>, u64) -> i64) -> CommandResult<'static> {
-    Ok(Reply::Int(match txn.get(key)?.map(|entry| txn.deadline(&entry)).transpose()? {
+    Ok(Reply::Int(match txn.get_any(key)?.map(|entry| txn.deadline(&entry)).transpose()? {
         None => -2,
         Some(0) => -1,
         Some(expires_at) => ms(txn, expires_at).saturating_add(unit_ms / 2) / unit_ms,

@@ -1,17 +1,15 @@
-//! The Redis commands that need the leader. **A new command is one row of [`TABLE`] and one function.** It then works alone, in pipelines,
+//! The Redis commands that need the leader. **A new command is one row of a table and one function.** It then works alone, in pipelines,
 //! in MULTI, in scripts and through every node, with permissions, limits and expiry. This is all of RENAMENX:
 //!
 //! ```text
 //! Command::new("renamenx", 3, KeySpec::All, WRITE, keys::renamenx),
 //!
 //! pub(super) fn renamenx<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-//!     let entry = txn.get(&args[1])?.ok_or(NO_SUCH_KEY)?;
-//!     if txn.get(&args[2])?.is_some() {
+//!     let entry = txn.get_any(&args[1])?.ok_or(NO_SUCH_KEY)?;
+//!     if txn.get_any(&args[2])?.is_some() {
 //!         return Ok(Reply::Int(0));
 //!     }
-//!     let value = txn.value(&args[1], &entry)?;
-//!     txn.remove(&args[1])?;
-//!     txn.put(&args[2], value, entry.expires_at)?;
+//!     txn.move_value((&args[1], &entry), &args[2], entry.expires_at)?;
 //!     Ok(Reply::Int(1))
 //! }
 //! ```
@@ -37,8 +35,14 @@ use apexkv_client::protocol::Command as Metric;
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
-/// Name, arity, keys, flags, function.
-pub(crate) static TABLE: &[Command] = &[
+/// The tables of all families of commands.
+#[rustfmt::skip]
+static TABLES: &[&[Command]] = &[
+    TABLE,
+];
+
+/// Strings, keys, expiry, publishing and scripts: name, arity, keys, flags, function.
+static TABLE: &[Command] = &[
     Command::new("get", 2, KeySpec::First, POINT, strings::get),
     Command::new("mget", -2, KeySpec::All, READ, strings::mget),
     Command::new("strlen", 2, KeySpec::First, POINT, strings::strlen),
@@ -68,12 +72,13 @@ pub(crate) static TABLE: &[Command] = &[
     Command::new("rename", 3, KeySpec::All, WRITE, keys::rename),
     Command::new("renamenx", 3, KeySpec::All, WRITE, keys::renamenx),
     Command::new("copy", -3, KeySpec::FirstTwo, WRITE, keys::copy),
+    Command::new("move", 3, KeySpec::First, WRITE, keys::move_key),
     Command::new("dbsize", 1, KeySpec::None, READ | DIRECT, keys::dbsize),
     Command::new("keys", 2, KeySpec::None, READ | DIRECT, keys::keys).counted_as(Metric::Scan),
     Command::new("scan", -2, KeySpec::None, READ | DIRECT, keys::scan).counted_as(Metric::Scan),
     Command::new("randomkey", 1, KeySpec::None, READ | DIRECT, keys::randomkey).counted_as(Metric::Scan),
-    Command::new("flushdb", -1, KeySpec::None, WRITE | LONG, keys::flush),
-    Command::new("flushall", -1, KeySpec::None, WRITE | LONG, keys::flush),
+    Command::new("flushdb", -1, KeySpec::None, WRITE | LONG, keys::flushdb),
+    Command::new("flushall", -1, KeySpec::None, WRITE | LONG, keys::flushall),
     Command::new("expire", -3, KeySpec::First, WRITE, |txn, args| expiry::expire(txn, args, 1000)),
     Command::new("pexpire", -3, KeySpec::First, WRITE, |txn, args| expiry::expire(txn, args, 1)),
     Command::new("expireat", -3, KeySpec::First, WRITE, |txn, args| expiry::expireat(txn, args, 1000)),
@@ -92,10 +97,14 @@ pub(crate) static TABLE: &[Command] = &[
     Command::new("script", -2, KeySpec::None, NO_SCRIPT, scripting::script),
 ];
 
+pub(crate) fn all() -> impl Iterator<Item = &'static Command> {
+    TABLES.iter().copied().flatten()
+}
+
 /// Looks up a command by name, ignoring case.
 pub(crate) fn find(name: &[u8]) -> Option<&'static Command> {
     static BY_NAME: LazyLock<HashMap<&[u8], &Command, RandomState>> =
-        LazyLock::new(|| TABLE.iter().map(|command| (command.name.as_bytes(), command)).collect());
+        LazyLock::new(|| all().map(|command| (command.name.as_bytes(), command)).collect());
     let mut buffer = [0; 32];
     let lowercase = buffer.get_mut(..name.len())?;
     lowercase.iter_mut().zip(name).for_each(|(lower, byte)| *lower = byte.to_ascii_lowercase());

@@ -1,6 +1,7 @@
 //! Numbers as text: integers as Redis accepts them, and exact decimals for INCRBYFLOAT.
 
 use crate::service::fault::Fault;
+use crate::storage::files::reserved::DATABASE_COUNT;
 
 pub(crate) const NOT_AN_INTEGER: &str = "value is not an integer or out of range";
 /// The decimal places of INCRBYFLOAT.
@@ -19,6 +20,31 @@ pub(crate) fn parse_integer(digits: &[u8]) -> Option<i64> {
 
 pub(crate) fn integer(digits: &[u8]) -> Result<i64, Fault> {
     parse_integer(digits).ok_or_else(|| NOT_AN_INTEGER.into())
+}
+
+/// Parses the number of a database.
+pub(crate) fn database(digits: &[u8]) -> Result<u8, Fault> {
+    let out_of_range = "value is out of range, value must between -2147483648 and 2147483647";
+    let number = i32::try_from(integer(digits)?).map_err(|_| out_of_range)?;
+    u8::try_from(number).ok().filter(|number| *number < DATABASE_COUNT).ok_or_else(|| "DB index is out of range".into())
+}
+
+/// Formats a double as Redis 7.0 does, which is C's `%.17g`.
+pub(crate) fn double_text(number: f64) -> String {
+    if !number.is_finite() {
+        return number.to_string().to_lowercase();
+    }
+    if number == number.trunc() && number.abs() < 1e17 {
+        return format!("{number:.0}");
+    }
+    let scientific = format!("{number:.16e}");
+    let (digits, exponent) = scientific.split_once('e').expect("the format has an exponent");
+    let exponent: i32 = exponent.parse().expect("it is a number");
+    let short = |text: &str| text.trim_end_matches('0').trim_end_matches('.').to_owned();
+    if (-4..17).contains(&exponent) {
+        return short(&format!("{number:.*}", (16 - exponent) as usize));
+    }
+    format!("{}e{}{:02}", short(digits), if exponent < 0 { '-' } else { '+' }, exponent.abs())
 }
 
 pub(super) const INFINITE: &str = "increment would produce NaN or Infinity";

@@ -2,7 +2,7 @@
 
 use crate::commands::connection::{select, time};
 use crate::commands::lua::{self, Invocation};
-use crate::commands::numbers::integer;
+use crate::commands::numbers::{database, integer};
 use crate::keyspace::args::Args;
 use crate::keyspace::command::{Call, Command, flags, has_arity, wrong_arity};
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
@@ -92,7 +92,7 @@ pub(super) fn eval<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>, read_only: bool, f
     let is_by_sha = || args.is(0, "EVALSHA") || args.is(0, "EVALSHA_RO");
     let read_only = prepare(script, &txn.shared.scripts).map_err(|fault| if is_by_sha() { missing() } else { fault })? || read_only;
     let txn = &mut txn.nested();
-    let command = &mut |parts: &[Vec<u8>]| match call(txn, &Args::from_parts(parts), read_only, find) {
+    let command = &mut |parts: &[Vec<u8>]| match call(txn, Args::from_parts(parts), read_only, find) {
         Err(Stop::Error(fault)) => Ok(fault.into()),
         other => other,
     };
@@ -105,7 +105,14 @@ pub(super) fn eval<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>, read_only: bool, f
 }
 
 /// `redis.call`.
-fn call(txn: &mut Txn<'_>, args: &Args<'_>, read_only: bool, find: Find) -> CommandResult<'static> {
+fn call(txn: &mut Txn<'_>, mut args: Args<'_>, read_only: bool, find: Find) -> CommandResult<'static> {
+    // SELECT holds until the end of the script.
+    if args.is(0, "SELECT") && args.len() == 2 {
+        txn.database = database(&args[1])?;
+        return Ok(Reply::OK);
+    }
+    args.database = txn.database;
+    let args = &args;
     let Some(command) = find(&args[0]) else { return Ok(call_without_keys(args)?) };
     if !has_arity(args.len(), command.arity) {
         return Err(WRONG_ARITY.into());

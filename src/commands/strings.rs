@@ -4,9 +4,9 @@ use crate::commands::errors::SYNTAX;
 use crate::commands::expiry::{Expiry, relative_ms};
 use crate::commands::numbers::{INFINITE, decimal, digits, integer};
 use crate::keyspace::args::Args;
-use crate::keyspace::blind::too_many_keys;
+use crate::keyspace::blind::too_many_operations;
 use crate::keyspace::txn::{CommandResult, KeyEntry, Stop, Txn};
-use crate::service::limits::{OPERATIONS_MAX, REPLY_BYTES_MAX};
+use crate::service::limits::{BULK_OPERATIONS_MAX, REPLY_BYTES_MAX};
 use crate::service::reply::{Reply, WriteResult};
 use crate::storage::files::record::Operation;
 use std::collections::BTreeMap;
@@ -37,7 +37,8 @@ pub(super) fn get<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a
 
 pub(super) fn mget<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let keys: Vec<&[u8]> = args.from(1).collect();
-    let (_, entries) = txn.get_all(&keys)?;
+    let (_, mut entries) = txn.get_all(&keys)?;
+    entries.iter_mut().for_each(|entry| _ = entry.take_if(|entry| entry.kind.is_head()));
     let bytes: usize = entries.iter().flatten().map(KeyEntry::len).sum();
     if keys.len() > 1 && bytes > REPLY_BYTES_MAX {
         return Err(format!("the values have {bytes} bytes, and a reply holds {REPLY_BYTES_MAX}; ask for fewer keys at a time").into());
@@ -92,7 +93,11 @@ pub(super) fn set<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a
         }
         at += 1;
     }
-    let old = if returns_old || expiry == Some(Expiry::Keep) { txn.get(key)? } else { None };
+    let old = match () {
+        () if returns_old => txn.get(key)?,
+        () if expiry == Some(Expiry::Keep) => txn.get_any(key)?,
+        () => None,
+    };
     let write = set_operation(key, value, expiry.unwrap_or(Expiry::Never).resolve(old.as_ref(), txn));
     let reply = match (must_exist, write) {
         (None, _) => txn.write(&[write], ok_or_nil),
@@ -119,8 +124,8 @@ pub(super) fn distinct<'a>(args: &'a Args<'a>, step: usize) -> Result<BTreeMap<&
     let mut keys = BTreeMap::new();
     for at in (1..args.len()).step_by(step) {
         keys.insert(&args[at], &args[at + step - 1]);
-        if keys.len() > OPERATIONS_MAX {
-            return Err(too_many_keys());
+        if keys.len() > BULK_OPERATIONS_MAX {
+            return Err(too_many_operations());
         }
     }
     Ok(keys)
@@ -128,13 +133,13 @@ pub(super) fn distinct<'a>(args: &'a Args<'a>, step: usize) -> Result<BTreeMap<&
 
 pub(super) fn mset<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let operations: Vec<_> = distinct(args, 2)?.into_iter().map(|(key, value)| Operation::Set { key, value }).collect();
-    txn.write(&operations, ok_or_nil)
+    txn.write_bulk(&operations, false, ok_or_nil)
 }
 
 pub(super) fn msetnx<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let operations: Vec<_> =
         distinct(args, 2)?.into_iter().map(|(key, value)| Operation::CompareAndSet { key, expected: 0, value }).collect();
-    txn.write(&operations, one_or_zero)
+    txn.write_bulk(&operations, false, one_or_zero)
 }
 
 pub(super) fn getset<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {

@@ -2,7 +2,7 @@ use super::*;
 
 #[test]
 fn every_row_is_found_by_its_name_in_any_case() {
-    for command in TABLE {
+    for command in all() {
         assert!(find(command.name.to_uppercase().as_bytes()).is_some_and(|found| std::ptr::eq(found, command)), "{command:?}");
     }
 }

@@ -18,7 +18,7 @@ use crate::service::format::ReplyFormat;
 use crate::service::reply::{Guards, Reply};
 use crate::service::slots::{PendingRequest, REQUEST_OVERHEAD, ReplySlot};
 use crate::storage::files::record::{HEADER_BYTES, Operation, encode_operation};
-use crate::storage::files::reserved::is_reserved;
+use crate::storage::files::reserved::{database_key, is_reserved};
 use apexkv_client::protocol::Status;
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -35,8 +35,9 @@ pub(super) fn remove_overdue(pipeline: &mut Pipeline, attached: &Attached, reque
     let mut overdue: BTreeMap<Box<[u8]>, u64> = BTreeMap::new();
     for call in requests.iter().filter(|request| request.has(BLIND) || request.has(READ) && !request.has(STALE)).filter_map(Request::call) {
         call.command.for_each_key(&call.args, &mut |key| {
-            let found = attached.values.store.lookup(key).filter(|found| (1..=time).contains(&found.life) && !is_reserved(key));
-            overdue.extend(found.map(|found| (key.into(), found.version)));
+            let stored_key = database_key(call.args.database, key);
+            let found = attached.values.store.lookup(&stored_key).filter(|found| (1..=time).contains(&found.life) && !is_reserved(key));
+            overdue.extend(found.map(|found| (stored_key.into(), found.version)));
         });
     }
     if overdue.is_empty() {

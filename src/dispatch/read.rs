@@ -3,15 +3,17 @@
 //! A reply may be sent once this node is known to have been leader after the read arrived. ReadIndex proves that, and so does the commit of
 //! a write that arrived together with the read. The lookup may happen before or after the confirmation. A few small reads are looked up
 //! first, so that the client's thread need not wait. All others wait for the confirmation, so that no large reply is held in memory.
+//!
+//! A read of collections takes several lookups. If a collection changes between them twice, or the read is large, it runs in the executor.
 
 use crate::dispatch::emit::Emitter;
-use crate::dispatch::node::Attached;
+use crate::dispatch::node::{Attached, NodeContext};
 use crate::dispatch::pipeline::{Interrupt, Pipeline, Requester, Ticket, WritePath};
 use crate::dispatch::request::Request;
-use crate::keyspace::command::KeySpec;
 use crate::keyspace::command::flags::{LOGIN, PUBLISH, READ, STALE, WRITE};
+use crate::keyspace::command::{Call, KeySpec};
 use crate::keyspace::snapshot::SnapshotView;
-use crate::keyspace::txn::{Stop, Txn};
+use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::replica::PERMISSIONS_CHANGED;
 use crate::replica::admission::AdmissionControl;
 use crate::replica::event::{ClientBatch, Slot as SlotId};
@@ -19,9 +21,8 @@ use crate::replica::outcome::Outcome;
 use crate::replica::reads::EarlyRead;
 use crate::runtime::slow::KeyPrefix;
 use crate::service::fault::{Fault, FaultKind};
+use crate::service::limits::REPLY_BYTES_MAX;
 use crate::service::reply::Reply;
-use crate::service::reply_queue::Closed;
-use crate::service::session::SharedState;
 use crate::service::slots::{PendingRequest, REQUEST_OVERHEAD, ReplySlot, Unconfirmed, Wait, fault};
 use crate::service::values::Values;
 use apexkv_client::user::Need;
@@ -31,11 +32,13 @@ use std::time::Instant;
 /// The maximum number of reads, and bytes of their replies, that are looked up before the confirmation.
 const EARLY_READS_MAX: usize = 64;
 const EARLY_BYTES_MAX: usize = 32 << 10;
+/// How often a read of collections is tried on the client's thread.
+const ATTEMPTS: usize = 2;
 
 /// What a read runs against.
 #[derive(Clone, Copy)]
 pub(super) struct ReadContext<'a> {
-    pub(super) shared: &'a SharedState,
+    pub(super) node: &'a NodeContext,
     pub(super) values: &'a Values,
     pub(super) sender: &'a Requester<'a>,
     pub(super) term: u64,
@@ -43,31 +46,48 @@ pub(super) struct ReadContext<'a> {
 
 impl ReadContext<'_> {
     /// Runs a request against the applied state, or against what the Raft thread has `supplied`. A request other than a read gets here only
-    /// to be denied.
-    pub(super) fn evaluate<'r>(self, request: &'r Request<'_>, supplied: Option<Outcome>) -> Reply<'r> {
+    /// to be denied. Returns `None` for a read of collections that must run in the executor.
+    pub(super) fn evaluate<'r>(self, request: &'r Request<'_>, supplied: Option<Outcome>) -> Option<Reply<'r>> {
         let permissions = &self.sender.permissions;
         // The Raft thread has already checked the permissions for what it supplies. PUBLISH cannot be undone, so it is checked first. Other
         // reads are checked after the lookup, because the value may have been written after the client lost its permission.
         let (is_checked, has_side_effect) = (supplied.is_some(), request.has(PUBLISH));
         let have_changed = || !is_checked && !permissions.hold_in(&self.values.store);
         if has_side_effect && have_changed() {
-            return Fault::overload(PERMISSIONS_CHANGED).into();
+            return Some(Fault::overload(PERMISSIONS_CHANGED).into());
         }
         let answer = match request.call().filter(|call| permissions.include(Need::User) || call.command.has(LOGIN)) {
-            Some(call) => call.run(&mut Txn::new(&mut SnapshotView::new(self.values, self.term, supplied), permissions, self.shared)),
+            Some(call) => self.run(call, supplied)?,
             None => Err(Stop::Abort(Fault::FORBIDDEN)),
         };
-        match answer {
+        Some(match answer {
             _ if !has_side_effect && have_changed() => Fault::overload(PERMISSIONS_CHANGED).into(),
             Ok(reply) => reply,
             Err(Stop::Abort(Fault { kind: FaultKind::Forbidden, .. })) => self.sender.principal.denial().into(),
             Err(Stop::Error(fault) | Stop::Abort(fault)) => fault.into(),
             Err(stop) => Fault::failed(format!("the command has the wrong flags in this server's table: {stop:?}")).into(),
+        })
+    }
+
+    fn run<'r>(self, call: &'r Call<'_>, mut supplied: Option<Outcome>) -> Option<CommandResult<'r>> {
+        for _ in 0..ATTEMPTS {
+            let mut view = SnapshotView::new(self.values, self.term, self.node.level(), supplied.take());
+            match call.run(&mut Txn::new(&mut view, &self.sender.permissions, &self.node.shared)) {
+                answer if !view.has_opened_collections() => return Some(answer),
+                Err(Stop::NeedsExecutor) => break,
+                // The executor refuses such a reply, unless it is a single value.
+                Ok(reply) if reply.stored_bytes() > REPLY_BYTES_MAX => break,
+                Err(Stop::KeyBusy(_)) => {}
+                answer if view.is_consistent() => return Some(answer),
+                _ => {}
+            }
         }
+        None
     }
 }
 
-/// Answers the first request and the following reads of the same kind. Returns their number.
+/// Answers the first request and the following reads of the same kind. Returns their number, which is 0 if the first must run in the
+/// executor.
 pub(super) fn run(
     pipeline: &mut Pipeline,
     attached: &Attached,
@@ -78,25 +98,25 @@ pub(super) fn run(
     let is_alike = |request: &&Request<'_>| request.has(READ) && !request.has(STALE) && request.has(WRITE) == first.has(WRITE);
     let reads = &requests[..if is_alike(&first) { requests.iter().take_while(is_alike).count() } else { 1 }];
     let node = Arc::clone(&pipeline.node);
-    let reader = ReadContext { shared: &node.shared, values: &attached.values, sender, term: 0 };
+    let reader = ReadContext { node: &node, values: &attached.values, sender, term: 0 };
     let pending = PendingRequest { cost: REQUEST_OVERHEAD as u32, arrived: Instant::now(), key: KeyPrefix::of(first.subject()) };
     let follows_writes = pipeline.path != WritePath::None;
     pipeline.switch_to(WritePath::None)?;
     if let Err(fault) = pipeline.wait_for_memory(first.timeout_ms)? {
         return Ok(pipeline.answer(reads, fault));
     }
-    if first.has(STALE) {
-        let reply = reader.evaluate(first, None);
-        if !matches!(reply, Reply::Error(Fault { kind: FaultKind::Forbidden | FaultKind::Unauthenticated, .. })) {
-            let slot = pipeline.replies.reserve_slot();
-            return emit(pipeline, slot, reader, pending, [(first, reply)]);
-        }
+    if first.has(STALE)
+        && let Some(reply) = reader.evaluate(first, None)
+        && !matches!(reply, Reply::Error(Fault { kind: FaultKind::Forbidden | FaultKind::Unauthenticated, .. }))
+    {
+        let slot = pipeline.replies.reserve_slot();
+        return emit(pipeline, slot, reader, pending, [(first, reply)].into_iter());
     }
     let arrival = pipeline.arrival;
     let has_committed = arrival < pipeline.replies.next_slot() && pipeline.replies.with(|slots| slots.has_applied_since(arrival));
     if has_committed && !first.has(PUBLISH) {
         let slot = pipeline.replies.reserve_slot();
-        return emit(pipeline, slot, reader, pending, reads.iter().map(|read| (read, reader.evaluate(read, None))));
+        return emit(pipeline, slot, reader, pending, evaluate_all(reader, reads));
     }
     // An unresponsive majority costs a write and the reads after it only one timeout, even if each request has its own.
     let has_waited_in_vain = follows_writes && pipeline.since.is_none() && pipeline.has_failed();
@@ -118,13 +138,18 @@ pub(super) fn run(
     confirm(pipeline, attached, slot, &ticket);
     pipeline.replies.wait(Wait::Writes)?;
     match pipeline.replies.with(|slots| slots.take_outcomes()).pop().expect("the slot is answered") {
-        (_, Outcome::Proceed) => emit(pipeline, slot, reader, pending, reads.iter().map(|read| (read, reader.evaluate(read, None)))),
+        (_, Outcome::Proceed) => emit(pipeline, slot, reader, pending, evaluate_all(reader, reads)),
         (_, outcome) => {
             let error = Reply::from(fault(&outcome, false, node.outlet.cluster.as_ref()));
-            pending.record_reads(Instant::now(), reads.len(), outcome.failure(), &node.outlet.metrics);
-            fill(pipeline, slot, reader, reads.iter().map(|read| (read, error.clone())))
+            let record = |count| pending.record_reads(Instant::now(), count, outcome.failure(), &node.outlet.metrics);
+            fill(pipeline, slot, reader, reads.iter().map(|read| (read, error.clone())), record)
         }
     }
+}
+
+/// Runs reads up to the first that needs the executor.
+fn evaluate_all<'r>(reader: ReadContext<'_>, reads: &'r [Request<'r>]) -> impl Iterator<Item = (&'r Request<'r>, Reply<'r>)> {
+    reads.iter().map_while(move |read| Some((read, reader.evaluate(read, None)?)))
 }
 
 /// Releases bytes of the in-flight share when it is dropped.
@@ -147,7 +172,7 @@ fn look_up_early(reader: ReadContext<'_>, reads: &[Request<'_>]) -> Option<Box<U
     }
     let mut early = Box::<Unconfirmed>::default();
     for read in reads {
-        let reply = reader.evaluate(read, None);
+        let reply = reader.evaluate(read, None)?;
         let bytes = reply.stored_bytes();
         if early.replies.bytes.len() + bytes > EARLY_BYTES_MAX {
             return None;
@@ -180,21 +205,32 @@ fn emit<'r>(
     slot: SlotId,
     reader: ReadContext<'_>,
     pending: PendingRequest,
-    replies: impl IntoIterator<Item = (&'r Request<'r>, Reply<'r>), IntoIter: ExactSizeIterator>,
+    replies: impl Iterator<Item = (&'r Request<'r>, Reply<'r>)>,
 ) -> Result<usize, Interrupt> {
-    let replies = replies.into_iter();
-    pending.record_reads(Instant::now(), replies.len(), None, &pipeline.node.outlet.metrics);
-    fill(pipeline, slot, reader, replies).inspect(|_| pipeline.note_answered())
+    let (now, metrics) = (Instant::now(), &reader.node.outlet.metrics);
+    let count = fill(pipeline, slot, reader, replies, |count| pending.record_reads(now, count, None, metrics))?;
+    if count > 0 {
+        pipeline.note_answered();
+    }
+    Ok(count)
 }
 
+/// Encodes replies into a slot. `record` gets their number before the client can have them all.
 fn fill<'r>(
     pipeline: &mut Pipeline,
     slot: SlotId,
     reader: ReadContext<'_>,
-    mut replies: impl ExactSizeIterator<Item = (&'r Request<'r>, Reply<'r>)>,
+    replies: impl Iterator<Item = (&'r Request<'r>, Reply<'r>)>,
+    record: impl FnOnce(usize),
 ) -> Result<usize, Interrupt> {
-    let (count, mut emitter) = (replies.len(), Emitter::new(pipeline, reader.values));
-    replies.try_for_each(|(request, reply)| -> Result<(), Closed> { emitter.reply(slot, request.format, &reply) })?;
+    let (mut count, mut emitter) = (0, Emitter::new(pipeline, reader.values));
+    for (request, reply) in replies {
+        emitter.reply(slot, request.format, &reply)?;
+        count += 1;
+    }
+    if count > 0 {
+        record(count);
+    }
     emitter.complete(slot);
     emitter.finish();
     Ok(count)

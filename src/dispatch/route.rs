@@ -42,7 +42,7 @@ pub(crate) fn dispatch(pipeline: &mut Pipeline, requests: &[Request<'_>], princi
         return execute::run(pipeline, attached, requests, sender);
     }
     if requests.iter().find(|request| !request.has(POINT) && request.done().is_none()).is_some_and(|request| request.has(BLIND)) {
-        match WriteBatch::build(&node.shared, requests, &sender.permissions) {
+        match WriteBatch::build(&node.shared, node.level(), requests, &sender.permissions) {
             Ok(batch) => return batch.submit(pipeline, attached, sender),
             Err(_) if first.has(READ) => {}
             Err(Stop::Error(fault) | Stop::Abort(fault)) if fault.kind != FaultKind::Forbidden => {
@@ -54,5 +54,8 @@ pub(crate) fn dispatch(pipeline: &mut Pipeline, requests: &[Request<'_>], princi
             Err(_) => {}
         }
     }
-    read::run(pipeline, attached, requests, sender)
+    match read::run(pipeline, attached, requests, sender)? {
+        0 => execute::run(pipeline, attached, requests, sender),
+        count => Ok(count),
+    }
 }

@@ -18,6 +18,7 @@ use crate::service::fault::Fault;
 use crate::service::session::SharedState;
 use crate::service::slots::{PendingRequest, REQUEST_OVERHEAD, ReplySlot, Wait, fault};
 use crate::storage::files::record::bind_term;
+use crate::storage::files::reserved::database_key;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -37,11 +38,17 @@ pub(crate) struct WriteBatch<'a> {
 
 impl<'a> WriteBatch<'a> {
     /// Builds a batch from as many requests as possible. Fails with the reason if not even the first write can be included.
-    pub(crate) fn build(shared: &SharedState, requests: &'a [Request<'a>], permissions: &Permissions) -> Result<WriteBatch<'a>, Stop> {
+    pub(crate) fn build(
+        shared: &SharedState,
+        level: u32,
+        requests: &'a [Request<'a>],
+        permissions: &Permissions,
+    ) -> Result<WriteBatch<'a>, Stop> {
         let (slots, events) = (Vec::with_capacity(requests.len()), Vec::with_capacity(requests.len()));
         let (awaited, records, arrived) = (Vec::new(), Vec::new(), Instant::now());
         let mut batch = WriteBatch { requests: &[], slots, events, awaited, records, timed: 0, cost: 0, arrived };
         let mut blind = BlindView::new(&shared.time);
+        blind.level = level;
         let is_batched = |request: &&Request<'_>| request.has(BLIND) || request.has(POINT) || request.done().is_some();
         let writes = || requests.iter().take_while(is_batched).enumerate().filter_map(|(at, request)| Some((at, request.call()?)));
         let writes = || writes().filter(|(_, call)| call.command.has(BLIND));
@@ -66,9 +73,9 @@ impl<'a> WriteBatch<'a> {
         if let Some(reply) = request.done() {
             return push_done(&mut self.slots, request, reply);
         }
-        let (slot, key) = (self.slots.len() as u64, request.subject());
-        self.events.push(event::Request::Lookup { slot, key: key.into() });
+        let (slot, key) = (self.slots.len() as u64, database_key(request.call().map_or(0, |call| call.args.database), request.subject()));
         self.add_awaited(request, REQUEST_OVERHEAD + key.len());
+        self.events.push(event::Request::Lookup { slot, key: key.into() });
     }
 
     fn add_write(&mut self, request: &'a Request<'a>, BlindProposal { reply, looks, guards }: BlindProposal, record_bytes: usize) {
@@ -137,7 +144,7 @@ fn answer_awaited(
 ) -> Result<(), Interrupt> {
     pipeline.replies.wait(Wait::Writes)?;
     let (node, outcomes, now) = (Arc::clone(&pipeline.node), pipeline.replies.with(|slots| slots.take_outcomes()), Instant::now());
-    let (reader, metrics) = (ReadContext { shared: &node.shared, values: &attached.values, sender, term: 0 }, &node.outlet.metrics);
+    let (reader, metrics) = (ReadContext { node: &node, values: &attached.values, sender, term: 0 }, &node.outlet.metrics);
     let has_succeeded = outcomes.iter().all(|(_, outcome)| outcome.failure().is_none());
     let mut emitter = Emitter::new(pipeline, &attached.values);
     for (request, (slot, outcome)) in awaited.iter().zip(outcomes) {
@@ -147,7 +154,9 @@ fn answer_awaited(
             false => pending.record_reads(now, 1, outcome.failure(), metrics),
         }
         let reply = match outcome {
-            Outcome::Found(_) | Outcome::NotFound | Outcome::Transacted(_) => reader.evaluate(request, Some(outcome)),
+            Outcome::Found(_) | Outcome::NotFound | Outcome::Transacted(_) => {
+                reader.evaluate(request, Some(outcome)).expect("these commands open no collection")
+            }
             failed => fault(&failed, request.writes(), node.outlet.cluster.as_ref()).into(),
         };
         emitter.reply(slot, request.format, &reply)?;

@@ -1,11 +1,12 @@
 //! Turns the groups of a batch into records.
 
-use crate::keyspace::cells::{Cell, Key};
+use crate::keyspace::cells::{Cell, Encoding, Key, PLAIN_RECORD_BYTES_MAX};
+use crate::keyspace::collection::delta::Delta;
 use crate::replica::event::{Request, Slot};
 use crate::replica::permissions::Permissions;
-use crate::storage::files::record::{Operation, bind_index, encode_if_sound};
+use crate::storage::files::record::{MAX_OPERATIONS, MAX_OPERATIONS_LEVEL_2, Op, Operation, bind_index, encode_ops_if_valid};
 use crate::storage::files::reserved::NEVER;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// What a batch submits to the Raft thread.
 #[derive(Debug, Default)]
@@ -27,6 +28,8 @@ pub(crate) struct BatchEntries {
 #[derive(Debug, Default)]
 pub(super) struct Footprint<'a> {
     pub(super) cells: Vec<&'a Cell>,
+    /// The changes to its large collections, by id.
+    pub(super) deltas: Vec<(u64, &'a Delta)>,
     /// The versions of the user records that authorized its commands.
     users: BTreeMap<Box<[u8]>, u64>,
     pub(super) is_open: bool,
@@ -69,17 +72,36 @@ impl Footprint<'_> {
     ///
     /// `applied` is the applied index from before the batch. An absent key that is set and removed again is back at version 0, so if such a
     /// key is watched, the replica also checks for removals after that index.
-    pub(super) fn encode(&self, records: &mut Vec<u8>, applied: u64) -> bool {
-        let users = self.users.iter().map(|(key, version)| Operation::Check { key, version: *version });
-        let mut operations: Vec<Operation<'_>> = users.chain(self.cells.iter().flat_map(|cell| cell.operations())).collect();
-        if operations.is_empty() {
-            operations.push(Operation::Check { key: NEVER, version: 0 });
+    pub(super) fn encode(&self, records: &mut Vec<u8>, applied: u64, has_level_2: bool) -> bool {
+        let states = || self.cells.iter().map(|cell| &cell.state);
+        let shrinks = has_level_2 && states().any(|state| state.has_shrunk) && !states().any(|state| state.has_grown);
+        let mut ops = self.ops(Encoding { is_typed: shrinks, shrinks });
+        // In a long record of several keys each string gets its own CRC, so that a read need not verify them all.
+        let sets_string = states().any(|state| state.is_changed && state.entry.as_ref().is_some_and(|entry| !entry.kind.is_head()));
+        if has_level_2 && sets_string && self.cells.len() > 1 && ops.iter().map(Op::bytes).sum::<usize>() > PLAIN_RECORD_BYTES_MAX {
+            ops = self.ops(Encoding { is_typed: true, shrinks });
+        }
+        if ops.is_empty() {
+            ops.push(Operation::Check { key: NEVER, version: 0 }.into());
         }
         let start = records.len();
-        let is_valid = encode_if_sound(records, &operations);
+        let is_valid = encode_ops_if_valid(records, &ops, if has_level_2 { MAX_OPERATIONS_LEVEL_2 } else { MAX_OPERATIONS });
         if is_valid && self.watches_absent_key() {
             bind_index(&mut records[start..], applied);
         }
         is_valid
+    }
+
+    fn ops(&self, encoding: Encoding) -> Vec<Op<'_>> {
+        let users = self.users.iter().map(|(key, version)| Op::from(Operation::Check { key, version: *version }));
+        let mut ops: Vec<Op<'_>> = users.chain(self.cells.iter().flat_map(|cell| cell.ops(encoding))).collect();
+        let heads = self.cells.iter().filter(|_| !self.deltas.is_empty()).filter_map(|cell| cell.state.entry.as_ref());
+        let ids: BTreeSet<u64> = heads.map(|head| head.kind.collection).collect();
+        for (id, delta) in &self.deltas {
+            // The values of a collection that has lost its head would only be garbage.
+            let has_head = ids.contains(id);
+            ops.extend(delta.iter().filter(|change| has_head || change.value.is_none()).map(|change| change.op(encoding.shrinks)));
+        }
+        ops
     }
 }

@@ -64,6 +64,9 @@ impl Job for ClientJob {
 
     fn likely_key(&self) -> Option<&[u8]> {
         let ClientWork::Call(Call { command, args }) = &self.work else { return None };
+        if args.database > 0 {
+            return None;
+        }
         // The first key of a script follows its text and the number of keys.
         args.get(if args.script.is_some() { 3 } else { 1 }).filter(|_| args.script.is_some() || !matches!(command.keys, KeySpec::None))
     }

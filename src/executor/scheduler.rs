@@ -22,7 +22,8 @@ const BATCH_BYTES_MAX: usize = 256 << 10;
 const BATCH_REPLY_BYTES_MAX: usize = 4 << 20;
 /// While the groups in flight have more bytes than this, no command runs.
 const IN_FLIGHT_BYTES_MAX: usize = 32 << 20;
-/// A command that has waited for more than this many different keys in a row is starved. It runs first, once no group is in flight.
+/// A command that has waited for more than this many different keys in a row is starved. So is one that has run until the end of its
+/// batch before it met a busy key. It runs first, once no group is in flight.
 const WAITS_MAX: u32 = 8;
 
 const TOO_LARGE: &str = "the command and those that ran with it do not fit into one entry; nothing was changed";
@@ -49,6 +50,8 @@ pub(crate) struct BatchStart {
     pub(crate) time: LeaderTimeSample,
     /// See [`Base::expired_at`].
     pub(crate) expired_at: u64,
+    /// The feature level, read after `term`.
+    pub(crate) level: u32,
 }
 
 /// The messages of a command that committed after its timeout: the number of finished jobs that precede them, their term, and the messages.
@@ -205,8 +208,9 @@ impl<J: Job> Scheduler<J> {
             return None;
         }
         self.starved.take().into_iter().for_each(|client| self.turns.push_front(client));
-        let (cells, ran, blocked, users) = Default::default();
-        let mut batch = BatchState { cells, ran, blocked, users, reply_bytes: 0, has_run: false, is_closed: false };
+        let (ran, blocked, users) = Default::default();
+        let mut batch =
+            BatchState { cells: Cells::new(start.level), ran, blocked, users, reply_bytes: 0, has_run: false, is_closed: false };
         while self.bytes < IN_FLIGHT_BYTES_MAX
             && !batch.is_full(node)
             && let Some(client) = self.turns.pop_front()
@@ -244,7 +248,9 @@ impl<J: Job> Scheduler<J> {
                 break;
             }
             let permissions = task.job.permissions();
-            let ran = match task.job.likely_key().and_then(busy) {
+            let likely_key = task.job.likely_key().and_then(busy);
+            let runs = likely_key.is_none();
+            let ran = match likely_key {
                 Some(key) => Err(key),
                 None => {
                     let expired_at = if task.retry == Retry::WithoutExpiry { 0 } else { start.expired_at };
@@ -261,7 +267,7 @@ impl<J: Job> Scheduler<J> {
                 Err(_) if group.is_some() => break,
                 Err(key) => {
                     let waits = queue.waits.take().map_or(1, |(last, waits)| waits + u32::from(last != key));
-                    self.starved = self.starved.or((waits > WAITS_MAX).then_some(client));
+                    self.starved = self.starved.or((waits > WAITS_MAX || runs && node.is_late()).then_some(client));
                     queue.waits = Some((Arc::clone(&key), waits));
                     batch.blocked.push((key, client));
                     break;
@@ -320,6 +326,9 @@ impl<J: Job> Scheduler<J> {
         for (number, cell) in cells.all.iter().enumerate().filter(|(_, cell)| cell.is_used) {
             groups.get_mut(&cells.group(number)).expect("a command has used the cell").1.cells.push(cell);
         }
+        for (id, open) in cells.collections.iter().filter(|(_, open)| open.delta.iter().next().is_some()) {
+            groups.get_mut(&cells.group(open.cell)).expect("a command has changed the collection").1.deltas.push((*id, &open.delta));
+        }
         let mut failed = Vec::new();
         for (commands, footprint) in groups.into_values() {
             self.last_slot += 1;
@@ -329,7 +338,7 @@ impl<J: Job> Scheduler<J> {
                     true => entries.confirmations.push(slot),
                     false => failed.push((slot, Outcome::Refused { operation: 0, current: 0 })),
                 }
-            } else if footprint.encode(&mut entries.records, start.applied) {
+            } else if footprint.encode(&mut entries.records, start.applied, cells.has_level_2) {
                 entries.requests.push(Request::Write { slot });
                 entries.permissions = if footprint.is_open { Permissions::Open } else { entries.permissions };
                 // A node has the leader time of a term only once it has applied all earlier writes, so this rejects results from an older

@@ -6,6 +6,7 @@ use crate::executor::entries::BatchEntries;
 use crate::executor::inbox::{ClientJob, Commands, Message, RaftInbox, ReplyTo};
 use crate::executor::job::{Finished, JobOutcome, ScheduledJob};
 use crate::executor::scheduler::{BatchSource, BatchStart, LateMessages, Scheduler};
+use crate::keyspace::database::stored_keys;
 use crate::keyspace::overlay::{KeySource, OwnedMessage};
 use crate::keyspace::snapshot::load;
 use crate::keyspace::txn::{KeyEntry, Stop};
@@ -20,6 +21,7 @@ use crate::service::session::SharedState;
 use crate::service::slots::fault;
 use crate::service::values::Values;
 use crate::storage::files::record::bind_term;
+use crate::storage::index::store::Store;
 use std::cmp::Ordering;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -105,7 +107,7 @@ impl Executor {
         // Read the term first: all lookups must come after it.
         let (term, applied, time) = (self.raft.read_index.serving(), self.values.store.applied(), self.values.time.moment());
         let overdue = self.raft.read_index.overdue().filter(|(of_term, _)| *of_term == time.term).map_or(0, |(_, overdue)| overdue);
-        let start = BatchStart { term, applied, time, expired_at: time.time.max(overdue) };
+        let start = BatchStart { term, applied, time, expired_at: time.time.max(overdue), level: self.raft.read_index.level() };
         let mut node = StoreSource { values: &self.values, began: Instant::now() };
         let Some(entries) = scheduler.run(&mut node, start, &self.shared, finished) else { return false };
         let BatchEntries { requests, mut records, confirmations, timed, timeout_ms: deadline_ms, permissions } = entries;
@@ -172,7 +174,11 @@ impl KeySource for StoreSource<'_> {
     }
 
     fn names(&mut self, prefix: &[u8], after: &[u8], limit: usize) -> Vec<Box<[u8]>> {
-        self.values.store.scan(prefix, after, limit, NAMES_BYTES, true).entries.into_iter().map(|(key, _)| key).collect()
+        stored_keys(&self.values.store, prefix, after, limit, NAMES_BYTES).0
+    }
+
+    fn store(&self) -> Option<&Store> {
+        Some(&self.values.store)
     }
 
     fn count(&mut self) -> u64 {

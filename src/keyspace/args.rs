@@ -16,11 +16,13 @@ pub(crate) struct Args<'a> {
     spans: Spans,
     /// The script that the request names, if this node has it. It is resolved when the request is decoded.
     pub(crate) script: Option<Arc<Script>>,
+    /// The Redis database that its client had selected.
+    pub(crate) database: u8,
 }
 
 impl<'a> Args<'a> {
     pub(crate) fn new(wire: impl Into<Cow<'a, [u8]>>, spans: Spans) -> Args<'a> {
-        Args { wire: wire.into(), spans, script: None }
+        Args { wire: wire.into(), spans, script: None, database: 0 }
     }
 
     /// Builds arguments that did not come from a client. Their [`Args::wire`] bytes are not a valid request.
@@ -74,7 +76,7 @@ impl<'a> Args<'a> {
     }
 
     pub(crate) fn to_static(&self) -> Args<'static> {
-        Args { wire: self.wire.to_vec().into(), spans: self.spans.clone(), script: self.script.clone() }
+        Args { wire: self.wire.to_vec().into(), spans: self.spans.clone(), script: self.script.clone(), database: self.database }
     }
 
     fn slice(&self, span: &Range<u32>) -> &[u8] {

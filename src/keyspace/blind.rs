@@ -8,7 +8,7 @@ use crate::replica::event::TransactionReads;
 use crate::replica::outcome::Transacted;
 use crate::replica::time::LeaderTimeSample;
 use crate::service::clock::PublishedTime;
-use crate::service::limits::{OPERATIONS_MAX, WRITE_BYTES_MAX};
+use crate::service::limits::{BULK_BYTES_MAX, BULK_OPERATIONS_MAX, OPERATIONS_MAX, WRITE_BYTES_MAX};
 use crate::service::reply::{Guards, WriteReply};
 use crate::storage::files::record::{Change, MAX_BODY, Operation, encode_operations};
 
@@ -32,11 +32,13 @@ pub(crate) struct BlindView<'a> {
     pub(crate) proposal: Option<BlindProposal>,
     /// See [`ClientBatch::timed`](crate::replica::event::ClientBatch::timed).
     pub(crate) timed: u64,
+    /// The feature level as far as this node knows it. It may lag, so only the executor refuses a command for it.
+    pub(crate) level: u32,
 }
 
 impl<'a> BlindView<'a> {
     pub(crate) fn new(time: &'a PublishedTime) -> BlindView<'a> {
-        BlindView { time, now: None, records: Vec::new(), proposal: None, timed: 0 }
+        BlindView { time, now: None, records: Vec::new(), proposal: None, timed: 0, level: 1 }
     }
 
     fn propose(
@@ -67,7 +69,14 @@ impl KeyspaceView for BlindView<'_> {
         *self.now.get_or_insert_with(|| self.time.moment())
     }
 
-    fn write(&mut self, AtomicWrite { operations, session, counts, reply }: AtomicWrite<'_>) -> CommandResult<'static> {
+    fn has_level_2(&self) -> Result<bool, Stop> {
+        if self.level >= 2 { Ok(true) } else { Err(Stop::NeedsExecutor) }
+    }
+
+    fn write(&mut self, AtomicWrite { operations, session, counts, is_bulk, reply }: AtomicWrite<'_>) -> CommandResult<'static> {
+        if is_bulk && check(operations).is_err() {
+            return Err(Stop::NeedsExecutor);
+        }
         let before = || TransactionReads {
             before: operations.iter().map(|operation| operation.key().into()).collect(),
             ..TransactionReads::default()
@@ -101,6 +110,7 @@ pub(crate) struct WriteSize {
     record_bytes: usize,
     changed_keys: usize,
     changed_bytes: usize,
+    longest_change: usize,
 }
 
 impl WriteSize {
@@ -110,25 +120,43 @@ impl WriteSize {
         self.record_bytes += record_bytes;
         self.changed_keys += usize::from(changed.is_some());
         self.changed_bytes += changed.unwrap_or(0);
+        self.longest_change = self.longest_change.max(changed.unwrap_or(0));
     }
 
     pub(crate) fn check(&self) -> Result<(), Stop> {
-        let WriteSize { operations, record_bytes, changed_keys, changed_bytes } = *self;
+        let WriteSize { operations, record_bytes, changed_keys, changed_bytes, .. } = *self;
         if operations > OPERATIONS_MAX {
             return Err(too_many_keys());
         }
-        if changed_keys > 1 && changed_bytes > WRITE_BYTES_MAX || record_bytes > MAX_BODY { Err(too_many_bytes()) } else { Ok(()) }
+        let is_too_long = changed_keys > 1 && changed_bytes > WRITE_BYTES_MAX || record_bytes > MAX_BODY;
+        if is_too_long { Err(too_many_bytes(WRITE_BYTES_MAX)) } else { Ok(()) }
     }
 
     /// Checks a write that may share its entry with others. The size of its conditions is then limited too.
     pub(crate) fn check_in_group(&self) -> Result<(), Stop> {
         self.check()?;
-        if self.record_bytes - self.changed_bytes > WRITE_BYTES_MAX { Err(too_many_bytes()) } else { Ok(()) }
+        if self.record_bytes - self.changed_bytes > WRITE_BYTES_MAX { Err(too_many_bytes(WRITE_BYTES_MAX)) } else { Ok(()) }
+    }
+
+    /// Checks a write of the executor at feature level 2.
+    pub(crate) fn check_bulk(&self) -> Result<(), Stop> {
+        if self.operations > BULK_OPERATIONS_MAX {
+            return Err(too_many_operations());
+        }
+        let is_too_long = self.record_bytes - self.longest_change > BULK_BYTES_MAX || self.record_bytes > MAX_BODY;
+        if is_too_long { Err(too_many_bytes(BULK_BYTES_MAX)) } else { Ok(()) }
     }
 }
 
-fn too_many_bytes() -> Stop {
-    let limit = WRITE_BYTES_MAX >> 20;
+pub(crate) fn too_many_operations() -> Stop {
+    Stop::beyond_limit(format_args!(
+        "too many keys for one transaction: it may use {BULK_OPERATIONS_MAX} keys and elements, where a key that it reads and then sets \
+         counts twice; split it"
+    ))
+}
+
+fn too_many_bytes(limit: usize) -> Stop {
+    let limit = limit >> 20;
     Stop::beyond_limit(format_args!("too many bytes for one transaction: several keys may have {limit} MiB; split it"))
 }
 

@@ -1,16 +1,19 @@
 //! The keys of an execution batch. Each has a *cell* with its stored state and the changes made to it. Commands that share a key or a
 //! client form a *group*, and each group becomes one log entry.
 
+use crate::keyspace::collection::delta::Delta;
 use crate::keyspace::txn::{EntryValue, KeyEntry};
-use crate::storage::files::record::Operation;
+use crate::storage::files::record::{Op, Operation, TypedPut};
 use crate::storage::files::reserved::IdKey;
 use ahash::RandomState;
-use smallvec::{SmallVec, smallvec};
-use std::collections::HashMap;
+use smallvec::SmallVec;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-/// Maximum size of a record with more than one command. Reading a value verifies the CRC of its whole record.
-pub(crate) const GROUP_BYTES_MAX: usize = 16 << 10;
+/// Maximum size of a record with more than one command at feature level 1, where reading a value verifies the CRC of its whole record.
+pub(crate) const PLAIN_RECORD_BYTES_MAX: usize = 16 << 10;
+/// The maximum at level 2. In a record that exceeds the other one, each value is a typed put with a CRC of its own.
+const GROUP_BYTES_MAX: usize = 256 << 10;
 
 pub(crate) type Key = Arc<[u8]>;
 
@@ -41,6 +44,9 @@ pub(crate) struct CellState {
     /// A result depends on the stored state, so the entry has a condition for it.
     pub(crate) is_read: bool,
     pub(crate) is_changed: bool,
+    /// Whether a change has added data, and whether one has removed some; see [`Growth`](crate::keyspace::txn::Growth).
+    pub(crate) has_grown: bool,
+    pub(crate) has_shrunk: bool,
     /// The key of the lease that the written value belongs to. It gets no cell, so renewals neither wait for the entry nor fail it.
     pub(crate) lease: Option<IdKey>,
     /// A WATCH relies on the key having been absent all the time.
@@ -55,34 +61,61 @@ impl Cell {
         self.state.is_changed || self.is_expired && self.state.is_read
     }
 
-    pub(crate) fn operations(&self) -> SmallVec<[Operation<'_>; 2]> {
-        self.operations_in(&self.state)
+    pub(crate) fn ops(&self, encoding: Encoding) -> SmallVec<[Op<'_>; 2]> {
+        self.ops_in(&self.state, encoding)
     }
 
-    fn operations_in<'a>(&'a self, state: &'a CellState) -> SmallVec<[Operation<'a>; 2]> {
-        let (key, version) = (&*self.key, self.version);
-        let mut operations = match &state.entry {
-            Some(KeyEntry { value: EntryValue::InMemory(value), expires_at, .. }) if state.is_changed => match (state.is_read, *expires_at)
-            {
-                (false, 0) => smallvec![Operation::Set { key, value }],
-                (false, expires_at) => smallvec![Operation::SetWithLife { key, value, life: expires_at }],
-                (true, 0) => smallvec![Operation::CompareAndSet { key, expected: version, value }],
-                (true, expires_at) => smallvec![Operation::Check { key, version }, Operation::SetWithLife { key, value, life: expires_at }],
+    fn ops_in<'a>(&'a self, state: &'a CellState, Encoding { is_typed, shrinks }: Encoding) -> SmallVec<[Op<'a>; 2]> {
+        let (key, version, mut ops) = (&*self.key, self.version, SmallVec::new());
+        let check = state.is_read.then_some(Op::from(Operation::Check { key, version }));
+        match state.entry {
+            Some(KeyEntry { value: EntryValue::InMemory(ref value), expires_at, kind, .. }) if state.is_changed => match expires_at {
+                _ if is_typed || kind.is_head() => {
+                    ops.extend(check.into_iter().chain([Op::Typed(TypedPut { key, value, expires_at, kind, shrinks })]));
+                }
+                0 if state.is_read => ops.push(Operation::CompareAndSet { key, expected: version, value }.into()),
+                0 => ops.push(Operation::Set { key, value }.into()),
+                life => ops.extend(check.into_iter().chain([Operation::SetWithLife { key, value, life }.into()])),
             },
             // With version 0 this removes nothing, but tells watchers that the key was set and removed again.
-            None if state.is_changed || self.is_expired && state.is_read => smallvec![Operation::End { key, version }],
-            _ if state.is_read => smallvec![Operation::Check { key, version }],
-            _ => SmallVec::new(),
-        };
+            None if state.is_changed || self.is_expired && state.is_read => ops.push(Operation::End { key, version }.into()),
+            _ => ops.extend(check),
+        }
         // If the lease is gone, the command runs again until the key is gone too. Otherwise a busy key could outlive its lease.
-        operations.extend(state.lease.iter().map(|key| Operation::Present { key }));
-        operations
+        ops.extend(state.lease.iter().map(|key| Op::from(Operation::Present { key })));
+        ops
     }
 
     /// Returns the bytes that the cell adds to a record in this state.
-    pub(crate) fn bytes_in(&self, state: &CellState) -> usize {
-        self.operations_in(state).iter().map(Operation::bytes).sum()
+    pub(crate) fn bytes_in(&self, state: &CellState, encoding: Encoding) -> usize {
+        self.ops_in(state, encoding).iter().map(Op::bytes).sum()
     }
+}
+
+/// How the values of a group are written.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Encoding {
+    /// Whether strings are typed puts too, as heads always are.
+    pub(crate) is_typed: bool,
+    /// See [`TypedPut::shrinks`].
+    pub(crate) shrinks: bool,
+}
+
+/// A large collection that the batch has met.
+#[derive(Debug)]
+pub(crate) struct OpenCollection {
+    /// The cell of the head that first had the id. Its group writes the elements; RENAME brings the new head into that group.
+    pub(crate) cell: usize,
+    /// Whether the id came from the store.
+    pub(crate) is_stored: bool,
+    pub(crate) delta: Delta,
+}
+
+/// What the changes of elements add to a record. Negative if a command has undone those of an earlier one.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct ElementsSize {
+    pub(crate) operations: isize,
+    pub(crate) bytes: isize,
 }
 
 /// The cells of a batch, and their groups.
@@ -90,12 +123,27 @@ impl Cell {
 pub(crate) struct Cells {
     pub(crate) all: Vec<Cell>,
     numbers: HashMap<Key, usize, RandomState>,
+    pub(crate) collections: BTreeMap<u64, OpenCollection>,
     /// Bytes of all records.
     pub(crate) bytes: usize,
     pub(crate) runs: u64,
+    pub(crate) has_level_2: bool,
 }
 
 impl Cells {
+    pub(crate) fn new(level: u32) -> Cells {
+        Cells { has_level_2: level >= 2, ..Cells::default() }
+    }
+
+    /// The longest encoding that a group may get, by which its size is counted.
+    pub(crate) fn encoding(&self) -> Encoding {
+        Encoding { is_typed: self.has_level_2, shrinks: false }
+    }
+
+    fn group_bytes_max(&self) -> usize {
+        if self.has_level_2 { GROUP_BYTES_MAX } else { PLAIN_RECORD_BYTES_MAX }
+    }
+
     pub(crate) fn find(&self, key: &[u8]) -> Option<usize> {
         self.numbers.get(key).copied()
     }
@@ -108,6 +156,9 @@ impl Cells {
         }
         let version = stored.as_ref().map_or(0, |entry| entry.version);
         let state = CellState { entry: stored.filter(|_| !is_expired), ..CellState::default() };
+        if let Some(id @ 1..) = state.entry.as_ref().map(|entry| entry.kind.collection) {
+            self.collections.insert(id, OpenCollection { cell: number, is_stored: true, delta: Delta::default() });
+        }
         self.all.push(Cell { key, version, is_expired, state, is_used: false, run: 0, group: number, group_bytes: 0 });
         number
     }
@@ -122,26 +173,27 @@ impl Cells {
 
     /// Whether further commands fit into the record of a cell's group.
     pub(crate) fn has_capacity(&self, cell: usize) -> bool {
-        self.all[self.group(cell)].group_bytes < GROUP_BYTES_MAX
+        self.all[self.group(cell)].group_bytes < self.group_bytes_max()
     }
 
     /// Merges the groups of the cells that a command `touched` (given with their previous states) and the group of its client's `earlier`
     /// commands. Fails with a shared cell if the record would become too long. A command of any size fits into a group of its own.
-    pub(crate) fn join(&mut self, touched: &[(usize, CellState)], earlier: Option<usize>) -> Result<(), usize> {
+    pub(crate) fn join(&mut self, touched: &[(usize, CellState)], elements: ElementsSize, earlier: Option<usize>) -> Result<(), usize> {
         let cells = || touched.iter().map(|(cell, _)| *cell).chain(earlier);
         let mut groups: SmallVec<[usize; 4]> = cells().map(|cell| self.group(cell)).collect();
         groups.sort_unstable();
         groups.dedup();
         let before: usize = groups.iter().map(|group| self.all[*group].group_bytes).sum();
-        let (mut bytes, mut grows) = (before, groups.len() > 1);
+        let (mut bytes, mut grows) = (before.strict_add_signed(elements.bytes), groups.len() > 1);
+        grows |= elements.bytes > 0 || elements.operations > 0;
         for (cell, old) in touched {
             let cell = &self.all[*cell];
-            let (was, is) = (cell.bytes_in(old), cell.bytes_in(&cell.state));
+            let (was, is) = (cell.bytes_in(old, self.encoding()), cell.bytes_in(&cell.state, self.encoding()));
             bytes = bytes + is - was;
             // A large group that only reads may have more keys than fit into an entry.
             grows |= is > was || cell.state.is_changed && !old.is_changed;
         }
-        if let Some(shared) = cells().find(|cell| self.all[*cell].is_used).filter(|_| grows && bytes > GROUP_BYTES_MAX) {
+        if let Some(shared) = cells().find(|cell| self.all[*cell].is_used).filter(|_| grows && bytes > self.group_bytes_max()) {
             return Err(shared);
         }
         groups.iter().for_each(|group| self.all[*group].group = groups[0]);

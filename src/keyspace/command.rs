@@ -33,6 +33,8 @@ pub(crate) mod flags {
     pub(crate) const LONG: u16 = 1 << 9;
     /// The command checks the client's secret, so it needs no permission.
     pub(crate) const LOGIN: u16 = READ | DIRECT | 1 << 10;
+    /// The command may wait until one of its keys changes. Its function never waits, and replies nil where it would.
+    pub(crate) const BLOCKS: u16 = 1 << 11;
 }
 
 /// Which arguments are keys.
@@ -110,6 +112,7 @@ impl Command {
                 checked?;
             }
         }
+        txn.database = args.database;
         (self.run)(txn, args)
     }
 }

@@ -8,14 +8,18 @@
 //!
 //! `command` defines a row of a command table, `args` the arguments of a call, and `multi` a queued transaction. `cells` holds the keys of
 //! an execution batch, and `cpu_budget` limits how long a transaction or script may run. `session` and `guards` add the conditions of
-//! sessions and leases to a write.
+//! sessions and leases to a write. `collection` is what hashes, lists, sets, sorted sets and streams are made of, `meter` bounds the work
+//! on them, and `database` maps the Redis databases to stored keys.
 
 pub(crate) mod args;
 pub(crate) mod blind;
 pub(crate) mod cells;
+pub(crate) mod collection;
 pub(crate) mod command;
 pub(crate) mod cpu_budget;
+pub(crate) mod database;
 pub(crate) mod guards;
+pub(crate) mod meter;
 pub(crate) mod multi;
 pub(crate) mod overlay;
 pub(crate) mod session;

@@ -1,19 +1,26 @@
 //! The executor's view: the store, overlaid with the changes that the commands of the batch have made so far. It uses optimistic
 //! concurrency: a group's entry takes effect only if every key that was read from the store still has the same version.
 
-use crate::keyspace::blind::{WriteSize, too_many_keys};
-use crate::keyspace::cells::{Cell, CellState, Cells, Key};
-use crate::keyspace::txn::{AtomicWrite, CommandResult, EntryValue, KeyEntry, KeyspaceView, Names, Stop};
+use crate::keyspace::blind::{WriteSize, too_many_keys, too_many_operations};
+use crate::keyspace::cells::{Cell, CellState, Cells, ElementsSize, Key, OpenCollection};
+use crate::keyspace::collection::delta::{Delta, ElementChange};
+use crate::keyspace::collection::elements::{Elements, Origin, stored_len};
+use crate::keyspace::database::key_count;
+use crate::keyspace::meter::Meter;
+use crate::keyspace::snapshot::load_inline;
+use crate::keyspace::txn::{AtomicWrite, CommandResult, EntryValue, Growth, KeyEntry, KeyspaceView, Names, NewValue, Stop};
 use crate::replica::time::LeaderTimeSample;
 use crate::service::fault::FaultKind;
 use crate::service::limits::{
-    DELIVERIES_MAX, MESSAGES_BYTES_MAX, MESSAGES_MAX, NAMES_BYTES_MAX, OPERATIONS_MAX, READ_KEYS_MAX, WORKING_BYTES_MAX, WRITE_BYTES_MAX,
+    BULK_OPERATIONS_MAX, DELIVERIES_MAX, MESSAGES_BYTES_MAX, MESSAGES_MAX, NAMES_BYTES_MAX, OPERATIONS_MAX, READ_KEYS_MAX,
+    WORKING_BYTES_MAX, WRITE_BYTES_MAX,
 };
 use crate::service::pubsub::ChannelMessage;
 use crate::service::reply::{PENDING_VERSION, StoredValue, WriteResult};
-use crate::service::session::SharedState;
+use crate::service::session::{CollectionIds, SharedState};
 use crate::storage::files::record::{Change, Operation};
-use crate::storage::files::reserved::{SESSIONS, lease_in, lease_key};
+use crate::storage::files::reserved::{RECEIPTS, SESSIONS, lease_in, lease_key, split_database};
+use crate::storage::index::store::Store;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -25,6 +32,11 @@ pub(crate) trait KeySource {
 
     /// Returns the first client keys after `after` that start with `prefix`: at most `limit`, and at least one if any exists.
     fn names(&mut self, prefix: &[u8], after: &[u8], limit: usize) -> Vec<Box<[u8]>>;
+
+    /// Returns the store, for collections and databases. A source for feature level 1 needs none.
+    fn store(&self) -> Option<&Store> {
+        None
+    }
 
     /// Returns the number of client keys.
     fn count(&mut self) -> u64;
@@ -66,6 +78,11 @@ pub(crate) struct Overlay<'a, 'b> {
     earlier: Option<usize>,
     /// The cells that this run has used, with their states before it.
     touched: Vec<(usize, CellState)>,
+    /// Its changes of elements in order: the id of the collection, the stored key, and the change that the key had before.
+    replaced: Vec<(u64, Key, Option<ElementChange>)>,
+    elements: ElementsSize,
+    longest_element: usize,
+    meter: Meter,
     anchor: Option<usize>,
     /// Bytes of the values that it has written and not overwritten.
     value_bytes: usize,
@@ -77,8 +94,23 @@ pub(crate) struct Overlay<'a, 'b> {
 impl<'a, 'b> Overlay<'a, 'b> {
     pub(crate) fn new(cells: &'a mut Cells, base: &'a mut Base<'b>, earlier: Option<usize>) -> Overlay<'a, 'b> {
         cells.runs += 1;
-        let (touched, effects) = Default::default();
-        Overlay { cells, base, earlier, touched, anchor: None, value_bytes: 0, message_bytes: 0, deliveries: 0, effects }
+        let (touched, replaced, elements, meter, effects) = Default::default();
+        let (longest_element, value_bytes, message_bytes, deliveries) = (0, 0, 0, 0);
+        Overlay {
+            cells,
+            base,
+            earlier,
+            touched,
+            replaced,
+            elements,
+            longest_element,
+            meter,
+            anchor: None,
+            value_bytes,
+            message_bytes,
+            deliveries,
+            effects,
+        }
     }
 
     /// Finishes the run. Its changes are kept if the command produced a reply, and rolled back otherwise. Fails with the key to wait for if
@@ -104,7 +136,7 @@ impl<'a, 'b> Overlay<'a, 'b> {
         }
         self.effects.cell = self.touched.first().map(|(cell, _)| *cell);
         if self.effects.cell.is_some()
-            && let Err(shared) = self.cells.join(&self.touched, self.earlier)
+            && let Err(shared) = self.cells.join(&self.touched, self.elements, self.earlier)
         {
             self.undo();
             return Err(Arc::clone(&self.cells.all[shared].key));
@@ -134,7 +166,24 @@ impl<'a, 'b> Overlay<'a, 'b> {
 
     fn undo(&mut self) {
         self.touched.drain(..).for_each(|(cell, before)| self.cells.all[cell].state = before);
-        (self.anchor, self.effects) = (None, RunEffects::default());
+        while let Some((id, key, before)) = self.replaced.pop() {
+            self.delta(id).replace(&key, before);
+        }
+        (self.anchor, self.elements, self.effects) = Default::default();
+    }
+
+    fn delta(&mut self, id: u64) -> &mut Delta {
+        &mut self.cells.collections.get_mut(&id).expect("the id came from a head of this batch").delta
+    }
+
+    fn applied(&self) -> &Store {
+        self.base.source.store().expect("a source for feature level 2 has a store")
+    }
+
+    /// Counts the bytes of a value that has replaced another one in memory.
+    fn hold(&mut self, replaced: usize, added: usize) -> Result<(), Stop> {
+        self.value_bytes = self.value_bytes.saturating_sub(replaced) + added;
+        if self.value_bytes > WORKING_BYTES_MAX { Err(Stop::beyond_limit("too many bytes for one transaction; split it")) } else { Ok(()) }
     }
 
     fn check_size(&self) -> Result<(), Stop> {
@@ -142,14 +191,16 @@ impl<'a, 'b> Overlay<'a, 'b> {
         if self.base.can_confirm && !cells().any(Cell::writes) {
             return Ok(());
         }
-        let mut size = WriteSize::default();
+        let (mut size, encoding) = (WriteSize::default(), self.cells.encoding());
         for cell in cells() {
             // A session does not make a write one of several keys, which has a lower limit.
             let is_changed = cell.state.is_changed && !cell.key.starts_with(SESSIONS);
             let changed = is_changed.then(|| cell.key.len() + cell.state.entry.as_ref().map_or(0, KeyEntry::len));
-            size.add(cell.operations().len(), cell.bytes_in(&cell.state), changed);
+            size.add(cell.ops(encoding).len(), cell.bytes_in(&cell.state, encoding), changed);
         }
-        size.check_in_group()
+        let [operations, bytes] = [self.elements.operations, self.elements.bytes].map(|count| count.max(0) as usize);
+        size.add(operations, bytes, (bytes > 0).then_some(self.longest_element.min(bytes)));
+        if self.cells.has_level_2 { size.check_bulk() } else { size.check_in_group() }
     }
 
     fn touch(&mut self, key: &[u8]) -> Result<&mut Cell, Stop> {
@@ -160,6 +211,10 @@ impl<'a, 'b> Overlay<'a, 'b> {
                     return Err(Stop::KeyBusy(key));
                 }
                 let stored = self.base.source.lookup(key)?;
+                // A RENAME was applied during this batch, which has already met the collection under its old name.
+                if stored.as_ref().is_some_and(|entry| self.cells.collections.contains_key(&entry.kind.collection)) {
+                    return Err(Stop::KeyBusy(key.into()));
+                }
                 let is_expired = stored.as_ref().is_some_and(|entry| (1..=self.base.expired_at).contains(&entry.expires_at));
                 self.cells.add(key, stored, is_expired)
             }
@@ -168,7 +223,11 @@ impl<'a, 'b> Overlay<'a, 'b> {
         if std::mem::replace(&mut cell.run, self.cells.runs) != self.cells.runs {
             self.touched.push((number, cell.state.clone()));
         }
-        if self.touched.len() > READ_KEYS_MAX { Err(too_many_keys()) } else { Ok(cell) }
+        match self.touched.len() {
+            keys if self.cells.has_level_2 && keys > BULK_OPERATIONS_MAX => Err(too_many_operations()),
+            keys if !self.cells.has_level_2 && keys > READ_KEYS_MAX => Err(too_many_keys()),
+            _ => Ok(cell),
+        }
     }
 
     fn read(&mut self, key: &[u8]) -> Result<&mut Cell, Stop> {
@@ -188,9 +247,9 @@ impl<'a, 'b> Overlay<'a, 'b> {
         &mut self.cells.all[cell].state
     }
 
-    /// Returns the cells of the groups that this run has joined so far, and whether each key exists now. Changes by other groups are
-    /// ignored, because their entries may still fail.
-    fn presence(&self) -> impl Iterator<Item = (&Cell, bool)> {
+    /// Returns the cells of a database in the groups that this run has joined so far, and whether each key exists now. Changes by other
+    /// groups are ignored, because their entries may still fail.
+    fn presence(&self, database: u8) -> impl Iterator<Item = (&Cell, bool)> {
         let cells = self.touched.iter().map(|(cell, _)| *cell).chain(self.earlier);
         let groups: BTreeSet<usize> = cells.map(|cell| self.cells.group(cell)).collect();
         let own = self
@@ -199,6 +258,7 @@ impl<'a, 'b> Overlay<'a, 'b> {
             .iter()
             .enumerate()
             .filter(move |(number, cell)| !cell.key.is_empty() && groups.contains(&self.cells.group(*number)));
+        let own = own.filter(move |(_, cell)| split_database(&cell.key).is_some_and(|(found, _)| found == database));
         own.map(|(_, cell)| (cell, cell.state.entry.is_some()))
     }
 }
@@ -208,12 +268,70 @@ impl KeyspaceView for Overlay<'_, '_> {
         self.base.now
     }
 
+    fn has_level_2(&self) -> Result<bool, Stop> {
+        Ok(self.cells.has_level_2)
+    }
+
     fn get(&mut self, key: &[u8]) -> Result<Option<KeyEntry>, Stop> {
         Ok(self.read(key)?.state.entry.clone())
     }
 
     fn peek(&mut self, key: &[u8]) -> Result<Option<KeyEntry>, Stop> {
-        self.base.source.lookup(key)
+        match self.cells.find(key).map(|number| &self.cells.all[number]).filter(|cell| cell.state.is_changed) {
+            Some(cell) => Ok(cell.state.entry.clone()),
+            None => self.base.source.lookup(key),
+        }
+    }
+
+    fn head(&mut self, key: &[u8]) -> Result<Option<KeyEntry>, Stop> {
+        let mut head = self.get(key)?;
+        if let Some(entry @ KeyEntry { value: EntryValue::Stored(_), .. }) = &mut head {
+            load_inline(key, entry, |stored| self.base.source.load(stored))?;
+            if let EntryValue::InMemory(bytes) = &entry.value {
+                self.meter.charge(1, bytes.len())?;
+                self.touch(key)?.state.entry = Some(entry.clone());
+            }
+        }
+        Ok(head)
+    }
+
+    fn elements(&self, id: u64) -> Result<Elements<'_>, Stop> {
+        let OpenCollection { cell, is_stored, delta } = &self.cells.collections[&id];
+        let Cell { key, version, .. } = &self.cells.all[*cell];
+        Ok(Elements { id, origin: is_stored.then(|| Origin { store: self.applied(), key, version: *version }), delta })
+    }
+
+    fn create_elements(&mut self, key: &[u8], ids: &CollectionIds) -> Result<u64, Stop> {
+        let is_unused = |id: &u64| *id > 0 && !self.cells.collections.contains_key(id) && stored_len(&self.applied().index(), *id) == 0;
+        let id = std::iter::repeat_with(|| ids.next()).find(is_unused).expect("the sequence has no end");
+        let cell = self.cells.find(key).expect("the command has read the head");
+        self.cells.collections.insert(id, OpenCollection { cell, is_stored: false, delta: Delta::default() });
+        Ok(id)
+    }
+
+    fn put_element(&mut self, id: u64, key: &[u8], value: Option<Vec<u8>>) -> Result<Option<usize>, Stop> {
+        let (change, length_before) = self.elements(id)?.prepare(key, value)?;
+        if change.value.is_none() && length_before.is_none() {
+            return Ok(None);
+        }
+        // An element that is added and removed again needs no operation.
+        let (key, after) = (Arc::clone(&change.stored_key), Some(change).filter(|change| change.is_stored || change.value.is_some()));
+        let bytes = |change: &Option<ElementChange>| change.as_ref().map_or(0, |change| change.op(false).bytes());
+        let (added, before) = (bytes(&after), self.delta(id).replace(&key, after));
+        let replaced = bytes(&before);
+        self.replaced.push((id, key, before));
+        self.elements.operations += isize::from(added > 0) - isize::from(replaced > 0);
+        self.elements.bytes += added as isize - replaced as isize;
+        self.longest_element = self.longest_element.max(added);
+        if self.elements.operations > BULK_OPERATIONS_MAX as isize {
+            return Err(too_many_operations());
+        }
+        // A replaced value stays in memory, for a rollback.
+        self.hold(0, added).map(|()| length_before)
+    }
+
+    fn charge(&mut self, elements: usize, bytes: usize) -> Result<(), Stop> {
+        self.meter.charge(elements, bytes)
     }
 
     fn get_all(&mut self, keys: &[&[u8]]) -> Result<(u64, Vec<Option<KeyEntry>>), Stop> {
@@ -224,28 +342,32 @@ impl KeyspaceView for Overlay<'_, '_> {
         self.base.source.load(stored)
     }
 
-    fn put(&mut self, key: &[u8], value: Option<(Vec<u8>, u64)>) -> Result<(), Stop> {
+    fn put(&mut self, key: &[u8], value: Option<NewValue>) -> Result<(), Stop> {
         // A removal is conditional on the stored version. Removing an absent key changes nothing.
         let state = if value.is_some() { &mut self.touch(key)?.state } else { &mut self.read(key)?.state };
         if value.is_none() && state.entry.is_none() {
             return Ok(());
         }
-        let replaced = state.entry.as_ref().filter(|_| state.is_changed).map_or(0, KeyEntry::len);
-        let added = value.as_ref().map_or(0, |(value, _)| value.len());
+        let replaced = state.entry.as_ref().filter(|_| state.is_changed).map_or(0, |entry| entry.value.len());
+        let (added, growth) = value.as_ref().map_or((0, Growth::Shrinks), |value| (value.bytes.len(), value.growth));
         state.is_changed = true;
-        state.is_timed |= value.as_ref().is_some_and(|(_, expires_at)| *expires_at > 0);
-        state.lease = value.as_ref().and_then(|(_, expires_at)| lease_in(*expires_at)).map(lease_key);
-        state.entry = value.map(|(value, expires_at)| KeyEntry {
+        // A receipt replaces the item that was popped.
+        state.has_grown |= growth == Growth::Grows && !key.starts_with(RECEIPTS);
+        state.has_shrunk |= growth == Growth::Shrinks;
+        state.is_timed |= value.as_ref().is_some_and(|value| value.expires_at > 0);
+        state.lease = value.as_ref().and_then(|value| lease_in(value.expires_at)).map(lease_key);
+        state.entry = value.map(|NewValue { bytes, expires_at, kind, .. }| KeyEntry {
             version: PENDING_VERSION,
             expires_at,
-            value: EntryValue::InMemory(Arc::new(value)),
+            kind,
+            database: 0,
+            value: EntryValue::InMemory(Arc::new(bytes)),
         });
         self.effects.changes = true;
-        self.value_bytes = self.value_bytes.saturating_sub(replaced) + added;
-        if self.value_bytes > WORKING_BYTES_MAX { Err(Stop::beyond_limit("too many bytes for one transaction; split it")) } else { Ok(()) }
+        self.hold(replaced, added)
     }
 
-    fn write(&mut self, AtomicWrite { operations, session, counts, reply }: AtomicWrite<'_>) -> CommandResult<'static> {
+    fn write(&mut self, AtomicWrite { operations, session, counts, reply, .. }: AtomicWrite<'_>) -> CommandResult<'static> {
         assert!(session.is_none(), "blind writes in a session take the direct path");
         let mut existed = 0;
         for (number, operation) in operations.iter().enumerate() {
@@ -265,7 +387,7 @@ impl KeyspaceView for Overlay<'_, '_> {
         }
         for operation in operations {
             match operation.change() {
-                Some(Change::Stored { value, life: expires_at }) => self.put(operation.key(), Some((value.to_vec(), expires_at)))?,
+                Some(Change::Stored { value, life }) => self.put(operation.key(), Some(NewValue::string(value.to_vec(), life)))?,
                 Some(Change::Removed) => self.put(operation.key(), None)?,
                 None => {}
             }
@@ -275,24 +397,26 @@ impl KeyspaceView for Overlay<'_, '_> {
 
     fn names(&mut self, prefix: &[u8], after: &[u8], limit: usize) -> Result<Names, Stop> {
         self.anchor().is_timed = true;
+        let database = split_database(prefix).map_or(0, |(database, _)| database);
         let (mut names, mut last, mut more) = (BTreeSet::<Box<[u8]>>::new(), Box::from(after), true);
         while more && names.len() <= limit && names.iter().map(|name| name.len()).sum::<usize>() < NAMES_BYTES_MAX {
             let page = self.base.source.names(prefix, &last, limit.saturating_add(1));
             more = !page.is_empty();
             last = page.last().cloned().unwrap_or(last);
             names.extend(page);
-            self.presence().filter(|(_, exists)| !exists).for_each(|(cell, _)| _ = names.remove(&*cell.key));
+            self.presence(database).filter(|(_, exists)| !exists).for_each(|(cell, _)| _ = names.remove(&*cell.key));
         }
         let is_next = |key: &[u8]| key.starts_with(prefix) && *key > *after && (!more || *key <= *last);
-        names.extend(self.presence().filter(|(cell, exists)| *exists && is_next(&cell.key)).map(|(cell, _)| Box::from(&*cell.key)));
+        names.extend(self.presence(database).filter(|(cell, exists)| *exists && is_next(&cell.key)).map(|(cell, _)| Box::from(&*cell.key)));
         let more = more || names.len() > limit;
         Ok((names.into_iter().take(limit).collect(), more))
     }
 
-    fn count(&mut self) -> Result<u64, Stop> {
+    fn count(&mut self, database: u8) -> Result<u64, Stop> {
         self.anchor().is_timed = true;
-        let stored = self.base.source.count();
-        Ok(stored.saturating_add_signed(self.presence().map(|(cell, exists)| i64::from(exists) - i64::from(cell.version > 0)).sum()))
+        let stored = if database == 0 { self.base.source.count() } else { key_count(self.applied(), database) };
+        Ok(stored
+            .saturating_add_signed(self.presence(database).map(|(cell, exists)| i64::from(exists) - i64::from(cell.version > 0)).sum()))
     }
 
     fn publish(&mut self, ChannelMessage { channel, payload }: ChannelMessage<'_>, shared: &SharedState) -> Result<usize, Stop> {

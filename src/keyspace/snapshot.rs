@@ -1,8 +1,13 @@
 //! The view for reads: the applied state, read on the client's thread. It looks up locations under a short lock, and the encoder copies the
 //! values later.
 
+use crate::keyspace::cells::Key;
+use crate::keyspace::collection::delta::Delta;
+use crate::keyspace::collection::elements::{Elements, Origin};
+use crate::keyspace::database::{key_count, stored_keys};
+use crate::keyspace::meter::Meter;
 use crate::keyspace::session::SessionWrite;
-use crate::keyspace::txn::{KeyEntry, KeyspaceView, Names, Stop};
+use crate::keyspace::txn::{EntryValue, KeyEntry, KeyspaceView, Names, Stop};
 use crate::replica::event::TransactionReads;
 use crate::replica::outcome::{Outcome, Transacted};
 use crate::replica::time::LeaderTimeSample;
@@ -13,6 +18,8 @@ use crate::service::reply::StoredValue;
 use crate::service::session::SharedState;
 use crate::service::values::Values;
 use crate::storage::files::record::Operation;
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// The applied state, for one command.
 pub(crate) struct SnapshotView<'a> {
@@ -22,11 +29,34 @@ pub(crate) struct SnapshotView<'a> {
     /// What the Raft thread found at the command's position in the log.
     supplied: Option<Outcome>,
     has_looked_up: bool,
+    level: u32,
+    /// `None` until the command opens a collection.
+    opened: Option<Box<Opened>>,
+}
+
+/// The collections that a command has opened.
+#[derive(Default)]
+struct Opened {
+    heads: BTreeMap<Key, Option<KeyEntry>>,
+    /// For each id: the key and version of its head, and an empty delta.
+    large: BTreeMap<u64, (Key, u64, Delta)>,
+    meter: Meter,
 }
 
 impl<'a> SnapshotView<'a> {
-    pub(crate) fn new(values: &'a Values, term: u64, supplied: Option<Outcome>) -> SnapshotView<'a> {
-        SnapshotView { values, term, supplied, has_looked_up: false }
+    pub(crate) fn new(values: &'a Values, term: u64, level: u32, supplied: Option<Outcome>) -> SnapshotView<'a> {
+        SnapshotView { values, term, supplied, has_looked_up: false, level, opened: None }
+    }
+
+    pub(crate) fn has_opened_collections(&self) -> bool {
+        self.opened.is_some()
+    }
+
+    /// Whether the command has seen one state. If it has opened several keys, that holds only if none of them has changed since.
+    pub(crate) fn is_consistent(&self) -> bool {
+        let Some(Opened { heads, .. }) = self.opened.as_deref().filter(|opened| opened.heads.len() > 1) else { return true };
+        let versions: Vec<_> = heads.iter().map(|(key, head)| (&**key, head.as_ref().map_or(0, |head| head.version))).collect();
+        self.values.store.is_unchanged(&versions, None)
     }
 
     /// Allows only one lookup per command, because a second one could see a later state.
@@ -40,7 +70,44 @@ impl KeyspaceView for SnapshotView<'_> {
         self.values.time.moment()
     }
 
+    fn has_level_2(&self) -> Result<bool, Stop> {
+        Ok(self.level >= 2)
+    }
+
+    fn head(&mut self, key: &[u8]) -> Result<Option<KeyEntry>, Stop> {
+        let opened = self.opened.get_or_insert_default();
+        if let Some(head) = opened.heads.get(key) {
+            return Ok(head.clone());
+        }
+        // An earlier `get` may have seen another state.
+        if std::mem::replace(&mut self.has_looked_up, true) && opened.heads.is_empty() {
+            return Err(Stop::NeedsExecutor);
+        }
+        let (key, mut head) = (Key::from(key), self.values.store.lookup(key).map(KeyEntry::from));
+        if let Some(head) = &mut head {
+            load_inline(&key, head, |stored| load(self.values, stored))?;
+            if head.kind.collection > 0 {
+                opened.large.insert(head.kind.collection, (Arc::clone(&key), head.version, Delta::default()));
+            }
+        }
+        opened.meter.charge_direct(1, head.as_ref().filter(|head| head.kind.is_head()).map_or(0, |head| head.value.len()))?;
+        opened.heads.insert(key, head.clone());
+        Ok(head)
+    }
+
+    fn elements(&self, id: u64) -> Result<Elements<'_>, Stop> {
+        let (key, version, delta) = self.opened.as_ref().and_then(|opened| opened.large.get(&id)).expect("the id came from a head");
+        Ok(Elements { id, origin: Some(Origin { store: &self.values.store, key, version: *version }), delta })
+    }
+
+    fn charge(&mut self, elements: usize, bytes: usize) -> Result<(), Stop> {
+        self.opened.get_or_insert_default().meter.charge_direct(elements, bytes)
+    }
+
     fn get(&mut self, key: &[u8]) -> Result<Option<KeyEntry>, Stop> {
+        if self.opened.is_some() {
+            return self.head(key);
+        }
         self.look_up_once()?;
         Ok(match self.supplied.take() {
             None => self.values.store.lookup(key).map(KeyEntry::from),
@@ -68,12 +135,11 @@ impl KeyspaceView for SnapshotView<'_> {
     }
 
     fn names(&mut self, prefix: &[u8], after: &[u8], limit: usize) -> Result<Names, Stop> {
-        let page = self.values.store.scan(prefix, after, limit, NAMES_BYTES_MAX, true);
-        Ok((page.entries.into_iter().map(|(key, _)| key).collect(), page.more))
+        Ok(stored_keys(&self.values.store, prefix, after, limit, NAMES_BYTES_MAX))
     }
 
-    fn count(&mut self) -> Result<u64, Stop> {
-        Ok(self.values.store.keys())
+    fn count(&mut self, database: u8) -> Result<u64, Stop> {
+        Ok(key_count(&self.values.store, database))
     }
 
     fn publish(&mut self, message: ChannelMessage<'_>, shared: &SharedState) -> Result<usize, Stop> {
@@ -85,9 +151,23 @@ impl KeyspaceView for SnapshotView<'_> {
     }
 }
 
-/// Copies a stored value. Corruption aborts the whole transaction.
+/// Brings the value of an inline collection into memory. Does nothing for other keys.
+pub(super) fn load_inline(
+    key: &[u8],
+    entry: &mut KeyEntry,
+    load: impl FnOnce(&StoredValue<'_>) -> Result<Vec<u8>, Stop>,
+) -> Result<(), Stop> {
+    if let (EntryValue::Stored(located), true) = (&entry.value, entry.kind.is_head() && entry.kind.collection == 0) {
+        entry.value = EntryValue::InMemory(Arc::new(load(&StoredValue { key: key.into(), located: located.clone(), range: 0..0 })?));
+    }
+    Ok(())
+}
+
+/// Copies a stored value, or the whole value of a head. Corruption aborts the whole transaction.
 pub(crate) fn load(values: &Values, StoredValue { key, located, range }: &StoredValue<'_>) -> Result<Vec<u8>, Stop> {
     let mut value = Vec::new();
-    values.read(key, located, range.clone(), &mut value).map_err(|error| Stop::Abort(unreadable(&error)))?;
+    let is_head = located.kind().is_head();
+    let read = if is_head { values.read_head(key, located, &mut value) } else { values.read(key, located, range.clone(), &mut value) };
+    read.map_err(|error| Stop::Abort(unreadable(&error)))?;
     Ok(value)
 }

@@ -1,5 +1,7 @@
 //! The keys as a command sees them. [`Txn`] checks permissions and limits on each access, and a [`KeyspaceView`] does the work.
 
+use crate::keyspace::collection::elements::Elements;
+use crate::keyspace::database::with_key;
 use crate::keyspace::guards::guards_of;
 use crate::keyspace::session::SessionWrite;
 use crate::replica::event::TransactionReads;
@@ -10,10 +12,11 @@ use crate::service::fault::Fault;
 use crate::service::limits::{NAMES_BYTES_MAX, READ_KEYS_MAX, REPLY_BYTES_MAX};
 use crate::service::pubsub::ChannelMessage;
 use crate::service::reply::{PENDING_VERSION, Reply, StoredValue, WriteReply};
-use crate::service::session::SharedState;
+use crate::service::session::{CollectionIds, SharedState};
 use crate::service::values::Values;
-use crate::storage::files::record::{Change, MAX_BODY, Operation};
-use crate::storage::files::reserved::{is_reserved, lease_in, lease_key, session_key};
+use crate::storage::files::record::{Change, MAX_BODY, MAX_KEY, Operation};
+use crate::storage::files::reserved::{database_key, is_reserved, lease_in, lease_key, session_key};
+use crate::storage::files::value_type::{ValueKind, ValueType};
 use crate::storage::index::state::Located;
 use apexkv_client::user::Need;
 use std::borrow::Cow;
@@ -22,6 +25,10 @@ use std::sync::Arc;
 
 /// The error for a reserved key.
 pub(crate) const RESERVED: &str = "keys that begin with the bytes ff 'apexkv' 00 belong to the system; choose another key";
+/// The error for a command on a key of another type, with its code.
+pub(crate) const WRONG_TYPE: &str = "WRONGTYPE Operation against a key holding the wrong kind of value";
+const NEEDS_UPGRADE: &str = "collections and databases need feature level 2, and this cluster is at level 1. When all nodes run this \
+                             release, run `apexkv-client upgrade`; after that, 0.1.0 cannot open the data";
 /// The size of a record beyond the value and two copies of the key: two operation headers, and the permission check of its user.
 const RECORD_OVERHEAD: usize = 34 + 128;
 
@@ -32,7 +39,7 @@ pub(crate) enum Stop {
     Error(Fault),
     /// An error reply for the whole transaction or script, which has no effect.
     Abort(Fault),
-    /// An entry in flight uses this key. The transaction runs again after that entry is answered.
+    /// An entry in flight uses this key, or has just changed it. The transaction runs again after that entry is answered.
     KeyBusy(Arc<[u8]>),
     /// Only the overlay view can do this.
     NeedsExecutor,
@@ -63,6 +70,9 @@ pub(crate) struct KeyEntry {
     pub(crate) version: u64,
     /// The expiry field: 0 without a TTL, a leader time, or a lease. Pass it on to keep it; for arithmetic use [`Txn::deadline`].
     pub(crate) expires_at: u64,
+    pub(crate) kind: ValueKind,
+    /// The database in which it was found, to get from its name to its stored key.
+    pub(crate) database: u8,
     pub(crate) value: EntryValue,
 }
 
@@ -72,19 +82,36 @@ pub(crate) enum EntryValue {
     InMemory(Arc<Vec<u8>>),
 }
 
+impl EntryValue {
+    pub(crate) fn len(&self) -> usize {
+        match self {
+            EntryValue::Stored(located) => located.value_bytes as usize,
+            EntryValue::InMemory(bytes) => bytes.len(),
+        }
+    }
+}
+
 impl From<Located> for KeyEntry {
     fn from(located: Located) -> KeyEntry {
-        KeyEntry { version: located.version, expires_at: located.life, value: EntryValue::Stored(located) }
+        KeyEntry {
+            version: located.version,
+            expires_at: located.life,
+            kind: located.kind(),
+            database: 0,
+            value: EntryValue::Stored(located),
+        }
     }
 }
 
 impl KeyEntry {
-    /// Returns the length of the value.
+    /// Fails with WRONGTYPE unless it is a string.
+    pub(crate) fn string(self) -> Result<KeyEntry, Stop> {
+        if self.kind.is_head() { Err(Fault::coded(WRONG_TYPE).into()) } else { Ok(self) }
+    }
+
+    /// Returns the length of the value. A collection counts as an empty value.
     pub(crate) fn len(&self) -> usize {
-        match &self.value {
-            EntryValue::Stored(located) => located.value_bytes as usize,
-            EntryValue::InMemory(bytes) => bytes.len(),
-        }
+        if self.kind.is_head() { 0 } else { self.value.len() }
     }
 
     /// Converts the value into a reply.
@@ -94,10 +121,35 @@ impl KeyEntry {
     }
 
     pub(crate) fn reply_range<'a>(self, key: impl Into<Cow<'a, [u8]>>, range: Range<u32>) -> Reply<'a> {
+        let key = if self.database == 0 { key.into() } else { database_key(self.database, &key.into()).into_owned().into() };
         match self.value {
-            EntryValue::Stored(located) => Reply::Stored(StoredValue { key: key.into(), located, range }),
+            _ if self.kind.is_head() => Reply::bytes(""),
+            EntryValue::Stored(located) => Reply::Stored(StoredValue { key, located, range }),
             EntryValue::InMemory(bytes) => Reply::bytes(&bytes[range.start as usize..range.end as usize]),
         }
+    }
+}
+
+/// What a write does to the amount of stored data. A full disk accepts an entry that shrinks something and grows nothing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Growth {
+    Shrinks,
+    Unchanged,
+    Grows,
+}
+
+/// What a key is set to.
+#[derive(Clone, Debug)]
+pub(crate) struct NewValue {
+    pub(crate) bytes: Vec<u8>,
+    pub(crate) expires_at: u64,
+    pub(crate) kind: ValueKind,
+    pub(crate) growth: Growth,
+}
+
+impl NewValue {
+    pub(crate) fn string(bytes: Vec<u8>, expires_at: u64) -> NewValue {
+        NewValue { bytes, expires_at, kind: ValueKind::default(), growth: Growth::Grows }
     }
 }
 
@@ -110,6 +162,8 @@ pub(crate) struct AtomicWrite<'a> {
     pub(crate) session: Option<SessionWrite>,
     /// Whether the reply needs to know how many of the keys existed.
     pub(crate) counts: bool,
+    /// Whether it moves to the executor if it exceeds the limits of the direct path.
+    pub(crate) is_bulk: bool,
     pub(crate) reply: WriteReply,
 }
 
@@ -117,9 +171,11 @@ pub(crate) struct AtomicWrite<'a> {
 pub(crate) type Names = (Vec<Box<[u8]>>, bool);
 
 /// The state that a command runs against. The methods are documented on [`Txn`]. Calling one that a view does not implement sends the
-/// command to the executor.
+/// command to the executor. All keys are stored keys; see [`Txn::stored_key`].
 pub(crate) trait KeyspaceView {
     fn now(&mut self) -> LeaderTimeSample;
+    /// Whether the cluster has feature level 2.
+    fn has_level_2(&self) -> Result<bool, Stop>;
 
     fn get(&mut self, _key: &[u8]) -> Result<Option<KeyEntry>, Stop> {
         Err(Stop::NeedsExecutor)
@@ -134,7 +190,26 @@ pub(crate) trait KeyspaceView {
     fn load(&self, _stored: &StoredValue<'_>) -> Result<Vec<u8>, Stop> {
         Err(Stop::NeedsExecutor)
     }
-    fn put(&mut self, _key: &[u8], _value: Option<(Vec<u8>, u64)>) -> Result<(), Stop> {
+    fn put(&mut self, _key: &[u8], _value: Option<NewValue>) -> Result<(), Stop> {
+        Err(Stop::NeedsExecutor)
+    }
+    /// Like `get`, but all calls see one state, and the value of an inline collection is in memory.
+    fn head(&mut self, _key: &[u8]) -> Result<Option<KeyEntry>, Stop> {
+        Err(Stop::NeedsExecutor)
+    }
+    /// Returns the elements of a collection whose id came from `head` or `create_elements`.
+    fn elements(&self, _id: u64) -> Result<Elements<'_>, Stop> {
+        Err(Stop::NeedsExecutor)
+    }
+    /// Returns an unused id for the collection with the head `key`.
+    fn create_elements(&mut self, _key: &[u8], _ids: &CollectionIds) -> Result<u64, Stop> {
+        Err(Stop::NeedsExecutor)
+    }
+    /// Sets or removes an element, and returns the length of its previous value. If that is a change, the caller must write the head.
+    fn put_element(&mut self, _id: u64, _key: &[u8], _value: Option<Vec<u8>>) -> Result<Option<usize>, Stop> {
+        Err(Stop::NeedsExecutor)
+    }
+    fn charge(&mut self, _elements: usize, _bytes: usize) -> Result<(), Stop> {
         Err(Stop::NeedsExecutor)
     }
     fn write(&mut self, _write: AtomicWrite<'_>) -> CommandResult<'static> {
@@ -151,7 +226,7 @@ pub(crate) trait KeyspaceView {
     fn names(&mut self, _prefix: &[u8], _after: &[u8], _limit: usize) -> Result<Names, Stop> {
         Err(Stop::NeedsExecutor)
     }
-    fn count(&mut self) -> Result<u64, Stop> {
+    fn count(&mut self, _database: u8) -> Result<u64, Stop> {
         Err(Stop::NeedsExecutor)
     }
     fn publish(&mut self, _message: ChannelMessage<'_>, _shared: &SharedState) -> Result<usize, Stop> {
@@ -170,7 +245,7 @@ pub(crate) trait KeyspaceView {
 
 /// A transaction of one client.
 pub(crate) struct Txn<'t> {
-    view: &'t mut dyn KeyspaceView,
+    pub(super) view: &'t mut dyn KeyspaceView,
     pub(crate) permissions: &'t Permissions,
     pub(crate) shared: &'t SharedState,
     /// Whether the command is part of a MULTI or a script.
@@ -179,11 +254,15 @@ pub(crate) struct Txn<'t> {
     pub(crate) is_system: bool,
     /// The session of the command's write, if it has one.
     pub(crate) session: Option<SessionWrite>,
+    /// The database to which names refer.
+    pub(crate) database: u8,
+    /// Whether the command only runs to see if it would write. Its first change then ends it with [`Stop::NeedsExecutor`].
+    pub(crate) is_probe: bool,
 }
 
 impl<'t> Txn<'t> {
     pub(crate) fn new(view: &'t mut dyn KeyspaceView, permissions: &'t Permissions, shared: &'t SharedState) -> Txn<'t> {
-        Txn { view, permissions, shared, is_nested: false, is_system: false, session: None }
+        Txn { view, permissions, shared, is_nested: false, is_system: false, session: None, database: 0, is_probe: false }
     }
 
     /// Returns this transaction for the commands of a MULTI or a script.
@@ -194,7 +273,47 @@ impl<'t> Txn<'t> {
     /// Returns this transaction with access to the reserved keys. Fails unless the client is an admin.
     pub(crate) fn as_admin(&mut self) -> Result<Txn<'_>, Stop> {
         self.require(Need::Admin)?;
-        Ok(Txn { view: &mut *self.view, permissions: &Permissions::Root, is_system: true, ..*self })
+        Ok(Txn { view: &mut *self.view, permissions: &Permissions::Root, is_system: true, database: 0, ..*self })
+    }
+
+    /// Returns this transaction with its names in another database.
+    pub(crate) fn in_database(&mut self, database: u8) -> Txn<'_> {
+        Txn { view: &mut *self.view, database, ..*self }
+    }
+
+    pub(crate) fn has_level_2(&self) -> Result<bool, Stop> {
+        self.view.has_level_2()
+    }
+
+    pub(crate) fn require_level_2(&self) -> Result<(), Stop> {
+        if self.has_level_2()? { Ok(()) } else { Err(Fault::failed(NEEDS_UPGRADE).into()) }
+    }
+
+    /// Returns the key under which a name of the current database is stored.
+    pub(crate) fn stored_key<'k>(&self, name: &'k [u8]) -> Result<Cow<'k, [u8]>, Stop> {
+        if self.database == 0 {
+            return Ok(name.into());
+        }
+        self.require_level_2()?;
+        let key = database_key(self.database, name);
+        let maximum = MAX_KEY - (key.len() - name.len());
+        if name.len() > maximum {
+            Err(Stop::beyond_limit(format_args!("a key in this database has at most {maximum} bytes")))
+        } else {
+            Ok(key)
+        }
+    }
+
+    /// Counts work on collections against the limits of the command. A [`Collection`](crate::keyspace::collection::Collection) counts its
+    /// own accesses, so call this only for work or memory beyond them.
+    pub(crate) fn charge(&mut self, elements: usize, bytes: usize) -> Result<(), Stop> {
+        self.view.charge(elements, bytes)
+    }
+
+    /// Checks that the command may change a key.
+    pub(super) fn require_write(&self, key: &[u8]) -> Result<(), Stop> {
+        self.require(Need::Write(key))?;
+        if self.is_probe { Err(Stop::NeedsExecutor) } else { Ok(()) }
     }
 
     pub(crate) fn require(&self, need: Need<'_>) -> Result<(), Stop> {
@@ -210,18 +329,37 @@ impl<'t> Txn<'t> {
         self.view.now()
     }
 
+    /// Reads a string. Fails with WRONGTYPE for a collection.
     pub(crate) fn get(&mut self, key: &[u8]) -> Result<Option<KeyEntry>, Stop> {
-        self.require(Need::Read(key))?;
-        self.view.get(key)
+        self.get_any(key)?.map(KeyEntry::string).transpose()
     }
 
-    /// Reads several keys from one state, and returns the log index of that state. Two calls of [`Txn::get`] could see half of a write.
+    /// Reads a key of any type.
+    pub(crate) fn get_any(&mut self, key: &[u8]) -> Result<Option<KeyEntry>, Stop> {
+        self.require(Need::Read(key))?;
+        let entry = self.view.get(&self.stored_key(key)?)?;
+        Ok(entry.map(|entry| KeyEntry { database: self.database, ..entry }))
+    }
+
+    /// Returns the type of a key that [`Txn::names`] has listed. Like the list, it is not a condition of the transaction.
+    pub(crate) fn listed_type(&mut self, key: &[u8]) -> Result<Option<ValueType>, Stop> {
+        self.require(Need::Read(key))?;
+        Ok(self.view.peek(&self.stored_key(key)?)?.map(|entry| entry.kind.value_type))
+    }
+
+    /// Reads several keys of any type from one state, and returns the log index of that state. Two calls of [`Txn::get`] could see half of a write.
     pub(crate) fn get_all(&mut self, keys: &[&[u8]]) -> Result<(u64, Vec<Option<KeyEntry>>), Stop> {
         if keys.len() > READ_KEYS_MAX {
             return Err(format!("one command reads at most {READ_KEYS_MAX} keys here: send several; nothing was done").into());
         }
         keys.iter().try_for_each(|key| self.require(Need::Read(key)))?;
-        self.view.get_all(keys)
+        if self.database == 0 {
+            return self.view.get_all(keys);
+        }
+        let stored: Vec<_> = keys.iter().map(|key| self.stored_key(key)).collect::<Result<_, _>>()?;
+        let (index, mut entries) = self.view.get_all(&stored.iter().map(|key| &**key).collect::<Vec<_>>())?;
+        entries.iter_mut().flatten().for_each(|entry| entry.database = self.database);
+        Ok((index, entries))
     }
 
     /// Returns the leader time at which a key expires, or 0 if it has no TTL. For a leased key, that is the expiry time of its lease.
@@ -248,20 +386,25 @@ impl<'t> Txn<'t> {
     pub(crate) fn advance_session(&mut self, result: &[u8]) -> Result<(), Stop> {
         let Some(session) = self.session else { return Ok(()) };
         let expires_at = self.now().deadline(SessionWrite::ttl_ms(session.id));
-        self.view.put(&session_key(session.id), Some((session.record(result).into_vec(), expires_at)))
+        self.view.put(&session_key(session.id), Some(NewValue::string(session.record(result).into_vec(), expires_at)))
     }
 
     /// Whether a key exists. This needs write permission only: a client that may change a key may also know that it exists.
     pub(crate) fn exists_to_change(&mut self, key: &[u8]) -> Result<bool, Stop> {
         self.require(Need::Write(key))?;
-        Ok(self.view.get(key)?.is_some())
+        Ok(self.view.get(&self.stored_key(key)?)?.is_some())
     }
 
-    /// Returns a copy of the value of `entry`, which belongs to `key`.
+    /// Returns a copy of the value of `entry`, which belongs to `key`. It is empty for a collection.
     pub(crate) fn value(&self, key: &[u8], entry: &KeyEntry) -> Result<Vec<u8>, Stop> {
+        if entry.kind.is_head() { Ok(Vec::new()) } else { self.load(key, entry) }
+    }
+
+    fn load(&self, key: &[u8], entry: &KeyEntry) -> Result<Vec<u8>, Stop> {
         match &entry.value {
             EntryValue::Stored(located) => {
-                self.view.load(&StoredValue { key: key.into(), located: located.clone(), range: 0..located.value_bytes })
+                let key = database_key(entry.database, key);
+                self.view.load(&StoredValue { key, located: located.clone(), range: 0..located.value_bytes })
             }
             EntryValue::InMemory(bytes) => Ok(bytes.to_vec()),
         }
@@ -284,12 +427,41 @@ impl<'t> Txn<'t> {
 
     /// Sets a key. `expires_at` is its expiry field; see [`KeyEntry::expires_at`].
     pub(crate) fn put(&mut self, key: &[u8], value: Vec<u8>, expires_at: u64) -> Result<(), Stop> {
-        self.require(Need::Write(key))?;
-        self.check_value(key, &value)?;
-        self.view.put(key, Some((value, expires_at)))
+        self.put_value(key, NewValue::string(value, expires_at))
     }
 
-    fn check_value(&self, key: &[u8], value: &[u8]) -> Result<(), Stop> {
+    fn put_value(&mut self, key: &[u8], value: NewValue) -> Result<(), Stop> {
+        self.require_write(key)?;
+        if !value.kind.is_head() {
+            self.check_value(key, &value.bytes)?;
+        }
+        self.view.put(&self.stored_key(key)?, Some(value))
+    }
+
+    /// Moves the value of `entry`, of any type, from the key `from` to the key `to` in the current database, and sets its expiry field. The
+    /// two keys may be the same. The elements of a large collection stay where they are.
+    pub(crate) fn move_value(&mut self, (from, entry): (&[u8], &KeyEntry), to: &[u8], expires_at: u64) -> Result<(), Stop> {
+        let value = NewValue { kind: entry.kind, ..NewValue::string(self.load(from, entry)?, expires_at) };
+        if (entry.database, from) != (self.database, to) {
+            // Fail before the first change.
+            self.stored_key(to)?;
+            self.in_database(entry.database).remove(from)?;
+        }
+        self.put_value(to, value)
+    }
+
+    /// Like [`Txn::move_value`] for two different keys, but keeps the original. Heads never share an id, so elements are copied.
+    pub(crate) fn copy_value(&mut self, (from, entry): (&[u8], &KeyEntry), to: &[u8]) -> Result<(), Stop> {
+        let KeyEntry { kind, expires_at, .. } = *entry;
+        if kind.collection == 0 {
+            return self.put_value(to, NewValue { kind, ..NewValue::string(self.load(from, entry)?, expires_at) });
+        }
+        let source = &mut self.in_database(entry.database);
+        let elements = source.open(from, kind.value_type)?.range(source, 0..u64::MAX)?;
+        self.create(to, kind.value_type)?.expiring_at(expires_at).put_all(self, &elements)
+    }
+
+    pub(super) fn check_value(&self, key: &[u8], value: &[u8]) -> Result<(), Stop> {
         if value.len() > self.value_bytes_max(key) {
             return Err(Stop::beyond_limit("a value is longer than this server allows (--max-value-bytes)"));
         }
@@ -297,25 +469,33 @@ impl<'t> Txn<'t> {
     }
 
     pub(crate) fn remove(&mut self, key: &[u8]) -> Result<(), Stop> {
-        self.require(Need::Write(key))?;
-        self.view.put(key, None)
+        self.require_write(key)?;
+        self.view.put(&self.stored_key(key)?, None)
     }
 
     /// Writes as the last step of a command. If the command has read nothing, the write goes straight to the log, and its conditions are
     /// checked when it is applied.
     pub(crate) fn write(&mut self, operations: &[Operation<'_>], reply: WriteReply) -> CommandResult<'static> {
-        self.require_operations(operations)?;
-        self.view.write(AtomicWrite { operations, session: self.session, counts: false, reply })
+        self.submit(AtomicWrite { operations, session: self.session, counts: false, is_bulk: false, reply })
     }
 
-    /// Like [`Txn::write`], but also tells `reply` how many of the keys existed.
-    pub(crate) fn write_and_count(&mut self, operations: &[Operation<'_>], reply: WriteReply) -> CommandResult<'static> {
-        self.require_operations(operations)?;
-        self.view.write(AtomicWrite { operations, session: self.session, counts: true, reply })
+    /// Like [`Txn::write`], with the higher limits of the executor. If `counts`, it tells `reply` how many of the keys existed.
+    pub(crate) fn write_bulk(&mut self, operations: &[Operation<'_>], counts: bool, reply: WriteReply) -> CommandResult<'static> {
+        self.submit(AtomicWrite { operations, session: None, counts, is_bulk: true, reply })
+    }
+
+    fn submit(&mut self, write: AtomicWrite<'_>) -> CommandResult<'static> {
+        self.require_operations(write.operations)?;
+        if self.database == 0 {
+            return self.view.write(write);
+        }
+        let keys: Vec<_> = write.operations.iter().map(|operation| self.stored_key(operation.key())).collect::<Result<_, _>>()?;
+        let operations: Vec<_> = write.operations.iter().zip(&keys).map(|(operation, key)| with_key(*operation, key)).collect();
+        self.view.write(AtomicWrite { operations: &operations, ..write })
     }
 
     /// Writes, and reads keys immediately before or after the write. The caller must check the read permissions. The command runs twice:
-    /// the first run proposes the entry, and the second receives its outcome.
+    /// the first run proposes the entry, and the second receives its outcome. Only for database 0.
     pub(crate) fn write_and_read(&mut self, operations: &[Operation<'_>], looks: TransactionReads) -> Result<Transacted, Stop> {
         self.require_operations(operations)?;
         let mut done = self.view.write_and_read(operations, self.session, looks)?;
@@ -335,7 +515,7 @@ impl<'t> Txn<'t> {
                 self.require(Need::Read(operation.key()))?;
             }
             let Some(change) = operation.change() else { continue };
-            self.require(Need::Write(operation.key()))?;
+            self.require_write(operation.key())?;
             // Arguments built by a script have not passed the parser's length check.
             if let (true, Change::Stored { value, .. }) = (self.is_nested, change) {
                 self.check_value(operation.key(), value)?;
@@ -348,7 +528,12 @@ impl<'t> Txn<'t> {
     /// condition of the transaction, so other keys may appear before it commits.
     pub(crate) fn names(&mut self, prefix: &[u8], after: &[u8], limit: usize) -> Result<Names, Stop> {
         self.require(Need::ReadAll(prefix))?;
-        self.view.names(prefix, after, limit)
+        if self.database == 0 {
+            return if is_reserved(prefix) { Ok(Names::default()) } else { self.view.names(prefix, after, limit) };
+        }
+        let (stored_prefix, after) = (self.stored_key(prefix)?, self.stored_key(after)?);
+        let (keys, more) = self.view.names(&stored_prefix, &after, limit)?;
+        Ok((keys.iter().map(|key| key[stored_prefix.len() - prefix.len()..].into()).collect(), more))
     }
 
     /// Returns all keys that start with `prefix` and pass `filter`. Returns `None` if they do not fit into one reply, or once `is_late`.
@@ -376,7 +561,8 @@ impl<'t> Txn<'t> {
     /// Returns the number of keys. The result is not a condition of the transaction.
     pub(crate) fn count(&mut self) -> Result<u64, Stop> {
         self.require(Need::User)?;
-        self.view.count()
+        self.stored_key(&[])?;
+        self.view.count(self.database)
     }
 
     /// Sends a message once the transaction has taken effect, and returns the number of subscribers.
@@ -390,7 +576,7 @@ impl<'t> Txn<'t> {
     /// Whether a key has not been written, removed or expired since the state with the log index `since`.
     pub(crate) fn is_unchanged(&mut self, key: &[u8], since: u64) -> Result<bool, Stop> {
         self.require(Need::Read(key))?;
-        self.view.is_unchanged(key, since)
+        self.view.is_unchanged(&self.stored_key(key)?, since)
     }
 
     /// Has the command run again after its changes have taken effect. Only the reply of the last run is sent.

@@ -7,26 +7,42 @@ use std::time::Duration;
 
 // Limits for one command, transaction or script.
 
-/// Operations in its log entry: one per key, or two for a key that is read and then set with a TTL. The format allows 4,096; the rest are
+/// Operations in its log entry at feature level 1, and on the direct path: one per key, or two for a key that is read and then set with a TTL. The format allows 4,096; the rest are
 /// for the permission checks of the users whose commands share the entry.
 pub(crate) const OPERATIONS_MAX: usize = 4_000;
 pub(crate) const USERS_PER_ENTRY_MAX: usize = MAX_OPERATIONS - OPERATIONS_MAX;
 /// Bytes of keys and values, if it changes several keys. Reading one of the values verifies the CRC of the whole record.
 pub(crate) const WRITE_BYTES_MAX: usize = 4 << 20;
+/// The same two limits in the executor from feature level 2 on, where a read verifies only its own value. An element counts as one
+/// operation, and a key that is read and set as two. The bytes do not include the longest value.
+pub(crate) const BULK_OPERATIONS_MAX: usize = 65_000;
+pub(crate) const BULK_BYTES_MAX: usize = 16 << 20;
 /// Bytes of values that it may hold in memory while it runs.
 pub(crate) const WORKING_BYTES_MAX: usize = 3 * MAX_BODY;
-/// Keys that it may read if it changes nothing.
+/// Keys that it may look up at once, which holds the index lock. At feature level 1, also all keys that it may read.
 pub(crate) const READ_KEYS_MAX: usize = 10_000;
+/// Accesses to elements of collections. A reply is built in memory, with about 100 bytes for each.
+pub(crate) const ELEMENT_ACCESSES_MAX: usize = 1 << 21;
+/// A read that visits more elements or copies more bytes than this runs in the executor, so that a client's thread holds little memory.
+pub(crate) const DIRECT_READ_ELEMENTS_MAX: usize = 8 << 10;
+pub(crate) const DIRECT_READ_BYTES_MAX: usize = 1 << 20;
 /// CPU time. No other transaction or script runs meanwhile, and a drain waits slightly longer than this.
 pub(crate) const CPU_TIME_MAX: Duration = Duration::from_millis(500);
 /// Bytes of a reply with several values.
 pub(crate) const REPLY_BYTES_MAX: usize = TXN_ANSWER_BYTES;
 /// Messages that it may publish, their bytes, and (for several messages) their total deliveries, which the executor thread performs.
-pub(crate) const MESSAGES_MAX: usize = 4_000;
+pub(crate) const MESSAGES_MAX: usize = BULK_OPERATIONS_MAX;
 pub(crate) const MESSAGES_BYTES_MAX: usize = WRITE_BYTES_MAX;
-pub(crate) const DELIVERIES_MAX: usize = 10_000;
+pub(crate) const DELIVERIES_MAX: usize = 100_000;
 /// Timeout of commands that need many entries, like FLUSHDB.
 pub(crate) const LONG_TIMEOUT_MS: u32 = 60_000;
+
+// Collections.
+
+/// A collection of up to this size is stored in its head, and rewritten as a whole by each change.
+pub(crate) const INLINE_COLLECTION_BYTES_MAX: usize = 2 << 10;
+/// The keys of elements are in memory, so commands shorten long names to a prefix and a digest.
+pub(crate) const ELEMENT_KEY_BYTES_MAX: usize = 1 << 10;
 
 // Requests of the Redis protocol.
 
@@ -36,7 +52,7 @@ pub(crate) const LINE_BYTES_MAX: usize = 64 << 10;
 /// A request may be this much longer than the longest value.
 pub(crate) const REQUEST_EXTRA_BYTES: usize = 16 << 20;
 /// Commands and bytes that a connection queues between MULTI and EXEC.
-pub(crate) const QUEUED_COMMANDS_MAX: usize = 10_000;
+pub(crate) const QUEUED_COMMANDS_MAX: usize = BULK_OPERATIONS_MAX;
 pub(crate) const QUEUED_BYTES_MAX: usize = 32 << 20;
 /// Keys that a connection watches, and their bytes if there are several.
 pub(crate) const WATCHED_KEYS_MAX: usize = 2_000;

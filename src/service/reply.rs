@@ -19,13 +19,23 @@ pub(crate) enum Reply<'a> {
     /// A short status line, like `OK`.
     Simple(Cow<'static, str>),
     Int(i64),
+    /// A string in RESP2, and so in most scripts.
     Double(f64),
+    /// A double that scripts get as a number. Only the embedding API has it.
+    LuaNumber(f64),
     Bool(bool),
     Bytes(Cow<'a, [u8]>),
     /// Human-readable text.
     Verbatim(String),
     Array(Vec<Reply<'a>>),
+    /// An array in RESP2.
+    Set(Vec<Reply<'a>>),
+    /// A flat array in RESP2.
     Map(Vec<(Reply<'a>, Reply<'a>)>),
+    /// An array of pairs in RESP3 and a flat array in RESP2, like members with their scores.
+    Pairs(Vec<(Reply<'a>, Reply<'a>)>),
+    /// A map in RESP3 and an array of pairs in RESP2, like the streams of XREAD.
+    Keyed(Vec<(Reply<'a>, Reply<'a>)>),
     /// An out-of-band message, as for a subscriber.
     Push(Vec<Reply<'a>>),
     /// A value that the encoder copies or streams from the store.
@@ -99,6 +109,17 @@ impl<'a> Reply<'a> {
         Reply::Int(count as i64)
     }
 
+    /// Adds up `size` over the replies that it contains directly.
+    fn sum(&self, size: fn(&Self) -> usize) -> usize {
+        match self {
+            Reply::Array(items) | Reply::Set(items) | Reply::Push(items) | Reply::Tagged(_, items) => items.iter().map(size).sum(),
+            Reply::Map(pairs) | Reply::Pairs(pairs) | Reply::Keyed(pairs) => {
+                pairs.iter().map(|(name, value)| size(name) + size(value)).sum()
+            }
+            _ => 0,
+        }
+    }
+
     /// Returns its approximate memory usage, not counting stored values.
     pub(crate) fn memory(&self) -> usize {
         let heap = match self {
@@ -106,20 +127,14 @@ impl<'a> Reply<'a> {
             Reply::Verbatim(text) => text.len(),
             Reply::Bytes(bytes) => bytes.len(),
             Reply::Encoded(bytes) => bytes.len(),
-            Reply::Array(items) | Reply::Push(items) | Reply::Tagged(_, items) => items.iter().map(Reply::memory).sum(),
-            Reply::Map(pairs) => pairs.iter().map(|(name, value)| name.memory() + value.memory()).sum(),
-            _ => 0,
+            _ => self.sum(Reply::memory),
         };
         size_of::<Reply<'_>>() + heap
     }
 
     /// Returns the total length of its stored values.
     pub(crate) fn stored_bytes(&self) -> usize {
-        match self {
-            Reply::Stored(stored) => stored.range.len(),
-            Reply::Array(items) | Reply::Tagged(_, items) => items.iter().map(Reply::stored_bytes).sum(),
-            _ => 0,
-        }
+        if let Reply::Stored(stored) = self { stored.range.len() } else { self.sum(Reply::stored_bytes) }
     }
 
     /// Converts to a reply that borrows nothing. `load` reads each stored value.
@@ -132,16 +147,17 @@ impl<'a> Reply<'a> {
             Reply::Simple(text) => Reply::Simple(text),
             Reply::Int(number) => Reply::Int(number),
             Reply::Double(number) => Reply::Double(number),
+            Reply::LuaNumber(number) => Reply::LuaNumber(number),
             Reply::Bool(truth) => Reply::Bool(truth),
             Reply::Bytes(bytes) => Reply::Bytes(bytes.into_owned().into()),
             Reply::Verbatim(text) => Reply::Verbatim(text),
             Reply::Array(items) => Reply::Array(all(items)?),
+            Reply::Set(items) => Reply::Set(all(items)?),
             Reply::Push(items) => Reply::Push(all(items)?),
             Reply::Tagged(status, items) => Reply::Tagged(status, all(items)?),
-            Reply::Map(pairs) => {
-                let pair = |(name, value): (Reply<'a>, Reply<'a>)| Ok((name.into_owned(load)?, value.into_owned(load)?));
-                Reply::Map(pairs.into_iter().map(pair).collect::<Result<_, E>>()?)
-            }
+            Reply::Map(pairs) => Reply::Map(owned_pairs(pairs, load)?),
+            Reply::Pairs(pairs) => Reply::Pairs(owned_pairs(pairs, load)?),
+            Reply::Keyed(pairs) => Reply::Keyed(owned_pairs(pairs, load)?),
             Reply::Stored(stored) => Reply::Bytes(load(stored)?.into()),
             Reply::Version(version) => Reply::Version(version),
             Reply::Encoded(bytes) => Reply::Encoded(bytes),
@@ -157,6 +173,13 @@ impl<'a> Reply<'a> {
             _ => {}
         }
     }
+}
+
+fn owned_pairs<'a, E>(
+    pairs: Vec<(Reply<'a>, Reply<'a>)>,
+    load: &mut dyn FnMut(StoredValue<'a>) -> Result<Vec<u8>, E>,
+) -> Result<Vec<(Reply<'static>, Reply<'static>)>, E> {
+    pairs.into_iter().map(|(name, value)| Ok((name.into_owned(load)?, value.into_owned(load)?))).collect()
 }
 
 impl From<Fault> for Reply<'_> {

@@ -9,6 +9,7 @@ use crate::service::script_cache::ScriptCache;
 use crate::service::users::caller::Caller;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 /// The two ends of a client's connection.
 #[derive(Clone, Copy, Debug)]
@@ -34,4 +35,22 @@ pub(crate) struct SharedState {
     pub(crate) channels: Arc<Channels>,
     pub(crate) scripts: Arc<ScriptCache>,
     pub(crate) cursors: Cursors,
+    pub(crate) collection_ids: CollectionIds,
+}
+
+/// Ids for large collections. They count up from a random number, so the ids of entries that earlier leaders have left in the log do not
+/// come up again.
+#[derive(Debug)]
+pub(crate) struct CollectionIds(pub(crate) AtomicU64);
+
+impl Default for CollectionIds {
+    fn default() -> CollectionIds {
+        CollectionIds(rand::random::<u64>().into())
+    }
+}
+
+impl CollectionIds {
+    pub(crate) fn next(&self) -> u64 {
+        self.0.fetch_add(1, Relaxed)
+    }
 }

@@ -30,6 +30,11 @@ impl Values {
         self.store.read_part(key, located, range, out).inspect_err(|error| (self.on_damage)(error))
     }
 
+    /// Appends the value of a collection's head to `out`.
+    pub(crate) fn read_head(&self, key: &[u8], located: &Located, out: &mut Vec<u8>) -> Result<()> {
+        self.store.read_head(key, located, out).inspect_err(|error| (self.on_damage)(error))
+    }
+
     /// Verifies the CRC of a value, so that `range` can be copied later.
     pub(crate) fn check(&self, key: &[u8], located: &Located, range: Range<u32>) -> Result<Checked> {
         self.store.check_part(key, located, range).inspect_err(|error| (self.on_damage)(error))

@@ -2,6 +2,7 @@
 
 use crate::commands::errors::error_line;
 use crate::commands::lua::library::reply_table;
+use crate::commands::numbers::double_text;
 use crate::service::fault::Fault;
 use crate::service::limits::{REPLY_BYTES_MAX, SCRIPT_DEPTH_MAX, SCRIPT_VALUES_MAX};
 use crate::service::reply::Reply;
@@ -54,20 +55,38 @@ pub(super) fn to_lua(lua: &Lua, reply: Reply<'_>, resp3: bool) -> mlua::Result<L
         Reply::Version(_) => reply_table(lua, "ok", b"OK"),
         Reply::Error(fault) => reply_table(lua, "err", error_line(&fault).as_bytes()),
         Reply::Int(number) => Ok(LuaValue::Integer(number)),
-        Reply::Double(number) => Ok(LuaValue::Number(number)),
+        Reply::LuaNumber(number) => Ok(LuaValue::Number(number)),
+        Reply::Double(number) if resp3 => Ok(LuaValue::Table(lua.create_table_from([("double", number)])?)),
+        Reply::Double(number) => Ok(LuaValue::String(lua.create_string(double_text(number))?)),
+        Reply::Set(items) if resp3 => keyed_table(lua, "set", items.into_iter().map(|item| (item, Reply::Bool(true)))),
+        Reply::Map(pairs) | Reply::Keyed(pairs) if resp3 => keyed_table(lua, "map", pairs.into_iter()),
         Reply::Bytes(bytes) => Ok(LuaValue::String(lua.create_string(bytes)?)),
         Reply::Encoded(bytes) => Ok(LuaValue::String(lua.create_string(bytes)?)),
         Reply::Verbatim(text) => Ok(LuaValue::String(lua.create_string(text)?)),
-        Reply::Array(items) | Reply::Push(items) | Reply::Tagged(_, items) => {
+        Reply::Array(items) | Reply::Set(items) | Reply::Push(items) | Reply::Tagged(_, items) => {
             let list = lua.create_table_with_capacity(items.len(), 0)?;
             for (number, item) in (1..).zip(items) {
                 list.raw_set(number, to_lua(lua, item, resp3)?)?;
             }
             Ok(LuaValue::Table(list))
         }
-        Reply::Map(pairs) => to_lua(lua, Reply::Array(pairs.into_iter().flat_map(|(name, value)| [name, value]).collect()), resp3),
+        Reply::Map(pairs) | Reply::Pairs(pairs) if !resp3 => {
+            to_lua(lua, Reply::Array(pairs.into_iter().flat_map(|(name, value)| [name, value]).collect()), resp3)
+        }
+        Reply::Map(pairs) | Reply::Pairs(pairs) | Reply::Keyed(pairs) => {
+            to_lua(lua, Reply::Array(pairs.into_iter().map(|(name, value)| Reply::Array(vec![name, value])).collect()), resp3)
+        }
         Reply::Stored(stored) => unreachable!("a script gets detached replies, not {stored:?}"),
     }
+}
+
+/// Converts a RESP3 map or set to a table whose only field, `kind`, holds the pairs.
+fn keyed_table<'a>(lua: &Lua, kind: &str, pairs: impl Iterator<Item = (Reply<'a>, Reply<'a>)>) -> mlua::Result<LuaValue> {
+    let table = lua.create_table()?;
+    for (name, value) in pairs {
+        table.raw_set(to_lua(lua, name, true)?, to_lua(lua, value, true)?)?;
+    }
+    Ok(LuaValue::Table(lua.create_table_from([(kind, table)])?))
 }
 
 /// Converts the result of a script to a reply, within the limits on its size.

@@ -108,7 +108,7 @@ fn decode_and_encode(
     let (requests, used, pause) = decode(protocol, input, context);
     let (mut rest, permissions) = (&requests[..], context.caller.permissions());
     while let Some(write) = rest.iter().position(|request| request.has(BLIND)) {
-        let batch = WriteBatch::build(context.shared, &rest[write..], &permissions);
+        let batch = WriteBatch::build(context.shared, 1, &rest[write..], &permissions);
         rest = &rest[write + batch.inspect(|batch| inspect(&batch.records)).map_or(1, |batch| batch.requests.len())..];
     }
     (requests.len() + usize::from(matches!(pause, Pause::Local | Pause::Last(..))), used, pause)

@@ -99,7 +99,8 @@ impl<C: Clone> Evaluator<C> {
     ) -> Option<ExecutionBatch> {
         // With term 0 every group becomes an entry, since the caller has no ReadIndex. No removal can follow the highest index, so versions
         // alone decide an entry.
-        let (start, mut finished) = (BatchStart { term: 0, applied: u64::MAX, time: *moment, expired_at: moment.time }, Vec::new());
+        let (start, mut finished) =
+            (BatchStart { term: 0, applied: u64::MAX, time: *moment, expired_at: moment.time, level: 1 }, Vec::new());
         self.scheduler.set_now(now);
         let BatchEntries { requests, records, timed, timeout_ms, permissions, .. } =
             self.scheduler.run(&mut Adapter(source), start, &self.shared, &mut finished)?;

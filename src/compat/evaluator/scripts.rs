@@ -53,11 +53,11 @@ fn reply_of(value: Value) -> Reply<'static> {
         Value::Text(text) => Reply::Simple(text),
         Value::Error(text) => Fault::coded(text).into(),
         Value::Number(number) => Reply::Int(number),
-        Value::Double(number) => Reply::Double(number),
+        Value::Double(number) => Reply::LuaNumber(number),
         Value::Truth(truth) => Reply::Bool(truth),
         Value::Bytes(bytes) | Value::Encoded(bytes) => Reply::Bytes(bytes.into()),
         Value::List(values) => Reply::Array(values.into_iter().map(reply_of).collect()),
-        Value::Map(pairs) => Reply::Map(pairs.into_iter().map(|(name, value)| (reply_of(name), reply_of(value))).collect()),
+        Value::Map(pairs) => Reply::Array(pairs.into_iter().flat_map(|(name, value)| [name, value]).map(reply_of).collect()),
         Value::Publishing(value, _) => reply_of(*value),
     }
 }
@@ -69,13 +69,15 @@ fn value_of(reply: Reply<'_>) -> Value {
         Reply::Simple(text) => Value::Text(text),
         Reply::Error(fault) => Value::Error(error_line(&fault).into_owned()),
         Reply::Int(number) => Value::Number(number),
-        Reply::Double(number) => Value::Double(number),
+        Reply::Double(number) | Reply::LuaNumber(number) => Value::Double(number),
         Reply::Bool(truth) => Value::Truth(truth),
         Reply::Bytes(bytes) => Value::Bytes(bytes.into_owned()),
         Reply::Verbatim(text) => Value::Bytes(text.into_bytes()),
         Reply::Encoded(bytes) => Value::Encoded(bytes),
-        Reply::Array(items) | Reply::Push(items) => Value::List(items.into_iter().map(value_of).collect()),
-        Reply::Map(pairs) => Value::Map(pairs.into_iter().map(|(name, value)| (value_of(name), value_of(value))).collect()),
+        Reply::Array(items) | Reply::Set(items) | Reply::Push(items) => Value::List(items.into_iter().map(value_of).collect()),
+        Reply::Map(pairs) | Reply::Pairs(pairs) | Reply::Keyed(pairs) => {
+            Value::Map(pairs.into_iter().map(|(name, value)| (value_of(name), value_of(value))).collect())
+        }
         Reply::Silent | Reply::Stored(_) | Reply::Version(_) | Reply::Tagged(..) => unreachable!("no script returns {reply:?}"),
     }
 }

@@ -6,6 +6,7 @@ use crate::keyspace::overlay;
 use crate::keyspace::txn::{EntryValue, KeyEntry, Stop};
 use crate::service::fault::Fault;
 use crate::service::reply;
+use crate::storage::files::value_type::ValueKind;
 use std::sync::Arc;
 
 /// The applied state, as a batch reads it.
@@ -38,7 +39,7 @@ impl overlay::KeySource for Adapter<'_> {
     fn lookup(&mut self, key: &[u8]) -> Result<Option<KeyEntry>, Stop> {
         let Some(Stored { version, state }) = self.0.look(key) else { return Ok(None) };
         let State { value, life: expires_at } = state.map_err(|reason| Stop::Abort(Fault::failed(reason)))?;
-        Ok(Some(KeyEntry { version, expires_at, value: EntryValue::InMemory(Arc::new(value)) }))
+        Ok(Some(KeyEntry { version, expires_at, kind: ValueKind::default(), database: 0, value: EntryValue::InMemory(Arc::new(value)) }))
     }
 
     fn load(&self, _: &reply::StoredValue<'_>) -> Result<Vec<u8>, Stop> {

@@ -55,10 +55,11 @@ fn update<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let (key, impossible) = (&args[KEY], |why: ComputeError| Fault::failed(why.to_string()));
     txn.require(Need::Write(key))?;
     in_session(txn, args).check_session()?;
-    let entry = txn.get(key)?;
+    let operation = UpdateOp::parse(&args[VALUE])?;
+    let entry = if let UpdateOp::Expire(..) = operation { txn.get_any(key)? } else { txn.get(key)? };
     let current = || entry.as_ref().map(|entry| txn.value(key, entry)).transpose();
-    let mut expires_at = entry.as_ref().map_or(0, |entry| entry.expires_at);
-    let (value, number) = match UpdateOp::parse(&args[VALUE])? {
+    let expires_at = entry.as_ref().map_or(0, |entry| entry.expires_at);
+    let (value, number) = match operation {
         UpdateOp::Add(by) => {
             let number = current()?.map_or(Some(0), |digits| parse_integer(&digits)).ok_or_else(|| impossible(ComputeError::Number))?;
             let sum = number.checked_add(by).ok_or_else(|| impossible(ComputeError::Sum(number, by)))?;
@@ -72,19 +73,28 @@ fn update<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
         }
         UpdateOp::Set(bytes) => (bytes.to_vec(), None),
         UpdateOp::Expire(ttl, holds) => {
-            let (Some(value), Some(entry)) = (current()?, &entry) else { return Ok(Reply::Nil) };
-            expires_at = if ttl == 0 { 0 } else { txn.now().deadline(ttl) };
+            let Some(entry) = &entry else { return Ok(Reply::Nil) };
+            let expires_at = if ttl == 0 { 0 } else { txn.now().deadline(ttl) };
             let [current, new] = [txn.deadline(entry)?, expires_at].map(|at| if at == 0 { u64::MAX } else { at });
             if !holds(current, new) {
                 return Ok(Reply::Tagged(Status::Conflict, vec![Reply::Version(entry.version)]));
             }
-            (value, None)
+            if entry.len() > txn.value_bytes_max(key) {
+                return Err(impossible(ComputeError::Length(entry.len(), txn.value_bytes_max(key))).into());
+            }
+            txn.move_value((key, entry), key, expires_at)?;
+            return finish(txn, None);
         }
     };
     if value.len() > txn.value_bytes_max(key) {
         return Err(impossible(ComputeError::Length(value.len(), txn.value_bytes_max(key))).into());
     }
     txn.put(key, value, expires_at)?;
+    finish(txn, number)
+}
+
+/// Records the result in the session, and builds the reply.
+fn finish(txn: &mut Txn<'_>, number: Option<i64>) -> CommandResult<'static> {
     txn.advance_session(number.map(i64::to_le_bytes).as_slice().as_flattened())?;
     Ok(Reply::Tagged(Status::Ok, [Reply::Version(PENDING_VERSION)].into_iter().chain(number.map(Reply::Int)).collect()))
 }

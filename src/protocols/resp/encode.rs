@@ -1,6 +1,7 @@
 //! Encodes replies in RESP2 or RESP3.
 
 use crate::commands::errors::error_line;
+use crate::commands::numbers::double_text;
 use crate::service::fault::FaultKind;
 use crate::service::format::{ReplyFormat, ReplyWriter};
 use crate::service::reply::Reply;
@@ -48,9 +49,8 @@ fn put(out: &mut ReplyWriter<'_>, resp3: bool, reply: &Reply<'_>) {
         Reply::Int(number) => head(bytes, b':', *number),
         Reply::Bool(truth) if resp3 => line(bytes, b'#', if *truth { b"t" } else { b"f" }),
         Reply::Bool(truth) => head(bytes, b':', (*truth).into()),
-        Reply::Double(number) => {
-            // The shortest text that reads back as this number, or `inf`, `-inf` or `nan`.
-            let text = if number.is_nan() { "nan".to_owned() } else { number.to_string() };
+        Reply::Double(number) | Reply::LuaNumber(number) => {
+            let text = double_text(*number);
             if resp3 { line(bytes, b',', text.as_bytes()) } else { bulk(bytes, text.as_bytes()) }
         }
         Reply::Bytes(value) => bulk(bytes, value),
@@ -61,14 +61,26 @@ fn put(out: &mut ReplyWriter<'_>, resp3: bool, reply: &Reply<'_>) {
             out.stored(stored);
             out.bytes.extend_from_slice(b"\r\n");
         }
-        Reply::Array(items) | Reply::Push(items) | Reply::Tagged(_, items) => {
-            head(bytes, if resp3 && matches!(reply, Reply::Push(_)) { b'>' } else { b'*' }, items.len() as i64);
+        Reply::Array(items) | Reply::Set(items) | Reply::Push(items) | Reply::Tagged(_, items) => {
+            let kind = match reply {
+                Reply::Set(_) if resp3 => b'~',
+                Reply::Push(_) if resp3 => b'>',
+                _ => b'*',
+            };
+            head(bytes, kind, items.len() as i64);
             items.iter().for_each(|item| put(out, resp3, item));
         }
-        Reply::Map(pairs) => {
-            let (kind, parts) = if resp3 { (b'%', 1) } else { (b'*', 2) };
-            head(bytes, kind, (parts * pairs.len()) as i64);
-            pairs.iter().flat_map(|(name, value)| [name, value]).for_each(|item| put(out, resp3, item));
+        Reply::Map(pairs) | Reply::Pairs(pairs) | Reply::Keyed(pairs) => {
+            let is_nested = matches!((reply, resp3), (Reply::Pairs(_), true) | (Reply::Keyed(_), false));
+            let kind = if resp3 && !is_nested { b'%' } else { b'*' };
+            head(bytes, kind, (pairs.len() * if resp3 || is_nested { 1 } else { 2 }) as i64);
+            for (name, value) in pairs {
+                if is_nested {
+                    head(out.bytes, b'*', 2);
+                }
+                put(out, resp3, name);
+                put(out, resp3, value);
+            }
         }
         Reply::Encoded(encoded) => bytes.extend_from_slice(encoded),
     }

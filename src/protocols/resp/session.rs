@@ -172,7 +172,7 @@ fn config(_: &mut RespState, _: &Context<'_>, args: &Args<'_>) -> CommandResult<
 fn command(state: &mut RespState, _: &Context<'_>, args: &Args<'_>) -> CommandResult<'static> {
     match (&*args.option(1), args.len()) {
         ("", _) => Ok(Reply::Array(Vec::new())),
-        ("COUNT", 2) => Ok(Reply::count(TABLE.len() + commands::TABLE.len())),
+        ("COUNT", 2) => Ok(Reply::count(TABLE.len() + commands::all().count())),
         // After an error, redis-cli uses its built-in help. After an empty list it would have none.
         ("DOCS", 2) => Err("this server has no documentation of its commands; see docs/redis.md".into()),
         ("DOCS", _) => Ok(Reply::Map(Vec::new())),

@@ -316,7 +316,7 @@ impl World {
         let Some(process) = &mut member.process else { return false };
         let (term, shared) = (process.read_queue.serving(), &self.frontend.shared);
         let overdue = process.read_queue.overdue().filter(|(of_term, _)| *of_term == time.term).map_or(0, |(_, overdue)| overdue);
-        let start = BatchStart { term, applied: process.store.applied(), time, expired_at: time.time.max(overdue) };
+        let start = BatchStart { term, applied: process.store.applied(), time, expired_at: time.time.max(overdue), level: 1 };
         let on_corruption = Arc::new(move |error: &_| assert!(is_corrupt, "{node} cannot read a value: {error}"));
         let mut source = StoreSource(Values::new(Arc::clone(&process.store), Arc::clone(&shared.time), on_corruption));
         let scheduler = &mut process.coordination.scheduler;

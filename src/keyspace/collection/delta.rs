@@ -1,0 +1,132 @@
+//! The changes that an execution batch has made to the elements of one large collection, in key order.
+//!
+//! Each change knows the rank that its key has among the stored elements, and its *weight*: +1 if it adds an element, -1 if it removes one.
+//! So the rank of a key is its stored rank plus the weight of the changes before it.
+
+use crate::keyspace::cells::Key;
+use crate::storage::files::record::{Op, Operation, TypedPut};
+use crate::storage::files::value_type::ValueKind;
+use std::cell::OnceCell;
+use std::sync::Arc;
+
+/// A block with this many changes is split in two.
+const BLOCK_MAX: usize = if cfg!(test) { 4 } else { 128 };
+
+/// The state of one element, where it differs from the store.
+#[derive(Clone, Debug)]
+pub(crate) struct ElementChange {
+    pub(crate) stored_key: Key,
+    /// The number of stored elements with lesser keys.
+    pub(super) stored_rank: u64,
+    pub(crate) is_stored: bool,
+    /// `None` if the element is removed.
+    pub(crate) value: Option<Arc<Vec<u8>>>,
+}
+
+impl ElementChange {
+    fn weight(&self) -> i64 {
+        i64::from(self.value.is_some()) - i64::from(self.is_stored)
+    }
+
+    /// The number of elements up to and including this one, given the weight of the changes before it.
+    fn end_rank(&self, weight_before: i64) -> u64 {
+        self.stored_rank.strict_add_signed(weight_before) + u64::from(self.value.is_some())
+    }
+
+    pub(crate) fn op(&self, shrinks: bool) -> Op<'_> {
+        let key = &self.stored_key;
+        match &self.value {
+            Some(value) => Op::Typed(TypedPut { key, value, expires_at: 0, kind: ValueKind::default(), shrinks }),
+            None => Operation::Remove { key }.into(),
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+struct Block {
+    /// Never empty.
+    changes: Vec<ElementChange>,
+    weight: i64,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Delta {
+    blocks: Vec<Block>,
+    weight: i64,
+    /// The number of stored elements, once it was needed.
+    pub(super) stored_len: OnceCell<u64>,
+}
+
+impl Delta {
+    /// Returns the block in which a key belongs, and the result of a binary search in it.
+    fn find(&self, stored_key: &[u8]) -> (usize, Result<usize, usize>) {
+        let block = self.blocks.partition_point(|block| *block.changes[0].stored_key <= *stored_key).saturating_sub(1);
+        (
+            block,
+            self.blocks.get(block).map_or(Err(0), |block| block.changes.binary_search_by(|change| (*change.stored_key).cmp(stored_key))),
+        )
+    }
+
+    pub(super) fn get(&self, stored_key: &[u8]) -> Option<&ElementChange> {
+        let (block, position) = self.find(stored_key);
+        position.ok().map(|position| &self.blocks[block].changes[position])
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &ElementChange> {
+        self.blocks.iter().flat_map(|block| &block.changes)
+    }
+
+    pub(super) fn weight(&self) -> i64 {
+        self.weight
+    }
+
+    /// The weight of the changes with lesser keys.
+    pub(super) fn weight_before(&self, stored_key: &[u8]) -> i64 {
+        let (block, Ok(position) | Err(position)) = self.find(stored_key);
+        let own = self.blocks.get(block).map_or(0, |block| block.changes[..position].iter().map(ElementChange::weight).sum());
+        own + self.blocks[..block].iter().map(|block| block.weight).sum::<i64>()
+    }
+
+    /// Returns what follows the first `rank` elements: the stored rank at which to continue, and the remaining changes.
+    pub(super) fn seek(&self, rank: u64) -> (u64, impl Iterator<Item = &ElementChange>) {
+        let (mut blocks, mut weight) = (&self.blocks[..], 0);
+        while let [block, rest @ ..] = blocks
+            && block.changes.last().is_some_and(|last| last.end_rank(weight + block.weight - last.weight()) <= rank)
+        {
+            (blocks, weight) = (rest, weight + block.weight);
+        }
+        let mut changes = blocks.iter().flat_map(|block| &block.changes).peekable();
+        while let Some(change) = changes.next_if(|change| change.end_rank(weight) <= rank) {
+            weight += change.weight();
+        }
+        (rank.strict_add_signed(-weight), changes)
+    }
+
+    /// Sets the change of a key, or drops it. Returns the previous one.
+    pub(crate) fn replace(&mut self, stored_key: &[u8], change: Option<ElementChange>) -> Option<ElementChange> {
+        let ((number, position), added) = (self.find(stored_key), change.as_ref().map_or(0, ElementChange::weight));
+        if self.blocks.is_empty() {
+            self.blocks.push(Block::default());
+        }
+        let block = &mut self.blocks[number];
+        let before = match (position, change) {
+            (Ok(position), Some(change)) => Some(std::mem::replace(&mut block.changes[position], change)),
+            (Ok(position), None) => Some(block.changes.remove(position)),
+            (Err(position), change) => {
+                change.into_iter().for_each(|change| block.changes.insert(position, change));
+                None
+            }
+        };
+        let difference = added - before.as_ref().map_or(0, ElementChange::weight);
+        (block.weight, self.weight) = (block.weight + difference, self.weight + difference);
+        if block.changes.len() >= BLOCK_MAX {
+            let changes = block.changes.split_off(BLOCK_MAX / 2);
+            let weight = changes.iter().map(ElementChange::weight).sum();
+            block.weight -= weight;
+            self.blocks.insert(number + 1, Block { changes, weight });
+        } else if block.changes.is_empty() {
+            self.blocks.remove(number);
+        }
+        before
+    }
+}

@@ -1,0 +1,112 @@
+//! Reads the elements of a large collection: those in the index, corrected by a [`Delta`].
+//!
+//! **Each access to the index checks, under the same lock, that the head which named the id still has its version.** Entries are applied
+//! while a command runs, and the ranks in a delta hold only for that version.
+
+use crate::keyspace::cells::Key;
+use crate::keyspace::collection::Element;
+use crate::keyspace::collection::delta::{Delta, ElementChange};
+use crate::keyspace::txn::{EntryValue, Stop};
+use crate::storage::files::reserved::element_prefix;
+use crate::storage::index::guard::IndexGuard;
+use crate::storage::index::store::Store;
+use std::sync::Arc;
+
+/// The number of elements that are taken from the index while its lock is held once.
+const ELEMENTS_PER_LOCK: usize = 512;
+
+/// The stored head from which a command has learnt the id of a collection.
+#[derive(Clone, Copy)]
+pub(crate) struct Origin<'a> {
+    pub(crate) store: &'a Store,
+    pub(crate) key: &'a Key,
+    pub(crate) version: u64,
+}
+
+pub(crate) struct Elements<'a> {
+    pub(crate) id: u64,
+    /// `None` if the id is new, and so has no stored elements.
+    pub(crate) origin: Option<Origin<'a>>,
+    pub(crate) delta: &'a Delta,
+}
+
+/// Returns the number of stored elements of a collection with keys less than `stored_key`.
+fn stored_rank(index: &IndexGuard<'_>, id: u64, stored_key: &[u8]) -> u64 {
+    index.rank(stored_key) - index.rank(&element_prefix(id))
+}
+
+/// Returns the number of stored elements of a collection.
+pub(crate) fn stored_len(index: &IndexGuard<'_>, id: u64) -> u64 {
+    stored_rank(index, id, &[&element_prefix(id)[..], &[u8::MAX]].concat())
+}
+
+impl Elements<'_> {
+    /// Reads the index, or returns the default if nothing is stored. If the head has changed, the command must run again.
+    fn read<T: Default>(&self, read: impl FnOnce(&IndexGuard<'_>) -> T) -> Result<T, Stop> {
+        let Some(Origin { store, key, version }) = self.origin else { return Ok(T::default()) };
+        let index = store.index();
+        if index.version(key) == version { Ok(read(&index)) } else { Err(Stop::KeyBusy(Arc::clone(key))) }
+    }
+
+    fn stored_key(&self, key: &[u8]) -> Vec<u8> {
+        [&element_prefix(self.id), key].concat()
+    }
+
+    pub(super) fn len(&self) -> Result<u64, Stop> {
+        let stored = match self.delta.stored_len.get() {
+            Some(stored) => *stored,
+            None => self.read(|index| stored_len(index, self.id)).map(|stored| *self.delta.stored_len.get_or_init(|| stored))?,
+        };
+        Ok(stored.strict_add_signed(self.delta.weight()))
+    }
+
+    pub(super) fn get(&self, key: &[u8]) -> Result<Option<Element>, Stop> {
+        let stored_key = self.stored_key(key);
+        let value = match self.delta.get(&stored_key) {
+            Some(change) => change.value.clone().map(EntryValue::InMemory),
+            None => self.read(|index| index.lookup(&stored_key))?.map(EntryValue::Stored),
+        };
+        Ok(value.map(|value| Element { stored_key, value }))
+    }
+
+    pub(super) fn rank(&self, key: &[u8]) -> Result<u64, Stop> {
+        let stored_key = self.stored_key(key);
+        Ok(self.read(|index| stored_rank(index, self.id, &stored_key))?.strict_add_signed(self.delta.weight_before(&stored_key)))
+    }
+
+    /// Returns `count` elements from rank `first` on. They must exist.
+    pub(super) fn range(&self, first: u64, count: usize) -> Result<Vec<Element>, Stop> {
+        let mut found = Vec::with_capacity(count);
+        let (mut next_stored, changes) = self.delta.seek(if count > 0 { first } else { 0 });
+        let mut changes = changes.peekable();
+        while found.len() < count {
+            if let Some(change) = changes.next_if(|change| change.stored_rank == next_stored) {
+                let element = |value| Element { stored_key: change.stored_key.to_vec(), value: EntryValue::InMemory(value) };
+                found.extend(change.value.clone().map(element));
+                next_stored += u64::from(change.is_stored);
+                continue;
+            }
+            let unchanged = changes.peek().map_or(u64::MAX, |change| change.stored_rank - next_stored);
+            let (size, before) = (unchanged.min((count - found.len()).min(ELEMENTS_PER_LOCK) as u64), found.len());
+            self.read(|index| {
+                let start = index.rank(&element_prefix(self.id)) + next_stored;
+                let stored = index.range(start..start + size);
+                found.extend(stored.map(|entry| Element { stored_key: entry.key().to_vec(), value: EntryValue::Stored(entry.pin()) }));
+            })?;
+            assert_eq!((found.len() - before) as u64, size, "collection {} has the elements that it has counted", self.id);
+            next_stored += size;
+        }
+        Ok(found)
+    }
+
+    /// Prepares the change that gives an element this value. Also returns the length of its present value, if it exists.
+    pub(crate) fn prepare(&self, key: &[u8], value: Option<Vec<u8>>) -> Result<(ElementChange, Option<usize>), Stop> {
+        let (stored_key, value) = (self.stored_key(key), value.map(Arc::new));
+        if let Some(change) = self.delta.get(&stored_key) {
+            return Ok((ElementChange { value, ..change.clone() }, change.value.as_ref().map(|value| value.len())));
+        }
+        let length = |index: &IndexGuard<'_>| index.lookup(&stored_key).map(|located| located.value_bytes as usize);
+        let (stored_rank, length) = self.read(|index| (stored_rank(index, self.id, &stored_key), length(index)))?;
+        Ok((ElementChange { stored_key: stored_key.into(), stored_rank, is_stored: length.is_some(), value }, length))
+    }
+}

@@ -1,0 +1,335 @@
+//! Collections. Hashes, lists, sets, sorted sets and streams are all the same thing here: an ordered map from byte strings to byte strings,
+//! with access by key and by *rank* (position in key order). The commands of each type choose the keys.
+//!
+//! A collection has a *head* under its name. A small one is stored inline, in the head's value. A large one has an id, and a reserved key
+//! for each element. Every change rewrites the head, so the head's version is the version of the whole collection, and it is the only
+//! condition that an entry needs.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `inline` | the format of a small collection |
+//! | `elements` | reads a large collection: the index, corrected by a delta |
+//! | `delta` | the changes that an execution batch has made to a large collection |
+
+pub(crate) mod delta;
+pub(crate) mod elements;
+mod inline;
+
+use crate::keyspace::collection::inline::Inline;
+use crate::keyspace::command::check_key;
+use crate::keyspace::txn::{EntryValue, Growth, KeyEntry, NewValue, Stop, Txn, WRONG_TYPE};
+use crate::service::fault::Fault;
+use crate::service::limits::{ELEMENT_KEY_BYTES_MAX, INLINE_COLLECTION_BYTES_MAX};
+use crate::service::reply::{Reply, StoredValue};
+use crate::storage::files::reserved::{IdKey, element_prefix};
+use crate::storage::files::value_type::{ValueKind, ValueType};
+use apexkv_client::user::Need;
+use std::borrow::Cow;
+use std::ops::Range;
+use std::sync::Arc;
+
+/// A [`Cursor`] first reads this many elements, since many scans end early, and then doubles the number up to the maximum.
+const FIRST_PAGE: u64 = 16;
+const PAGE_MAX: u64 = 512;
+/// [`Collection::remove_ranges`] removes at least this many elements one by one before it considers copying the others.
+const REMOVALS_BEFORE_COPYING: u64 = 4_096;
+
+/// An element of a collection. Its value is read only on demand.
+#[derive(Clone, Debug)]
+pub(crate) struct Element {
+    /// The key with its [`element_prefix`].
+    stored_key: Vec<u8>,
+    value: EntryValue,
+}
+
+impl Element {
+    fn inline((key, value): (&[u8], &[u8])) -> Element {
+        Element { stored_key: [&element_prefix(0), key].concat(), value: EntryValue::InMemory(Arc::new(value.to_vec())) }
+    }
+
+    pub(crate) fn key(&self) -> &[u8] {
+        &self.stored_key[size_of::<IdKey>()..]
+    }
+
+    /// Returns the length of the value.
+    pub(crate) fn len(&self) -> usize {
+        self.value.len()
+    }
+
+    /// Returns a copy of the value.
+    pub(crate) fn value(&self, txn: &mut Txn<'_>) -> Result<Vec<u8>, Stop> {
+        txn.charge(0, self.len())?;
+        match &self.value {
+            _ if self.len() == 0 => Ok(Vec::new()),
+            EntryValue::InMemory(bytes) => Ok(bytes.to_vec()),
+            EntryValue::Stored(located) => {
+                txn.view.load(&StoredValue { key: self.stored_key[..].into(), located: located.clone(), range: 0..located.value_bytes })
+            }
+        }
+    }
+
+    /// Converts the value into a reply, without reading it.
+    pub(crate) fn reply(self) -> Reply<'static> {
+        match self.value {
+            EntryValue::InMemory(bytes) => Reply::Bytes(Arc::unwrap_or_clone(bytes).into()),
+            EntryValue::Stored(located) => {
+                Reply::Stored(StoredValue { key: self.stored_key.into(), range: 0..located.value_bytes, located })
+            }
+        }
+    }
+}
+
+/// How a collection is stored at the moment.
+enum Form {
+    /// Also for a collection that does not exist.
+    Inline(Arc<Vec<u8>>),
+    Large(u64),
+}
+
+/// A handle to a collection, which need not exist: it exists while it has elements. All state is in the transaction, so several handles to
+/// one collection see each other's changes.
+///
+/// The key of an element has at most [`ELEMENT_KEY_BYTES_MAX`] bytes, and does not begin with the byte 255.
+#[derive(Clone, Debug)]
+pub(crate) struct Collection<'a> {
+    name: &'a [u8],
+    stored_key: Cow<'a, [u8]>,
+    value_type: ValueType,
+    /// Kept here, so that a collection that is empty in the middle of a command keeps its TTL.
+    expires_at: u64,
+}
+
+impl Txn<'_> {
+    /// Opens a collection. Fails with WRONGTYPE if the key holds another type.
+    pub(crate) fn open<'a>(&mut self, name: &'a [u8], value_type: ValueType) -> Result<Collection<'a>, Stop> {
+        let (stored_key, head) = self.head(name)?;
+        if head.as_ref().is_some_and(|head| head.kind.value_type != value_type) {
+            return Err(Fault::coded(WRONG_TYPE).into());
+        }
+        Ok(Collection { name, stored_key, value_type, expires_at: head.map_or(0, |head| head.expires_at) })
+    }
+
+    /// Removes whatever the key holds, and opens an empty collection without a TTL. This is a change, so read all inputs first.
+    pub(crate) fn create<'a>(&mut self, name: &'a [u8], value_type: ValueType) -> Result<Collection<'a>, Stop> {
+        self.require_level_2()?;
+        check_key(name, &self.shared.limits)?;
+        self.remove(name)?;
+        Ok(Collection { name, stored_key: self.stored_key(name)?, value_type, expires_at: 0 })
+    }
+
+    /// Returns the type of a key, from the same state in which [`Txn::open`] finds collections.
+    pub(crate) fn type_of(&mut self, name: &[u8]) -> Result<Option<ValueType>, Stop> {
+        Ok(self.head(name)?.1.map(|head| head.kind.value_type))
+    }
+
+    fn head<'a>(&mut self, name: &'a [u8]) -> Result<(Cow<'a, [u8]>, Option<KeyEntry>), Stop> {
+        self.require_level_2()?;
+        check_key(name, &self.shared.limits)?;
+        self.require(Need::Read(name))?;
+        let stored_key = self.stored_key(name)?;
+        let head = self.view.head(&stored_key)?;
+        Ok((stored_key, head))
+    }
+}
+
+impl Collection<'_> {
+    /// Sets the expiry field that its head gets with the next change.
+    pub(super) fn expiring_at(self, expires_at: u64) -> Self {
+        Collection { expires_at, ..self }
+    }
+
+    fn form(&self, txn: &mut Txn<'_>) -> Result<Form, Stop> {
+        Ok(match txn.view.head(&self.stored_key)?.filter(|head| head.kind.value_type == self.value_type) {
+            Some(KeyEntry { kind: ValueKind { collection: id @ 1.., .. }, .. }) => Form::Large(id),
+            Some(KeyEntry { value: EntryValue::InMemory(bytes), .. }) => Form::Inline(bytes),
+            Some(_) => unreachable!("a view loads the value of an inline head"),
+            None => Form::Inline(Arc::default()),
+        })
+    }
+
+    /// Returns the number of elements.
+    pub(crate) fn len(&self, txn: &mut Txn<'_>) -> Result<u64, Stop> {
+        match self.form(txn)? {
+            Form::Inline(bytes) => Ok(Inline(&bytes).iter().count() as u64),
+            Form::Large(id) => txn.view.elements(id)?.len(),
+        }
+    }
+
+    pub(crate) fn exists(&self, txn: &mut Txn<'_>) -> Result<bool, Stop> {
+        Ok(!matches!(self.form(txn)?, Form::Inline(bytes) if bytes.is_empty()))
+    }
+
+    pub(crate) fn get(&self, txn: &mut Txn<'_>, key: &[u8]) -> Result<Option<Element>, Stop> {
+        txn.charge(1, 0)?;
+        match self.form(txn)? {
+            Form::Inline(bytes) => Ok(Inline(&bytes).iter().find(|(found, _)| *found == key).map(Element::inline)),
+            Form::Large(id) => txn.view.elements(id)?.get(key),
+        }
+    }
+
+    /// Returns the number of elements whose keys are less than `key`.
+    pub(crate) fn rank(&self, txn: &mut Txn<'_>, key: &[u8]) -> Result<u64, Stop> {
+        txn.charge(1, 0)?;
+        match self.form(txn)? {
+            Form::Inline(bytes) => Ok(Inline(&bytes).iter().filter(|(found, _)| *found < key).count() as u64),
+            Form::Large(id) => txn.view.elements(id)?.rank(key),
+        }
+    }
+
+    /// Returns the ranks of the elements whose keys start with `prefix`.
+    pub(crate) fn ranks(&self, txn: &mut Txn<'_>, prefix: &[u8]) -> Result<Range<u64>, Stop> {
+        let end = match prefix.iter().rposition(|byte| *byte < u8::MAX) {
+            Some(last) => self.rank(txn, &[&prefix[..last], &[prefix[last] + 1]].concat())?,
+            None => self.len(txn)?,
+        };
+        Ok(self.rank(txn, prefix)?..end)
+    }
+
+    /// Returns the element with this rank.
+    pub(crate) fn select(&self, txn: &mut Txn<'_>, rank: u64) -> Result<Option<Element>, Stop> {
+        Ok(self.range(txn, rank..rank.saturating_add(1))?.pop())
+    }
+
+    /// Returns the elements with these ranks, as far as they exist. For a scan that may end early, use [`Collection::cursor`].
+    pub(crate) fn range(&self, txn: &mut Txn<'_>, ranks: Range<u64>) -> Result<Vec<Element>, Stop> {
+        let count = |len: u64| ranks.end.min(len).saturating_sub(ranks.start) as usize;
+        match self.form(txn)? {
+            Form::Inline(bytes) => {
+                let mut all: Vec<_> = Inline(&bytes).iter().collect();
+                all.sort_unstable();
+                let count = count(all.len() as u64);
+                txn.charge(count, 0)?;
+                Ok(all.into_iter().skip(ranks.start as usize).take(count).map(Element::inline).collect())
+            }
+            Form::Large(id) => {
+                let count = count(txn.view.elements(id)?.len()?);
+                txn.charge(count, 0)?;
+                txn.view.elements(id)?.range(ranks.start, count)
+            }
+        }
+    }
+
+    /// Visits the elements with these ranks, which must exist, from the last if `is_reversed`. The collection must not change meanwhile.
+    pub(crate) fn cursor(&self, ranks: Range<u64>, is_reversed: bool) -> Cursor<'_> {
+        Cursor { collection: self, ranks, is_reversed, page: Vec::new(), page_size: FIRST_PAGE }
+    }
+
+    /// Returns all elements in the order in which they were added, or `None` if the collection is large and has no such order.
+    pub(crate) fn inline_elements(&self, txn: &mut Txn<'_>) -> Result<Option<Vec<Element>>, Stop> {
+        let Form::Inline(bytes) = self.form(txn)? else { return Ok(None) };
+        let elements: Vec<Element> = Inline(&bytes).iter().map(Element::inline).collect();
+        txn.charge(elements.len(), 0)?;
+        Ok(Some(elements))
+    }
+
+    /// Adds an element or replaces its value. Returns whether it is new.
+    pub(crate) fn put(&self, txn: &mut Txn<'_>, key: &[u8], value: Vec<u8>) -> Result<bool, Stop> {
+        assert!(key.len() <= ELEMENT_KEY_BYTES_MAX && key.first() < Some(&u8::MAX), "commands choose valid keys for elements");
+        txn.check_value(self.name, &value)?;
+        Ok(!self.change(txn, key, Some(value))?)
+    }
+
+    /// Removes an element, and returns whether it existed.
+    pub(crate) fn remove(&self, txn: &mut Txn<'_>, key: &[u8]) -> Result<bool, Stop> {
+        self.change(txn, key, None)
+    }
+
+    /// Removes all elements, in constant time. If the command adds some again, the TTL is kept.
+    pub(crate) fn clear(&self, txn: &mut Txn<'_>) -> Result<(), Stop> {
+        txn.require_write(self.name)?;
+        txn.view.put(&self.stored_key, None)
+    }
+
+    /// Removes the elements with ranks in these disjoint, ascending ranges. If they are most of a large collection, it copies the others
+    /// to a new one instead.
+    pub(crate) fn remove_ranges(&self, txn: &mut Txn<'_>, ranges: &[Range<u64>]) -> Result<(), Stop> {
+        let len = self.len(txn)?;
+        let removed: u64 = ranges.iter().map(|ranks| ranks.end.min(len).saturating_sub(ranks.start)).sum();
+        let copies = is_copying_cheaper(removed, len - removed);
+        let starts = [0].into_iter().chain(ranges.iter().map(|ranks| ranks.end.max(ranks.start)));
+        let others = starts.zip(ranges.iter().map(|ranks| ranks.start).chain([len])).map(|(start, end)| start..end);
+        let mut elements = Vec::new();
+        for ranks in if copies { others.collect() } else { ranges.to_vec() } {
+            elements.extend(self.range(txn, ranks)?);
+        }
+        if copies {
+            self.clear(txn)?;
+            return self.put_all(txn, &elements);
+        }
+        elements.iter().try_for_each(|element| self.remove(txn, element.key()).map(drop))
+    }
+
+    /// Adds copies of these elements.
+    pub(crate) fn put_all(&self, txn: &mut Txn<'_>, elements: &[Element]) -> Result<(), Stop> {
+        elements.iter().try_for_each(|element| element.value(txn).and_then(|value| self.put(txn, element.key(), value)).map(drop))
+    }
+
+    /// Sets or removes an element, and returns whether it existed.
+    fn change(&self, txn: &mut Txn<'_>, key: &[u8], value: Option<Vec<u8>>) -> Result<bool, Stop> {
+        txn.require_write(self.name)?;
+        txn.charge(1, 0)?;
+        let after = value.as_ref().map(Vec::len);
+        let (before, id, bytes) = match self.form(txn)? {
+            Form::Large(id) => (txn.view.put_element(id, key, value)?, id, Vec::new()),
+            Form::Inline(bytes) => {
+                let (inline, value) = (Inline(&bytes), value.as_deref());
+                let before = inline.iter().find(|(found, _)| *found == key).map(|(_, value)| value.len());
+                match inline.with(key, value, INLINE_COLLECTION_BYTES_MAX) {
+                    Some(bytes) => (before, 0, bytes),
+                    None => (before, self.enlarge(txn, inline, key, value)?, Vec::new()),
+                }
+            }
+        };
+        let growth = match (before, after) {
+            (None, None) => return Ok(false),
+            (_, None) => Growth::Shrinks,
+            _ if after > before => Growth::Grows,
+            _ => Growth::Unchanged,
+        };
+        let is_empty = after.is_none() && if id == 0 { bytes.is_empty() } else { txn.view.elements(id)?.len()? == 0 };
+        let head = NewValue { bytes, expires_at: self.expires_at, kind: ValueKind { value_type: self.value_type, collection: id }, growth };
+        txn.view.put(&self.stored_key, (!is_empty).then_some(head))?;
+        Ok(before.is_some())
+    }
+
+    /// Writes the elements of an inline collection, with one change, under a new id. Returns that id.
+    fn enlarge(&self, txn: &mut Txn<'_>, inline: Inline<'_>, key: &[u8], value: Option<&[u8]>) -> Result<u64, Stop> {
+        let id = txn.view.create_elements(&self.stored_key, &txn.shared.collection_ids)?;
+        for (key, value) in inline.iter().map(|(key, value)| (key, Some(value))).chain([(key, value)]) {
+            txn.view.put_element(id, key, value.map(<[u8]>::to_vec))?;
+        }
+        Ok(id)
+    }
+}
+
+/// Whether it is less work to copy the `kept` elements to a new collection than to remove the others one by one.
+pub(crate) fn is_copying_cheaper(removed: u64, kept: u64) -> bool {
+    removed > 0 && kept == 0 || removed > kept.max(REMOVALS_BEFORE_COPYING)
+}
+
+/// Reads a range of elements page by page.
+pub(crate) struct Cursor<'a> {
+    collection: &'a Collection<'a>,
+    /// The ranks that have not been read yet.
+    ranks: Range<u64>,
+    is_reversed: bool,
+    /// The next element is the last one.
+    page: Vec<Element>,
+    page_size: u64,
+}
+
+impl Cursor<'_> {
+    pub(crate) fn next(&mut self, txn: &mut Txn<'_>) -> Result<Option<Element>, Stop> {
+        if self.page.is_empty() && !self.ranks.is_empty() {
+            let Range { start, end } = self.ranks;
+            let size = self.page_size.min(end - start);
+            let (page, rest) =
+                if self.is_reversed { (end - size..end, start..end - size) } else { (start..start + size, start + size..end) };
+            (self.page, self.ranks, self.page_size) = (self.collection.range(txn, page)?, rest, PAGE_MAX.min(2 * self.page_size));
+            if !self.is_reversed {
+                self.page.reverse();
+            }
+        }
+        Ok(self.page.pop())
+    }
+}

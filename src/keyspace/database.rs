@@ -1,0 +1,48 @@
+//! The 16 Redis databases. A key of database 0 is stored under its name, so that every protocol sees it; the others get a reserved prefix.
+//! [`Txn`](crate::keyspace::txn::Txn) translates, so commands use names and views use stored keys.
+
+use crate::keyspace::txn::Names;
+use crate::storage::files::record::Operation;
+use crate::storage::files::reserved::{database_key, is_reserved};
+use crate::storage::index::store::Store;
+
+/// Returns the operation with another key.
+pub(super) fn with_key<'a>(mut operation: Operation<'a>, stored_key: &'a [u8]) -> Operation<'a> {
+    let (Operation::Set { key, .. }
+    | Operation::Delete { key }
+    | Operation::CompareAndSet { key, .. }
+    | Operation::Check { key, .. }
+    | Operation::Present { key }
+    | Operation::SetWithLife { key, .. }
+    | Operation::Remove { key }
+    | Operation::End { key, .. }) = &mut operation;
+    *key = stored_key;
+    operation
+}
+
+/// Returns the first stored keys after `after` that start with `prefix`, which selects the database: at most `limit`, of about `bytes_max`.
+pub(crate) fn stored_keys(store: &Store, prefix: &[u8], after: &[u8], limit: usize, bytes_max: usize) -> Names {
+    if !is_reserved(prefix) {
+        let page = store.scan(prefix, after, limit, bytes_max, true);
+        return (page.entries.into_iter().map(|(key, _)| key).collect(), page.more);
+    }
+    let (index, mut keys, mut bytes) = (store.index(), Vec::new(), 0);
+    for entry in index.range(index.rank(prefix.max(after))..u64::MAX).skip_while(|entry| entry.key() == after) {
+        let is_match = entry.key().starts_with(prefix);
+        if !is_match || keys.len() >= limit.max(1) || bytes >= bytes_max {
+            return (keys, is_match);
+        }
+        bytes += entry.key().len();
+        keys.push(entry.key().into());
+    }
+    (keys, false)
+}
+
+/// Returns the number of keys in a database.
+pub(crate) fn key_count(store: &Store, database: u8) -> u64 {
+    if database == 0 {
+        return store.keys();
+    }
+    let index = store.index();
+    index.rank(&database_key(database + 1, &[])) - index.rank(&database_key(database, &[]))
+}
