@@ -9,7 +9,7 @@ use crate::service::script_cache::ScriptCache;
 use crate::service::users::caller::Caller;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 
 /// The two ends of a client's connection.
 #[derive(Clone, Copy, Debug)]
@@ -36,6 +36,8 @@ pub(crate) struct SharedState {
     pub(crate) scripts: Arc<ScriptCache>,
     pub(crate) cursors: Cursors,
     pub(crate) collection_ids: CollectionIds,
+    /// The number of clients that wait in a blocking command, like BLPOP.
+    pub(crate) blocked_clients: AtomicUsize,
 }
 
 /// Ids for large collections. They count up from a random number, so the ids of entries that earlier leaders have left in the log do not
