@@ -26,6 +26,7 @@ pub(crate) mod lua;
 pub(crate) mod numbers;
 mod pubsub;
 pub(crate) mod scripting;
+pub(crate) mod settings;
 mod strings;
 
 use crate::keyspace::command::flags::{BLIND, DIRECT, LONG, NO_SCRIPT, POINT, PUBLISH, READ, SCRIPT, WRITE};

@@ -220,6 +220,19 @@ impl ConnectedClient {
         self.pipeline.note_output();
     }
 
+    /// Waits until this node has applied the entry `index`. Returns false on timeout.
+    pub(crate) fn wait_until_applied(&self, index: u64, timeout: Duration) -> bool {
+        let (began, mut pause) = (Instant::now(), BACKOFF_MIN);
+        while self.node().attached.get().map_or(0, |attached| attached.values.store.applied()) < index {
+            if began.elapsed() >= timeout {
+                return false;
+            }
+            std::thread::sleep(pause);
+            pause = (2 * pause).min(BACKOFF_MAX);
+        }
+        true
+    }
+
     /// Waits until a leader can be reached, or for `timeout`.
     pub(crate) fn wait_for_route(&mut self, timeout: Duration) -> Route {
         let deadline = Instant::now() + timeout;

@@ -15,6 +15,7 @@ use crate::service::reply_queue::Closed;
 use crate::service::session::SharedState;
 use crate::service::users::Users;
 use crate::service::users::caller::Caller;
+use crate::service::values::Values;
 use std::time::Duration;
 
 /// The result of decoding the start of the received bytes. Each `usize` is the number of bytes consumed.
@@ -49,6 +50,8 @@ pub(crate) struct Context<'a> {
     pub(crate) is_remote: bool,
     /// The feature level as far as this node knows it.
     pub(crate) level: u32,
+    /// This node's applied state; `None` until its log has been recovered.
+    pub(crate) values: Option<&'a Values>,
 }
 
 /// What happens to a connection after a local request.

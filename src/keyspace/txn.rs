@@ -273,7 +273,12 @@ impl<'t> Txn<'t> {
     /// Returns this transaction with access to the reserved keys. Fails unless the client is an admin.
     pub(crate) fn as_admin(&mut self) -> Result<Txn<'_>, Stop> {
         self.require(Need::Admin)?;
-        Ok(Txn { view: &mut *self.view, permissions: &Permissions::Root, is_system: true, database: 0, ..*self })
+        Ok(self.as_system())
+    }
+
+    /// Returns this transaction with access to all keys, whoever the client is. Only for keys that the server chooses.
+    pub(crate) fn as_system(&mut self) -> Txn<'_> {
+        Txn { view: &mut *self.view, permissions: &Permissions::Root, is_system: true, database: 0, ..*self }
     }
 
     /// Returns this transaction with its names in another database.

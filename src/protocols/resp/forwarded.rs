@@ -7,10 +7,10 @@
 //! * `TEXT script` may precede an EVALSHA. It puts the script into the leader's cache, and has no reply.
 
 use crate::commands::connection::{CHECK_LOGIN, WATCH};
-use crate::commands::{self, scripting};
+use crate::commands::{self, scripting, settings};
 use crate::dispatch::request::{Action, Request};
 use crate::keyspace::args::Args;
-use crate::keyspace::command::{Call, flags, has_arity};
+use crate::keyspace::command::{Call, Command, flags, has_arity};
 use crate::keyspace::multi::{Multi, QueuedCommand, WatchedKey};
 use crate::protocols::resp::encode::{self, put_request};
 use crate::protocols::resp::parse::{ParseProgress, Split, split};
@@ -20,6 +20,9 @@ use crate::service::session::SharedState;
 use crate::storage::files::record::MAX_VALUE;
 use std::collections::HashSet;
 use std::sync::Arc;
+
+/// The commands that only a client's node sends.
+static INTERNAL: &[&Command] = &[&WATCH, &CHECK_LOGIN, &settings::SET];
 
 /// Returns the script of an EVALSHA, if this node has it and it is not yet in `sent`. Adds it to `sent`.
 pub(super) fn unsent_script<'a>(call: &'a Call<'_>, sent: &mut HashSet<&'a str>) -> Option<&'a Script> {
@@ -76,7 +79,7 @@ pub(crate) fn decode<'a>(mut bytes: &'a [u8], version: u64, shared: &SharedState
 
 /// Validates a command again, because the client's node may have different limits or run a later release.
 fn call<'a>(args: Args<'a>, shared: &SharedState) -> Result<Call<'a>, Fault> {
-    let command = commands::find(&args[0]).or_else(|| [&WATCH, &CHECK_LOGIN].into_iter().find(|command| args.is(0, command.name)));
+    let command = commands::find(&args[0]).or_else(|| INTERNAL.iter().copied().find(|command| args.is(0, command.name)));
     let unknown = || format!("the leader does not know the command '{}' in this form; upgrade all nodes", args.text(0));
     let command = command.filter(|command| has_arity(args.len(), command.arity)).ok_or_else(unknown)?;
     let limit = shared.limits.value_bytes_max as usize;

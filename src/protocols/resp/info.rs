@@ -1,47 +1,14 @@
-//! The replies to INFO, ROLE and CONFIG. Client libraries parse them.
+//! The replies to INFO and ROLE. Client libraries parse them.
 
 use crate::connection::protocol::Context;
 use crate::keyspace::args::Args;
 use crate::service::clock::PublishedTime;
 use crate::service::cluster::NodeInfo;
-use crate::service::fault::Fault;
-use crate::service::glob::Glob;
 use crate::service::reply::Reply;
 use crate::service::session::SocketAddresses;
 
 /// The release of Redis that the server claims to be, because libraries choose their commands by it.
 pub(super) const VERSION: &str = "7.2.4";
-/// The settings that clients ask for.
-const SETTINGS: [(&str, &str); 7] = [
-    ("maxmemory", "0"),
-    ("maxmemory-policy", "noeviction"),
-    ("save", ""),
-    ("appendonly", "yes"),
-    ("databases", "1"),
-    ("timeout", "0"),
-    ("notify-keyspace-events", ""),
-];
-
-/// CONFIG GET: returns the settings whose names match any of the patterns.
-pub(super) fn settings<'a>(patterns: impl Iterator<Item = &'a [u8]>) -> Reply<'static> {
-    let mut is_wanted = [false; SETTINGS.len()];
-    for pattern in patterns.filter(|pattern| pattern.len() <= 64) {
-        let pattern = Glob::new(&pattern.to_ascii_lowercase());
-        is_wanted.iter_mut().zip(SETTINGS).for_each(|(is_wanted, (name, _))| *is_wanted |= pattern.matches(name.as_bytes()));
-    }
-    let wanted = SETTINGS.iter().zip(is_wanted).filter(|(_, is_wanted)| *is_wanted);
-    Reply::Map(wanted.map(|((name, value), _)| (Reply::bytes(name), Reply::bytes(value))).collect())
-}
-
-/// CONFIG SET: succeeds only if the setting already has this value.
-pub(super) fn set(name: &[u8], value: &[u8]) -> Result<(), Fault> {
-    let shown = String::from_utf8_lossy(name);
-    match SETTINGS.iter().find(|(known, _)| known.as_bytes().eq_ignore_ascii_case(name)) {
-        None => Err(format!("Unknown option or number of arguments for CONFIG SET - '{shown}'").into()),
-        Some((_, present)) if present.as_bytes() == value => Ok(()),
-        Some(_) => Err(format!("CONFIG SET failed (possibly related to argument '{shown}') - can't set immutable config").into()),
-    }
-}
 
 /// Splits an address into host and port.
 pub(super) fn host_and_port(address: &str) -> (&str, &str) {

@@ -6,10 +6,11 @@
 //! | `parse`, `encode` | parses requests; encodes replies |
 //! | `state` | the state of a connection |
 //! | `session` | the table of the commands that need no leader; the others are in `src/commands/` |
-//! | `login`, `transaction`, `subscribe`, `info` | AUTH and HELLO; MULTI and WATCH; subscriptions; INFO, ROLE and CONFIG |
+//! | `login`, `transaction`, `subscribe`, `info`, `config` | AUTH and HELLO; MULTI and WATCH; subscriptions; INFO and ROLE; CONFIG |
 //! | `sentinel/` | the Sentinel port, which names the leader |
 //! | `forwarded`, `legacy_relay/` | requests on a forwarding link; relaying to a leader of release 0.1.0 |
 
+mod config;
 mod encode;
 mod forwarded;
 mod info;
@@ -172,6 +173,7 @@ impl Protocol for Resp {
             LocalCommand::Login(login) => return login::finish(state, client, *login),
             LocalCommand::Subscribe(args) => return subscribe::run(state, client, input, &args),
             LocalCommand::Watch(call) => transaction::run_watch(state, client, call)?,
+            LocalCommand::ConfigSet(call) => config::run_set(state, client, call)?,
             LocalCommand::Reset => login::run_reset(state, client),
             LocalCommand::Relay(relay) => login::run_relay(state, client, &relay),
             LocalCommand::FlushScripts(call) => {

@@ -9,7 +9,7 @@ use crate::keyspace::args::Args;
 use crate::keyspace::command::wrong_arity;
 use crate::keyspace::txn::CommandResult;
 use crate::protocols::resp::state::{RespState, bad_subcommand, printable};
-use crate::protocols::resp::{info, login, sentinel, subscribe, transaction};
+use crate::protocols::resp::{config, info, login, sentinel, subscribe, transaction};
 use crate::service::fault::Fault;
 use crate::service::limits::ECHO_BYTES_MAX;
 use crate::service::reply::Reply;
@@ -61,7 +61,7 @@ static TABLE: &[SessionCommand] = &[
     row("select", 2, 0, |_, _, args| Ok(select(&args[1])?)),
     row("info", -1, 0, |state, context, args| Ok(info::info(args, context, state.addresses, state.is_always_master))),
     row("role", 1, 0, |_, context, _| Ok(info::role(&context.cluster.facts()))),
-    row("config", -2, 0, config),
+    row("config", -2, 0, config::command),
     row("command", -1, 0, command),
     row("time", 1, 0, |_, _, _| Ok(time())),
     row("wait", 3, 0, wait),
@@ -156,17 +156,6 @@ fn client(state: &mut RespState, _: &Context<'_>, args: &Args<'_>) -> CommandRes
         _ => return Err(bad_subcommand(args, &["ID", "GETNAME", "SETNAME", "SETINFO", "NO-EVICT", "NO-TOUCH"])),
     }
     Ok(Reply::OK)
-}
-
-fn config(_: &mut RespState, _: &Context<'_>, args: &Args<'_>) -> CommandResult<'static> {
-    match (&*args.option(1), args.len()) {
-        ("GET", 3..) => Ok(info::settings(args.from(2))),
-        ("SET", count @ 4..) if count.is_multiple_of(2) => {
-            (2..count).step_by(2).try_for_each(|at| info::set(&args[at], &args[at + 1]))?;
-            Ok(Reply::OK)
-        }
-        _ => Err(bad_subcommand(args, &["GET", "SET"])),
-    }
 }
 
 fn command(state: &mut RespState, _: &Context<'_>, args: &Args<'_>) -> CommandResult<'static> {

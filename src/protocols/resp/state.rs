@@ -69,6 +69,7 @@ pub(super) enum LocalCommand {
     Watch(Call<'static>),
     Subscribe(Args<'static>),
     FlushScripts(Call<'static>),
+    ConfigSet(Call<'static>),
 }
 
 impl LocalCommand {

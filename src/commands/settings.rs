@@ -1,0 +1,92 @@
+//! Cluster settings. They are stored under reserved keys, so all nodes have them, and they survive restarts and restores. **A new setting
+//! is one [`ClusterSetting`] and one row of [`ALL`].** Admins change them with CONFIG SET.
+
+use crate::keyspace::args::Args;
+use crate::keyspace::command::flags::WRITE;
+use crate::keyspace::command::{Command, KeySpec};
+use crate::keyspace::txn::{CommandResult, Txn};
+use crate::service::fault::Fault;
+use crate::service::reply::{PENDING_VERSION, Reply};
+use crate::service::values::Values;
+use crate::storage::files::reserved::setting_key;
+use apexkv_client::user::Need;
+use std::borrow::Cow;
+
+const NEEDS_UPGRADE: &str = "cluster settings need feature level 2, and this cluster is at level 1. When all nodes run this release, run \
+                             `apexkv-client upgrade`; after that, 0.1.0 cannot open the data";
+
+pub(crate) struct ClusterSetting {
+    pub(crate) name: &'static str,
+    default: &'static str,
+    /// Returns the form in which a value is stored and shown, or why it is invalid.
+    normalize: fn(&[u8]) -> Result<String, &'static str>,
+}
+
+/// Whether BLPOP and BRPOP deliver at least once; see `src/commands/receipts.rs`.
+pub(crate) static POP_REDELIVERY: ClusterSetting = ClusterSetting { name: "pop-redelivery", default: "no", normalize: yes_or_no };
+
+pub(crate) static ALL: &[&ClusterSetting] = &[&POP_REDELIVERY];
+
+/// `CONFIG SET name value [name value …]` on the leader, for cluster settings only. If it changes any, it replies with its log index.
+pub(crate) static SET: Command = Command::new("config", -4, KeySpec::None, WRITE, set);
+
+/// Looks up a setting by name, ignoring case.
+pub(crate) fn find(name: &[u8]) -> Option<&'static ClusterSetting> {
+    ALL.iter().copied().find(|setting| setting.name.as_bytes().eq_ignore_ascii_case(name))
+}
+
+impl ClusterSetting {
+    /// Returns the value in this node's applied state, which may lag behind the leader's. Costs one lookup. A corrupt value is reported,
+    /// and counts as the default.
+    pub(crate) fn applied(&self, values: Option<&Values>) -> Cow<'static, str> {
+        let stored = values.and_then(|values| {
+            let (key, mut value) = (setting_key(self.name), Vec::new());
+            let located = values.store.lookup(&key)?;
+            values.read(&key, &located, 0..located.value_bytes, &mut value).ok()?;
+            String::from_utf8(value).ok()
+        });
+        stored.map_or(self.default.into(), Cow::Owned)
+    }
+
+    /// Validates a value, and returns it in its normal form.
+    pub(crate) fn normalize(&self, value: &[u8]) -> Result<String, Fault> {
+        (self.normalize)(value).map_err(|reason| set_failed(self.name, reason))
+    }
+}
+
+/// Returns Redis's error for a setting that cannot take a value.
+pub(crate) fn set_failed(name: &str, reason: &str) -> Fault {
+    format!("CONFIG SET failed (possibly related to argument '{name}') - {reason}").into()
+}
+
+pub(crate) fn unknown_setting(name: &str) -> Fault {
+    format!("Unknown option or number of arguments for CONFIG SET - '{name}'").into()
+}
+
+fn yes_or_no(value: &[u8]) -> Result<String, &'static str> {
+    let word = ["yes", "no"].into_iter().find(|word| word.as_bytes().eq_ignore_ascii_case(value));
+    word.map(str::to_owned).ok_or("argument must be 'yes' or 'no'")
+}
+
+/// Any user may set the value that a setting already has, at any feature level: many libraries do that when they connect.
+fn set<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
+    txn.require(Need::User)?;
+    let (system, mut changes) = (&mut txn.as_system(), Vec::new());
+    for at in (3..args.len()).step_by(2) {
+        let setting = find(&args[at - 1]).ok_or_else(|| unknown_setting(&args.text(at - 1)))?;
+        let (key, value) = (setting_key(setting.name), setting.normalize(&args[at])?.into_bytes());
+        let stored = system.get(&key)?.map(|entry| system.value(&key, &entry)).transpose()?;
+        if stored.as_deref().unwrap_or(setting.default.as_bytes()) != value {
+            changes.push((key, value));
+        }
+    }
+    if changes.is_empty() {
+        return Ok(Reply::OK);
+    }
+    let admin = &mut txn.as_admin()?;
+    if !admin.has_level_2()? {
+        return Err(Fault::failed(NEEDS_UPGRADE).into());
+    }
+    changes.into_iter().try_for_each(|(key, value)| admin.put(&key, value, 0))?;
+    Ok(Reply::Version(PENDING_VERSION))
+}
