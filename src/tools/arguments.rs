@@ -59,8 +59,9 @@ pub(super) enum Tool {
     /// A corrupt log is printed up to the corruption; the keys of a corrupt directory are not printed at all. Changes nothing, and prevents
     /// a node from starting on the directory meanwhile. Refuses the directory of a running node.
     ///
-    /// Keys, one per line: KEY, TAB, VERSION, TAB, VALUE, escaped with backslashes. They show the state after the last entry that this
-    /// directory proves to be committed; the cluster may have committed more.
+    /// Keys, one per line: KEY, TAB, VERSION, TAB, VALUE, escaped with backslashes. Further columns name the expiry, type,
+    /// collection and database, where they apply. They show the state after the last entry that this directory proves to be committed; the
+    /// cluster may have committed more.
     ///
     /// Log, one operation per line: INDEX, TERM, KIND, OPERATION, KEY, LENGTH of the value, its first bytes, FILE:OFFSET of the record, and
     /// `committed` or `open` (not known to be committed), separated by TABs.

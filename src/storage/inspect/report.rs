@@ -75,7 +75,7 @@ pub struct LogReport {
     pub knows_newer: bool,
     /// The vote floor: the last entry of the quarantined log, if this log has not reached it yet.
     pub floor: Option<EntryId>,
-    /// The number of keys after the last entry known to be committed; `None` if an entry is corrupt.
+    /// The number of keys in all databases after the last entry known to be committed; `None` if an entry is corrupt.
     pub keys: Option<u64>,
     /// The file and offset where the node would continue to append; `None` if it would start a new segment.
     pub open: Option<(String, u64)>,

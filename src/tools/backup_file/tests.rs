@@ -201,3 +201,41 @@ fn the_level_record_of_a_backup_is_restored_as_the_level_and_survives_a_start() 
     assert!(refused(file_with_level(3, true)).contains("newer apexkv: it has feature level 3"));
     assert!(refused(file_with_level(2, false)).contains("is not valid in a backup"));
 }
+
+#[test]
+fn types_and_ids_are_restored_and_need_level_2() {
+    use crate::storage::files::data_file::encode_record;
+    use crate::storage::files::record::TypedPut;
+    use crate::storage::files::reserved::{database_key, element_prefix};
+    use crate::storage::files::value_type::{ValueKind, ValueType};
+
+    let put = |key, value, expires_at, value_type, collection| {
+        Op::Typed(TypedPut { key, value, expires_at, kind: ValueKind { value_type, collection }, shrinks: false })
+    };
+    let (element, elsewhere) = ([&element_prefix(7)[..], b"m"].concat(), database_key(3, b"list"));
+    let ops = [
+        put(b"hash", b"inline", 99, ValueType::Hash, 0),
+        put(&element, b"item", 0, ValueType::String, 0),
+        put(&elsewhere, b"", 0, ValueType::List, 7),
+    ];
+    let file = |mut records: Vec<u8>| {
+        ops.iter().for_each(|op| encode_record(&mut records, EntryId { term: 3, index: 7 }, *op));
+        let header = Header { cluster: 5, term: 3, index: 9 }.encode_before(&records);
+        let mut trailer = Trailer::behind(&header);
+        trailer.add(record::split(&records).count() as u64, &records);
+        [&header[..], &records, &trailer.encode()].concat()
+    };
+    let (backup, device) = (open(&file(level_record(2))).expect("intact"), SimulatedDisk::new(1));
+    assert_eq!(backup.keys(), 2, "an element is not a key");
+    backup.restore(device.boot(), MEMBERS[0], &members(), &|_, _| {}).expect("restored");
+    let inspected = inspect(device.boot(), &InspectHooks { marks: &|_| Ok(()), progress: &|_, _| {} }).expect("readable");
+    assert_eq!(inspected.report.log.as_ref().and_then(|log| log.keys), Some(2));
+    let mut expected = ops.iter();
+    let compare = |_, op: Op<'_>| {
+        assert_eq!(Some(&op), expected.next());
+        Result::Ok(())
+    };
+    inspected.puts(compare).expect("intact");
+    assert_eq!(expected.next(), None);
+    assert!(open(&file(Vec::new())).expect_err("level 1 has no types").to_string().contains("is not valid in a backup"));
+}

@@ -1,9 +1,28 @@
 use super::*;
+use crate::storage::files::record::TypedPut;
+use crate::storage::files::reserved::{database_key, element_prefix};
+use crate::storage::files::value_type::{ValueKind, ValueType};
 
 #[test]
 fn a_value_with_a_ttl_is_shown_with_its_expiry_time() {
-    assert_eq!((key_line(b"k", 7, b"v", 0), key_line(b"k", 7, b"v", 9)), ("k\t7\tv".to_owned(), "k\t7\tv\tends 9".to_owned()));
-    assert_eq!(key_object(b"k", 7, b"v", 9)["ends_at_ms"], json!(9));
     let operation = Operation::SetWithLife { key: b"k", value: b"v", life: 9 };
+    assert_eq!(key_line(&Operation::Set { key: b"k", value: b"v" }.into(), 7), "k\t7\tv");
+    assert_eq!(key_line(&operation.into(), 7), "k\t7\tv\tends 9");
+    assert_eq!(key_object(&operation.into(), 7)["ends_at_ms"], json!(9));
     assert_eq!(describe(&operation), ("set-ttl", Some(("ends_at_ms", 9)), Some(&b"v"[..])));
+}
+
+#[test]
+fn heads_elements_and_keys_of_other_databases_are_labelled() {
+    let (key, kind) = (database_key(3, b"jobs"), ValueKind { value_type: ValueType::SortedSet, collection: 0xab });
+    let head = Op::Typed(TypedPut { key: &key, value: b"", expires_at: 9, kind, shrinks: false });
+    let line = key_line(&head, 7);
+    assert!(line.ends_with("jobs\t7\t\tends 9\ttype zset\tcollection 00000000000000ab\tdatabase 3"), "{line}");
+    let object = key_object(&head, 7);
+    assert_eq!([&object["type"], &object["database"], &object["name"]], [&json!("zset"), &json!(3), &json!("jobs")]);
+
+    let key = [&element_prefix(0xab)[..], b"member"].concat();
+    let element = Operation::Set { key: &key, value: b"v" }.into();
+    assert!(key_line(&element, 7).ends_with("member\t7\tv\telement_of 00000000000000ab"));
+    assert_eq!(key_object(&element, 7)["name"], json!("member"));
 }

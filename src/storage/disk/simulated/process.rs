@@ -171,6 +171,7 @@ impl DiskFile for SimulatedFile {
         let mut state = self.process.shared.state.lock();
         state.check_alive(self.process.process_id)?;
         let outcome = state.image.inode(self.number).read(buffer, offset);
+        state.bytes_read += buffer.len() as u64;
         state.failed_reads += u64::from(outcome.is_err());
         outcome
     }

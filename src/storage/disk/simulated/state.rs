@@ -98,6 +98,7 @@ pub(super) struct DeviceState {
     pub(super) open_fault: Option<(String, Errno)>,
     pub(super) operations: u64,
     pub(super) failed_reads: u64,
+    pub(super) bytes_read: u64,
     pub(super) record: Option<Vec<Operation>>,
     pub(super) holds: Vec<(String, Hold)>,
     pub(super) blocked: usize,

@@ -97,3 +97,17 @@ fn merging_hints_yields_the_newest_version_of_each_key() {
     assert_eq!(found, [(3, &b"a"[..], Some(3)), (2, b"b", None), (2, b"c", Some(2)), (1, b"d", Some(1))]);
     assert_eq!(newest(&[]).count(), 0);
 }
+
+#[test]
+fn only_a_hint_with_a_typed_put_has_version_4() {
+    let typed = |name, value_type, collection| HintKey { typed: Some(ValueKind { value_type, collection }), ..key(name, 11, Some(7)) };
+    let head = HintKey { expires_at: 99, ..typed(b"c", ValueType::Stream, u64::MAX) };
+    let keys = [key(b"a", 13, None), typed(b"b", ValueType::String, 0), head, typed(b"d", ValueType::Hash, 0)];
+    let bytes = encode(&header(4), &log(), &keys);
+    assert_eq!((encode(&header(4), &log(), &keys[..1])[8], bytes[8]), (3, 4));
+    assert!(Hint::decode(bytes, &header(4)).expect("just encoded").keys().eq(keys));
+    for record_bytes in [31, 990] {
+        let outside = encode(&header(4), &log(), &[HintKey { record_bytes, ..head }]);
+        assert!(Hint::decode(outside, &header(4)).is_err(), "an operation at {record_bytes} of a record of 1,000 bytes");
+    }
+}

@@ -1,4 +1,5 @@
 use super::*;
+use crate::storage::files::value_type::{ValueKind, ValueType};
 
 const OPERATIONS: [Operation<'static>; 8] = [
     Operation::Set { key: b"a", value: b"1" },
@@ -61,4 +62,51 @@ fn only_updates_of_existing_sessions_and_leases_are_exempt_from_shortages() {
     assert_eq!(judge(&lease_key(1), 5, &[]), (true, false));
     assert_eq!(judge(&lease_key(1), 0, &[]), (true, true));
     assert_eq!(judge(b"k", 5, &[]), (true, true));
+}
+
+const HEAD: TypedPut<'static> =
+    TypedPut { key: b"h", value: b"", expires_at: 2, kind: ValueKind { value_type: ValueType::List, collection: 5 }, shrinks: true };
+const ELEMENT: TypedPut<'static> =
+    TypedPut { key: b"e", value: b"v", expires_at: 0, kind: ValueKind { value_type: ValueType::String, collection: 0 }, shrinks: false };
+
+fn record_of(ops: &[Op<'_>]) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    assert!(encode_ops_if_valid(&mut bytes, ops, MAX_OPERATIONS));
+    bytes
+}
+
+#[test]
+fn typed_puts_match_the_golden_bytes_and_read_as_plain_ones() {
+    let typed = [Op::Typed(HEAD), Op::Typed(ELEMENT)];
+    let payload = &record_of(&typed)[HEADER_BYTES..];
+    let golden = "0901000000000000000200000000000000834b4c715005000000000000006809010000000100000000000000000000000022669c386576";
+    assert_eq!(payload.iter().map(|byte| format!("{byte:02x}")).collect::<String>(), golden);
+    assert!(placed_ops(payload).eq([(32, Some(typed[0])), (32 + HEAD.bytes() as u32, Some(typed[1]))]));
+    let plain = [Operation::SetWithLife { key: b"h", value: b"", life: 2 }, Operation::Set { key: b"e", value: b"v" }];
+    assert!(operations(payload).flatten().eq(plain));
+}
+
+#[test]
+fn an_invalid_typed_put_is_refused_and_an_unknown_type_is_from_a_newer_release() {
+    let (payload, id) = (record_of(&[Op::Typed(HEAD)]).split_off(HEADER_BYTES), EntryId { term: 1, index: 1 });
+    let check = |payload: &[u8]| check_payload(&Record { kind: Kind::Command, id, payload });
+    assert_eq!(check(&payload), Ok(()));
+    assert!((0..payload.len()).all(|length| check(&payload[..length]) == Err(BadRecord::Malformed)));
+    for tag in [1, 7, 0x47] {
+        assert_eq!(check(&[&payload[..17], &[tag], &payload[18..]].concat()), Err(BadRecord::Unknown), "type {tag}");
+    }
+    let mut out = vec![7];
+    assert!(!encode_ops_if_valid(&mut out, &[Op::Typed(HEAD), Operation::Remove { key: HEAD.key }.into()], 2), "a key written twice");
+    assert!(!encode_ops_if_valid(&mut out, &[Op::Typed(HEAD), Op::Typed(ELEMENT)], 1), "too many operations");
+    assert_eq!(out, [7]);
+}
+
+#[test]
+fn only_puts_that_shrink_are_exempt_from_shortages() {
+    let judge = |other: Op<'_>| {
+        let record = record_of(&[Op::Typed(HEAD), other]);
+        (may_add_values(&record), may_grow_index(&record))
+    };
+    assert_eq!(judge(Operation::Remove { key: b"e" }.into()), (false, false));
+    assert_eq!(judge(Op::Typed(ELEMENT)), (true, true));
 }
