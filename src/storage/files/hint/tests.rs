@@ -2,6 +2,7 @@ use super::*;
 use crate::storage::disk::simulated::SimulatedDisk;
 use crate::storage::files::identity::{BootstrapRecord, InitialMember};
 use crate::storage::files::record::Operation;
+use crate::storage::files::segment::Segment;
 
 fn header(id: u32) -> SegmentHeader {
     SegmentHeader { cluster: 1, node: 2, id, length: 1 << 20, seed: 3, data: false }

@@ -13,7 +13,6 @@
 //!      …    … key, then value
 //! ```
 
-use super::Operation;
 use crate::storage::files::fields::Put;
 use crate::storage::files::value_type::{ValueKind, ValueType};
 use byteorder::{ByteOrder, LE};
@@ -92,7 +91,9 @@ impl<'a> TypedPut<'a> {
 
     /// Parses and verifies `bytes` as exactly one typed put of this key and type. The error says what was found instead.
     pub(in crate::storage) fn verified(bytes: &'a [u8], key: &[u8], value_type: ValueType) -> Result<TypedPut<'a>, String> {
-        let Some((Op::Typed(put), [])) = super::parse_op(bytes) else {
+        let length_at = |at: usize| LE::read_u32(&bytes[at..]) as usize;
+        let fits = bytes.len() >= METADATA_AT && bytes[0] == CODE;
+        let Some((put, [])) = fits.then(|| TypedPut::parse(bytes, length_at(1), length_at(5))).flatten() else {
             return Err(format!("expected a typed put of {} bytes", bytes.len()));
         };
         if crc_of(bytes) != LE::read_u32(&bytes[CRC_AT..]) {
@@ -102,61 +103,5 @@ impl<'a> TypedPut<'a> {
             return Err(format!("a typed put does not store the {} that points to it", value_type.name()));
         }
         Ok(put)
-    }
-}
-
-/// One operation of a command, including those that the public [`Operation`] cannot express.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Op<'a> {
-    Plain(Operation<'a>),
-    Typed(TypedPut<'a>),
-}
-
-impl<'a> From<Operation<'a>> for Op<'a> {
-    fn from(operation: Operation<'a>) -> Op<'a> {
-        Op::Plain(operation)
-    }
-}
-
-impl<'a> Op<'a> {
-    pub(crate) fn key(&self) -> &'a [u8] {
-        self.untyped().key()
-    }
-
-    /// Its size in a payload.
-    pub(crate) fn bytes(&self) -> usize {
-        match self {
-            Op::Plain(operation) => operation.bytes(),
-            Op::Typed(put) => put.bytes(),
-        }
-    }
-
-    /// The type of the value, if this is a typed put.
-    pub(crate) fn typed(&self) -> Option<ValueKind> {
-        if let Op::Typed(put) = self { Some(put.kind) } else { None }
-    }
-
-    /// The operation with the same condition, key, value and expiry time, but without a type.
-    pub(crate) fn untyped(&self) -> Operation<'a> {
-        match *self {
-            Op::Plain(operation) => operation,
-            Op::Typed(TypedPut { key, value, expires_at: 0, .. }) => Operation::Set { key, value },
-            Op::Typed(TypedPut { key, value, expires_at, .. }) => Operation::SetWithLife { key, value, life: expires_at },
-        }
-    }
-
-    /// The operation that data files, snapshots and backups hold for this one; `None` if it is only a condition.
-    pub(crate) fn effect(&self) -> Option<Op<'a>> {
-        match self {
-            Op::Plain(operation) => operation.change().map(|change| change.of(operation.key()).into()),
-            Op::Typed(_) => Some(*self),
-        }
-    }
-
-    pub(super) fn encode(&self, out: &mut Vec<u8>) {
-        match self {
-            Op::Plain(operation) => operation.encode(out),
-            Op::Typed(put) => put.encode(out),
-        }
     }
 }
