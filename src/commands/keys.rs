@@ -14,7 +14,7 @@ use crate::storage::files::record::Operation;
 use crate::storage::files::reserved::DATABASE_COUNT;
 use std::ops::Range;
 
-const NO_SUCH_KEY: &str = "no such key";
+pub(super) const NO_SUCH_KEY: &str = "no such key";
 const SAME_OBJECT: &str = "source and destination objects are the same";
 /// FLUSHDB lists this many keys at a time.
 const FLUSH_KEYS: usize = 1_000;
@@ -97,7 +97,7 @@ pub(super) fn dbsize<'a>(txn: &mut Txn<'_>, _: &'a Args<'a>) -> CommandResult<'a
     Ok(Reply::Int(txn.count()? as i64))
 }
 
-fn key_pattern(pattern: &[u8]) -> Result<&[u8], Fault> {
+pub(super) fn key_pattern(pattern: &[u8]) -> Result<&[u8], Fault> {
     let fits = pattern.len() <= KEY_PATTERN_BYTES_MAX;
     fits.then_some(pattern).ok_or_else(|| format!("a pattern has at most {KEY_PATTERN_BYTES_MAX} bytes").into())
 }

@@ -18,15 +18,22 @@
 //! cases to `tests/client_port/redis-7.0.15.txt`, with the replies of a real Redis, and add the name to `docs/redis.md`. Commands that only
 //! affect the connection are in a second table, in `protocols/resp/session.rs`.
 
+mod arguments;
 pub(crate) mod connection;
 pub(crate) mod errors;
 mod expiry;
+mod hashes;
 mod keys;
+pub(crate) mod lists;
 pub(crate) mod lua;
+mod members;
 pub(crate) mod numbers;
 mod pubsub;
 pub(crate) mod scripting;
+mod sets;
 pub(crate) mod settings;
+mod sort;
+mod sorted_sets;
 mod strings;
 
 use crate::keyspace::command::flags::{BLIND, DIRECT, LONG, NO_SCRIPT, POINT, PUBLISH, READ, SCRIPT, WRITE};
@@ -40,6 +47,11 @@ use std::sync::LazyLock;
 #[rustfmt::skip]
 static TABLES: &[&[Command]] = &[
     TABLE,
+    hashes::TABLE,
+    lists::TABLE,
+    sets::TABLE,
+    sorted_sets::TABLE,
+    sort::TABLE,
 ];
 
 /// Strings, keys, expiry, publishing and scripts: name, arity, keys, flags, function.

@@ -1,7 +1,8 @@
-//! Numbers as text: integers as Redis accepts them, and exact decimals for INCRBYFLOAT.
+//! Numbers as text: integers, doubles and timeouts as Redis accepts them, and exact decimals for INCRBYFLOAT.
 
 use crate::service::fault::Fault;
 use crate::storage::files::reserved::DATABASE_COUNT;
+use std::time::Duration;
 
 pub(crate) const NOT_AN_INTEGER: &str = "value is not an integer or out of range";
 /// The decimal places of INCRBYFLOAT.
@@ -22,11 +23,69 @@ pub(crate) fn integer(digits: &[u8]) -> Result<i64, Fault> {
     parse_integer(digits).ok_or_else(|| NOT_AN_INTEGER.into())
 }
 
+/// Parses a count of at least `minimum`. Anything else, even text that is no integer, gets this error.
+pub(crate) fn at_least(digits: &[u8], minimum: u64, error: &'static str) -> Result<u64, Fault> {
+    parse_integer(digits).and_then(|count| u64::try_from(count).ok()).filter(|count| *count >= minimum).ok_or_else(|| error.into())
+}
+
+/// Parses the optional count of a pop.
+pub(super) fn pop_count(digits: Option<&[u8]>) -> Result<Option<u64>, Fault> {
+    digits.map(|digits| at_least(digits, 0, "value is out of range, must be positive")).transpose()
+}
+
 /// Parses the number of a database.
 pub(crate) fn database(digits: &[u8]) -> Result<u8, Fault> {
     let out_of_range = "value is out of range, value must between -2147483648 and 2147483647";
     let number = i32::try_from(integer(digits)?).map_err(|_| out_of_range)?;
     u8::try_from(number).ok().filter(|number| *number < DATABASE_COUNT).ok_or_else(|| "DB index is out of range".into())
+}
+
+/// Parses what C's `strtod` accepts after its leading spaces, except NaN. Also returns whether the number is in range, and so has not been
+/// rounded to zero or infinity.
+fn c_double(text: &[u8]) -> Option<(f64, bool)> {
+    let text = std::str::from_utf8(text).ok()?;
+    let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
+    let (number, digits) = match unsigned.strip_prefix("0x").or_else(|| unsigned.strip_prefix("0X")) {
+        Some(hex) => {
+            let (digits, exponent) = hex.split_once(['p', 'P']).unwrap_or((hex, "0"));
+            let magnitude = hexadecimal(digits, exponent.parse().ok()?)?;
+            (if text.starts_with('-') { -magnitude } else { magnitude }, digits)
+        }
+        None => (text.parse().ok()?, unsigned.split(['e', 'E']).next()?),
+    };
+    let is_exact = || unsigned.starts_with(['i', 'I']) || digits.bytes().all(|digit| matches!(digit, b'0' | b'.'));
+    (!number.is_nan()).then(|| (number, number.is_finite() && number != 0.0 || is_exact()))
+}
+
+/// Returns hexadecimal digits, which may have a point, times a power of two.
+fn hexadecimal(digits: &str, exponent: i32) -> Option<f64> {
+    let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));
+    let append = |number: f64, digit: char| Some(number * 16.0 + f64::from(digit.to_digit(16)?));
+    let number = whole.chars().chain(fraction.chars()).try_fold(0.0, append).filter(|_| whole.len() + fraction.len() > 0)?;
+    // Two factors, because the power alone may be out of range.
+    let exponent = (i64::from(exponent) - 4 * fraction.len() as i64).clamp(-2_046, 2_046) as i32;
+    Some(number * 2_f64.powi(exponent / 2) * 2_f64.powi(exponent - exponent / 2))
+}
+
+/// Parses a score or a weight. Infinity is valid, but a finite number beyond the range of a double is not.
+pub(super) fn parse_double(text: &[u8]) -> Option<f64> {
+    c_double(text).and_then(|(number, is_in_range)| is_in_range.then_some(number))
+}
+
+/// Parses a bound of a score range. Redis also accepts leading spaces, numbers out of range, and nothing at all for 0.
+pub(super) fn parse_lenient_double(text: &[u8]) -> Option<f64> {
+    if text.is_empty() { Some(0.0) } else { c_double(text.trim_ascii_start()).map(|(number, _)| number) }
+}
+
+/// Parses the timeout of a blocking command, and rounds it up to milliseconds. `None` means for ever.
+pub(crate) fn timeout_seconds(text: &[u8]) -> Result<Option<Duration>, Fault> {
+    let (seconds, _) = c_double(text).ok_or("timeout is not a float or out of range")?;
+    let milliseconds = (seconds * 1000.0).ceil();
+    // Redis has the same text for a timeout that overflows.
+    if !(0.0..i64::MAX as f64).contains(&milliseconds) {
+        return Err("timeout is negative".into());
+    }
+    Ok((milliseconds > 0.0).then(|| Duration::from_millis(milliseconds as u64)))
 }
 
 /// Formats a double as Redis 7.0 does, which is C's `%.17g`.
@@ -48,7 +107,7 @@ pub(crate) fn double_text(number: f64) -> String {
 }
 
 pub(super) const INFINITE: &str = "increment would produce NaN or Infinity";
-const NO_FLOAT: &str = "value is not a valid float";
+pub(super) const NO_FLOAT: &str = "value is not a valid float";
 
 /// Parses a decimal number into units of 10^-17, so that sums are exact: 0.1 + 0.2 = 0.3.
 pub(super) fn decimal(text: &[u8]) -> Result<i128, &'static str> {

@@ -1,0 +1,101 @@
+//! Argument forms that several families of collections share: index ranges, counted keys, and the options of LMPOP and ZMPOP.
+
+use crate::commands::errors::SYNTAX;
+use crate::commands::numbers::{at_least, integer, parse_integer};
+use crate::keyspace::args::Args;
+use crate::keyspace::command::KeySpec;
+use crate::service::fault::Fault;
+use std::ops::Range;
+
+pub(super) const NO_NUMKEYS: &str = "numkeys should be greater than 0";
+pub(super) const NEGATIVE_LIMIT: &str = "LIMIT can't be negative";
+
+/// The keys are followed by a timeout.
+pub(super) const KEYS_BEFORE_TIMEOUT: KeySpec = KeySpec::Custom(|args, visit| args.from(1).take(args.len() - 2).for_each(visit));
+/// The first argument is the number of keys.
+pub(super) const COUNTED_KEYS: KeySpec = KeySpec::Custom(|args, visit| visit_counted(args, 1, visit));
+pub(super) const TIMEOUT_AND_COUNTED_KEYS: KeySpec = KeySpec::Custom(|args, visit| visit_counted(args, 2, visit));
+pub(super) const DESTINATION_AND_COUNTED_KEYS: KeySpec = KeySpec::Custom(|args, visit| {
+    visit(&args[1]);
+    visit_counted(args, 2, visit);
+});
+
+fn visit_counted(args: &Args<'_>, at: usize, visit: &mut dyn FnMut(&[u8])) {
+    let count = args.get(at).and_then(parse_integer).and_then(|count| usize::try_from(count).ok());
+    args.from(at + 1).take(count.unwrap_or(0)).for_each(visit);
+}
+
+/// One end of a list or a sorted set.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum End {
+    /// The left of a list, or the lowest score.
+    First,
+    Last,
+}
+
+impl End {
+    /// Parses argument `at`, given the words for the first and the last end.
+    pub(super) fn parse(args: &Args<'_>, at: usize, [first, last]: [&str; 2]) -> Result<End, Fault> {
+        match () {
+            () if args.is(at, first) => Ok(End::First),
+            () if args.is(at, last) => Ok(End::Last),
+            () => Err(SYNTAX.into()),
+        }
+    }
+
+    /// Returns the part of `ranks` that `offsets` covers, counted from this end.
+    pub(super) fn slice(self, ranks: Range<u64>, offsets: Range<u64>) -> Range<u64> {
+        let [near, far] = [offsets.start, offsets.end].map(|offset| offset.min(ranks.end - ranks.start));
+        match self {
+            End::First => ranks.start + near..ranks.start + far,
+            End::Last => ranks.end - far..ranks.end - near,
+        }
+    }
+
+    /// Puts ascending items into the order in which they are met from this end.
+    pub(super) fn order<T>(self, mut items: Vec<T>) -> Vec<T> {
+        if self == End::Last {
+            items.reverse();
+        }
+        items
+    }
+}
+
+/// The first and the last index of a range. A negative index counts from the end.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Indexes(i64, i64);
+
+impl Indexes {
+    pub(super) fn parse(first: &[u8], last: &[u8]) -> Result<Indexes, Fault> {
+        Ok(Indexes(integer(first)?, integer(last)?))
+    }
+
+    /// Returns the ranks that exist among `len` elements.
+    pub(super) fn ranks(self, len: u64) -> Range<u64> {
+        let len = len as i64;
+        let [first, last] = [self.0, self.1].map(|index| if index < 0 { index + len } else { index });
+        let start = first.clamp(0, len);
+        start as u64..last.saturating_add(1).clamp(start, len) as u64
+    }
+}
+
+/// The arguments `numkeys key... end [COUNT count]`.
+pub(super) struct MultiPop {
+    /// The positions of the keys among the arguments.
+    pub(super) keys: Range<usize>,
+    pub(super) end: End,
+    pub(super) count: u64,
+}
+
+impl MultiPop {
+    /// Parses from argument `at` on. `ends` are the words of [`End::parse`].
+    pub(super) fn parse(args: &Args<'_>, at: usize, ends: [&str; 2]) -> Result<MultiPop, Fault> {
+        let keys = at + 1..at + 1 + at_least(&args[at], 1, NO_NUMKEYS)? as usize;
+        let end = End::parse(args, keys.end, ends)?;
+        let (count, parsed) = match args.get(keys.end + 2) {
+            Some(count) if args.is(keys.end + 1, "COUNT") => (at_least(count, 1, "count should be greater than 0")?, keys.end + 3),
+            _ => (1, keys.end + 1),
+        };
+        if parsed == args.len() { Ok(MultiPop { keys, end, count }) } else { Err(SYNTAX.into()) }
+    }
+}

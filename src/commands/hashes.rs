@@ -1,0 +1,125 @@
+//! Hashes. A field is a [member](crate::commands::members) whose payload is the field's value. A function without a comment implements the
+//! command of the same name.
+
+use crate::commands::members::random::random_members;
+use crate::commands::members::scan::{page_reply, scan};
+use crate::commands::members::{Member, MemberKey, Members};
+use crate::commands::numbers::{INFINITE, NO_FLOAT, decimal, digits, integer, parse_double, parse_integer};
+use crate::keyspace::args::Args;
+use crate::keyspace::command::flags::{READ, WRITE};
+use crate::keyspace::command::{Command, KeySpec, wrong_arity};
+use crate::keyspace::txn::{CommandResult, Stop, Txn};
+use crate::service::reply::Reply;
+use crate::storage::files::value_type::ValueType;
+
+pub(super) static TABLE: &[Command] = &[
+    Command::new("hset", -4, KeySpec::First, WRITE, |txn, args| set_fields(txn, args, "hset").map(Reply::count)),
+    Command::new("hmset", -4, KeySpec::First, WRITE, |txn, args| set_fields(txn, args, "hmset").map(|_| Reply::OK)),
+    Command::new("hsetnx", 4, KeySpec::First, WRITE, hsetnx),
+    Command::new("hincrby", 4, KeySpec::First, WRITE, hincrby),
+    Command::new("hincrbyfloat", 4, KeySpec::First, WRITE, hincrbyfloat),
+    Command::new("hdel", -3, KeySpec::First, WRITE, |txn, args| open(txn, args)?.remove_all(txn, args.from(2)).map(Reply::count)),
+    Command::new("hget", 3, KeySpec::First, READ, hget),
+    Command::new("hmget", -3, KeySpec::First, READ, hmget),
+    Command::new("hexists", 3, KeySpec::First, READ, |txn, args| Ok(Reply::Int(field(txn, args)?.is_some().into()))),
+    Command::new("hstrlen", 3, KeySpec::First, READ, hstrlen),
+    Command::new("hlen", 2, KeySpec::First, READ, |txn, args| Ok(Reply::Int(open(txn, args)?.len(txn)? as i64))),
+    Command::new("hkeys", 2, KeySpec::First, READ, |txn, args| each_field(txn, args, |field, txn| field.name_reply(txn)).map(Reply::Array)),
+    Command::new("hvals", 2, KeySpec::First, READ, |txn, args| each_field(txn, args, Member::payload_reply).map(Reply::Array)),
+    Command::new("hgetall", 2, KeySpec::First, READ, hgetall),
+    Command::new("hrandfield", -2, KeySpec::First, READ, hrandfield),
+    Command::new("hscan", -3, KeySpec::First, READ, hscan),
+];
+
+fn open<'a>(txn: &mut Txn<'_>, args: &'a Args<'_>) -> Result<Members<'a>, Stop> {
+    Members::open(txn, &args[1], ValueType::Hash)
+}
+
+/// Finds the field of a command of the form `key field`.
+fn field(txn: &mut Txn<'_>, args: &Args<'_>) -> Result<Option<Member>, Stop> {
+    open(txn, args)?.find(txn, &args[2])
+}
+
+fn each_field<T>(txn: &mut Txn<'_>, args: &Args<'_>, convert: fn(Member, &mut Txn<'_>) -> Result<T, Stop>) -> Result<Vec<T>, Stop> {
+    open(txn, args)?.all(txn)?.into_iter().map(|field| convert(field, txn)).collect()
+}
+
+/// HSET and HMSET. Returns the number of new fields. As in Redis, setting a field to its value counts as a change for WATCH.
+fn set_fields(txn: &mut Txn<'_>, args: &Args<'_>, command: &str) -> Result<usize, Stop> {
+    if !args.len().is_multiple_of(2) {
+        return Err(wrong_arity(command).into());
+    }
+    let hash = open(txn, args)?;
+    let mut pairs = args.from(2).step_by(2).zip(args.from(3).step_by(2));
+    pairs.try_fold(0, |added, (name, value)| Ok(added + usize::from(hash.put(txn, &MemberKey::new(name), name, value)?)))
+}
+
+fn hsetnx<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
+    let (hash, key) = (open(txn, args)?, MemberKey::new(&args[2]));
+    let is_added = hash.get(txn, key.bytes())?.is_none() && hash.put(txn, &key, &args[2], &args[3])?;
+    Ok(Reply::Int(is_added.into()))
+}
+
+/// Replaces the value of the field of a command by the number that `add` makes of it. A missing field counts as 0.
+fn increment<T: ToString>(txn: &mut Txn<'_>, args: &Args<'_>, add: impl FnOnce(&[u8]) -> Result<T, &'static str>) -> Result<T, Stop> {
+    let (hash, key) = (open(txn, args)?, MemberKey::new(&args[2]));
+    let value = hash.get(txn, key.bytes())?.map(|field| field.payload(txn)).transpose()?;
+    let sum = add(value.as_deref().unwrap_or(b"0"))?;
+    hash.put(txn, &key, &args[2], sum.to_string().as_bytes())?;
+    Ok(sum)
+}
+
+fn hincrby<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
+    let by = integer(&args[3])?;
+    let add = |value: &[u8]| {
+        parse_integer(value).ok_or("hash value is not an integer")?.checked_add(by).ok_or("increment or decrement would overflow")
+    };
+    increment(txn, args, add).map(Reply::Int)
+}
+
+fn hincrbyfloat<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
+    if parse_double(&args[3]).is_some_and(f64::is_infinite) {
+        return Err("value is NaN or Infinity".into());
+    }
+    let by = decimal(&args[3])?;
+    let add = |value: &[u8]| {
+        let value = decimal(value).map_err(|error| if error == NO_FLOAT { "hash value is not a float" } else { error })?;
+        value.checked_add(by).map(digits).ok_or(INFINITE)
+    };
+    increment(txn, args, add).map(Reply::bytes)
+}
+
+fn hget<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
+    field(txn, args)?.map_or(Ok(Reply::Nil), |field| field.payload_reply(txn))
+}
+
+fn hmget<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
+    let hash = open(txn, args)?;
+    let value = |name| {
+        let reply = hash.find(txn, name)?.map_or(Ok(Reply::Nil), |field| field.payload_reply(txn))?;
+        // A command may repeat a field, so the size of the hash does not bound its reply.
+        txn.charge(0, reply.memory()).map(|()| reply)
+    };
+    args.from(2).map(value).collect::<Result<_, _>>().map(Reply::Array)
+}
+
+fn hstrlen<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
+    Ok(Reply::count(field(txn, args)?.map_or(0, |field| field.payload_len(&args[2]))))
+}
+
+fn hgetall<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
+    each_field(txn, args, |field, txn| Ok((field.name_reply(txn)?, field.payload_reply(txn)?))).map(Reply::Map)
+}
+
+fn hrandfield<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
+    random_members(txn, args, ValueType::Hash, Some(("WITHVALUES", Member::payload_reply)))
+}
+
+fn hscan<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
+    let page = scan(txn, args, ValueType::Hash)?;
+    let mut items = Vec::with_capacity(2 * page.members.len());
+    for (name, field) in page.members {
+        items.extend([Reply::Bytes(name.into()), field.payload_reply(txn)?]);
+    }
+    Ok(page_reply(page.next, items))
+}

@@ -1,0 +1,223 @@
+//! Members: the elements that are found by name. They are the fields of a hash, and the members of a set or a sorted set.
+//!
+//! | | key | value |
+//! |---|---|---|
+//! | a name of up to 255 bytes | `m`, hash, name | payload |
+//! | a longer name | `m`, hash, the first 224 bytes of the name, its SHA-256 | length of the name (4 bytes), name, payload |
+//!
+//! The *hash* is the first 6 bytes of the name's SHA-256, and the cursor of a scan. The *payload* is the value of a field or the score of a
+//! member, and empty in a set. Keys are in memory and values are not, which is why long names are shortened.
+
+pub(super) mod random;
+pub(super) mod scan;
+
+use crate::keyspace::collection::{Collection, Element};
+use crate::keyspace::txn::{CommandResult, Stop, Txn};
+use crate::service::fault::Fault;
+use crate::service::reply::Reply;
+use crate::storage::files::value_type::ValueType;
+use sha2::{Digest, Sha256};
+use std::ops::Range;
+
+const TAG: u8 = b'm';
+const HASH_BYTES: usize = 6;
+/// A key keeps this much of a long name.
+pub(super) const NAME_PREFIX_BYTES: usize = 224;
+/// The length of a shortened name. Any name of this length or more is shortened, so the length tells which it is.
+const SHORTENED_BYTES: usize = NAME_PREFIX_BYTES + 32;
+
+/// The key of a member.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct MemberKey(Vec<u8>);
+
+impl MemberKey {
+    pub(super) fn new(name: &[u8]) -> MemberKey {
+        let digest = Sha256::digest(name);
+        let (kept, rest) = if is_long(name) { (&name[..NAME_PREFIX_BYTES], &digest[..]) } else { (name, &[][..]) };
+        MemberKey([&[TAG], &digest[..HASH_BYTES], kept, rest].concat())
+    }
+
+    /// The inverse of [`MemberKey::short_name`].
+    pub(super) fn from_short_name(short_name: &[u8]) -> MemberKey {
+        if !is_long(short_name) {
+            return MemberKey::new(short_name);
+        }
+        MemberKey([&[TAG], &short_name[NAME_PREFIX_BYTES..][..HASH_BYTES], short_name].concat())
+    }
+
+    pub(super) fn bytes(&self) -> &[u8] {
+        &self.0
+    }
+
+    /// Returns the name, shortened if it is long.
+    pub(super) fn short_name(&self) -> &[u8] {
+        &self.0[1 + HASH_BYTES..]
+    }
+}
+
+/// Whether a name is shortened in keys. A shortened name is long too.
+pub(super) fn is_long(name: &[u8]) -> bool {
+    name.len() >= SHORTENED_BYTES
+}
+
+/// The element of a member.
+#[derive(Clone, Debug)]
+pub(super) struct Member(pub(super) Element);
+
+impl Member {
+    /// Returns the key, which a member of this name has in every collection.
+    pub(super) fn key(&self) -> &[u8] {
+        self.0.key()
+    }
+
+    fn short_name(&self) -> &[u8] {
+        &self.key()[1 + HASH_BYTES..]
+    }
+
+    /// Returns the name and the payload.
+    pub(super) fn read(&self, txn: &mut Txn<'_>) -> Result<(Vec<u8>, Vec<u8>), Stop> {
+        let value = self.0.value(txn)?;
+        if !is_long(self.short_name()) {
+            return Ok((self.short_name().to_vec(), value));
+        }
+        let parts = value.split_first_chunk().and_then(|(length, rest)| rest.split_at_checked(u32::from_le_bytes(*length) as usize));
+        parts.map(|(name, payload)| (name.to_vec(), payload.to_vec())).ok_or_else(malformed)
+    }
+
+    pub(super) fn name(&self, txn: &mut Txn<'_>) -> Result<Vec<u8>, Stop> {
+        if is_long(self.short_name()) { Ok(self.read(txn)?.0) } else { Ok(self.short_name().to_vec()) }
+    }
+
+    pub(super) fn payload(&self, txn: &mut Txn<'_>) -> Result<Vec<u8>, Stop> {
+        if is_long(self.short_name()) { Ok(self.read(txn)?.1) } else { self.0.value(txn) }
+    }
+
+    /// Returns the length of the payload, given the member's name.
+    pub(super) fn payload_len(&self, name: &[u8]) -> usize {
+        self.0.len().saturating_sub(if is_long(name) { size_of::<u32>() + name.len() } else { 0 })
+    }
+
+    pub(super) fn name_reply(&self, txn: &mut Txn<'_>) -> CommandResult<'static> {
+        Ok(Reply::Bytes(self.name(txn)?.into()))
+    }
+
+    /// Converts the payload into a reply. It is read only if the name is long.
+    pub(super) fn payload_reply(self, txn: &mut Txn<'_>) -> CommandResult<'static> {
+        if is_long(self.short_name()) { Ok(Reply::Bytes(self.payload(txn)?.into())) } else { Ok(self.0.reply()) }
+    }
+}
+
+/// The error for an element that no command can have written.
+pub(super) fn malformed() -> Stop {
+    Stop::Abort(Fault::failed("an element of the collection is malformed; remove the key, or restore a backup"))
+}
+
+/// The members of a hash, a set or a sorted set. They have the ranks from 0 on, in the order of their hashes.
+#[derive(Clone, Debug)]
+pub(super) struct Members<'a> {
+    pub(super) collection: Collection<'a>,
+    pub(super) value_type: ValueType,
+}
+
+impl<'a> Members<'a> {
+    pub(super) fn open(txn: &mut Txn<'_>, key: &'a [u8], value_type: ValueType) -> Result<Members<'a>, Stop> {
+        Ok(Members { collection: txn.open(key, value_type)?, value_type })
+    }
+
+    pub(super) fn len(&self, txn: &mut Txn<'_>) -> Result<u64, Stop> {
+        // A sorted set has a second element for each member, which sorts after all members.
+        Ok(self.collection.len(txn)? / if self.value_type == ValueType::SortedSet { 2 } else { 1 })
+    }
+
+    pub(super) fn get(&self, txn: &mut Txn<'_>, key: &[u8]) -> Result<Option<Member>, Stop> {
+        Ok(self.collection.get(txn, key)?.map(Member))
+    }
+
+    pub(super) fn find(&self, txn: &mut Txn<'_>, name: &[u8]) -> Result<Option<Member>, Stop> {
+        self.get(txn, MemberKey::new(name).bytes())
+    }
+
+    pub(super) fn range(&self, txn: &mut Txn<'_>, ranks: Range<u64>) -> Result<Vec<Member>, Stop> {
+        Ok(self.collection.range(txn, ranks)?.into_iter().map(Member).collect())
+    }
+
+    /// Returns the members of an inline collection, in the order in which they were added.
+    fn inline(&self, txn: &mut Txn<'_>) -> Result<Option<Vec<Member>>, Stop> {
+        let members = |elements: Vec<Element>| elements.into_iter().filter(|element| element.key()[0] == TAG).map(Member).collect();
+        Ok(self.collection.inline_elements(txn)?.map(members))
+    }
+
+    /// Returns all members. Those of an inline collection come in the order in which they were added.
+    pub(super) fn all(&self, txn: &mut Txn<'_>) -> Result<Vec<Member>, Stop> {
+        if let Some(members) = self.inline(txn)? {
+            return Ok(members);
+        }
+        let len = self.len(txn)?;
+        self.range(txn, 0..len)
+    }
+
+    /// Adds the member `name`, whose key is `key`, or replaces its payload. Returns whether it is new.
+    pub(super) fn put(&self, txn: &mut Txn<'_>, key: &MemberKey, name: &[u8], payload: &[u8]) -> Result<bool, Stop> {
+        let value = if is_long(name) { [&(name.len() as u32).to_le_bytes(), name, payload].concat() } else { payload.to_vec() };
+        self.collection.put(txn, key.bytes(), value)
+    }
+
+    /// Removes members of a hash or a set, and returns how many existed.
+    pub(super) fn remove_all<'n>(&self, txn: &mut Txn<'_>, mut names: impl Iterator<Item = &'n [u8]>) -> Result<usize, Stop> {
+        names.try_fold(0, |removed, name| Ok(removed + usize::from(self.collection.remove(txn, MemberKey::new(name).bytes())?)))
+    }
+
+    /// Calls `visit` for each member of the first collection that is in all others, until it returns false. It gets the member's elements
+    /// in all collections. The work depends only on the size of the first one.
+    pub(super) fn intersect(
+        txn: &mut Txn<'_>,
+        all: &[&Members<'_>],
+        mut visit: impl FnMut(&mut Txn<'_>, Vec<Member>) -> Result<bool, Stop>,
+    ) -> Result<(), Stop> {
+        let [first, others @ ..] = all else { return Ok(()) };
+        let mut cursor = first.collection.cursor(0..first.len(txn)?, false);
+        'members: while let Some(element) = cursor.next(txn)? {
+            let mut found = vec![Member(element)];
+            for other in others {
+                let Some(member) = other.get(txn, found[0].key())? else { continue 'members };
+                found.push(member);
+            }
+            if !visit(txn, found)? {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Counts the members that are in all collections, up to `limit` unless that is 0. The first collection should be the smallest.
+    pub(super) fn count_common(txn: &mut Txn<'_>, all: &[&Members<'_>], limit: u64) -> Result<u64, Stop> {
+        let mut count = 0;
+        Members::intersect(txn, all, |_, _| {
+            count += 1;
+            Ok(count != limit)
+        })?;
+        Ok(count)
+    }
+
+    /// Returns the members of the first collection that are in none of the others.
+    pub(super) fn difference(txn: &mut Txn<'_>, all: &[&Members<'_>]) -> Result<Vec<Member>, Stop> {
+        let [first, others @ ..] = all else { return Ok(Vec::new()) };
+        let mut kept = Vec::new();
+        'members: for member in first.all(txn)? {
+            for other in others {
+                if other.get(txn, member.key())?.is_some() {
+                    continue 'members;
+                }
+            }
+            kept.push(member);
+        }
+        Ok(kept)
+    }
+}
+
+/// Sorts items by the sizes of their collections, smallest first. Items of equal size keep their order.
+pub(super) fn smallest_first<'a, T>(txn: &mut Txn<'_>, items: Vec<T>, members: impl Fn(&T) -> &Members<'a>) -> Result<Vec<T>, Stop> {
+    let mut sized = items.into_iter().map(|item| Ok((members(&item).len(txn)?, item))).collect::<Result<Vec<_>, Stop>>()?;
+    sized.sort_by_key(|(len, _)| *len);
+    Ok(sized.into_iter().map(|(_, item)| item).collect())
+}

@@ -1,0 +1,85 @@
+//! Random members, for HRANDFIELD, SRANDMEMBER, ZRANDMEMBER and SPOP. Every member is equally likely.
+
+use crate::commands::errors::SYNTAX;
+use crate::commands::members::{Member, Members};
+use crate::commands::numbers::integer;
+use crate::keyspace::args::Args;
+use crate::keyspace::txn::{CommandResult, Stop, Txn};
+use crate::service::reply::Reply;
+use crate::storage::files::value_type::ValueType;
+
+/// The option that adds the payloads to a reply, and the function that converts one.
+pub(in crate::commands) type PayloadOption = (&'static str, fn(Member, &mut Txn<'_>) -> CommandResult<'static>);
+
+/// Runs a command of the form `key [count [option]]`.
+pub(in crate::commands) fn random_members(
+    txn: &mut Txn<'_>,
+    args: &Args<'_>,
+    value_type: ValueType,
+    option: Option<PayloadOption>,
+) -> CommandResult<'static> {
+    let Some(count) = args.get(2) else {
+        let members = Members::open(txn, &args[1], value_type)?.distinct_sample(txn, 1)?;
+        return members.first().map_or(Ok(Reply::Nil), |member| member.name_reply(txn));
+    };
+    if option.is_none() && args.len() > 3 {
+        return Err(SYNTAX.into());
+    }
+    let count = integer(count)?;
+    if count == i64::MIN {
+        return Err(format!("value is out of range, value must between -{0} and {0}", i64::MAX).into());
+    }
+    let payload = match option {
+        _ if args.len() == 3 => None,
+        Some((word, _)) if args.len() > 4 || !args.is(3, word) => return Err(SYNTAX.into()),
+        _ if count.abs() > i64::MAX / 2 => return Err("value is out of range".into()),
+        option => option.map(|(_, payload)| payload),
+    };
+    let members = Members::open(txn, &args[1], value_type)?;
+    let sample = if count < 0 { members.sample(txn, count.unsigned_abs())? } else { members.distinct_sample(txn, count.unsigned_abs())? };
+    let sample = sample.into_iter();
+    Ok(match payload {
+        Some(payload) => {
+            Reply::Pairs(sample.map(|member| Ok((member.name_reply(txn)?, payload(member, txn)?))).collect::<Result<_, Stop>>()?)
+        }
+        None => Reply::Array(sample.map(|member| member.name_reply(txn)).collect::<Result<_, _>>()?),
+    })
+}
+
+impl Members<'_> {
+    /// Returns `count` different members, or all if there are no more.
+    pub(in crate::commands) fn distinct_sample(&self, txn: &mut Txn<'_>, count: u64) -> Result<Vec<Member>, Stop> {
+        let len = self.len(txn)?;
+        if count >= len {
+            return self.all(txn);
+        }
+        txn.charge(count as usize, 0)?;
+        let mut sample = Vec::with_capacity(count as usize);
+        for rank in rand::seq::index::sample(&mut rand::rng(), len as usize, count as usize) {
+            sample.extend(self.collection.select(txn, rank as u64)?.map(Member));
+        }
+        Ok(sample)
+    }
+
+    /// Returns `count` members, each chosen independently, unless there are none.
+    fn sample(&self, txn: &mut Txn<'_>, count: u64) -> Result<Vec<Member>, Stop> {
+        let len = self.len(txn)?;
+        if len == 0 {
+            return Ok(Vec::new());
+        }
+        txn.charge(count as usize, 0)?;
+        let all = if count >= len { self.all(txn)? } else { Vec::new() };
+        let mut sample = Vec::new();
+        for _ in 0..count {
+            let rank = rand::random_range(0..len);
+            let member = match all.get(rank as usize) {
+                Some(member) => Some(member.clone()),
+                None => self.collection.select(txn, rank)?.map(Member),
+            };
+            // A reply may repeat a member, so the size of the collection does not bound it.
+            txn.charge(0, member.as_ref().map_or(0, |member| member.key().len() + member.0.len()))?;
+            sample.extend(member);
+        }
+        Ok(sample)
+    }
+}

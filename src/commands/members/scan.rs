@@ -1,0 +1,93 @@
+//! The pages of HSCAN, SSCAN and ZSCAN.
+//!
+//! A cursor is the hash of the next member. It depends on no state, so it is valid at every node and after any change, and a scan returns a
+//! member of a large collection at most once. A page never splits members with equal hashes. An inline collection is one page.
+
+use crate::commands::errors::SYNTAX;
+use crate::commands::keys::key_pattern;
+use crate::commands::members::{HASH_BYTES, Member, Members, TAG};
+use crate::commands::numbers::integer;
+use crate::keyspace::args::Args;
+use crate::keyspace::txn::{Stop, Txn};
+use crate::service::glob::Glob;
+use crate::service::limits::READ_KEYS_MAX;
+use crate::service::reply::Reply;
+use crate::storage::files::value_type::ValueType;
+
+/// Matching costs about as much as an access to an element when the lengths of the name and the pattern have this product.
+const MATCH_WORK_PER_ELEMENT: usize = 16 << 10;
+
+#[derive(Default)]
+pub(in crate::commands) struct Page {
+    /// The cursor of the next page, or 0 after the last.
+    pub(in crate::commands) next: u64,
+    /// The matching members, with their names.
+    pub(in crate::commands) members: Vec<(Vec<u8>, Member)>,
+}
+
+pub(in crate::commands) fn page_reply(next: u64, items: Vec<Reply<'_>>) -> Reply<'_> {
+    Reply::Array(vec![Reply::bytes(next.to_string()), Reply::Array(items)])
+}
+
+/// Reads the page for the arguments `key cursor [MATCH pattern] [COUNT count]`.
+pub(in crate::commands) fn scan(txn: &mut Txn<'_>, args: &Args<'_>, value_type: ValueType) -> Result<Page, Stop> {
+    let cursor = parse_cursor(&args.text(2)).ok_or("invalid cursor")?;
+    let members = Members::open(txn, &args[1], value_type)?;
+    if !members.collection.exists(txn)? {
+        return Ok(Page::default());
+    }
+    let (mut pattern, mut count) = (None, 10);
+    for at in (3..args.len()).step_by(2) {
+        match (&*args.option(at), args.get(at + 1)) {
+            ("MATCH", Some(value)) => pattern = Some(key_pattern(value)?),
+            ("COUNT", Some(value)) => count = usize::try_from(integer(value)?).ok().filter(|count| *count > 0).ok_or(SYNTAX)?,
+            _ => return Err(SYNTAX.into()),
+        }
+    }
+    let (next, found) = match members.inline(txn)? {
+        Some(all) => (0, all),
+        None => members.page(txn, cursor, count.min(READ_KEYS_MAX))?,
+    };
+    let (glob, mut page) = (pattern.map(Glob::new), Page { next, members: Vec::new() });
+    for member in found {
+        let name = member.name(txn)?;
+        txn.charge(name.len() * pattern.map_or(0, <[u8]>::len) / MATCH_WORK_PER_ELEMENT, 0)?;
+        if glob.as_ref().is_none_or(|glob| glob.matches(&name)) {
+            page.members.push((name, member));
+        }
+    }
+    Ok(page)
+}
+
+/// Parses like C's `strtoul`, since clients with signed integers send negative cursors.
+fn parse_cursor(text: &str) -> Option<u64> {
+    match text.strip_prefix('-') {
+        _ if text.is_empty() => Some(0),
+        Some(digits) => digits.parse().ok().map(u64::wrapping_neg),
+        None => text.parse().ok(),
+    }
+}
+
+fn hash_of(member: &Member) -> u64 {
+    member.key()[1..=HASH_BYTES].iter().fold(0, |hash, byte| hash << 8 | u64::from(*byte))
+}
+
+impl Members<'_> {
+    /// Returns the next cursor, and at least `count` members from `cursor` on if there are that many.
+    #[expect(clippy::big_endian_bytes, reason = "keys sort as bytes")]
+    fn page(&self, txn: &mut Txn<'_>, cursor: u64, count: usize) -> Result<(u64, Vec<Member>), Stop> {
+        let mut page: Vec<Member> = Vec::new();
+        if cursor >> (8 * HASH_BYTES) > 0 {
+            return Ok((0, page));
+        }
+        let start = self.collection.rank(txn, &[&[TAG], &cursor.to_be_bytes()[size_of::<u64>() - HASH_BYTES..]].concat())?;
+        let mut rest = self.collection.cursor(start..self.len(txn)?, false);
+        while let Some(member) = rest.next(txn)?.map(Member) {
+            if page.len() >= count && page.last().is_some_and(|last| hash_of(last) < hash_of(&member)) {
+                return Ok((hash_of(&member), page));
+            }
+            page.push(member);
+        }
+        Ok((0, page))
+    }
+}

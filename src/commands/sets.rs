@@ -1,0 +1,171 @@
+//! Sets: [members](crate::commands::members) without a payload. A function without a comment implements the command of the same name.
+
+use crate::commands::arguments::{COUNTED_KEYS, NEGATIVE_LIMIT, NO_NUMKEYS};
+use crate::commands::errors::SYNTAX;
+use crate::commands::members::random::random_members;
+use crate::commands::members::scan::{page_reply, scan};
+use crate::commands::members::{Member, MemberKey, Members, smallest_first};
+use crate::commands::numbers::{at_least, parse_integer, pop_count};
+use crate::keyspace::args::Args;
+use crate::keyspace::command::flags::{READ, WRITE};
+use crate::keyspace::command::{Command, KeySpec};
+use crate::keyspace::txn::{CommandResult, Stop, Txn};
+use crate::service::reply::Reply;
+use crate::storage::files::value_type::ValueType;
+
+/// Redis keeps a set of up to this many integers sorted, and applications have come to rely on that.
+const SORTED_INTEGERS_MAX: usize = 512;
+
+pub(super) static TABLE: &[Command] = &[
+    Command::new("sadd", -3, KeySpec::First, WRITE, sadd),
+    Command::new("srem", -3, KeySpec::First, WRITE, |txn, args| open(txn, &args[1])?.remove_all(txn, args.from(2)).map(Reply::count)),
+    Command::new("smove", 4, KeySpec::FirstTwo, WRITE, smove),
+    Command::new("spop", -2, KeySpec::First, WRITE, spop),
+    Command::new("scard", 2, KeySpec::First, READ, |txn, args| Ok(Reply::Int(open(txn, &args[1])?.len(txn)? as i64))),
+    Command::new("sismember", 3, KeySpec::First, READ, |txn, args| contains(&open(txn, &args[1])?, txn, &args[2])),
+    Command::new("smismember", -3, KeySpec::First, READ, smismember),
+    Command::new("smembers", 2, KeySpec::First, READ, |txn, args| open(txn, &args[1])?.all(txn).and_then(|all| set_reply(txn, &all))),
+    Command::new("srandmember", -2, KeySpec::First, READ, |txn, args| random_members(txn, args, ValueType::Set, None)),
+    Command::new("sscan", -3, KeySpec::First, READ, sscan),
+    Command::new("sunion", -2, KeySpec::All, READ, |txn, args| combine(txn, args, union)),
+    Command::new("sinter", -2, KeySpec::All, READ, |txn, args| combine(txn, args, intersection)),
+    Command::new("sdiff", -2, KeySpec::All, READ, |txn, args| combine(txn, args, Members::difference)),
+    Command::new("sunionstore", -3, KeySpec::All, WRITE, |txn, args| store(txn, args, union)),
+    Command::new("sinterstore", -3, KeySpec::All, WRITE, |txn, args| store(txn, args, intersection)),
+    Command::new("sdiffstore", -3, KeySpec::All, WRITE, |txn, args| store(txn, args, Members::difference)),
+    Command::new("sintercard", -3, COUNTED_KEYS, READ, sintercard),
+];
+
+fn open<'a>(txn: &mut Txn<'_>, key: &'a [u8]) -> Result<Members<'a>, Stop> {
+    Members::open(txn, key, ValueType::Set)
+}
+
+fn open_all<'a>(txn: &mut Txn<'_>, keys: impl Iterator<Item = &'a [u8]>) -> Result<Vec<Members<'a>>, Stop> {
+    keys.map(|key| open(txn, key)).collect()
+}
+
+/// Returns the names of members, in numerical order if they are few and all integers.
+pub(super) fn names(txn: &mut Txn<'_>, members: &[Member]) -> Result<Vec<Vec<u8>>, Stop> {
+    members.iter().map(|member| member.name(txn)).collect::<Result<_, _>>().map(sort_integers)
+}
+
+fn sort_integers(mut names: Vec<Vec<u8>>) -> Vec<Vec<u8>> {
+    if names.len() <= SORTED_INTEGERS_MAX && names.iter().all(|name| parse_integer(name).is_some()) {
+        names.sort_by_cached_key(|name| parse_integer(name));
+    }
+    names
+}
+
+fn replies(names: Vec<Vec<u8>>) -> Vec<Reply<'static>> {
+    names.into_iter().map(|name| Reply::Bytes(name.into())).collect()
+}
+
+fn set_reply(txn: &mut Txn<'_>, members: &[Member]) -> CommandResult<'static> {
+    names(txn, members).map(replies).map(Reply::Set)
+}
+
+/// Adds a member unless it exists, and returns whether it is new.
+fn add(set: &Members<'_>, txn: &mut Txn<'_>, name: &[u8]) -> Result<bool, Stop> {
+    let key = MemberKey::new(name);
+    Ok(set.get(txn, key.bytes())?.is_none() && set.put(txn, &key, name, &[])?)
+}
+
+fn contains(set: &Members<'_>, txn: &mut Txn<'_>, name: &[u8]) -> CommandResult<'static> {
+    Ok(Reply::Int(set.find(txn, name)?.is_some().into()))
+}
+
+fn sadd<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
+    let set = open(txn, &args[1])?;
+    args.from(2).try_fold(0, |added, name| Ok(added + usize::from(add(&set, txn, name)?))).map(Reply::count)
+}
+
+fn smove<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
+    let (source, name) = (open(txn, &args[1])?, &args[3]);
+    if args[1] == args[2] || !source.collection.exists(txn)? {
+        return contains(&source, txn, name);
+    }
+    let destination = open(txn, &args[2])?;
+    let is_moved = source.collection.remove(txn, MemberKey::new(name).bytes())?;
+    if is_moved {
+        add(&destination, txn, name)?;
+    }
+    Ok(Reply::Int(is_moved.into()))
+}
+
+fn spop<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
+    if args.len() > 3 {
+        return Err(SYNTAX.into());
+    }
+    let count = pop_count(args.get(2))?;
+    let set = open(txn, &args[1])?;
+    let members = set.distinct_sample(txn, count.unwrap_or(1))?;
+    let mut names = replies(names(txn, &members)?);
+    if members.len() > 1 && members.len() as u64 == set.len(txn)? {
+        set.collection.clear(txn)?;
+    } else {
+        members.iter().try_for_each(|member| set.collection.remove(txn, member.key()).map(drop))?;
+    }
+    Ok(if count.is_some() { Reply::Set(names) } else { names.pop().unwrap_or(Reply::Nil) })
+}
+
+fn smismember<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
+    let set = open(txn, &args[1])?;
+    args.from(2).map(|name| contains(&set, txn, name)).collect::<Result<_, _>>().map(Reply::Array)
+}
+
+fn sscan<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
+    let page = scan(txn, args, ValueType::Set)?;
+    Ok(page_reply(page.next, replies(sort_integers(page.members.into_iter().map(|(name, _)| name).collect()))))
+}
+
+/// Computes a set from several.
+type SetOperation = fn(&mut Txn<'_>, &[&Members<'_>]) -> Result<Vec<Member>, Stop>;
+
+fn union(txn: &mut Txn<'_>, sets: &[&Members<'_>]) -> Result<Vec<Member>, Stop> {
+    let mut members = Vec::new();
+    for set in sets {
+        members.extend(set.all(txn)?);
+    }
+    // Large sets are sorted already, and this sort merges sorted runs.
+    members.sort_by(|one, other| one.key().cmp(other.key()));
+    members.dedup_by(|one, other| one.key() == other.key());
+    Ok(members)
+}
+
+fn intersection(txn: &mut Txn<'_>, sets: &[&Members<'_>]) -> Result<Vec<Member>, Stop> {
+    let (sets, mut members) = (smallest_first(txn, sets.to_vec(), |set| set)?, Vec::new());
+    Members::intersect(txn, &sets, |_, mut found| {
+        members.extend(found.pop());
+        Ok(true)
+    })?;
+    Ok(members)
+}
+
+/// SUNION, SINTER and SDIFF.
+fn combine(txn: &mut Txn<'_>, args: &Args<'_>, operation: SetOperation) -> CommandResult<'static> {
+    let sets = open_all(txn, args.from(1))?;
+    let members = operation(txn, &sets.iter().collect::<Vec<_>>())?;
+    set_reply(txn, &members)
+}
+
+/// SUNIONSTORE, SINTERSTORE and SDIFFSTORE.
+fn store(txn: &mut Txn<'_>, args: &Args<'_>, operation: SetOperation) -> CommandResult<'static> {
+    let sets = open_all(txn, args.from(2))?;
+    let elements: Vec<_> = operation(txn, &sets.iter().collect::<Vec<_>>())?.into_iter().map(|member| member.0).collect();
+    txn.create(&args[1], ValueType::Set)?.put_all(txn, &elements)?;
+    Ok(Reply::count(elements.len()))
+}
+
+fn sintercard<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
+    let count = at_least(&args[1], 1, NO_NUMKEYS)? as usize;
+    if count > args.len() - 2 {
+        return Err("Number of keys can't be greater than number of args".into());
+    }
+    let mut limit = 0;
+    for at in (2 + count..args.len()).step_by(2) {
+        limit = at_least(args.get(at + 1).filter(|_| args.is(at, "LIMIT")).ok_or(SYNTAX)?, 0, NEGATIVE_LIMIT)?;
+    }
+    let sets = open_all(txn, args.from(2).take(count))?;
+    let sets = smallest_first(txn, sets.iter().collect(), |set| set)?;
+    Ok(Reply::Int(Members::count_common(txn, &sets, limit)? as i64))
+}

@@ -1,0 +1,117 @@
+//! SORT and SORT_RO of a list, a set or a sorted set, without the patterns that read other keys.
+
+use crate::commands::arguments::End;
+use crate::commands::errors::SYNTAX;
+use crate::commands::lists::List;
+use crate::commands::members::Members;
+use crate::commands::numbers::{integer, parse_double};
+use crate::commands::sets;
+use crate::commands::sorted_sets::SortedSet;
+use crate::keyspace::args::Args;
+use crate::keyspace::command::flags::{READ, WRITE};
+use crate::keyspace::command::{Command, KeySpec};
+use crate::keyspace::txn::{CommandResult, Stop, Txn};
+use crate::service::fault::Fault;
+use crate::service::reply::Reply;
+use crate::storage::files::value_type::ValueType;
+use std::ops::Range;
+
+const NO_PATTERNS: &str = "SORT supports neither GET nor a BY pattern with '*'; read the other keys with MGET, or in a script";
+
+pub(super) static TABLE: &[Command] = &[
+    Command::new("sort", -2, KeySpec::Custom(visit_keys), WRITE, |txn, args| sort(txn, args, true)),
+    Command::new("sort_ro", -2, KeySpec::First, READ, |txn, args| sort(txn, args, false)),
+];
+
+fn visit_keys(args: &Args<'_>, visit: &mut dyn FnMut(&[u8])) {
+    visit(&args[1]);
+    Options::parse(args, true).ok().and_then(|options| options.destination).into_iter().for_each(visit);
+}
+
+struct Options<'a> {
+    from: End,
+    is_alphabetic: bool,
+    keeps_order: bool,
+    /// The part of the result that LIMIT selects.
+    offsets: Range<u64>,
+    destination: Option<&'a [u8]>,
+}
+
+impl<'a> Options<'a> {
+    fn parse(args: &'a Args<'_>, may_store: bool) -> Result<Options<'a>, Fault> {
+        let mut options = Options { from: End::First, is_alphabetic: false, keeps_order: false, offsets: 0..u64::MAX, destination: None };
+        let mut at = 2;
+        while at < args.len() {
+            match (&*args.option(at), args.get(at + 1), args.get(at + 2)) {
+                ("ASC", ..) => options.from = End::First,
+                ("DESC", ..) => options.from = End::Last,
+                ("ALPHA", ..) => options.is_alphabetic = true,
+                ("LIMIT", Some(offset), Some(count)) => {
+                    let offset = integer(offset)?.max(0).unsigned_abs();
+                    (options.offsets, at) = (offset..u64::try_from(integer(count)?).map_or(u64::MAX, |count| offset + count), at + 2);
+                }
+                ("STORE", key @ Some(_), _) if may_store => (options.destination, at) = (key, at + 1),
+                ("BY", Some(pattern), _) if !pattern.contains(&b'*') => (options.keeps_order, at) = (true, at + 1),
+                ("BY" | "GET", Some(_), _) => return Err(NO_PATTERNS.into()),
+                _ => return Err(SYNTAX.into()),
+            }
+            at += 1;
+        }
+        Ok(options)
+    }
+}
+
+fn sort(txn: &mut Txn<'_>, args: &Args<'_>, may_store: bool) -> CommandResult<'static> {
+    let (key, mut options) = (&args[1], Options::parse(args, may_store)?);
+    let value_type = txn.type_of(key)?;
+    if value_type == Some(ValueType::Set) && options.keeps_order {
+        // A set has no order to keep or to reverse. Redis gives it one where the result may be stored.
+        if options.destination.is_some() || txn.is_nested {
+            (options.keeps_order, options.is_alphabetic) = (false, true);
+        } else {
+            options.from = End::First;
+        }
+    }
+    let selected = |len: u64| options.from.slice(0..len, options.offsets.clone());
+    let needed = |len: u64| if options.keeps_order { selected(len) } else { 0..len };
+    let mut items: Vec<Vec<u8>> = match value_type {
+        Some(ValueType::Set) => {
+            let members = Members::open(txn, key, ValueType::Set)?.all(txn)?;
+            slice(sets::names(txn, &members)?, needed)
+        }
+        Some(ValueType::SortedSet) => {
+            let set = SortedSet::open(txn, key)?;
+            let set = set.ranked(txn)?;
+            set.range(txn, needed(set.len))?.into_iter().map(|member| member.name).collect()
+        }
+        _ => {
+            let List(list) = List::open(txn, key)?;
+            let ranks = needed(list.len(txn)?);
+            list.range(txn, ranks)?.iter().map(|item| item.value(txn)).collect::<Result<_, _>>()?
+        }
+    };
+    if !options.keeps_order {
+        items = slice(sorted(items, options.is_alphabetic)?, selected);
+    }
+    let items = options.from.order(items);
+    match options.destination {
+        Some(key) => Ok(Reply::Int(List(txn.create(key, ValueType::List)?).push(txn, End::Last, items)? as i64)),
+        None => Ok(Reply::Array(items.into_iter().map(|item| Reply::Bytes(item.into())).collect())),
+    }
+}
+
+/// Returns the items with the ranks that `ranks` chooses for their number.
+fn slice(mut items: Vec<Vec<u8>>, ranks: impl Fn(u64) -> Range<u64>) -> Vec<Vec<u8>> {
+    let Range { start, end } = ranks(items.len() as u64);
+    items.drain(start as usize..end as usize).collect()
+}
+
+/// Sorts by bytes, or by numerical value and then by bytes.
+fn sorted(items: Vec<Vec<u8>>, is_alphabetic: bool) -> Result<Vec<Vec<u8>>, Stop> {
+    let number = |item: &[u8]| if is_alphabetic || item.is_empty() { Some(0.0) } else { parse_double(item.trim_ascii_start()) };
+    // Adding 0 turns -0 into 0.
+    let numbered = items.into_iter().map(|item| Some((number(&item)? + 0.0, item))).collect::<Option<Vec<(f64, _)>>>();
+    let mut numbered = numbered.ok_or("One or more scores can't be converted into double")?;
+    numbered.sort_unstable_by(|one, other| one.0.total_cmp(&other.0).then_with(|| one.1.cmp(&other.1)));
+    Ok(numbered.into_iter().map(|(_, item)| item).collect())
+}

@@ -1,0 +1,147 @@
+//! Union, intersection and difference of sorted sets. An input may also be a set, whose members have the score 1.
+
+use crate::commands::arguments::NEGATIVE_LIMIT;
+use crate::commands::errors::SYNTAX;
+use crate::commands::members::{Member, Members, smallest_first};
+use crate::commands::numbers::{at_least, integer, parse_double};
+use crate::commands::sorted_sets::members_reply;
+use crate::commands::sorted_sets::sorted_set::{Scored, SortedSet, score_of};
+use crate::keyspace::args::Args;
+use crate::keyspace::txn::{CommandResult, Stop, Txn};
+use crate::service::reply::Reply;
+use crate::storage::files::value_type::ValueType;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Operation {
+    Union,
+    Intersection,
+    Difference,
+}
+
+/// What a command does with the result.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Output {
+    Reply,
+    Store,
+    Count,
+}
+
+/// Combines the score so far with another weighted score, which may be NaN.
+type Aggregate = fn(f64, f64) -> f64;
+
+const SUM: Aggregate = |total, score| zero_if_nan(total + score);
+
+/// Infinity times 0, and the sum of both infinities, count as 0.
+fn zero_if_nan(score: f64) -> f64 {
+    if score.is_nan() { 0.0 } else { score }
+}
+
+struct Input<'a> {
+    members: Members<'a>,
+    weight: f64,
+}
+
+impl<'a> Input<'a> {
+    fn open(txn: &mut Txn<'_>, key: &'a [u8]) -> Result<Input<'a>, Stop> {
+        let value_type = txn.type_of(key)?.filter(|found| *found == ValueType::Set).unwrap_or(ValueType::SortedSet);
+        Ok(Input { members: Members::open(txn, key, value_type)?, weight: 1.0 })
+    }
+
+    fn weighted_score(&self, txn: &mut Txn<'_>, member: &Member) -> Result<f64, Stop> {
+        Ok(self.weight * if self.members.value_type == ValueType::Set { 1.0 } else { score_of(member, txn)? })
+    }
+}
+
+/// Runs a command of the form `[destination] numkeys key... options...`.
+pub(super) fn combine(txn: &mut Txn<'_>, args: &Args<'_>, operation: Operation, output: Output) -> CommandResult<'static> {
+    let first_key = if output == Output::Store { 3 } else { 2 };
+    let Ok(count @ 1..) = usize::try_from(integer(&args[first_key - 1])?) else {
+        return Err(format!("at least 1 input key is needed for '{}' command", args.text(0).to_ascii_lowercase()).into());
+    };
+    if count > args.len() - first_key {
+        return Err(SYNTAX.into());
+    }
+    let mut inputs = args.from(first_key).take(count).map(|key| Input::open(txn, key)).collect::<Result<Vec<_>, _>>()?;
+    let is_weighted = operation != Operation::Difference && output != Output::Count;
+    let (mut aggregate, mut has_scores, mut limit, mut at) = (SUM, false, 0, first_key + count);
+    while at < args.len() {
+        let values = args.len() - at - 1;
+        at += 1 + match &*args.option(at) {
+            "WEIGHTS" if is_weighted && values >= count => {
+                for (input, weight) in inputs.iter_mut().zip(args.from(at + 1)) {
+                    input.weight = parse_double(weight).ok_or("weight value is not a float")?;
+                }
+                count
+            }
+            "AGGREGATE" if is_weighted && values >= 1 => {
+                aggregate = match &*args.option(at + 1) {
+                    "SUM" => SUM,
+                    "MIN" => |least, score| if score < least { score } else { least },
+                    "MAX" => |greatest, score| if score > greatest { score } else { greatest },
+                    _ => return Err(SYNTAX.into()),
+                };
+                1
+            }
+            "WITHSCORES" if output == Output::Reply => {
+                has_scores = true;
+                0
+            }
+            "LIMIT" if output == Output::Count && values >= 1 => {
+                limit = at_least(&args[at + 1], 0, NEGATIVE_LIMIT)?;
+                1
+            }
+            _ => return Err(SYNTAX.into()),
+        };
+    }
+    // Redis adds scores in this order too, so sums are rounded alike.
+    if operation != Operation::Difference {
+        inputs = smallest_first(txn, inputs, |input| &input.members)?;
+    }
+    let sets: Vec<&Members<'_>> = inputs.iter().map(|input| &input.members).collect();
+    let mut result = match operation {
+        _ if output == Output::Count => return Ok(Reply::Int(Members::count_common(txn, &sets, limit)? as i64)),
+        Operation::Union => union(txn, &inputs, aggregate)?,
+        Operation::Intersection => intersection(txn, &inputs, &sets, aggregate)?,
+        Operation::Difference => {
+            let members = Members::difference(txn, &sets)?;
+            let scored = |member: &Member| Ok(Scored { name: member.name(txn)?, score: inputs[0].weighted_score(txn, member)? });
+            members.iter().map(scored).collect::<Result<_, Stop>>()?
+        }
+    };
+    if output == Output::Store {
+        SortedSet::store(txn, &args[1], &result)?;
+        return Ok(Reply::count(result.len()));
+    }
+    result.sort_unstable_by(Scored::compare);
+    Ok(members_reply(result, has_scores))
+}
+
+fn union(txn: &mut Txn<'_>, inputs: &[Input<'_>], aggregate: Aggregate) -> Result<Vec<Scored>, Stop> {
+    let mut all = Vec::new();
+    for input in inputs {
+        for member in input.members.all(txn)? {
+            // Reading a score is work that the range of members has not been charged for.
+            txn.charge(1, 0)?;
+            all.push((zero_if_nan(input.weighted_score(txn, &member)?), member));
+        }
+    }
+    // The sort is stable, so the scores of a member stay in the order of the inputs.
+    all.sort_by(|(_, one), (_, other)| one.key().cmp(other.key()));
+    let scored = |same: &[(f64, Member)]| {
+        Ok(Scored { name: same[0].1.name(txn)?, score: same[1..].iter().map(|(score, _)| *score).fold(same[0].0, aggregate) })
+    };
+    all.chunk_by(|(_, one), (_, other)| one.key() == other.key()).map(scored).collect()
+}
+
+fn intersection(txn: &mut Txn<'_>, inputs: &[Input<'_>], sets: &[&Members<'_>], aggregate: Aggregate) -> Result<Vec<Scored>, Stop> {
+    let mut result = Vec::new();
+    Members::intersect(txn, sets, |txn, found| {
+        let mut score = zero_if_nan(inputs[0].weighted_score(txn, &found[0])?);
+        for (input, member) in inputs.iter().zip(&found).skip(1) {
+            score = aggregate(score, input.weighted_score(txn, member)?);
+        }
+        result.push(Scored { name: found[0].name(txn)?, score });
+        Ok(true)
+    })?;
+    Ok(result)
+}

@@ -1,0 +1,164 @@
+//! Ranges of a sorted set by rank, score or name, and the commands that read, count, store or remove one.
+
+use crate::commands::arguments::{End, Indexes};
+use crate::commands::errors::SYNTAX;
+use crate::commands::numbers::{integer, parse_lenient_double};
+use crate::commands::sorted_sets::members_reply;
+use crate::commands::sorted_sets::sorted_set::{Ranked, Scored, SortedSet};
+use crate::keyspace::args::Args;
+use crate::keyspace::txn::{CommandResult, Stop, Txn};
+use crate::service::fault::Fault;
+use crate::service::reply::Reply;
+use std::ops::Range;
+
+/// What the bounds of a range refer to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum By {
+    Rank,
+    Score,
+    Name,
+}
+
+/// A place between members.
+enum Bound<'a> {
+    Start,
+    End,
+    Score { score: f64, is_after: bool },
+    Name { name: &'a [u8], is_after: bool },
+}
+
+impl<'a> Bound<'a> {
+    fn score(text: &[u8], is_max: bool) -> Result<Bound<'a>, Fault> {
+        let (digits, is_inclusive) = text.strip_prefix(b"(").map_or((text, true), |digits| (digits, false));
+        Ok(Bound::Score { score: parse_lenient_double(digits).ok_or("min or max is not a float")?, is_after: is_inclusive == is_max })
+    }
+
+    fn name(text: &'a [u8], is_max: bool) -> Result<Bound<'a>, Fault> {
+        match text {
+            b"-" => Ok(Bound::Start),
+            b"+" => Ok(Bound::End),
+            [b'[', name @ ..] => Ok(Bound::Name { name, is_after: is_max }),
+            [b'(', name @ ..] => Ok(Bound::Name { name, is_after: !is_max }),
+            _ => Err("min or max not valid string range item".into()),
+        }
+    }
+
+    /// Counts the members before it.
+    fn rank(&self, txn: &mut Txn<'_>, set: &Ranked<'_>) -> Result<u64, Stop> {
+        match *self {
+            Bound::Start => Ok(0),
+            Bound::End => Ok(set.len),
+            Bound::Score { score, is_after } => set.count_below_score(txn, score, is_after),
+            Bound::Name { name, is_after } => set.count_below_name(txn, name, is_after),
+        }
+    }
+}
+
+enum Bounds<'a> {
+    /// Indexes that count from this end.
+    Indexes(Indexes, End),
+    Between(Bound<'a>, Bound<'a>),
+}
+
+impl<'a> Bounds<'a> {
+    /// Parses the two arguments from `at` on. The first is the bound at the end `from`.
+    fn parse(args: &'a Args<'_>, at: usize, by: By, from: End) -> Result<Bounds<'a>, Fault> {
+        let (min, max) = if from == End::First { (&args[at], &args[at + 1]) } else { (&args[at + 1], &args[at]) };
+        Ok(match by {
+            By::Rank => Bounds::Indexes(Indexes::parse(&args[at], &args[at + 1])?, from),
+            By::Score => Bounds::Between(Bound::score(min, false)?, Bound::score(max, true)?),
+            By::Name => Bounds::Between(Bound::name(min, false)?, Bound::name(max, true)?),
+        })
+    }
+
+    fn ranks(&self, txn: &mut Txn<'_>, set: &Ranked<'_>) -> Result<Range<u64>, Stop> {
+        match self {
+            Bounds::Indexes(indexes, from) => Ok(from.slice(0..set.len, indexes.ranks(set.len))),
+            Bounds::Between(min, max) => {
+                let start = min.rank(txn, set)?;
+                Ok(start..max.rank(txn, set)?.max(start))
+            }
+        }
+    }
+}
+
+/// The arguments of ZRANGE and its relatives.
+struct Query<'a> {
+    key: &'a [u8],
+    bounds: Bounds<'a>,
+    from: End,
+    /// The part of the range that LIMIT selects.
+    offsets: Range<u64>,
+    has_scores: bool,
+}
+
+impl<'a> Query<'a> {
+    /// Parses `key start stop options...` from argument `at` on. Options decide the kind of bounds and the direction unless the command's
+    /// name does, in `fixed`.
+    fn parse(args: &'a Args<'_>, at: usize, fixed: Option<(By, End)>, allows_scores: bool) -> Result<Query<'a>, Fault> {
+        let ((mut by, mut from), mut has_scores, mut offset, mut count) = (fixed.unzip(), false, 0, -1);
+        let mut next = at + 3;
+        while next < args.len() {
+            match &*args.option(next) {
+                "WITHSCORES" if allows_scores => has_scores = true,
+                "LIMIT" if next + 2 < args.len() => {
+                    (offset, count, next) = (integer(&args[next + 1])?, integer(&args[next + 2])?, next + 2)
+                }
+                "REV" if from.is_none() => from = Some(End::Last),
+                "BYSCORE" if by.is_none() => by = Some(By::Score),
+                "BYLEX" if by.is_none() => by = Some(By::Name),
+                _ => return Err(SYNTAX.into()),
+            }
+            next += 1;
+        }
+        let (by, from) = (by.unwrap_or(By::Rank), from.unwrap_or(End::First));
+        let offsets = match (by, u64::try_from(offset)) {
+            (By::Rank, _) if count != -1 => {
+                return Err("syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX".into());
+            }
+            (By::Name, _) if has_scores => return Err("syntax error, WITHSCORES not supported in combination with BYLEX".into()),
+            (By::Rank, _) => 0..u64::MAX,
+            (_, Ok(offset)) => offset..u64::try_from(count).map_or(u64::MAX, |count| offset + count),
+            (_, Err(_)) => 0..0,
+        };
+        Ok(Query { key: &args[at], bounds: Bounds::parse(args, at + 1, by, from)?, from, offsets, has_scores })
+    }
+
+    fn run(&self, txn: &mut Txn<'_>) -> Result<Vec<Scored>, Stop> {
+        let set = SortedSet::open(txn, self.key)?;
+        let set = set.ranked(txn)?;
+        let ranks = self.from.slice(self.bounds.ranks(txn, &set)?, self.offsets.clone());
+        Ok(self.from.order(set.range(txn, ranks)?))
+    }
+}
+
+/// ZRANGE, and with `fixed` the five older commands that it replaces.
+pub(super) fn read(txn: &mut Txn<'_>, args: &Args<'_>, fixed: Option<(By, End)>) -> CommandResult<'static> {
+    let query = Query::parse(args, 1, fixed, true)?;
+    Ok(members_reply(query.run(txn)?, query.has_scores))
+}
+
+pub(super) fn zrangestore<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
+    let members = Query::parse(args, 2, None, false)?.run(txn)?;
+    SortedSet::store(txn, &args[1], &members)?;
+    Ok(Reply::count(members.len()))
+}
+
+/// ZCOUNT and ZLEXCOUNT.
+pub(super) fn count(txn: &mut Txn<'_>, args: &Args<'_>, by: By) -> CommandResult<'static> {
+    let bounds = Bounds::parse(args, 2, by, End::First)?;
+    let set = SortedSet::open(txn, &args[1])?;
+    let set = set.ranked(txn)?;
+    let ranks = bounds.ranks(txn, &set)?;
+    Ok(Reply::Int((ranks.end - ranks.start) as i64))
+}
+
+/// ZREMRANGEBYRANK, ZREMRANGEBYSCORE and ZREMRANGEBYLEX.
+pub(super) fn remove(txn: &mut Txn<'_>, args: &Args<'_>, by: By) -> CommandResult<'static> {
+    let bounds = Bounds::parse(args, 2, by, End::First)?;
+    let set = SortedSet::open(txn, &args[1])?;
+    let set = set.ranked(txn)?;
+    let ranks = bounds.ranks(txn, &set)?;
+    set.remove(txn, ranks.clone())?;
+    Ok(Reply::Int((ranks.end - ranks.start) as i64))
+}

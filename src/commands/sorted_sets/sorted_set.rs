@@ -1,0 +1,201 @@
+//! A sorted set as a collection. Each member has two elements:
+//!
+//! * The [member](crate::commands::members) itself, whose payload is the score as a little-endian double.
+//! * Its *score key*, with an empty value: `s`, the score in a form that sorts as bytes, and the name, shortened as in the member's key.
+//!
+//! So with n members, the score keys have the ranks from n to 2n. The ranks in this file's interface count from the first score key.
+
+use crate::commands::arguments::End;
+use crate::commands::members::{Member, MemberKey, Members, NAME_PREFIX_BYTES, is_long, malformed};
+use crate::keyspace::collection::is_copying_cheaper;
+use crate::keyspace::txn::{Stop, Txn};
+use crate::service::reply::Reply;
+use crate::storage::files::value_type::ValueType;
+use std::cmp::Ordering;
+use std::ops::Range;
+
+const TAG: u8 = b's';
+const NAME_OFFSET: usize = 1 + size_of::<u64>();
+const SIGN: u64 = 1 << 63;
+const AMBIGUOUS_BOUND: &str = "the bound lies among long members that share their first 224 bytes, and these are not in lexicographic \
+                               order; use a bound of at most 224 bytes";
+
+/// A member's name with its score.
+#[derive(Clone, Debug)]
+pub(in crate::commands) struct Scored {
+    pub(in crate::commands) name: Vec<u8>,
+    /// Never NaN.
+    pub(super) score: f64,
+}
+
+impl Scored {
+    /// The order of a sorted set.
+    pub(super) fn compare(&self, other: &Scored) -> Ordering {
+        (sortable(self.score), &self.name).cmp(&(sortable(other.score), &other.name))
+    }
+
+    pub(super) fn replies(self) -> (Reply<'static>, Reply<'static>) {
+        (Reply::Bytes(self.name.into()), Reply::Double(self.score))
+    }
+}
+
+/// Maps a score to an integer with the same order. Adding 0 turns -0 into 0.
+fn sortable(score: f64) -> u64 {
+    let bits = (score + 0.0).to_bits();
+    if bits & SIGN == 0 { bits | SIGN } else { !bits }
+}
+
+#[expect(clippy::big_endian_bytes, reason = "keys sort as bytes")]
+fn score_key(sortable: u64, short_name: &[u8]) -> Vec<u8> {
+    [&[TAG], &sortable.to_be_bytes()[..], short_name].concat()
+}
+
+/// Returns the score and the shortened name in a score key.
+#[expect(clippy::big_endian_bytes, reason = "keys sort as bytes")]
+fn split_score_key(key: &[u8]) -> Result<(f64, &[u8]), Stop> {
+    let sortable = u64::from_be_bytes(*key[1..].first_chunk().ok_or_else(malformed)?);
+    Ok((f64::from_bits(if sortable & SIGN == 0 { !sortable } else { sortable ^ SIGN }), &key[NAME_OFFSET..]))
+}
+
+pub(super) fn score_of(member: &Member, txn: &mut Txn<'_>) -> Result<f64, Stop> {
+    member.payload(txn)?.try_into().map(f64::from_le_bytes).map_err(|_| malformed())
+}
+
+pub(in crate::commands) struct SortedSet<'a>(pub(in crate::commands) Members<'a>);
+
+impl<'a> SortedSet<'a> {
+    pub(in crate::commands) fn open(txn: &mut Txn<'_>, key: &'a [u8]) -> Result<SortedSet<'a>, Stop> {
+        Members::open(txn, key, ValueType::SortedSet).map(SortedSet)
+    }
+
+    /// Replaces whatever the key holds by these members, which are all different.
+    pub(super) fn store(txn: &mut Txn<'_>, key: &'a [u8], members: &[Scored]) -> Result<(), Stop> {
+        let value_type = ValueType::SortedSet;
+        SortedSet(Members { collection: txn.create(key, value_type)?, value_type }).add_all(txn, members)
+    }
+
+    fn add_all(&self, txn: &mut Txn<'_>, members: &[Scored]) -> Result<(), Stop> {
+        members.iter().try_for_each(|Scored { name, score }| self.set(txn, &MemberKey::new(name), name, None, *score))
+    }
+
+    pub(super) fn score(&self, txn: &mut Txn<'_>, key: &MemberKey) -> Result<Option<f64>, Stop> {
+        self.0.get(txn, key.bytes())?.map(|member| score_of(&member, txn)).transpose()
+    }
+
+    /// Changes the score of the member `name`, whose key is `key`, from `before` to `score`.
+    pub(super) fn set(&self, txn: &mut Txn<'_>, key: &MemberKey, name: &[u8], before: Option<f64>, score: f64) -> Result<(), Stop> {
+        if let Some(before) = before {
+            self.0.collection.remove(txn, &score_key(sortable(before), key.short_name()))?;
+        }
+        self.0.put(txn, key, name, &(score + 0.0).to_le_bytes())?;
+        self.0.collection.put(txn, &score_key(sortable(score), key.short_name()), Vec::new()).map(drop)
+    }
+
+    /// Removes a member that has this score.
+    pub(super) fn remove(&self, txn: &mut Txn<'_>, key: &MemberKey, score: f64) -> Result<(), Stop> {
+        self.0.collection.remove(txn, key.bytes())?;
+        self.0.collection.remove(txn, &score_key(sortable(score), key.short_name())).map(drop)
+    }
+
+    /// Returns access by rank, which is valid until the next change.
+    pub(in crate::commands) fn ranked(&self, txn: &mut Txn<'_>) -> Result<Ranked<'_>, Stop> {
+        Ok(Ranked { set: self, len: self.0.len(txn)? })
+    }
+}
+
+/// A sorted set with its length.
+pub(in crate::commands) struct Ranked<'a> {
+    set: &'a SortedSet<'a>,
+    pub(in crate::commands) len: u64,
+}
+
+impl Ranked<'_> {
+    fn rank_of_key(&self, txn: &mut Txn<'_>, score_key: &[u8]) -> Result<u64, Stop> {
+        Ok(self.set.0.collection.rank(txn, score_key)?.saturating_sub(self.len))
+    }
+
+    /// Returns the scores and shortened names of the members with these ranks.
+    fn keys(&self, txn: &mut Txn<'_>, ranks: Range<u64>) -> Result<Vec<Scored>, Stop> {
+        let elements = self.set.0.collection.range(txn, self.len + ranks.start..self.len + ranks.end)?;
+        elements.iter().map(|element| split_score_key(element.key()).map(|(score, name)| Scored { name: name.to_vec(), score })).collect()
+    }
+
+    fn key(&self, txn: &mut Txn<'_>, rank: u64) -> Result<Scored, Stop> {
+        self.keys(txn, rank..rank + 1)?.pop().ok_or_else(malformed)
+    }
+
+    /// Returns the members with these ranks.
+    pub(in crate::commands) fn range(&self, txn: &mut Txn<'_>, ranks: Range<u64>) -> Result<Vec<Scored>, Stop> {
+        let mut members = self.keys(txn, ranks)?;
+        for Scored { name, .. } in members.iter_mut().filter(|member| is_long(&member.name)) {
+            *name = self.set.0.get(txn, MemberKey::from_short_name(name).bytes())?.ok_or_else(malformed)?.name(txn)?;
+        }
+        Ok(members)
+    }
+
+    /// Returns the rank of a member that has this score.
+    pub(super) fn rank(&self, txn: &mut Txn<'_>, key: &MemberKey, score: f64) -> Result<u64, Stop> {
+        self.rank_of_key(txn, &score_key(sortable(score), key.short_name()))
+    }
+
+    /// Counts the members with scores below `score`, or up to it if `is_inclusive`.
+    pub(super) fn count_below_score(&self, txn: &mut Txn<'_>, score: f64, is_inclusive: bool) -> Result<u64, Stop> {
+        self.rank_of_key(txn, &score_key(sortable(score) + u64::from(is_inclusive), &[]))
+    }
+
+    /// Counts the members with names below `name`, or up to it if `is_inclusive`. The names must ascend, as they do with equal scores.
+    pub(super) fn count_below_name(&self, txn: &mut Txn<'_>, name: &[u8], is_inclusive: bool) -> Result<u64, Stop> {
+        // The name that directly follows another has a zero byte more.
+        let bound = [name, if is_inclusive { &[0] } else { &[] }].concat();
+        if name.len() <= NAME_PREFIX_BYTES {
+            return self.count_below_short_name(txn, &bound);
+        }
+        // Keys do not tell the order of the members that share the prefix, so their whole names decide.
+        let prefix = &name[..NAME_PREFIX_BYTES];
+        let start = self.count_below_short_name(txn, prefix)?;
+        let end = self.count_below_short_name(txn, &[prefix, &[u8::MAX; 33]].concat())?;
+        let members = self.range(txn, start..end)?;
+        let below = members.iter().take_while(|member| member.name < bound).count();
+        if members[below..].iter().any(|member| member.name < bound) { Err(AMBIGUOUS_BOUND.into()) } else { Ok(start + below as u64) }
+    }
+
+    fn count_below_short_name(&self, txn: &mut Txn<'_>, bound: &[u8]) -> Result<u64, Stop> {
+        if self.len == 0 {
+            return Ok(0);
+        }
+        let score = self.key(txn, 0)?.score;
+        if score == self.key(txn, self.len - 1)?.score {
+            return self.rank_of_key(txn, &score_key(sortable(score), bound));
+        }
+        // Redis promises nothing for different scores, but its search works if the names ascend with them. So does this one.
+        let (mut low, mut high) = (0, self.len);
+        while low < high {
+            let middle = low.midpoint(high);
+            (low, high) = if *self.key(txn, middle)?.name < *bound { (middle + 1, high) } else { (low, middle) };
+        }
+        Ok(low)
+    }
+
+    /// Removes the members with these ranks. If they are most of a large set, it copies the others to a new one instead.
+    pub(super) fn remove(self, txn: &mut Txn<'_>, ranks: Range<u64>) -> Result<(), Stop> {
+        let removed = ranks.end - ranks.start;
+        if is_copying_cheaper(2 * removed, 2 * (self.len - removed)) {
+            let mut kept = self.range(txn, 0..ranks.start)?;
+            kept.extend(self.range(txn, ranks.end..self.len)?);
+            self.set.0.collection.clear(txn)?;
+            return self.set.add_all(txn, &kept);
+        }
+        self.keys(txn, ranks)?.iter().try_for_each(|Scored { name, score }| self.set.remove(txn, &MemberKey::from_short_name(name), *score))
+    }
+
+    /// Removes up to `count` members at one end, and returns them from that end on.
+    pub(super) fn pop(self, txn: &mut Txn<'_>, end: End, count: u64) -> Result<Vec<Scored>, Stop> {
+        let ranks = end.slice(0..self.len, 0..count);
+        let members = self.range(txn, ranks.clone())?;
+        match &members[..] {
+            [Scored { name, score }] => self.set.remove(txn, &MemberKey::new(name), *score)?,
+            _ => self.remove(txn, ranks)?,
+        }
+        Ok(end.order(members))
+    }
+}
