@@ -6,10 +6,9 @@
 //!
 //! All changes from the revision [`History::oldest`] on are present. Earlier revisions are *compacted*.
 
-use crate::storage::files::location::Location;
 use crate::storage::files::reserved::split_database;
 use crate::storage::files::segment::Segment;
-use crate::storage::index::keydir::ValueEntry;
+use crate::storage::index::history_codec::{EncodedChange, KeyState, encode};
 use crate::storage::index::state::{AppliedState, Located};
 use parking_lot::RwLock;
 use smallvec::SmallVec;
@@ -18,58 +17,43 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
-/// The default memory limit: about 700,000 changes of short keys.
+/// The default memory limit: over a million changes of short keys, if they are applied in groups.
 pub(crate) const HISTORY_BYTES: u64 = 64 << 20;
 /// The maximum number of chunks that one [`History::trim`] frees.
 const FREED_CHUNKS_MAX: usize = 1024;
 /// The number of chunks that a reader takes per acquisition of the lock.
 const CHUNKS_PER_LOCK: usize = 16;
 /// What the allocator and the list of chunks need for a chunk, in addition to its contents.
-const CHUNK_OVERHEAD: usize = 96;
-/// The recorder keeps a buffer for keys of at most this size between slices.
-const KEPT_KEY_BYTES: usize = 256 << 10;
+const CHUNK_OVERHEAD: usize = 80;
+/// The recorder keeps a buffer of at most this size between slices.
+const KEPT_BYTES: usize = 256 << 10;
 
 /// The history no longer reaches back to the revision that a read needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Compacted;
 
-/// A value and its expiry field, or their absence.
-#[derive(Clone, Copy, Debug)]
-struct KeyState {
-    /// The version is 0 if the key is absent.
-    value: ValueEntry,
-    expires_at: u64,
-}
-
-impl KeyState {
-    fn of(state: Option<(ValueEntry, u64)>) -> KeyState {
-        let (value, expires_at) = state.unwrap_or((ValueEntry::new(0, Location::default(), 0, false), 0));
-        KeyState { value, expires_at }
-    }
-}
-
-#[derive(Clone, Copy, Debug)]
-struct StoredChange {
-    revision: u64,
-    /// Where the key is among the chunk's key bytes.
-    key_start: u32,
-    key_end: u32,
-    before: KeyState,
-    after: KeyState,
-}
-
 /// The changes of one apply slice, in revision order.
 #[derive(Debug)]
 struct Chunk {
-    changes: Box<[StoredChange]>,
-    keys: Box<[u8]>,
+    /// The revision of the first change.
+    first: u64,
+    changes: Box<[u8]>,
     /// The files that the changes point into, ordered by number.
     files: SmallVec<[Arc<Segment>; 2]>,
 }
 
 impl Chunk {
     fn bytes(&self) -> u64 {
-        (size_of::<Chunk>() + CHUNK_OVERHEAD + size_of_val(&*self.changes) + self.keys.len() + size_of_val(&*self.files)) as u64
+        (size_of::<Chunk>() + CHUNK_OVERHEAD + self.changes.len() + size_of_val(&*self.files)) as u64
+    }
+
+    /// The changes from the byte `position` on.
+    fn changes_from(&self, position: usize) -> impl Iterator<Item = Change<'_>> {
+        let mut rest = &self.changes[position..];
+        std::iter::from_fn(move || {
+            let position = self.changes.len() - rest.len();
+            (!rest.is_empty()).then(|| Change { chunk: self, position, encoded: EncodedChange::take(&mut rest, self.first) })
+        })
     }
 }
 
@@ -78,6 +62,7 @@ impl Chunk {
 pub(crate) struct Change<'a> {
     chunk: &'a Chunk,
     position: usize,
+    encoded: EncodedChange<'a>,
 }
 
 /// Names a change without pinning anything.
@@ -88,58 +73,53 @@ pub(super) struct ChangeId {
 }
 
 impl<'a> Change<'a> {
-    fn stored(&self) -> &'a StoredChange {
-        &self.chunk.changes[self.position]
-    }
-
     pub(super) fn id(&self) -> ChangeId {
         ChangeId { revision: self.revision(), position: self.position }
     }
 
     pub(crate) fn revision(&self) -> u64 {
-        self.stored().revision
+        self.encoded.revision
     }
 
     pub(crate) fn key(&self) -> &'a [u8] {
-        &self.chunk.keys[self.stored().key_start as usize..self.stored().key_end as usize]
+        self.encoded.key
     }
 
     /// The version that the key had before; 0 if it was absent.
     pub(super) fn version_before(&self) -> u64 {
-        self.stored().before.value.version
+        self.encoded.states()[0].map_or(0, |(value, _)| value.version)
     }
 
     /// The previous value; `None` if the key was created.
     pub(crate) fn before(&self) -> Option<Located> {
-        self.pin(&self.stored().before)
+        self.pin(self.encoded.states()[0])
     }
 
     /// The new value; `None` if the key was deleted.
     pub(crate) fn after(&self) -> Option<Located> {
-        self.pin(&self.stored().after)
+        self.pin(self.encoded.states()[1])
     }
 
-    fn pin(&self, state: &KeyState) -> Option<Located> {
-        (state.value.version > 0).then(|| {
-            let files = &self.chunk.files;
-            let file = files.binary_search_by_key(&state.value.location.segment, |file| file.id());
-            Located::new(&state.value, state.expires_at, Arc::clone(&files[file.expect("a chunk pins the files of its changes")]))
-        })
+    fn pin(&self, state: KeyState) -> Option<Located> {
+        let ((value, expires_at), files) = (state?, &self.chunk.files);
+        let file = files.binary_search_by_key(&value.location.segment, |file| file.id());
+        Some(Located::new(&value, expires_at, Arc::clone(&files[file.expect("a chunk pins the files of its changes")])))
     }
 }
 
 /// Collects the changes of an apply slice.
 #[derive(Debug, Default)]
 pub(super) struct Recorder {
-    changes: Vec<StoredChange>,
-    keys: Vec<u8>,
+    /// The revisions of the first and the last change, if there is any.
+    revisions: Option<(u64, u64)>,
+    changes: Vec<u8>,
     /// The numbers of the files that the changes point into, with duplicates.
     files: Vec<u32>,
 }
 
 impl Recorder {
-    /// Records that the entry `revision` changed a key. Each state is a value with its expiry field, or `None` for an absent key.
-    pub(super) fn record(&mut self, revision: u64, key: &[u8], before: Option<(ValueEntry, u64)>, after: Option<(ValueEntry, u64)>) {
+    /// Records that the entry `revision` changed a key.
+    pub(super) fn record(&mut self, revision: u64, key: &[u8], before: KeyState, after: KeyState) {
         if split_database(key).is_none() || before.is_none() && after.is_none() {
             return;
         }
@@ -149,23 +129,20 @@ impl Recorder {
                 self.files.push(value.location.segment);
             }
         }
-        let offset = |keys: &[u8]| u32::try_from(keys.len()).expect("the entries of a slice have less than 4 GiB of keys");
-        let key_start = offset(&self.keys);
-        self.keys.extend_from_slice(key);
-        let (key_end, before, after) = (offset(&self.keys), KeyState::of(before), KeyState::of(after));
-        self.changes.push(StoredChange { revision, key_start, key_end, before, after });
+        let first = self.revisions.map_or(revision, |(first, _)| first);
+        self.revisions = Some((first, revision));
+        encode(&mut self.changes, first, revision, key, [before, after]);
     }
 
     /// Adds the recorded changes to `history`. `state` must have been locked since the first of them, so that their files are still there.
     pub(super) fn publish(&mut self, state: &mut AppliedState, history: &History) {
-        let Some(last) = self.changes.last().map(|change| change.revision) else { return };
+        let Some((first, last)) = self.revisions.take() else { return };
         self.files.sort_unstable();
         self.files.dedup();
         let files = self.files.drain(..).map(|file| state.pin_for_history(file, last)).collect();
-        let chunk = Arc::new(Chunk { changes: self.changes[..].into(), keys: self.keys[..].into(), files });
+        let chunk = Arc::new(Chunk { first, changes: self.changes[..].into(), files });
         self.changes.clear();
-        self.keys.clear();
-        self.keys.shrink_to(KEPT_KEY_BYTES);
+        self.changes.shrink_to(KEPT_BYTES);
         history.bytes.fetch_add(chunk.bytes(), Relaxed);
         history.chunks.write().list.push_back((last, chunk));
     }
@@ -227,8 +204,7 @@ impl History {
         while first <= last {
             let chunks: SmallVec<[_; CHUNKS_PER_LOCK]> = self.chunks.read().since(first)?.take(CHUNKS_PER_LOCK).cloned().collect();
             for (end, chunk) in &chunks {
-                for position in chunk.changes.partition_point(|change| change.revision < first)..chunk.changes.len() {
-                    let change = Change { chunk, position };
+                for change in chunk.changes_from(0).skip_while(|change| change.revision() < first) {
                     if change.revision() > last || visit(change).is_break() {
                         return Ok(());
                     }
@@ -246,7 +222,7 @@ impl History {
     pub(super) fn before(&self, id: ChangeId) -> Result<Option<Located>, Compacted> {
         let chunks = self.chunks.read();
         let (_, chunk) = chunks.since(id.revision)?.next().expect("a change is present until it is compacted");
-        Ok(Change { chunk, position: id.position }.before())
+        Ok(chunk.changes_from(id.position).next().and_then(|change| change.before()))
     }
 
     /// Compacts the revisions up to `last`, which must be applied. Their memory and files are released by [`History::trim`].

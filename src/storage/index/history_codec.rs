@@ -1,0 +1,92 @@
+//! The encoding of a change in the [`history`](super::history). It exists only in memory. It is compact because memory that is touched for
+//! the first time costs more than encoding does.
+//!
+//! ```text
+//! revision - base, key length, length of the two states, key, state before, state after
+//! state: 0 if the key is absent, else revision + 1 - version, segment, offset, bytes, packed, expiry field
+//! ```
+//!
+//! All numbers are LEB128 varints. No change depends on another, so a reader can start at any of them.
+
+use crate::storage::files::location::Location;
+use crate::storage::index::keydir::ValueEntry;
+
+/// A value with its expiry field, or `None` for an absent key.
+pub(super) type KeyState = Option<(ValueEntry, u64)>;
+
+/// Two states have four numbers of 64 bits and eight of 32. Their length fits a varint of one byte.
+const STATES_BYTES_MAX: u8 = 4 * 10 + 8 * 5;
+const MORE: u8 = 0x80;
+const _: () = assert!(STATES_BYTES_MAX < MORE);
+
+/// Appends a change. `base` and the versions must not exceed `revision`.
+pub(super) fn encode(out: &mut Vec<u8>, base: u64, revision: u64, key: &[u8], states: [KeyState; 2]) {
+    put_varint(out, revision - base);
+    put_varint(out, key.len() as u64);
+    let length_at = out.len();
+    out.push(0);
+    out.extend_from_slice(key);
+    let states_at = out.len();
+    for state in states {
+        let Some((ValueEntry { version, location: Location { segment, offset, bytes }, packed }, expires_at)) = state else {
+            out.push(0);
+            continue;
+        };
+        for number in [revision - version + 1, segment.into(), offset.into(), bytes.into(), packed.into(), expires_at] {
+            put_varint(out, number);
+        }
+    }
+    out[length_at] = (out.len() - states_at) as u8;
+}
+
+/// A change whose states are decoded only on demand, because most readers skip most changes.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct EncodedChange<'a> {
+    pub(super) revision: u64,
+    pub(super) key: &'a [u8],
+    states: &'a [u8],
+}
+
+impl<'a> EncodedChange<'a> {
+    /// Takes the change with which `bytes` start.
+    pub(super) fn take(bytes: &mut &'a [u8], base: u64) -> EncodedChange<'a> {
+        let (revision, key_bytes, states_bytes) = (base + take_varint(bytes), take_varint(bytes) as usize, take_varint(bytes) as usize);
+        let (key, states);
+        (key, *bytes) = bytes.split_at(key_bytes);
+        (states, *bytes) = bytes.split_at(states_bytes);
+        EncodedChange { revision, key, states }
+    }
+
+    /// The states before and after.
+    pub(super) fn states(&self) -> [KeyState; 2] {
+        let mut bytes = self.states;
+        [(); 2].map(|()| {
+            let version = self.revision - take_varint(&mut bytes).checked_sub(1)?;
+            let [segment, offset, length, packed] = [(); 4].map(|()| take_varint(&mut bytes) as u32);
+            Some((ValueEntry { version, location: Location { segment, offset, bytes: length }, packed }, take_varint(&mut bytes)))
+        })
+    }
+}
+
+fn put_varint(out: &mut Vec<u8>, mut number: u64) {
+    while number >= u64::from(MORE) {
+        out.push(number as u8 | MORE);
+        number >>= 7;
+    }
+    out.push(number as u8);
+}
+
+fn take_varint(bytes: &mut &[u8]) -> u64 {
+    let (mut number, mut shift) = (0, 0);
+    loop {
+        let byte = *bytes.split_off_first().expect("only whole changes are encoded");
+        number |= u64::from(byte & !MORE) << shift;
+        if byte < MORE {
+            return number;
+        }
+        shift += 7;
+    }
+}
+
+#[cfg(test)]
+mod tests;
