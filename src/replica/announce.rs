@@ -1,16 +1,19 @@
 //! Decides when the leader sends a heartbeat only to announce its commit index, which the watches of a follower wait for.
 //!
 //! Under load the next append carries the index, so the leader waits for one. When writes are far apart, that wait only delays events.
-//! So after waiting in vain a few times in a row, the leader announces immediately for a while, and then tries waiting again.
+//! So after waiting in vain a few times in a row, the leader announces immediately for a while, and then tries waiting again. That
+//! while starts short and grows with each further vain wait, so that the pause of a busy client causes few heartbeats after it.
 
 use crate::raft::NodeId;
 use std::collections::BTreeMap;
 
 /// How long a new commit index waits for a message that carries it, in milliseconds.
 const WAIT_MS: u64 = 2;
-/// After this many vain waits in a row, [`IMMEDIATE_ANNOUNCEMENTS`] are sent without one.
+/// After this many vain waits in a row, a burst of announcements is sent without one.
 const VAIN_WAITS_MAX: u32 = 2;
-const IMMEDIATE_ANNOUNCEMENTS: u32 = 512;
+/// A burst is this many times as long as the one before. A successful wait shortens the next burst by the same factor.
+const BURST_GROWTH: u32 = 8;
+const BURST_MAX: u32 = 512;
 
 #[derive(Debug, Default)]
 struct Follower {
@@ -27,6 +30,8 @@ pub(crate) struct CommitAnnouncer {
     vain_waits: u32,
     /// When the last vain wait ended. Followers that have waited together count once.
     vain_at: u64,
+    /// The length of the last burst, and what is left of it.
+    burst: u32,
     immediate_left: u32,
 }
 
@@ -37,7 +42,7 @@ impl CommitAnnouncer {
         if index > follower.announced {
             follower.announced = index;
             if follower.due_at.take().is_some() {
-                (self.vain_waits, self.immediate_left) = (0, 0);
+                (self.vain_waits, self.burst, self.immediate_left) = (0, self.burst / BURST_GROWTH, 0);
             }
         }
     }
@@ -56,7 +61,8 @@ impl CommitAnnouncer {
         } else if now >= self.vain_at + WAIT_MS {
             (self.vain_waits, self.vain_at) = (VAIN_WAITS_MAX.min(self.vain_waits + 1), now);
             if self.vain_waits == VAIN_WAITS_MAX {
-                self.immediate_left = IMMEDIATE_ANNOUNCEMENTS;
+                self.burst = BURST_MAX.min(self.burst.max(1) * BURST_GROWTH);
+                self.immediate_left = self.burst;
             }
         }
         *follower = Follower { announced: index, due_at: None };

@@ -21,11 +21,26 @@ fn writes_that_follow_each_other_closely_cause_no_heartbeat() {
 #[test]
 fn writes_that_are_far_apart_are_announced_immediately_until_they_come_closer() {
     let mut announcer = CommitAnnouncer::default();
-    let count = u64::from(VAIN_WAITS_MAX + 2 * IMMEDIATE_ANNOUNCEMENTS + 1);
+    let count = u64::from(VAIN_WAITS_MAX + (8 + 1) + (64 + 1) + (BURST_MAX + 1) + BURST_MAX);
     let delayed: Vec<u64> = (1..=count).filter(|index| delay(&mut announcer, *index, 10 * index) > 0).collect();
-    assert_eq!(delayed, [1, 2, 3 + u64::from(IMMEDIATE_ANNOUNCEMENTS)]);
+    assert_eq!(delayed, [1, 2, 11, 76, 589]);
     assert!(!announcer.is_due(PEER, count + 1, true, 100_000));
     announcer.note_sent(PEER, count + 1);
     assert_eq!(delay(&mut announcer, count + 2, 100_001), WAIT_MS);
     assert!(!announcer.is_due(PEER, count + 3, true, 100_010), "one pause of a busy client changes nothing");
+}
+
+#[test]
+fn pauses_of_a_busy_client_cause_only_a_short_burst_each() {
+    let mut announcer = CommitAnnouncer::default();
+    for round in 1..5 {
+        let (first, now) = (1_000 * round, 1_000 * round);
+        assert_eq!([0, 1].map(|write| delay(&mut announcer, first + write, now + 10 * write)), [WAIT_MS; 2]);
+        let heartbeats = (first + 2..first + 900).filter(|index| {
+            let is_due = announcer.is_due(PEER, *index, true, now + 20);
+            announcer.note_sent(PEER, *index);
+            is_due
+        });
+        assert_eq!(heartbeats.count(), 8);
+    }
 }
