@@ -288,3 +288,6 @@ fn put_head(out: &mut Vec<u8>, kind: u8, cluster: u128, revision: u64) {
     out.put_u128(cluster);
     out.put_u64(revision);
 }
+
+#[cfg(test)]
+mod tests;

@@ -15,20 +15,31 @@ use std::sync::Arc;
 pub(crate) const FORMAT: ReplyFormat =
     ReplyFormat::new(|out, _, reply| write!(out.bytes, "{reply:?};").map_or(Status::Error, |()| Status::Ok), 0);
 
-/// A sink that accepts and records everything.
+/// A sink that records what it accepts: everything, unless it is limited.
 #[derive(Default)]
-pub(crate) struct Collected(Mutex<Vec<u8>>);
+pub(crate) struct Collected {
+    bytes: Mutex<Vec<u8>>,
+    room: Mutex<Option<usize>>,
+}
 
 impl Collected {
     pub(crate) fn text(&self) -> String {
-        String::from_utf8_lossy(&self.0.lock()).into_owned()
+        String::from_utf8_lossy(&self.bytes.lock()).into_owned()
+    }
+
+    /// Makes the sink block after this many more bytes.
+    pub(crate) fn accept_only(&self, bytes: usize) {
+        *self.room.lock() = Some(bytes);
     }
 }
 
 impl ReplySink for Collected {
     fn offer(&self, bytes: &[u8]) -> io::Result<(usize, bool)> {
-        self.0.lock().extend_from_slice(bytes);
-        Ok((bytes.len(), true))
+        let mut room = self.room.lock();
+        let accepted = bytes.len().min(room.unwrap_or(usize::MAX));
+        *room = room.map(|room| room - accepted);
+        self.bytes.lock().extend_from_slice(&bytes[..accepted]);
+        Ok((accepted, accepted > 0))
     }
 
     fn close(&self) {}

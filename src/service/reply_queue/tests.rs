@@ -53,3 +53,31 @@ fn unsent_messages_of_watches_hold_up_no_other_client() {
     drop(queue);
     assert_eq!(are_charged(), [false, false]);
 }
+
+#[test]
+fn every_byte_that_the_client_reads_ends_its_stall() {
+    const LONG: Duration = Duration::from_secs(1);
+    let (queue, sink) = queue(1);
+    sink.accept_only(0);
+    queue.push_reply(FORMAT, &Reply::Nil);
+    queue.with_state(|state| state.blocked = state.blocked.and_then(|since| since.checked_sub(LONG)));
+    queue.resume();
+    assert!(queue.stalled_for() >= Some(LONG));
+    let before = Instant::now();
+    sink.accept_only(1);
+    queue.resume();
+    assert!(queue.stalled_for().expect("bytes are unsent") <= before.elapsed());
+    sink.accept_only(usize::MAX);
+    queue.resume();
+    assert_eq!((queue.stalled_for(), &*sink.text()), (None, "Nil;"));
+}
+
+#[test]
+fn the_flusher_finds_no_bytes_of_a_watcher_in_the_output_share() {
+    let (queue, sink) = queue(1);
+    sink.accept_only(0);
+    queue.push_reply(FORMAT, &Reply::Nil);
+    assert_eq!(Arc::clone(&queue).unsent(), "Nil;".len());
+    queue.dedicate_to_watches();
+    assert_eq!(queue.unsent(), 0);
+}
