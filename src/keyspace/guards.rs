@@ -36,7 +36,7 @@ pub(crate) fn encode_guarded(
     if let Some((session, key, value)) = &record {
         // The session comes first, so that a duplicate is reported as such even if the original has made another condition false.
         all.push(Operation::Check { key, version: session.sequence });
-        all.push(Operation::SetWithLife { key, value, life: now.deadline(SessionWrite::ttl_ms(session.id)) });
+        all.push(Operation::SetWithLife { key, value, life: session.deadline(now) });
     }
     all.extend(leases.iter().map(|key| Operation::Present { key }));
     all.extend_from_slice(operations);

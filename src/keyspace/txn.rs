@@ -390,7 +390,7 @@ impl<'t> Txn<'t> {
     /// In the executor, as the last step after [`Txn::check_session`]: records the command and its result in its session.
     pub(crate) fn advance_session(&mut self, result: &[u8]) -> Result<(), Stop> {
         let Some(session) = self.session else { return Ok(()) };
-        let expires_at = self.now().deadline(SessionWrite::ttl_ms(session.id));
+        let expires_at = session.deadline(self.now());
         self.view.put(&session_key(session.id), Some(NewValue::string(session.record(result).into_vec(), expires_at)))
     }
 

@@ -23,11 +23,11 @@ pub(in crate::storage) struct Expiry {
 }
 
 impl Expiry {
-    /// Sets the expiry field of `key`, whose value is in `slot`; 0 clears it.
-    pub(in crate::storage) fn set(&mut self, slot: u32, key: &[u8], expires_at: u64) {
+    /// Sets the expiry field of `key`, whose value is in `slot`; 0 clears it. Returns the previous one.
+    pub(in crate::storage) fn set(&mut self, slot: u32, key: &[u8], expires_at: u64) -> u64 {
         let before = if expires_at > 0 { self.by_slot.insert(slot, expires_at) } else { self.by_slot.remove(&slot) };
-        if key == CLOCK {
-            return;
+        if key == CLOCK || before == Some(expires_at) {
+            return before.unwrap_or(0);
         }
         if let Some(before) = before {
             self.index(slot, key, before, false);
@@ -42,6 +42,7 @@ impl Expiry {
                 self.sessions = if expires_at > 0 { self.sessions + 1 } else { self.sessions - 1 };
             }
         }
+        before.unwrap_or(0)
     }
 
     /// Adds an expiry field to the indexes, or removes it.
