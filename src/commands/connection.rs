@@ -1,10 +1,9 @@
 //! The leader's part of commands that change a connection, and the commands that need neither keys nor a connection.
 
-use crate::commands::numbers::integer;
 use crate::keyspace::args::Args;
 use crate::keyspace::command::flags::{DIRECT, LOGIN, READ};
 use crate::keyspace::command::{Command, KeySpec};
-use crate::keyspace::txn::{CommandResult, Txn};
+use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::replica::permissions::Permissions;
 use crate::service::fault::Fault;
 use crate::service::reply::Reply;
@@ -16,6 +15,13 @@ use std::time::{SystemTime, UNIX_EPOCH};
 pub(crate) static WATCH: Command = Command::new("watch", -2, KeySpec::All, READ | DIRECT, |txn, args| {
     Ok(Reply::Version(txn.get_all(&args.from(1).collect::<Vec<_>>())?.0))
 });
+
+/// Checks that the database of its arguments may be used. If not, no command of its transaction runs.
+pub(crate) static SELECT: Command = Command::new("select", 2, KeySpec::None, READ | DIRECT, |txn, _| match txn.stored_key(&[]) {
+    Err(Stop::Error(fault)) => Err(Stop::Abort(fault)),
+    checked => checked.map(|_| Reply::OK),
+})
+.counted_as(Metric::Ping);
 
 /// `AUTH [name]`, without the secret. It runs as the principal that the client wants to become, and replies nothing on success.
 pub(crate) static CHECK_LOGIN: Command = Command::new("auth", -1, KeySpec::None, LOGIN, check_login).counted_as(Metric::Auth);
@@ -39,11 +45,6 @@ pub(crate) fn login_without_users(name: Option<&[u8]>) -> Result<(), Fault> {
                 .into())
         }
     }
-}
-
-/// SELECT: there is one database.
-pub(crate) fn select(database: &[u8]) -> Result<Reply<'static>, Fault> {
-    if integer(database)? == 0 { Ok(Reply::OK) } else { Err("DB index is out of range".into()) }
 }
 
 /// TIME: Unix time in seconds, and the microseconds after them.

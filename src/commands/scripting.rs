@@ -1,6 +1,6 @@
 //! EVAL, EVALSHA and SCRIPT, and what a script may call.
 
-use crate::commands::connection::{select, time};
+use crate::commands::connection::time;
 use crate::commands::lua::{self, Invocation};
 use crate::commands::numbers::{database, integer};
 use crate::keyspace::args::Args;
@@ -137,7 +137,7 @@ pub(crate) fn call_without_keys(args: &Args<'_>) -> Result<Reply<'static>, Fault
         ("time", 1) => Ok(time()),
         ("ping", 1) => Ok(Reply::simple("PONG")),
         ("ping" | "echo", 2) => Ok(Reply::bytes(&args[1])),
-        ("select", 2) => select(&args[1]),
+        ("select", 2) => database(&args[1]).map(|_| Reply::OK),
         ("ping", _) => Err(wrong_arity("ping")),
         ("time" | "echo" | "select", _) => Err(WRONG_ARITY.into()),
         (name, count) => Err(match NOT_IN_SCRIPTS.iter().find(|(known, _)| *known == name) {

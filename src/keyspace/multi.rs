@@ -34,6 +34,7 @@ impl QueuedCommand {
 /// A watched key. Log indexes are the same on every node, so a WATCH survives a leader change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct WatchedKey {
+    pub(crate) database: u8,
     pub(crate) key: Box<[u8]>,
     /// The applied index at which the WATCH began. If it is unknown (`None`), the key counts as changed.
     pub(crate) since: Option<u64>,
@@ -64,8 +65,8 @@ impl Multi {
             let text = "EXECABORT Transaction discarded because of: NOSCRIPT No matching script. Please use EVAL.";
             return Err(Stop::Abort(Fault::coded(text)));
         }
-        for WatchedKey { key, since } in &self.watched {
-            if !since.map_or(Ok(false), |since| txn.is_unchanged(key, since))? {
+        for WatchedKey { database, key, since } in &self.watched {
+            if !since.map_or(Ok(false), |since| txn.in_database(*database).is_unchanged(key, since))? {
                 return Ok(Reply::NilArray);
             }
         }

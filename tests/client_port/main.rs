@@ -12,6 +12,7 @@
 //! | `transactions` | atomicity of TXN, and its position in a pipeline |
 //! | `updates` | read-modify-write commands, and stale reads |
 //! | `redis` | the Redis protocol; `redis-7.0.15.txt` and `lua-7.0.15.txt` have the recorded replies |
+//! | `databases` | SELECT where only database 0 is available |
 //! | `publish` | pub/sub |
 //! | `relay` | followers that relay the commands of Redis clients to the leader |
 //! | `sentinel` | the Sentinel port |
@@ -24,6 +25,7 @@
 mod bad_input;
 mod certificates;
 mod commands;
+mod databases;
 mod early;
 mod engine;
 mod guarantees;

@@ -20,7 +20,7 @@ const FIXED: [(&str, &str); 7] = [
     ("maxmemory-policy", "noeviction"),
     ("save", ""),
     ("appendonly", "yes"),
-    ("databases", "1"),
+    ("databases", "16"),
     ("timeout", "0"),
     ("notify-keyspace-events", ""),
 ];

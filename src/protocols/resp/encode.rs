@@ -18,7 +18,7 @@ pub(super) fn format(version: u64) -> ReplyFormat {
 fn encode(out: &mut ReplyWriter<'_>, version: u64, reply: &Reply<'_>) -> Status {
     put(out, version == 3, reply);
     match reply {
-        Reply::Nil => Status::NotFound,
+        Reply::Nil | Reply::NilArray => Status::NotFound,
         Reply::Error(fault) if fault.lacks_leader() => Status::NotLeader,
         Reply::Error(fault) => match fault.kind {
             FaultKind::Unknown => Status::Unknown,

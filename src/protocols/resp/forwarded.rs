@@ -1,12 +1,13 @@
 //! The encoding of Redis requests on a forwarding link.
 //!
-//! * A command is sent as the client sent it.
-//! * A transaction is the array `EXEC count [key index]…`, followed by `count` commands. A command that the client's node has already
+//! * A command is sent as the client sent it. `DATABASE number` precedes each one that is not for database 0, and has no reply.
+//! * A transaction is the array `EXEC count [database key index]…`, followed by `count` commands. A command that the client's node has already
 //!   answered is sent as `ANSWERED reply`.
 //! * `AUTH` carries no secret, because the batch header has the identity to check.
 //! * `TEXT script` may precede an EVALSHA. It puts the script into the leader's cache, and has no reply.
 
-use crate::commands::connection::{CHECK_LOGIN, WATCH};
+use crate::commands::connection::{CHECK_LOGIN, SELECT, WATCH};
+use crate::commands::numbers::database;
 use crate::commands::{self, scripting, settings};
 use crate::dispatch::request::{Action, Request};
 use crate::keyspace::args::Args;
@@ -22,7 +23,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 /// The commands that only a client's node sends.
-static INTERNAL: &[&Command] = &[&WATCH, &CHECK_LOGIN, &settings::SET];
+static INTERNAL: &[&Command] = &[&WATCH, &SELECT, &CHECK_LOGIN, &settings::SET];
 
 /// Returns the script of an EVALSHA, if this node has it and it is not yet in `sent`. Adds it to `sent`.
 pub(super) fn unsent_script<'a>(call: &'a Call<'_>, sent: &mut HashSet<&'a str>) -> Option<&'a Script> {
@@ -32,6 +33,9 @@ pub(super) fn unsent_script<'a>(call: &'a Call<'_>, sent: &mut HashSet<&'a str>)
 fn put_call<'a>(call: &'a Call<'_>, sent: Option<&mut HashSet<&'a str>>, out: &mut Vec<u8>) {
     if let Some(script) = sent.and_then(|sent| unsent_script(call, sent)) {
         put_request(out, [b"TEXT", &script.text[..]]);
+    }
+    if call.args.database > 0 {
+        put_request(out, [b"DATABASE", itoa::Buffer::new().format(call.args.database).as_bytes()]);
     }
     out.extend_from_slice(call.args.wire());
 }
@@ -44,8 +48,10 @@ pub(super) fn encode(request: &Request<'_>, with_scripts: bool, out: &mut Vec<u8
         Action::Done(_) => return,
     };
     let count = multi.commands.len().to_string();
-    let indexes: Vec<String> = multi.watched.iter().map(|watched| watched.since.map_or(String::new(), |index| index.to_string())).collect();
-    let watched = multi.watched.iter().zip(&indexes).flat_map(|(watched, index)| [&*watched.key, index.as_bytes()]);
+    let numbers = |watched: &WatchedKey| (watched.database.to_string(), watched.since.map_or(String::new(), |index| index.to_string()));
+    let numbers: Vec<_> = multi.watched.iter().map(numbers).collect();
+    let watched = multi.watched.iter().zip(&numbers);
+    let watched = watched.flat_map(|(watched, (database, index))| [database.as_bytes(), &*watched.key, index.as_bytes()]);
     put_request(out, [b"EXEC", count.as_bytes()].into_iter().chain(watched));
     for command in &multi.commands {
         match command {
@@ -57,12 +63,17 @@ pub(super) fn encode(request: &Request<'_>, with_scripts: bool, out: &mut Vec<u8
 
 /// Decodes the requests of a batch. `version` is the RESP version of their replies.
 pub(crate) fn decode<'a>(mut bytes: &'a [u8], version: u64, shared: &SharedState) -> Vec<Request<'a>> {
+    let mut selected = 0;
     let mut next = || loop {
-        let Split::Args(args, length) = split(bytes, &mut ParseProgress::default(), MAX_VALUE) else { return None };
+        let Split::Args(mut args, length) = split(bytes, &mut ParseProgress::default(), MAX_VALUE) else { return None };
         bytes = &bytes[length..];
         match args.get(1) {
             Some(text) if args.is(0, "TEXT") => shared.scripts.add(&Arc::new(Script::new(text))),
-            _ => return Some(args),
+            Some(number) if args.is(0, "DATABASE") => selected = database(number).ok()?,
+            _ => {
+                args.database = std::mem::take(&mut selected);
+                return Some(args);
+            }
         }
     };
     let mut requests = Vec::with_capacity(1);
@@ -94,13 +105,15 @@ fn call<'a>(args: Args<'a>, shared: &SharedState) -> Result<Call<'a>, Fault> {
 }
 
 fn multi<'a>(head: &Args<'_>, next: &mut dyn FnMut() -> Option<Args<'a>>, shared: &SharedState) -> Result<Action<'a>, Fault> {
-    let watched = (3..head.len()).step_by(2).map(|at| WatchedKey { key: head[at - 1].into(), since: head.text(at).parse().ok() }).collect();
+    let watched =
+        |at: usize| Ok(WatchedKey { database: database(&head[at - 2])?, key: head[at - 1].into(), since: head.text(at).parse().ok() });
     let queued = |args: Args<'_>| match args.get(1) {
         Some(reply) if args.is(0, "ANSWERED") => Ok(QueuedCommand::Answered(Args::default(), reply.to_vec())),
         _ => call(args, shared).map(|call| QueuedCommand::Call(call.to_static())),
     };
     // Consume all commands of the transaction, even after an invalid one.
     let commands: Vec<_> = std::iter::from_fn(next).take(head.text(1).parse().unwrap_or(0)).map(queued).collect();
+    let watched = (4..head.len()).step_by(3).map(watched).collect::<Result<_, Fault>>()?;
     Ok(Action::Multi(Arc::new(Multi { commands: commands.into_iter().collect::<Result<_, _>>()?, watched, _memory: None })))
 }
 

@@ -104,6 +104,7 @@ pub(super) fn finish(state: &mut RespState, client: &mut ConnectedClient, login:
 
 pub(super) fn reset(state: &mut RespState, _: &Context<'_>, _: &Args<'_>) -> CommandResult<'static> {
     (state.version, state.name, state.transaction.queue, state.local) = (2, String::new(), None, Some(LocalCommand::Reset));
+    state.database = 0;
     state.discard_watches();
     Ok(Reply::Silent)
 }

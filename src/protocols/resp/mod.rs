@@ -7,6 +7,7 @@
 //! | `state` | the state of a connection |
 //! | `session` | the table of the commands that need no leader; the others are in `src/commands/` |
 //! | `login`, `transaction`, `subscribe`, `info`, `config` | AUTH and HELLO; MULTI and WATCH; subscriptions; INFO and ROLE; CONFIG |
+//! | `select` | the database of a connection |
 //! | `sentinel/` | the Sentinel port, which names the leader |
 //! | `forwarded`, `legacy_relay/` | requests on a forwarding link; relaying to a leader of release 0.1.0 |
 
@@ -17,6 +18,7 @@ mod info;
 mod legacy_relay;
 mod login;
 mod parse;
+mod select;
 mod sentinel;
 mod session;
 mod state;
@@ -124,7 +126,7 @@ impl Resp {
 
 impl Protocol for Resp {
     fn decode<'a>(&mut self, input: &'a [u8], context: &Context<'_>) -> Decoded<'a> {
-        let (args, bytes) = match split(input, &mut self.progress, context.shared.limits.value_bytes_max as usize) {
+        let (mut args, bytes) = match split(input, &mut self.progress, context.shared.limits.value_bytes_max as usize) {
             Split::Args(args, bytes) => (args, bytes),
             Split::Nothing(bytes) => return Decoded::Skip(bytes),
             Split::Incomplete(bytes) => return Decoded::Incomplete { bytes, is_oversized: false },
@@ -133,6 +135,7 @@ impl Protocol for Resp {
                 return Decoded::Last(self.state.format(), Fault::from(format!("Protocol error: {reason}")).into(), 0);
             }
         };
+        args.database = self.state.next_database();
         let command = commands::find(&args[0]).filter(|_| self.state.sentinel.is_none());
         if command.is_none_or(|command| !has_arity(args.len(), command.arity)) && is_browser(&args) {
             return Decoded::Last(self.state.format(), Reply::Encoded(TO_BROWSERS.to_vec()), bytes);
@@ -174,6 +177,7 @@ impl Protocol for Resp {
             LocalCommand::Subscribe(args) => return subscribe::run(state, client, input, &args),
             LocalCommand::Watch(call) => transaction::run_watch(state, client, call)?,
             LocalCommand::ConfigSet(call) => config::run_set(state, client, call)?,
+            LocalCommand::Select(request, database) => select::run(state, client, request, database)?,
             LocalCommand::Reset => login::run_reset(state, client),
             LocalCommand::Relay(relay) => login::run_relay(state, client, &relay),
             LocalCommand::FlushScripts(call) => {

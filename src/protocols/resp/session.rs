@@ -1,7 +1,7 @@
 //! The commands that a node answers by itself: those that change the connection, and what client libraries ask when they connect.
 
 use crate::commands;
-use crate::commands::connection::{select, time};
+use crate::commands::connection::time;
 use crate::commands::errors::SYNTAX;
 use crate::commands::numbers::integer;
 use crate::connection::protocol::Context;
@@ -9,14 +9,14 @@ use crate::keyspace::args::Args;
 use crate::keyspace::command::wrong_arity;
 use crate::keyspace::txn::CommandResult;
 use crate::protocols::resp::state::{RespState, bad_subcommand, printable};
-use crate::protocols::resp::{config, info, login, sentinel, subscribe, transaction};
+use crate::protocols::resp::{config, info, login, select, sentinel, subscribe, transaction};
 use crate::service::fault::Fault;
 use crate::service::limits::ECHO_BYTES_MAX;
 use crate::service::reply::Reply;
 
 /// The command needs no login.
 pub(super) const NO_LOGIN: u8 = 1;
-/// The command runs immediately after MULTI, instead of being queued.
+/// After MULTI, the command's reply is not queued.
 pub(super) const NOT_QUEUED: u8 = 1 << 1;
 /// The command is also available on the Sentinel port.
 const SENTINEL: u8 = 1 << 2;
@@ -58,7 +58,7 @@ static TABLE: &[SessionCommand] = &[
     row("unsubscribe", -1, SENTINEL, subscribe::command),
     row("punsubscribe", -1, SENTINEL, subscribe::command),
     row("client", -2, SENTINEL, client),
-    row("select", 2, 0, |_, _, args| Ok(select(&args[1])?)),
+    row("select", 2, NOT_QUEUED, select::command),
     row("info", -1, 0, |state, context, args| Ok(info::info(args, context, state.addresses, state.is_always_master))),
     row("role", 1, 0, |_, context, _| Ok(info::role(&context.cluster.facts()))),
     row("config", -2, 0, config::command),
@@ -90,15 +90,10 @@ pub(super) fn find(name: &[u8], is_sentinel: bool) -> Option<&'static SessionCom
     rows.into_iter().find(|row| row.name.as_bytes().eq_ignore_ascii_case(name))
 }
 
-/// Prefixes of the Redis commands for data types other than strings.
-const OTHER_TYPES: [&str; 24] = [
-    "h", "l", "rp", "bl", "br", "bz", "z", "x", "geo", "pf", "sadd", "scard", "sdiff", "sinter", "sism", "smem", "smis", "smove", "sort",
-    "spop", "srand", "srem", "sscan", "sunion",
-];
-
 /// Returns Redis's error for an unknown command, with a hint if there is an alternative.
 pub(super) fn unknown_command(args: &Args<'_>) -> Fault {
     const SHOWN_BYTES: usize = 128;
+    const NO_FIELD_TTL: &str = "fields of a hash have no TTL; EXPIRE sets one for the whole hash";
     let mut shown = String::new();
     for arg in args.from(1) {
         let Some(left @ 1..) = SHOWN_BYTES.checked_sub(shown.len()) else { break };
@@ -109,9 +104,14 @@ pub(super) fn unknown_command(args: &Args<'_>) -> Fault {
         "acl" => "users are managed with `apexkv-client user`",
         "save" | "bgsave" | "lastsave" => "every write is on disk before its reply; `apexkv-client backup FILE` makes a backup",
         "slowlog" | "latency" => "/slow of the admin port lists slow requests",
-        name if OTHER_TYPES.iter().any(|start| name.starts_with(start)) => {
-            "ApexKV has strings only: no hashes, lists, sets, sorted sets or streams"
-        }
+        "swapdb" => "databases cannot be swapped; MOVE moves one key",
+        "fcall" | "fcall_ro" => "ApexKV has no functions; use EVAL or EVALSHA",
+        "sort" | "sort_ro" => "sort in the application or in a script, or use a sorted set",
+        "dump" | "restore" | "migrate" => "ApexKV has no RDB format; copy values with the commands of their type",
+        "ssubscribe" | "sunsubscribe" | "spublish" => "ApexKV has no shards; use SUBSCRIBE and PUBLISH",
+        "hgetex" | "hsetex" | "hpersist" | "httl" | "hpttl" => NO_FIELD_TTL,
+        name if name.starts_with("hexpire") || name.starts_with("hpexpire") => NO_FIELD_TTL,
+        name if name.starts_with("geo") => "ApexKV has no GEO commands",
         _ => return text.into(),
     };
     format!("{}; {instead}", text.trim_end()).into()
@@ -147,10 +147,11 @@ fn client(state: &mut RespState, _: &Context<'_>, args: &Args<'_>) -> CommandRes
         ("NO-EVICT" | "NO-TOUCH", 3) if args.is(2, "ON") || args.is(2, "OFF") => {}
         ("NO-EVICT" | "NO-TOUCH", 3) => return Err(SYNTAX.into()),
         ("INFO" | "LIST", _) => {
-            let RespState { id, name, library_name, library_version, version, .. } = state;
+            let RespState { id, name, library_name, library_version, version, database, .. } = state;
             let address = state.addresses.map_or(String::new(), |addresses| addresses.client.to_string());
-            let line =
-                format!("id={id} addr={address} name={name} db=0 lib-name={library_name} lib-ver={library_version} resp={version}\n");
+            let line = format!(
+                "id={id} addr={address} name={name} db={database} lib-name={library_name} lib-ver={library_version} resp={version}\n"
+            );
             return Ok(Reply::Verbatim(line));
         }
         _ => return Err(bad_subcommand(args, &["ID", "GETNAME", "SETNAME", "SETINFO", "NO-EVICT", "NO-TOUCH"])),

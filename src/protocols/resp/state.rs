@@ -48,6 +48,7 @@ pub(super) struct RespState {
     pub(super) is_always_master: bool,
     /// The RESP version: 2 or 3.
     pub(super) version: u64,
+    pub(super) database: u8,
     pub(super) name: String,
     pub(super) library_name: String,
     pub(super) library_version: String,
@@ -67,6 +68,8 @@ pub(super) enum LocalCommand {
     Reset,
     Relay(Relay),
     Watch(Call<'static>),
+    /// A request that selects this database if it succeeds.
+    Select(Request<'static>, u8),
     Subscribe(Args<'static>),
     FlushScripts(Call<'static>),
     ConfigSet(Call<'static>),
@@ -127,6 +130,8 @@ pub(super) struct MultiQueue {
     pub(super) commands: Option<Vec<QueuedCommand>>,
     /// The SHA-1 of each script that the commands hold, so that each is charged once.
     pub(super) scripts: HashSet<String>,
+    /// The database of the next command. It becomes the connection's if the transaction runs.
+    pub(super) database: u8,
     pub(super) memory: Reservation,
 }
 
@@ -159,6 +164,7 @@ impl RespState {
             addresses,
             is_always_master: options.is_always_master,
             version: 2,
+            database: 0,
             name,
             library_name,
             library_version,
@@ -176,6 +182,11 @@ impl RespState {
         if std::mem::replace(&mut self.version, version) != version {
             self.subscriptions.iter().for_each(|subscriptions| subscriptions.set_format(encode::format(version)));
         }
+    }
+
+    /// Returns the database of the next command.
+    pub(super) fn next_database(&self) -> u8 {
+        self.transaction.queue.as_ref().map_or(self.database, |queue| queue.database)
     }
 
     pub(super) fn format(&self) -> ReplyFormat {

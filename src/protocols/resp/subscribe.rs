@@ -8,6 +8,7 @@ use crate::dispatch::pipeline::Scope;
 use crate::forward::forwarder::Route;
 use crate::keyspace::args::Args;
 use crate::keyspace::txn::CommandResult;
+use crate::protocols::resp::legacy_relay::ONLY_DATABASE_0;
 use crate::protocols::resp::state::{LocalCommand, RespState};
 use crate::service::fault::Fault;
 use crate::service::format::{Encoded, ReplyFormat};
@@ -66,6 +67,11 @@ pub(super) fn run(state: &mut RespState, client: &mut ConnectedClient, input: &m
         match if is_relayed { client.host.route() } else { client.wait_for_route(timeout) } {
             Route::Local(_) => {}
             Route::Link(..) if !is_relayed => {}
+            // A RESP3 subscriber's commands would run in database 0.
+            Route::Relay if !is_relayed && state.database > 0 => {
+                client.reply(format, Fault::failed(ONLY_DATABASE_0));
+                return Ok(Flow::Close);
+            }
             Route::Relay if !is_relayed && !state.is_subscribed() => {
                 return state.remote.tunnel(client, input, (args.wire(), format), &state.transaction.watched);
             }

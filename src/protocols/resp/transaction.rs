@@ -5,6 +5,7 @@ use crate::commands::connection::WATCH;
 use crate::commands::scripting;
 use crate::connection::client::ConnectedClient;
 use crate::connection::protocol::Context;
+use crate::dispatch::request::{Action, Request};
 use crate::keyspace::args::Args;
 use crate::keyspace::command::{Call, check_key};
 use crate::keyspace::multi::{Multi, QueuedCommand, WatchedKey};
@@ -22,13 +23,13 @@ pub(super) fn multi(state: &mut RespState, context: &Context<'_>, _: &Args<'_>) 
     if state.transaction.queue.is_some() {
         return Err("MULTI calls can not be nested".into());
     }
-    state.transaction.queue =
-        Some(MultiQueue { commands: Some(Vec::new()), scripts: HashSet::new(), memory: context.session_memory.reservation() });
+    let memory = context.session_memory.reservation();
+    state.transaction.queue = Some(MultiQueue { commands: Some(Vec::new()), scripts: HashSet::new(), database: state.database, memory });
     Ok(Reply::OK)
 }
 
 pub(super) fn exec(state: &mut RespState, context: &Context<'_>, _: &Args<'_>) -> CommandResult<'static> {
-    let MultiQueue { commands, memory, .. } = state.transaction.queue.take().ok_or("EXEC without MULTI")?;
+    let MultiQueue { commands, database, memory, .. } = state.transaction.queue.take().ok_or("EXEC without MULTI")?;
     let Some(mut commands) = commands else {
         state.discard_watches();
         return Ok(Fault::coded("EXECABORT Transaction discarded because of previous errors.").into());
@@ -46,7 +47,15 @@ pub(super) fn exec(state: &mut RespState, context: &Context<'_>, _: &Args<'_>) -
     if context.is_remote && commands.iter().any(is_flush) {
         context.shared.scripts.clear();
     }
-    state.transaction.executed = Some(Arc::new(Multi { commands, watched: state.unwatch(), _memory: Some(memory) }));
+    let multi = Arc::new(Multi { commands, watched: state.unwatch(), _memory: Some(memory) });
+    if database == state.database {
+        state.transaction.executed = Some(multi);
+    } else {
+        // The database of the next commands depends on the outcome.
+        let request =
+            Request { action: Action::Multi(multi), format: state.format(), timeout_ms: state.timeout_ms(&context.shared.limits) };
+        state.local = Some(LocalCommand::Select(request, database));
+    }
     Ok(Reply::Silent)
 }
 
@@ -71,7 +80,7 @@ pub(super) fn watch(state: &mut RespState, context: &Context<'_>, args: &Args<'_
     }
     if let Err(stop) = reserve_watches(transaction, context, args) {
         // The client may ignore this error, so make EXEC fail: replace all watches with one that counts as changed.
-        (transaction.watched, transaction.watched_memory) = (vec![WatchedKey { key: Box::default(), since: None }], None);
+        (transaction.watched, transaction.watched_memory) = (vec![WatchedKey { database: 0, key: Box::default(), since: None }], None);
         return Err(stop);
     }
     state.local = Some(LocalCommand::Watch(Call { command: &WATCH, args: args.to_static() }));
@@ -80,7 +89,8 @@ pub(super) fn watch(state: &mut RespState, context: &Context<'_>, args: &Args<'_
 
 /// Returns the distinct keys of a WATCH that are not watched yet.
 fn new_keys<'a>(watched: &[WatchedKey], args: &'a Args<'_>) -> Vec<&'a [u8]> {
-    let mut known: HashSet<&[u8]> = watched.iter().map(|watched| &*watched.key).collect();
+    let mut known: HashSet<&[u8]> =
+        watched.iter().filter(|watched| watched.database == args.database).map(|watched| &*watched.key).collect();
     args.from(1).filter(|key| known.insert(key)).take(WATCHED_KEYS_MAX + 1).collect()
 }
 
@@ -104,13 +114,13 @@ fn reserve_watches(transaction: &mut MultiState, context: &Context<'_>, args: &A
 /// Runs WATCH as a read that returns the applied index. If it fails, the next EXEC does nothing.
 pub(super) fn run_watch(state: &mut RespState, client: &mut ConnectedClient, call: Call<'static>) -> Result<(), Closed> {
     let keys: Vec<Box<[u8]>> = new_keys(&state.transaction.watched, &call.args).into_iter().map(Box::from).collect();
-    let principal = client.session.caller.principal();
+    let (database, principal) = (call.args.database, client.session.caller.principal());
     let outcome = state.call(client, call, &principal)?;
     let since = (outcome.status == Status::Ok && outcome.index != PENDING_VERSION).then_some(outcome.index);
     if since.is_none() {
         state.transaction.watched.iter_mut().for_each(|watched| watched.since = None);
     }
     state.remote.note_watch(state.transaction.watched.len(), state.transaction.watched.len() + keys.len());
-    state.transaction.watched.extend(keys.into_iter().map(|key| WatchedKey { key, since }));
+    state.transaction.watched.extend(keys.into_iter().map(|key| WatchedKey { database, key, since }));
     Ok(())
 }

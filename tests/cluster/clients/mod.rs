@@ -11,6 +11,7 @@
 //! | `root_secret` | a follower that lacks the root secret |
 //! | `forwarding` | Redis clients of followers: wrong addresses, users, large values, subscribers |
 //! | `transactions` | scripts inside MULTI, and WATCH, across leader changes |
+//! | `databases` | SELECT at every node, in MULTI, with WATCH, and across leader changes |
 //! | `leases`, `sessions` | LEASE and SESSION, frame by frame |
 //! | `coordination` | the client library: exactly-once writes, watches and locks across failovers |
 //! | `expiry` | expired keys, while many keys expire |
@@ -20,6 +21,7 @@
 
 mod bulk;
 mod coordination;
+mod databases;
 mod expiry;
 mod forwarding;
 mod hostile;

@@ -29,7 +29,10 @@ fn a_transaction_arrives_with_its_watches_its_replies_and_each_script_once() {
     call_at(&follower, &["SCRIPT", "LOAD", "return 1"]);
     let script = QueuedCommand::Call(call_at(&follower, &["EVALSHA", &sha, "0"]));
     let commands = vec![script.clone(), QueuedCommand::Answered(Args::default(), b"+PONG\r\n".to_vec()), script];
-    let watched = vec![WatchedKey { key: b"a"[..].into(), since: Some(7) }, WatchedKey { key: b"b"[..].into(), since: None }];
+    let watched = vec![
+        WatchedKey { database: 15, key: b"a"[..].into(), since: Some(7) },
+        WatchedKey { database: 0, key: b"b"[..].into(), since: None },
+    ];
     let bytes = wire(Action::Multi(Arc::new(Multi { commands, watched: watched.clone(), ..Multi::default() })), true);
     assert_eq!(bytes.windows(8).filter(|window| window == b"return 1").count(), 1);
     let requests = decode(&bytes, 2, &SharedState::default());
@@ -39,4 +42,17 @@ fn a_transaction_arrives_with_its_watches_its_replies_and_each_script_once() {
     };
     assert_eq!(reply, b"+PONG\r\n");
     assert!(!multi.lacks_script() && multi.watched == watched);
+}
+
+#[test]
+fn each_command_of_a_batch_keeps_its_database() {
+    let (node, databases) = (SharedState::default(), [3, 0, 15, 15, 0]);
+    let get = |database| {
+        let mut call = call_at(&node, &["GET", "DATABASE"]);
+        call.args.database = database;
+        wire(Action::Call(call), false)
+    };
+    let bytes = databases.map(get).concat();
+    let found: Vec<_> = decode(&bytes, 2, &node).iter().filter_map(Request::call).map(|call| call.args.database).collect();
+    assert_eq!(found, databases);
 }

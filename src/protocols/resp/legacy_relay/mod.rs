@@ -33,6 +33,9 @@ use std::time::{Duration, Instant};
 
 pub(super) use upstream::CLOSED_TRAILER;
 
+/// The error for a command in another database.
+pub(super) const ONLY_DATABASE_0: &str = "only database 0 is available, because the leader runs release 0.1.0 or this node is embedded. \
+                                          When all nodes run this release, run `apexkv-client upgrade`";
 /// How often a tunnel checks whether the leader has changed.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -55,6 +58,14 @@ impl Forwarding for Remote {
         principal: &Arc<Principal>,
     ) -> Result<usize, Closed> {
         let (first, node) = (&requests[0], Arc::clone(&pipeline.node));
+        if leaves_database_0(first) {
+            // Without a known leader, the next attempt may find a forwarding link.
+            let has_leader = node.outlet.cluster.leader(Duration::ZERO).is_some();
+            if let Action::Multi(_) = first.action {
+                self.discard_watches();
+            }
+            return Ok(if has_leader { pipeline.answer(&requests[..1], Fault::failed(ONLY_DATABASE_0)) } else { 0 });
+        }
         let group = &requests[..group(requests)];
         let wait = LeaderWait {
             until: Instant::now() + pipeline.time_left(first.timeout_ms),
@@ -74,11 +85,20 @@ impl Forwarding for Remote {
     }
 }
 
+/// Whether a request names a database other than 0. The leader would run it in database 0.
+fn leaves_database_0(request: &Request<'_>) -> bool {
+    match &request.action {
+        Action::Call(call) => call.args.database > 0,
+        Action::Multi(multi) => multi.commands.iter().any(|command| command.args().database > 0),
+        Action::Done(_) => false,
+    }
+}
+
 /// Returns how many of the requests are sent together.
 fn group(requests: &[Request<'_>]) -> usize {
     let (first, mut bytes) = (&requests[0], 0);
     let fits = |request: &&Request<'_>| {
-        let Some(call) = request.call() else { return false };
+        let Some(call) = request.call().filter(|call| call.args.database == 0) else { return false };
         bytes += call.args.wire().len() + call.args.script.as_ref().map_or(0, |script| script.text.len());
         let is_alike = (request.format.tag, request.timeout_ms) == (first.format.tag, first.timeout_ms);
         bytes <= GROUP_BYTES && is_alike && !is_call_of(request, &WATCH) && !is_call_of(request, &CHECK_LOGIN)

@@ -65,9 +65,9 @@ impl ReplyScanner {
                 self.left = length + 2;
                 (0, false)
             }
-            (b'*' | b'>', Some(elements)) => (elements, false),
+            (b'*' | b'~' | b'>', Some(elements)) => (elements, false),
             (b'%', Some(pairs)) => (2 * pairs, false),
-            _ => (0, matches!(kind, b'$' | b'_')),
+            _ => (0, matches!(kind, b'$' | b'*' | b'_')),
         };
         if self.nested == 0 {
             count(match kind {

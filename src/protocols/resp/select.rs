@@ -1,0 +1,61 @@
+//! SELECT. The connection keeps its database, and gives it to each command that it decodes. So a command keeps its database wherever it is
+//! sent, and however often.
+
+use crate::commands::connection::SELECT;
+use crate::commands::numbers::database;
+use crate::connection::client::ConnectedClient;
+use crate::connection::protocol::Context;
+use crate::dispatch::request::{Action, Request};
+use crate::keyspace::args::Args;
+use crate::keyspace::command::Call;
+use crate::keyspace::multi::QueuedCommand;
+use crate::keyspace::txn::CommandResult;
+use crate::protocols::resp::encode;
+use crate::protocols::resp::state::{LocalCommand, RespState};
+use crate::service::fault::FaultKind;
+use crate::service::format::{ReplyFormat, ReplyWriter};
+use crate::service::reply::Reply;
+use crate::service::reply_queue::Closed;
+use apexkv_client::protocol::Status;
+
+pub(super) fn command(state: &mut RespState, context: &Context<'_>, args: &Args<'_>) -> CommandResult<'static> {
+    let (format, chosen) = (state.format(), database(&args[1]));
+    let call = |database| {
+        let mut args = args.to_static();
+        args.database = database;
+        Call { command: &SELECT, args }
+    };
+    match (&mut state.transaction.queue, chosen) {
+        (Some(queue), Ok(database)) => {
+            queue.database = database;
+            return queue.push(QueuedCommand::Call(call(database)));
+        }
+        (Some(queue), Err(fault)) => return queue.push(QueuedCommand::Answered(args.to_static(), format.to_bytes(&fault.into()))),
+        (None, Err(fault)) => return Err(fault.into()),
+        (None, Ok(database)) if database == 0 || context.level >= 2 => state.database = database,
+        // This node may not know the level yet, so the leader decides.
+        (None, Ok(database)) => {
+            let format = ReplyFormat { encode: encode_leniently, ..format };
+            let request = Request { action: Action::Call(call(database)), format, timeout_ms: state.timeout_ms(&context.shared.limits) };
+            state.local = Some(LocalCommand::Select(request, database));
+        }
+    }
+    Ok(Reply::OK)
+}
+
+/// Replies OK if the leader could not be asked. Some libraries go on in database 0 after an error, while the leader checks the level again
+/// for every command.
+fn encode_leniently(out: &mut ReplyWriter<'_>, version: u64, reply: &Reply<'_>) -> Status {
+    let is_undecided = matches!(reply, Reply::Error(fault) if matches!(fault.kind, FaultKind::NotLeader | FaultKind::Busy(_)));
+    let encode = encode::format(version).encode;
+    if is_undecided { encode(out, version, &Reply::OK) } else { encode(out, version, reply) }
+}
+
+/// Runs a SELECT, or a transaction with one, and changes the connection's database if it succeeds.
+pub(super) fn run(state: &mut RespState, client: &mut ConnectedClient, request: Request<'_>, database: u8) -> Result<(), Closed> {
+    let principal = client.session.caller.principal();
+    if client.call(&mut state.remote, request, &principal)?.status == Status::Ok {
+        state.database = database;
+    }
+    Ok(())
+}
