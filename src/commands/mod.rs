@@ -34,6 +34,7 @@ mod sets;
 pub(crate) mod settings;
 mod sort;
 mod sorted_sets;
+pub(crate) mod streams;
 mod strings;
 
 use crate::keyspace::command::flags::{BLIND, DIRECT, LONG, NO_SCRIPT, POINT, PUBLISH, READ, SCRIPT, WRITE};
@@ -52,6 +53,7 @@ static TABLES: &[&[Command]] = &[
     sets::TABLE,
     sorted_sets::TABLE,
     sort::TABLE,
+    streams::TABLE,
 ];
 
 /// Strings, keys, expiry, publishing and scripts: name, arity, keys, flags, function.

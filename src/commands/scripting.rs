@@ -92,6 +92,7 @@ pub(super) fn eval<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>, read_only: bool, f
     let is_by_sha = || args.is(0, "EVALSHA") || args.is(0, "EVALSHA_RO");
     let read_only = prepare(script, &txn.shared.scripts).map_err(|fault| if is_by_sha() { missing() } else { fault })? || read_only;
     let txn = &mut txn.nested();
+    txn.is_in_script = true;
     let command = &mut |parts: &[Vec<u8>]| match call(txn, Args::from_parts(parts), read_only, find) {
         Err(Stop::Error(fault)) => Ok(fault.into()),
         other => other,
@@ -114,7 +115,7 @@ fn call(txn: &mut Txn<'_>, mut args: Args<'_>, read_only: bool, find: Find) -> C
     args.database = txn.database;
     let args = &args;
     let Some(command) = find(&args[0]) else { return Ok(call_without_keys(args)?) };
-    if !has_arity(args.len(), command.arity) {
+    if !has_arity(args.len(), command.arity) || !has_arity(args.len(), command.subcommand(args).ok_or(UNKNOWN_COMMAND)?.1) {
         return Err(WRONG_ARITY.into());
     }
     if command.has(flags::NO_SCRIPT) {
@@ -128,6 +129,7 @@ fn call(txn: &mut Txn<'_>, mut args: Args<'_>, read_only: bool, find: Find) -> C
     txn.detach(reply)
 }
 
+const UNKNOWN_COMMAND: &str = "Unknown Redis command called from script";
 const WRONG_ARITY: &str = "Wrong number of args calling Redis command from script";
 const NOT_ALLOWED: &str = "This Redis command is not allowed from script";
 
@@ -143,7 +145,7 @@ pub(crate) fn call_without_keys(args: &Args<'_>) -> Result<Reply<'static>, Fault
         (name, count) => Err(match NOT_IN_SCRIPTS.iter().find(|(known, _)| *known == name) {
             Some((_, arity)) if has_arity(count, *arity) => NOT_ALLOWED.into(),
             Some(_) => WRONG_ARITY.into(),
-            None => "Unknown Redis command called from script".into(),
+            None => UNKNOWN_COMMAND.into(),
         }),
     }
 }

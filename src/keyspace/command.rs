@@ -55,12 +55,16 @@ pub(crate) type VisitKeys = fn(&Args<'_>, &mut dyn FnMut(&[u8]));
 /// The implementation of a command. The arity and the keys have already been validated.
 pub(crate) type CommandFn = for<'a> fn(&mut Txn<'_>, &'a Args<'a>) -> CommandResult<'a>;
 
+/// The names of subcommands in lower case, with their arities.
+pub(crate) type Subcommands = &'static [(&'static str, isize)];
+
 /// A row of a command table.
 pub(crate) struct Command {
     pub(crate) name: &'static str,
     /// The number of arguments, including the name. A negative number `-n` means at least `n`.
     pub(crate) arity: isize,
     pub(crate) keys: KeySpec,
+    subcommands: Subcommands,
     flags: u16,
     run: CommandFn,
     /// Its label in `apexkv_requests_total`.
@@ -75,12 +79,39 @@ impl Command {
             _ if flags & flags::READ != 0 || flags & flags::BLIND == flags::BLIND => Metric::Txn,
             _ => Metric::Update,
         };
-        Command { name, arity, keys, flags, run, metric }
+        Command { name, arity, keys, subcommands: &[], flags, run, metric }
     }
 
     /// Overrides the metric label that the flags imply.
     pub(crate) const fn counted_as(self, metric: Metric) -> Command {
         Command { metric, ..self }
+    }
+
+    /// Declares that the first argument is one of these subcommands. They are validated like the arity, so before MULTI queues the command.
+    pub(crate) const fn with_subcommands(self, subcommands: Subcommands) -> Command {
+        Command { subcommands, ..self }
+    }
+
+    /// Returns the name and arity of the subcommand, or of the command if it has none. Returns `None` for an unknown subcommand.
+    pub(crate) fn subcommand(&self, args: &Args<'_>) -> Option<(&'static str, isize)> {
+        if self.subcommands.is_empty() {
+            Some((self.name, self.arity))
+        } else {
+            self.subcommands.iter().copied().find(|(name, _)| args.is(1, name))
+        }
+    }
+
+    /// Fails if the subcommand is unknown, or has the wrong number of arguments.
+    #[inline]
+    pub(crate) fn check_subcommand(&self, args: &Args<'_>) -> Result<(), Fault> {
+        if self.subcommands.is_empty() {
+            return Ok(());
+        }
+        match self.subcommand(args) {
+            Some((_, arity)) if has_arity(args.len(), arity) => Ok(()),
+            Some((name, _)) => Err(wrong_arity(&format!("{}|{name}", self.name))),
+            None => Err(format!("unknown subcommand '{}'. Try {} HELP.", args.text(1), self.name.to_uppercase()).into()),
+        }
     }
 
     pub(crate) fn has(&self, flags: u16) -> bool {
@@ -103,7 +134,7 @@ impl Command {
     pub(crate) fn call<'a>(&self, txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
         match self.keys {
             KeySpec::Pairs if args.len().is_multiple_of(2) => return Err(wrong_arity(self.name).into()),
-            KeySpec::None | KeySpec::Custom(_) => {}
+            KeySpec::None | KeySpec::Custom(_) => self.check_subcommand(args)?,
             _ => {
                 let mut checked = Ok(());
                 self.for_each_key(args, &mut |key| {

@@ -250,6 +250,8 @@ pub(crate) struct Txn<'t> {
     pub(crate) shared: &'t SharedState,
     /// Whether the command is part of a MULTI or a script.
     pub(crate) is_nested: bool,
+    /// Whether a script has called it.
+    pub(crate) is_in_script: bool,
     /// Whether reserved keys may be used.
     pub(crate) is_system: bool,
     /// The session of the command's write, if it has one.
@@ -262,7 +264,17 @@ pub(crate) struct Txn<'t> {
 
 impl<'t> Txn<'t> {
     pub(crate) fn new(view: &'t mut dyn KeyspaceView, permissions: &'t Permissions, shared: &'t SharedState) -> Txn<'t> {
-        Txn { view, permissions, shared, is_nested: false, is_system: false, session: None, database: 0, is_probe: false }
+        Txn {
+            view,
+            permissions,
+            shared,
+            is_nested: false,
+            is_in_script: false,
+            is_system: false,
+            session: None,
+            database: 0,
+            is_probe: false,
+        }
     }
 
     /// Returns this transaction for the commands of a MULTI or a script.

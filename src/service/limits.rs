@@ -43,6 +43,10 @@ pub(crate) const LONG_TIMEOUT_MS: u32 = 60_000;
 pub(crate) const INLINE_COLLECTION_BYTES_MAX: usize = 2 << 10;
 /// The keys of elements are in memory, so commands shorten long names to a prefix and a digest.
 pub(crate) const ELEMENT_KEY_BYTES_MAX: usize = 1 << 10;
+/// Entries that one trimming of a stream with `~` removes, so that an XADD is never refused for the size of its log entry.
+pub(crate) const APPROXIMATE_TRIM_MAX: u64 = 1_000;
+/// New entries that one XREADGROUP delivers. Each takes up to three operations, so a backlog without COUNT would otherwise be refused.
+pub(crate) const DELIVERED_ENTRIES_MAX: u64 = 10_000;
 
 // Requests of the Redis protocol.
 

@@ -75,6 +75,7 @@ impl Resp {
     /// Handles a command that needs the leader.
     fn call<'a>(&mut self, command: &'static Command, args: Args<'a>, context: &Context<'_>) -> Result<Action<'a>, Stop> {
         self.check(command.name, command.arity, &args)?;
+        command.check_subcommand(&args).map_err(Stop::Abort)?;
         let mut call = Call { command, args };
         if command.has(flags::NO_SCRIPT) {
             // Unauthenticated clients must not fill the script cache.

@@ -1,0 +1,52 @@
+//! Streams and their consumer groups.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `id` | entry ids, and how arguments name them |
+//! | `layout` | the stored format: the keys and values of the elements |
+//! | `stream` | a stream's entries and counters |
+//! | `group` | a group's consumers and pending entries |
+//! | `entries` | XADD, XTRIM, XDEL, XSETID, XLEN, XRANGE, XREVRANGE |
+//! | `read` | XREAD, XREADGROUP |
+//! | `manage` | XGROUP |
+//! | `pending` | XACK, XPENDING, XCLAIM, XAUTOCLAIM |
+//! | `info` | XINFO |
+
+mod entries;
+mod group;
+mod id;
+mod info;
+mod layout;
+mod manage;
+mod pending;
+mod read;
+mod stream;
+
+use crate::keyspace::command::flags::{BLOCKS, READ, WRITE};
+use crate::keyspace::command::{Command, KeySpec};
+
+pub(crate) use read::{BlockingRead, blocking_read, last_id};
+
+/// The key follows a subcommand. HELP has none.
+const AFTER_SUBCOMMAND: KeySpec = KeySpec::Custom(|args, visit| args.get(2).into_iter().for_each(visit));
+
+pub(super) static TABLE: &[Command] = &[
+    Command::new("xadd", -5, KeySpec::First, WRITE, entries::xadd),
+    Command::new("xtrim", -4, KeySpec::First, WRITE, entries::xtrim),
+    Command::new("xdel", -3, KeySpec::First, WRITE, entries::xdel),
+    Command::new("xsetid", -3, KeySpec::First, WRITE, entries::xsetid),
+    Command::new("xlen", 2, KeySpec::First, READ, entries::xlen),
+    Command::new("xrange", -4, KeySpec::First, READ, |txn, args| entries::xrange(txn, args, false)),
+    Command::new("xrevrange", -4, KeySpec::First, READ, |txn, args| entries::xrange(txn, args, true)),
+    Command::new("xread", -4, KeySpec::Custom(read::visit_keys), READ | BLOCKS, read::xread),
+    Command::new("xreadgroup", -7, KeySpec::Custom(read::visit_keys), WRITE | BLOCKS, read::xreadgroup),
+    Command::new("xgroup", -2, AFTER_SUBCOMMAND, WRITE, manage::xgroup).with_subcommands(manage::SUBCOMMANDS),
+    Command::new("xack", -4, KeySpec::First, WRITE, pending::xack),
+    Command::new("xpending", -3, KeySpec::First, READ, pending::xpending),
+    Command::new("xclaim", -6, KeySpec::First, WRITE, pending::xclaim),
+    Command::new("xautoclaim", -6, KeySpec::First, WRITE, pending::xautoclaim),
+    Command::new("xinfo", -2, AFTER_SUBCOMMAND, READ, info::xinfo).with_subcommands(info::SUBCOMMANDS),
+];
+
+#[cfg(test)]
+mod tests;

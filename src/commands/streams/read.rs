@@ -1,0 +1,192 @@
+//! XREAD and XREADGROUP. They never wait; [`blocking_read`] tells the client's node whether it should.
+
+use crate::commands::errors::SYNTAX;
+use crate::commands::numbers::{integer, parse_integer};
+use crate::commands::streams::group::Group;
+use crate::commands::streams::id::StreamId;
+use crate::commands::streams::layout::{Label, Pending};
+use crate::commands::streams::stream::{Entry, Stream, UNLIMITED, entries_reply, now_ms};
+use crate::keyspace::args::Args;
+use crate::keyspace::txn::{CommandResult, Stop, Txn};
+use crate::service::fault::Fault;
+use crate::service::limits::DELIVERED_ENTRIES_MAX;
+use crate::service::reply::Reply;
+use std::ops::Range;
+use std::time::Duration;
+
+const UNBALANCED: &str = "Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.";
+const NEW_WITHOUT_GROUP: &str = "The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.";
+const LAST_WITH_GROUP: &str = "The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by \
+                               specifying a proper ID, or use the > ID to get new messages. The $ ID would just return an empty result set.";
+
+/// The arguments of an XREAD or XREADGROUP with BLOCK.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct BlockingRead {
+    /// `None` means for ever.
+    pub(crate) timeout: Option<Duration>,
+    /// The positions of the keys among the arguments. Their ids follow.
+    pub(crate) keys: Range<usize>,
+}
+
+/// Returns `None` if the command has no BLOCK, or invalid options.
+pub(crate) fn blocking_read(args: &Args<'_>) -> Option<BlockingRead> {
+    let Options { block_ms, keys, .. } = Options::parse(args, false).ok()?;
+    Some(BlockingRead { timeout: Some(Duration::from_millis(block_ms?)).filter(|timeout| !timeout.is_zero()), keys })
+}
+
+/// Returns the id that `$` stands for.
+pub(crate) fn last_id(txn: &mut Txn<'_>, key: &[u8]) -> Result<String, Stop> {
+    Ok(Stream::open(txn, key)?.counters.last_id.to_string())
+}
+
+pub(super) fn visit_keys(args: &Args<'_>, visit: &mut dyn FnMut(&[u8])) {
+    Options::parse(args, false).map_or(0..0, |options| options.keys).for_each(|at| visit(&args[at]));
+}
+
+struct Options {
+    block_ms: Option<u64>,
+    count: u64,
+    /// The position of the group's name, which the consumer's name follows. 0 for XREAD.
+    group_at: usize,
+    needs_ack: bool,
+    keys: Range<usize>,
+}
+
+impl Options {
+    fn parse(args: &Args<'_>, is_in_script: bool) -> Result<Options, Fault> {
+        let (mut options, mut at) = (Options { block_ms: None, count: UNLIMITED, group_at: 0, needs_ack: true, keys: 0..0 }, 1);
+        let has_group = args.is(0, "XREADGROUP");
+        while options.keys.is_empty() {
+            match (&*args.option(at), args.len().saturating_sub(at + 1)) {
+                ("BLOCK", 1..) if is_in_script => {
+                    return Err(format!("{} command is not allowed with BLOCK option from scripts", args.text(0)).into());
+                }
+                ("BLOCK", 1..) => {
+                    let timeout = parse_integer(&args[at + 1]).ok_or("timeout is not an integer or out of range")?;
+                    (options.block_ms, at) = (Some(u64::try_from(timeout).map_err(|_| "timeout is negative")?), at + 2);
+                }
+                ("COUNT", 1..) => {
+                    let count = integer(&args[at + 1])?;
+                    (options.count, at) = (if count > 0 { count as u64 } else { UNLIMITED }, at + 2);
+                }
+                ("STREAMS", rest @ 1..) if rest.is_multiple_of(2) => options.keys = at + 1..at + 1 + rest / 2,
+                ("STREAMS", 1..) => return Err(UNBALANCED.into()),
+                (name @ "GROUP", 2..) | (name @ "NOACK", _) if !has_group => {
+                    return Err(format!("The {name} option is only supported by XREADGROUP. You called XREAD instead.").into());
+                }
+                ("GROUP", 2..) => (options.group_at, at) = (at + 1, at + 3),
+                ("NOACK", _) => (options.needs_ack, at) = (false, at + 1),
+                _ => return Err(SYNTAX.into()),
+            }
+        }
+        if has_group && options.group_at == 0 { Err("Missing GROUP option for XREADGROUP".into()) } else { Ok(options) }
+    }
+}
+
+/// Builds the reply from the keys that have a result.
+fn streams_reply<'a>(results: Vec<(Reply<'a>, Reply<'a>)>) -> Reply<'a> {
+    if results.is_empty() { Reply::NilArray } else { Reply::Keyed(results) }
+}
+
+pub(super) fn xread<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
+    let (Options { count, keys, .. }, mut results) = (Options::parse(args, txn.is_in_script)?, Vec::new());
+    for (key, id) in args.from(keys.start).zip(args.from(keys.end)) {
+        let stream = Stream::open(txn, key)?;
+        let entries = match id {
+            b"$" => continue,
+            b">" => return Err(NEW_WITHOUT_GROUP.into()),
+            _ => stream.entries_after(txn, StreamId::parse(id)?, count)?,
+        };
+        if !entries.is_empty() {
+            results.push((Reply::Bytes(key.into()), entries_reply(txn, &entries)?));
+        }
+    }
+    Ok(streams_reply(results))
+}
+
+pub(super) fn xreadgroup<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
+    let Options { count, group_at, needs_ack, keys, .. } = Options::parse(args, txn.is_in_script)?;
+    let no_group = |at: usize| {
+        let (key, group) = (args.text(at), args.text(group_at));
+        Fault::coded(format!("NOGROUP No such key '{key}' or consumer group '{group}' in XREADGROUP with GROUP option"))
+    };
+    // All errors come before the first change. As in Redis, the greatest id means the same as `>`.
+    let mut streams = Vec::new();
+    for (at, id) in keys.clone().zip(args.from(keys.end)) {
+        let stream = Stream::open(txn, &args[at])?;
+        Group::find(txn, &stream, &args[group_at])?.ok_or_else(|| no_group(at))?;
+        let history_start = match id {
+            b"$" => return Err(LAST_WITH_GROUP.into()),
+            b">" => None,
+            _ => StreamId::parse(id)?.next(),
+        };
+        streams.push((at, stream, history_start));
+    }
+    let name = &args[group_at + 1];
+    let reader = Reader { name, label: Label::new(name), needs_ack, now: now_ms() };
+    let (mut results, mut deliverable) = (Vec::new(), DELIVERED_ENTRIES_MAX);
+    for (at, stream, history_start) in &streams {
+        // A key may be named twice, so its group is read after the earlier changes.
+        let group = &mut Group::find(txn, stream, &args[group_at])?.ok_or_else(|| no_group(*at))?;
+        let key = Reply::Bytes(args[*at].into());
+        if let Some(start) = history_start {
+            results.push((key, reader.deliver_again(txn, stream, group, *start, count)?));
+            continue;
+        }
+        let entries = stream.entries_after(txn, group.position.last_delivered, count.min(deliverable))?;
+        if !entries.is_empty() {
+            deliverable -= entries.len() as u64;
+            results.push((key, entries_reply(txn, &entries)?));
+            reader.deliver(txn, stream, group, &entries)?;
+        }
+    }
+    Ok(streams_reply(results))
+}
+
+/// The consumer of an XREADGROUP. A call that delivers nothing does not count as seeing it, because every change of a stream wakes the
+/// clients that wait for it.
+struct Reader<'a> {
+    name: &'a [u8],
+    label: Label,
+    needs_ack: bool,
+    now: u64,
+}
+
+impl Reader<'_> {
+    /// Records the delivery of the group's next entries.
+    fn deliver(&self, txn: &mut Txn<'_>, stream: &Stream<'_>, group: &mut Group<'_>, entries: &[Entry]) -> Result<(), Stop> {
+        let extent = stream.extent(txn)?;
+        group.move_to(txn, entries.iter().fold(group.position, |position, entry| extent.advance(position, entry.id)))?;
+        for Entry { id, .. } in entries.iter().filter(|_| self.needs_ack) {
+            // It is pending already if XGROUP SETID has moved the group back, or after XCLAIM FORCE.
+            let owner = group.pending(txn, *id)?.map(|pending| pending.consumer);
+            group.assign(txn, &Pending { id: *id, consumer: self.label.clone(), delivered_at: self.now, deliveries: 1 }, owner.as_ref())?;
+        }
+        group.see(txn, self.name, self.now)
+    }
+
+    /// Delivers the consumer's pending entries from `start` on. One that has been removed from the stream has no fields.
+    fn deliver_again(
+        &self,
+        txn: &mut Txn<'_>,
+        stream: &Stream<'_>,
+        group: &Group<'_>,
+        start: StreamId,
+        count: u64,
+    ) -> CommandResult<'static> {
+        let mut replies = Vec::new();
+        for pending in group.list_pending(txn, Some(&self.label), start..=StreamId::MAX, count, |_| true)? {
+            let Some(entry) = stream.entry(txn, pending.id)? else {
+                replies.push(Reply::Array(vec![pending.id.reply(), Reply::NilArray]));
+                continue;
+            };
+            replies.push(entry.reply(txn)?);
+            let pending = Pending { delivered_at: self.now, deliveries: pending.deliveries.wrapping_add(1), ..pending };
+            group.assign(txn, &pending, Some(&self.label))?;
+        }
+        if !replies.is_empty() || !group.has_consumer(txn, &self.label)? {
+            group.see(txn, self.name, self.now)?;
+        }
+        Ok(Reply::Array(replies))
+    }
+}

@@ -1,0 +1,152 @@
+//! A stream's entries and counters, and what they tell about the progress of a group.
+
+use crate::commands::streams::id::StreamId;
+use crate::commands::streams::layout::{COUNTERS, Counters, ENTRIES, Position, decode_fields, id_in, id_key};
+use crate::keyspace::collection::{Collection, Element};
+use crate::keyspace::txn::{CommandResult, Stop, Txn};
+use crate::service::reply::Reply;
+use crate::storage::files::value_type::ValueType;
+use std::ops::{Range, RangeInclusive};
+use std::time::{SystemTime, UNIX_EPOCH};
+
+/// A count that sets no limit.
+pub(super) const UNLIMITED: u64 = u64::MAX;
+
+/// Returns the wall clock in Unix milliseconds. Clients compare ids and delivery times with their own clocks, so leader time would not do.
+pub(super) fn now_ms() -> u64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64
+}
+
+pub(super) struct Stream<'a> {
+    pub(super) collection: Collection<'a>,
+    /// A copy; see [`Stream::save`].
+    pub(super) counters: Counters,
+    /// Whether it existed when it was opened.
+    pub(super) exists: bool,
+}
+
+impl<'a> Stream<'a> {
+    /// Opens a stream. One that does not exist is empty.
+    pub(super) fn open(txn: &mut Txn<'_>, key: &'a [u8]) -> Result<Stream<'a>, Stop> {
+        let collection = txn.open(key, ValueType::Stream)?;
+        let counters = collection.get(txn, COUNTERS)?.map(|element| Counters::decode(&element.value(txn)?)).transpose()?;
+        Ok(Stream { collection, counters: counters.unwrap_or_default(), exists: counters.is_some() })
+    }
+
+    /// Opens a stream that must exist.
+    pub(super) fn existing(txn: &mut Txn<'_>, key: &'a [u8]) -> Result<Stream<'a>, Stop> {
+        Some(Stream::open(txn, key)?).filter(|stream| stream.exists).ok_or_else(|| "no such key".into())
+    }
+
+    /// Stores the counters, which creates the stream if necessary.
+    pub(super) fn save(&self, txn: &mut Txn<'_>) -> Result<(), Stop> {
+        self.collection.put(txn, COUNTERS, self.counters.encode()).map(drop)
+    }
+
+    /// Returns the ranks of the elements whose keys are `prefix` and one of these ids.
+    pub(super) fn ranks(&self, txn: &mut Txn<'_>, prefix: &[u8], ids: RangeInclusive<StreamId>) -> Result<Range<u64>, Stop> {
+        let mut after_last = id_key(prefix, *ids.end());
+        after_last.push(0);
+        let start = self.collection.rank(txn, &id_key(prefix, *ids.start()))?;
+        Ok(start..self.collection.rank(txn, &after_last)?.max(start))
+    }
+
+    pub(super) fn entry(&self, txn: &mut Txn<'_>, id: StreamId) -> Result<Option<Entry>, Stop> {
+        Ok(self.collection.get(txn, &id_key(ENTRIES, id))?.map(|element| Entry { id, element }))
+    }
+
+    /// Returns the first `count` entries with these ids, or the last ones in descending order.
+    pub(super) fn entries(
+        &self,
+        txn: &mut Txn<'_>,
+        ids: RangeInclusive<StreamId>,
+        count: u64,
+        is_reversed: bool,
+    ) -> Result<Vec<Entry>, Stop> {
+        let Range { start, end } = self.ranks(txn, ENTRIES, ids)?;
+        let count = count.min(end - start);
+        let mut elements = self.collection.range(txn, if is_reversed { end - count..end } else { start..start + count })?;
+        if is_reversed {
+            elements.reverse();
+        }
+        elements.into_iter().map(|element| Ok(Entry { id: id_in(element.key())?, element })).collect()
+    }
+
+    /// Returns the first `count` entries with greater ids.
+    pub(super) fn entries_after(&self, txn: &mut Txn<'_>, id: StreamId, count: u64) -> Result<Vec<Entry>, Stop> {
+        match id.next().filter(|next| *next <= self.counters.last_id) {
+            Some(next) => self.entries(txn, next..=StreamId::MAX, count, false),
+            None => Ok(Vec::new()),
+        }
+    }
+
+    pub(super) fn first(&self, txn: &mut Txn<'_>) -> Result<Option<Entry>, Stop> {
+        Ok(self.entries(txn, StreamId::ALL, 1, false)?.pop())
+    }
+
+    pub(super) fn last(&self, txn: &mut Txn<'_>) -> Result<Option<Entry>, Stop> {
+        Ok(self.entries(txn, StreamId::ALL, 1, true)?.pop())
+    }
+
+    pub(super) fn extent(&self, txn: &mut Txn<'_>) -> Result<Extent, Stop> {
+        Ok(Extent { counters: self.counters, first_id: self.first(txn)?.map_or(StreamId::ZERO, |entry| entry.id) })
+    }
+}
+
+/// An entry. Its fields are read only on demand.
+pub(super) struct Entry {
+    pub(super) id: StreamId,
+    element: Element,
+}
+
+impl Entry {
+    /// Returns its id and its fields.
+    pub(super) fn reply(&self, txn: &mut Txn<'_>) -> CommandResult<'static> {
+        let value = self.element.value(txn)?;
+        let fields = decode_fields(&value)?;
+        // Each field takes as much memory in the reply as an element does.
+        txn.charge(fields.len(), 0)?;
+        Ok(Reply::Array(vec![self.id.reply(), Reply::Array(fields.into_iter().map(Reply::bytes).collect())]))
+    }
+}
+
+pub(super) fn entries_reply(txn: &mut Txn<'_>, entries: &[Entry]) -> CommandResult<'static> {
+    entries.iter().map(|entry| entry.reply(txn)).collect::<Result<_, _>>().map(Reply::Array)
+}
+
+/// What is needed to count how many entries a group has read. Ranks could give an exact lag, but clients expect Redis's numbers, which are
+/// unknown where XDEL has left a gap.
+pub(super) struct Extent {
+    counters: Counters,
+    /// Zero if the stream is empty.
+    pub(super) first_id: StreamId,
+}
+
+impl Extent {
+    /// Whether XDEL may have left a gap among the entries from `id` on.
+    fn has_gap_from(&self, id: StreamId) -> bool {
+        self.counters.length > 0 && self.counters.max_deleted_id >= self.first_id.max(id)
+    }
+
+    /// Returns how many entries were ever added up to `id`, if the counters tell.
+    fn added_up_to(&self, id: StreamId) -> Option<i64> {
+        let Counters { last_id, entries_added, length, .. } = self.counters;
+        if entries_added == 0 || id == last_id || length == 0 && id < last_id {
+            return Some(entries_added);
+        }
+        let is_known = id < last_id && id <= self.first_id && !self.has_gap_from(StreamId::ZERO);
+        is_known.then(|| entries_added.wrapping_sub(length as i64).wrapping_add((id == self.first_id).into()))
+    }
+
+    /// Returns the position of a group after it has got its next entry, `id`.
+    pub(super) fn advance(&self, position: Position, id: StreamId) -> Position {
+        let counted = position.entries_read.filter(|_| !self.has_gap_from(id)).map(|count| count.wrapping_add(1));
+        Position { last_delivered: id, entries_read: counted.or_else(|| self.added_up_to(id)) }
+    }
+
+    /// Returns how many entries a group has yet to get, if that is known.
+    pub(super) fn lag(&self, Position { last_delivered, entries_read }: Position) -> Option<i64> {
+        let counted = entries_read.filter(|_| self.counters.entries_added != 0 && !self.has_gap_from(last_delivered));
+        counted.or_else(|| self.added_up_to(last_delivered)).map(|read| self.counters.entries_added.wrapping_sub(read))
+    }
+}
