@@ -333,3 +333,6 @@ impl Cursor<'_> {
         Ok(self.page.pop())
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -9,7 +9,7 @@
 //! | `replies` | replies to clients must follow from the committed commands |
 //! | `time` | expiry and staleness |
 //! | `level` | the feature level |
-//! | `watches`, `leases`, `sessions` | the guarantees of each |
+//! | `watches`, `leases`, `sessions`, `queues` | the guarantees of each |
 //! | `history` | the clients' history, for the linearizability checker |
 
 pub(crate) mod ghost;
@@ -17,6 +17,7 @@ pub(crate) mod history;
 pub(crate) mod leases;
 mod level;
 pub(crate) mod model;
+pub(crate) mod queues;
 mod replies;
 pub(crate) mod sessions;
 pub(crate) mod time;
@@ -26,6 +27,7 @@ use std::collections::BTreeMap;
 
 use apexkv::raft::{EntryId, Envelope, HardState, Message, Node, NodeId, quorum};
 use apexkv::storage::files::record::{self, Kind};
+use apexkv::storage::files::reserved::DATABASES;
 use apexkv::storage::files::state_hash::StateHash;
 use apexkv::storage::index::store::Store;
 
@@ -33,6 +35,7 @@ use crate::simulation::oracles::ghost::{Ghost, common_prefix};
 use crate::simulation::oracles::leases::LeaseClaims;
 use crate::simulation::oracles::level::Levels;
 use crate::simulation::oracles::model::Model;
+use crate::simulation::oracles::queues::Queues;
 use crate::simulation::oracles::sessions::SessionOperation;
 use crate::simulation::oracles::time::Expiries;
 use crate::simulation::plan::Time;
@@ -79,6 +82,7 @@ pub(crate) struct Oracle {
     pub(crate) levels: Levels,
     pub(crate) leases: LeaseClaims,
     session_writes: Vec<SessionOperation>,
+    pub(crate) queues: Queues,
     /// The highest log index that any reply relied on, or that any watch could have reported.
     pub(crate) high_water: u64,
     /// The index of the last acknowledged write.
@@ -539,7 +543,8 @@ impl Oracle {
         let mut expired = self.model.apply(record);
         self.check_leases(id.index, &expired, is_scheduled);
         self.check_sessions(id.index);
-        expired.retain(|(key, _)| !self.ends_without_deadline(key));
+        self.check_queues(id.index);
+        expired.retain(|(key, _)| !self.ends_without_deadline(key) && !key.starts_with(DATABASES));
         for (key, version) in expired {
             let (value, expires_at) = self.model.value(&key, version);
             assert!(

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-use apexkv::storage::files::record::{self, Change, Operation};
+use apexkv::storage::files::record::{self, Change, Op, Operation};
 use apexkv::storage::files::reserved::{LEASES, SESSIONS};
+use apexkv::storage::files::value_type::ValueKind;
 use apexkv::storage::index::applier::Effect;
 use apexkv::storage::index::store::Store;
 
@@ -104,6 +105,12 @@ impl Model {
         (value, expires_at)
     }
 
+    /// Returns the type of a key at a version.
+    pub(crate) fn kind(&self, key: &[u8], version: u64) -> ValueKind {
+        let mut ops = record::ops(record::view(&self.entries[version as usize - 1].record).0.payload).flatten();
+        ops.find_map(|op| if let Op::Typed(put) = op { (put.key == key).then_some(put.kind) } else { None }).unwrap_or_default()
+    }
+
     /// Compares a node's changes since the entry `before` with the model.
     pub(crate) fn compare_changes(&self, node: usize, before: u64, applied: u64, store: &Store) {
         for (key, ..) in self.entries[before as usize..applied as usize].iter().flat_map(|entry| &entry.changed) {
@@ -130,8 +137,10 @@ impl Model {
             counts = (counts.0 + usize::from(key.starts_with(LEASES)), counts.1 + usize::from(key.starts_with(SESSIONS)));
             let (value, expires_at) = self.value(key, version);
             assert!(located.life == expires_at, "{node} holds version {version} with the expiry time {}, not {expires_at}", located.life);
+            let kind = self.kind(key, version);
+            assert!(located.kind() == kind, "{node} holds version {version} as {:?}, not {kind:?}", located.kind());
             bytes.clear();
-            match store.read(key, located, &mut bytes) {
+            match if kind.is_head() { store.read_head(key, located, &mut bytes) } else { store.read(key, located, &mut bytes) } {
                 Ok(()) => assert!(value == bytes, "{node} holds {} bytes as version {version}, which were not written", bytes.len()),
                 Err(error) => assert!(corrupt, "{node} cannot read version {version}: {error}"),
             }

@@ -166,6 +166,8 @@ pub(crate) struct Counts {
     pub(crate) fences: u64,
     /// Replies that a session is gone.
     pub(crate) sessions_expired: u64,
+    /// Entries that have left a list with elements of its own.
+    pub(crate) large_lists: u64,
     /// Operations in the histories that were checked.
     pub(crate) checked: u64,
     pub(crate) undecided: u64,
@@ -176,7 +178,7 @@ pub(crate) struct Counts {
 type CounterField = fn(&mut Counts) -> &mut u64;
 
 /// All counters, with their labels.
-pub(crate) const COUNTERS: [(&str, CounterField); 94] = [
+pub(crate) const COUNTERS: [(&str, CounterField); 95] = [
     ("core events", |all| &mut all.events),
     ("messages sent", |all| &mut all.messages),
     ("messages lost unnoticed", |all| &mut all.lost),
@@ -269,13 +271,14 @@ pub(crate) const COUNTERS: [(&str, CounterField); 94] = [
     ("unknown despite a session", |all| &mut all.session_writes_unknown),
     ("fences", |all| &mut all.fences),
     ("sessions found expired", |all| &mut all.sessions_expired),
+    ("entries on large lists", |all| &mut all.large_lists),
     ("operations checked", |all| &mut all.checked),
     ("histories undecided", |all| &mut all.undecided),
 ];
 
 impl Counts {
     /// Returns the counters that a thorough run must cover: each of them must be nonzero.
-    pub(crate) fn coverage(&self) -> [(&'static str, u64); 42] {
+    pub(crate) fn coverage(&self) -> [(&'static str, u64); 43] {
         [
             ("hints", self.hints),
             ("retirements", self.retirements),
@@ -319,6 +322,7 @@ impl Counts {
             ("refused repetitions of writes", self.duplicates_refused),
             ("fences", self.fences),
             ("expired sessions", self.sessions_expired),
+            ("large lists", self.large_lists),
         ]
     }
 

@@ -105,6 +105,7 @@ fn play(world: &mut World) -> RunReport {
     if !world.plan.corrupts_all {
         wait_for(world, world.now, "does not expire its values", |world| agree(world, isolated) && all_have_expired(world, isolated));
         wait_for(world, world.now, "keeps leases, their keys or sessions", |world| world.oracle.has_no_leases());
+        wait_for(world, world.now, "keeps orphaned elements", |world| world.oracle.has_no_orphans());
         wait_for(world, world.now, "withholds events from a watch", watches_are_complete);
         wait_for(world, world.now, "does not upgrade", |world| agree(world, isolated) && !upgrade_is_due(world, isolated));
     }
@@ -145,6 +146,7 @@ fn play(world: &mut World) -> RunReport {
 fn count_from_oracle(World { counts, oracle, .. }: &mut World) {
     counts.expired = oracle.expired.len() as u64;
     (counts.leased_deletions, counts.leased_deletions_resumed) = (oracle.leases.deletions, oracle.leases.resumed);
+    counts.large_lists = oracle.queues.large;
     counts.upgrades = u64::from(oracle.levels.raised_at.is_some());
     counts.upgrades_with_data = counts.upgrades * u64::from(oracle.levels.has_old_commands);
 }

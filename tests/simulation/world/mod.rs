@@ -18,7 +18,7 @@
 //! | `dispatch` | expiry on access, and records that are bound to an index or a term |
 //! | `upgrade` | raising the feature level |
 //! | `watchers` | clients that watch keys, and the threads that serve them |
-//! | `leases`, `sessions` | clients that use these; `requests` and `blocking` are their path through a node |
+//! | `leases`, `sessions`, `queues` | clients that use these; `requests` and `blocking` are their path through a node |
 
 pub(crate) mod admission;
 pub(crate) mod blocking;
@@ -33,6 +33,7 @@ pub(crate) mod network;
 pub(crate) mod node;
 pub(crate) mod operations;
 pub(crate) mod process;
+pub(crate) mod queues;
 pub(crate) mod repair;
 pub(crate) mod requests;
 pub(crate) mod sessions;
@@ -163,6 +164,7 @@ pub(crate) enum SimEvent {
     },
     LeaseClient,
     SessionClient(usize),
+    QueueClient,
     /// A request of one of these clients arrives.
     Request {
         node: usize,
@@ -318,7 +320,7 @@ impl World {
             clients: vec![SimulatedClient::default(); plan.clients],
             lease_client: LeaseClient::default(),
             session_clients: vec![SessionClient::default(); plan.coordination.sessions],
-            frontend: Frontend::default(),
+            frontend: Frontend::new(),
             watchers: Watchers::new(plan.watches.as_ref(), plan.seed),
             wants_upgrade: false,
             oracle: Oracle::new(plan.nodes, Expiries::new(&plan)),
@@ -339,8 +341,9 @@ impl World {
             world.schedule(at, SimEvent::Client(client));
         }
         let leases = world.plan.coordination.leases.then_some(SimEvent::LeaseClient);
+        let queues = world.plan.coordination.queues.then_some(SimEvent::QueueClient);
         let (sessions, watchers) = (0..world.session_clients.len(), 0..world.watchers.len());
-        for turn in leases.into_iter().chain(sessions.map(SimEvent::SessionClient)).chain(watchers.map(SimEvent::Watcher)) {
+        for turn in leases.into_iter().chain(queues).chain(sessions.map(SimEvent::SessionClient)).chain(watchers.map(SimEvent::Watcher)) {
             world.schedule(100_000, turn);
         }
         // The no-op before a change of the voters also ends the wait.
@@ -440,6 +443,7 @@ impl World {
             SimEvent::Read { client, epoch } => self.read_now(client, epoch),
             SimEvent::Value { node, incarnation, read, located } => self.read_value(node, incarnation, read, &located),
             SimEvent::LeaseClient => self.lease_turn(),
+            SimEvent::QueueClient => self.queue_turn(),
             SimEvent::SessionClient(number) => self.session_turn(number),
             SimEvent::Request { node, request } => self.request_arrives(node, request.0, request.1),
             SimEvent::PollLeasedKeys { node, incarnation, id, recipient } if self.alive(node, incarnation) => {

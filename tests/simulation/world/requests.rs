@@ -1,4 +1,4 @@
-//! The request path of the clients that use leases and sessions.
+//! The request path of the clients that use leases, sessions and lists.
 //!
 //! Native frames go through the real parser, and commands run over the real blind view or in the real scheduler. The requests for which a
 //! connection thread waits are in `blocking`.
@@ -29,12 +29,13 @@ use apexkv::service::fault::Fault;
 use apexkv::service::memory::Share;
 use apexkv::service::reply::{Guards, Reply, StoredValue, WriteReply, WriteResult};
 use apexkv::service::reply_queue::fixture::NoCluster;
-use apexkv::service::session::SharedState;
+use apexkv::service::session::{CollectionIds, SharedState};
 use apexkv::service::slots::fault;
 use apexkv::service::users::Users;
 use apexkv::service::users::caller::Caller;
 use apexkv::service::values::Values;
 use apexkv::storage::files::record::bind_term;
+use apexkv::storage::index::store::Store;
 use apexkv_client::protocol::{Extension, encode_raw_request};
 
 use crate::simulation::plan::{MILLISECOND, Time};
@@ -57,6 +58,8 @@ const TIMEOUT_MS: u32 = 1_000;
 pub(crate) enum Message {
     Native(Vec<u8>),
     Redis(Vec<&'static [u8]>),
+    /// A call that needs feature level 2.
+    Call(Call<'static>),
     Blocking(BlockingRequest),
 }
 
@@ -72,7 +75,12 @@ impl Message {
 #[derive(Clone, Debug)]
 pub(crate) enum Recipient {
     Lease(LeaseRequest),
-    Session { client: usize, attempt: u64 },
+    Session {
+        client: usize,
+        attempt: u64,
+    },
+    /// The number of a command in the journal.
+    Queue(Option<u64>),
 }
 
 /// A request that waits for the Raft thread.
@@ -124,6 +132,10 @@ impl KeySource for StoreSource {
         panic!("no call lists the keys")
     }
 
+    fn store(&self) -> Option<&Store> {
+        Some(&self.0.store)
+    }
+
     fn count(&mut self) -> u64 {
         panic!("no call counts the keys")
     }
@@ -157,7 +169,6 @@ impl Requests {
 }
 
 /// What the parser and the commands need besides the keys. All nodes share it.
-#[derive(Default)]
 pub(crate) struct Frontend {
     shared: SharedState,
     metrics: Metrics,
@@ -166,6 +177,12 @@ pub(crate) struct Frontend {
 }
 
 impl Frontend {
+    pub(crate) fn new() -> Frontend {
+        // A random first id would keep a seed from repeating its run.
+        let shared = SharedState { collection_ids: CollectionIds(0.into()), ..SharedState::default() };
+        Frontend { shared, metrics: Metrics::default(), users: Users::default(), caller: Caller::default() }
+    }
+
     /// Returns the call of a native frame, or `None` if the parser refuses it at this feature level.
     fn decode(&self, frame: &[u8], level: u32) -> Option<Call<'static>> {
         let (Frontend { shared, metrics, users, caller }, session_memory) = (self, &Share::new(0, Arc::default()));
@@ -205,12 +222,13 @@ impl World {
         let call = match message {
             Message::Blocking(request) if level >= 2 => return self.begin_blocking(node, recipient, request),
             Message::Blocking(_) => None,
+            Message::Call(call) => (level >= 2).then_some(call),
             Message::Native(frame) => self.frontend.decode(&frame, level),
             Message::Redis(parts) => commands::find(parts[0]).map(|command| Call { command, args: Args::from_parts(&parts) }),
         };
         match call {
             None => self.reply(node, recipient, Fault::overload("the feature level is too low").into()),
-            Some(call) if call.command.has(flags::BLIND) => self.write_blind(node, recipient, &call),
+            Some(call) if call.command.has(flags::BLIND) => self.write_blind(node, level, recipient, &call),
             Some(call) => self.schedule_call(node, recipient, call),
         }
     }
@@ -225,10 +243,11 @@ impl World {
         }
     }
 
-    fn write_blind(&mut self, node: usize, recipient: Recipient, call: &Call<'_>) {
+    fn write_blind(&mut self, node: usize, level: u32, recipient: Recipient, call: &Call<'_>) {
         self.publish_time(node);
         let shared = &self.frontend.shared;
         let mut view = BlindView::new(&shared.time);
+        view.level = level;
         let stop = call.run(&mut Txn::new(&mut view, &Permissions::Root, shared)).err();
         let BlindView { records, timed, proposal: Some(BlindProposal { reply: Some(reply), guards, .. }), .. } = view else {
             panic!("{call:?} ends with {stop:?}")
@@ -317,7 +336,8 @@ impl World {
         let Some(process) = &mut member.process else { return false };
         let (term, shared) = (process.read_queue.serving(), &self.frontend.shared);
         let overdue = process.read_queue.overdue().filter(|(of_term, _)| *of_term == time.term).map_or(0, |(_, overdue)| overdue);
-        let start = BatchStart { term, applied: process.store.applied(), time, expired_at: time.time.max(overdue), level: 1 };
+        let level = process.read_queue.level();
+        let start = BatchStart { term, applied: process.store.applied(), time, expired_at: time.time.max(overdue), level };
         let on_corruption = Arc::new(move |error: &_| assert!(is_corrupt, "{node} cannot read a value: {error}"));
         let mut source = StoreSource(Values::new(Arc::clone(&process.store), Arc::clone(&shared.time), on_corruption));
         let scheduler = &mut process.coordination.scheduler;
@@ -348,6 +368,7 @@ impl World {
     /// Gives a node's reply to its client.
     pub(crate) fn reply(&mut self, node: usize, recipient: Recipient, reply: Reply<'static>) {
         match recipient {
+            Recipient::Queue(number) => number.into_iter().for_each(|number| self.queue_answered(number, &reply)),
             Recipient::Lease(request) => self.lease_answered(node, &request, reply),
             Recipient::Session { client, attempt } => self.session_answered(node, client, attempt, reply),
         }

@@ -1,0 +1,354 @@
+//! Collections on a real store, through the real scheduler and the view for reads, against a `BTreeMap`.
+
+use crate::executor::job::{Finished, Job, JobOutcome, ScheduledJob};
+use crate::executor::scheduler::{BatchSource, BatchStart, Scheduler};
+use crate::keyspace::collection::{Collection, Element};
+use crate::keyspace::overlay::KeySource;
+use crate::keyspace::snapshot::{SnapshotView, load};
+use crate::keyspace::txn::{KeyEntry, Stop, Txn};
+use crate::raft::{EntryId, HardState};
+use crate::replica::outcome::Outcome;
+use crate::replica::permissions::Permissions;
+use crate::runtime::fixture::{rounds, seed};
+use crate::service::limits::BULK_OPERATIONS_MAX;
+use crate::service::reply::StoredValue;
+use crate::service::session::SharedState;
+use crate::service::values::Values;
+use crate::storage::Options;
+use crate::storage::disk::simulated::SimulatedDisk;
+use crate::storage::files::record::{self, Op, Operation};
+use crate::storage::files::value_type::ValueType;
+use crate::storage::index::applier::Effect;
+use crate::storage::index::store::Store;
+use crate::storage::log::jobs::{Completion, Job as DiskJob};
+use crate::storage::recovery::OpenedStorage;
+use crate::storage::recovery::directory::{BootstrapRecord, Directory, InitialMember};
+use crate::storage::repair::OpenOutcome;
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::Arc;
+
+const NAME: &[u8] = b"name";
+
+type Model = BTreeMap<Vec<u8>, Vec<u8>>;
+type Function = dyn Fn(&mut Txn<'_>) -> Result<(), Stop>;
+
+struct TestJob(Box<Function>);
+
+impl Job for TestJob {
+    type Output = ();
+
+    fn run(&self, txn: &mut Txn<'_>, _: u64) -> Result<(), Stop> {
+        self.0(txn)
+    }
+
+    fn permissions(&self) -> Permissions {
+        Permissions::Root
+    }
+
+    fn likely_key(&self) -> Option<&[u8]> {
+        None
+    }
+
+    fn memory((): &()) -> usize {
+        0
+    }
+}
+
+fn job(run: impl Fn(&mut Txn<'_>) -> Result<(), Stop> + 'static) -> TestJob {
+    TestJob(Box::new(run))
+}
+
+struct Source(Values);
+
+impl KeySource for Source {
+    fn lookup(&mut self, key: &[u8]) -> Result<Option<KeyEntry>, Stop> {
+        Ok(self.0.store.lookup(key).map(KeyEntry::from))
+    }
+
+    fn load(&self, stored: &StoredValue<'_>) -> Result<Vec<u8>, Stop> {
+        load(&self.0, stored)
+    }
+
+    fn names(&mut self, _: &[u8], _: &[u8], _: usize) -> Vec<Box<[u8]>> {
+        unreachable!("no job lists the keys")
+    }
+
+    fn store(&self) -> Option<&Store> {
+        Some(&self.0.store)
+    }
+
+    fn count(&mut self) -> u64 {
+        unreachable!("no job counts the keys")
+    }
+
+    fn removed_after(&self, _: &[u8], _: u64) -> bool {
+        unreachable!("no job watches a key")
+    }
+}
+
+impl BatchSource for Source {
+    fn is_late(&self) -> bool {
+        false
+    }
+
+    fn validate(&self, versions: &[(&[u8], u64)], _: Option<u64>, _: bool) -> bool {
+        self.0.store.is_unchanged(versions, None)
+    }
+}
+
+/// A node that applies each entry immediately.
+struct Node {
+    storage: RefCell<OpenedStorage>,
+    values: Values,
+    shared: SharedState,
+    /// The last record that it has applied.
+    last: RefCell<Vec<u8>>,
+}
+
+impl Node {
+    fn new() -> Rc<Node> {
+        let mut directory = Directory::open(SimulatedDisk::new(1).boot(), "n:1").expect("the disk works");
+        let members = vec![InitialMember { id: "n:1".to_owned(), uuid: directory.identity().uuid }];
+        directory.found(&BootstrapRecord { cluster: 1, members }).expect("the disk works");
+        let opened = directory.open_log(&Options { segment_bytes: 16 << 20, reserve_bytes: 0 }).and_then(OpenOutcome::or_quarantine);
+        let mut storage = opened.expect("the disk works");
+        let (segment, writer) = (storage.workers.preparer.prepare(0).expect("space on the disk"), &mut storage.workers.writer);
+        writer.run(DiskJob::HardState { ticket: 1, state: HardState { term: 1, vote: None } }).expect("the disk works");
+        let Ok(Completion::Listed(segment)) = writer.run(DiskJob::List(segment)) else { panic!("the segment is not listed") };
+        storage.log.add_prepared(segment);
+        let values = Values::new(Arc::clone(&storage.store), Arc::default(), Arc::new(|error| panic!("{error}")));
+        Rc::new(Node { storage: RefCell::new(storage), values, shared: SharedState::default(), last: RefCell::default() })
+    }
+
+    fn apply(&self, record: &[u8]) -> Outcome {
+        let (OpenedStorage { log, applier, store, .. }, mut record) = (&mut *self.storage.borrow_mut(), record.to_vec());
+        record::seal(&mut record, EntryId { term: 1, index: store.applied() + 1 });
+        self.last.replace(record.clone());
+        applier.stage(&record);
+        applier.place(&log.append(record));
+        log.freeze();
+        let applied = applier.slice().apply_next();
+        match applied.effect {
+            Effect::Refused { operation, current } => Outcome::Refused { operation, current },
+            _ => Outcome::Written { version: applied.id.index },
+        }
+    }
+
+    /// Runs the jobs of one client to their end, and returns the texts of their errors.
+    fn run(&self, jobs: impl IntoIterator<Item = TestJob>) -> Vec<String> {
+        let (mut scheduler, mut finished, mut source) = (Scheduler::new(), Finished::new(), Source(self.values.clone()));
+        jobs.into_iter().for_each(|job| scheduler.add(1, ScheduledJob::new(job, u64::MAX, 0)));
+        let start = BatchStart { term: 1, level: 2, ..BatchStart::default() };
+        while let Some(entries) = scheduler.run(&mut source, start, &self.shared, &mut finished) {
+            for (request, record) in entries.requests.iter().zip(record::split(&entries.records)) {
+                scheduler.answered(request.slot(), &self.apply(record), &mut finished);
+            }
+            entries.confirmations.iter().for_each(|slot| scheduler.answered(*slot, &Outcome::Proceed, &mut finished));
+        }
+        assert!(scheduler.is_idle());
+        let error = |(_, outcome)| match outcome {
+            JobOutcome::Done { .. } => None,
+            JobOutcome::Error(fault) => Some(fault.text.into_owned()),
+            JobOutcome::Failed(outcome) => panic!("a job ends with {outcome:?}"),
+        };
+        finished.into_iter().filter_map(error).collect()
+    }
+
+    /// Runs a read on a client's thread. Also returns whether it has seen one state.
+    fn read<T>(&self, read: impl FnOnce(&mut Txn<'_>) -> Result<T, Stop>) -> (Result<T, Stop>, bool) {
+        let mut view = SnapshotView::new(&self.values, 1, 2, None);
+        (read(&mut Txn::new(&mut view, &Permissions::Root, &self.shared)), view.is_consistent())
+    }
+
+    /// Adds the elements with these numbers as keys.
+    fn fill(&self, name: &'static [u8], numbers: std::ops::Range<usize>) {
+        assert_eq!(self.run([job(move |txn| put_numbers(txn, name, numbers.clone()))]), [""; 0]);
+    }
+
+    fn len(&self, name: &[u8]) -> u64 {
+        self.read(|txn| open(txn, name)?.len(txn)).0.expect("nothing changes meanwhile")
+    }
+
+    fn last_ops(&self) -> usize {
+        record::ops(record::view(&self.last.borrow()).0.payload).count()
+    }
+}
+
+fn open<'a>(txn: &mut Txn<'_>, name: &'a [u8]) -> Result<Collection<'a>, Stop> {
+    txn.open(name, ValueType::Hash)
+}
+
+fn key(number: usize) -> Vec<u8> {
+    format!("{number:05}").into_bytes()
+}
+
+fn put_numbers(txn: &mut Txn<'_>, name: &[u8], mut numbers: std::ops::Range<usize>) -> Result<(), Stop> {
+    let collection = open(txn, name)?;
+    numbers.try_for_each(|number| collection.put(txn, &key(number), b"value".to_vec()).map(drop))
+}
+
+/// Compares every way to read the collection with the model.
+fn compare(txn: &mut Txn<'_>, model: &Model, random: &mut ChaCha8Rng) -> Result<(), Stop> {
+    let (collection, len) = (open(txn, NAME)?, model.len() as u64);
+    let pair = |txn: &mut Txn<'_>, element: Element| Ok::<_, Stop>((element.key().to_vec(), element.value(txn)?));
+    assert_eq!((collection.len(txn)?, collection.exists(txn)?), (len, len > 0));
+    let probe = key(random.random_range(0..70));
+    assert_eq!(collection.rank(txn, &probe)?, model.range(..probe.clone()).count() as u64);
+    assert_eq!(collection.get(txn, &probe)?.map(|element| element.value(txn)).transpose()?.as_ref(), model.get(&probe));
+    let (start, end) = (random.random_range(0..=len + 1), random.random_range(0..=len + 1));
+    let expected: Vec<_> = model.clone().into_iter().take(end as usize).skip(start as usize).collect();
+    let found: Result<Vec<_>, _> = collection.range(txn, start..end)?.into_iter().map(|element| pair(txn, element)).collect();
+    assert_eq!(found?, expected);
+    let mut cursor = collection.cursor(0..len, true);
+    for (key, value) in model.iter().rev() {
+        assert_eq!(cursor.next(txn)?.map(|element| pair(txn, element)).transpose()?, Some((key.clone(), value.clone())));
+    }
+    assert!(cursor.next(txn)?.is_none());
+    Ok(())
+}
+
+/// Makes a random change to the collection and to the model.
+fn change(txn: &mut Txn<'_>, model: &mut Model, random: &mut ChaCha8Rng) -> Result<(), Stop> {
+    let (collection, key) = (open(txn, NAME)?, key(random.random_range(0..64)));
+    match random.random_range(0..100) {
+        0 => {
+            collection.clear(txn)?;
+            model.clear();
+        }
+        1..4 if !model.is_empty() => {
+            let (from, to) = (random.random_range(0..model.len()), random.random_range(0..model.len()));
+            collection.remove_ranges(txn, &[0..from.min(to) as u64 / 4, from.max(to) as u64..u64::MAX])?;
+            *model = std::mem::take(model).into_iter().take(from.max(to)).skip(from.min(to) / 4).collect();
+        }
+        4..8 if let Some(entry) = txn.get_any(NAME)? => {
+            let other = &mut txn.in_database(1);
+            if random.random() { other.move_value((NAME, &entry), NAME, 0) } else { other.copy_value((NAME, &entry), NAME) }?;
+            let entry = other.get_any(NAME)?.expect("it was just written");
+            txn.move_value((NAME, &entry), NAME, 0)?;
+        }
+        8..40 => assert_eq!(collection.remove(txn, &key)?, model.remove(&key).is_some()),
+        _ => {
+            let value = vec![random.random::<u8>(); if random.random_ratio(1, 30) { 1_500 } else { random.random_range(0..9) }];
+            assert_eq!(collection.put(txn, &key, value.clone())?, model.insert(key, value).is_none());
+        }
+    }
+    Ok(())
+}
+
+#[test]
+fn a_collection_is_an_ordered_map_in_every_batch_and_after_it() {
+    let (mut random, node, model) = (ChaCha8Rng::seed_from_u64(seed()), Node::new(), Rc::new(RefCell::new(Model::new())));
+    for _ in 0..rounds(150, 600) {
+        let jobs = (0..random.random_range(1..6)).map(|_| {
+            let (model, seed, aborts) = (Rc::clone(&model), random.random(), random.random_ratio(1, 5));
+            job(move |txn| {
+                let (mut changed, mut random) = (model.borrow().clone(), ChaCha8Rng::seed_from_u64(seed));
+                for _ in 0..random.random_range(0..8) {
+                    change(txn, &mut changed, &mut random)?;
+                    compare(txn, &changed, &mut random)?;
+                }
+                if aborts {
+                    return Err(Stop::beyond_limit("aborted"));
+                }
+                model.replace(changed);
+                Ok(())
+            })
+        });
+        assert!(node.run(jobs).iter().all(|error| error.starts_with("aborted")));
+        assert_eq!(node.read(|txn| compare(txn, &model.borrow(), &mut random)), (Ok(()), true));
+    }
+}
+
+#[test]
+fn a_read_notices_a_change_between_its_lookups() {
+    let node = Node::new();
+    node.fill(NAME, 0..1_000);
+    let (found, _) = node.read(|txn| {
+        let collection = open(txn, NAME)?;
+        node.fill(NAME, 1_000..1_001);
+        collection.select(txn, 0).map(drop)
+    });
+    assert_eq!(found, Err(Stop::KeyBusy(NAME.into())));
+    let (_, is_consistent) = node.read(|txn| {
+        open(txn, b"first")?;
+        node.fill(b"first", 0..1);
+        open(txn, b"second").map(drop)
+    });
+    assert!(!is_consistent);
+}
+
+#[test]
+fn a_command_runs_again_if_a_direct_write_removes_its_collection() {
+    let node = Node::new();
+    node.fill(NAME, 0..1_000);
+    let (other, runs) = (Rc::clone(&node), Rc::new(Cell::new(0)));
+    let counter = Rc::clone(&runs);
+    let errors = node.run([job(move |txn| {
+        let collection = open(txn, NAME)?;
+        collection.put(txn, b"early", Vec::new())?;
+        if counter.replace(counter.get() + 1) == 0 {
+            let mut record = Vec::new();
+            record::encode_operation(&mut record, &Operation::Delete { key: NAME });
+            other.apply(&record);
+        }
+        collection.put(txn, b"late", Vec::new()).map(drop)
+    })]);
+    assert_eq!((errors.len(), runs.get(), node.len(NAME)), (0, 2, 2));
+}
+
+#[test]
+fn a_change_writes_only_the_head_and_its_elements() {
+    let node = Node::new();
+    node.fill(NAME, 0..1_000);
+    node.fill(NAME, 1_000..1_001);
+    assert_eq!(node.last_ops(), 3, "the condition, the head and the element");
+    let before = node.values.store.applied();
+    node.run([job(|txn| open(txn, NAME)?.remove(txn, b"absent").map(drop))]);
+    assert_eq!(node.values.store.applied(), before);
+}
+
+#[test]
+fn a_full_disk_would_accept_only_entries_that_add_nothing() {
+    let node = Node::new();
+    for (name, len) in [(&b"inline"[..], 10), (b"large", 1_000)] {
+        node.fill(name, 0..len);
+        let may_add = |removed: Option<usize>, put: Option<(usize, &'static [u8])>| {
+            node.run([job(move |txn| {
+                let collection = open(txn, name)?;
+                removed.map(|number| collection.remove(txn, &key(number))).transpose()?;
+                put.map(|(number, value)| collection.put(txn, &key(number), value.to_vec())).transpose().map(drop)
+            })]);
+            record::may_add_values(&node.last.borrow())
+        };
+        assert!(!may_add(Some(0), None));
+        assert!(!may_add(Some(1), Some((9, b"other"))));
+        assert!(may_add(None, Some((9, b"value"))));
+        assert!(may_add(Some(2), Some((9, b"a longer value"))));
+        assert!(may_add(Some(3), Some((0, b""))));
+    }
+}
+
+#[test]
+fn a_command_beyond_the_limit_has_no_effect_and_a_large_trim_copies_the_rest() {
+    let node = Node::new();
+    let errors = node.run([job(|txn| put_numbers(txn, NAME, 0..BULK_OPERATIONS_MAX))]);
+    assert!(errors[0].starts_with("too many keys for one transaction") && node.values.store.applied() == 0, "{errors:?}");
+    node.fill(NAME, 0..10_000);
+    assert_eq!(node.read(|txn| open(txn, NAME)?.range(txn, 0..10_000).map(drop)).0, Err(Stop::NeedsExecutor));
+    node.run([job(|txn| open(txn, NAME)?.remove_ranges(txn, &[0..5_000, 5_010..10_000]))]);
+    assert_eq!((node.len(NAME), node.last_ops()), (10, 2));
+}
+
+#[test]
+fn strings_in_a_long_record_get_their_own_crc() {
+    let node = Node::new();
+    for (bytes, is_typed) in [(10, false), (10_000, true)] {
+        node.run([job(move |txn| [b"a", b"b"].iter().try_for_each(|key| txn.put(*key, vec![0; bytes], 0)))]);
+        let last = node.last.borrow();
+        assert!(record::ops(record::view(&last).0.payload).all(|op| matches!(op, Some(Op::Typed(_))) == is_typed));
+    }
+}
