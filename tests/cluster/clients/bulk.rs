@@ -70,17 +70,16 @@ fn one_command_or_transaction_changes_thousands_of_keys_or_fails_without_effect(
         assert_eq!(redis.run("STRLEN k:3"), Reply::Number(value.len() as i64));
         delete(&mut redis, 4);
 
+        // Beyond the limits of the direct path, a command moves to the executor.
+        assert_eq!(redis.pipeline(&[mset("k", 5_000, "v"), mset("k", 5, &value)]), [Reply::ok(), Reply::ok()], "at the {role}");
+        delete(&mut redis, 5_000);
+
         let refusals = [
-            redis.run(&mset("k", 5_000, "v")),
-            redis.transact(&each(5_000, "SET k:# v")),
-            redis.run(&mset("k", 5, &value)),
-            redis.transact(&each(5, &format!("SET k:# {value}"))),
+            redis.run(&mset("k", 65_001, "v")),
+            redis.run(&format!("DEL {}", keys("k", 65_001))),
+            redis.transact(&each(18, &format!("SET k:# {value}"))),
         ];
-        assert_eq!(refusals.each_ref().map(|reply| reply.is_error("") && !reply.is_error("UNKNOWN")), [true; 4], "at the {role}");
+        assert_eq!(refusals.each_ref().map(|reply| reply.is_error("ERR too many")), [true; 3], "at the {role}");
         assert_eq!(redis.run("DBSIZE"), Reply::Number(0));
-        assert_eq!(redis.pipeline(&[mset("k", 2_500, "v"), mset("l", 2_500, "v")]), [Reply::ok(), Reply::ok()]);
-        let refusal = redis.run(&format!("DEL {} {}", keys("k", 2_500), keys("l", 2_500)));
-        assert!(refusal.is_error("ERR"), "{refusal:?}");
-        assert_eq!(redis.pipeline(&["DBSIZE", "FLUSHDB"]), [Reply::Number(5_000), Reply::ok()]);
     }
 }

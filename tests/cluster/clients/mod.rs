@@ -17,9 +17,11 @@
 //! | `expiry` | expired keys, while many keys expire |
 //! | `watches` | WATCH in raw frames: failovers, permissions, limits, clients that never read, full disks |
 //! | `bulk` | backpressure, and the limits of one Redis command |
+//! | `collections` | collections for native clients, under concurrent changes, and in the largest entries |
 //! | `role` | `--redis-role` |
 
 mod bulk;
+mod collections;
 mod coordination;
 mod databases;
 mod expiry;

@@ -2,6 +2,7 @@
 //! protection.
 
 use crate::harness::node::TIMEOUT;
+use crate::harness::redis::Reply;
 use crate::harness::tool::tool;
 use crate::harness::{Cluster, wait_for};
 use apexkv_client::protocol::Status;
@@ -33,6 +34,39 @@ fn worker(cluster: &Cluster) -> Client {
 
 fn is_denied(error: &Error) -> bool {
     matches!(error, Error::Refused { status: Status::Denied, .. })
+}
+
+#[test]
+fn permissions_cover_collections_by_name_in_every_database() {
+    let cluster = protected();
+    let grants = [Grant::named("read-write", b"w/"), Grant::named("read", b"r/")].into_iter().flatten().collect();
+    let user = User { secrets: vec![Hash::of(SECRET)], grants, ..User::default() };
+    cluster.client(TIMEOUT).put_user("worker", 0, &user).expect("root may");
+    let (leader, _) = cluster.wait_leader();
+    let [mut root, mut worker] = [("root", ROOT), ("worker", SECRET)].map(|(name, secret)| {
+        let mut redis = cluster.nodes[leader].redis();
+        assert_eq!(redis.call(&["AUTH", name, &String::from_utf8_lossy(secret)]).expect("the connection is open"), Reply::ok());
+        redis
+    });
+    for select in ["SELECT 0", "SELECT 5"] {
+        assert_eq!([root.run(select), worker.run(select)], [Reply::ok(), Reply::ok()]);
+        assert_eq!(root.pipeline(&["RPUSH r/q a", "RPUSH x/q a"]), [Reply::Number(1), Reply::Number(1)]);
+        assert_eq!(worker.pipeline(&["RPUSH w/q a", "LLEN r/q", "COPY r/q w/copy"]), [(); 3].map(|()| Reply::Number(1)));
+        let denied = [
+            "LLEN x/q",
+            "LPOP r/q",
+            "RPOPLPUSH r/q w/q",
+            "RPOPLPUSH w/q r/q",
+            "RENAME w/q r/q",
+            "COPY x/q w/x",
+            "SUNIONSTORE r/q w/s",
+            "MOVE r/q 9",
+        ];
+        for command in denied {
+            assert!(worker.run(command).is_error("NOPERM"), "{command} after {select}");
+        }
+        assert_eq!(root.pipeline(&["LLEN w/q", "LLEN r/q"]), [Reply::Number(1), Reply::Number(1)]);
+    }
 }
 
 /// Permissions change constantly while leaders are killed. A request that starts after one change and ends before the next must obey it.

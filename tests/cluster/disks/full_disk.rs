@@ -3,8 +3,9 @@
 
 use crate::harness::ledger::Ledger;
 use crate::harness::node::{Node, TIMEOUT};
+use crate::harness::redis::Reply;
 use crate::harness::small_disk::SmallDisk;
-use crate::harness::{Cluster, STEADY, wait_for};
+use crate::harness::{Cluster, LONG_REDIS_TIMEOUTS, STEADY, wait_for};
 use apexkv_client::protocol::{Command, Status};
 use std::os::unix::fs::MetadataExt;
 use std::time::{Duration, Instant};
@@ -215,6 +216,30 @@ fn deleting_keys_frees_space_on_full_disks() {
         let (leader, _) = cluster.wait_leader();
         cluster.wait_caught_up(leader);
     }
+}
+
+#[test]
+fn a_queue_can_be_drained_on_a_full_disk() {
+    let (cluster, disks) = start_on_disks(Cluster::new(1).with_flags(&STEADY).with_flags(&LONG_REDIS_TIMEOUTS), DISK);
+    cluster.nodes[0].wait_ready();
+    let (mut redis, item, mut written) = (cluster.nodes[0].redis(), |number: i64| format!("{number:0VALUE$}"), 0);
+    let refusal = loop {
+        match redis.run(&format!("RPUSH queue {}", item(written))) {
+            Reply::Number(len) => written = len,
+            refusal => break refusal,
+        }
+        if written == 200 {
+            disks[0].fill_if_simulated();
+        }
+    };
+    assert!(written >= 200 && refusal.is_error("MISCONF"), "after {written} items: {refusal:?}");
+    for number in 0..written / 2 {
+        assert!(redis.run("LPOP queue") == Reply::Text(item(number)), "item {number} of {written}");
+    }
+    disks[0].free_if_simulated();
+    let push = format!("RPUSH queue {}", item(written));
+    let len = wait_for("the queue takes items again", TIMEOUT, || Some(redis.run(&push)).filter(|reply| !reply.is_error("MISCONF")));
+    assert_eq!(len, Reply::Number(written - written / 2 + 1));
 }
 
 #[test]

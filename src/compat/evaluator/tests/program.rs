@@ -184,7 +184,7 @@ fn a_key_has_its_stored_version_until_the_batch_changes_it() {
 fn messages_leave_with_the_result_unless_they_reach_too_many() {
     let publish = |listeners| result(move |keys| (0..2).try_for_each(|_| keys.publish(b"c", b"m", listeners)).map(|()| Value::Number(1)));
     assert_eq!(publish(5), Value::Publishing(Box::new(Value::Number(1)), vec![(b"c".to_vec(), b"m".to_vec()); 2]));
-    assert!(matches!(publish(10_000), Value::Error(text) if text.starts_with("ERR too many subscribers")));
+    assert!(matches!(publish(100_000), Value::Error(text) if text.starts_with("ERR too many subscribers")));
 }
 
 #[test]

@@ -1,0 +1,85 @@
+//! Collections beyond their commands: what native clients see, reads while a collection changes, and the largest entries.
+
+use crate::harness::node::TIMEOUT;
+use crate::harness::redis::Reply;
+use crate::harness::{Cluster, rounds, wait_for};
+use apexkv_client::ScanOptions;
+use std::ops::Range;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::time::Duration;
+
+fn numbers(numbers: Range<usize>) -> String {
+    numbers.map(|number| number.to_string()).collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+fn a_native_client_sees_a_collection_as_a_key_without_a_value() {
+    let cluster = Cluster::for_redis(1, &[]);
+    let (mut redis, mut client) = (cluster.nodes[0].redis(), cluster.client(TIMEOUT));
+    let replies =
+        redis.pipeline(&["RPUSH inline secret", &format!("RPUSH large {}", numbers(0..1_000)), "SELECT 1", "SET hidden v", "SELECT 0"]);
+    assert_eq!(replies[..2], [Reply::Number(1), Reply::Number(1_000)]);
+    let pairs = client.scan(b"", ScanOptions::default()).map(|pair| pair.map(|pair| (pair.key, pair.value))).collect::<Result<Vec<_>, _>>();
+    assert_eq!(pairs.expect("the node works"), [(b"inline".to_vec(), Vec::new()), (b"large".to_vec(), Vec::new())]);
+    for (name, len) in [("inline", 1), ("large", 1_000)] {
+        let key = name.as_bytes();
+        for error in [client.get(key).map(drop), client.add(key, 1).map(drop), client.append(key, b"x").map(drop)] {
+            assert!(error.as_ref().is_err_and(|error| error.to_string().contains("WRONGTYPE")), "{error:?}");
+        }
+        assert!(client.expire(key, Some(Duration::from_secs(3_600))).expect("the node works"));
+        let replies = redis.pipeline(&[format!("LLEN {name}"), format!("TTL {name}"), format!("MGET {name}")]);
+        assert!(
+            matches!(&replies[..], [Reply::Number(found), Reply::Number(1..), Reply::List(nil)] if *found == len && *nil == [Reply::Nil])
+        );
+    }
+    client.set(b"inline", b"text").expect("SET replaces any type");
+    assert_eq!(redis.run("GET inline"), Reply::text("text"));
+    assert!(client.expire(b"large", Some(Duration::from_millis(1))).expect("the node works"));
+    wait_for("the list expires", TIMEOUT, || (redis.run("LLEN large") == Reply::Number(0)).then_some(()));
+}
+
+/// A rotation keeps the items consecutive modulo their number, so a read that mixes two states shows.
+#[test]
+fn a_read_of_a_busy_collection_sees_one_state() {
+    let cluster = Cluster::for_redis(1, &[]);
+    // One is read on the client's thread unless it changes meanwhile, the other always in the executor.
+    for len in [3_000, 9_000] {
+        let (mut reader, mut writer, is_done) = (cluster.nodes[0].redis(), cluster.nodes[0].redis(), AtomicBool::new(false));
+        assert_eq!(reader.run(&format!("RPUSH q{len} {}", numbers(0..len))), Reply::Number(len as i64));
+        let replies: Vec<Reply> = std::thread::scope(|scope| {
+            scope.spawn(|| {
+                while !is_done.load(SeqCst) {
+                    assert!(matches!(writer.run(&format!("LMOVE q{len} q{len} LEFT RIGHT")), Reply::Text(_)));
+                }
+            });
+            let replies = (0..rounds(5, 100)).map(|_| reader.run(&format!("LRANGE q{len} 0 -1"))).collect();
+            is_done.store(true, SeqCst);
+            replies
+        });
+        for reply in replies {
+            let Reply::List(items) = reply else { panic!("the reply is {reply:?}") };
+            let Some(Reply::Text(first)) = items.first() else { panic!("the list is empty") };
+            let first: usize = first.parse().expect("a number");
+            assert!(items.into_iter().eq((first..first + len).map(|number| Reply::Text((number % len).to_string()))));
+        }
+    }
+}
+
+#[test]
+fn the_largest_entry_is_atomic_for_readers_and_its_elements_are_collected() {
+    const ELEMENTS: usize = 64_998;
+    let cluster = Cluster::for_redis(3, &[]);
+    let (leader, _) = cluster.wait_leader();
+    let (mut writer, mut reader) = (cluster.nodes[(leader + 1) % 3].redis(), cluster.nodes[leader].redis());
+    assert!(writer.run(&format!("RPUSH q {}", numbers(0..ELEMENTS + 1))).is_error("ERR too many keys"));
+    for _ in 0..rounds(1, 20) {
+        writer.send(&[format!("RPUSH q {}", numbers(0..ELEMENTS))]).expect("the connection is open");
+        let len = wait_for("the list appears", TIMEOUT, || Some(reader.run("LLEN q")).filter(|len| *len != Reply::Number(0)));
+        assert_eq!([len, writer.receive().expect("a reply")], [(); 2].map(|()| Reply::Number(ELEMENTS as i64)));
+        assert_eq!(writer.run("DEL q"), Reply::Number(1));
+    }
+    cluster.wait_caught_up(leader);
+    for node in &cluster.nodes {
+        wait_for("the elements are gone", TIMEOUT, || node.http_get("/metrics").1.contains("\napexkv_orphaned_elements 0\n").then_some(()));
+    }
+}
