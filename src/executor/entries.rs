@@ -1,7 +1,7 @@
 //! Turns the groups of a batch into records.
 
 use crate::keyspace::cells::{Cell, Encoding, Key, PLAIN_RECORD_BYTES_MAX};
-use crate::keyspace::collection::delta::Delta;
+use crate::keyspace::elements::delta::Delta;
 use crate::replica::event::{Request, Slot};
 use crate::replica::permissions::Permissions;
 use crate::storage::files::record::{MAX_OPERATIONS, MAX_OPERATIONS_LEVEL_2, Op, Operation, bind_index, encode_ops_if_valid};

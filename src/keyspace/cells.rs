@@ -1,7 +1,7 @@
 //! The keys of an execution batch. Each has a *cell* with its stored state and the changes made to it. Commands that share a key or a
 //! client form a *group*, and each group becomes one log entry.
 
-use crate::keyspace::collection::delta::Delta;
+use crate::keyspace::elements::delta::Delta;
 use crate::keyspace::txn::{EntryValue, KeyEntry};
 use crate::storage::files::record::{Op, Operation, TypedPut};
 use crate::storage::files::reserved::IdKey;
@@ -10,12 +10,12 @@ use smallvec::SmallVec;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
+pub(crate) use crate::keyspace::entry::Key;
+
 /// Maximum size of a record with more than one command at feature level 1, where reading a value verifies the CRC of its whole record.
 pub(crate) const PLAIN_RECORD_BYTES_MAX: usize = 16 << 10;
 /// The maximum at level 2. In a record that exceeds the other one, each value is a typed put with a CRC of its own.
 const GROUP_BYTES_MAX: usize = 256 << 10;
-
-pub(crate) type Key = Arc<[u8]>;
 
 /// A key as the commands of a batch see it.
 #[derive(Debug)]

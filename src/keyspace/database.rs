@@ -1,7 +1,7 @@
 //! The 16 Redis databases. A key of database 0 is stored under its name, so that every protocol sees it; the others get a reserved prefix.
 //! [`Txn`](crate::keyspace::txn::Txn) translates, so commands use names and views use stored keys.
 
-use crate::keyspace::txn::Names;
+use crate::keyspace::entry::Names;
 use crate::storage::files::record::Operation;
 use crate::storage::files::reserved::{database_key, is_reserved};
 use crate::storage::index::store::Store;

@@ -3,9 +3,9 @@
 
 use crate::keyspace::blind::{WriteSize, too_many_keys, too_many_operations};
 use crate::keyspace::cells::{Cell, CellState, Cells, ElementsSize, Key, OpenCollection};
-use crate::keyspace::collection::delta::{Delta, ElementChange};
-use crate::keyspace::collection::elements::{Elements, Origin, stored_len};
 use crate::keyspace::database::key_count;
+use crate::keyspace::elements::delta::{Delta, ElementChange};
+use crate::keyspace::elements::{Elements, Origin, stored_len};
 use crate::keyspace::meter::Meter;
 use crate::keyspace::snapshot::load_inline;
 use crate::keyspace::txn::{AtomicWrite, CommandResult, EntryValue, Growth, KeyEntry, KeyspaceView, Names, NewValue, Stop};

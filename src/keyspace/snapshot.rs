@@ -2,9 +2,9 @@
 //! values later.
 
 use crate::keyspace::cells::Key;
-use crate::keyspace::collection::delta::Delta;
-use crate::keyspace::collection::elements::{Elements, Origin};
 use crate::keyspace::database::{key_count, stored_keys};
+use crate::keyspace::elements::delta::Delta;
+use crate::keyspace::elements::{Elements, Origin};
 use crate::keyspace::meter::Meter;
 use crate::keyspace::session::SessionWrite;
 use crate::keyspace::txn::{EntryValue, KeyEntry, KeyspaceView, Names, Stop};

@@ -1,7 +1,7 @@
 //! The keys as a command sees them. [`Txn`] checks permissions and limits on each access, and a [`KeyspaceView`] does the work.
 
-use crate::keyspace::collection::elements::Elements;
 use crate::keyspace::database::with_key;
+use crate::keyspace::elements::Elements;
 use crate::keyspace::guards::guards_of;
 use crate::keyspace::session::SessionWrite;
 use crate::replica::event::TransactionReads;
@@ -16,142 +16,22 @@ use crate::service::session::{CollectionIds, SharedState};
 use crate::service::values::Values;
 use crate::storage::files::record::{Change, MAX_BODY, MAX_KEY, Operation};
 use crate::storage::files::reserved::{database_key, is_reserved, lease_in, lease_key, session_key};
-use crate::storage::files::value_type::{ValueKind, ValueType};
-use crate::storage::index::state::Located;
+use crate::storage::files::value_type::ValueType;
 use apexkv_client::user::Need;
 use std::borrow::Cow;
-use std::ops::Range;
-use std::sync::Arc;
+
+pub(crate) use crate::keyspace::entry::{EntryValue, Growth, KeyEntry, Names, NewValue, WRONG_TYPE};
+pub(crate) use crate::keyspace::stop::Stop;
 
 /// The error for a reserved key.
 pub(crate) const RESERVED: &str = "keys that begin with the bytes ff 'apexkv' 00 belong to the system; choose another key";
-/// The error for a command on a key of another type, with its code.
-pub(crate) const WRONG_TYPE: &str = "WRONGTYPE Operation against a key holding the wrong kind of value";
 const NEEDS_UPGRADE: &str = "collections and databases need feature level 2, and this cluster is at level 1. When all nodes run this \
                              release, run `apexkv-client upgrade`; after that, 0.1.0 cannot open the data";
 /// The size of a record beyond the value and two copies of the key: two operation headers, and the permission check of its user.
 const RECORD_OVERHEAD: usize = 34 + 128;
 
-/// Why a command ended without building a reply. Commands propagate it with `?`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Stop {
-    /// An error reply for this command, which has changed nothing. An enclosing transaction or script continues.
-    Error(Fault),
-    /// An error reply for the whole transaction or script, which has no effect.
-    Abort(Fault),
-    /// An entry in flight uses this key, or has just changed it. The transaction runs again after that entry is answered.
-    KeyBusy(Arc<[u8]>),
-    /// Only the overlay view can do this.
-    NeedsExecutor,
-    /// The blind view has encoded the write. The reply follows when its entry is applied.
-    Proposed,
-}
-
-impl<F: Into<Fault>> From<F> for Stop {
-    fn from(fault: F) -> Stop {
-        Stop::Error(fault.into())
-    }
-}
-
-impl Stop {
-    /// Aborts a command that exceeds a limit. `what` names the limit.
-    pub(crate) fn beyond_limit(what: impl std::fmt::Display) -> Stop {
-        Stop::Abort(format!("{what}; nothing was done").into())
-    }
-}
-
 /// What a command returns.
 pub(crate) type CommandResult<'a> = Result<Reply<'a>, Stop>;
-
-/// An existing key. Its value is read only on demand.
-#[derive(Clone, Debug)]
-pub(crate) struct KeyEntry {
-    /// [`PENDING_VERSION`] if it is not applied yet.
-    pub(crate) version: u64,
-    /// The expiry field: 0 without a TTL, a leader time, or a lease. Pass it on to keep it; for arithmetic use [`Txn::deadline`].
-    pub(crate) expires_at: u64,
-    pub(crate) kind: ValueKind,
-    /// The database in which it was found, to get from its name to its stored key.
-    pub(crate) database: u8,
-    pub(crate) value: EntryValue,
-}
-
-#[derive(Clone, Debug)]
-pub(crate) enum EntryValue {
-    Stored(Located),
-    InMemory(Arc<Vec<u8>>),
-}
-
-impl EntryValue {
-    pub(crate) fn len(&self) -> usize {
-        match self {
-            EntryValue::Stored(located) => located.value_bytes as usize,
-            EntryValue::InMemory(bytes) => bytes.len(),
-        }
-    }
-}
-
-impl From<Located> for KeyEntry {
-    fn from(located: Located) -> KeyEntry {
-        KeyEntry {
-            version: located.version,
-            expires_at: located.life,
-            kind: located.kind(),
-            database: 0,
-            value: EntryValue::Stored(located),
-        }
-    }
-}
-
-impl KeyEntry {
-    /// Fails with WRONGTYPE unless it is a string.
-    pub(crate) fn string(self) -> Result<KeyEntry, Stop> {
-        if self.kind.is_head() { Err(Fault::coded(WRONG_TYPE).into()) } else { Ok(self) }
-    }
-
-    /// Returns the length of the value. A collection counts as an empty value.
-    pub(crate) fn len(&self) -> usize {
-        if self.kind.is_head() { 0 } else { self.value.len() }
-    }
-
-    /// Converts the value into a reply.
-    pub(crate) fn reply<'a>(self, key: impl Into<Cow<'a, [u8]>>) -> Reply<'a> {
-        let length = self.len() as u32;
-        self.reply_range(key, 0..length)
-    }
-
-    pub(crate) fn reply_range<'a>(self, key: impl Into<Cow<'a, [u8]>>, range: Range<u32>) -> Reply<'a> {
-        let key = if self.database == 0 { key.into() } else { database_key(self.database, &key.into()).into_owned().into() };
-        match self.value {
-            _ if self.kind.is_head() => Reply::bytes(""),
-            EntryValue::Stored(located) => Reply::Stored(StoredValue { key, located, range }),
-            EntryValue::InMemory(bytes) => Reply::bytes(&bytes[range.start as usize..range.end as usize]),
-        }
-    }
-}
-
-/// What a write does to the amount of stored data. A full disk accepts an entry that shrinks something and grows nothing.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Growth {
-    Shrinks,
-    Unchanged,
-    Grows,
-}
-
-/// What a key is set to.
-#[derive(Clone, Debug)]
-pub(crate) struct NewValue {
-    pub(crate) bytes: Vec<u8>,
-    pub(crate) expires_at: u64,
-    pub(crate) kind: ValueKind,
-    pub(crate) growth: Growth,
-}
-
-impl NewValue {
-    pub(crate) fn string(bytes: Vec<u8>, expires_at: u64) -> NewValue {
-        NewValue { bytes, expires_at, kind: ValueKind::default(), growth: Growth::Grows }
-    }
-}
 
 /// Operations that take effect atomically if all their conditions hold.
 #[derive(Clone, Copy, Debug)]
@@ -166,9 +46,6 @@ pub(crate) struct AtomicWrite<'a> {
     pub(crate) is_bulk: bool,
     pub(crate) reply: WriteReply,
 }
-
-/// Key names in byte order, and whether more may follow.
-pub(crate) type Names = (Vec<Box<[u8]>>, bool);
 
 /// The state that a command runs against. The methods are documented on [`Txn`]. Calling one that a view does not implement sends the
 /// command to the executor. All keys are stored keys; see [`Txn::stored_key`].
@@ -417,7 +294,7 @@ impl<'t> Txn<'t> {
         if entry.kind.is_head() { Ok(Vec::new()) } else { self.load(key, entry) }
     }
 
-    fn load(&self, key: &[u8], entry: &KeyEntry) -> Result<Vec<u8>, Stop> {
+    pub(super) fn load(&self, key: &[u8], entry: &KeyEntry) -> Result<Vec<u8>, Stop> {
         match &entry.value {
             EntryValue::Stored(located) => {
                 let key = database_key(entry.database, key);
@@ -447,7 +324,7 @@ impl<'t> Txn<'t> {
         self.put_value(key, NewValue::string(value, expires_at))
     }
 
-    fn put_value(&mut self, key: &[u8], value: NewValue) -> Result<(), Stop> {
+    pub(super) fn put_value(&mut self, key: &[u8], value: NewValue) -> Result<(), Stop> {
         self.require_write(key)?;
         if !value.kind.is_head() {
             self.check_value(key, &value.bytes)?;
@@ -465,17 +342,6 @@ impl<'t> Txn<'t> {
             self.in_database(entry.database).remove(from)?;
         }
         self.put_value(to, value)
-    }
-
-    /// Like [`Txn::move_value`] for two different keys, but keeps the original. Heads never share an id, so elements are copied.
-    pub(crate) fn copy_value(&mut self, (from, entry): (&[u8], &KeyEntry), to: &[u8]) -> Result<(), Stop> {
-        let KeyEntry { kind, expires_at, .. } = *entry;
-        if kind.collection == 0 {
-            return self.put_value(to, NewValue { kind, ..NewValue::string(self.load(from, entry)?, expires_at) });
-        }
-        let source = &mut self.in_database(entry.database);
-        let elements = source.open(from, kind.value_type)?.range(source, 0..u64::MAX)?;
-        self.create(to, kind.value_type)?.expiring_at(expires_at).put_all(self, &elements)
     }
 
     pub(super) fn check_value(&self, key: &[u8], value: &[u8]) -> Result<(), Stop> {

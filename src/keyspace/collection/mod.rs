@@ -5,14 +5,8 @@
 //! for each element. Every change rewrites the head, so the head's version is the version of the whole collection, and it is the only
 //! condition that an entry needs.
 //!
-//! | file | contents |
-//! |---|---|
-//! | `inline` | the format of a small collection |
-//! | `elements` | reads a large collection: the index, corrected by a delta |
-//! | `delta` | the changes that an execution batch has made to a large collection |
+//! `inline` has the format of a small collection, and [`elements`](crate::keyspace::elements) reads a large one.
 
-pub(crate) mod delta;
-pub(crate) mod elements;
 mod inline;
 
 use crate::keyspace::collection::inline::Inline;
@@ -20,13 +14,15 @@ use crate::keyspace::command::check_key;
 use crate::keyspace::txn::{EntryValue, Growth, KeyEntry, NewValue, Stop, Txn, WRONG_TYPE};
 use crate::service::fault::Fault;
 use crate::service::limits::{ELEMENT_KEY_BYTES_MAX, INLINE_COLLECTION_BYTES_MAX};
-use crate::service::reply::{Reply, StoredValue};
-use crate::storage::files::reserved::{IdKey, element_prefix};
+use crate::service::reply::StoredValue;
+use crate::storage::files::reserved::element_prefix;
 use crate::storage::files::value_type::{ValueKind, ValueType};
 use apexkv_client::user::Need;
 use std::borrow::Cow;
 use std::ops::Range;
 use std::sync::Arc;
+
+pub(crate) use crate::keyspace::elements::Element;
 
 /// A [`Cursor`] first reads this many elements, since many scans end early, and then doubles the number up to the maximum.
 const FIRST_PAGE: u64 = 16;
@@ -34,26 +30,9 @@ const PAGE_MAX: u64 = 512;
 /// [`Collection::remove_ranges`] removes at least this many elements one by one before it considers copying the others.
 const REMOVALS_BEFORE_COPYING: u64 = 4_096;
 
-/// An element of a collection. Its value is read only on demand.
-#[derive(Clone, Debug)]
-pub(crate) struct Element {
-    /// The key with its [`element_prefix`].
-    stored_key: Vec<u8>,
-    value: EntryValue,
-}
-
 impl Element {
     fn inline((key, value): (&[u8], &[u8])) -> Element {
         Element { stored_key: [&element_prefix(0), key].concat(), value: EntryValue::InMemory(Arc::new(value.to_vec())) }
-    }
-
-    pub(crate) fn key(&self) -> &[u8] {
-        &self.stored_key[size_of::<IdKey>()..]
-    }
-
-    /// Returns the length of the value.
-    pub(crate) fn len(&self) -> usize {
-        self.value.len()
     }
 
     /// Returns a copy of the value.
@@ -64,16 +43,6 @@ impl Element {
             EntryValue::InMemory(bytes) => Ok(bytes.to_vec()),
             EntryValue::Stored(located) => {
                 txn.view.load(&StoredValue { key: self.stored_key[..].into(), located: located.clone(), range: 0..located.value_bytes })
-            }
-        }
-    }
-
-    /// Converts the value into a reply, without reading it.
-    pub(crate) fn reply(self) -> Reply<'static> {
-        match self.value {
-            EntryValue::InMemory(bytes) => Reply::Bytes(Arc::unwrap_or_clone(bytes).into()),
-            EntryValue::Stored(located) => {
-                Reply::Stored(StoredValue { key: self.stored_key.into(), range: 0..located.value_bytes, located })
             }
         }
     }
@@ -122,6 +91,17 @@ impl Txn<'_> {
         Ok(self.head(name)?.1.map(|head| head.kind.value_type))
     }
 
+    /// Like [`Txn::move_value`] for two different keys, but keeps the original. Heads never share an id, so elements are copied.
+    pub(crate) fn copy_value(&mut self, (from, entry): (&[u8], &KeyEntry), to: &[u8]) -> Result<(), Stop> {
+        let KeyEntry { kind, expires_at, .. } = *entry;
+        if kind.collection == 0 {
+            return self.put_value(to, NewValue { kind, ..NewValue::string(self.load(from, entry)?, expires_at) });
+        }
+        let source = &mut self.in_database(entry.database);
+        let elements = source.open(from, kind.value_type)?.range(source, 0..u64::MAX)?;
+        Collection { expires_at, ..self.create(to, kind.value_type)? }.put_all(self, &elements)
+    }
+
     fn head<'a>(&mut self, name: &'a [u8]) -> Result<(Cow<'a, [u8]>, Option<KeyEntry>), Stop> {
         self.require_level_2()?;
         check_key(name, &self.shared.limits)?;
@@ -133,11 +113,6 @@ impl Txn<'_> {
 }
 
 impl Collection<'_> {
-    /// Sets the expiry field that its head gets with the next change.
-    pub(super) fn expiring_at(self, expires_at: u64) -> Self {
-        Collection { expires_at, ..self }
-    }
-
     fn form(&self, txn: &mut Txn<'_>) -> Result<Form, Stop> {
         Ok(match txn.view.head(&self.stored_key)?.filter(|head| head.kind.value_type == self.value_type) {
             Some(KeyEntry { kind: ValueKind { collection: id @ 1.., .. }, .. }) => Form::Large(id),

@@ -3,7 +3,7 @@
 //! Each change knows the rank that its key has among the stored elements, and its *weight*: +1 if it adds an element, -1 if it removes one.
 //! So the rank of a key is its stored rank plus the weight of the changes before it.
 
-use crate::keyspace::cells::Key;
+use crate::keyspace::entry::Key;
 use crate::storage::files::record::{Op, Operation, TypedPut};
 use crate::storage::files::value_type::ValueKind;
 use std::cell::OnceCell;

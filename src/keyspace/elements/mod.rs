@@ -3,17 +3,48 @@
 //! **Each access to the index checks, under the same lock, that the head which named the id still has its version.** Entries are applied
 //! while a command runs, and the ranks in a delta hold only for that version.
 
-use crate::keyspace::cells::Key;
-use crate::keyspace::collection::Element;
-use crate::keyspace::collection::delta::{Delta, ElementChange};
-use crate::keyspace::txn::{EntryValue, Stop};
-use crate::storage::files::reserved::element_prefix;
+pub(crate) mod delta;
+
+use crate::keyspace::elements::delta::{Delta, ElementChange};
+use crate::keyspace::entry::{EntryValue, Key};
+use crate::keyspace::stop::Stop;
+use crate::service::reply::{Reply, StoredValue};
+use crate::storage::files::reserved::{IdKey, element_prefix};
 use crate::storage::index::guard::IndexGuard;
 use crate::storage::index::store::Store;
 use std::sync::Arc;
 
 /// The number of elements that are taken from the index while its lock is held once.
 const ELEMENTS_PER_LOCK: usize = 512;
+
+/// An element of a collection. Its value is read only on demand.
+#[derive(Clone, Debug)]
+pub(crate) struct Element {
+    /// The key with its [`element_prefix`].
+    pub(super) stored_key: Vec<u8>,
+    pub(super) value: EntryValue,
+}
+
+impl Element {
+    pub(crate) fn key(&self) -> &[u8] {
+        &self.stored_key[size_of::<IdKey>()..]
+    }
+
+    /// Returns the length of the value.
+    pub(crate) fn len(&self) -> usize {
+        self.value.len()
+    }
+
+    /// Converts the value into a reply, without reading it.
+    pub(crate) fn reply(self) -> Reply<'static> {
+        match self.value {
+            EntryValue::InMemory(bytes) => Reply::Bytes(Arc::unwrap_or_clone(bytes).into()),
+            EntryValue::Stored(located) => {
+                Reply::Stored(StoredValue { key: self.stored_key.into(), range: 0..located.value_bytes, located })
+            }
+        }
+    }
+}
 
 /// The stored head from which a command has learnt the id of a collection.
 #[derive(Clone, Copy)]

@@ -1,0 +1,109 @@
+//! Keys and values, as commands read and write them.
+
+use crate::keyspace::stop::Stop;
+use crate::service::fault::Fault;
+use crate::service::reply::{Reply, StoredValue};
+use crate::storage::files::reserved::database_key;
+use crate::storage::files::value_type::ValueKind;
+use crate::storage::index::state::Located;
+use std::borrow::Cow;
+use std::ops::Range;
+use std::sync::Arc;
+
+/// The error for a command on a key of another type, with its code.
+pub(crate) const WRONG_TYPE: &str = "WRONGTYPE Operation against a key holding the wrong kind of value";
+
+pub(crate) type Key = Arc<[u8]>;
+
+/// Key names in byte order, and whether more may follow.
+pub(crate) type Names = (Vec<Box<[u8]>>, bool);
+
+/// An existing key. Its value is read only on demand.
+#[derive(Clone, Debug)]
+pub(crate) struct KeyEntry {
+    /// [`PENDING_VERSION`](crate::service::reply::PENDING_VERSION) if it is not applied yet.
+    pub(crate) version: u64,
+    /// The expiry field: 0 without a TTL, a leader time, or a lease. Pass it on to keep it; for arithmetic use `Txn::deadline`.
+    pub(crate) expires_at: u64,
+    pub(crate) kind: ValueKind,
+    /// The database in which it was found, to get from its name to its stored key.
+    pub(crate) database: u8,
+    pub(crate) value: EntryValue,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum EntryValue {
+    Stored(Located),
+    InMemory(Arc<Vec<u8>>),
+}
+
+impl EntryValue {
+    pub(crate) fn len(&self) -> usize {
+        match self {
+            EntryValue::Stored(located) => located.value_bytes as usize,
+            EntryValue::InMemory(bytes) => bytes.len(),
+        }
+    }
+}
+
+impl From<Located> for KeyEntry {
+    fn from(located: Located) -> KeyEntry {
+        KeyEntry {
+            version: located.version,
+            expires_at: located.life,
+            kind: located.kind(),
+            database: 0,
+            value: EntryValue::Stored(located),
+        }
+    }
+}
+
+impl KeyEntry {
+    /// Fails with WRONGTYPE unless it is a string.
+    pub(crate) fn string(self) -> Result<KeyEntry, Stop> {
+        if self.kind.is_head() { Err(Fault::coded(WRONG_TYPE).into()) } else { Ok(self) }
+    }
+
+    /// Returns the length of the value. A collection counts as an empty value.
+    pub(crate) fn len(&self) -> usize {
+        if self.kind.is_head() { 0 } else { self.value.len() }
+    }
+
+    /// Converts the value into a reply.
+    pub(crate) fn reply<'a>(self, key: impl Into<Cow<'a, [u8]>>) -> Reply<'a> {
+        let length = self.len() as u32;
+        self.reply_range(key, 0..length)
+    }
+
+    pub(crate) fn reply_range<'a>(self, key: impl Into<Cow<'a, [u8]>>, range: Range<u32>) -> Reply<'a> {
+        let key = if self.database == 0 { key.into() } else { database_key(self.database, &key.into()).into_owned().into() };
+        match self.value {
+            _ if self.kind.is_head() => Reply::bytes(""),
+            EntryValue::Stored(located) => Reply::Stored(StoredValue { key, located, range }),
+            EntryValue::InMemory(bytes) => Reply::bytes(&bytes[range.start as usize..range.end as usize]),
+        }
+    }
+}
+
+/// What a write does to the amount of stored data. A full disk accepts an entry that shrinks something and grows nothing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Growth {
+    Shrinks,
+    Unchanged,
+    Grows,
+}
+
+/// What a key is set to.
+#[derive(Clone, Debug)]
+pub(crate) struct NewValue {
+    pub(crate) bytes: Vec<u8>,
+    pub(crate) expires_at: u64,
+    pub(crate) kind: ValueKind,
+    pub(crate) growth: Growth,
+}
+
+impl NewValue {
+    pub(crate) fn string(bytes: Vec<u8>, expires_at: u64) -> NewValue {
+        NewValue { bytes, expires_at, kind: ValueKind::default(), growth: Growth::Grows }
+    }
+}
