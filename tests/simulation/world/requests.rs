@@ -17,6 +17,7 @@ use apexkv::keyspace::args::Args;
 use apexkv::keyspace::blind::{BlindProposal, BlindView};
 use apexkv::keyspace::command::{Call, flags};
 use apexkv::keyspace::overlay::KeySource;
+use apexkv::keyspace::session::SessionWrite;
 use apexkv::keyspace::snapshot::load;
 use apexkv::keyspace::txn::{KeyEntry, Stop, Txn};
 use apexkv::protocols::native::Native;
@@ -239,7 +240,10 @@ impl World {
         // The age is added here, and an instant in the future keeps the real clock from adding more.
         self.frontend.shared.time.publish(moment.term, moment.deadline(0) - 1, Instant::now() + Duration::from_secs(3_600));
         if moment.term > 0 {
-            self.oracle.expiries.record(self.now, moment.deadline(SESSION_TTL_MS), SESSION_TTL_MS);
+            let write = SessionWrite { id: SessionWrite::new_id((SESSION_TTL_MS / 1000) as u16, 0), sequence: 1, request_id: 0 };
+            for deadline in [moment.deadline(SESSION_TTL_MS), write.deadline(moment)] {
+                self.oracle.expiries.record(self.now, deadline, SESSION_TTL_MS);
+            }
         }
     }
 
