@@ -28,6 +28,8 @@ pub(crate) const DIRECT_READ_ELEMENTS_MAX: usize = 8 << 10;
 pub(crate) const DIRECT_READ_BYTES_MAX: usize = 1 << 20;
 /// CPU time. No other transaction or script runs meanwhile, and a drain waits slightly longer than this.
 pub(crate) const CPU_TIME_MAX: Duration = Duration::from_millis(500);
+/// The sources of a BITOP times the length of the longest. It cannot be interrupted, and this takes about a third of [`CPU_TIME_MAX`].
+pub(crate) const BITOP_BYTES_MAX: usize = 512 << 20;
 /// Bytes of a reply with several values.
 pub(crate) const REPLY_BYTES_MAX: usize = TXN_ANSWER_BYTES;
 /// Messages that it may publish, their bytes, and (for several messages) their total deliveries, which the executor thread performs.
@@ -90,6 +92,10 @@ pub(crate) const SCRIPT_MEMORY_MAX: usize = 64 << 20;
 /// Values in the result of a script, and their nesting depth. A Lua table may contain itself.
 pub(crate) const SCRIPT_VALUES_MAX: usize = 1 << 18;
 pub(crate) const SCRIPT_DEPTH_MAX: usize = 100;
+/// The nesting depth of JSON and MessagePack: the default of `cjson`. Each open table takes some of the 8,000 references from Rust to Lua.
+pub(crate) const SCRIPT_NESTING_MAX: usize = 1_000;
+/// Bytes of a string pattern. Its compiled form is up to 50 times as large, and lies outside the script's memory.
+pub(crate) const SCRIPT_PATTERN_BYTES_MAX: usize = 32 << 10;
 /// Scripts that a node caches, and their bytes. The least recently used ones are evicted.
 pub(crate) const CACHED_SCRIPTS_MAX: usize = 1_000;
 pub(crate) const CACHED_SCRIPTS_BYTES_MAX: usize = 16 << 20;

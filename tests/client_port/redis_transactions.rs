@@ -220,7 +220,6 @@ fn no_function_of_the_library_takes_long() {
         assert_eq!(client.eval("return 1", &[], &[]), r":1\r\n", "the executor is free after {script}");
     }
     assert_eq!(client.eval("return string.rep('x', -3e9)", &[], &[]), r"$0\r\n\r\n");
-    assert!(client.eval(&format!("{long} string.find('ab', s)"), &[], &[]).contains("not available here for so many bytes"));
     assert_eq!(client.eval("return #ARGV", &[], &["x"; 10_000]), r":10000\r\n");
     let full = client.eval("redis.call('set', KEYS[1], 'v') local s = 'x' while true do s = s .. s end", &["full"], &[]);
     assert_eq!((full.as_str(), client.eval("return redis.call('exists', KEYS[1])", &["full"], &[]).as_str()), (FULL, r":0\r\n"));

@@ -3,16 +3,17 @@
 
 use crate::commands::errors::error_line;
 use crate::commands::lua::convert::{ResultReader, arguments, to_lua};
-use crate::commands::lua::library::{self, Lrand48, SCRIPT_NAME, message, reply_error};
-use crate::keyspace::cpu_budget::CpuBudget;
+use crate::commands::lua::frame::{Library, PRELUDE_NAME, SCRIPT_NAME, script_line};
+use crate::commands::lua::library::{self, Lrand48, message, reply_error};
+use crate::commands::lua::watchdog::{NO_MEMORY, Watchdog};
+use crate::commands::lua::{bit, cjson, cmsgpack, string, structs};
 use crate::keyspace::txn::{CommandResult, Stop};
 use crate::service::fault::Fault;
 use crate::service::limits::{CACHED_SCRIPTS_MAX, SCRIPT_MEMORY_MAX};
 use crate::service::reply::Reply;
 use crate::service::script_cache::{Script, sha1hex};
 use mlua::chunk::ChunkMode;
-use mlua::debug::Debug;
-use mlua::{Error, Function, HookTriggers, Lua, LuaOptions, StdLib, Table, Value as LuaValue, Variadic, VmState};
+use mlua::{Error, Function, Lua, LuaOptions, RegistryKey, StdLib, Table, Value as LuaValue, Variadic};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::rc::Rc;
@@ -22,15 +23,8 @@ use std::time::Duration;
 const COMPILED_BYTES_MAX: usize = 32 << 20;
 /// If more memory than this is in use after a script, garbage is collected immediately.
 const KEPT_MAX: usize = 4 << 20;
-/// The time limit is checked after this many instructions.
-const INSTRUCTIONS: u32 = 10;
-/// Above this memory usage, the time is checked after every instruction, since a single one may compare strings of many MiB.
-const LARGE_HEAP_BYTES: usize = 8 << 20;
-/// Lua's out-of-memory error.
-const NO_MEMORY: &str = "not enough memory";
-/// The chunk names of a script and of the prelude, as they appear in messages.
+/// The chunk name of a script, as it appears in messages.
 const NAME: &str = "@user_script";
-const PRELUDE_NAME: &str = "=prelude.lua";
 
 thread_local! {
     /// The interpreter of this thread. Usually, only the executor's thread has one.
@@ -64,24 +58,6 @@ fn with_engine<T>(act: impl FnOnce(&LuaEngine) -> T) -> T {
     ENGINE.with_borrow_mut(|engine| act(engine.get_or_insert_with(|| LuaEngine::new().expect("Lua starts with its prelude"))))
 }
 
-/// Stops a script that exceeds its time limit.
-#[derive(Debug)]
-struct Watchdog {
-    budget: Cell<CpuBudget>,
-    has_fired: Cell<bool>,
-}
-
-impl Watchdog {
-    /// Stops the script if its time is up.
-    fn check(self: &Rc<Self>, lua: &Lua) -> mlua::Result<()> {
-        if !self.budget.get().is_used_up() {
-            return Ok(());
-        }
-        LuaEngine::stop(lua, self)?;
-        Err(Error::runtime("the script was stopped"))
-    }
-}
-
 struct LuaEngine {
     lua: Lua,
     /// The function that `prelude.lua` returns.
@@ -90,8 +66,10 @@ struct LuaEngine {
     sha1hex: Function,
     watchdog: Rc<Watchdog>,
     random: Rc<Lrand48>,
-    /// The compiled scripts by SHA-1, and their approximate memory usage.
-    compiled: RefCell<HashMap<String, Function>>,
+    json_settings: Rc<RefCell<cjson::Settings>>,
+    /// The compiled scripts by SHA-1, and their approximate memory usage. They are in the registry, because `mlua` has only 8,000
+    /// references, and `redis.call` needs one for each argument.
+    compiled: RefCell<HashMap<String, RegistryKey>>,
     compiled_bytes: Cell<usize>,
     /// The environment of a script between its calls.
     empty_environment: Table,
@@ -103,27 +81,37 @@ impl LuaEngine {
         // CVE-2025-49844: Lua 5.1 may free the chunk name while it compiles. Strings are interned, so these registry keys keep the names
         // alive.
         [NAME, PRELUDE_NAME].iter().try_for_each(|name| lua.set_named_registry_value(name, true))?;
-        let random = Rc::new(Lrand48::default());
-        let run = lua.load(include_str!("prelude.lua")).set_name(PRELUDE_NAME).call(library::functions(&lua, &random)?)?;
+        let (watchdog, random, json_settings) = (Rc::new(Watchdog::new()), Rc::default(), Rc::default());
+        let build = |define: &dyn Fn(&Library<'_>) -> mlua::Result<()>| {
+            let library = Library::new(&lua, &watchdog)?;
+            define(&library).map(|()| library.table)
+        };
+        let native = build(&|native| library::define(native, &random).and_then(|()| native.define("next_match", string::next_match)))?;
+        native.raw_set("string", build(&string::define)?)?;
+        native.raw_set("bit", build(&bit::define)?)?;
+        native.raw_set("cjson", build(&|library| cjson::define(library, &json_settings))?)?;
+        native.raw_set("cmsgpack", build(&cmsgpack::define)?)?;
+        native.raw_set("struct", build(&structs::define)?)?;
+        let run = lua.load(include_str!("prelude.lua")).set_name(PRELUDE_NAME).call(native)?;
         let explain = lua.create_function(explain)?;
-        let watch = Rc::new(Watchdog { budget: Cell::new(CpuBudget::new(Duration::ZERO)), has_fired: Cell::new(false) });
-        let watching = Rc::clone(&watch);
+        let watching = Rc::clone(&watchdog);
         let sha1hex = lua.create_function(move |lua, args: Variadic<LuaValue>| {
             watching.check(lua)?;
             Ok(library::hashed_text(lua, &args)?.map_or_else(|| sha1hex(b""), |text| sha1hex(&text.as_bytes())))
         })?;
-        let (nothing, (compiled, compiled_bytes)) = (lua.create_table()?, Default::default());
+        let (empty_environment, (compiled, compiled_bytes)) = (lua.create_table()?, Default::default());
         lua.set_memory_limit(SCRIPT_MEMORY_MAX)?;
-        Ok(LuaEngine { lua, run, explain, sha1hex, watchdog: watch, random, compiled, compiled_bytes, empty_environment: nothing })
+        Ok(LuaEngine { lua, run, explain, sha1hex, watchdog, random, json_settings, compiled, compiled_bytes, empty_environment })
     }
 
     fn load(&self, script: &Script) -> Result<Function, String> {
         let mut compiled = self.compiled.borrow_mut();
-        if let Some(function) = compiled.get(&script.sha) {
-            return Ok(function.clone());
+        if let Some(key) = compiled.get(&script.sha) {
+            return self.lua.registry_value(key).map_err(|error| not_compiled(&error));
         }
         if self.compiled_bytes.get() > COMPILED_BYTES_MAX || compiled.len() >= CACHED_SCRIPTS_MAX {
             compiled.clear();
+            self.lua.expire_registry_values();
             self.compiled_bytes.set(0);
             self.collect_garbage();
         }
@@ -132,7 +120,7 @@ impl LuaEngine {
         let (before, function) = (self.lua.used_memory(), self.compile(script));
         let bytes = self.lua.used_memory().saturating_sub(before);
         self.lua.gc_restart();
-        compiled.insert(script.sha.clone(), function.clone()?);
+        compiled.insert(script.sha.clone(), self.lua.create_registry_value(function.clone()?).map_err(|error| not_compiled(&error))?);
         self.compiled_bytes.set(self.compiled_bytes.get() + bytes);
         // Ignore errors: this interpreter has a limit already.
         let _ = self.lua.set_memory_limit(SCRIPT_MEMORY_MAX + self.compiled_bytes.get());
@@ -152,32 +140,7 @@ impl LuaEngine {
         }
         // Never accept bytecode: Lua does not verify it, and crafted bytecode can corrupt memory.
         let loaded = self.lua.load(text).set_name(NAME).set_mode(ChunkMode::Text).into_function();
-        loaded.map_err(|error| format!("ERR Error compiling script (new function): {}", message(&error)))
-    }
-
-    /// Raises an error at every instruction from now on. If only some instructions failed, a script that catches errors could run forever.
-    fn stop(lua: &Lua, watch: &Rc<Watchdog>) -> mlua::Result<()> {
-        watch.has_fired.set(true);
-        // Another kind of hook needs space on the C stack, which a script may have used up.
-        lua.set_global_hook(HookTriggers::new().every_nth_instruction(1), |_, _| Err(Error::runtime("the script was stopped")))
-    }
-
-    fn start_watchdog(&self, limit: Duration) -> mlua::Result<()> {
-        self.watchdog.budget.set(CpuBudget::new(limit));
-        self.watchdog.has_fired.set(false);
-        LuaEngine::check_every(INSTRUCTIONS, &self.lua, &self.watchdog, LARGE_HEAP_BYTES + self.compiled_bytes.get())
-    }
-
-    fn check_every(instructions: u32, lua: &Lua, watch: &Rc<Watchdog>, large: usize) -> mlua::Result<()> {
-        let watch = Rc::clone(watch);
-        let hook = move |lua: &Lua, _: &Debug| {
-            watch.check(lua)?;
-            if instructions > 1 && lua.used_memory() > large {
-                LuaEngine::check_every(1, lua, &watch, large)?;
-            }
-            Ok(VmState::Continue)
-        };
-        lua.set_global_hook(HookTriggers::new().every_nth_instruction(instructions), hook)
+        loaded.map_err(|error| not_compiled(&error))
     }
 
     fn run(&self, script: &Script, call: Invocation<'_>) -> CommandResult<'static> {
@@ -186,11 +149,15 @@ impl LuaEngine {
             Err(text) => return Ok(Fault::coded(text).into()),
         };
         self.random.reseed();
+        self.json_settings.take();
         let (halted, limit) = (RefCell::new(None), call.limit);
-        let result = self.start_watchdog(limit).and_then(|()| self.call(&function, call, &halted));
+        let started = self.watchdog.start(&self.lua, limit, self.compiled_bytes.get());
+        let result = started.and_then(|()| self.call(&function, call, &halted));
         self.lua.remove_global_hook();
         // Ignore errors: the next call replaces the environment, too. Until then it would only keep the arguments in memory.
         let _ = function.set_environment(self.empty_environment.clone());
+        // Ignore errors: nothing is allocated.
+        let _ = library::forget_thrown(&self.lua);
         // Lua's collector would wait until memory usage has doubled.
         if self.lua.used_memory() > KEPT_MAX + 2 * self.compiled_bytes.get() {
             self.collect_garbage();
@@ -198,7 +165,7 @@ impl LuaEngine {
         let refused = |why: &str| Err(Stop::Abort(format!("{why}; nothing was written").into()));
         match (halted.into_inner(), result) {
             (Some(halt), _) => Err(halt),
-            (None, _) if self.watchdog.has_fired.get() => refused(&format!("script stopped after {} ms", limit.as_millis())),
+            (None, _) if self.watchdog.has_fired() => refused(&format!("script stopped after {} ms", limit.as_millis())),
             (None, Err(Error::MemoryError(_))) => refused(NO_MEMORY),
             (None, Ok((false, error))) if lacks_memory(&error) => refused(NO_MEMORY),
             (None, Ok((done, value))) => Ok(if done { value } else { failed(value, script) }),
@@ -229,7 +196,7 @@ impl LuaEngine {
             };
             value.or_else(|halt| {
                 *halted.borrow_mut() = Some(halt);
-                LuaEngine::stop(lua, &self.watchdog)?;
+                self.watchdog.stop(lua)?;
                 Err(Error::runtime("the script was stopped"))
             })
         };
@@ -249,6 +216,10 @@ impl LuaEngine {
             Ok((done, ResultReader::read(&value, resp3.get())))
         })
     }
+}
+
+fn not_compiled(error: &Error) -> String {
+    format!("ERR Error compiling script (new function): {}", message(error))
 }
 
 /// Whether a script failed for lack of memory. `explain` wraps text and line in a list only if it can still allocate.
@@ -293,9 +264,10 @@ fn explain(lua: &Lua, error: LuaValue) -> mlua::Result<LuaValue> {
             None => "ERR the script has thrown a table without the field err".to_owned(),
         },
         LuaValue::String(text) => format!("ERR {}", text.to_string_lossy()),
+        LuaValue::LightUserData(_) => "ERR userdata: (nil)".to_owned(),
         other => format!("ERR {}", other.to_string()?),
     };
-    let line = (0..).map_while(|level| library::script_line(lua, level)).flatten().next().unwrap_or(0);
+    let line = (0..).map_while(|level| script_line(lua, level)).flatten().next().unwrap_or(0);
     let explained = lua.create_table()?;
     explained.raw_set(1, text.replace(['\r', '\n'], " "))?;
     explained.raw_set(2, line)?;

@@ -1,13 +1,14 @@
-//! The functions for scripts that are written in Rust and use no keys, and the errors that such functions raise.
+//! The functions of `redis` and `math` that are written in Rust and use no keys, and the errors that functions in Rust raise.
 //!
 //! Rust can raise only an opaque value in Lua. `pcall` and `xpcall` of `prelude.lua` convert it with [`caught`], so no script sees one.
 
-use mlua::{Error, Lua, LuaString, Result, Table, Value, Variadic};
+use crate::commands::lua::frame::{Frame, Library};
+use mlua::{Error, Lua, LuaString, Result, Value};
 use std::cell::Cell;
 use std::rc::Rc;
 
-/// The name of a script in Lua's messages.
-pub(super) const SCRIPT_NAME: &str = "user_script";
+/// The name of the registry slot that holds the value of an error while it passes through Rust, and the text of that error.
+const THROWN: &str = "thrown value";
 const WRONG_ARGUMENTS: &[u8] = b"ERR wrong number or type of arguments";
 
 /// The generator of `math.random`: POSIX `lrand48`, as in Redis, so that the same seed gives the same numbers.
@@ -32,31 +33,33 @@ impl Lrand48 {
         f64::from((self.0.get() >> 17) as i32 % i32::MAX) / f64::from(i32::MAX)
     }
 
-    fn draw(&self, lua: &Lua, args: &[Value]) -> Result<f64> {
+    fn draw(&self, frame: &Frame<'_>) -> Result<f64> {
         let fraction = self.next();
-        let (low, high) = match args.len() {
+        let (low, high) = match frame.args.len() {
             0 => return Ok(fraction),
-            1 => (1, int_argument(lua, args, 1)?),
-            2 => (int_argument(lua, args, 1)?, int_argument(lua, args, 2)?),
-            _ => return Err(error_at_caller(lua, "wrong number of arguments")),
+            1 => (1, frame.int(1)?),
+            2 => (frame.int(1)?, frame.int(2)?),
+            _ => return Err(frame.error("wrong number of arguments")),
         };
         if low > high {
-            return Err(bad_argument(lua, args.len(), "interval is empty"));
+            return Err(frame.bad_argument(frame.args.len(), "interval is empty"));
         }
         Ok((fraction * (f64::from(high) - f64::from(low) + 1.0)).floor() + f64::from(low))
     }
 }
 
-/// Returns the functions that `prelude.lua` installs, by name.
-pub(super) fn functions(lua: &Lua, random: &Rc<Lrand48>) -> Result<Table> {
-    let (functions, drawn, seeded) = (lua.create_table()?, Rc::clone(random), Rc::clone(random));
-    let randomseed = move |lua: &Lua, args: Variadic<Value>| int_argument(lua, &args, 1).map(|seed| seeded.seed(seed));
-    functions.set("random", lua.create_function(move |lua, args: Variadic<Value>| drawn.draw(lua, &args))?)?;
-    functions.set("randomseed", lua.create_function(randomseed)?)?;
-    functions.set("error_reply", lua.create_function(error_reply)?)?;
-    functions.set("status_reply", lua.create_function(status_reply)?)?;
-    functions.set("caught", lua.create_function(caught)?)?;
-    Ok(functions)
+/// Defines the functions that `prelude.lua` installs or uses.
+pub(super) fn define(library: &Library<'_>, random: &Rc<Lrand48>) -> Result<()> {
+    let (drawn, seeded) = (Rc::clone(random), Rc::clone(random));
+    library.define("random", move |frame| frame.results(drawn.draw(frame)?))?;
+    library.define("randomseed", move |frame| frame.int(1).map(|seed| seeded.seed(seed)).and_then(|()| frame.results(())))?;
+    library.define("register", |frame| {
+        frame.results(frame.lua.set_named_registry_value(&frame.string(1)?.to_str()?, frame.optional(2).cloned())?)
+    })?;
+    let mut unary = [("error_reply", error_reply as fn(&Lua, Value) -> _), ("status_reply", status_reply), ("caught", caught)].into_iter();
+    unary.try_for_each(|(name, body)| {
+        library.define(name, move |frame| frame.results(body(frame.lua, frame.optional(1).cloned().unwrap_or_default())?))
+    })
 }
 
 /// `redis.error_reply`. The first word is the error code; a text of one word gets the code `ERR`.
@@ -102,10 +105,24 @@ pub(super) fn reply_error(text: impl Into<String>) -> Error {
     Error::external(text.into())
 }
 
+/// Raises a value that a function in Rust has caught from the script. It may be a table, which no error of `mlua` can hold.
+pub(super) fn rethrow(lua: &Lua, error: Value) -> Error {
+    match error {
+        Value::Error(error) => cause(&error).clone(),
+        value => lua.set_named_registry_value(THROWN, value).err().unwrap_or_else(|| Error::external(THROWN)),
+    }
+}
+
+/// Releases the value of the last [`rethrow`]. The slot stays, so that this needs no memory.
+pub(super) fn forget_thrown(lua: &Lua) -> Result<()> {
+    lua.set_named_registry_value(THROWN, false)
+}
+
 /// Converts an error from Rust to the value that Redis would raise: a table for a [`reply_error`], otherwise a string.
 pub(super) fn caught(lua: &Lua, error: Value) -> Result<Value> {
     let Value::Error(error) = error else { return Ok(error) };
     match cause(&error) {
+        Error::ExternalError(text) if text.to_string() == THROWN => lua.named_registry_value(THROWN),
         Error::ExternalError(text) => reply_table(lua, "err", text.to_string().as_bytes()),
         other => lua.create_string(message(other)).map(Value::String),
     }
@@ -121,32 +138,4 @@ pub(super) fn message(error: &Error) -> String {
 
 fn cause(error: &Error) -> &Error {
     if let Error::CallbackError { cause: inner, .. } = error { cause(inner) } else { error }
-}
-
-/// Returns the current line at this stack level: `Some(None)` if the function there is not part of the script, `None` if there is no such
-/// level.
-pub(super) fn script_line(lua: &Lua, level: usize) -> Option<Option<usize>> {
-    lua.inspect_stack(level, |debug| {
-        let of_script = debug.source().source.is_some_and(|source| source.strip_prefix('@') == Some(SCRIPT_NAME));
-        debug.current_line().filter(|_| of_script)
-    })
-}
-
-/// Returns the argument at `position` (from 1), truncated to 32 bits as by Lua's `luaL_checkint`.
-fn int_argument(lua: &Lua, args: &[Value], position: usize) -> Result<i32> {
-    let argument = args.get(position - 1);
-    let number = argument.map(|argument| lua.coerce_number(argument.clone())).transpose()?.flatten();
-    let wrong_type = || format!("number expected, got {}", argument.map_or("no value", Value::type_name));
-    number.map(|number| number as i64 as i32).ok_or_else(|| bad_argument(lua, position, &wrong_type()))
-}
-
-/// As Lua's `luaL_argerror`.
-fn bad_argument(lua: &Lua, position: usize, reason: &str) -> Error {
-    let name = lua.inspect_stack(0, |debug| debug.names().name.map(|name| name.into_owned())).flatten();
-    error_at_caller(lua, &format!("bad argument #{position} to '{}' ({reason})", name.as_deref().unwrap_or("?")))
-}
-
-/// As Lua's `luaL_error`.
-fn error_at_caller(lua: &Lua, text: &str) -> Error {
-    Error::runtime(script_line(lua, 1).flatten().map_or_else(|| text.to_owned(), |line| format!("{SCRIPT_NAME}:{line}: {text}")))
 }

@@ -1,7 +1,19 @@
-//! Lua scripts: `engine` runs them within their limits, `convert` translates values, and `library` and `prelude.lua` are their sandbox.
+//! Lua scripts: `engine` runs them, `watchdog` enforces their limits, `convert` translates values, and `prelude.lua` is their sandbox. The
+//! other modules are the library functions that are written in Rust, on top of `frame`.
 
+mod bit;
+mod cjson;
+mod cmsgpack;
 mod convert;
 mod engine;
+mod frame;
 mod library;
+mod pattern;
+mod string;
+mod structs;
+mod watchdog;
 
 pub(crate) use engine::{Invocation, check, run};
+
+#[cfg(test)]
+mod tests;

@@ -1,6 +1,6 @@
 -- The sandbox of scripts. This file runs once in the real globals, and returns a function that runs a script in an environment of its
 -- own. Scripts reach none of the tables here: they see them through empty, read-only proxies.
-local native = ... -- from library.rs
+local native = ... -- the functions that are written in Rust
 local error, getmetatable, next, pairs, rawget, rawset, select, setmetatable, tostring, type, xpcall =
   error, getmetatable, next, pairs, rawget, rawset, select, setmetatable, tostring, type, xpcall
 local string, table, math = string, table, math
@@ -25,7 +25,7 @@ local function protect(content)
 end
 
 -- The proxies of the libraries serve all calls, until a script gets a copy of some proxy's members, which it could change.
-local libraries
+local has_libraries = false
 
 -- What raw access sees of a table. For a proxy that is a copy of its content, and of the tables that the content inherits from.
 local function members(value)
@@ -38,7 +38,7 @@ local function members(value)
       end
       layer = (getmetatable(layer) or {}).__index
     end
-    metatable.members, libraries = copy, nil
+    metatable.members, has_libraries = copy, false
   end
   return metatable and metatable.members or value
 end
@@ -50,56 +50,35 @@ local function writable(value)
   return value
 end
 
--- The time limit is not checked inside library functions, so none of them may take long.
-local function length(text)
-  return (type(text) == 'string' or type(text) == 'number') and #tostring(text) or 0
+-- The time limit is not checked inside the functions of Lua's own libraries, so none of them may take long.
+for name, member in pairs(native.string) do
+  string[name] = member
 end
-local function too_long(name)
-  error('string.' .. name .. ' is not available here for so many bytes', 3)
-end
-
-local find = string.find
-function string.find(text, sought, from, plain)
-  if length(sought) > 0x100000 or length(text) * length(sought) > 0x10000000 then
-    too_long('find')
+string.dump, string.gfind = nil, string.gmatch
+local next_match, pcall = native.next_match, pcall
+local function iterator(text, pattern)
+  local offset = 0
+  local function advance(to, ...)
+    offset = to or offset
+    return ...
   end
-  if not plain and length(sought) > 0 and find(sought, '[%^%$%*%+%?%.%(%[%%%-]') then
-    error('string.find takes no patterns here: its fourth argument must be true', 2)
-  end
-  return find(text, sought, from, true)
-end
-for _, name in pairs({ 'match', 'gmatch', 'gsub' }) do
-  string[name] = function()
-    error('string.' .. name .. ' is not available here: a search for a pattern may take for ever', 2)
+  return function()
+    return advance(next_match(text, pattern, offset))
   end
 end
-string.dump, string.gfind = nil, nil
-local rep = string.rep
-function string.rep(text, count)
-  local bytes = length(text) * (tonumber(count) or 0)
-  if bytes > 0x100000 then
-    too_long('rep')
+local function index(source, key)
+  return source[key]
+end
+-- Returns whether the table or function of a gsub has answered, and its answer or error.
+local function replacer(source, ...)
+  if type(source) == 'table' then
+    return pcall(index, source, ...)
   end
-  -- The library takes some numbers below 0 for large ones.
-  return (text == '' or bytes < 0) and '' or rep(text, count)
+  return pcall(source, ...)
 end
-local function short(name, text)
-  if length(text) > 0x100000 then
-    error('string.' .. name .. ' is not available here for so many bytes', 3)
-  end
-  return text
-end
--- Lua's errors name the variable through which a function was called.
-local lower, upper, reverse = string.lower, string.upper, string.reverse
-function string.lower(text)
-  return lower(short('lower', text))
-end
-function string.upper(text)
-  return upper(short('upper', text))
-end
-function string.reverse(text)
-  return reverse(short('reverse', text))
-end
+native.register('iterator', iterator)
+native.register('replacer', replacer)
+native.register('next', next)
 math.random, math.randomseed = native.random, native.randomseed
 -- The library truncates numbers to 32 bits, and would then iterate over positions that the script did not intend.
 local function is_position(number)
@@ -150,7 +129,7 @@ end
 getmetatable('').__metatable = false
 
 -- A caught error as Redis would have raised it. Positions in this file mean nothing to a script.
-local PRELUDE, caught, sub = 'prelude.lua:', native.caught, string.sub
+local PRELUDE, caught, find, sub = 'prelude.lua:', native.caught, string.find, string.sub
 local function raised(failure)
   if type(failure) == 'userdata' then
     failure = caught(failure)
@@ -164,7 +143,6 @@ local function raised(failure)
   end
   return failure
 end
-local pcall = pcall
 -- The pcall of Redis returns the text of an error reply, not its table.
 local function passed(done, ...)
   if done then
@@ -216,7 +194,20 @@ end
 function base.rawset(value, ...)
   return rawset(writable(value), ...)
 end
+-- All scripts share the collector, so none may stop or tune it.
+local collectgarbage = collectgarbage
+local NO_EFFECT = { stop = 0, restart = 0, step = false, setpause = 200, setstepmul = 200 }
+function base.collectgarbage(option)
+  if NO_EFFECT[option] ~= nil then
+    return NO_EFFECT[option]
+  end
+  return (collectgarbage(option))
+end
+base.gcinfo = gcinfo
 setmetatable(base, { __index = unknown })
+
+local libraries = { string = string, table = table, math = math, bit = native.bit, cjson = native.cjson, cmsgpack = native.cmsgpack,
+  struct = native.struct }
 
 local constants = { REDIS_VERSION = '7.2.4', REDIS_VERSION_NUM = 0x00070204, LOG_DEBUG = 0, LOG_VERBOSE = 1, LOG_NOTICE = 2,
   LOG_WARNING = 3, REPL_NONE = 0, REPL_AOF = 1, REPL_SLAVE = 2, REPL_REPLICA = 2, REPL_ALL = 3, error_reply = native.error_reply,
@@ -234,9 +225,13 @@ function constants.log() end
 return function(script, keys, arguments, call, protected_call, setresp, sha1hex, explain)
   local redis = setmetatable({ call = call, pcall = protected_call, setresp = setresp, sha1hex = sha1hex }, { __index = constants })
   local environment
-  libraries = libraries or { protect(string), protect(table), protect(math) }
-  local globals = { KEYS = keys, ARGV = arguments, redis = protect(redis), string = libraries[1], table = libraries[2], math = libraries[3],
-    _G = false }
+  if not has_libraries then
+    for name, library in pairs(libraries) do
+      base[name] = protect(library)
+    end
+    has_libraries = true
+  end
+  local globals = { KEYS = keys, ARGV = arguments, redis = protect(redis), _G = false }
   environment = protect(setmetatable(globals, { __index = base }))
   globals._G = environment
   setfenv(script, environment)

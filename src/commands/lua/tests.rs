@@ -1,0 +1,173 @@
+//! The bounds of the libraries. Their results are compared with those of Redis in `tests/client_port/lua-7.0.15.txt`.
+
+use super::*;
+use crate::keyspace::txn::{CommandResult, Stop};
+use crate::service::limits::CACHED_SCRIPTS_MAX;
+use crate::service::reply::Reply;
+use crate::service::script_cache::Script;
+use std::time::Duration;
+
+/// For scripts that must end by themselves.
+const AMPLE: Duration = Duration::from_secs(60);
+/// Defines `s` as 8 MiB of `a`.
+const LONG: &str = "local s = ('a'):rep(2^23)";
+
+/// `redis.call` returns the number of its arguments.
+fn run_for(limit: Duration, text: &str) -> CommandResult<'static> {
+    let command = &mut |args: &[Vec<u8>]| Ok(Reply::count(args.len()));
+    run(&Script::new(text.as_bytes()), Invocation { keys: &[], arguments: &[], limit, command })
+}
+
+fn assert_returns(text: &str, number: i64) {
+    let reply = run_for(AMPLE, text);
+    assert!(matches!(reply, Ok(Reply::Int(found)) if found == number), "{text}: {reply:?}");
+}
+
+fn assert_fails(text: &str, reason: &str) {
+    let reply = run_for(AMPLE, text);
+    assert!(matches!(&reply, Ok(Reply::Error(fault)) if fault.text.contains(reason)), "{text}: {reply:?}");
+}
+
+/// Also checks that the script cannot catch the error, and that the next script runs.
+fn assert_aborts(limit: Duration, text: &str, reason: &str) {
+    for text in [text, &format!("pcall(function() {text} end) return 1")] {
+        let reply = run_for(limit, text);
+        assert!(matches!(&reply, Err(Stop::Abort(fault)) if fault.text.contains(reason)), "{text}: {reply:?}");
+        assert_returns("return #cjson.encode(('a'):rep(2^20))", (1 << 20) + 2);
+    }
+}
+
+fn assert_times_out(text: &str) {
+    assert_aborts(Duration::from_millis(20), text, "script stopped after 20 ms");
+}
+
+#[test]
+fn a_pattern_that_backtracks_for_years_is_stopped() {
+    for call in ["find(s, p)", "match(s, p)", "gmatch(s, p)()", "gsub(s, p, '')"] {
+        for pattern in ["('a*'):rep(20) .. 'b'", "('a-'):rep(20) .. 'b'", "('a?'):rep(100) .. 'b'"] {
+            assert_times_out(&format!("local s, p = ('a'):rep(100), {pattern} string.{call}"));
+        }
+    }
+}
+
+#[test]
+fn a_pattern_that_is_quadratic_in_a_long_subject_is_stopped() {
+    for call in ["find('.*b')", "find('%bab')", "find('(.-)%1b')", "gsub('(b?)', ('%1'):rep(1e5))"] {
+        assert_times_out(&format!("local s = ('a'):rep(2^20) s:{call}"));
+    }
+}
+
+#[test]
+fn harmless_searches_in_long_subjects_are_not_refused() {
+    assert_returns("return #(('a'):rep(2^20) .. ':id'):match('.*:(.*)')", 2);
+    assert_returns("return #(('a'):rep(2^18) .. '  '):match('^%s*(.-)%s*$')", 1 << 18);
+    assert_returns("return ('a'):rep(2^20):find(('a'):rep(2^19) .. 'b', 1, true) or 0", 0);
+}
+
+#[test]
+fn a_long_pattern_needs_no_stack_and_a_longer_one_is_refused() {
+    assert_returns("return #('a'):rep(2^14):match(('a?'):rep(2^14))", 1 << 14);
+    assert_fails("return ('a'):match(('a'):rep(2^15 + 1))", "the pattern has 32769 bytes; the limit is 32768");
+}
+
+#[test]
+fn an_exponential_table_is_stopped() {
+    let table = "local t = {} for _ = 1, 100 do t = {t, t, t, t, t, t, t, t} end";
+    assert_times_out(&format!("{table} cjson.encode(t)"));
+    assert_times_out(&format!("{table} cmsgpack.pack(t)"));
+    assert_times_out("cjson.encode_sparse_array(false, 0) cjson.encode({[2^31 - 1] = 1})");
+}
+
+#[test]
+fn a_result_beyond_the_memory_limit_is_not_built() {
+    let calls = [
+        "s:rep(2^31)",
+        "s:rep(math.huge)",
+        "cmsgpack.pack(unpack(t))",
+        "struct.pack(('s'):rep(#t), unpack(t))",
+        "('b'):rep(5000):gsub('b', s)",
+        "('b'):rep(5000):gsub('b', {b = s})",
+        "('b'):gsub('b', function() return s:rep(100) end)",
+        // No single one of these buffers is too large.
+        "local function f() return ('bc'):gsub('.', function(c) return c == 'b' and s or f() end) end f()",
+    ];
+    for call in calls {
+        assert_aborts(AMPLE, &format!("{LONG} local t = {{}} for i = 1, 5000 do t[i] = s end {call}"), "not enough memory");
+    }
+}
+
+#[test]
+fn garbage_does_not_count_against_the_memory_limit() {
+    assert_returns("local s, n = ('a'):rep(2^22), 0 for i = 1, 40 do n = #(s .. i) end return n", (1 << 22) + 2);
+}
+
+#[test]
+fn nesting_is_limited_whatever_the_settings_say() {
+    let nested = |depth| {
+        format!("cjson.encode_max_depth(1e9) cjson.decode_max_depth(1e9) local n, t = {depth}, 1 for _ = 1, n do t = {{a = t}} end")
+    };
+    let (deepest, deeper) = (nested(1_000), nested(1_001));
+    assert_returns(&format!("{deepest} return #cjson.encode(cjson.decode(cjson.encode(t)))"), 6_001);
+    assert_returns(&format!(r"{deepest} return #cmsgpack.unpack(('\145'):rep(n) .. '\1')"), 1);
+    assert_fails(&format!("{deeper} cjson.encode(t)"), "excessive nesting (1001)");
+    assert_fails(&format!("{deeper} cjson.decode(('['):rep(1e6))"), "too many nested data structures (1001)");
+    assert_fails(r"cmsgpack.unpack(('\145'):rep(1e6))", "nested more than 1000 deep");
+}
+
+#[test]
+fn recursion_through_gsub_ends_before_the_stack_does() {
+    let deepest = "local t = {} for _ = 2, 1000 do t = {t} end";
+    let script =
+        format!("{deepest} local function f(n) if n > 40 then cjson.encode(t) end string.gsub('a', 'a', function() f(n + 1) end) end f(1)");
+    assert_fails(&script, "stack overflow");
+}
+
+#[test]
+fn lengths_in_the_input_reserve_nothing() {
+    for marker in [0xdb, 0xdd, 0xdf] {
+        assert_fails(&format!(r"cmsgpack.unpack('\{marker}\255\255\255\255\1\1')"), "Missing bytes in input.");
+    }
+    assert_fails("struct.pack('c2147483647', 'a')", "string too short");
+    assert_fails("struct.pack('c2147483648', 'a')", "integral size overflow");
+    assert_fails("struct.pack('i2147483647', 1)", "larger than limit of 32");
+    for call in ["'c2147483647', 'a'", "'dc0', struct.pack('d', 1e300)", "'!8d', 'a', -1", "'b', 'a', 1e300"] {
+        assert_fails(&format!("struct.unpack({call})"), "data string too short");
+    }
+    assert_returns("return struct.size(('c2147483647'):rep(1000))", 2_147_483_647_000);
+    assert_returns("return #struct.pack('!1073741824 b i32', 1, 1)", 64);
+}
+
+#[test]
+fn thousands_of_values_pass_and_more_are_refused() {
+    assert_returns(r"return select('#', cmsgpack.unpack(('\161a'):rep(7900)))", 7_900);
+    assert_fails(r"cmsgpack.unpack(('\161a'):rep(1e6))", "too many return values");
+    assert_fails("struct.unpack(('c'):rep(1e6), ('a'):rep(1e6))", "too many results");
+    assert_returns("local t = {} for i = 1, 10000 do t[i] = ('a'):gmatch('.') end return #t", 10_000);
+}
+
+/// BullMQ passes 7,000 values at a time.
+#[test]
+fn a_full_script_cache_leaves_room_for_the_arguments_of_a_command() {
+    for number in 1..CACHED_SCRIPTS_MAX {
+        check(&Script::new(format!("return {number}").as_bytes())).expect("it compiles");
+    }
+    assert_returns("local t = {} for i = 1, 7900 do t[i] = 'key' .. i end return redis.call('del', unpack(t))", 7_901);
+}
+
+#[test]
+fn a_script_leaves_nothing_in_the_libraries() {
+    let attempts = [
+        "cjson.encode_number_precision(1) cjson.decode_max_depth(1) cjson.encode_max_depth(1) error('after the change')",
+        "cjson.encode = nil",
+        "rawset(cmsgpack, 'pack', 1)",
+        "local _, copy = pairs(bit) copy.band = nil",
+        "local _, copy = pairs(_G) copy.struct = nil",
+        "local s = ('a'):rep(40 * 2^20) pcall(string.gsub, 'a', 'a', function() error({s}) end)",
+    ];
+    let probe = "local large = #('b'):rep(2^25) / 2^25
+        return #cjson.encode(cjson.decode('[[1.25]]')) + #cmsgpack.pack(1) + bit.band(1) + struct.size('b') + large";
+    for attempt in attempts {
+        run_for(AMPLE, attempt).expect("it is within the limits");
+        assert_returns(probe, 12);
+    }
+}
