@@ -19,10 +19,12 @@
 //! affect the connection are in a second table, in `protocols/resp/session.rs`.
 
 mod arguments;
+mod bits;
 pub(crate) mod connection;
 pub(crate) mod errors;
 mod expiry;
 mod hashes;
+mod hyperloglog;
 mod keys;
 pub(crate) mod lists;
 pub(crate) mod lua;
@@ -54,6 +56,8 @@ static TABLES: &[&[Command]] = &[
     sorted_sets::TABLE,
     sort::TABLE,
     streams::TABLE,
+    bits::TABLE,
+    hyperloglog::TABLE,
 ];
 
 /// Strings, keys, expiry, publishing and scripts: name, arity, keys, flags, function.

@@ -12,7 +12,7 @@ use crate::storage::files::record::Operation;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-const TOO_LONG: &str = "string exceeds maximum allowed size (proto-max-bulk-len)";
+pub(super) const TOO_LONG: &str = "string exceeds maximum allowed size (proto-max-bulk-len)";
 
 fn value_or_nil(key: &[u8], entry: Option<KeyEntry>) -> Reply<'_> {
     entry.map_or(Reply::Nil, |entry| entry.reply(key))
@@ -27,7 +27,7 @@ pub(super) fn one_or_zero(decided: WriteResult) -> Reply<'static> {
 }
 
 /// Returns a copy of a key's value, and its expiry time.
-fn value_and_expiry(txn: &mut Txn<'_>, key: &[u8]) -> Result<Option<(Vec<u8>, u64)>, Stop> {
+pub(super) fn value_and_expiry(txn: &mut Txn<'_>, key: &[u8]) -> Result<Option<(Vec<u8>, u64)>, Stop> {
     txn.get(key)?.map(|entry| Ok((txn.value(key, &entry)?, entry.expires_at))).transpose()
 }
 

@@ -28,7 +28,7 @@ pub(crate) const DIRECT_READ_ELEMENTS_MAX: usize = 8 << 10;
 pub(crate) const DIRECT_READ_BYTES_MAX: usize = 1 << 20;
 /// CPU time. No other transaction or script runs meanwhile, and a drain waits slightly longer than this.
 pub(crate) const CPU_TIME_MAX: Duration = Duration::from_millis(500);
-/// The sources of a BITOP times the length of the longest. It cannot be interrupted, and this takes about a third of [`CPU_TIME_MAX`].
+/// The sources of a BITOP times the length of the longest. It cannot be interrupted, but must fit a month of bitmaps of 16 MiB.
 pub(crate) const BITOP_BYTES_MAX: usize = 512 << 20;
 /// Bytes of a reply with several values.
 pub(crate) const REPLY_BYTES_MAX: usize = TXN_ANSWER_BYTES;

@@ -163,6 +163,19 @@ fn a_command_that_is_missing_names_the_reason_or_the_remedy() {
     assert!(client.redis(&format!("DEL{keys}")).contains("it may use 4000"));
 }
 
+#[test]
+fn bit_commands_refuse_more_than_a_value_holds_and_too_many_long_sources() {
+    let server = server();
+    let mut client = server.connect();
+    for line in ["SETBIT k 4294967295 1", "SETBIT k 134217728 0", "BITFIELD k SET u8 0 1 INCRBY i64 #67108863 1"] {
+        assert!(client.redis(line).starts_with("-ERR string exceeds maximum allowed size"), "{line}");
+        assert_eq!(client.redis("EXISTS k"), r":0\r\n", "after {line}");
+    }
+    assert_eq!(client.redis("SETBIT k 8388607 1"), r":0\r\n");
+    assert!(client.redis(&format!("BITOP OR to{}", " k".repeat(513))).contains("not 513 keys of up to 1048576"));
+    assert!(client.redis("BITOP OR \"\" k").starts_with("-ERR a key has 0 bytes"));
+}
+
 /// Libraries read a reply only after they have sent the whole command.
 #[test]
 fn a_value_over_the_limit_is_read_to_its_end_and_refused_with_the_limit() {
