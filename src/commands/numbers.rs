@@ -90,18 +90,23 @@ pub(crate) fn timeout_seconds(text: &[u8]) -> Result<Option<Duration>, Fault> {
 
 /// Formats a double as Redis 7.0 does, which is C's `%.17g`.
 pub(crate) fn double_text(number: f64) -> String {
+    significant_digits(number, 17)
+}
+
+/// Formats a number like C's `%g` with a precision from 1 to 17, except that NaN has no sign.
+pub(super) fn significant_digits(number: f64, precision: usize) -> String {
     if !number.is_finite() {
         return number.to_string().to_lowercase();
     }
-    if number == number.trunc() && number.abs() < 1e17 {
-        return format!("{number:.0}");
+    if number != 0.0 && number == number.trunc() && number.abs() < 10_u64.pow(precision as u32) as f64 {
+        return (number as i64).to_string();
     }
-    let scientific = format!("{number:.16e}");
+    let scientific = format!("{number:.*e}", precision - 1);
     let (digits, exponent) = scientific.split_once('e').expect("the format has an exponent");
     let exponent: i32 = exponent.parse().expect("it is a number");
-    let short = |text: &str| text.trim_end_matches('0').trim_end_matches('.').to_owned();
-    if (-4..17).contains(&exponent) {
-        return short(&format!("{number:.*}", (16 - exponent) as usize));
+    let short = |text: &str| if text.contains('.') { text.trim_end_matches('0').trim_end_matches('.') } else { text }.to_owned();
+    if (-4..precision as i32).contains(&exponent) {
+        return short(&format!("{number:.*}", (precision as i32 - 1 - exponent) as usize));
     }
     format!("{}e{}{:02}", short(digits), if exponent < 0 { '-' } else { '+' }, exponent.abs())
 }

@@ -2,6 +2,7 @@
 
 use crate::commands::errors::error_line;
 use crate::commands::lua::library::reply_table;
+use crate::commands::lua::watchdog::Watchdog;
 use crate::commands::numbers::double_text;
 use crate::service::fault::Fault;
 use crate::service::limits::{REPLY_BYTES_MAX, SCRIPT_DEPTH_MAX, SCRIPT_VALUES_MAX};
@@ -30,29 +31,13 @@ pub(super) fn arguments(values: &[LuaValue]) -> Result<Vec<Vec<u8>>, &'static st
 
 /// Formats a number like C's `%.17g`, except that whole numbers have no exponent.
 fn decimal(number: f64) -> String {
-    if number == number.trunc() && number.abs() < 1e18 { format!("{number:.0}") } else { significant_digits(number, 17) }
-}
-
-/// Formats a number like C's `%g` with this precision, except that NaN has no sign.
-pub(super) fn significant_digits(number: f64, precision: usize) -> String {
-    if !number.is_finite() {
-        return if number.is_nan() { "nan".to_owned() } else { format!("{}inf", if number < 0.0 { "-" } else { "" }) };
-    }
-    if number != 0.0 && number == number.trunc() && number.abs() < 10_u64.pow(precision as u32) as f64 {
-        return (number as i64).to_string();
-    }
-    let scientific = format!("{number:.*e}", precision - 1);
-    let (digits, exponent) = scientific.split_once('e').expect("the format has an exponent");
-    let exponent: i32 = exponent.parse().expect("it is a number");
-    let short = |text: &str| if text.contains('.') { text.trim_end_matches('0').trim_end_matches('.') } else { text }.to_owned();
-    if (-4..precision as i32).contains(&exponent) {
-        return short(&format!("{number:.*}", (precision as i32 - 1 - exponent) as usize));
-    }
-    format!("{}e{}{:02}", short(digits), if exponent < 0 { '-' } else { '+' }, exponent.abs())
+    if number == number.trunc() && number.abs() < 1e18 { format!("{number:.0}") } else { double_text(number) }
 }
 
 /// Converts the reply of a command to a Lua value.
-pub(super) fn to_lua(lua: &Lua, reply: Reply<'_>, resp3: bool) -> mlua::Result<LuaValue> {
+pub(super) fn to_lua(lua: &Lua, watchdog: &Watchdog, reply: Reply<'_>, resp3: bool) -> mlua::Result<LuaValue> {
+    // Lua hashes only some bytes of a long string, so creating many similar ones can take quadratic time.
+    watchdog.check(lua)?;
     match reply {
         Reply::Nil | Reply::NilArray | Reply::Silent => Ok(if resp3 { LuaValue::Nil } else { LuaValue::Boolean(false) }),
         Reply::Bool(truth) => Ok(LuaValue::Boolean(truth)),
@@ -63,33 +48,38 @@ pub(super) fn to_lua(lua: &Lua, reply: Reply<'_>, resp3: bool) -> mlua::Result<L
         Reply::LuaNumber(number) => Ok(LuaValue::Number(number)),
         Reply::Double(number) if resp3 => Ok(LuaValue::Table(lua.create_table_from([("double", number)])?)),
         Reply::Double(number) => Ok(LuaValue::String(lua.create_string(double_text(number))?)),
-        Reply::Set(items) if resp3 => keyed_table(lua, "set", items.into_iter().map(|item| (item, Reply::Bool(true)))),
-        Reply::Map(pairs) | Reply::Keyed(pairs) if resp3 => keyed_table(lua, "map", pairs.into_iter()),
+        Reply::Set(items) if resp3 => keyed_table(lua, watchdog, "set", items.into_iter().map(|item| (item, Reply::Bool(true)))),
+        Reply::Map(pairs) | Reply::Keyed(pairs) if resp3 => keyed_table(lua, watchdog, "map", pairs.into_iter()),
         Reply::Bytes(bytes) => Ok(LuaValue::String(lua.create_string(bytes)?)),
         Reply::Encoded(bytes) => Ok(LuaValue::String(lua.create_string(bytes)?)),
         Reply::Verbatim(text) => Ok(LuaValue::String(lua.create_string(text)?)),
         Reply::Array(items) | Reply::Set(items) | Reply::Push(items) | Reply::Tagged(_, items) => {
             let list = lua.create_table_with_capacity(items.len(), 0)?;
             for (number, item) in (1..).zip(items) {
-                list.raw_set(number, to_lua(lua, item, resp3)?)?;
+                list.raw_set(number, to_lua(lua, watchdog, item, resp3)?)?;
             }
             Ok(LuaValue::Table(list))
         }
         Reply::Map(pairs) | Reply::Pairs(pairs) if !resp3 => {
-            to_lua(lua, Reply::Array(pairs.into_iter().flat_map(|(name, value)| [name, value]).collect()), resp3)
+            to_lua(lua, watchdog, Reply::Array(pairs.into_iter().flat_map(|(name, value)| [name, value]).collect()), resp3)
         }
         Reply::Map(pairs) | Reply::Pairs(pairs) | Reply::Keyed(pairs) => {
-            to_lua(lua, Reply::Array(pairs.into_iter().map(|(name, value)| Reply::Array(vec![name, value])).collect()), resp3)
+            to_lua(lua, watchdog, Reply::Array(pairs.into_iter().map(|(name, value)| Reply::Array(vec![name, value])).collect()), resp3)
         }
         Reply::Stored(stored) => unreachable!("a script gets detached replies, not {stored:?}"),
     }
 }
 
 /// Converts a RESP3 map or set to a table whose only field, `kind`, holds the pairs.
-fn keyed_table<'a>(lua: &Lua, kind: &str, pairs: impl Iterator<Item = (Reply<'a>, Reply<'a>)>) -> mlua::Result<LuaValue> {
+fn keyed_table<'a>(
+    lua: &Lua,
+    watchdog: &Watchdog,
+    kind: &str,
+    pairs: impl Iterator<Item = (Reply<'a>, Reply<'a>)>,
+) -> mlua::Result<LuaValue> {
     let table = lua.create_table()?;
     for (name, value) in pairs {
-        table.raw_set(to_lua(lua, name, true)?, to_lua(lua, value, true)?)?;
+        table.raw_set(to_lua(lua, watchdog, name, true)?, to_lua(lua, watchdog, value, true)?)?;
     }
     Ok(LuaValue::Table(lua.create_table_from([(kind, table)])?))
 }

@@ -204,9 +204,10 @@ impl LuaEngine {
             // Not a wrapper in Lua: a tail call to one would take the script's line off the stack.
             let raising = scope.create_function(|lua, args: Variadic<LuaValue>| match run_command(lua, &args)? {
                 Reply::Error(fault) => Err(reply_error(error_line(&fault))),
-                value => to_lua(lua, value, resp3.get()),
+                value => to_lua(lua, &self.watchdog, value, resp3.get()),
             })?;
-            let protected = scope.create_function(|lua, args: Variadic<LuaValue>| to_lua(lua, run_command(lua, &args)?, resp3.get()))?;
+            let protected = scope
+                .create_function(|lua, args: Variadic<LuaValue>| to_lua(lua, &self.watchdog, run_command(lua, &args)?, resp3.get()))?;
             let setresp = scope.create_function(|lua, args: Variadic<LuaValue>| {
                 library::resp_version(lua, &args).map(|version| resp3.set(version == 3))
             })?;

@@ -79,6 +79,17 @@ fn an_exponential_table_is_stopped() {
 }
 
 #[test]
+fn a_reply_of_strings_with_equal_hashes_is_stopped() {
+    // Of 40 bytes, Lua hashes every second, from the last one on. These differ only in the others.
+    let member = |number: u32| Reply::bytes((0..20).flat_map(|bit| [b'0' + (number >> bit & 1) as u8, b'x']).collect::<Vec<_>>());
+    let mut reply = Some(Reply::Array((0..400_000).map(member).collect()));
+    let command = &mut |_: &[Vec<u8>]| Ok(reply.take().expect("one call"));
+    let call = Invocation { keys: &[], arguments: &[], limit: Duration::from_millis(20), command };
+    let stopped = run(&Script::new(b"return #redis.call('lrange')"), call);
+    assert!(matches!(&stopped, Err(Stop::Abort(fault)) if fault.text.contains("script stopped")), "{stopped:?}");
+}
+
+#[test]
 fn a_result_beyond_the_memory_limit_is_not_built() {
     let calls = [
         "s:rep(2^31)",

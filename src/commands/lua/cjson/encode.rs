@@ -1,9 +1,9 @@
 //! `cjson.encode`.
 
 use crate::commands::lua::cjson::settings::{Settings, Switch};
-use crate::commands::lua::convert::significant_digits;
 use crate::commands::lua::frame::{Frame, as_index, as_number, type_name};
 use crate::commands::lua::watchdog::Buffer;
+use crate::commands::numbers::significant_digits;
 use crate::service::limits::SCRIPT_NESTING_MAX;
 use mlua::{Error, Function, LuaString, Result, Table, Value};
 
