@@ -16,7 +16,7 @@ RELEASED := 5d66a8e
 
 .DEFAULT_GOAL := help
 .PHONY: help cargo build test check proof bless sim cluster kill-leader demo chaos faults bench bench-peers bench-redis growth
-.PHONY: failover model bugbank fuzz fulldisk redis-tests install uninstall deb clean
+.PHONY: failover model bugbank fuzz fulldisk redis-tests redis-differential install uninstall deb clean
 .PHONY: doc package upgrade-test bench-build bench-pairs bench-coordination btrfs-test alerts-test lua-test manual-test
 
 help:
@@ -49,6 +49,7 @@ help:
 	@echo 'make model        visit every state of the Raft core within the large bounds, up to STATES=$(STATES) of each set'
 	@echo 'make fuzz         fuzz TARGET=$(TARGET) for SECONDS=$(or $(SECONDS),60), guided by coverage; TARGET=all takes one after another'
 	@echo 'make redis-tests  run the tests of the Redis library redis-py against a node; downloads them with pip'
+	@echo 'make redis-differential  compare a cluster with redis-server 7.0: ROUNDS=30 times COMMANDS=20000 random commands, from SEED'
 	@echo 'make manual-test  run all examples of the README and of getting started; needs redis-cli, and downloads redis-py with pip'
 	@echo 'make fulldisk     fill the disks of three nodes, on small file systems of their own: as root, or where user namespaces are allowed'
 	@echo 'make lua-test     compare the recorded Lua replies with redis-server 7.0.15; ARGS=--write records them again'
@@ -203,6 +204,10 @@ btrfs-test: build
 
 redis-tests: build
 	@tests/redis-py.sh $(abspath $(BIN))/apexkv $(abspath $(BIN)/..)/redis-py $(ARGS)
+
+redis-differential: cargo
+	APEXKV_SEED=$(SEED) APEXKV_ROUNDS=$(or $(ROUNDS),30) APEXKV_COMMANDS=$(or $(COMMANDS),20000) \
+	$(CARGO) test --workspace --test cluster differential:: -- --nocapture
 
 manual-test: build
 	python3 -m venv $(BUILD)/manual && $(BUILD)/manual/bin/pip install --quiet --disable-pip-version-check redis

@@ -65,8 +65,8 @@ fn sort(txn: &mut Txn<'_>, args: &Args<'_>, may_store: bool) -> CommandResult<'s
     let (key, mut options) = (&args[1], Options::parse(args, may_store)?);
     let value_type = txn.type_of(key)?;
     if value_type == Some(ValueType::Set) && options.keeps_order {
-        // A set has no order to keep or to reverse. Redis gives it one where the result may be stored.
-        if options.destination.is_some() || txn.is_nested {
+        // A set has no order to keep or to reverse. Redis gives it one for STORE and in scripts.
+        if options.destination.is_some() || txn.is_in_script {
             (options.keeps_order, options.is_alphabetic) = (false, true);
         } else {
             options.from = End::First;

@@ -8,10 +8,12 @@
 //! | `members` | bootstrap, membership changes, and impostors |
 //! | `disks` | corrupt and full disks, snapshots, backups |
 //! | `clients` | large values, many connections, users, hostile clients |
+//! | `differential` | the same commands against a real Redis |
 //! | `operators` | settings, signals, tools, health and metrics |
 //! | `releases` | compatibility with the interface of 0.1.0 |
 
 mod clients;
+mod differential;
 mod disks;
 mod harness;
 mod leaders;

@@ -63,3 +63,6 @@ impl Position {
         None
     }
 }
+
+#[cfg(test)]
+mod tests;

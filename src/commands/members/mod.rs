@@ -60,6 +60,10 @@ pub(super) fn is_long(name: &[u8]) -> bool {
     name.len() >= SHORTENED_BYTES
 }
 
+fn member_value(name: &[u8], payload: &[u8]) -> Vec<u8> {
+    if is_long(name) { [&(name.len() as u32).to_le_bytes(), name, payload].concat() } else { payload.to_vec() }
+}
+
 /// The element of a member.
 #[derive(Clone, Debug)]
 pub(super) struct Member(pub(super) Element);
@@ -158,8 +162,7 @@ impl<'a> Members<'a> {
 
     /// Adds the member `name`, whose key is `key`, or replaces its payload. Returns whether it is new.
     pub(super) fn put(&self, txn: &mut Txn<'_>, key: &MemberKey, name: &[u8], payload: &[u8]) -> Result<bool, Stop> {
-        let value = if is_long(name) { [&(name.len() as u32).to_le_bytes(), name, payload].concat() } else { payload.to_vec() };
-        self.collection.put(txn, key.bytes(), value)
+        self.collection.put(txn, key.bytes(), member_value(name, payload))
     }
 
     /// Removes members of a hash or a set, and returns how many existed.
@@ -221,3 +224,6 @@ pub(super) fn smallest_first<'a, T>(txn: &mut Txn<'_>, items: Vec<T>, members: i
     sized.sort_by_key(|(len, _)| *len);
     Ok(sized.into_iter().map(|(_, item)| item).collect())
 }
+
+#[cfg(test)]
+mod tests;

@@ -32,3 +32,22 @@ fn only_canonical_integers_are_parsed() {
         assert_eq!(parse_integer(wrong.as_bytes()), None, "{wrong:?}");
     }
 }
+
+#[test]
+fn scores_are_parsed_like_strtod_but_must_be_in_range() {
+    for (text, number) in
+        [("+1.", 1.0), ("-.5e1", -5.0), ("0e999", 0.0), ("5e-324", 5e-324), ("-INF", f64::NEG_INFINITY), ("0x1p-1074", 5e-324)]
+    {
+        assert_eq!(parse_double(text.as_bytes()), Some(number), "{text}");
+    }
+    for wrong in ["", " 1", "1 ", "nan", "+-1", "1e", "0x", "0x.", "0x1p", "0x-1", "1e400", "1e-400", "0x1p2147483647", "0x1p-2147483648"] {
+        assert_eq!(parse_double(wrong.as_bytes()), None, "{wrong:?}");
+    }
+}
+
+#[test]
+fn a_timeout_is_rounded_up_and_zero_is_for_ever() {
+    let milliseconds = |text: &str| timeout_seconds(text.as_bytes()).map(|timeout| timeout.map(|timeout| timeout.as_millis()));
+    assert_eq!(["0", "-0.0001", "0.0001", "1.5"].map(milliseconds), [None, None, Some(1), Some(1_500)].map(Ok));
+    assert_eq!(["-1", "inf", "1e16"].map(milliseconds), [(); 3].map(|()| Err("timeout is negative".into())));
+}

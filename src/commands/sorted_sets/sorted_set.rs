@@ -199,3 +199,6 @@ impl Ranked<'_> {
         Ok(end.order(members))
     }
 }
+
+#[cfg(test)]
+mod tests;

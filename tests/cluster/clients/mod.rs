@@ -14,6 +14,7 @@
 //! | `databases` | SELECT at every node, in MULTI, with WATCH, and across leader changes |
 //! | `leases`, `sessions` | LEASE and SESSION, frame by frame |
 //! | `coordination` | the client library: exactly-once writes, watches and locks across failovers |
+//! | `families` | hashes, lists, sets and sorted sets: scan cursors, limits, commands that change nothing |
 //! | `expiry` | expired keys, while many keys expire |
 //! | `watches` | WATCH in raw frames: failovers, permissions, limits, clients that never read, full disks |
 //! | `bulk` | backpressure, and the limits of one Redis command |
@@ -25,6 +26,7 @@ mod collections;
 mod coordination;
 mod databases;
 mod expiry;
+mod families;
 mod forwarding;
 mod hostile;
 mod leases;

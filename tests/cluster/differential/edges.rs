@@ -1,0 +1,101 @@
+//! Chosen cases that random ones rarely reach, or whose replies Redis gives by habit rather than by contract.
+
+use crate::differential::case::{Case, IntoArgs, args};
+use crate::differential::contents;
+use crate::differential::pair::{Mode, Pair};
+use crate::differential::reference::Reference;
+use crate::differential::resp::Args;
+use crate::harness::Cluster;
+
+/// Commands, separated by semicolons or lines. `''` is an empty argument, and `_` a space.
+const COMMANDS: &str = "
+    set str x; hset h z 1 b 2 f x; rpush l a b c; sadd s 30 -1 2; sadd t a b; zadd z 3 c 1 a 2 b
+    hset h b 3 a 4; hdel h z; hset h z 5; hgetall h; hkeys h; hvals h; hscan h 0; hrandfield h 9; smembers s; sscan s 0; zscan z 0
+    sunion s n; sinter s s; sdiff s t; sort s by nosort desc; spop s 0; spop n 1
+    hincrby h f 1; hincrby str a x; hincrby h a 9223372036854775807; hincrby h min -9223372036854775808; hincrby h min -1
+    hincrbyfloat h f 1; hincrbyfloat str f inf; hincrbyfloat n f inf; hincrbyfloat h new 10.5; hincrbyfloat h new 0.1; exists n
+    hrandfield h -9223372036854775808; hrandfield h -9223372036854775807 withvalues; hrandfield h x x; hrandfield str 0
+    srandmember s -9223372036854775808; srandmember s x 2; zrandmember z 4611686018427387904 withscores
+    hscan n 0 foo; hscan str x; hscan h 0 type x; hscan h 0 count 0; hscan h 5; hscan h -1; hscan h ''; hscan h +0; hscan h _0
+    hscan h 18446744073709551616; hscan h 0 match ''
+    lpop l 1 2; lpop n 0; lpop l 0; lindex n x; lset n x v; lindex l -9223372036854775808
+    lrange l -9223372036854775808 9223372036854775807; lrem l -9223372036854775808 x; lmpop 9223372036854775807 l left
+    lpos l a rank 9223372036854775807 count 9223372036854775807; lpos l a rank -9223372036854775807; lmpop 1 l left count 1 count 1
+    lmove n str left left; lmove l str left left; smove n str a; smove s str absent; smove s s 2; sinter n str; sinterstore d n str
+    rpush one a; expireat one 4000000000; rpoplpush one one; expiretime one; sadd only a; expireat only 4000000000; smove only only a
+    expiretime only; sunionstore only only; expiretime only; zadd zone 1 a; expireat zone 4000000000; zincrby zone 1 a; expiretime zone
+    blpop str x; blpop l 1e300; blpop l inf; blpop l nan; blpop l ''; blpop str -0.0001; blpop str 1e400; blpop str 0x10
+    blmove str l x left x; blmpop x 0 l left; blmpop x 1 l left; bzmpop x 1 z foo; bzpopmin str x; brpoplpush str l x
+    zadd z nx xx; zadd z 1e400 a; zadd z 1e-400 a; zadd z _1 q; zadd z 1_ q; zadd z '' q; zadd z 0x q; zadd z 1e q; zadd z +-1 q
+    zadd f 1e-310 a 0x10 b -0X.8P-1 c .5 d 5. e 0e999 f 1E17 g 0.1 h 1e-5 i 123456789012345678 j -INF k; zrange f 0 -1 withscores
+    zincrby f inf k; zincrby f nx q; zadd f xx incr 1 no; zadd n xx 1 a; exists n
+    zcount z '' 5; zcount z ( 5; zcount z _1 5; zcount z 1_ 5; zcount z _ 5; zcount z 1e-400 1e400; zcount z (inf (-inf; zcount str x 1
+    zlexcount z +a -; zlexcount z '' +; zlexcount z [ +; zrangebylex z (a [c; zrevrangebylex z (c -; zrange z 0 1 limit 1 -1
+    zrange z 0 1 byscore bylex; zrevrange z 0 1 byscore; zrangebyscore z 0 5 limit 9223372036854775807 9223372036854775807
+    zunion 0 z; zunionstore d 0 z; zintercard 0 z; zdiff -1 z; zunion 1 str foo; zunion 2 z s weights 0 inf withscores
+    zinter 2 f f weights 0 0 aggregate min withscores; zunion 2 f f weights 1 -1 withscores; zrangestore str n 0 1; exists str
+    rpush nums 10 _2 '' 1e1 -inf 0x2; sort nums; sort nums desc limit -1 4; sort l; sort_ro l store d; sort l limit 9 1; sort n store d
+    sort l by nosort desc limit 1 5; sort z by nosort desc; sort t by nosort desc store d; lrange d 0 -1";
+
+fn both(test: impl FnOnce(&mut dyn FnMut(i64) -> Pair)) {
+    let cluster = Cluster::for_redis(1, &[]);
+    let reference = Reference::start(&cluster);
+    test(&mut |version| Pair::connect(&cluster.nodes[0], &reference, version));
+    contents::compare(&cluster.nodes[0], &reference);
+}
+
+fn cases(commands: &str) -> Vec<Case> {
+    let arg = |word: &str| word.replace("''", "").replace('_', " ").into_bytes();
+    let case = |command: &str| {
+        let mut words = command.split_whitespace();
+        Some(Case::new([words.next()?.into()].into_iter().chain(words.map(arg)).collect()))
+    };
+    commands.split([';', '\n']).filter_map(case).collect()
+}
+
+#[test]
+fn edge_cases_get_the_replies_of_redis() {
+    both(|connect| {
+        for (version, mode) in [(2, Mode::Alone), (3, Mode::Pipeline), (3, Mode::Multi)] {
+            let mut pair = connect(version);
+            pair.compare(Mode::Alone, &cases("flushall"));
+            pair.compare(mode, &cases(COMMANDS));
+        }
+    });
+}
+
+fn numbered(count: usize, args: impl Fn(usize) -> String) -> Args {
+    (0..count).flat_map(|number| args(number).into_args()).collect()
+}
+
+#[test]
+fn removing_most_of_a_large_collection_keeps_the_rest_and_the_ttl() {
+    let (items, members) =
+        (numbered(5_000, |number| format!("{}", number % 20 / 19)), numbered(2_500, |number| format!("{number} m{number}")));
+    both(|connect| {
+        let mut pair = connect(2);
+        pair.compare(Mode::Pipeline, &[Case::new(args!["RPUSH list", items]), Case::new(args!["ZADD zset", members])]);
+        let removals = "expire list 1000000; expire zset 1000000; copy list trimmed; copy list popped; copy zset lowest; copy zset emptied
+            lrem list 0 0; ltrim trimmed 4700 -9; rpop popped 4990; zremrangebyscore zset (5 2300; zpopmax lowest 2490; zpopmin emptied 9999";
+        pair.compare(Mode::Pipeline, &cases(removals));
+    });
+}
+
+#[test]
+fn insertions_that_exhaust_the_positions_of_a_list_keep_its_order_and_ttl() {
+    // Each item goes between the two before it, which is the quickest way to make positions long.
+    let insert = |number: i64| Case::new(args!["LINSERT list", if number % 2 == 0 { "BEFORE" } else { "AFTER" }, number - 1, number]);
+    both(|connect| {
+        let mut pair = connect(2);
+        pair.compare(Mode::Pipeline, &cases("rpush list first 0 1 last; expire list 1000000"));
+        for hundred in (2..1_700).map(insert).collect::<Vec<_>>().chunks(100) {
+            pair.compare(Mode::Multi, hundred);
+        }
+    });
+}
+
+#[test]
+fn a_large_set_of_few_integers_is_sorted() {
+    let add = Case::new(args!["SADD set", numbered(512, |number| format!("{}", number as i64 * 7_919 % 1_000 - 500))]);
+    both(|connect| connect(3).compare(Mode::Pipeline, &[vec![add], cases("smembers set; sinter set set; spop set 512")].concat()));
+}
