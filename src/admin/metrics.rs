@@ -10,6 +10,7 @@ use crate::runtime::log_output;
 use crate::watch::node::Watches;
 use rustix::process::{Resource, getrlimit};
 use rustix::time::{ClockId, clock_gettime};
+use std::sync::atomic::Ordering;
 use std::time::SystemTime;
 
 pub(super) fn render(status: &StatusView, board: &StatsBoard) -> String {
@@ -24,6 +25,8 @@ pub(super) fn render(status: &StatusView, board: &StatsBoard) -> String {
         add_cluster(&mut text, &position, member, board);
     }
     status.watches.get().into_iter().for_each(|watches| add_watches(&mut text, watches));
+    let blocked = status.shared.get().map_or(0, |shared| shared.blocked_clients.load(Ordering::Relaxed));
+    text.gauge("blocked_clients", "Clients that wait in a blocking command, like BLPOP.", blocked as f64);
     let (version, revision) = (env!("CARGO_PKG_VERSION"), option_env!("APEXKV_REVISION").unwrap_or("unknown"));
     let build = format!("build_info{{version=\"{version}\",revision=\"{}\"}}", label(revision));
     text.gauge(&build, "Version and revision of this node.", 1.0);
@@ -70,6 +73,7 @@ fn add_cluster(text: &mut MetricsText, position: &Position, member: &ClusterHand
     text.gauge("index_bytes", "Memory used by the key index.", member.store.index_bytes() as f64);
     text.gauge("leases", "Number of leases.", member.store.leases() as f64);
     text.gauge("sessions", "Number of sessions for exactly-once writes.", member.store.sessions() as f64);
+    text.gauge("pop_receipts", "Popped items that are kept until their delivery is acknowledged.", member.store.receipts() as f64);
     let orphaned = member.store.orphaned_elements();
     text.gauge("orphaned_elements", "Elements of deleted collections that are still to be removed.", orphaned as f64);
     let history = member.store.history();

@@ -2,6 +2,7 @@
 
 use crate::commands::errors::SYNTAX;
 use crate::commands::numbers::{database, integer};
+use crate::commands::receipts;
 use crate::commands::strings::{distinct, one_or_zero};
 use crate::keyspace::args::Args;
 use crate::keyspace::cpu_budget::CpuBudget;
@@ -173,6 +174,14 @@ fn flush(txn: &mut Txn<'_>, args: &Args<'_>, databases: Range<u8>) -> CommandRes
     let mut bytes = 0;
     for database in databases {
         let (txn, mut after, mut has_more) = (&mut txn.in_database(database), Box::default(), true);
+        // Receipts go first, or an item could return to a list that was already removed.
+        for key in receipts::keys(txn)? {
+            bytes += Operation::End { key: &key, version: 0 }.bytes();
+            if bytes > FLUSH_BYTES && !txn.is_nested {
+                return txn.run_again().map(|()| Reply::OK);
+            }
+            receipts::cancel(txn, &key)?;
+        }
         while has_more {
             let (names, more) = txn.names(&[], &after, FLUSH_KEYS)?;
             for key in names {

@@ -20,6 +20,7 @@
 
 mod arguments;
 mod bits;
+pub(crate) mod blocking;
 pub(crate) mod connection;
 pub(crate) mod errors;
 mod expiry;
@@ -31,6 +32,7 @@ pub(crate) mod lua;
 mod members;
 pub(crate) mod numbers;
 mod pubsub;
+pub(crate) mod receipts;
 pub(crate) mod scripting;
 mod sets;
 pub(crate) mod settings;

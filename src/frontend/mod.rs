@@ -62,6 +62,7 @@ pub(crate) struct FrontendConfig {
 pub(crate) struct Frontend {
     port: Arc<Port>,
     acceptor: Option<Acceptor>,
+    sweeper: Option<protocols::Sweeper>,
     threads: Vec<JoinHandle<()>>,
 }
 
@@ -76,7 +77,7 @@ impl Frontend {
             Arc::new(NodeContext { shared: Arc::new(shared), outlet: Arc::clone(&outlet), users, tls, attached, backups, is_stopping });
         let (host, descriptors) = (Arc::new(Host { node, forwarder, watches }), system::client_files().max(limits.connections_max));
         let port = Arc::new(Port { host, protocols, members, descriptors, connections: Connections::new() });
-        let mut frontend = Frontend { port: Arc::clone(&port), acceptor: None, threads: Vec::new() };
+        let mut frontend = Frontend { port: Arc::clone(&port), acceptor: None, sweeper: None, threads: Vec::new() };
         let stall_time = limits.stall_time;
         frontend.threads.push(spawn("client-flusher", move || outlet.flusher.run(stall_time, || outlet.memory.output.is_exhausted()))?);
         let (overflow, arrivals) = crossbeam_channel::bounded(overflow::HANDLED_MAX);
@@ -119,6 +120,12 @@ impl Frontend {
         Notifier::start(watches)
     }
 
+    /// Starts to redeliver popped items whose replies were lost.
+    pub(crate) fn redeliver(&mut self, values: &Values) -> Result<()> {
+        self.sweeper = Some(protocols::Sweeper::start(Arc::clone(self.node()), Arc::clone(&values.store))?);
+        Ok(())
+    }
+
     /// Closes the listeners, lets open requests be answered for a short while, closes all connections and waits for their threads. Calling
     /// it again does nothing.
     pub(crate) fn stop(&mut self) {
@@ -136,6 +143,7 @@ impl Frontend {
             }
         }
         host.forwarder.get().filter(|_| !self.threads.is_empty()).into_iter().for_each(|forwarder| forwarder.flush(timeout));
+        self.sweeper = None;
         node.outlet.flusher.stop();
         // Ignore errors: the executor has stopped already.
         let _ = node.attached.get().map(|attached| attached.executor.send(Message::Stop));

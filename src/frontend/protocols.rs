@@ -8,6 +8,8 @@ use crate::protocols::resp::{self, Resp};
 use crate::service::cluster::SentinelPort;
 use crate::service::session::ClientSession;
 
+pub(super) use resp::Sweeper;
+
 /// Only Redis clients are forwarded.
 pub(super) const DECODE_FORWARDED: DecodeBatch = resp::decode_forwarded;
 /// The maximum number of bytes that [`refusal`] needs.

@@ -54,6 +54,11 @@ impl<'a> Args<'a> {
         self.spans[at.min(self.len())..].iter().map(|span| self.slice(span))
     }
 
+    /// Returns the arguments without the first `count`, for a command that wraps another. They keep the wire bytes of the whole request.
+    pub(crate) fn skip(&self, count: usize) -> Args<'_> {
+        Args { database: self.database, ..Args::new(self.wire(), self.spans.iter().skip(count).cloned().collect()) }
+    }
+
     /// Whether argument `at` equals `option`, ignoring case.
     pub(crate) fn is(&self, at: usize, option: &str) -> bool {
         self.get(at).is_some_and(|arg| arg.eq_ignore_ascii_case(option.as_bytes()))

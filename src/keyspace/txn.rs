@@ -15,7 +15,7 @@ use crate::service::reply::{PENDING_VERSION, Reply, StoredValue, WriteReply};
 use crate::service::session::{CollectionIds, SharedState};
 use crate::service::values::Values;
 use crate::storage::files::record::{Change, MAX_BODY, MAX_KEY, Operation};
-use crate::storage::files::reserved::{database_key, is_reserved, lease_in, lease_key, session_key};
+use crate::storage::files::reserved::{RECEIPTS, database_key, is_reserved, lease_in, lease_key, session_key};
 use crate::storage::files::value_type::ValueType;
 use apexkv_client::user::Need;
 use std::borrow::Cow;
@@ -326,7 +326,8 @@ impl<'t> Txn<'t> {
 
     pub(super) fn put_value(&mut self, key: &[u8], value: NewValue) -> Result<(), Stop> {
         self.require_write(key)?;
-        if !value.kind.is_head() {
+        // A receipt has an item of any allowed size, and its key.
+        if !value.kind.is_head() && !key.starts_with(RECEIPTS) {
             self.check_value(key, &value.bytes)?;
         }
         self.view.put(&self.stored_key(key)?, Some(value))
@@ -412,7 +413,7 @@ impl<'t> Txn<'t> {
     pub(crate) fn names(&mut self, prefix: &[u8], after: &[u8], limit: usize) -> Result<Names, Stop> {
         self.require(Need::ReadAll(prefix))?;
         if self.database == 0 {
-            return if is_reserved(prefix) { Ok(Names::default()) } else { self.view.names(prefix, after, limit) };
+            return if is_reserved(prefix) && !self.is_system { Ok(Names::default()) } else { self.view.names(prefix, after, limit) };
         }
         let (stored_prefix, after) = (self.stored_key(prefix)?, self.stored_key(after)?);
         let (keys, more) = self.view.names(&stored_prefix, &after, limit)?;

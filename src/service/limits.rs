@@ -83,6 +83,8 @@ pub(crate) const CURSORS_BYTES_MAX: usize = 16 << 20;
 pub(crate) const WATCHES_PER_CONNECTION_MAX: usize = 1_000;
 /// Each gets a message every 5 s, even if nothing changes.
 pub(crate) const WATCHES_MAX: usize = 100_000;
+/// Keys for which one blocking command waits. Each change of one of them makes it look at all, on its client's thread.
+pub(crate) const AWAITED_KEYS_MAX: usize = 4_000;
 
 // Scripts.
 

@@ -12,6 +12,7 @@
 //! | `node` | what the watches of a node share: the notifier's step, freshness, limits and memory |
 //! | `cursor` | one watch: from its position to its next message |
 //! | `stream` | the watches of one connection, which take turns |
+//! | `waiters` | the queues of clients in blocking commands |
 //! | `notifier` | the notifier's thread |
 
 mod cursor;
@@ -20,6 +21,7 @@ pub(crate) mod node;
 pub(crate) mod notifier;
 pub(crate) mod registry;
 pub(crate) mod stream;
+pub(crate) mod waiters;
 
 #[cfg(test)]
 mod tests;

@@ -8,6 +8,7 @@ use crate::service::memory::{Reservation, Share};
 use crate::service::values::Values;
 use crate::storage::index::history_range::KeyRange;
 use crate::watch::registry::{Backlog, Mailbox, Registry, SlotId, Watcher};
+use crate::watch::waiters::WaitQueues;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -70,14 +71,15 @@ pub(crate) struct Watches {
     fresh_before: AtomicU64,
     /// The last change of a user that the connections were woken for.
     users: AtomicU64,
+    pub(super) wait_queues: WaitQueues,
 }
 
 impl Watches {
     /// `memory` holds the watches and their messages. The host charges it with those that are unsent.
     pub(crate) fn new(values: Values, cluster: u128, memory: Share, limits: WatchLimits) -> Watches {
         let registered = Mutex::new(Registered { registry: Registry::default(), memory: memory.reservation() });
-        let (metrics, count, position, watchers, fresh_before, users) = Default::default();
-        Watches { values, cluster, memory, limits, metrics, registered, count, position, watchers, fresh_before, users }
+        let (metrics, count, position, watchers, fresh_before, users, wait_queues) = Default::default();
+        Watches { values, cluster, memory, limits, metrics, registered, count, position, watchers, fresh_before, users, wait_queues }
     }
 
     /// The number of watches.
@@ -85,7 +87,7 @@ impl Watches {
         self.count.load(SeqCst)
     }
 
-    /// The number of connections that have, or had, watches.
+    /// The number of connections that have, or had, watches or a blocking command.
     pub(crate) fn connections(&self) -> usize {
         self.watchers.lock().len()
     }
@@ -105,6 +107,7 @@ impl Watches {
         self.position.store(registered.registry.position, SeqCst);
         drop(registered);
         progress.to_wake.iter().for_each(|watcher| watcher.wake());
+        self.wait_queues.notify(self);
         progress.has_marked
     }
 
@@ -119,7 +122,7 @@ impl Watches {
     }
 
     /// Whether the node's state has everything that was committed at `time`.
-    pub(super) fn is_fresh_at(&self, time: u64) -> bool {
+    pub(crate) fn is_fresh_at(&self, time: u64) -> bool {
         self.fresh_before.load(SeqCst) > time
     }
 

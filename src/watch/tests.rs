@@ -9,6 +9,7 @@ use crate::storage::Options;
 use crate::storage::disk::simulated::SimulatedDisk;
 use crate::storage::files::record::{self, Operation};
 use crate::storage::files::reserved::user_key;
+use crate::storage::files::value_type::ValueType;
 use crate::storage::index::history_range::KeyRange;
 use crate::storage::log::jobs::{Completion, Job};
 use crate::storage::recovery::OpenedStorage;
@@ -18,6 +19,7 @@ use crate::watch::message::{Body, Failure, Item, Message, Value, WatchRequest};
 use crate::watch::node::{WatchLimits, Watches};
 use crate::watch::registry::Watcher;
 use crate::watch::stream::WatchStream;
+use crate::watch::waiters::{Ticket, Waiter};
 use parking_lot::Mutex;
 use rand::{Rng, RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -416,4 +418,39 @@ fn exhausted_memory_evicts_the_client_that_is_blocked_longest_and_loses_no_event
     node.watches.supervise(NOW + 1_000);
     assert_eq!(are_blocked(), [true, false]);
     assert_eq!(drain(&mut stream, NOW + 1_000), [(revision, Body::Events(vec![put(b"a", revision, b"1")]))]);
+}
+
+#[test]
+fn a_change_makes_the_first_waiter_of_each_type_due_and_all_waiters_of_a_stream() {
+    use ValueType::{List, SortedSet, Stream};
+    let mut node = Node::new();
+    let types = [List, List, List, SortedSet, Stream, Stream];
+    let waiters = types.map(|_| Waiter::new(Arc::clone(&node.watches), Arc::new(Client::default())));
+    let keys = || [&b"a"[..], b"b", b"a"].into_iter().map(Box::from);
+    let mut tickets: Vec<_> = waiters.iter().zip(types).map(|(waiter, of)| waiter.enqueue(keys(), of).ok()).collect();
+    let due = |tickets: &[Option<Ticket<'_>>]| -> Vec<usize> {
+        (0..tickets.len()).filter(|at| tickets[*at].as_ref().is_some_and(Ticket::take_due)).collect()
+    };
+    assert_eq!(due(&tickets), [0, 3, 4, 5], "they must look for changes from before they came");
+    node.set(b"other", b"");
+    assert_eq!(due(&tickets), []);
+    for key in [b"a", b"b", b"a"] {
+        node.set(key, b"");
+        assert_eq!(due(&tickets), [0, 3, 4, 5]);
+    }
+    (tickets[1], tickets[4]) = (None, None);
+    assert_eq!(due(&tickets), []);
+    tickets[0] = None;
+    assert_eq!(due(&tickets), [2]);
+    drop(tickets);
+    assert_eq!(node.watches.count(), 0);
+}
+
+#[test]
+fn a_waiter_that_exceeds_the_limit_of_watches_leaves_nothing_behind() {
+    let node = Node::with(WatchLimits { per_node: 2, ..WatchLimits::default() });
+    let waiter = Waiter::new(Arc::clone(&node.watches), Arc::new(Client::default()));
+    let refused = waiter.enqueue([b"a", b"b", b"c"].into_iter().map(|key| Box::from(&key[..])), ValueType::List).err();
+    assert!(refused.is_some_and(|fault| fault.text.contains("maximum of 2 watches")));
+    assert_eq!((node.watches.count(), node.watches.connections()), (0, 1));
 }

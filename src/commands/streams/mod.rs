@@ -25,7 +25,7 @@ mod stream;
 use crate::keyspace::command::flags::{BLOCKS, READ, WRITE};
 use crate::keyspace::command::{Command, KeySpec};
 
-pub(crate) use read::{BlockingRead, blocking_read, last_id};
+pub(crate) use read::{blocking_read, last_id};
 
 /// The key follows a subcommand. HELP has none.
 const AFTER_SUBCOMMAND: KeySpec = KeySpec::Custom(|args, visit| args.get(2).into_iter().for_each(visit));

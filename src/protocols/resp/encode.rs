@@ -2,6 +2,7 @@
 
 use crate::commands::errors::error_line;
 use crate::commands::numbers::double_text;
+use crate::replica::outcome::Cause;
 use crate::service::fault::FaultKind;
 use crate::service::format::{ReplyFormat, ReplyWriter};
 use crate::service::reply::Reply;
@@ -10,13 +11,44 @@ use apexkv_client::protocol::Status;
 /// Errors are truncated to this length, because some repeat what the client sent.
 const ERROR_BYTES_MAX: usize = 1 << 10;
 
-/// Returns the format for this protocol version, which becomes its tag.
-pub(super) fn format(version: u64) -> ReplyFormat {
-    ReplyFormat::new(encode, version)
+/// Bits of a format's tag that hide replies: they encode to nothing, and only their status is known. For the attempts of blocking commands.
+pub(super) mod hide {
+    /// Nil, with the status `NotFound`, and a version, with the status `Conflict`.
+    pub(crate) const INTERIM: u64 = 1 << 8;
+    /// Errors that had no effect and pass by themselves, with the status `NotLeader`.
+    pub(crate) const OUTAGE: u64 = 1 << 9;
+    pub(crate) const UNKNOWN: u64 = 1 << 10;
+    pub(crate) const ALL: u64 = 1 << 11;
+}
+
+/// Returns the format with this tag: the protocol version, and any bits of [`hide`].
+pub(super) fn format(tag: u64) -> ReplyFormat {
+    ReplyFormat::new(if tag < hide::INTERIM { encode } else { encode_unless_hidden }, tag)
+}
+
+fn encode_unless_hidden(out: &mut ReplyWriter<'_>, tag: u64, reply: &Reply<'_>) -> Status {
+    let hides = |bit: u64| tag & bit != 0;
+    match reply {
+        _ if hides(hide::ALL) => status(reply),
+        Reply::Nil | Reply::NilArray if hides(hide::INTERIM) => Status::NotFound,
+        Reply::Version(_) if hides(hide::INTERIM) => Status::Conflict,
+        Reply::Error(fault) => match fault.kind {
+            FaultKind::NotLeader | FaultKind::Busy(Cause::Leader | Cause::Load | Cause::Majority) if hides(hide::OUTAGE) => {
+                Status::NotLeader
+            }
+            FaultKind::Unknown if hides(hide::UNKNOWN) => Status::Unknown,
+            _ => encode(out, tag % hide::INTERIM, reply),
+        },
+        _ => encode(out, tag % hide::INTERIM, reply),
+    }
 }
 
 fn encode(out: &mut ReplyWriter<'_>, version: u64, reply: &Reply<'_>) -> Status {
     put(out, version == 3, reply);
+    status(reply)
+}
+
+fn status(reply: &Reply<'_>) -> Status {
     match reply {
         Reply::Nil | Reply::NilArray => Status::NotFound,
         Reply::Error(fault) if fault.lacks_leader() => Status::NotLeader,

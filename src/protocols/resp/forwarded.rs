@@ -8,7 +8,7 @@
 
 use crate::commands::connection::{CHECK_LOGIN, SELECT, WATCH};
 use crate::commands::numbers::database;
-use crate::commands::{self, scripting, settings};
+use crate::commands::{self, blocking, receipts, scripting, settings};
 use crate::dispatch::request::{Action, Request};
 use crate::keyspace::args::Args;
 use crate::keyspace::command::{Call, Command, flags, has_arity};
@@ -23,7 +23,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 /// The commands that only a client's node sends.
-static INTERNAL: &[&Command] = &[&WATCH, &SELECT, &CHECK_LOGIN, &settings::SET];
+static INTERNAL: &[&Command] = &[&WATCH, &SELECT, &CHECK_LOGIN, &settings::SET, &blocking::PROBE, &blocking::POP, &receipts::ACKNOWLEDGE];
 
 /// Returns the script of an EVALSHA, if this node has it and it is not yet in `sent`. Adds it to `sent`.
 pub(super) fn unsent_script<'a>(call: &'a Call<'_>, sent: &mut HashSet<&'a str>) -> Option<&'a Script> {

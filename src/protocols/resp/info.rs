@@ -6,6 +6,7 @@ use crate::service::clock::PublishedTime;
 use crate::service::cluster::NodeInfo;
 use crate::service::reply::Reply;
 use crate::service::session::SocketAddresses;
+use std::sync::atomic::Ordering::Relaxed;
 
 /// The release of Redis that the server claims to be, because libraries choose their commands by it.
 pub(super) const VERSION: &str = "7.2.4";
@@ -37,7 +38,7 @@ pub(super) fn info(args: &Args<'_>, context: &Context<'_>, addresses: Option<Soc
     let all = args.len() == 1 || ["default", "all", "everything"].into_iter().any(is_named);
     let lines = |name| match name {
         "Server" => server(facts, port),
-        "Clients" => format!("connected_clients:{}\r\n", facts.clients),
+        "Clients" => format!("connected_clients:{}\r\nblocked_clients:{}\r\n", facts.clients, context.shared.blocked_clients.load(Relaxed)),
         "Memory" => memory(),
         "Persistence" => format!("loading:{}\r\naof_enabled:1\r\n", u8::from(facts.members == 0)),
         "Replication" => replication(facts, is_always_master),

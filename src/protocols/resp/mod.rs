@@ -8,9 +8,11 @@
 //! | `session` | the table of the commands that need no leader; the others are in `src/commands/` |
 //! | `login`, `transaction`, `subscribe`, `info`, `config` | AUTH and HELLO; MULTI and WATCH; subscriptions; INFO and ROLE; CONFIG |
 //! | `select` | the database of a connection |
+//! | `blocking/` | waiting in BLPOP and the like |
 //! | `sentinel/` | the Sentinel port, which names the leader |
 //! | `forwarded`, `legacy_relay/` | requests on a forwarding link; relaying to a leader of release 0.1.0 |
 
+mod blocking;
 mod config;
 mod encode;
 mod forwarded;
@@ -25,6 +27,7 @@ mod state;
 mod subscribe;
 mod transaction;
 
+use crate::commands::blocking::Awaited;
 use crate::commands::{self, scripting};
 use crate::connection::client::{ConnectedClient, Forwarding};
 use crate::connection::input::ReceiveBuffer;
@@ -35,6 +38,7 @@ use crate::keyspace::args::Args;
 use crate::keyspace::command::{Call, Command, flags, has_arity, wrong_arity};
 use crate::keyspace::multi::QueuedCommand;
 use crate::keyspace::txn::Stop;
+use crate::protocols::resp::blocking::attempt::{Attempts, BlockingCall, RespSession};
 use crate::protocols::resp::parse::{ParseProgress, Split, split};
 use crate::protocols::resp::session::SessionCommand;
 use crate::protocols::resp::state::{LocalCommand, RespState};
@@ -48,6 +52,7 @@ use apexkv_client::protocol::{Command as Metric, Status};
 use apexkv_client::user::Need;
 use std::time::Duration;
 
+pub(crate) use blocking::sweeper::Sweeper;
 pub(crate) use forwarded::decode as decode_forwarded;
 pub(crate) use parse::begins_redis;
 pub(crate) use state::RespOptions;
@@ -84,6 +89,12 @@ impl Resp {
         }
         if let Some(queue) = &mut self.state.transaction.queue {
             return Ok(Action::Done(queue.push(QueuedCommand::Call(call.to_static()))?));
+        }
+        if command.has(flags::BLOCKS)
+            && let Some(awaited) = Awaited::of(command, &call.args)
+        {
+            self.state.local = Some(LocalCommand::Block(Box::new(BlockingCall { call: call.to_static(), awaited })));
+            return Ok(Action::Done(Reply::Silent));
         }
         if command.has(flags::NO_SCRIPT) && scripting::is_flush(&call.args) {
             self.state.local = Some(LocalCommand::FlushScripts(call.to_static()));
@@ -176,6 +187,11 @@ impl Protocol for Resp {
         match state.local.take().expect("a local request was decoded") {
             LocalCommand::Login(login) => return login::finish(state, client, *login),
             LocalCommand::Subscribe(args) => return subscribe::run(state, client, input, &args),
+            LocalCommand::Block(call) => {
+                let (timeout_ms, is_subscribed) = (state.timeout_ms(&client.node().shared.limits), state.is_subscribed());
+                let session = RespSession { remote: &mut state.remote, version: state.version, timeout_ms, is_subscribed };
+                return blocking::run(Attempts::new(session, client, *call), &mut state.sleeper, input.socket());
+            }
             LocalCommand::Watch(call) => transaction::run_watch(state, client, call)?,
             LocalCommand::ConfigSet(call) => config::run_set(state, client, call)?,
             LocalCommand::Select(request, database) => select::run(state, client, request, database)?,
@@ -216,6 +232,7 @@ impl Protocol for Resp {
 
     fn shrink(&mut self) {
         self.state.remote.shrink();
+        self.state.sleeper = None;
     }
 
     fn trailer(&self) -> &'static [u8] {

@@ -6,6 +6,8 @@ use crate::keyspace::args::Args;
 use crate::keyspace::command::Call;
 use crate::keyspace::multi::{Multi, QueuedCommand, WatchedKey};
 use crate::keyspace::txn::Stop;
+use crate::protocols::resp::blocking::attempt::BlockingCall;
+use crate::protocols::resp::blocking::sleep::Sleeper;
 use crate::protocols::resp::encode;
 use crate::protocols::resp::legacy_relay::Remote;
 use crate::protocols::resp::sentinel::Sentinel;
@@ -58,6 +60,7 @@ pub(super) struct RespState {
     pub(super) subscriptions: Option<Subscriptions>,
     pub(super) transaction: MultiState,
     pub(super) remote: Remote,
+    pub(super) sleeper: Option<Sleeper>,
     /// The remaining work for the command that was decoded last. If it is set, that command's provisional reply is discarded.
     pub(super) local: Option<LocalCommand>,
 }
@@ -73,11 +76,16 @@ pub(super) enum LocalCommand {
     Subscribe(Args<'static>),
     FlushScripts(Call<'static>),
     ConfigSet(Call<'static>),
+    Block(Box<BlockingCall>),
 }
 
 impl LocalCommand {
     pub(super) fn metric(&self) -> Metric {
-        if let LocalCommand::Login(_) = self { Metric::Auth } else { Metric::Ping }
+        match self {
+            LocalCommand::Login(_) => Metric::Auth,
+            LocalCommand::Block(blocking) => blocking.call.command.metric,
+            _ => Metric::Ping,
+        }
     }
 }
 
@@ -173,6 +181,7 @@ impl RespState {
             subscriptions,
             transaction,
             remote,
+            sleeper: None,
             local,
         }
     }

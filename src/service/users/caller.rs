@@ -21,17 +21,26 @@ pub(crate) struct Principal {
     pub(crate) identity: ClientIdentity,
     /// Valid until any user changes.
     cached: Mutex<Permissions>,
+    is_system: bool,
 }
 
 impl Principal {
     pub(crate) fn new(users: &Arc<Users>, identity: ClientIdentity) -> Arc<Principal> {
-        Arc::new(Principal { users: Arc::clone(users), identity, cached: Mutex::default() })
+        Arc::new(Principal { users: Arc::clone(users), identity, cached: Mutex::default(), is_system: false })
+    }
+
+    /// Creates the principal of the node's own requests, which may do everything. They must not be forwarded.
+    pub(crate) fn system(users: &Arc<Users>) -> Arc<Principal> {
+        Arc::new(Principal { users: Arc::clone(users), identity: ClientIdentity::Anonymous, cached: Mutex::default(), is_system: true })
     }
 
     /// Returns the permissions according to the applied state.
     pub(crate) fn permissions(&self) -> Permissions {
         if !self.users.require_login() {
             return Permissions::Open;
+        }
+        if self.is_system {
+            return Permissions::Root;
         }
         let (changes, mut cached) = (self.users.last_change(), self.cached.lock());
         if !matches!(&*cached, Permissions::User(record) if record.users == changes) {

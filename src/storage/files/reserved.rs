@@ -28,7 +28,7 @@ pub(crate) const ELEMENTS: &[u8] = b"\xffapexkv\0\x05";
 pub(crate) const DATABASES: &[u8] = b"\xffapexkv\0\x06";
 /// The number of Redis databases.
 pub(crate) const DATABASE_COUNT: u8 = 16;
-/// The prefix of the keys of pop receipts; a random id follows.
+/// The prefix of the keys of pop receipts. The number of the database follows as 1 byte, then a random id.
 pub(crate) const RECEIPTS: &[u8] = b"\xffapexkv\0\x07";
 /// The prefix of the keys of cluster settings; the name follows.
 pub(crate) const SETTINGS: &[u8] = b"\xffapexkv\0\x09";

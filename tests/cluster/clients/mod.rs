@@ -19,8 +19,10 @@
 //! | `watches` | WATCH in raw frames: failovers, permissions, limits, clients that never read, full disks |
 //! | `bulk` | backpressure, and the limits of one Redis command |
 //! | `collections` | collections for native clients, under concurrent changes, and in the largest entries |
+//! | `blocking`, `redelivery` | BLPOP, XREAD and the like: wake-ups, order, failovers; cluster settings, and items whose reply is lost |
 //! | `role` | `--redis-role` |
 
+mod blocking;
 mod bulk;
 mod collections;
 mod coordination;
@@ -32,6 +34,7 @@ mod hostile;
 mod leases;
 mod limits;
 mod outsiders;
+mod redelivery;
 mod role;
 mod root_secret;
 mod sessions;

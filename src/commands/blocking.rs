@@ -1,0 +1,113 @@
+//! The attempts of blocking commands. The function of such a command never waits. The client's node does, and runs the command again and
+//! again, wrapped in [`PROBE`] or [`POP`]; see `src/protocols/resp/blocking/`.
+//!
+//! An attempt has the arguments `name key options command…`. The key is the command's first, for the executor and the log of slow requests.
+//! The options are one byte, 1 if the client is already waiting, followed by the id of a receipt if the pop must store one.
+
+use crate::commands::numbers::{parse_integer, timeout_seconds};
+use crate::commands::{find, receipts, streams};
+use crate::keyspace::args::Args;
+use crate::keyspace::command::flags::{BLOCKS, DIRECT, READ, WRITE};
+use crate::keyspace::command::{Command, KeySpec, has_arity};
+use crate::keyspace::txn::{CommandResult, Stop, Txn};
+use crate::service::reply::Reply;
+use crate::storage::files::value_type::ValueType;
+use apexkv_client::protocol::Command as Metric;
+use apexkv_client::user::Need;
+use std::ops::Range;
+use std::time::Duration;
+
+/// The number of arguments before the wrapped command.
+const HEADER_ARGS: usize = 3;
+
+/// Runs the command as a read. If it would write, the reply is a [`Reply::Version`]. Unlike a write, a probe can be resent after a
+/// failover, so a client that finds nothing never gets UNKNOWN.
+pub(crate) static PROBE: Command = Command::new("apexkv.probe", -5, KeySpec::Custom(keys), READ | DIRECT, probe).counted_as(Metric::Get);
+/// Runs the command.
+pub(crate) static POP: Command = Command::new("apexkv.pop", -5, KeySpec::Custom(keys), WRITE, attempt);
+
+/// What a blocking command waits for.
+#[derive(Clone, Debug)]
+pub(crate) struct Awaited {
+    /// `None` means for ever.
+    pub(crate) timeout: Option<Duration>,
+    /// The positions of the keys among its arguments; at least one.
+    pub(crate) keys: Range<usize>,
+    pub(crate) value_type: ValueType,
+}
+
+impl Awaited {
+    /// Returns `None` if the command does not wait, or has invalid arguments, which its function reports.
+    pub(crate) fn of(command: &Command, args: &Args<'_>) -> Option<Awaited> {
+        let last = args.len() - 1;
+        let (timeout, keys) = match command.name {
+            "blpop" | "brpop" | "bzpopmin" | "bzpopmax" => (last, 1..last),
+            "blmove" | "brpoplpush" => (last, 1..2),
+            "blmpop" | "bzmpop" => {
+                (1, 3..usize::try_from(parse_integer(&args[2])?).ok().filter(|count| (1..last - 2).contains(count))? + 3)
+            }
+            _ => {
+                let read = streams::blocking_read(args).filter(|read| !read.keys.is_empty())?;
+                return Some(Awaited { timeout: read.timeout, keys: read.keys, value_type: ValueType::Stream });
+            }
+        };
+        let value_type = if command.name.starts_with("bz") { ValueType::SortedSet } else { ValueType::List };
+        Some(Awaited { timeout: timeout_seconds(&args[timeout]).ok()?, keys, value_type })
+    }
+}
+
+/// Returns the wrapped command and its arguments, if they are valid.
+fn unwrap_attempt<'a>(args: &'a Args<'_>) -> Option<(&'static Command, Args<'a>)> {
+    let inner = args.skip(HEADER_ARGS);
+    let command = find(&inner[0]).filter(|command| command.has(BLOCKS) && has_arity(inner.len(), command.arity))?;
+    Some((command, inner))
+}
+
+fn keys(args: &Args<'_>, visit: &mut dyn FnMut(&[u8])) {
+    unwrap_attempt(args).into_iter().for_each(|(command, inner)| command.for_each_key(&inner, visit));
+}
+
+fn probe<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
+    txn.is_probe = true;
+    let result = attempt(txn, args);
+    txn.is_probe = false;
+    match result {
+        // For a read this means that it is too large for the client's thread.
+        Err(Stop::NeedsExecutor) if unwrap_attempt(args).is_some_and(|(command, _)| command.has(WRITE)) => Ok(Reply::Version(0)),
+        other => other,
+    }
+}
+
+fn attempt<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
+    const UNKNOWN_FORM: &str = "the leader does not know this blocking command in this form; upgrade all nodes";
+    let (command, inner) = unwrap_attempt(args).ok_or(UNKNOWN_FORM)?;
+    let ((is_waiting, receipt), awaited) = args[2].split_first().zip(Awaited::of(command, &inner)).ok_or(UNKNOWN_FORM)?;
+    if command.has(WRITE) {
+        // A client must not wait for an item that it may not take.
+        let mut allowed = Ok(());
+        command.for_each_key(&inner, &mut |key| allowed = std::mem::replace(&mut allowed, Ok(())).and(txn.require(Need::Write(key))));
+        allowed?;
+    }
+    let keys = || awaited.keys.clone().map(|at| &inner[at]);
+    // As in Redis, a client keeps waiting if its key gets another type. Only a consumer learns that its group is gone.
+    if *is_waiting == 1 && command.name != "xreadgroup" && first_of_type(txn, keys(), awaited.value_type)?.is_none() {
+        return Ok(Reply::NilArray);
+    }
+    let run = |txn: &mut Txn<'_>| command.call(txn, &inner).and_then(|reply| txn.detach(reply));
+    if receipt.is_empty() {
+        return run(txn);
+    }
+    match first_of_type(txn, keys(), ValueType::List)? {
+        Some(key) => receipts::pop_with_receipt(txn, receipt, (key, command.name == "blpop"), run),
+        None => run(txn),
+    }
+}
+
+fn first_of_type<'a>(txn: &mut Txn<'_>, keys: impl Iterator<Item = &'a [u8]>, wanted: ValueType) -> Result<Option<&'a [u8]>, Stop> {
+    for key in keys {
+        if txn.type_of(key)? == Some(wanted) {
+            return Ok(Some(key));
+        }
+    }
+    Ok(None)
+}

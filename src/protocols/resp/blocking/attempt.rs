@@ -1,0 +1,203 @@
+//! The attempts of one blocking command. Their replies take the usual way to the client, but those that do not end the command are
+//! *hidden*: they encode to nothing, and only their status is known. The tag of the reply format says which, so the leader hides them too.
+
+use crate::commands::blocking::{Awaited, POP, PROBE};
+use crate::commands::connection::WATCH;
+use crate::commands::receipts::{self, ACKNOWLEDGE, ReceiptId};
+use crate::commands::settings::POP_REDELIVERY;
+use crate::commands::streams;
+use crate::connection::client::{ConnectedClient, Forwarding};
+use crate::connection::protocol::Flow;
+use crate::dispatch::request::{Action, Request};
+use crate::keyspace::args::Args;
+use crate::keyspace::command::flags::WRITE;
+use crate::keyspace::command::{Call, Command};
+use crate::keyspace::snapshot::SnapshotView;
+use crate::keyspace::txn::{Stop, Txn};
+use crate::protocols::resp::encode::{self, hide};
+use crate::protocols::resp::parse::request_of;
+use crate::service::fault::Fault;
+use crate::service::format::ReplySummary;
+use crate::service::reply::Reply;
+use crate::service::reply_queue::Closed;
+use crate::service::slots::Wait;
+use apexkv_client::protocol::Status;
+use std::time::{Duration, Instant};
+
+/// How often the removal of a receipt is tried. Each try waits for a leader as any command does.
+const ACKNOWLEDGE_TRIES: usize = 3;
+
+const LAGGING: &str = "this node is too far behind the leader to tell the last id of a stream; try again, or ask another node";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Outcome {
+    /// The client has its reply.
+    Answered,
+    /// The command would wait.
+    Nothing,
+    /// The command would take something.
+    Ready,
+    /// The attempt must be repeated.
+    Failed,
+}
+
+/// A blocking command outside MULTI.
+pub(crate) struct BlockingCall {
+    pub(crate) call: Call<'static>,
+    pub(crate) awaited: Awaited,
+}
+
+/// What a blocking command needs of its connection's state.
+pub(crate) struct RespSession<'a> {
+    pub(crate) remote: &'a mut dyn Forwarding,
+    pub(crate) version: u64,
+    /// The timeout of each attempt.
+    pub(crate) timeout_ms: u32,
+    pub(crate) is_subscribed: bool,
+}
+
+pub(crate) struct Attempts<'a> {
+    pub(super) session: RespSession<'a>,
+    pub(super) client: &'a mut ConnectedClient,
+    pub(super) call: BlockingCall,
+    /// Whether nil has become a correct reply.
+    pub(super) is_waiting: bool,
+    /// The receipt of the item in the client's reply.
+    receipt: Option<ReceiptId>,
+}
+
+impl<'a> Attempts<'a> {
+    pub(crate) fn new(session: RespSession<'a>, client: &'a mut ConnectedClient, call: BlockingCall) -> Attempts<'a> {
+        Attempts { session, client, call, is_waiting: false, receipt: None }
+    }
+
+    pub(super) fn timeout(&self) -> Duration {
+        Duration::from_millis(self.session.timeout_ms.into())
+    }
+
+    /// Ends the command with a reply from this node.
+    pub(super) fn reply(&mut self, reply: impl Into<Reply<'static>>) -> Flow {
+        self.client.reply(encode::format(self.session.version), reply);
+        Flow::Continue
+    }
+
+    /// Builds arguments in the command's database.
+    fn args_of<'p>(&self, parts: impl IntoIterator<Item = &'p [u8], IntoIter: Clone>) -> Args<'static> {
+        let mut args = request_of(parts);
+        args.database = self.call.call.args.database;
+        args
+    }
+
+    fn wrap(&self, command: &'static Command, receipt: &[u8]) -> Call<'static> {
+        let (args, options) = (&self.call.call.args, [&[self.is_waiting.into()], receipt].concat());
+        let header = [command.name.as_bytes(), &args[self.call.awaited.keys.start], &options];
+        Call { command, args: self.args_of(header.into_iter().chain(args.from(0))) }
+    }
+
+    /// Runs a call on the leader, with its own timeout. `hidden` has bits of [`hide`].
+    fn send(&mut self, call: Call<'_>, hidden: u64) -> Result<ReplySummary, Closed> {
+        let request = Request {
+            action: Action::Call(call),
+            format: encode::format(self.session.version | hidden),
+            timeout_ms: self.session.timeout_ms,
+        };
+        let principal = self.client.session.caller.principal();
+        // This also keeps a read from relying on the commit of an earlier write instead of ReadIndex.
+        self.client.pipeline.begin(Some(Instant::now()));
+        self.client.call(self.session.remote, request, &principal)
+    }
+
+    fn attempt(&mut self, command: &'static Command, receipt: Option<ReceiptId>) -> Result<Outcome, Closed> {
+        let hidden = hide::INTERIM | if self.is_waiting { hide::OUTAGE } else { 0 } | if receipt.is_some() { hide::UNKNOWN } else { 0 };
+        let call = self.wrap(command, receipt.as_ref().map_or(&[], |id| id));
+        Ok(match self.send(call, hidden)?.status {
+            Status::NotFound => Outcome::Nothing,
+            Status::Conflict => Outcome::Ready,
+            Status::NotLeader if self.is_waiting => Outcome::Failed,
+            Status::Unknown if receipt.is_some() => Outcome::Failed,
+            status => {
+                self.receipt = receipt.filter(|_| status == Status::Ok);
+                Outcome::Answered
+            }
+        })
+    }
+
+    /// Runs the command as a linearizable read.
+    pub(super) fn probe(&mut self) -> Result<Outcome, Closed> {
+        self.attempt(&PROBE, None)
+    }
+
+    /// Runs the command. The outcome is never [`Outcome::Ready`].
+    pub(super) fn run(&mut self) -> Result<Outcome, Closed> {
+        let Call { command, args } = &self.call.call;
+        let values = self.client.node().attached.get().map(|attached| &attached.values);
+        let redelivers = matches!(command.name, "blpop" | "brpop") && POP_REDELIVERY.applied(values) == "yes";
+        self.attempt(if command.has(WRITE) { &POP } else { &PROBE }, redelivers.then(|| receipts::new_id(args.database)))
+    }
+
+    /// Reads this node's own state, which may be stale. Returns `None` if it has none yet.
+    fn read_locally<T>(&self, read: impl FnOnce(&mut Txn<'_>) -> T) -> Option<T> {
+        let (node, permissions) = (self.client.node(), self.client.session.caller.permissions());
+        let mut view = SnapshotView::new(&node.attached.get()?.values, 0, node.level(), None);
+        Some(read(&mut Txn::new(&mut view, &permissions, &node.shared).in_database(self.call.call.args.database)))
+    }
+
+    /// Whether the command would end, with a result or an error, if the leader's state were like this node's.
+    pub(super) fn may_be_ready(&self) -> bool {
+        let probe = self.wrap(&PROBE, &[]);
+        self.read_locally(|txn| !matches!(probe.run(txn), Ok(Reply::Nil | Reply::NilArray))).unwrap_or(false)
+    }
+
+    /// Replaces each `$` of an XREAD by the last id of its stream, read from this node's state once that is as recent as the leader's.
+    /// Returns false if the client got an error instead.
+    pub(super) fn resolve_last_ids(&mut self) -> Result<bool, Closed> {
+        let BlockingCall { call: Call { command, args }, awaited } = &self.call;
+        let (keys, count) = (awaited.keys.clone(), awaited.keys.len());
+        let is_open = |key: &usize| command.name == "xread" && args.get(key + count) == Some(b"$");
+        let open: Vec<usize> = keys.filter(is_open).collect();
+        if open.is_empty() {
+            return Ok(true);
+        }
+        let watch = Call { command: &WATCH, args: self.args_of([&b"WATCH"[..]].into_iter().chain(open.iter().map(|key| &args[*key]))) };
+        let ReplySummary { status: Status::Conflict, index } = self.send(watch, hide::INTERIM)? else { return Ok(false) };
+        let is_recent = self.client.wait_until_applied(index, self.timeout());
+        let mut parts: Vec<Vec<u8>> = self.call.call.args.from(0).map(<[u8]>::to_vec).collect();
+        for key in open {
+            match if is_recent { self.last_id(&parts[key]) } else { Err(Fault::overload(LAGGING)) } {
+                Ok(id) => parts[key + count] = id.into_bytes(),
+                Err(fault) => {
+                    self.reply(fault);
+                    return Ok(false);
+                }
+            }
+        }
+        self.call.call.args = self.args_of(parts.iter().map(Vec::as_slice));
+        Ok(true)
+    }
+
+    fn last_id(&self, key: &[u8]) -> Result<String, Fault> {
+        let (began, timeout) = (Instant::now(), self.timeout());
+        loop {
+            match self.read_locally(|txn| streams::last_id(txn, key)) {
+                Some(Ok(id)) => return Ok(id),
+                Some(Err(Stop::Error(fault) | Stop::Abort(fault))) => return Err(fault),
+                // The stream has changed between two lookups.
+                Some(Err(Stop::KeyBusy(_))) if began.elapsed() < timeout => {}
+                _ => return Err(Fault::overload(LAGGING)),
+            }
+        }
+    }
+
+    /// Removes the receipt of the client's item, if it has one, once the reply is written to the socket.
+    pub(super) fn acknowledge(&mut self) -> Result<(), Closed> {
+        let Some(id) = self.receipt.take() else { return Ok(()) };
+        self.client.pipeline.pause(Wait::Drained)?;
+        for _ in 0..ACKNOWLEDGE_TRIES {
+            let call = Call { command: &ACKNOWLEDGE, args: request_of([ACKNOWLEDGE.name.as_bytes(), &id]) };
+            if !matches!(self.send(call, hide::ALL)?.status, Status::NotLeader | Status::Busy | Status::Unknown) {
+                break;
+            }
+        }
+        Ok(())
+    }
+}

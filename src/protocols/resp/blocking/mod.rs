@@ -1,0 +1,165 @@
+//! Blocking commands: BLPOP, XREAD with BLOCK, and the like. **A client waits on its own node, and the leader holds nothing for it.** So
+//! an idle client writes nothing, holds up no drain, and does not notice a leader change.
+//!
+//! 1. The command is *attempted*: it runs on the leader without waiting, as in MULTI. A result or an error is the reply. Unless this node's
+//!    own state shows something to take, a *probe* comes first, which is a read.
+//! 2. If there is nothing, the client joins the [queues](crate::watch::waiters) of its keys, and sleeps. From then on nil is a correct
+//!    reply, so an attempt that finds no leader is ignored.
+//! 3. When it is due, it looks at this node's state, and attempts the command again if that shows something. While that state is stale, and
+//!    after a change of users, it probes.
+//!
+//! The timeout never interrupts an attempt.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `attempt` | one attempt, and which of its replies reach the client |
+//! | `sleep` | sleeping until the client is due or disconnects |
+//! | `sweeper` | the leader's thread that redelivers items; see `src/commands/receipts.rs` |
+
+pub(super) mod attempt;
+pub(super) mod sleep;
+pub(super) mod sweeper;
+
+use crate::connection::protocol::Flow;
+use crate::connection::socket::ClientSocket;
+use crate::forward::forwarder::Route;
+use crate::keyspace::command::Call;
+use crate::protocols::resp::blocking::attempt::{Attempts, BlockingCall, Outcome};
+use crate::protocols::resp::blocking::sleep::{NO_LINKS, Sleeper, has_hung_up};
+use crate::service::fault::Fault;
+use crate::service::limits::AWAITED_KEYS_MAX;
+use crate::service::reply::Reply;
+use crate::service::reply_queue::Closed;
+use crate::storage::files::reserved::database_key;
+use crate::watch::notifier::refresh;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::time::{Duration, Instant};
+
+/// While this node's state is older than this, it may lack the change that a client waits for, so the client probes this often.
+const PROBE_INTERVAL: Duration = Duration::from_secs(1);
+/// The pause after an attempt that found no leader.
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
+/// Approximate memory use of a position in a queue.
+const POSITION_BYTES: usize = 64;
+
+const NO_MEMORY: &str = "the memory for waiting clients and open transactions is exhausted; try again later";
+
+/// Runs a blocking command. If the client disconnects while it waits, or the node stops, the connection is closed without a reply.
+pub(super) fn run(mut attempts: Attempts<'_>, sleeper: &mut Option<Sleeper>, socket: &ClientSocket) -> Result<Flow, Closed> {
+    let deadline = attempts.call.awaited.timeout.and_then(|timeout| Instant::now().checked_add(timeout));
+    attempts.client.pipeline.wait_for_replies()?;
+    // A client that does not read must not hold up those after it in a queue.
+    attempts.client.pipeline.wait_for_client()?;
+    let flow = match attempts.client.wait_for_route(attempts.timeout()) {
+        Route::None => attempts.reply(Fault::NO_LEADER),
+        Route::Relay => attempts.reply(Fault::failed(NO_LINKS)),
+        Route::Local(_) | Route::Link(..) => serve(&mut attempts, sleeper, socket, deadline)?,
+    };
+    attempts.acknowledge()?;
+    // The time spent waiting does not count against the timeouts of later commands.
+    attempts.client.pipeline.note_progress(Instant::now());
+    Ok(flow)
+}
+
+fn serve(
+    attempts: &mut Attempts<'_>,
+    sleeper: &mut Option<Sleeper>,
+    socket: &ClientSocket,
+    deadline: Option<Instant>,
+) -> Result<Flow, Closed> {
+    // Read before the first attempt, so that no later revocation is missed.
+    let users = attempts.client.node().users.last_change();
+    if !attempts.resolve_last_ids()? {
+        return Ok(Flow::Continue);
+    }
+    let outcome = if attempts.may_be_ready() { Outcome::Ready } else { attempts.probe()? };
+    let outcome = if outcome == Outcome::Ready { attempts.run()? } else { outcome };
+    if outcome == Outcome::Answered {
+        return Ok(Flow::Continue);
+    }
+    attempts.is_waiting = true;
+    let sleeper = match sleeper.take().map_or_else(|| Sleeper::new(attempts.client), Ok) {
+        Ok(new) => sleeper.insert(new),
+        Err(fault) => return Ok(attempts.reply(fault)),
+    };
+    let last_reply = wait(attempts, sleeper, socket, deadline, (users, outcome == Outcome::Failed))?;
+    Ok(last_reply.map_or(Flow::Close, |reply| attempts.reply(reply)))
+}
+
+/// Waits, and returns what is left to reply, or `None` if the client has disconnected. `users` is the last change of a user that the
+/// attempts so far have seen.
+fn wait(
+    attempts: &mut Attempts<'_>,
+    sleeper: &Sleeper,
+    socket: &ClientSocket,
+    deadline: Option<Instant>,
+    (mut users, mut must_probe): (u64, bool),
+) -> Result<Option<Reply<'static>>, Closed> {
+    let host = Arc::clone(&attempts.client.host);
+    let BlockingCall { call: Call { args, .. }, awaited } = &attempts.call;
+    if awaited.keys.len() > AWAITED_KEYS_MAX {
+        return Ok(Some(Fault::from(format!("a command waits for at most {AWAITED_KEYS_MAX} keys; use several connections")).into()));
+    }
+    let mut memory = host.node.outlet.memory.session.reservation();
+    if !memory.try_grow(args.memory() + awaited.keys.len() * POSITION_BYTES) {
+        return Ok(Some(Fault::overload(NO_MEMORY).into()));
+    }
+    let keys = awaited.keys.clone().map(|at| database_key(args.database, &args[at]).into());
+    let ticket = match sleeper.waiter.enqueue(keys, awaited.value_type) {
+        Ok(ticket) => ticket,
+        Err(fault) => return Ok(Some(fault.into())),
+    };
+    let (_counted, mut check_at) = (Counted::new(&host.node.shared.blocked_clients), Instant::now() + PROBE_INTERVAL);
+    loop {
+        let latest_users = host.node.users.last_change();
+        must_probe |= std::mem::replace(&mut users, latest_users) != latest_users;
+        if Instant::now() >= check_at {
+            check_at = Instant::now() + PROBE_INTERVAL;
+            must_probe |= !sleeper.watches.is_fresh_at(refresh(&sleeper.watches).saturating_sub(PROBE_INTERVAL.as_millis() as u64));
+            if attempts.session.is_subscribed {
+                host.node.shared.channels.follow(host.leader());
+            }
+        }
+        let mut outcome = if ticket.take_due() && attempts.may_be_ready() { Outcome::Ready } else { Outcome::Nothing };
+        // An attempt would wait for a leader without watching the socket or the timeout.
+        if (must_probe || outcome == Outcome::Ready) && matches!(host.route(), Route::None | Route::Relay) {
+            outcome = Outcome::Failed;
+        } else if must_probe && outcome == Outcome::Nothing {
+            outcome = attempts.probe()?;
+        }
+        if outcome == Outcome::Ready {
+            if has_hung_up(socket) {
+                return Ok(None);
+            }
+            outcome = attempts.run()?;
+        }
+        if outcome == Outcome::Answered {
+            return Ok(Some(Reply::Silent));
+        }
+        must_probe = outcome == Outcome::Failed;
+        let wake_at = if must_probe { Instant::now() + RETRY_PAUSE } else { check_at };
+        if !sleeper.sleep(socket, deadline.map_or(wake_at, |deadline| deadline.min(wake_at))) {
+            return Ok(None);
+        }
+        if deadline.is_some_and(|deadline| Instant::now() >= deadline) {
+            return Ok(Some(Reply::NilArray));
+        }
+    }
+}
+
+/// Counts a client as blocked until it is dropped.
+struct Counted<'a>(&'a AtomicUsize);
+
+impl Counted<'_> {
+    fn new(count: &AtomicUsize) -> Counted<'_> {
+        count.fetch_add(1, Relaxed);
+        Counted(count)
+    }
+}
+
+impl Drop for Counted<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Relaxed);
+    }
+}

@@ -1,0 +1,58 @@
+//! The thread of a blocked client sleeps in poll(2), on the notifier's signal and on the end of its socket. It does not read the socket, so
+//! later commands wait.
+
+use crate::connection::client::ConnectedClient;
+use crate::connection::socket::ClientSocket;
+use crate::runtime::system::has_spare_files;
+use crate::runtime::wake::Wake;
+use crate::service::fault::Fault;
+use crate::service::flusher::timespec;
+use crate::watch::node::Watches;
+use crate::watch::registry::Watcher;
+use crate::watch::waiters::Waiter;
+use rustix::event::{PollFd, PollFlags, poll};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+pub(super) const NO_LINKS: &str = "blocking commands are not available, because the leader runs release 0.1.0 or this node is embedded. \
+                                   When all nodes run this release, run `apexkv-client upgrade`";
+const NO_DESCRIPTOR: &str = "this node has too few file descriptors left for a blocked client; raise its ulimit -n, or ask another node";
+
+impl Watcher for Wake {
+    fn wake(&self) {
+        self.signal();
+    }
+}
+
+/// What a connection needs to wait. It is kept for the next command, because it has a file descriptor.
+pub(crate) struct Sleeper {
+    pub(super) watches: Arc<Watches>,
+    pub(super) waiter: Waiter,
+    wake: Arc<Wake>,
+}
+
+impl Sleeper {
+    pub(super) fn new(client: &ConnectedClient) -> Result<Sleeper, Fault> {
+        let watches = Arc::clone(client.host.watches.get().ok_or(Fault::failed(NO_LINKS))?);
+        let wake = Arc::new(Wake::new().ok().filter(|wake| has_spare_files(&wake.descriptor())).ok_or(Fault::overload(NO_DESCRIPTOR))?);
+        Ok(Sleeper { waiter: Waiter::new(Arc::clone(&watches), Arc::clone(&wake) as Arc<dyn Watcher>), watches, wake })
+    }
+
+    /// Sleeps until it is woken, at most until `until`. Returns false if the client has hung up.
+    pub(super) fn sleep(&self, socket: &ClientSocket, until: Instant) -> bool {
+        let signal = self.wake.descriptor();
+        let mut descriptors = [PollFd::new(socket, PollFlags::RDHUP), PollFd::new(&signal, PollFlags::IN)];
+        // Ignore errors: after an interruption, nothing is reported as ready.
+        let _ = poll(&mut descriptors, Some(&timespec(until.saturating_duration_since(Instant::now()))));
+        let [has_hung_up, is_woken] = descriptors.map(|descriptor| !descriptor.revents().is_empty());
+        if is_woken {
+            self.wake.clear();
+        }
+        !has_hung_up
+    }
+}
+
+/// Whether the client has closed its sending side, or this node its receiving side, as it does when it stops.
+pub(super) fn has_hung_up(socket: &ClientSocket) -> bool {
+    poll(&mut [PollFd::new(socket, PollFlags::RDHUP)], Some(&timespec(Duration::ZERO))).is_ok_and(|ready| ready > 0)
+}

@@ -1,0 +1,169 @@
+//! Clients that wait in a blocking command, like BLPOP. Those that wait for the same key form a queue, which holds one watch. They read no
+//! events: a change only makes waiters *due*, and a due waiter looks at its keys.
+//!
+//! A change makes only the first waiter of a queue due, and a first waiter that leaves makes the next one due. So the waiters are served
+//! one at a time, in order. A stream is not consumed by reading, so its changes make all waiters due.
+
+use crate::service::fault::Fault;
+use crate::storage::files::value_type::ValueType;
+use crate::storage::index::history_range::KeyRange;
+use crate::watch::node::Watches;
+use crate::watch::registry::{Mailbox, SlotId, Watcher};
+use ahash::RandomState;
+use parking_lot::Mutex;
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+
+struct Signal {
+    watcher: Arc<dyn Watcher>,
+    is_due: AtomicBool,
+}
+
+impl Signal {
+    fn make_due(&self) {
+        if !self.is_due.swap(true, SeqCst) {
+            self.watcher.wake();
+        }
+    }
+}
+
+/// The waiters for one key and one type. With one queue for all types, a waiter for a list would hold up those for a sorted set.
+struct Queue {
+    range: KeyRange,
+    value_type: ValueType,
+    slot: SlotId,
+    /// By ticket.
+    waiters: BTreeMap<u64, Arc<Signal>>,
+}
+
+impl Queue {
+    /// Returns the waiters that a change concerns.
+    fn front(&self) -> impl Iterator<Item = (&u64, &Arc<Signal>)> {
+        self.waiters.iter().take(if self.value_type == ValueType::Stream { usize::MAX } else { 1 })
+    }
+}
+
+#[derive(Default)]
+struct Queues {
+    ids: HashMap<(Box<[u8]>, ValueType), u64, RandomState>,
+    /// By the id of their watch.
+    by_id: HashMap<u64, Queue, RandomState>,
+    /// The last id or ticket that was given out.
+    last_number: u64,
+}
+
+/// The queues of a node. Their lock is taken before that of the registry.
+pub(super) struct WaitQueues {
+    queues: Mutex<Queues>,
+    mailbox: Arc<Mailbox>,
+}
+
+/// The owner of the queues' mailbox. The notifier empties that itself, so nobody is woken.
+struct Nobody;
+
+impl Watcher for Nobody {
+    fn wake(&self) {}
+}
+
+impl Default for WaitQueues {
+    fn default() -> WaitQueues {
+        WaitQueues { queues: Mutex::default(), mailbox: Arc::new(Mailbox::new(Arc::new(Nobody))) }
+    }
+}
+
+impl WaitQueues {
+    /// Part of the notifier's step: wakes waiters for the keys that have changed.
+    pub(super) fn notify(&self, watches: &Watches) {
+        for id in self.mailbox.take() {
+            if let Some(queue) = self.queues.lock().by_id.get(&id) {
+                watches.take_backlog(&queue.range, queue.slot);
+                queue.front().for_each(|(_, signal)| signal.make_due());
+            }
+        }
+    }
+}
+
+/// A connection that can wait. Like a connection with watches, it is also woken when users change, and while the node's state is stale.
+pub(crate) struct Waiter {
+    watches: Arc<Watches>,
+    number: u64,
+    signal: Arc<Signal>,
+}
+
+impl Waiter {
+    pub(crate) fn new(watches: Arc<Watches>, watcher: Arc<dyn Watcher>) -> Waiter {
+        let number = watches.connect(Arc::clone(&watcher));
+        Waiter { watches, number, signal: Arc::new(Signal { watcher, is_due: AtomicBool::new(false) }) }
+    }
+
+    /// Joins the queues of these stored keys. Where no other waiter is responsible for earlier changes, it is due immediately.
+    pub(crate) fn enqueue(&self, keys: impl Iterator<Item = Box<[u8]>>, value_type: ValueType) -> Result<Ticket<'_>, Fault> {
+        let (watches, mut ticket) = (&*self.watches, Ticket { waiter: self, number: 0, queues: Vec::new() });
+        // Declared after the ticket, so that an error releases the lock before the ticket leaves its queues.
+        let Queues { ids, by_id, last_number } = &mut *watches.wait_queues.queues.lock();
+        *last_number += 1;
+        ticket.number = *last_number;
+        let mut is_due = value_type == ValueType::Stream;
+        for name in keys.map(|key| (key, value_type)) {
+            let id = match ids.get(&name) {
+                Some(id) => *id,
+                None => {
+                    let (id, range) = (*last_number + 1, KeyRange::Key(name.0[..].into()));
+                    let slot = watches.register(&range, 0, &watches.wait_queues.mailbox, id)?;
+                    watches.take_backlog(&range, slot);
+                    by_id.insert(id, Queue { range, value_type, slot, waiters: BTreeMap::new() });
+                    ids.insert(name, id);
+                    (*last_number, is_due) = (id, true);
+                    id
+                }
+            };
+            let queue = by_id.get_mut(&id).expect("each id has a queue");
+            if queue.waiters.insert(ticket.number, Arc::clone(&self.signal)).is_none() {
+                ticket.queues.push(id);
+            }
+        }
+        self.signal.is_due.store(is_due, SeqCst);
+        Ok(ticket)
+    }
+}
+
+impl Drop for Waiter {
+    fn drop(&mut self) {
+        self.watches.disconnect(self.number);
+    }
+}
+
+/// A waiter's position in its queues. Dropping it leaves them.
+pub(crate) struct Ticket<'a> {
+    waiter: &'a Waiter,
+    number: u64,
+    queues: Vec<u64>,
+}
+
+impl Ticket<'_> {
+    /// Whether the waiter must look at its keys. Any change that it does not see then makes it due again.
+    pub(crate) fn take_due(&self) -> bool {
+        self.waiter.signal.is_due.swap(false, SeqCst)
+    }
+}
+
+impl Drop for Ticket<'_> {
+    fn drop(&mut self) {
+        let watches = &*self.waiter.watches;
+        let Queues { ids, by_id, .. } = &mut *watches.wait_queues.queues.lock();
+        for id in &self.queues {
+            let queue = by_id.get_mut(id).expect("a queue lasts while it has waiters");
+            queue.waiters.remove(&self.number);
+            match queue.waiters.first_key_value() {
+                Some((next, signal)) if *next > self.number && queue.value_type != ValueType::Stream => signal.make_due(),
+                Some(_) => {}
+                None => {
+                    watches.unregister(&queue.range, queue.slot);
+                    ids.remove(&(queue.range.prefix().into(), queue.value_type));
+                    by_id.remove(id);
+                }
+            }
+        }
+    }
+}

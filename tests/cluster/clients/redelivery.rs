@@ -1,0 +1,109 @@
+//! The cluster setting `pop-redelivery`, and what happens to an item whose reply is lost.
+
+use crate::clients::blocking::{block, metric, next, run_all, shown, wait_metric};
+use crate::harness::node::{Node, STALL_VARIABLE, TIMEOUT};
+use crate::harness::redis::{Redis, Reply};
+use crate::harness::{Cluster, wait_for};
+
+const ENABLE: &str = "CONFIG SET pop-redelivery yes";
+/// An item that does not fit into the buffers of a socket.
+const LARGE_BYTES: usize = 8 << 20;
+
+#[test]
+fn a_setting_reaches_all_nodes_and_without_faults_each_item_is_delivered_once() {
+    let cluster = Cluster::for_redis(3, &[]);
+    let (leader, _) = cluster.wait_leader();
+    let mut redis = cluster.nodes[(leader + 1) % 3].redis();
+    let exchanges = [
+        ("CONFIG GET pop-*", "[pop-redelivery no]"),
+        ("CONFIG SET pop-redelivery maybe", "ERR CONFIG SET failed (possibly related to argument 'pop-redelivery') - argument must be"),
+        ("CONFIG SET pop-redelivery yes nosuch 1", "ERR Unknown option"),
+        ("CONFIG GET pop-redelivery", "[pop-redelivery no]"),
+        ("CONFIG SET POP-REDELIVERY YES", "OK"),
+        ("CONFIG GET pop-redelivery", "[pop-redelivery yes]"),
+        ("FLUSHALL", "OK"),
+    ];
+    for (reply, (command, expected)) in redis.pipeline(&exchanges.map(|(command, _)| command)).iter().zip(exchanges) {
+        assert!(shown(reply).starts_with(expected), "{command}: {reply:?}");
+    }
+    assert!(shown(&redis.transact(&["CONFIG SET pop-redelivery no"])).contains("a transaction cannot change a cluster setting"));
+    cluster.wait_caught_up(leader);
+    let last_index = || cluster.nodes[leader].wait_status("answers", |_| true).number("last_index");
+    for node in &cluster.nodes {
+        let mut blocked = block(node, &["SELECT 2", "BRPOP k 0"]);
+        let before = last_index();
+        run_all(&mut redis, "SELECT 2; RPUSH k a b c");
+        assert_eq!(shown(&next(&mut blocked)), "[k c]");
+        let replies = blocked.pipeline(&["BLPOP k 0", "BLPOP k 0", "BLPOP k 0.001", "DBSIZE", "CONFIG GET pop-redelivery"]);
+        assert_eq!(shown(&Reply::List(replies)), "[[k a] [k b] nil 0 [pop-redelivery yes]]");
+        assert_eq!((last_index() - before, metric(&cluster.nodes[leader], "pop_receipts")), (1 + 3 * 2, 0));
+    }
+}
+
+/// Pushes a large item and pops it, on a connection that never reads the reply.
+fn pop_without_reading(node: &Node, select: &str, [push, pop]: [&str; 2], key: &str, before_pop: &str) -> Redis {
+    let (mut redis, mut observer) = (node.redis(), node.redis());
+    run_all(&mut redis, select);
+    assert_eq!(redis.call(&[push, key, &"x".repeat(LARGE_BYTES)]).ok(), Some(Reply::Number(1)));
+    run_all(&mut redis, before_pop);
+    let length = observer.pipeline(&[select, &format!("LLEN {key}")]).remove(1);
+    redis.send(&[format!("{pop} {key} 0")]).expect("the node reads");
+    wait_for("the pop", TIMEOUT, || (observer.run(&format!("LLEN {key}")) != length).then_some(()));
+    redis
+}
+
+#[test]
+fn an_item_whose_reply_was_not_sent_returns_unless_its_list_was_flushed_or_is_no_longer_valid() {
+    let mut cluster = Cluster::for_redis(1, &["--request-timeout", "600s"]);
+    let node = &cluster.nodes[0];
+    let mut redis = node.redis();
+    run_all(&mut redis, ENABLE);
+    let (left, right) = (["LPUSH", "BLPOP"], ["RPUSH", "BRPOP"]);
+    pop_without_reading(node, "SELECT 3", right, "side", "LPUSH side small");
+    pop_without_reading(node, "SELECT 0", left, "deleted", "EXPIRE deleted 1000");
+    pop_without_reading(node, "SELECT 0", left, "retyped", "PING");
+    pop_without_reading(node, "SELECT 4", left, "flushed", "PING");
+    wait_metric(node, "pop_receipts", 4);
+    run_all(&mut redis, "DEL deleted; SET retyped text; SELECT 4; FLUSHDB");
+    assert_eq!(metric(node, "pop_receipts"), 3);
+
+    // Receipts survive a restart, which shortens the leader's rounds.
+    cluster.nodes[0].kill();
+    cluster = cluster.with_flags(&["--request-timeout", "500ms"]);
+    cluster.start_all();
+    let node = &cluster.nodes[0];
+    wait_metric(node, "pop_receipts", 0);
+    node.wait_logged("the list 'retyped' of database 0 has another type now");
+    let mut redis = node.redis();
+    let replies = redis.pipeline(&["LLEN deleted", "GET retyped", "SELECT 4", "DBSIZE", "SELECT 3", "LPOP side", "LLEN side", "SELECT 0"]);
+    assert_eq!(shown(&Reply::List(replies)), "[1 text OK 0 OK small 1 OK]");
+    assert!(matches!(redis.run("TTL deleted"), Reply::Number(1..=1000)));
+    assert!(redis.run("LINDEX deleted 0") == Reply::Text("x".repeat(LARGE_BYTES)));
+}
+
+#[test]
+fn a_pop_that_commits_after_its_leader_has_died_is_redelivered() {
+    let mut cluster = Cluster::new(3).with_flags(&["--request-timeout", "500ms", "--redis-timeout", "15s", "--disk-stall-handover", "60s"]);
+    let scratch = cluster.scratch().to_path_buf();
+    for (number, node) in cluster.nodes.iter_mut().enumerate() {
+        node.environment.push((STALL_VARIABLE.to_owned(), scratch.join(format!("stall-{number}")).into()));
+    }
+    cluster.start_all();
+    let (leader, _) = cluster.wait_leader();
+    let followers = [(leader + 1) % 3, (leader + 2) % 3];
+    let mut redis = cluster.nodes[followers[0]].redis();
+    run_all(&mut redis, &format!("RPUSH k job; {ENABLE}"));
+    cluster.wait_caught_up(leader);
+    let before = cluster.nodes[leader].wait_status("answers", |_| true).number("last_index");
+    followers.iter().for_each(|number| cluster.nodes[*number].stall_syncs(true));
+    redis.send(&["BLPOP k 0"]).expect("the node reads");
+    for number in followers {
+        cluster.nodes[number].wait_status("has the pop", |status| status.number("last_index") > before);
+    }
+    cluster.nodes[leader].kill();
+    followers.iter().for_each(|number| cluster.nodes[*number].stall_syncs(false));
+    assert_eq!(shown(&next(&mut redis)), "[k job]");
+    let leader = &cluster.nodes[cluster.wait_leader().0];
+    leader.wait_logged("pushed 1 popped items back");
+    wait_metric(leader, "pop_receipts", 0);
+}
