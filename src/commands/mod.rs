@@ -26,6 +26,7 @@ pub(crate) mod errors;
 mod expiry;
 mod hashes;
 mod hyperloglog;
+mod introspection;
 mod keys;
 pub(crate) mod lists;
 pub(crate) mod lua;
@@ -52,6 +53,7 @@ use std::sync::LazyLock;
 #[rustfmt::skip]
 static TABLES: &[&[Command]] = &[
     TABLE,
+    introspection::TABLE,
     hashes::TABLE,
     lists::TABLE,
     sets::TABLE,

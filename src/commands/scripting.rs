@@ -16,11 +16,11 @@ use std::sync::Arc;
 const RESERVED_CODES: [&str; 2] = ["NOLEADER", "CLOSED"];
 /// Connection commands that scripts may not call, with their arities.
 #[rustfmt::skip]
-const NOT_IN_SCRIPTS: [(&str, isize); 25] = [
+const NOT_IN_SCRIPTS: [(&str, isize); 26] = [
     ("apexkv", -3), ("asking", 1), ("auth", -2), ("client", -2), ("cluster", -2), ("command", -1), ("config", -2), ("discard", 1),
     ("exec", 1), ("function", -2), ("hello", -1), ("info", -1), ("multi", 1), ("psubscribe", -2), ("punsubscribe", -1), ("quit", -1),
     ("readonly", 1), ("readwrite", 1), ("reset", 1), ("role", 1), ("subscribe", -2), ("unsubscribe", -1), ("unwatch", 1), ("wait", 3),
-    ("watch", -2),
+    ("slowlog", -2), ("watch", -2),
 ];
 const HELP: [&str; 5] = [
     "SCRIPT <subcommand> [<arg> ...]. Subcommands are:",

@@ -6,6 +6,7 @@ use crate::keyspace::command::flags::WRITE;
 use crate::keyspace::command::{Command, KeySpec};
 use crate::keyspace::txn::{CommandResult, Txn};
 use crate::service::fault::Fault;
+use crate::service::pubsub::keyspace::{ALL_EVENT_CLASSES, EVENTS_SETTING};
 use crate::service::reply::{PENDING_VERSION, Reply};
 use crate::service::values::Values;
 use crate::storage::files::reserved::setting_key;
@@ -25,7 +26,10 @@ pub(crate) struct ClusterSetting {
 /// Whether BLPOP and BRPOP deliver at least once; see `src/commands/receipts.rs`.
 pub(crate) static POP_REDELIVERY: ClusterSetting = ClusterSetting { name: "pop-redelivery", default: "no", normalize: yes_or_no };
 
-pub(crate) static ALL: &[&ClusterSetting] = &[&POP_REDELIVERY];
+/// Which keyspace notifications are published, in Redis's letters; see `src/watch/keyspace_events.rs`.
+static KEYSPACE_EVENTS: ClusterSetting = ClusterSetting { name: EVENTS_SETTING, default: "", normalize: event_classes };
+
+pub(crate) static ALL: &[&ClusterSetting] = &[&KEYSPACE_EVENTS, &POP_REDELIVERY];
 
 /// `CONFIG SET name value [name value …]` on the leader, for cluster settings only. If it changes any, it replies with its log index.
 pub(crate) static SET: Command = Command::new("config", -4, KeySpec::None, WRITE, set);
@@ -66,6 +70,15 @@ pub(crate) fn unknown_setting(name: &str) -> Fault {
 fn yes_or_no(value: &[u8]) -> Result<String, &'static str> {
     let word = ["yes", "no"].into_iter().find(|word| word.as_bytes().eq_ignore_ascii_case(value));
     word.map(str::to_owned).ok_or("argument must be 'yes' or 'no'")
+}
+
+fn event_classes(value: &[u8]) -> Result<String, &'static str> {
+    if !value.iter().all(|letter| b"Ag$lshzxeKEtmdn".contains(letter)) {
+        return Err("Invalid event class character. Use 'Ag$lshzxeKEtmdn'.");
+    }
+    let among = |letters: &str| letters.bytes().filter(|letter| value.contains(letter)).map(char::from).collect::<String>();
+    let has_all = value.contains(&b'A') || among(ALL_EVENT_CLASSES) == ALL_EVENT_CLASSES;
+    Ok(if has_all { "A".to_owned() } else { among(ALL_EVENT_CLASSES) + &among("n") } + &among("KEm"))
 }
 
 /// Any user may set the value that a setting already has, at any feature level: many libraries do that when they connect.

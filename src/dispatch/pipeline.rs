@@ -131,6 +131,11 @@ impl Pipeline {
         self.since = self.since.map(|_| Instant::now());
     }
 
+    /// Returns when the client's last requests arrived or were answered, if its timeouts count from then.
+    pub(crate) fn last_progress(&self) -> Option<Instant> {
+        self.since
+    }
+
     /// Returns what is left of a timeout.
     pub(crate) fn time_left(&self, timeout_ms: u32) -> Duration {
         Duration::from_millis(timeout_ms.into()).saturating_sub(self.since.map_or(Duration::ZERO, |since| since.elapsed()))

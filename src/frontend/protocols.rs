@@ -23,13 +23,13 @@ pub(crate) struct Protocols {
 
 impl Protocols {
     pub(crate) fn new(sentinel: Option<SentinelPort>, redis_role_is_master: bool) -> Protocols {
-        Protocols { resp: resp::RespOptions { sentinel, is_always_master: redis_role_is_master } }
+        Protocols { resp: resp::RespOptions::new(sentinel, redis_role_is_master) }
     }
 
     /// See [`Choose`](crate::connection::receive::Choose).
     pub(super) fn choose(&self, first: Option<u8>, session: &ClientSession) -> Option<Box<dyn Protocol>> {
         match first {
-            Some(first) if resp::begins_redis(first) => Some(Box::new(Resp::new(session.replies.id(), session.addresses, &self.resp))),
+            Some(first) if resp::begins_redis(first) => Some(Box::new(Resp::connect(session, &self.resp))),
             // The Sentinel port may be open to clients that must not reach any key.
             Some(_) if self.resp.sentinel_at(session.addresses).is_some() => None,
             _ => Some(Box::<Native>::default()),

@@ -144,6 +144,7 @@ impl Command {
             }
         }
         txn.database = args.database;
+        txn.counts_lookups = self.flags & (flags::READ | flags::DIRECT) == flags::READ;
         (self.run)(txn, args)
     }
 }

@@ -137,6 +137,8 @@ pub(crate) struct Txn<'t> {
     pub(crate) database: u8,
     /// Whether the command only runs to see if it would write. Its first change then ends it with [`Stop::NeedsExecutor`].
     pub(crate) is_probe: bool,
+    /// Whether the command's lookups count as hits and misses.
+    pub(super) counts_lookups: bool,
 }
 
 impl<'t> Txn<'t> {
@@ -151,6 +153,7 @@ impl<'t> Txn<'t> {
             session: None,
             database: 0,
             is_probe: false,
+            counts_lookups: false,
         }
     }
 
@@ -232,7 +235,14 @@ impl<'t> Txn<'t> {
     pub(crate) fn get_any(&mut self, key: &[u8]) -> Result<Option<KeyEntry>, Stop> {
         self.require(Need::Read(key))?;
         let entry = self.view.get(&self.stored_key(key)?)?;
+        self.count_lookup(entry.is_some());
         Ok(entry.map(|entry| KeyEntry { database: self.database, ..entry }))
+    }
+
+    pub(super) fn count_lookup(&self, is_hit: bool) {
+        if self.counts_lookups {
+            self.shared.lookups.add(is_hit);
+        }
     }
 
     /// Returns the type of a key that [`Txn::names`] has listed. Like the list, it is not a condition of the transaction.
@@ -247,11 +257,13 @@ impl<'t> Txn<'t> {
             return Err(format!("one command reads at most {READ_KEYS_MAX} keys here: send several; nothing was done").into());
         }
         keys.iter().try_for_each(|key| self.require(Need::Read(key)))?;
-        if self.database == 0 {
-            return self.view.get_all(keys);
-        }
-        let stored: Vec<_> = keys.iter().map(|key| self.stored_key(key)).collect::<Result<_, _>>()?;
-        let (index, mut entries) = self.view.get_all(&stored.iter().map(|key| &**key).collect::<Vec<_>>())?;
+        let (index, mut entries) = if self.database == 0 {
+            self.view.get_all(keys)?
+        } else {
+            let stored: Vec<_> = keys.iter().map(|key| self.stored_key(key)).collect::<Result<_, _>>()?;
+            self.view.get_all(&stored.iter().map(|key| &**key).collect::<Vec<_>>())?
+        };
+        entries.iter().for_each(|entry| self.count_lookup(entry.is_some()));
         entries.iter_mut().flatten().for_each(|entry| entry.database = self.database);
         Ok((index, entries))
     }

@@ -76,6 +76,7 @@ const ADDED: &[(&str, &str)] = &[
     ("forward_restored", "the forwarding link is open again"),
     ("handshake_failed", "a TLS handshake on the client or admin port failed"),
     ("migrated", "a data directory of an older format was migrated"),
+    ("notifications_lost", "the leader could not publish keyspace notifications as fast as keys changed"),
     ("relay_failed", "this node cannot reach the client port of a leader that runs 0.1.0"),
     ("setting_doubtful", "a setting is valid, but probably unintended"),
 ];

@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant, SystemTime};
 
 /// Maximum number of requests kept, and likewise of write timings.
-const KEPT_MAX: usize = 128;
+pub(crate) const KEPT_MAX: usize = 128;
 /// Timings are kept if they span at least a tenth of the threshold, because a request can also lose time before and after them.
 const TIMINGS_THRESHOLD_DIVISOR: u64 = 10;
 const OFF: u64 = u64::MAX;
@@ -46,6 +46,16 @@ pub fn applied(round: WriteTimings) {
 /// Returns the most recent slow requests as JSON, newest first.
 pub fn json() -> String {
     SLOW.json()
+}
+
+/// Returns the most recent slow requests, newest first.
+pub(crate) fn recent() -> Vec<SlowEntry> {
+    SLOW.recent()
+}
+
+/// Returns the threshold for slow requests, or `None` if the slow log is disabled.
+pub(crate) fn limit() -> Option<Duration> {
+    Some(SLOW.limit.load(Relaxed)).filter(|nanoseconds| *nanoseconds != OFF).map(Duration::from_nanos)
 }
 
 /// The first bytes of a key, padded with zeros. Its size is fixed, so keeping it needs no allocation.
@@ -138,10 +148,12 @@ struct RecentEntries {
 }
 
 #[derive(Clone, Copy)]
-struct SlowEntry {
-    at: SystemTime,
-    took: Duration,
-    request: SlowRequest,
+pub(crate) struct SlowEntry {
+    /// Counts up from 0.
+    pub(crate) id: u64,
+    pub(crate) at: SystemTime,
+    pub(crate) took: Duration,
+    pub(crate) request: SlowRequest,
     /// Set for a write that took effect.
     round: Option<WriteTimings>,
 }
@@ -172,7 +184,8 @@ impl SlowLog {
             let at = recent.rounds.partition_point(|round| round.last < version);
             recent.rounds.get(at).filter(|round| round.last - round.count < version).copied()
         });
-        let slow = SlowEntry { at: SystemTime::now(), took, request, round };
+        let id = recent.requests.back().map_or(0, |latest| latest.id + 1);
+        let slow = SlowEntry { id, at: SystemTime::now(), took, request, round };
         push(&mut recent.requests, slow);
         drop(recent);
         if let Some(left_out) = self.lines.allow() {
@@ -180,9 +193,12 @@ impl SlowLog {
         }
     }
 
+    fn recent(&self) -> Vec<SlowEntry> {
+        self.recent.lock().requests.iter().rev().copied().collect()
+    }
+
     fn json(&self) -> String {
-        let requests: Vec<SlowEntry> = self.recent.lock().requests.iter().rev().copied().collect();
-        requests.iter().map(SlowEntry::json).collect::<Value>().to_string()
+        self.recent().iter().map(SlowEntry::json).collect::<Value>().to_string()
     }
 }
 

@@ -22,11 +22,6 @@ pub trait NodeView: Send + Sync {
     fn facts(&self) -> NodeInfo {
         NodeInfo::default()
     }
-    /// Returns the mean expiry time of the keys with a TTL, in leader time, if it is known.
-    #[doc(hidden)]
-    fn mean_deadline(&self) -> Option<u64> {
-        None
-    }
     /// Returns the health of the members, for the Sentinel port. The return type is private, so other crates can neither call nor override
     /// this method; their views report every member of [`NodeView::facts`] as healthy.
     #[doc(hidden)]

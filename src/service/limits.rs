@@ -66,6 +66,10 @@ pub(crate) const WATCHED_BYTES_MAX: usize = 256 << 10;
 /// Bytes that PING and ECHO send back, and bytes of a client name. Neither permissions nor a memory budget cover them.
 pub(crate) const ECHO_BYTES_MAX: usize = 16 << 10;
 pub(crate) const CLIENT_NAME_BYTES_MAX: usize = 128;
+/// Names in one COMMAND INFO or COMMAND DOCS, whose reply is built in memory. Redis has fewer than 400 commands and subcommands.
+pub(crate) const DESCRIBED_COMMANDS_MAX: usize = 1_000;
+/// Elements that MEMORY USAGE looks at, however many are asked for.
+pub(crate) const MEMORY_SAMPLES_MAX: u64 = 1_000;
 
 // KEYS and SCAN.
 

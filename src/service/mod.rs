@@ -8,7 +8,7 @@
 //! | `session`, `users/` | a client, and its permissions |
 //! | `limits`, `memory`, `input_budget` | every limit that a client can hit; the node's memory for clients |
 //! | `values`, `clock`, `cluster`, `topology` | the store, the leader time and the cluster, as requests see them |
-//! | `pubsub/`, `script_cache`, `cursors`, `glob` | state that is not in the log: subscriptions, scripts, SCAN cursors |
+//! | `pubsub/`, `script_cache`, `cursors`, `glob`, `lookups` | state that is not in the log: subscriptions, scripts, SCAN cursors, hits |
 
 pub(crate) mod clock;
 pub(crate) mod cluster;
@@ -19,6 +19,7 @@ pub(crate) mod format;
 pub(crate) mod glob;
 pub(crate) mod input_budget;
 pub(crate) mod limits;
+pub(crate) mod lookups;
 pub(crate) mod memory;
 pub(crate) mod pubsub;
 pub(crate) mod reply;

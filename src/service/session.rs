@@ -3,6 +3,7 @@
 use crate::service::clock::PublishedTime;
 use crate::service::cursors::Cursors;
 use crate::service::limits::Limits;
+use crate::service::lookups::LookupCounts;
 use crate::service::pubsub::Channels;
 use crate::service::reply_queue::ReplyQueue;
 use crate::service::script_cache::ScriptCache;
@@ -35,6 +36,7 @@ pub(crate) struct SharedState {
     pub(crate) channels: Arc<Channels>,
     pub(crate) scripts: Arc<ScriptCache>,
     pub(crate) cursors: Cursors,
+    pub(crate) lookups: LookupCounts,
     pub(crate) collection_ids: CollectionIds,
     /// The number of clients that wait in a blocking command, like BLPOP.
     pub(crate) blocked_clients: AtomicUsize,

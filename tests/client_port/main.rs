@@ -13,6 +13,7 @@
 //! | `updates` | read-modify-write commands, and stale reads |
 //! | `redis` | the Redis protocol; `redis-7.0.15.txt` and `lua-7.0.15.txt` have the recorded replies |
 //! | `databases` | SELECT where only database 0 is available |
+//! | `tools` | CLIENT LIST and CLIENT KILL; `tools-7.0.15.txt` has recorded replies to the commands for tools |
 //! | `publish` | pub/sub |
 //! | `relay` | followers that relay the commands of Redis clients to the leader |
 //! | `sentinel` | the Sentinel port |
@@ -40,6 +41,7 @@ mod relay;
 mod resp;
 mod sentinel;
 mod tls;
+mod tools;
 mod transactions;
 mod updates;
 mod users;

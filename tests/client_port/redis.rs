@@ -152,6 +152,13 @@ fn scripts_behave_as_in_redis_except_for_the_known_differences() {
 }
 
 #[test]
+fn commands_for_tools_answer_as_in_redis_except_for_the_known_differences() {
+    for version in ['2', '3'] {
+        replay(include_str!("tools-7.0.15.txt"), version, 80);
+    }
+}
+
+#[test]
 fn a_command_that_is_missing_names_the_reason_or_the_remedy() {
     let server = server();
     let mut client = server.connect();
@@ -431,7 +438,7 @@ fn libraries_find_what_they_look_for_when_they_connect() {
     assert!(hello.contains(r"$10\r\nstandalone\r\n$4\r\nrole\r\n$6\r\nmaster\r\n"), "{hello}");
     assert_eq!(client.redis("CLIENT SETINFO LIB-NAME redis-py"), r"+OK\r\n");
     let info = client.redis("CLIENT INFO");
-    assert!(info.contains("name=me db=0 lib-name=redis-py") && info.contains("addr=127.0.0.1:"), "{info}");
+    assert!([" name=me ", " db=0 ", " lib-name=redis-py ", " addr=127.0.0.1:"].iter().all(|field| info.contains(field)), "{info}");
     let info = client.redis("INFO");
     let port = format!(r"tcp_port:{}\r\n", server.address.port());
     for line in ["redis_version:7.2.4", "loading:0", "maxmemory_policy:noeviction", "role:master", "connected_slaves:1", &port] {

@@ -3,6 +3,7 @@
 use super::certificates::Certificates;
 use super::harness::*;
 use super::redis::command;
+use super::tools::names;
 use apexkv::clients::limits::ClientLimits;
 use apexkv::clients::users::Users;
 use apexkv::net::tls::Mode as TlsMode;
@@ -129,7 +130,8 @@ fn each_command_needs_its_permissions() {
     }
 }
 
-/// Every Redis command, with the permissions that it needs, in the letters of `USERS`.
+/// Redis commands with the permissions that they need, in the letters of `USERS`. Every command without keys must be here, because it has to
+/// check permissions itself.
 const REDIS: &str = "
     r: get a/k| mget a/k a/l| exists a/k| exists a/k a/l| ttl a/k| pttl a/k| strlen a/k| getrange a/k 0 1| substr a/k 0 1| touch a/k
     r: type a/k| expiretime a/k| pexpiretime a/k| getex a/k| watch a/k| subscribe a/k| eval \"return redis.call('get', KEYS[1])\" 1 a/k
@@ -143,7 +145,25 @@ const REDIS: &str = "
     u: dbsize| unsubscribe| punsubscribe| evalsha 0 0| eval_ro \"return 1\" 0| evalsha_ro 0 0| script flush| multi| exec| discard| unwatch
     u: ping| echo x| client id| select 0| info| command count| config get x| role| time| wait 0 0| cluster info| asking| readonly
     u: readwrite| function list
+    r: object encoding a/k| memory usage a/k
+    !: slowlog len| slowlog get| slowlog reset| config resetstat| config set list-compress-depth 1
     : hello| auth x| reset| quit| apexkv relay 2";
+
+#[test]
+fn only_an_admin_lists_or_kills_the_connections_of_other_users() {
+    let server = with_users();
+    let [mut reader, _other_reader, mut writer, mut admin] = ["reader", "reader", "writer", "admin"].map(|name| {
+        let mut client = server.connect();
+        let hello = client.redis(&format!("HELLO 2 AUTH {name} \"{}\" SETNAME {name}", String::from_utf8_lossy(SECRET)));
+        assert!(hello.starts_with('*'), "{hello}");
+        client
+    });
+    assert_eq!(names(&mut reader, "CLIENT LIST"), ["reader", "reader"]);
+    assert_eq!(names(&mut admin, "CLIENT LIST"), ["reader", "reader", "writer", "admin"]);
+    assert_eq!(writer.redis("CLIENT KILL TYPE normal"), r":0\r\n");
+    assert_eq!(admin.redis("CLIENT KILL USER reader"), r":2\r\n");
+    reader.wait_for_end();
+}
 
 #[test]
 fn each_redis_command_needs_its_permissions() {
@@ -157,7 +177,12 @@ fn each_redis_command_needs_its_permissions() {
     let mut root = library(&server, "root", ROOT);
     let mut admin = server.connect();
     assert_eq!(admin.redis(&format!("AUTH admin \"{}\"", String::from_utf8_lossy(SECRET))), r"+OK\r\n");
-    assert_eq!(admin.redis("COMMAND COUNT"), format!(r":{}\r\n", names.len()), "a command is missing in the table, or one too many there");
+    let listed = admin.redis("COMMAND LIST");
+    let known: Vec<&str> = listed.split(r"\r\n").skip(2).step_by(2).collect();
+    assert!(names.iter().all(|name| known.contains(name)), "the table has an unknown command: {listed}");
+    for name in known.iter().filter(|name| !names.contains(name)) {
+        assert!(!admin.redis(&format!("COMMAND GETKEYS {name} x")).contains("no key arguments"), "{name} is missing in the table");
+    }
     for (name, may) in users() {
         for (needs, line) in &table {
             root.set(b"a/k", b"1").and_then(|_| root.set(b"a/l", b"1")).expect("root may");

@@ -72,6 +72,7 @@ impl Txn<'_> {
     /// Opens a collection. Fails with WRONGTYPE if the key holds another type.
     pub(crate) fn open<'a>(&mut self, name: &'a [u8], value_type: ValueType) -> Result<Collection<'a>, Stop> {
         let (stored_key, head) = self.head(name)?;
+        self.count_lookup(head.is_some());
         if head.as_ref().is_some_and(|head| head.kind.value_type != value_type) {
             return Err(Fault::coded(WRONG_TYPE).into());
         }

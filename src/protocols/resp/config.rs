@@ -1,45 +1,92 @@
-//! CONFIG GET and CONFIG SET. A setting is either fixed, or a [cluster setting](crate::commands::settings), which the leader changes.
+//! CONFIG GET and CONFIG SET. A setting is fixed, an encoding setting that this node only remembers, or a
+//! [cluster setting](crate::commands::settings), which the leader changes.
 
+use crate::commands::numbers::parse_integer;
 use crate::commands::settings::{self, set_failed, unknown_setting};
 use crate::connection::client::ConnectedClient;
 use crate::connection::protocol::Context;
 use crate::keyspace::args::Args;
 use crate::keyspace::command::Call;
 use crate::keyspace::txn::CommandResult;
+use crate::protocols::resp::info;
 use crate::protocols::resp::parse::request_of;
-use crate::protocols::resp::state::{LocalCommand, RespState, bad_subcommand};
+use crate::protocols::resp::state::{LocalCommand, RespState, bad_subcommand, help, require_admin};
+use crate::runtime::slow;
 use crate::service::glob::Glob;
+use crate::service::limits::Limits;
 use crate::service::reply::Reply;
 use crate::service::reply_queue::Closed;
+use crate::storage::files::reserved::DATABASE_COUNT;
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The fixed settings that clients ask for. CONFIG SET succeeds only with the value that they have.
-const FIXED: [(&str, &str); 7] = [
-    ("maxmemory", "0"),
-    ("maxmemory-policy", "noeviction"),
-    ("save", ""),
-    ("appendonly", "yes"),
-    ("databases", "16"),
-    ("timeout", "0"),
-    ("notify-keyspace-events", ""),
+/// Redis's settings for the forms of its collections, with their names and defaults. They have no effect here, but tools and tests set them.
+const ENCODINGS: [(&[&str], i64); 12] = [
+    (&["hash-max-listpack-entries", "hash-max-ziplist-entries"], 512),
+    (&["hash-max-listpack-value", "hash-max-ziplist-value"], 64),
+    (&["list-max-listpack-size", "list-max-ziplist-size"], -2),
+    (&["list-compress-depth"], 0),
+    (&["set-max-intset-entries"], 512),
+    (&["set-max-listpack-entries"], 128),
+    (&["set-max-listpack-value"], 64),
+    (&["zset-max-listpack-entries", "zset-max-ziplist-entries"], 128),
+    (&["zset-max-listpack-value", "zset-max-ziplist-value"], 64),
+    (&["stream-node-max-bytes"], 4096),
+    (&["stream-node-max-entries"], 100),
+    (&["hll-sparse-max-bytes"], 3000),
+];
+const HELP: [&str; 5] = [
+    "CONFIG <subcommand> [<arg> ...]. Subcommands are:",
+    "GET <pattern> ...: the settings with matching names.",
+    "SET <name> <value> ...: changes notify-keyspace-events or pop-redelivery for the cluster. The server's flags set everything else.",
+    "RESETSTAT: restarts the counters of INFO on this node.",
+    "HELP: prints this.",
 ];
 /// Longer patterns match no setting.
 const PATTERN_BYTES_MAX: usize = 64;
 
+/// Returns the fixed settings that clients ask for. CONFIG SET succeeds only with the value that they have.
+fn fixed(limits: &Limits) -> [(&'static str, Cow<'static, str>); 11] {
+    [
+        ("maxmemory", "0".into()),
+        ("maxmemory-policy", "noeviction".into()),
+        ("save", "".into()),
+        ("appendonly", "yes".into()),
+        ("appendfsync", "always".into()),
+        ("databases", DATABASE_COUNT.to_string().into()),
+        ("timeout", "0".into()),
+        ("maxclients", limits.connections_max.to_string().into()),
+        ("proto-max-bulk-len", limits.value_bytes_max.to_string().into()),
+        ("slowlog-log-slower-than", slow::limit().map_or("-1".into(), |limit| limit.as_micros().to_string().into())),
+        ("slowlog-max-len", slow::KEPT_MAX.to_string().into()),
+    ]
+}
+
 pub(super) fn command(state: &mut RespState, context: &Context<'_>, args: &Args<'_>) -> CommandResult<'static> {
     match (&*args.option(1), args.len()) {
-        ("GET", 3..) => Ok(get(context, args)),
+        ("GET", 3..) => Ok(get(state, context, args)),
         ("SET", count @ 4..) if count.is_multiple_of(2) => set(state, context, args),
-        _ => Err(bad_subcommand(args, &["GET", "SET"])),
+        ("RESETSTAT", 2) => {
+            require_admin(context)?;
+            *state.node.counters_at_reset.lock() = info::counters(context).into();
+            Ok(Reply::OK)
+        }
+        ("HELP", 2) => Ok(help(&HELP)),
+        _ => Err(bad_subcommand(args, &["GET", "SET", "RESETSTAT", "HELP"])),
     }
 }
 
 /// Returns the settings whose names match any of the patterns.
-fn get(context: &Context<'_>, args: &Args<'_>) -> Reply<'static> {
-    let fixed = FIXED.into_iter().map(|(name, value)| (name, Cow::Borrowed(value)));
+fn get(state: &RespState, context: &Context<'_>, args: &Args<'_>) -> Reply<'static> {
+    let changed = state.node.encodings.lock().clone();
+    let encodings = ENCODINGS.into_iter().flat_map(|(names, default)| {
+        let value = changed.get(names[0]).unwrap_or(&default).to_string();
+        names.iter().map(move |name| (*name, Cow::from(value.clone())))
+    });
     let cluster = settings::ALL.iter().map(|setting| (setting.name, setting.applied(context.values)));
-    let mut all: Vec<_> = fixed.chain(cluster).map(|(name, value)| (name, value, false)).collect();
+    let mut all: Vec<_> =
+        fixed(&context.shared.limits).into_iter().chain(encodings).chain(cluster).map(|(name, value)| (name, value, false)).collect();
     for pattern in args.from(2).filter(|pattern| pattern.len() <= PATTERN_BYTES_MAX) {
         let pattern = Glob::new(&pattern.to_ascii_lowercase());
         all.iter_mut().for_each(|(name, _, is_wanted)| *is_wanted |= pattern.matches(name.as_bytes()));
@@ -50,7 +97,7 @@ fn get(context: &Context<'_>, args: &Args<'_>) -> Reply<'static> {
 
 /// Validates all values, and leaves the cluster settings to [`run_set`].
 fn set(state: &mut RespState, context: &Context<'_>, args: &Args<'_>) -> CommandResult<'static> {
-    let mut for_leader: Vec<(&str, String)> = Vec::new();
+    let (mut for_leader, mut encodings) = (Vec::<(&str, String)>::new(), BTreeMap::new());
     for at in (2..args.len()).step_by(2) {
         let (name, value) = (args.text(at), &args[at + 1]);
         if let Some(setting) = settings::find(&args[at]) {
@@ -64,11 +111,22 @@ fn set(state: &mut RespState, context: &Context<'_>, args: &Args<'_>) -> Command
             }
             continue;
         }
-        let (_, fixed) = FIXED.iter().find(|(known, _)| args.is(at, known)).ok_or_else(|| unknown_setting(&name))?;
+        if let Some((names, default)) = ENCODINGS.into_iter().find(|(names, _)| names.iter().any(|known| args.is(at, known))) {
+            require_admin(context)?;
+            let number = parse_integer(value).ok_or_else(|| set_failed(&name, "argument couldn't be parsed into an integer"))?;
+            if number < 0 && default >= 0 {
+                return Err(set_failed(&name, "argument must be between 0 and 9223372036854775807 inclusive").into());
+            }
+            encodings.insert(names[0], number);
+            continue;
+        }
+        let (_, fixed) =
+            fixed(&context.shared.limits).into_iter().find(|(known, _)| args.is(at, known)).ok_or_else(|| unknown_setting(&name))?;
         if fixed.as_bytes() != value {
             return Err(set_failed(&name, "can't set immutable config").into());
         }
     }
+    state.node.encodings.lock().extend(encodings);
     if !for_leader.is_empty() {
         let words = ["CONFIG", "SET"].into_iter().chain(for_leader.iter().flat_map(|(name, value)| [name, value.as_str()]));
         state.local = Some(LocalCommand::ConfigSet(Call { command: &settings::SET, args: request_of(words.map(str::as_bytes)) }));

@@ -2,10 +2,12 @@
 
 use crate::connection::protocol::Context;
 use crate::keyspace::args::Args;
-use crate::service::clock::PublishedTime;
+use crate::protocols::resp::node::RespNode;
+use crate::runtime::metrics::MetricValue;
 use crate::service::cluster::NodeInfo;
 use crate::service::reply::Reply;
 use crate::service::session::SocketAddresses;
+use crate::storage::index::store::DatabaseStats;
 use std::sync::atomic::Ordering::Relaxed;
 
 /// The release of Redis that the server claims to be, because libraries choose their commands by it.
@@ -32,20 +34,28 @@ pub(super) fn role(facts: &NodeInfo) -> Reply<'static> {
 }
 
 /// INFO: returns the sections that the arguments name, or all of them.
-pub(super) fn info(args: &Args<'_>, context: &Context<'_>, addresses: Option<SocketAddresses>, is_always_master: bool) -> Reply<'static> {
+pub(super) fn info(
+    args: &Args<'_>,
+    context: &Context<'_>,
+    node: &RespNode,
+    addresses: Option<SocketAddresses>,
+    is_always_master: bool,
+) -> Reply<'static> {
     let (facts, port) = (&context.cluster.facts(), addresses.map_or(0, |addresses| addresses.server.port()));
     let is_named = |section: &str| (1..args.len()).any(|at| args.is(at, section));
     let all = args.len() == 1 || ["default", "all", "everything"].into_iter().any(is_named);
     let lines = |name| match name {
         "Server" => server(facts, port),
-        "Clients" => format!("connected_clients:{}\r\nblocked_clients:{}\r\n", facts.clients, context.shared.blocked_clients.load(Relaxed)),
+        "Clients" => clients(facts, context),
         "Memory" => memory(),
         "Persistence" => format!("loading:{}\r\naof_enabled:1\r\n", u8::from(facts.members == 0)),
+        "Stats" => stats(facts, context, node),
+        "CPU" => cpu(),
         "Replication" => replication(facts, is_always_master),
         "Cluster" => "cluster_enabled:0\r\n".to_owned(),
-        _ => keyspace(facts, context.cluster.mean_deadline(), &context.shared.time),
+        _ => keyspace(facts, context),
     };
-    let sections = ["Server", "Clients", "Memory", "Persistence", "Replication", "Cluster", "Keyspace"];
+    let sections = ["Server", "Clients", "Memory", "Persistence", "Stats", "Replication", "CPU", "Cluster", "Keyspace"];
     let wanted = sections.into_iter().filter(|name| all || is_named(name));
     Reply::Verbatim(wanted.map(|name| format!("# {name}\r\n{}", lines(name))).collect::<Vec<_>>().join("\r\n"))
 }
@@ -67,7 +77,8 @@ fn memory() -> String {
     let [used, peak] = ["VmRSS:", "VmHWM:"].map(|name| number(name).unwrap_or(0) * 1024);
     let human = |bytes: u64| format!("{:.2}M", bytes as f64 / f64::from(1 << 20));
     format!(
-        "used_memory:{used}\r\nused_memory_human:{}\r\nused_memory_peak_human:{}\r\nmaxmemory:0\r\nmaxmemory_policy:noeviction\r\n",
+        "used_memory:{used}\r\nused_memory_human:{}\r\nused_memory_rss:{used}\r\nused_memory_peak:{peak}\r\nused_memory_peak_human:{}\r\n\
+         maxmemory:0\r\nmaxmemory_policy:noeviction\r\n",
         human(used),
         human(peak),
     )
@@ -91,11 +102,74 @@ fn replication(facts: &NodeInfo, is_always_master: bool) -> String {
     text + &format!("master_repl_offset:{index}\r\nraft_role:{}\r\n", if facts.leads { "leader" } else { "follower" })
 }
 
-fn keyspace(facts: &NodeInfo, mean_deadline: Option<u64>, time: &PublishedTime) -> String {
-    // Only the leader has the leader time. Redis replicas also report 0.
-    let ttl = mean_deadline.filter(|_| facts.leads).map_or(0, |deadline| deadline.saturating_sub(time.moment().deadline(0)));
-    let (keys, expiring) = facts.keys;
-    if keys == 0 { String::new() } else { format!("db0:keys={keys},expires={expiring},avg_ttl={ttl}\r\n") }
+fn clients(facts: &NodeInfo, context: &Context<'_>) -> String {
+    let (connected, maximum) = (facts.clients, context.shared.limits.connections_max);
+    format!("connected_clients:{connected}\r\nmaxclients:{maximum}\r\nblocked_clients:{}\r\n", context.shared.blocked_clients.load(Relaxed))
+}
+
+/// Returns the sum of the counters whose Prometheus names start with `prefix`.
+fn total(context: &Context<'_>, prefix: &str) -> u64 {
+    let mut sum = 0;
+    context.metrics.each(&mut |sample| match sample.value {
+        MetricValue::Total(count) if sample.metric.is_some_and(|name| name.starts_with(prefix)) => sum += count,
+        _ => {}
+    });
+    sum
+}
+
+/// Returns the counters of the section Stats, since the start of the process.
+pub(super) fn counters(context: &Context<'_>) -> [(&'static str, u64); 10] {
+    let (metrics, lookups) = (context.metrics, &context.shared.lookups);
+    let errors = [
+        &metrics.responses_error,
+        &metrics.responses_not_leader,
+        &metrics.responses_unknown,
+        &metrics.responses_busy,
+        &metrics.responses_bad_request,
+        &metrics.responses_denied,
+    ];
+    [
+        ("total_connections_received", metrics.connections_accepted.get()),
+        ("total_commands_processed", total(context, "requests_total")),
+        ("total_net_input_bytes", metrics.client_bytes_in.get()),
+        ("total_net_output_bytes", metrics.client_bytes_out.get()),
+        ("rejected_connections", metrics.connections_turned_away.get()),
+        ("expired_keys", context.values.map_or(0, |values| values.store.history().expired())),
+        // The policy is noeviction, but dashboards expect the counter.
+        ("evicted_keys", 0),
+        ("keyspace_hits", lookups.get(true)),
+        ("keyspace_misses", lookups.get(false)),
+        ("total_error_replies", errors.iter().map(|counter| counter.get()).sum()),
+    ]
+}
+
+fn stats(facts: &NodeInfo, context: &Context<'_>, node: &RespNode) -> String {
+    let (at_reset, channels) = (node.counters_at_reset.lock().clone(), &context.shared.channels);
+    let counters = counters(context).map(|(name, count)| (name, count.saturating_sub(at_reset.get(name).copied().unwrap_or(0))));
+    let gauges = [
+        ("instantaneous_ops_per_sec", node.command_rate.lock().sample(facts.uptime, total(context, "requests_total"))),
+        ("pubsub_channels", channels.channels() as u64),
+        ("pubsub_patterns", channels.patterns() as u64),
+    ];
+    counters.into_iter().chain(gauges).map(|(name, value)| format!("{name}:{value}\r\n")).collect()
+}
+
+fn cpu() -> String {
+    // The process's name is in parentheses, and may contain spaces. Linux counts these times in hundredths of a second.
+    let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
+    let field = |at| stat.rsplit_once(") ")?.1.split(' ').nth(at)?.parse::<f64>().ok();
+    let [user, system] = [11, 12].map(|at| field(at).unwrap_or(0.0) / 100.0);
+    format!("used_cpu_sys:{system:.6}\r\nused_cpu_user:{user:.6}\r\n")
+}
+
+fn keyspace(facts: &NodeInfo, context: &Context<'_>) -> String {
+    let line = |(database, DatabaseStats { keys, expiring, mean_deadline })| {
+        // Only the leader has the leader time. Redis replicas also report 0.
+        let ttl = |deadline: u64| deadline.saturating_sub(context.shared.time.moment().deadline(0));
+        format!("db{database}:keys={keys},expires={expiring},avg_ttl={}\r\n", mean_deadline.filter(|_| facts.leads).map_or(0, ttl))
+    };
+    let databases = context.values.into_iter().flat_map(|values| values.store.keyspace());
+    databases.enumerate().filter(|(_, stats)| stats.keys > 0).map(line).collect()
 }
 
 #[cfg(test)]

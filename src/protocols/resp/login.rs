@@ -98,6 +98,7 @@ pub(super) fn finish(state: &mut RespState, client: &mut ConnectedClient, login:
     }
     state.set_version(login.version);
     state.name = login.name.unwrap_or(std::mem::take(&mut state.name));
+    state.publish();
     client.reply(state.format(), login.reply);
     Ok(Flow::Continue)
 }
@@ -112,6 +113,7 @@ pub(super) fn reset(state: &mut RespState, _: &Context<'_>, _: &Args<'_>) -> Com
 pub(super) fn run_reset(state: &mut RespState, client: &mut ConnectedClient) {
     client.session.caller.log_out();
     state.subscriptions = None;
+    state.publish();
     client.reply(state.format(), Reply::simple("RESET"));
 }
 

@@ -9,20 +9,26 @@
 //! | `login`, `transaction`, `subscribe`, `info`, `config` | AUTH and HELLO; MULTI and WATCH; subscriptions; INFO and ROLE; CONFIG |
 //! | `select` | the database of a connection |
 //! | `blocking/` | waiting in BLPOP and the like |
+//! | `client`, `command_table`, `slowlog` | CLIENT, COMMAND and SLOWLOG |
+//! | `node` | what the connections of a node share |
 //! | `sentinel/` | the Sentinel port, which names the leader |
 //! | `forwarded`, `legacy_relay/` | requests on a forwarding link; relaying to a leader of release 0.1.0 |
 
 mod blocking;
+mod client;
+mod command_table;
 mod config;
 mod encode;
 mod forwarded;
 mod info;
 mod legacy_relay;
 mod login;
+mod node;
 mod parse;
 mod select;
 mod sentinel;
 mod session;
+mod slowlog;
 mod state;
 mod subscribe;
 mod transaction;
@@ -32,6 +38,7 @@ use crate::commands::{self, scripting};
 use crate::connection::client::{ConnectedClient, Forwarding};
 use crate::connection::input::ReceiveBuffer;
 use crate::connection::protocol::{Context, Decoded, Flow, Protocol};
+use crate::connection::socket::ClientSocket;
 use crate::dispatch::pipeline::Scope;
 use crate::dispatch::request::{Action, Request};
 use crate::keyspace::args::Args;
@@ -39,6 +46,7 @@ use crate::keyspace::command::{Call, Command, flags, has_arity, wrong_arity};
 use crate::keyspace::multi::QueuedCommand;
 use crate::keyspace::txn::Stop;
 use crate::protocols::resp::blocking::attempt::{Attempts, BlockingCall, RespSession};
+use crate::protocols::resp::node::Registration;
 use crate::protocols::resp::parse::{ParseProgress, Split, split};
 use crate::protocols::resp::session::SessionCommand;
 use crate::protocols::resp::state::{LocalCommand, RespState};
@@ -47,9 +55,10 @@ use crate::service::format::ReplyFormat;
 use crate::service::limits::LONG_TIMEOUT_MS;
 use crate::service::reply::Reply;
 use crate::service::reply_queue::Closed;
-use crate::service::session::SocketAddresses;
+use crate::service::session::{ClientSession, SocketAddresses};
 use apexkv_client::protocol::{Command as Metric, Status};
 use apexkv_client::user::Need;
+use std::sync::Arc;
 use std::time::Duration;
 
 pub(crate) use blocking::sweeper::Sweeper;
@@ -77,8 +86,20 @@ impl Resp {
         Resp { progress: ParseProgress::default(), state: RespState::new(id, addresses, options) }
     }
 
+    /// Creates the state of a connection that CLIENT LIST shows. Clients of the Sentinel port need no login, so they have no common list.
+    pub(crate) fn connect(session: &ClientSession, options: &RespOptions) -> Resp {
+        let mut resp = Resp::new(session.replies.id(), session.addresses, options);
+        if resp.state.sentinel.is_some() {
+            resp.state.node = Arc::default();
+        }
+        resp.state.registration = Some(Registration::new(&resp.state.node, session));
+        resp.state.publish();
+        resp
+    }
+
     /// Handles a command that needs the leader.
     fn call<'a>(&mut self, command: &'static Command, args: Args<'a>, context: &Context<'_>) -> Result<Action<'a>, Stop> {
+        self.state.last_command = command.name;
         self.check(command.name, command.arity, &args)?;
         command.check_subcommand(&args).map_err(Stop::Abort)?;
         let mut call = Call { command, args };
@@ -106,11 +127,13 @@ impl Resp {
     fn answer<'a>(&mut self, row: &SessionCommand, args: &Args<'_>, context: &Context<'_>) -> Result<Action<'a>, Stop> {
         // EXEC and DISCARD end a transaction even if the user has lost all permissions.
         let (is_queueing, ends_transaction) = (self.state.transaction.queue.is_some(), matches!(row.name, "exec" | "discard"));
+        self.state.last_command = row.name;
         self.check(row.name, row.arity, args)?;
         if !(row.has(session::NO_LOGIN) || self.state.sentinel.is_some() || is_queueing && ends_transaction) {
             self.check_login(context)?;
         }
         let answer = (row.run)(&mut self.state, context, args);
+        self.state.publish();
         let format = self.state.format();
         let Some(queue) = self.state.transaction.queue.as_mut().filter(|_| is_queueing && !row.has(session::NOT_QUEUED)) else {
             return Ok(self.state.transaction.executed.take().map_or(Action::Done(answer?), Action::Multi));
@@ -188,6 +211,7 @@ impl Protocol for Resp {
             LocalCommand::Login(login) => return login::finish(state, client, *login),
             LocalCommand::Subscribe(args) => return subscribe::run(state, client, input, &args),
             LocalCommand::Block(call) => {
+                state.publish_activity(client.pipeline.last_progress(), true);
                 let (timeout_ms, is_subscribed) = (state.timeout_ms(&client.node().shared.limits), state.is_subscribed());
                 let session = RespSession { remote: &mut state.remote, version: state.version, timeout_ms, is_subscribed };
                 return blocking::run(Attempts::new(session, client, *call), &mut state.sleeper, input.socket());
@@ -195,6 +219,10 @@ impl Protocol for Resp {
             LocalCommand::Watch(call) => transaction::run_watch(state, client, call)?,
             LocalCommand::ConfigSet(call) => config::run_set(state, client, call)?,
             LocalCommand::Select(request, database) => select::run(state, client, request, database)?,
+            LocalCommand::Close(reply) => {
+                client.reply(state.format(), reply);
+                return Ok(Flow::Close);
+            }
             LocalCommand::Reset => login::run_reset(state, client),
             LocalCommand::Relay(relay) => login::run_relay(state, client, &relay),
             LocalCommand::FlushScripts(call) => {
@@ -228,6 +256,11 @@ impl Protocol for Resp {
             Some(sentinel) => sentinel.publish_events(client.node().outlet.cluster.as_ref()),
             None => client.node().shared.channels.follow(client.host.leader()),
         }
+    }
+
+    fn wait_for_input(&mut self, client: &ConnectedClient, _: &ClientSocket, _: Option<Duration>) -> Result<bool, Closed> {
+        self.state.publish_activity(client.pipeline.last_progress(), false);
+        Ok(true)
     }
 
     fn shrink(&mut self) {

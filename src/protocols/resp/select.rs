@@ -10,10 +10,8 @@ use crate::keyspace::args::Args;
 use crate::keyspace::command::Call;
 use crate::keyspace::multi::QueuedCommand;
 use crate::keyspace::txn::CommandResult;
-use crate::protocols::resp::encode;
+use crate::protocols::resp::encode::{self, hide};
 use crate::protocols::resp::state::{LocalCommand, RespState};
-use crate::service::fault::FaultKind;
-use crate::service::format::{ReplyFormat, ReplyWriter};
 use crate::service::reply::Reply;
 use crate::service::reply_queue::Closed;
 use apexkv_client::protocol::Status;
@@ -35,7 +33,7 @@ pub(super) fn command(state: &mut RespState, context: &Context<'_>, args: &Args<
         (None, Ok(database)) if database == 0 || context.level >= 2 => state.database = database,
         // This node may not know the level yet, so the leader decides.
         (None, Ok(database)) => {
-            let format = ReplyFormat { encode: encode_leniently, ..format };
+            let format = encode::format(state.version | hide::OUTAGE);
             let request = Request { action: Action::Call(call(database)), format, timeout_ms: state.timeout_ms(&context.shared.limits) };
             state.local = Some(LocalCommand::Select(request, database));
         }
@@ -43,19 +41,17 @@ pub(super) fn command(state: &mut RespState, context: &Context<'_>, args: &Args<
     Ok(Reply::OK)
 }
 
-/// Replies OK if the leader could not be asked. Some libraries go on in database 0 after an error, while the leader checks the level again
-/// for every command.
-fn encode_leniently(out: &mut ReplyWriter<'_>, version: u64, reply: &Reply<'_>) -> Status {
-    let is_undecided = matches!(reply, Reply::Error(fault) if matches!(fault.kind, FaultKind::NotLeader | FaultKind::Busy(_)));
-    let encode = encode::format(version).encode;
-    if is_undecided { encode(out, version, &Reply::OK) } else { encode(out, version, reply) }
-}
-
 /// Runs a SELECT, or a transaction with one, and changes the connection's database if it succeeds.
 pub(super) fn run(state: &mut RespState, client: &mut ConnectedClient, request: Request<'_>, database: u8) -> Result<(), Closed> {
-    let principal = client.session.caller.principal();
-    if client.call(&mut state.remote, request, &principal)?.status == Status::Ok {
-        state.database = database;
+    let (principal, is_transaction) = (client.session.caller.principal(), request.call().is_none());
+    match client.call(&mut state.remote, request, &principal)?.status {
+        Status::Ok => {}
+        // The leader could not be asked. Some libraries would go on in database 0 after an error, and the level is checked again for each
+        // command, so this is a success.
+        Status::NotLeader if !is_transaction => client.reply(state.format(), Reply::OK),
+        _ => return Ok(()),
     }
+    state.database = database;
+    state.publish();
     Ok(())
 }

@@ -1,15 +1,15 @@
 //! The commands that a node answers by itself: those that change the connection, and what client libraries ask when they connect.
 
 use crate::commands;
-use crate::commands::connection::time;
-use crate::commands::errors::SYNTAX;
+use crate::commands::connection::{WATCH, time};
 use crate::commands::numbers::integer;
 use crate::connection::protocol::Context;
 use crate::keyspace::args::Args;
 use crate::keyspace::command::wrong_arity;
 use crate::keyspace::txn::CommandResult;
-use crate::protocols::resp::state::{RespState, bad_subcommand, printable};
-use crate::protocols::resp::{config, info, login, select, sentinel, subscribe, transaction};
+use crate::protocols::resp::command_table::{self, Description};
+use crate::protocols::resp::state::{RespState, bad_subcommand};
+use crate::protocols::resp::{client, config, info, login, select, sentinel, slowlog, subscribe, transaction};
 use crate::service::fault::Fault;
 use crate::service::limits::ECHO_BYTES_MAX;
 use crate::service::reply::Reply;
@@ -57,12 +57,13 @@ static TABLE: &[SessionCommand] = &[
     row("psubscribe", -2, SENTINEL, subscribe::command),
     row("unsubscribe", -1, SENTINEL, subscribe::command),
     row("punsubscribe", -1, SENTINEL, subscribe::command),
-    row("client", -2, SENTINEL, client),
+    row("client", -2, SENTINEL, client::command),
     row("select", 2, NOT_QUEUED, select::command),
-    row("info", -1, 0, |state, context, args| Ok(info::info(args, context, state.addresses, state.is_always_master))),
+    row("info", -1, 0, |state, context, args| Ok(info::info(args, context, &state.node, state.addresses, state.is_always_master))),
     row("role", 1, 0, |_, context, _| Ok(info::role(&context.cluster.facts()))),
     row("config", -2, 0, config::command),
     row("command", -1, 0, command),
+    row("slowlog", -2, 0, slowlog::command),
     row("time", 1, 0, |_, _, _| Ok(time())),
     row("wait", 3, 0, wait),
     row("function", -2, 0, function),
@@ -103,10 +104,9 @@ pub(super) fn unknown_command(args: &Args<'_>) -> Fault {
     let instead = match &*args.text(0).to_ascii_lowercase() {
         "acl" => "users are managed with `apexkv-client user`",
         "save" | "bgsave" | "lastsave" => "every write is on disk before its reply; `apexkv-client backup FILE` makes a backup",
-        "slowlog" | "latency" => "/slow of the admin port lists slow requests",
+        "latency" => "SLOWLOG GET lists slow requests, and /metrics of the admin port has histograms",
         "swapdb" => "databases cannot be swapped; MOVE moves one key",
         "fcall" | "fcall_ro" => "ApexKV has no functions; use EVAL or EVALSHA",
-        "sort" | "sort_ro" => "sort in the application or in a script, or use a sorted set",
         "dump" | "restore" | "migrate" => "ApexKV has no RDB format; copy values with the commands of their type",
         "ssubscribe" | "sunsubscribe" | "spublish" => "ApexKV has no shards; use SUBSCRIBE and PUBLISH",
         "hgetex" | "hsetex" | "hpersist" | "httl" | "hpttl" => NO_FIELD_TTL,
@@ -136,42 +136,14 @@ fn echo(_: &mut RespState, _: &Context<'_>, args: &Args<'_>) -> CommandResult<'s
     Ok(Reply::bytes(&args[1]))
 }
 
-fn client(state: &mut RespState, _: &Context<'_>, args: &Args<'_>) -> CommandResult<'static> {
-    match (&*args.option(1), args.len()) {
-        ("ID", 2) => return Ok(Reply::Int(state.id as i64)),
-        ("GETNAME", 2) => return Ok(if state.name.is_empty() { Reply::Nil } else { Reply::bytes(&state.name) }),
-        ("SETNAME", 3) => state.name = printable(&args[2], "Client names")?,
-        ("SETINFO", 4) if args.is(2, "LIB-NAME") => state.library_name = printable(&args[3], &args.text(2))?,
-        ("SETINFO", 4) if args.is(2, "LIB-VER") => state.library_version = printable(&args[3], &args.text(2))?,
-        ("SETINFO", 4) => return Err(format!("Unrecognized option '{}'", args.text(2)).into()),
-        ("NO-EVICT" | "NO-TOUCH", 3) if args.is(2, "ON") || args.is(2, "OFF") => {}
-        ("NO-EVICT" | "NO-TOUCH", 3) => return Err(SYNTAX.into()),
-        ("INFO" | "LIST", _) => {
-            let RespState { id, name, library_name, library_version, version, database, .. } = state;
-            let address = state.addresses.map_or(String::new(), |addresses| addresses.client.to_string());
-            let line = format!(
-                "id={id} addr={address} name={name} db={database} lib-name={library_name} lib-ver={library_version} resp={version}\n"
-            );
-            return Ok(Reply::Verbatim(line));
-        }
-        _ => return Err(bad_subcommand(args, &["ID", "GETNAME", "SETNAME", "SETINFO", "NO-EVICT", "NO-TOUCH"])),
-    }
-    Ok(Reply::OK)
-}
-
-fn command(state: &mut RespState, _: &Context<'_>, args: &Args<'_>) -> CommandResult<'static> {
-    match (&*args.option(1), args.len()) {
-        ("", _) => Ok(Reply::Array(Vec::new())),
-        ("COUNT", 2) => Ok(Reply::count(TABLE.len() + commands::all().count())),
-        // After an error, redis-cli uses its built-in help. After an empty list it would have none.
-        ("DOCS", 2) => Err("this server has no documentation of its commands; see docs/redis.md".into()),
-        ("DOCS", _) => Ok(Reply::Map(Vec::new())),
-        // Encode directly instead of building replies: there may be a million names.
-        ("INFO", count) => Ok(Reply::Encoded(
-            [format!("*{}\r\n", count - 2).into_bytes(), state.format().to_bytes(&Reply::Nil).repeat(count - 2)].concat(),
-        )),
-        _ => Err(bad_subcommand(args, &["COUNT"])),
-    }
+fn command(_: &mut RespState, _: &Context<'_>, args: &Args<'_>) -> CommandResult<'static> {
+    let describe = |row: &SessionCommand| Description {
+        name: row.name,
+        arity: row.arity,
+        needs_login: !row.has(NO_LOGIN),
+        command: (row.name == WATCH.name).then_some(&WATCH),
+    };
+    command_table::command(&commands::all().map(Description::of).chain(TABLE.iter().map(describe)).collect::<Vec<_>>(), args)
 }
 
 /// WAIT: returns the number of followers that are guaranteed to have every acknowledged write.

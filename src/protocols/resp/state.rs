@@ -1,6 +1,7 @@
 //! The state of one connection.
 
 use crate::connection::client::ConnectedClient;
+use crate::connection::protocol::Context;
 use crate::dispatch::request::{Action, Request};
 use crate::keyspace::args::Args;
 use crate::keyspace::command::Call;
@@ -10,34 +11,41 @@ use crate::protocols::resp::blocking::attempt::BlockingCall;
 use crate::protocols::resp::blocking::sleep::Sleeper;
 use crate::protocols::resp::encode;
 use crate::protocols::resp::legacy_relay::Remote;
+use crate::protocols::resp::node::{ClientDetails, Registration, RespNode};
 use crate::protocols::resp::sentinel::Sentinel;
 use crate::service::cluster::SentinelPort;
 use crate::service::fault::Fault;
 use crate::service::format::{ReplyFormat, ReplySummary};
 use crate::service::limits::{Limits, QUEUED_BYTES_MAX, QUEUED_COMMANDS_MAX, timeout_ms};
 use crate::service::memory::Reservation;
-use crate::service::pubsub::Subscriptions;
+use crate::service::pubsub::{Subscriptions, TopicKind};
 use crate::service::reply::Reply;
 use crate::service::reply_queue::Closed;
 use crate::service::session::SocketAddresses;
 use crate::service::users::caller::Principal;
 use apexkv_client::protocol::Command as Metric;
+use apexkv_client::user::Need;
 use std::collections::HashSet;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// Commands that a node of release 0.1.0 has relayed time out this much earlier, so that the relaying node learns their outcome.
 const RELAY_MARGIN: Duration = Duration::from_millis(100);
 
-/// The settings of this protocol.
+/// The settings of this protocol on one node.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RespOptions {
-    pub(crate) sentinel: Option<SentinelPort>,
+    sentinel: Option<SentinelPort>,
     /// `--redis-role master`.
-    pub(crate) is_always_master: bool,
+    is_always_master: bool,
+    node: Arc<RespNode>,
 }
 
 impl RespOptions {
+    pub(crate) fn new(sentinel: Option<SentinelPort>, is_always_master: bool) -> RespOptions {
+        RespOptions { sentinel, is_always_master, node: Arc::default() }
+    }
+
     /// Returns the Sentinel configuration if the connection is to the Sentinel port.
     pub(crate) fn sentinel_at(&self, addresses: Option<SocketAddresses>) -> Option<&SentinelPort> {
         self.sentinel.as_ref().filter(|sentinel| addresses.is_some_and(|addresses| addresses.server.port() == sentinel.port))
@@ -46,6 +54,11 @@ impl RespOptions {
 
 pub(super) struct RespState {
     pub(super) id: u64,
+    pub(super) node: Arc<RespNode>,
+    /// `None` without a socket.
+    pub(super) registration: Option<Registration>,
+    /// The name of the command that was decoded last.
+    pub(super) last_command: &'static str,
     pub(super) addresses: Option<SocketAddresses>,
     pub(super) is_always_master: bool,
     /// The RESP version: 2 or 3.
@@ -69,6 +82,8 @@ pub(super) struct RespState {
 pub(super) enum LocalCommand {
     Login(Box<Login>),
     Reset,
+    /// Sends this reply, and closes the connection.
+    Close(Reply<'static>),
     Relay(Relay),
     Watch(Call<'static>),
     /// A request that selects this database if it succeeds.
@@ -169,6 +184,9 @@ impl RespState {
         let (name, library_name, library_version, subscriptions, transaction, remote, local) = Default::default();
         RespState {
             id,
+            node: Arc::clone(&options.node),
+            registration: None,
+            last_command: "NULL",
             addresses,
             is_always_master: options.is_always_master,
             version: 2,
@@ -191,6 +209,32 @@ impl RespState {
         if std::mem::replace(&mut self.version, version) != version {
             self.subscriptions.iter().for_each(|subscriptions| subscriptions.set_format(encode::format(version)));
         }
+    }
+
+    /// Shows the connection's state to CLIENT LIST. Call it before the reply to a change.
+    pub(super) fn publish(&self) {
+        let Some(Registration { record, .. }) = &self.registration else { return };
+        let (details, subscriptions) = (&mut *record.details.lock(), self.subscriptions.as_ref());
+        details.name.clone_from(&self.name);
+        details.library_name.clone_from(&self.library_name);
+        details.library_version.clone_from(&self.library_version);
+        (details.version, details.database) = (self.version, self.database);
+        [details.channels, details.patterns] =
+            [TopicKind::Channel, TopicKind::Pattern].map(|kind| subscriptions.map_or(0, |subscriptions| subscriptions.count_of(kind)));
+        self.copy_activity(details);
+    }
+
+    /// Like [`RespState::publish`], for what any command changes. Called once for all the commands that arrived together, `at` this time.
+    pub(super) fn publish_activity(&self, at: Option<Instant>, is_blocked: bool) {
+        let Some(Registration { record, .. }) = &self.registration else { return };
+        let details = &mut *record.details.lock();
+        (details.last_active, details.is_blocked) = (at, is_blocked);
+        self.copy_activity(details);
+    }
+
+    fn copy_activity(&self, details: &mut ClientDetails) {
+        details.last_command = self.last_command;
+        details.queued = self.transaction.queue.as_ref().map(|queue| (queue.commands.as_ref().map_or(0, Vec::len), queue.memory.bytes()));
     }
 
     /// Returns the database of the next command.
@@ -253,4 +297,14 @@ pub(super) fn printable(name: &[u8], what: &str) -> Result<String, Fault> {
     }
     let name = std::str::from_utf8(name).ok().filter(|name| name.bytes().all(|byte| byte.is_ascii_graphic()));
     name.map(str::to_owned).ok_or_else(|| format!("{what} cannot contain spaces, newlines or special characters.").into())
+}
+
+/// Returns the reply to a HELP subcommand.
+pub(super) fn help(lines: &[&'static str]) -> Reply<'static> {
+    Reply::Array(lines.iter().map(|line| Reply::simple(line)).collect())
+}
+
+/// Fails unless the client is an admin according to this node's state. For commands that concern only this node.
+pub(super) fn require_admin(context: &Context<'_>) -> Result<(), Fault> {
+    if context.caller.permissions().include(Need::Admin) { Ok(()) } else { Err(Fault::coded("NOPERM only admins may run this command")) }
 }

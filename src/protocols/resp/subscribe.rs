@@ -12,11 +12,10 @@ use crate::protocols::resp::legacy_relay::ONLY_DATABASE_0;
 use crate::protocols::resp::state::{LocalCommand, RespState};
 use crate::service::fault::Fault;
 use crate::service::format::{Encoded, ReplyFormat};
-use crate::service::glob::literal_prefix;
+use crate::service::pubsub::keyspace::need_to_subscribe;
 use crate::service::pubsub::{Subscriber, Subscriptions, TopicKind};
 use crate::service::reply::Reply;
 use crate::service::reply_queue::Closed;
-use apexkv_client::user::Need;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -56,6 +55,7 @@ pub(super) fn run(state: &mut RespState, client: &mut ConnectedClient, input: &m
     client.pipeline.wait_for_replies()?;
     if command.ends_with("unsubscribe") {
         let reply = unsubscribe(state.subscriptions.as_mut(), kind, names, format, &command);
+        state.publish();
         client.reply(format, reply);
         return Ok(Flow::Continue);
     }
@@ -80,9 +80,7 @@ pub(super) fn run(state: &mut RespState, client: &mut ConnectedClient, input: &m
         // Check permissions only after this node has the leader's users. They are checked again for each message.
         let is_denied = |client: &ConnectedClient| {
             let permissions = client.session.caller.permissions();
-            !names.iter().all(|name| {
-                permissions.include(if kind == TopicKind::Pattern { Need::ReadAll(literal_prefix(name)) } else { Need::Read(name) })
-            })
+            !names.iter().all(|name| permissions.include(need_to_subscribe(name, kind == TopicKind::Pattern)))
         };
         if !client.sync_subscriptions(None, timeout) {
             return Ok(close_without_leader(client, format));
@@ -112,6 +110,7 @@ pub(super) fn run(state: &mut RespState, client: &mut ConnectedClient, input: &m
         }
         Ok(counts) => (confirmations(format, &command, names.iter().map(|name| Some(&**name)).zip(counts)), Flow::Continue),
     };
+    state.publish();
     encoded.push(format, &reply);
     client.session.replies.with(|slots| slots.fill(slot, encoded));
     client.pipeline.note_output();

@@ -4,8 +4,8 @@ use crate::raft::NodeId;
 use crate::service::format::ReplyFormat;
 use crate::service::glob::{Glob, literal_prefix};
 use crate::service::pubsub::feed::{Feed, Leader, Subscriber};
+use crate::service::pubsub::keyspace::need_to_receive;
 use crate::service::reply::Reply;
-use apexkv_client::user::Need;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -168,6 +168,11 @@ impl Channels {
         self.tables.lock().topics[TopicKind::Channel as usize].get(channel).map_or(0, |topic| topic.count())
     }
 
+    /// Returns the number of channels that have subscribers.
+    pub(crate) fn channels(&self) -> usize {
+        self.tables.lock().topics[TopicKind::Channel as usize].len()
+    }
+
     pub(crate) fn patterns(&self) -> usize {
         self.tables.lock().topics[TopicKind::Pattern as usize].len()
     }
@@ -223,9 +228,9 @@ impl Channels {
     }
 }
 
-/// Queues a message for each local subscriber that still has permission to read its channel.
+/// Queues a message for each local subscriber that still has permission to receive it.
 fn deliver(topics: &[Match], ChannelMessage { channel, payload }: ChannelMessage<'_>) {
-    let mut closed = BTreeSet::new();
+    let (mut closed, need) = (BTreeSet::new(), need_to_receive(channel, payload));
     for (pattern, topic) in topics {
         let head: &[&[u8]] = &match pattern {
             Some(pattern) => vec![&b"pmessage"[..], pattern],
@@ -235,7 +240,7 @@ fn deliver(topics: &[Match], ChannelMessage { channel, payload }: ChannelMessage
         // The message may be large: it is encoded once for each protocol version.
         let mut encoded: BTreeMap<u64, Vec<u8>> = BTreeMap::new();
         for (id, (subscriber, format)) in &topic.local {
-            if closed.contains(id) || subscriber.caller.as_ref().is_some_and(|caller| !caller.permissions().include(Need::Read(channel))) {
+            if closed.contains(id) || subscriber.caller.as_ref().is_some_and(|caller| !caller.permissions().include(need)) {
                 continue;
             }
             if !subscriber.replies.push_message(encoded.entry(format.tag).or_insert_with(|| format.to_bytes(&message))) {

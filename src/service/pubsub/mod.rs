@@ -5,10 +5,12 @@
 //! |---|---|
 //! | `channels` | the subscribers on this node and on others; delivery |
 //! | `feed` | which leader sends the messages, and which subscribers survive a leader change |
+//! | `keyspace` | the channels of keyspace notifications, and the permissions for all channels |
 //! | `subscriptions` | the subscriptions of one connection |
 
 mod channels;
 mod feed;
+pub(crate) mod keyspace;
 mod subscriptions;
 
 pub(crate) use channels::Channels;

@@ -30,6 +30,10 @@ impl Subscriptions {
         self.names.iter().map(BTreeSet::len).sum()
     }
 
+    pub(crate) fn count_of(&self, kind: TopicKind) -> usize {
+        self.names[kind as usize].len()
+    }
+
     pub(crate) fn names(&self, kind: TopicKind) -> Vec<Box<[u8]>> {
         self.names[kind as usize].iter().cloned().collect()
     }

@@ -3,7 +3,7 @@
 use apexkv_client::user::{Hash, SECRET_BYTES_MAX};
 
 /// The user of clients that have not logged in, provided that it has no secret. As in Redis, any secret is then accepted for it.
-pub(super) const DEFAULT: &str = "default";
+pub(crate) const DEFAULT: &str = "default";
 
 /// A client's identity.
 #[derive(Clone, Default, PartialEq, Eq)]

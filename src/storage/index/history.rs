@@ -115,6 +115,10 @@ pub(super) struct Recorder {
     changes: Vec<u8>,
     /// The numbers of the files that the changes point into, with duplicates.
     files: Vec<u32>,
+    /// The leader time, or 0 if it is unknown.
+    pub(super) time: u64,
+    /// How many of the changes removed a key after its expiry time.
+    expired: u64,
 }
 
 impl Recorder {
@@ -129,6 +133,7 @@ impl Recorder {
                 self.files.push(value.location.segment);
             }
         }
+        self.expired += u64::from(after.is_none() && before.is_some_and(|(_, expires_at)| (1..=self.time).contains(&expires_at)));
         let first = self.revisions.map_or(revision, |(first, _)| first);
         self.revisions = Some((first, revision));
         encode(&mut self.changes, first, revision, key, [before, after]);
@@ -137,6 +142,9 @@ impl Recorder {
     /// Adds the recorded changes to `history`. `state` must have been locked since the first of them, so that their files are still there.
     pub(super) fn publish(&mut self, state: &mut AppliedState, history: &History) {
         let Some((first, last)) = self.revisions.take() else { return };
+        if self.expired > 0 {
+            history.expired.fetch_add(std::mem::take(&mut self.expired), Relaxed);
+        }
         self.files.sort_unstable();
         self.files.dedup();
         let files = self.files.drain(..).map(|file| state.pin_for_history(file, last)).collect();
@@ -173,12 +181,13 @@ pub(crate) struct History {
     has_compacted: AtomicBool,
     /// The last revision whose chunk pins a file that a merge has dropped.
     pins_dropped: AtomicU64,
+    expired: AtomicU64,
 }
 
 impl Default for History {
     fn default() -> History {
-        let (chunks, bytes, has_compacted, pins_dropped) = Default::default();
-        History { chunks, bytes, limit: AtomicU64::new(HISTORY_BYTES), has_compacted, pins_dropped }
+        let (chunks, bytes, has_compacted, pins_dropped, expired) = Default::default();
+        History { chunks, bytes, limit: AtomicU64::new(HISTORY_BYTES), has_compacted, pins_dropped, expired }
     }
 }
 
@@ -186,6 +195,11 @@ impl History {
     /// The first revision whose changes are all present. It may be one beyond the last applied entry.
     pub(crate) fn oldest(&self) -> u64 {
         self.chunks.read().oldest
+    }
+
+    /// The number of clients' keys that have expired while this node was the leader.
+    pub(crate) fn expired(&self) -> u64 {
+        self.expired.load(Relaxed)
     }
 
     /// The allocated memory.

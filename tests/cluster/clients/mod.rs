@@ -12,6 +12,8 @@
 //! | `forwarding` | Redis clients of followers: wrong addresses, users, large values, subscribers |
 //! | `transactions` | scripts inside MULTI, and WATCH, across leader changes |
 //! | `databases` | SELECT at every node, in MULTI, with WATCH, and across leader changes |
+//! | `notifications` | keyspace notifications: classes, databases, permissions, leader changes |
+//! | `tools` | INFO, COMMAND, OBJECT and MEMORY |
 //! | `leases`, `sessions` | LEASE and SESSION, frame by frame |
 //! | `coordination` | the client library: exactly-once writes, watches and locks across failovers |
 //! | `families` | hashes, lists, sets and sorted sets: scan cursors, limits, commands that change nothing |
@@ -33,6 +35,7 @@ mod forwarding;
 mod hostile;
 mod leases;
 mod limits;
+mod notifications;
 mod outsiders;
 mod redelivery;
 mod role;
@@ -40,6 +43,7 @@ mod root_secret;
 mod sessions;
 mod sizes;
 mod tls;
+mod tools;
 mod transactions;
 mod users;
 mod watches;

@@ -1,6 +1,7 @@
 //! Slow requests: the log output and `/slow` say where their time went.
 
 use crate::harness::node::{STALL_VARIABLE, TIMEOUT};
+use crate::harness::redis::Reply;
 use crate::harness::{Cluster, STEADY, wait_for};
 use rustix::process::Signal;
 use serde_json::Value;
@@ -32,6 +33,17 @@ fn a_write_that_waits_for_the_disk_says_so() {
     assert_eq!((&slow["kind"], &slow["key"], &slow["failure"]), (&"write".into(), &"app/…".into(), &Value::Null), "{listed}");
     assert!(slow["own_disk_ms"].as_u64() >= Some(300) && slow["took_ms"].as_u64() >= slow["own_disk_ms"].as_u64(), "{listed}");
     assert!(!node.output().contains("secret"), "{}", node.output());
+
+    let mut redis = node.redis();
+    let Reply::List(entries) = redis.run("SLOWLOG GET 1") else { panic!("SLOWLOG GET is a list") };
+    let [Reply::List(entry)] = &entries[..] else { panic!("{entries:?} is not one entry") };
+    let [Reply::Number(_), Reply::Number(1..), Reply::Number(300_000..), Reply::List(words), _, _] = &entry[..] else {
+        panic!("{entry:?}")
+    };
+    assert_eq!(words[..2], [Reply::text("write"), Reply::text("app/…")]);
+    let replies = redis.pipeline(&["SLOWLOG LEN", "SLOWLOG RESET", "SLOWLOG LEN"]);
+    assert!(matches!(replies[..], [Reply::Number(1..), _, Reply::Number(0)]), "{replies:?}");
+    assert!(node.http_get("/slow").1.contains("app/…"));
 }
 
 #[test]

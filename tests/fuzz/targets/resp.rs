@@ -15,7 +15,7 @@ pub(crate) fn reply_end(bytes: &[u8]) -> Option<usize> {
     let number = || String::from_utf8_lossy(&bytes[1..line - 2]).parse::<usize>().unwrap_or(0);
     match bytes[0] {
         b'$' | b'=' if bytes[1] != b'-' => Some(line + number() + 2).filter(|end| *end <= bytes.len()),
-        kind @ (b'*' | b'%' | b'>') if bytes[1] != b'-' => {
+        kind @ (b'*' | b'~' | b'%' | b'>') if bytes[1] != b'-' => {
             let elements = number() * if kind == b'%' { 2 } else { 1 };
             (0..elements).try_fold(line, |at, _| Some(at + reply_end(&bytes[at..])?))
         }

@@ -1,0 +1,109 @@
+//! OBJECT and MEMORY, which tell how a value is stored.
+
+use crate::commands::errors::SYNTAX;
+use crate::commands::numbers::{integer, parse_integer};
+use crate::keyspace::args::Args;
+use crate::keyspace::command::flags::READ;
+use crate::keyspace::command::{Command, KeySpec, check_key, wrong_arity};
+use crate::keyspace::txn::{CommandResult, KeyEntry, Stop, Txn};
+use crate::service::limits::MEMORY_SAMPLES_MAX;
+use crate::service::reply::Reply;
+use crate::storage::files::value_type::ValueType;
+
+const KEY_AFTER_SUBCOMMAND: KeySpec = KeySpec::Custom(|args, visit| args.get(2).into_iter().for_each(visit));
+
+#[rustfmt::skip]
+pub(super) static TABLE: &[Command] = &[
+    Command::new("object", -2, KEY_AFTER_SUBCOMMAND, READ, object),
+    Command::new("memory", -2, KEY_AFTER_SUBCOMMAND, READ, memory),
+];
+
+/// About what the index and the log need for a key or an element, besides its bytes.
+const ENTRY_OVERHEAD: usize = 96;
+/// Redis's longest integer, and its longest `embstr`.
+const INTEGER_BYTES_MAX: usize = 20;
+const EMBEDDED_BYTES_MAX: usize = 44;
+
+const NO_FREQUENCY: &str = "An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when switching between \
+                            policies at runtime LRU and LFU data will take some time to adjust.";
+const OBJECT_HELP: &[&str] = &[
+    "OBJECT <subcommand> [<arg> ...]. Subcommands are:",
+    "ENCODING <key>: Redis's name for the form of the value; listpack for a collection that is stored as one value.",
+    "REFCOUNT <key>: 1, because values are never shared.",
+    "IDLETIME <key>: 0, because reads leave no trace.",
+    "HELP: prints this.",
+];
+const MEMORY_HELP: &[&str] = &[
+    "MEMORY <subcommand> [<arg> ...]. Subcommands are:",
+    "USAGE <key> [SAMPLES <count>]: the approximate bytes of a key in the index and on disk, from 5 elements by default.",
+    "HELP: prints this.",
+];
+
+/// Answers HELP, and any call that is not one of the `known` subcommands with the right number of arguments.
+fn help_or_error(args: &Args<'_>, known: &[&str], help: &[&'static str]) -> CommandResult<'static> {
+    match &*args.option(1) {
+        "HELP" if args.len() == 2 => Ok(Reply::Array(help.iter().map(|line| Reply::simple(line)).collect())),
+        name if name == "HELP" || known.contains(&name) => Err(wrong_arity(&format!("{}|{name}", args.text(0)).to_lowercase()).into()),
+        _ => Err(format!("unknown subcommand '{}'. Try {} HELP.", args.text(1), args.option(0)).into()),
+    }
+}
+
+fn object<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
+    let (subcommand, known) = (args.option(1), ["ENCODING", "REFCOUNT", "IDLETIME", "FREQ"]);
+    if args.len() != 3 || !known.contains(&&*subcommand) {
+        return help_or_error(args, &known, OBJECT_HELP);
+    }
+    check_key(&args[2], &txn.shared.limits)?;
+    let Some(entry) = txn.get_any(&args[2])? else { return Ok(Reply::Nil) };
+    match &*subcommand {
+        "ENCODING" => Ok(Reply::bytes(encoding(txn, &args[2], &entry)?)),
+        "REFCOUNT" => Ok(Reply::Int(1)),
+        "IDLETIME" => Ok(Reply::Int(0)),
+        _ => Err(NO_FREQUENCY.into()),
+    }
+}
+
+fn encoding(txn: &Txn<'_>, key: &[u8], entry: &KeyEntry) -> Result<&'static str, Stop> {
+    Ok(match entry.kind.value_type {
+        ValueType::String if entry.len() <= INTEGER_BYTES_MAX && parse_integer(&txn.value(key, entry)?).is_some() => "int",
+        ValueType::String if entry.len() <= EMBEDDED_BYTES_MAX => "embstr",
+        ValueType::String => "raw",
+        ValueType::Stream => "stream",
+        _ if entry.kind.collection == 0 => "listpack",
+        ValueType::Hash | ValueType::Set => "hashtable",
+        ValueType::List => "quicklist",
+        ValueType::SortedSet => "skiplist",
+    })
+}
+
+fn memory<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
+    if args.len() < 3 || !args.is(1, "USAGE") {
+        return help_or_error(args, &["USAGE"], MEMORY_HELP);
+    }
+    let (key, mut samples) = (&args[2], 5);
+    for at in (3..args.len()).step_by(2) {
+        let count = args.get(at + 1).filter(|_| args.is(at, "SAMPLES")).ok_or(SYNTAX)?;
+        samples = u64::try_from(integer(count)?).map_err(|_| SYNTAX)?;
+    }
+    check_key(key, &txn.shared.limits)?;
+    // Looking up the type first makes the later lookups see the same state.
+    if txn.has_level_2()? {
+        txn.type_of(key)?;
+    }
+    let Some(entry) = txn.get_any(key)? else { return Ok(Reply::Nil) };
+    let samples = if samples == 0 { MEMORY_SAMPLES_MAX } else { samples.min(MEMORY_SAMPLES_MAX) };
+    let elements = if entry.kind.collection > 0 { element_bytes(txn, key, entry.kind.value_type, samples)? } else { 0 };
+    Ok(Reply::count(ENTRY_OVERHEAD + key.len() + entry.value.len() + elements))
+}
+
+/// Estimates the bytes of a large collection. The samples are spread evenly, because elements of different kinds are in different ranges.
+fn element_bytes(txn: &mut Txn<'_>, key: &[u8], value_type: ValueType, samples: u64) -> Result<usize, Stop> {
+    let collection = txn.open(key, value_type)?;
+    let len = collection.len(txn)?;
+    let (samples, mut bytes) = (samples.min(len), 0);
+    for sample in 0..samples {
+        let element = collection.select(txn, (2 * sample + 1) * len / (2 * samples))?;
+        bytes += element.map_or(0, |element| ENTRY_OVERHEAD + element.key().len() + element.len());
+    }
+    Ok((bytes as f64 / samples.max(1) as f64 * len as f64) as usize)
+}

@@ -1,0 +1,210 @@
+//! CLIENT. LIST and KILL cover the Redis connections of this node: all of them for an admin, and those of the same user for anyone else.
+
+use crate::commands::errors::SYNTAX;
+use crate::commands::numbers::parse_integer;
+use crate::connection::protocol::Context;
+use crate::keyspace::args::Args;
+use crate::keyspace::txn::CommandResult;
+use crate::protocols::resp::node::{ClientDetails, ClientRecord};
+use crate::protocols::resp::state::{LocalCommand, RespState, bad_subcommand, help, printable};
+use crate::service::fault::Fault;
+use crate::service::reply::Reply;
+use crate::service::session::SocketAddresses;
+use crate::service::users::caller::Caller;
+use crate::service::users::identity::DEFAULT;
+use apexkv_client::user::Need;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Instant;
+
+const HELP: [&str; 8] = [
+    "CLIENT <subcommand> [<arg> ...]. Subcommands are:",
+    "ID, INFO, GETNAME: describe this connection.",
+    "SETNAME <name>, SETINFO LIB-NAME|LIB-VER <value>: label this connection.",
+    "LIST [TYPE <type>|ID <id> ...]: lists the connections to this node. Only admins see those of other users.",
+    "KILL <ip:port>: closes a connection that LIST shows.",
+    "KILL [ID <id>] [TYPE <type>] [USER <name>] [ADDR <ip:port>] [LADDR <ip:port>] [SKIPME YES|NO]: closes all that match.",
+    "NO-EVICT ON|OFF, NO-TOUCH ON|OFF: do nothing.",
+    "HELP: prints this.",
+];
+
+pub(super) fn command(state: &mut RespState, context: &Context<'_>, args: &Args<'_>) -> CommandResult<'static> {
+    match (&*args.option(1), args.len()) {
+        ("ID", 2) => return Ok(Reply::Int(state.id as i64)),
+        ("GETNAME", 2) => return Ok(if state.name.is_empty() { Reply::Nil } else { Reply::bytes(&state.name) }),
+        ("SETNAME", 3) => state.name = printable(&args[2], "Client names")?,
+        ("SETINFO", 4) if args.is(2, "LIB-NAME") => state.library_name = printable(&args[3], &args.text(2))?,
+        ("SETINFO", 4) if args.is(2, "LIB-VER") => state.library_version = printable(&args[3], &args.text(2))?,
+        ("SETINFO", 4) => return Err(format!("Unrecognized option '{}'", args.text(2)).into()),
+        ("NO-EVICT" | "NO-TOUCH", 3) if args.is(2, "ON") || args.is(2, "OFF") => {}
+        ("NO-EVICT" | "NO-TOUCH", 3) => return Err(SYNTAX.into()),
+        ("INFO", 2) => return Ok(Reply::Verbatim(own(state).iter().map(Client::line).collect())),
+        ("LIST", _) => return list(state, context, args),
+        ("KILL", 3..) => return kill(state, context, args),
+        ("HELP", 2) => return Ok(help(&HELP)),
+        _ => return Err(bad_subcommand(args, &["ID", "GETNAME", "SETNAME", "SETINFO", "NO-EVICT", "NO-TOUCH", "INFO", "KILL", "HELP"])),
+    }
+    Ok(Reply::OK)
+}
+
+/// A connection at one moment.
+struct Client {
+    record: Arc<ClientRecord>,
+    details: ClientDetails,
+    user: String,
+}
+
+fn user_of(caller: &Caller) -> String {
+    caller.principal().identity.name().unwrap_or(DEFAULT).to_owned()
+}
+
+impl Client {
+    fn of(record: Arc<ClientRecord>) -> Client {
+        let details = record.details.lock().clone();
+        Client { user: user_of(&record.session.caller), details, record }
+    }
+
+    fn id(&self) -> u64 {
+        self.record.session.replies.id()
+    }
+
+    /// Returns the client's address and the server's.
+    fn addresses(&self) -> [String; 2] {
+        let text = |SocketAddresses { client, server }| [client.to_string(), server.to_string()];
+        self.record.session.addresses.map(text).unwrap_or_default()
+    }
+
+    fn is_subscriber(&self) -> bool {
+        self.details.channels + self.details.patterns > 0
+    }
+
+    /// Describes it with the fields of Redis, which libraries insist on. Those about Redis's buffers have no meaning here, and are 0.
+    fn line(&self) -> String {
+        let ClientDetails { name, library_name, library_version, version, database, channels, patterns, last_command, .. } = &self.details;
+        let (id, [address, local_address], user, opened) = (self.id(), self.addresses(), &self.user, self.record.opened);
+        let [age, idle] = [opened, self.details.last_active.unwrap_or(opened)].map(|since| since.elapsed().as_secs());
+        let flags = [('P', self.is_subscriber()), ('x', self.details.queued.is_some()), ('b', self.details.is_blocked)];
+        let flags: String = flags.into_iter().filter_map(|(flag, is_set)| is_set.then_some(flag)).collect();
+        let (queued, queued_bytes) = self.details.queued.map_or((-1, 0), |(count, bytes)| (count as i64, bytes));
+        let unsent = self.record.session.replies.with(|slots| slots.unsent());
+        format!(
+            "id={id} addr={address} laddr={local_address} fd=-1 name={name} age={age} idle={idle} flags={} db={database} sub={channels} \
+             psub={patterns} ssub=0 multi={queued} qbuf=0 qbuf-free=0 argv-mem=0 multi-mem={queued_bytes} rbs=0 rbp=0 obl=0 oll=0 \
+             omem={unsent} tot-mem={} events={} cmd={last_command} user={user} redir=-1 resp={version} lib-name={library_name} \
+             lib-ver={library_version}\n",
+            if flags.is_empty() { "N" } else { &flags },
+            queued_bytes + unsent,
+            if unsent > 0 { "rw" } else { "r" },
+        )
+    }
+}
+
+/// Returns this connection, which is active right now.
+fn own(state: &RespState) -> Option<Client> {
+    state.publish_activity(Some(Instant::now()), false);
+    state.registration.as_ref().map(|registration| Client::of(Arc::clone(&registration.record)))
+}
+
+/// Returns the connections that this one may see, by id.
+fn visible(state: &RespState, context: &Context<'_>) -> Vec<Client> {
+    let (own, permissions, user) = (own(state), context.caller.permissions(), user_of(context.caller));
+    // A follower also lets a client through whose user it does not know.
+    if !permissions.include(Need::User) {
+        return own.into_iter().collect();
+    }
+    let is_admin = permissions.include(Need::Admin);
+    state.node.clients().into_iter().map(Client::of).filter(|client| is_admin || client.user == user).collect()
+}
+
+/// Parses the type of a connection into whether it is a subscriber. Other nodes are not clients, so no connection has their types.
+fn parse_type(args: &Args<'_>, at: usize) -> Result<Option<bool>, Fault> {
+    match &*args.option(at) {
+        "NORMAL" => Ok(Some(false)),
+        "PUBSUB" => Ok(Some(true)),
+        "MASTER" | "SLAVE" | "REPLICA" => Ok(None),
+        _ => Err(format!("Unknown client type '{}'", args.text(at)).into()),
+    }
+}
+
+fn list(state: &RespState, context: &Context<'_>, args: &Args<'_>) -> CommandResult<'static> {
+    let mut clients = visible(state, context);
+    match (&*args.option(2), args.len()) {
+        (_, 2) => {}
+        ("TYPE", 4) => {
+            let is_subscriber = parse_type(args, 3)?;
+            clients.retain(|client| Some(client.is_subscriber()) == is_subscriber);
+        }
+        ("ID", 4..) => {
+            let ids: BTreeSet<i64> = args.from(3).map(parse_integer).collect::<Option<_>>().ok_or("Invalid client ID")?;
+            clients.retain(|client| ids.contains(&(client.id() as i64)));
+        }
+        _ => return Err(SYNTAX.into()),
+    }
+    Ok(Reply::Verbatim(clients.iter().map(Client::line).collect()))
+}
+
+/// The conditions of a KILL. As in Redis, a later one replaces an earlier one of the same kind.
+#[derive(Default)]
+struct Filter<'a> {
+    id: Option<u64>,
+    is_subscriber: Option<Option<bool>>,
+    user: Option<&'a [u8]>,
+    addresses: [Option<&'a [u8]>; 2],
+    includes_own: bool,
+}
+
+impl<'a> Filter<'a> {
+    fn parse(args: &'a Args<'_>) -> Result<Filter<'a>, Fault> {
+        if args.len() == 3 {
+            return Ok(Filter { addresses: [args.get(2), None], includes_own: true, ..Filter::default() });
+        }
+        let mut filter = Filter::default();
+        for at in (2..args.len()).step_by(2) {
+            let value = args.get(at + 1).ok_or(SYNTAX)?;
+            match &*args.option(at) {
+                "ID" => filter.id = Some(parse_integer(value).filter(|id| *id > 0).ok_or("client-id should be greater than 0")? as u64),
+                "TYPE" => filter.is_subscriber = Some(parse_type(args, at + 1)?),
+                "USER" => filter.user = Some(value),
+                "ADDR" => filter.addresses[0] = Some(value),
+                "LADDR" => filter.addresses[1] = Some(value),
+                "SKIPME" if args.is(at + 1, "YES") || args.is(at + 1, "NO") => filter.includes_own = args.is(at + 1, "NO"),
+                _ => return Err(SYNTAX.into()),
+            }
+        }
+        Ok(filter)
+    }
+
+    fn matches(&self, client: &Client) -> bool {
+        let is_equal = |wanted: Option<&[u8]>, found: &str| wanted.is_none_or(|wanted| wanted == found.as_bytes());
+        self.id.is_none_or(|id| id == client.id())
+            && self.is_subscriber.is_none_or(|wanted| wanted == Some(client.is_subscriber()))
+            && is_equal(self.user, &client.user)
+            && self.addresses.into_iter().zip(client.addresses()).all(|(wanted, found)| is_equal(wanted, &found))
+    }
+}
+
+fn kill(state: &mut RespState, context: &Context<'_>, args: &Args<'_>) -> CommandResult<'static> {
+    // It would take effect before EXEC, and also after DISCARD.
+    if state.transaction.queue.is_some() {
+        return Err("CLIENT KILL is not possible in a transaction".into());
+    }
+    if state.sentinel.is_some() {
+        return Err("CLIENT KILL is not possible on the Sentinel port".into());
+    }
+    let (filter, own_id) = (Filter::parse(args)?, state.id);
+    let mut clients = visible(state, context);
+    clients.retain(|client| filter.matches(client) && (filter.includes_own || client.id() != own_id));
+    let reply = match args.len() {
+        3 if clients.is_empty() => return Err("No such client".into()),
+        3 => Reply::OK,
+        _ => Reply::count(clients.len()),
+    };
+    for client in clients {
+        if client.id() == own_id {
+            state.local = Some(LocalCommand::Close(reply.clone()));
+        } else {
+            client.record.session.replies.close();
+        }
+    }
+    Ok(reply)
+}

@@ -1,0 +1,140 @@
+//! COMMAND, which describes the command tables.
+
+use crate::commands::errors::SYNTAX;
+use crate::commands::numbers::parse_integer;
+use crate::keyspace::args::Args;
+use crate::keyspace::command::{Command, KeySpec, flags, has_arity};
+use crate::keyspace::txn::CommandResult;
+use crate::protocols::resp::state::{bad_subcommand, help};
+use crate::service::fault::Fault;
+use crate::service::glob::Glob;
+use crate::service::limits::{DESCRIBED_COMMANDS_MAX, KEY_PATTERN_BYTES_MAX};
+use crate::service::reply::Reply;
+
+const HELP: [&str; 7] = [
+    "COMMAND <subcommand> [<arg> ...]. Without one, it describes all commands. Subcommands are:",
+    "COUNT: the number of commands.",
+    "LIST [FILTERBY PATTERN <pattern>|ACLCAT <category>|MODULE <name>]: their names.",
+    "INFO [<name> ...]: their arities, flags and key positions.",
+    "DOCS <name> ...: which of them exist. Their documentation is in docs/redis.md.",
+    "GETKEYS <command> <arg> ...: the keys among these arguments.",
+    "HELP: prints this.",
+];
+
+/// A command of any table.
+#[derive(Clone, Copy)]
+pub(super) struct Description {
+    pub(super) name: &'static str,
+    pub(super) arity: isize,
+    pub(super) needs_login: bool,
+    /// `None` for a command of the connection that names no key.
+    pub(super) command: Option<&'static Command>,
+}
+
+impl Description {
+    pub(super) fn of(command: &'static Command) -> Description {
+        Description { name: command.name, arity: command.arity, needs_login: true, command: Some(command) }
+    }
+
+    fn has(&self, flags: u16) -> bool {
+        self.command.is_some_and(|command| command.has(flags))
+    }
+
+    /// Whether its key positions do not tell all keys.
+    fn has_movable_keys(&self) -> bool {
+        self.has(flags::SCRIPT) || self.command.is_some_and(|command| matches!(command.keys, KeySpec::Custom(_)))
+    }
+
+    /// Returns its flags, each with the ACL category that it implies.
+    fn traits(&self) -> impl Iterator<Item = (&'static str, Option<&'static str>)> {
+        let is_pubsub = self.name.starts_with("pub") || self.name.ends_with("subscribe");
+        let uses_data = !is_pubsub && !self.has(flags::SCRIPT) && self.name != "watch";
+        let traits = [
+            ("write", Some("@write"), uses_data && self.has(flags::WRITE)),
+            ("readonly", Some("@read"), uses_data && self.has(flags::READ) || self.has(flags::SCRIPT) && !self.has(flags::WRITE)),
+            ("pubsub", Some("@pubsub"), is_pubsub),
+            ("noscript", Some("@scripting"), self.has(flags::NO_SCRIPT)),
+            ("blocking", Some("@blocking"), self.has(flags::BLOCKS)),
+            ("no_auth", Some("@connection"), !self.needs_login),
+            ("movablekeys", None, self.has_movable_keys()),
+        ];
+        traits.into_iter().filter_map(|(flag, category, applies)| applies.then_some((flag, category)))
+    }
+
+    /// Returns the position of its first key, that of its last one (negative if it counts from the end), and the step between them. They
+    /// are found by asking for the keys of a short and a long call, whose arguments name their positions.
+    fn key_positions(&self) -> [i64; 3] {
+        let Some(command) = self.command else { return [0; 3] };
+        let positions = |count: usize| {
+            let (args, mut found) = (Args::from_parts(&(0..count).map(|at| format!("#{at}")).collect::<Vec<_>>()), Vec::new());
+            command.for_each_key(&args, &mut |key| found.extend(key.get(1..).and_then(parse_integer)));
+            found
+        };
+        let shortest = self.arity.unsigned_abs();
+        let longer = if self.arity < 0 { shortest + 2 } else { shortest };
+        let (short, long) = (positions(shortest), positions(longer));
+        let (Some(first), Some(last)) = (long.first(), long.last()) else { return [0; 3] };
+        let step = long.get(1).map_or(1, |second| second - first);
+        [*first, if short == long { *last } else { last + step - 1 - longer as i64 }, step]
+    }
+
+    /// The reply has Redis 7's ten elements. The last three (tips, key specifications and subcommands) are empty.
+    fn info(&self) -> Reply<'static> {
+        let flags = Reply::Set(self.traits().map(|(flag, _)| Reply::simple(flag)).collect());
+        let categories = Reply::Set(self.traits().filter_map(|(_, category)| category.map(Reply::simple)).collect());
+        let head = [Reply::bytes(self.name), Reply::Int(self.arity as i64), flags].into_iter().chain(self.key_positions().map(Reply::Int));
+        Reply::Array(head.chain([categories]).chain(std::iter::repeat_n(Reply::Set(Vec::new()), 3)).collect())
+    }
+}
+
+pub(super) fn command(all: &[Description], args: &Args<'_>) -> CommandResult<'static> {
+    let find = |name: &[u8]| all.iter().find(|description| description.name.as_bytes().eq_ignore_ascii_case(name));
+    Ok(match (&*args.option(1), args.len()) {
+        (_, 1) | ("INFO", 2) => Reply::Array(all.iter().map(Description::info).collect()),
+        ("COUNT", 2) => Reply::count(all.len()),
+        ("LIST", _) => list(all, args)?,
+        ("INFO" | "DOCS", count) if count - 2 > DESCRIBED_COMMANDS_MAX => {
+            return Err(format!("ask for at most {DESCRIBED_COMMANDS_MAX} commands at once").into());
+        }
+        ("INFO", _) => Reply::Array(args.from(2).map(|name| find(name).map_or(Reply::Nil, Description::info)).collect()),
+        // After an error, redis-cli uses its built-in help, which has the syntax of each command. After a reply it would show none.
+        ("DOCS", 2) => return Err("this server has no documentation of its commands; see docs/redis.md".into()),
+        ("DOCS", _) => Reply::Map(args.from(2).filter_map(find).map(|known| (Reply::bytes(known.name), Reply::Map(Vec::new()))).collect()),
+        ("GETKEYS", 4..) => {
+            let call: Vec<&[u8]> = args.from(2).collect();
+            keys(find(call[0]).ok_or("Invalid command specified")?, &Args::from_parts(&call))?
+        }
+        ("HELP", 2) => help(&HELP),
+        _ => return Err(bad_subcommand(args, &["COUNT", "GETKEYS", "HELP"])),
+    })
+}
+
+fn list(all: &[Description], args: &Args<'_>) -> Result<Reply<'static>, Fault> {
+    let names = |is_wanted: &dyn Fn(&&Description) -> bool| all.iter().filter(is_wanted).map(|known| Reply::bytes(known.name)).collect();
+    Ok(Reply::Array(match (args.len(), args.is(2, "FILTERBY"), &*args.option(3)) {
+        (2, ..) => names(&|_| true),
+        (5, true, "PATTERN") if args[4].len() <= KEY_PATTERN_BYTES_MAX => {
+            let pattern = Glob::new(&args[4].to_ascii_lowercase());
+            names(&|known| pattern.matches(known.name.as_bytes()))
+        }
+        (5, true, "PATTERN") => return Err(format!("a pattern has at most {KEY_PATTERN_BYTES_MAX} bytes").into()),
+        (5, true, "ACLCAT") => names(&|known| known.traits().filter_map(|(_, category)| category).any(|name| args.is(4, &name[1..]))),
+        (5, true, "MODULE") => Vec::new(),
+        _ => return Err(SYNTAX.into()),
+    }))
+}
+
+fn keys(description: &Description, call: &Args<'_>) -> Result<Reply<'static>, Fault> {
+    let has_keys = |command: &&Command| command.has(flags::SCRIPT) || !matches!(command.keys, KeySpec::None);
+    let command = description.command.filter(has_keys).ok_or("The command has no key arguments")?;
+    if !has_arity(call.len(), command.arity) {
+        return Err("Invalid number of arguments specified for command".into());
+    }
+    if command.has(flags::SCRIPT) {
+        let count = parse_integer(&call[2]).and_then(|count| usize::try_from(count).ok()).filter(|count| *count <= call.len() - 3);
+        return Ok(Reply::Array(call.from(3).take(count.unwrap_or(0)).map(Reply::bytes).collect()));
+    }
+    let mut keys = Vec::new();
+    command.for_each_key(call, &mut |key| keys.push(Reply::bytes(key)));
+    if keys.is_empty() { Err("Invalid arguments specified for command".into()) } else { Ok(Reply::Array(keys)) }
+}

@@ -1,0 +1,40 @@
+//! The channels of keyspace notifications: `__keyspace@DB__:KEY`, whose message is the event, and `__keyevent@DB__:EVENT`, whose message is
+//! the key. Any other message needs permission to read its channel; these need permission to read the key.
+
+use crate::service::glob::literal_prefix;
+use apexkv_client::user::Need;
+
+/// The name of the cluster setting that enables them.
+pub(crate) const EVENTS_SETTING: &str = "notify-keyspace-events";
+/// The classes of events for which its letter A stands.
+pub(crate) const ALL_EVENT_CLASSES: &str = "g$lshzxetd";
+
+pub(crate) const KEYSPACE: &str = "__keyspace@";
+pub(crate) const KEYEVENT: &str = "__keyevent@";
+/// What the names of both kinds begin with.
+const COMMON_PREFIX: &[u8] = b"__key";
+
+/// Returns the channel of a key or an event. `kind` is [`KEYSPACE`] or [`KEYEVENT`].
+pub(crate) fn channel(kind: &str, database: u8, subject: &[u8]) -> Vec<u8> {
+    [kind.as_bytes(), itoa::Buffer::new().format(database).as_bytes(), b"__:", subject].concat()
+}
+
+/// Returns the key or the event, if the channel is of this kind.
+fn subject<'a>(kind: &str, channel: &'a [u8]) -> Option<&'a [u8]> {
+    let rest = channel.strip_prefix(kind.as_bytes())?;
+    rest[rest.iter().take_while(|byte| byte.is_ascii_digit()).count()..].strip_prefix(b"__:")
+}
+
+pub(super) fn need_to_receive<'a>(channel: &'a [u8], payload: &'a [u8]) -> Need<'a> {
+    Need::Read(subject(KEYSPACE, channel).or_else(|| subject(KEYEVENT, channel).map(|_| payload)).unwrap_or(channel))
+}
+
+/// Any user may subscribe to notifications about many keys, and gets those about the keys that it may read.
+pub(crate) fn need_to_subscribe(name: &[u8], is_pattern: bool) -> Need<'_> {
+    match is_pattern {
+        true if name.starts_with(COMMON_PREFIX) => Need::User,
+        true => Need::ReadAll(literal_prefix(name)),
+        false if subject(KEYEVENT, name).is_some() => Need::User,
+        false => need_to_receive(name, &[]),
+    }
+}
