@@ -10,9 +10,17 @@ use crate::service::fault::Fault;
 use crate::service::reply::Reply;
 use std::ops::{Range, RangeInclusive};
 
+/// An error reply has no room for more of a name.
+const QUOTED_BYTES_MAX: usize = 1 << 10;
+
+/// Returns the name of a key or a group, for an error.
+pub(super) fn quoted(name: &[u8]) -> String {
+    format!("'{}'", String::from_utf8_lossy(&name[..name.len().min(QUOTED_BYTES_MAX)]))
+}
+
 /// The error of XGROUP and XINFO for a missing group.
 pub(super) fn no_such_group(args: &Args<'_>) -> Fault {
-    Fault::coded(format!("NOGROUP No such consumer group '{}' for key name '{}'", args.text(3), args.text(2)))
+    Fault::coded(format!("NOGROUP No such consumer group {} for key name {}", quoted(&args[3]), quoted(&args[2])))
 }
 
 /// The error of XGROUP and XINFO for invalid options.

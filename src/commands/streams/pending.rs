@@ -2,7 +2,7 @@
 
 use crate::commands::errors::SYNTAX;
 use crate::commands::numbers::{integer, parse_integer};
-use crate::commands::streams::group::Group;
+use crate::commands::streams::group::{Group, quoted};
 use crate::commands::streams::id::StreamId;
 use crate::commands::streams::layout::{Label, Pending, Position};
 use crate::commands::streams::stream::{Entry, Stream, now_ms};
@@ -19,7 +19,7 @@ const AUTOCLAIM_COUNT_MAX: i64 = i64::MAX / 16;
 
 /// Returns the group that the second argument names.
 fn required_group<'s>(txn: &mut Txn<'_>, stream: &'s Stream<'s>, args: &Args<'_>) -> Result<Group<'s>, Stop> {
-    let missing = || Fault::coded(format!("NOGROUP No such key '{}' or consumer group '{}'", args.text(1), args.text(2))).into();
+    let missing = || Fault::coded(format!("NOGROUP No such key {} or consumer group {}", quoted(&args[1]), quoted(&args[2]))).into();
     Group::find(txn, stream, &args[2])?.ok_or_else(missing)
 }
 

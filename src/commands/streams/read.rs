@@ -2,7 +2,7 @@
 
 use crate::commands::errors::SYNTAX;
 use crate::commands::numbers::{integer, parse_integer};
-use crate::commands::streams::group::Group;
+use crate::commands::streams::group::{Group, quoted};
 use crate::commands::streams::id::StreamId;
 use crate::commands::streams::layout::{Label, Pending};
 use crate::commands::streams::stream::{Entry, Stream, UNLIMITED, entries_reply, now_ms};
@@ -107,8 +107,8 @@ pub(super) fn xread<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<
 pub(super) fn xreadgroup<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let Options { count, group_at, needs_ack, keys, .. } = Options::parse(args, txn.is_in_script)?;
     let no_group = |at: usize| {
-        let (key, group) = (args.text(at), args.text(group_at));
-        Fault::coded(format!("NOGROUP No such key '{key}' or consumer group '{group}' in XREADGROUP with GROUP option"))
+        let (key, group) = (quoted(&args[at]), quoted(&args[group_at]));
+        Fault::coded(format!("NOGROUP No such key {key} or consumer group {group} in XREADGROUP with GROUP option"))
     };
     // All errors come before the first change. As in Redis, the greatest id means the same as `>`.
     let mut streams = Vec::new();

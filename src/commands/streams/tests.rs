@@ -83,6 +83,11 @@ fn generated_ids_grow_whatever_the_clock_does() {
 }
 
 #[test]
+fn a_generated_sequence_number_stays_in_its_millisecond() {
+    assert!(NewId::Within(1).after(StreamId::new(1, u64::MAX), 0).is_err());
+}
+
+#[test]
 fn an_entry_delivered_by_a_clock_that_was_ahead_is_not_idle() {
     let pending = Pending { id: ID, consumer: Label::new(b"w1"), delivered_at: 1_000, deliveries: 1 };
     assert_eq!([400, 1_000, 1_250].map(|now| idle_ms(&pending, now)), [0, 0, 250]);
