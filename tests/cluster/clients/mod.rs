@@ -22,6 +22,7 @@
 //! | `bulk` | backpressure, and the limits of one Redis command |
 //! | `collections` | collections for native clients, under concurrent changes, and in the largest entries |
 //! | `blocking`, `redelivery` | BLPOP, XREAD and the like: wake-ups, order, failovers; cluster settings, and items whose reply is lost |
+//! | `streams` | ids and idle times, approximate trimming, limits |
 //! | `role` | `--redis-role` |
 
 mod blocking;
@@ -42,6 +43,7 @@ mod role;
 mod root_secret;
 mod sessions;
 mod sizes;
+mod streams;
 mod tls;
 mod tools;
 mod transactions;

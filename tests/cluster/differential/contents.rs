@@ -1,6 +1,7 @@
 //! Compares all keys of a cluster with those of Redis: types, values, and whether they expire.
 
 use crate::differential::case::{Case, UNORDERED, UNORDERED_PAIRS, args, scanned, without_negative_zero};
+use crate::differential::generators::streams::TIMELESS;
 use crate::differential::generators::{DATABASES, HAS_TTL};
 use crate::differential::pair::{Mode, Pair};
 use crate::differential::reference::Reference;
@@ -20,7 +21,7 @@ pub(super) fn compare(node: &Node, reference: &Reference) {
                 "+list" => (case("LRANGE", "0 -1"), None),
                 "+set" => (case("SMEMBERS", "").checked(UNORDERED), Some(("SSCAN", 1))),
                 "+zset" => (case("ZRANGE", "0 -1 WITHSCORES"), Some(("ZSCAN", 2))),
-                "+stream" => (case("XRANGE", "- +"), None),
+                "+stream" => (Case::new(args!["XINFO STREAM", key.clone(), "FULL COUNT 0"]).checked(TIMELESS), None),
                 _ => (case("GET", ""), None),
             };
             cases.extend([whole, case("TTL", "").checked(HAS_TTL)]);

@@ -2,6 +2,7 @@
 
 use crate::differential::case::{Case, IntoArgs, args};
 use crate::differential::contents;
+use crate::differential::generators::streams::TIMELESS;
 use crate::differential::pair::{Mode, Pair};
 use crate::differential::reference::Reference;
 use crate::differential::resp::Args;
@@ -36,6 +37,33 @@ const COMMANDS: &str = "
     zinter 2 f f weights 0 0 aggregate min withscores; zunion 2 f f weights 1 -1 withscores; zrangestore str n 0 1; exists str
     rpush nums 10 _2 '' 1e1 -inf 0x2; sort nums; sort nums desc limit -1 4; sort l; sort_ro l store d; sort l limit 9 1; sort n store d
     sort l by nosort desc limit 1 5; sort z by nosort desc; sort t by nosort desc store d; lrange d 0 -1";
+
+/// Like [`COMMANDS`], for streams. `MAX` is the greatest number of an id.
+const STREAM_COMMANDS: &str = "
+    set str x; xadd s 0-0 f v; xadd str 0 f v; xadd s 0-* f v; xadd s 1-MAX f v; xadd s 0-* f v; xadd s 2-* '' ''; xadd s *-* f v
+    xadd s _+03-_04 f v; xadd s 4- f v; xadd s -4 f v; xadd s 4-1-* f v; xadd s + f v; xadd s '' f v; xadd s 18446744073709551616 f v
+    xadd s nomkstream nomkstream nomkstream; xadd s maxlen ~ 1; xadd s maxlen 1 5; xadd s 5 f v f; xadd n nomkstream 1 f v; exists n
+    xadd s maxlen -1 5 f v; xadd s maxlen 1 minid 1 5 f v; xadd s limit 1 5 f v; xadd s limit 0 5 f v; xadd s maxlen 1 limit 1 5 f v
+    xadd s maxlen ~ 1 limit -1 5 f v; xadd s maxlen ~ 0 limit 1 5 f v; xadd s limit 9 minid ~ 3 6 f v; xadd e maxlen 0 1 f v; xinfo stream e
+    xtrim s limit 0; xtrim s maxlen ~; xtrim s minid -; xtrim s maxlen 1 nomkstream; xtrim str maxlen x; xtrim n maxlen 0; xlen s
+    xadd top MAX-MAX f v; xadd top * f v; xadd top 1 f v; xrange top MAX +; xread streams top MAX-MAX; xread streams top MAX
+    xrange s (MAX-MAX +; xrange s - (0-0; xrange s (- +; xrange s ( +; xrange s 1 (2; xrange s (1-MAX 2; xrange s + -; xrange s - + count 0
+    xrange n - + count 0; xrange s - + count 1 count 2; xrange s - + count; xrevrange s (0-0 x; xdel n x; xdel s 1-MAX x; xdel str x
+    xsetid n 1; xsetid s 1; xsetid s 9 entriesadded 1; xsetid s 9 maxdeletedid 10 foo; xsetid s 9 entriesadded; xsetid e 0; xadd e 0-* f v
+    xgroup create n g 0; xgroup create n g x mkstream; exists n; xgroup create s g +; xgroup create s '' 0; xgroup create s g 0 entriesread
+    xgroup create s g 0 mkstream mkstream mkstream mkstream; xgroup create s g 0; xgroup create s g x; xgroup setid s g 0 mkstream
+    xgroup setid s g 0 entriesread 1 entriesread 1; xgroup setid s no x; xgroup setid s '' +; xgroup destroy n g; xgroup destroy s no
+    xread count 1 streams; xread noack streams s 0; xread group g c streams s 0; xread block x streams s 0; xread streams str s x 0
+    xreadgroup count 1 noack streams s >; xreadgroup group g '' count 2 streams s s > >; xreadgroup group g c count 1 streams s MAX-MAX
+    xreadgroup group '' c streams s >; xreadgroup group g new streams s 0; xinfo consumers s g; xack s no x; xack s g x; xack str g 1
+    xpending s g idle 0 - +; xpending s g idle x - +; xpending s g - + x; xpending n g x + 1; xpending s g - + 0 c extra; xpending s g - +
+    xclaim n g c x 1; xclaim s g c x 1; xclaim s g c 0 x; xclaim s g c 0 1 idle; xclaim s g c 0 1 idle x; xclaim s g c 0 1 time x
+    xclaim s g c 0 1 retrycount x; xclaim s g c 0 1 lastid x; xclaim s g c 0 force 1; xclaim s g c 0 justid; xclaim s g c 0 6 6 force
+    xautoclaim n g c x 0; xautoclaim n g c 0 (MAX-MAX; xautoclaim n g c 0 0 count 576460752303423488; xautoclaim s g c 0 0 count
+    xinfo stream n x; xinfo stream s x; xinfo stream s full count; xinfo stream s full count x; xinfo consumers s no; xinfo groups str
+    xtrim s maxlen ~ 0; xreadgroup group g c streams s 0; xautoclaim s g c 0 0 count 2; xinfo stream s full";
+/// Redis refuses these before it queues them.
+const WRONG_SUBCOMMANDS: &str = "xgroup foo; xgroup help x; xgroup create s g; xgroup destroy s g x; xinfo foo s; xinfo stream";
 
 fn both(test: impl FnOnce(&mut dyn FnMut(i64) -> Pair)) {
     let cluster = Cluster::for_redis(1, &[]);
@@ -98,4 +126,31 @@ fn insertions_that_exhaust_the_positions_of_a_list_keep_its_order_and_ttl() {
 fn a_large_set_of_few_integers_is_sorted() {
     let add = Case::new(args!["SADD set", numbered(512, |number| format!("{}", number as i64 * 7_919 % 1_000 - 500))]);
     both(|connect| connect(3).compare(Mode::Pipeline, &[vec![add], cases("smembers set; sinter set set; spop set 512")].concat()));
+}
+
+#[test]
+fn edge_cases_of_streams_get_the_replies_of_redis() {
+    let commands: Vec<Case> =
+        cases(&STREAM_COMMANDS.replace("MAX", "18446744073709551615")).into_iter().map(|case| case.checked(TIMELESS)).collect();
+    both(|connect| {
+        for (version, mode) in [(2, Mode::Alone), (3, Mode::Multi), (2, Mode::Script)] {
+            let mut pair = connect(version);
+            pair.compare(Mode::Alone, &cases("flushall"));
+            pair.compare(mode, &commands);
+            pair.compare(mode, &cases(WRONG_SUBCOMMANDS));
+        }
+        for mode in [Mode::Multi, Mode::Script] {
+            connect(2).compare(mode, &cases("XRead block 0 streams s $; xreadgroup group g c block 0 streams s >"));
+        }
+    });
+}
+
+#[test]
+fn a_long_stream_is_trimmed_and_claimed_as_in_redis() {
+    let additions: Vec<Case> = (1..=480).map(|id| Case::new(args!["XADD s MAXLEN ~ 300", id, "f v"])).collect();
+    let commands = "xlen s; xgroup create s g 0; xreadgroup group g a streams s >; xclaim s g a 0 111 112 125 idle 7200000 justid
+        xautoclaim s g b 3600000 - count 1; xautoclaim s g b 3600000 111 count 2; xautoclaim s g b 3600000 113 count 2
+        xautoclaim s g b 0 - justid; xtrim s minid ~ 350; xautoclaim s g c 0 150 count 170; xgroup delconsumer s g c; xpending s g
+        xgroup create s h 0; xreadgroup group h a count 9 streams s >; xgroup destroy s g";
+    both(|connect| connect(2).compare(Mode::Pipeline, &[additions, cases(commands)].concat()));
 }

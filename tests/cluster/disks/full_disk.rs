@@ -223,6 +223,8 @@ fn a_queue_can_be_drained_on_a_full_disk() {
     let (cluster, disks) = start_on_disks(Cluster::new(1).with_flags(&STEADY).with_flags(&LONG_REDIS_TIMEOUTS), DISK);
     cluster.nodes[0].wait_ready();
     let (mut redis, item, mut written) = (cluster.nodes[0].redis(), |number: i64| format!("{number:0VALUE$}"), 0);
+    redis.pipeline(&[1, 2, 3].map(|id| format!("XADD stream {id} item {}", item(id))));
+    redis.pipeline(&["XGROUP CREATE stream group 0", "XREADGROUP GROUP group consumer STREAMS stream >"]);
     let refusal = loop {
         match redis.run(&format!("RPUSH queue {}", item(written))) {
             Reply::Number(len) => written = len,
@@ -233,6 +235,9 @@ fn a_queue_can_be_drained_on_a_full_disk() {
         }
     };
     assert!(written >= 200 && refusal.is_error("MISCONF"), "after {written} items: {refusal:?}");
+    for removal in ["XACK stream group 1", "XDEL stream 1", "XTRIM stream MAXLEN 1", "XGROUP DESTROY stream group"] {
+        assert_eq!(redis.run(removal), Reply::Number(1), "{removal}");
+    }
     for number in 0..written / 2 {
         assert!(redis.run("LPOP queue") == Reply::Text(item(number)), "item {number} of {written}");
     }

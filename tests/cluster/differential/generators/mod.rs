@@ -5,6 +5,7 @@ mod hashes;
 mod lists;
 mod sets;
 mod sorted_sets;
+pub(super) mod streams;
 
 use crate::differential::case::{Case, Check, args};
 use crate::differential::pair::Mode;
@@ -23,11 +24,12 @@ const FAMILIES: &[Family] = &[
     (4, lists::case),
     (3, sets::case),
     (6, sorted_sets::case),
+    (7, streams::case),
     (2, generic::case),
 ];
 
 /// Each of these has three keys, like `hash:0`. They mostly hold the type that their name says.
-const KEY_PREFIXES: &[&str] = &["hash", "list", "set", "zset"];
+const KEY_PREFIXES: &[&str] = &["hash", "list", "set", "zset", "stream"];
 pub(super) const DATABASES: [i64; 2] = [0, 9];
 
 /// Arguments that replace or join those of a valid command.
@@ -46,6 +48,8 @@ pub(super) struct Generator {
     long_names: Vec<Vec<u8>>,
     /// How the command that is being generated will be sent.
     mode: Mode,
+    /// The first half of the latest id of a stream entry.
+    stream_ms: i64,
 }
 
 impl Generator {
@@ -58,7 +62,7 @@ impl Generator {
         let mut twins = twins.take(90);
         long_names
             .extend([0..80, 80..160, 160..240].map(|first| twins.find(|name| first.contains(&Sha256::digest(name)[0])).expect("a twin")));
-        Generator { random: ChaCha8Rng::seed_from_u64(seed), long_names, mode: Mode::Alone }
+        Generator { random: ChaCha8Rng::seed_from_u64(seed), long_names, mode: Mode::Alone, stream_ms: 0 }
     }
 
     /// Returns a case of a random family.
