@@ -17,7 +17,8 @@ use std::time::Duration;
 const UNBALANCED: &str = "Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified.";
 const NEW_WITHOUT_GROUP: &str = "The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.";
 const LAST_WITH_GROUP: &str = "The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by \
-                               specifying a proper ID, or use the > ID to get new messages. The $ ID would just return an empty result set.";
+                               specifying a proper ID, or use the > ID to get new messages. The $ ID would just return an empty result \
+                               set.";
 
 /// The arguments of an XREAD or XREADGROUP with BLOCK.
 #[derive(Clone, Debug, PartialEq, Eq)]
