@@ -6,6 +6,7 @@ use std::borrow::Cow;
 
 /// The error for unknown or conflicting options.
 pub(crate) const SYNTAX: &str = "syntax error";
+pub(crate) const NO_SUCH_KEY: &str = "no such key";
 
 // No client library knows the codes NOLEADER, UNKNOWN, OVERLOAD and NOMAJORITY, which is intended. Some libraries resend a whole pipeline
 // if one reply starts with LOADING, TRYAGAIN or NOREPLICAS, and would run its successful commands twice. The legacy relay compares this

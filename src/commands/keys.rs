@@ -1,6 +1,6 @@
 //! Generic commands on keys. A function without a comment implements the command of the same name.
 
-use crate::commands::errors::SYNTAX;
+use crate::commands::errors::{NO_SUCH_KEY, SYNTAX};
 use crate::commands::numbers::{database, integer};
 use crate::commands::receipts;
 use crate::commands::strings::{distinct, one_or_zero};
@@ -15,7 +15,6 @@ use crate::storage::files::record::Operation;
 use crate::storage::files::reserved::DATABASE_COUNT;
 use std::ops::Range;
 
-pub(super) const NO_SUCH_KEY: &str = "no such key";
 const SAME_OBJECT: &str = "source and destination objects are the same";
 /// FLUSHDB lists this many keys at a time.
 const FLUSH_KEYS: usize = 1_000;

@@ -62,7 +62,7 @@ pub(crate) struct FrontendConfig {
 pub(crate) struct Frontend {
     port: Arc<Port>,
     acceptor: Option<Acceptor>,
-    sweeper: Option<protocols::Sweeper>,
+    redelivery: Option<protocols::Redelivery>,
     threads: Vec<JoinHandle<()>>,
 }
 
@@ -77,7 +77,7 @@ impl Frontend {
             Arc::new(NodeContext { shared: Arc::new(shared), outlet: Arc::clone(&outlet), users, tls, attached, backups, is_stopping });
         let (host, descriptors) = (Arc::new(Host { node, forwarder, watches }), system::client_files().max(limits.connections_max));
         let port = Arc::new(Port { host, protocols, members, descriptors, connections: Connections::new() });
-        let mut frontend = Frontend { port: Arc::clone(&port), acceptor: None, sweeper: None, threads: Vec::new() };
+        let mut frontend = Frontend { port: Arc::clone(&port), acceptor: None, redelivery: None, threads: Vec::new() };
         let stall_time = limits.stall_time;
         frontend.threads.push(spawn("client-flusher", move || outlet.flusher.run(stall_time, || outlet.memory.output.is_exhausted()))?);
         let (overflow, arrivals) = crossbeam_channel::bounded(overflow::HANDLED_MAX);
@@ -122,7 +122,7 @@ impl Frontend {
 
     /// Starts to redeliver popped items whose replies were lost.
     pub(crate) fn redeliver(&mut self, values: &Values) -> Result<()> {
-        self.sweeper = Some(protocols::Sweeper::start(Arc::clone(self.node()), Arc::clone(&values.store))?);
+        self.redelivery = Some(protocols::Redelivery::start(self.node(), values)?);
         Ok(())
     }
 
@@ -143,7 +143,7 @@ impl Frontend {
             }
         }
         host.forwarder.get().filter(|_| !self.threads.is_empty()).into_iter().for_each(|forwarder| forwarder.flush(timeout));
-        self.sweeper = None;
+        self.redelivery = None;
         node.outlet.flusher.stop();
         // Ignore errors: the executor has stopped already.
         let _ = node.attached.get().map(|attached| attached.executor.send(Message::Stop));

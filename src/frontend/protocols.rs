@@ -1,14 +1,16 @@
 //! The list of protocols. The first byte of a connection tells which one its client speaks.
 
 use crate::connection::protocol::Protocol;
+use crate::dispatch::node::NodeContext;
+use crate::error::Result;
 use crate::forward::inbound::DecodeBatch;
 use crate::net::tls::HANDSHAKE_BYTE;
 use crate::protocols::native::{self, Native};
 use crate::protocols::resp::{self, Resp};
 use crate::service::cluster::SentinelPort;
 use crate::service::session::ClientSession;
-
-pub(super) use resp::Sweeper;
+use crate::service::values::Values;
+use std::sync::Arc;
 
 /// Only Redis clients are forwarded.
 pub(super) const DECODE_FORWARDED: DecodeBatch = resp::decode_forwarded;
@@ -34,6 +36,17 @@ impl Protocols {
             Some(_) if self.resp.sentinel_at(session.addresses).is_some() => None,
             _ => Some(Box::<Native>::default()),
         }
+    }
+}
+
+/// The thread that redelivers popped items, which only Redis clients have. Dropping it stops it.
+pub(super) struct Redelivery {
+    _sweeper: resp::Sweeper,
+}
+
+impl Redelivery {
+    pub(super) fn start(node: &Arc<NodeContext>, values: &Values) -> Result<Redelivery> {
+        Ok(Redelivery { _sweeper: resp::Sweeper::start(Arc::clone(node), Arc::clone(&values.store))? })
     }
 }
 

@@ -12,7 +12,7 @@
 //! | `node` | what the watches of a node share: the notifier's step, freshness, limits and memory |
 //! | `cursor` | one watch: from its position to its next message |
 //! | `stream` | the watches of one connection, which take turns |
-//! | `waiters` | the queues of clients in blocking commands |
+//! | `wait_queues`, `waiters` | the queues of clients in blocking commands; joining and leaving them |
 //! | `notifier` | the notifier's thread |
 //! | `keyspace_events` | the leader's thread that publishes keyspace notifications |
 
@@ -23,6 +23,7 @@ pub(crate) mod node;
 pub(crate) mod notifier;
 pub(crate) mod registry;
 pub(crate) mod stream;
+pub(crate) mod wait_queues;
 pub(crate) mod waiters;
 
 #[cfg(test)]

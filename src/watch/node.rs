@@ -8,7 +8,7 @@ use crate::service::memory::{Reservation, Share};
 use crate::service::values::Values;
 use crate::storage::index::history_range::KeyRange;
 use crate::watch::registry::{Backlog, Mailbox, Registry, SlotId, Watcher};
-use crate::watch::waiters::WaitQueues;
+use crate::watch::wait_queues::WaitQueues;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -107,7 +107,7 @@ impl Watches {
         self.position.store(registered.registry.position, SeqCst);
         drop(registered);
         progress.to_wake.iter().for_each(|watcher| watcher.wake());
-        self.wait_queues.notify(self);
+        self.wait_queues.notify(|range, slot| _ = self.take_backlog(range, slot));
         progress.has_marked
     }
 

@@ -13,8 +13,7 @@ pub(crate) use crate::commands::arguments::End;
 pub(crate) use list::List;
 
 use crate::commands::arguments::{COUNTED_KEYS, Indexes, KEYS_BEFORE_TIMEOUT, MultiPop, TIMEOUT_AND_COUNTED_KEYS};
-use crate::commands::errors::SYNTAX;
-use crate::commands::keys::NO_SUCH_KEY;
+use crate::commands::errors::{NO_SUCH_KEY, SYNTAX};
 use crate::commands::numbers::{at_least, integer, pop_count, timeout_seconds};
 use crate::keyspace::args::Args;
 use crate::keyspace::collection::Element;

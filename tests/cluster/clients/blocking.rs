@@ -223,7 +223,7 @@ fn waiters_are_served_in_order_and_one_that_has_left_takes_nothing() {
 }
 
 #[test]
-fn waiting_writes_nothing_and_is_no_latency() {
+fn waiting_writes_nothing() {
     let cluster = Cluster::for_redis(3, &[]);
     let nodes @ [leader, _] = leader_and_follower(&cluster);
     let group = "XREADGROUP GROUP g c BLOCK 0 STREAMS s >";

@@ -3,7 +3,7 @@
 //!
 //! 1. The command is *attempted*: it runs on the leader without waiting, as in MULTI. A result or an error is the reply. Unless this node's
 //!    own state shows something to take, a *probe* comes first, which is a read.
-//! 2. If there is nothing, the client joins the [queues](crate::watch::waiters) of its keys, and sleeps. From then on nil is a correct
+//! 2. If there is nothing, the client joins the [queues](crate::watch::wait_queues) of its keys, and sleeps. From then on nil is a correct
 //!    reply, so an attempt that finds no leader is ignored.
 //! 3. When it is due, it looks at this node's state, and attempts the command again if that shows something. While that state is stale, and
 //!    after a change of users, it probes.
