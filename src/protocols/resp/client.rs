@@ -1,7 +1,7 @@
-//! CLIENT. LIST and KILL cover the Redis connections of this node: all of them for an admin, and those of the same user for anyone else.
+//! CLIENT. LIST, KILL and UNBLOCK cover the Redis connections of this node: all of them for an admin, and those of the same user for anyone else.
 
 use crate::commands::errors::SYNTAX;
-use crate::commands::numbers::parse_integer;
+use crate::commands::numbers::{integer, parse_integer};
 use crate::connection::protocol::Context;
 use crate::keyspace::args::Args;
 use crate::keyspace::txn::CommandResult;
@@ -17,13 +17,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Instant;
 
-const HELP: [&str; 8] = [
+const HELP: [&str; 9] = [
     "CLIENT <subcommand> [<arg> ...]. Subcommands are:",
     "ID, INFO, GETNAME: describe this connection.",
     "SETNAME <name>, SETINFO LIB-NAME|LIB-VER <value>: label this connection.",
     "LIST [TYPE <type>|ID <id> ...]: lists the connections to this node. Only admins see those of other users.",
     "KILL <ip:port>: closes a connection that LIST shows.",
     "KILL [ID <id>] [TYPE <type>] [USER <name>] [ADDR <ip:port>] [LADDR <ip:port>] [SKIPME YES|NO]: closes all that match.",
+    "UNBLOCK <id> [TIMEOUT|ERROR]: ends the blocking command of a connection that LIST shows.",
     "NO-EVICT ON|OFF, NO-TOUCH ON|OFF: do nothing.",
     "HELP: prints this.",
 ];
@@ -41,8 +42,14 @@ pub(super) fn command(state: &mut RespState, context: &Context<'_>, args: &Args<
         ("INFO", 2) => return Ok(Reply::Verbatim(own(state).iter().map(Client::line).collect())),
         ("LIST", _) => return list(state, context, args),
         ("KILL", 3..) => return kill(state, context, args),
+        ("UNBLOCK", 3..=4) => return unblock(state, context, args),
         ("HELP", 2) => return Ok(help(&HELP)),
-        _ => return Err(bad_subcommand(args, &["ID", "GETNAME", "SETNAME", "SETINFO", "NO-EVICT", "NO-TOUCH", "INFO", "KILL", "HELP"])),
+        _ => {
+            return Err(bad_subcommand(
+                args,
+                &["ID", "GETNAME", "SETNAME", "SETINFO", "NO-EVICT", "NO-TOUCH", "INFO", "KILL", "UNBLOCK", "HELP"],
+            ));
+        }
     }
     Ok(Reply::OK)
 }
@@ -181,6 +188,21 @@ impl<'a> Filter<'a> {
             && is_equal(self.user, &client.user)
             && self.addresses.into_iter().zip(client.addresses()).all(|(wanted, found)| is_equal(wanted, &found))
     }
+}
+
+fn unblock(state: &RespState, context: &Context<'_>, args: &Args<'_>) -> CommandResult<'static> {
+    // It would take effect before EXEC, and also after DISCARD.
+    if state.transaction.queue.is_some() {
+        return Err("CLIENT UNBLOCK is not possible in a transaction".into());
+    }
+    let reply = match args.len() {
+        4 if args.is(3, "ERROR") => Fault::coded("UNBLOCKED client unblocked via CLIENT UNBLOCK").into(),
+        4 if !args.is(3, "TIMEOUT") => return Err("CLIENT UNBLOCK reason should be TIMEOUT or ERROR".into()),
+        _ => Reply::NilArray,
+    };
+    let id = u64::try_from(integer(&args[2])?).ok();
+    let client = visible(state, context).into_iter().find(|client| Some(client.id()) == id);
+    Ok(Reply::Int(client.is_some_and(|client| client.record.unblocker.unblock(reply)).into()))
 }
 
 fn kill(state: &mut RespState, context: &Context<'_>, args: &Args<'_>) -> CommandResult<'static> {

@@ -213,7 +213,8 @@ impl Protocol for Resp {
             LocalCommand::Block(call) => {
                 state.publish_activity(client.pipeline.last_progress(), true);
                 let (timeout_ms, is_subscribed) = (state.timeout_ms(&client.node().shared.limits), state.is_subscribed());
-                let session = RespSession { remote: &mut state.remote, version: state.version, timeout_ms, is_subscribed };
+                let unblocker = state.registration.as_ref().map_or_else(Arc::default, |listed| Arc::clone(&listed.record.unblocker));
+                let session = RespSession { remote: &mut state.remote, version: state.version, timeout_ms, is_subscribed, unblocker };
                 return blocking::run(Attempts::new(session, client, *call), &mut state.sleeper, input.socket());
             }
             LocalCommand::Watch(call) => transaction::run_watch(state, client, call)?,

@@ -1,5 +1,6 @@
 //! What the Redis connections of a node share: the list of them, and the state of the commands for tools.
 
+use crate::protocols::resp::blocking::sleep::Unblocker;
 use crate::service::session::ClientSession;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -58,6 +59,7 @@ pub(super) struct ClientRecord {
     pub(super) opened: Instant,
     /// A copy of the connection's state. Only its own thread changes it.
     pub(super) details: Mutex<ClientDetails>,
+    pub(super) unblocker: Arc<Unblocker>,
 }
 
 #[derive(Clone, Default)]
@@ -84,7 +86,12 @@ pub(super) struct Registration {
 
 impl Registration {
     pub(super) fn new(node: &Arc<RespNode>, session: &ClientSession) -> Registration {
-        let record = Arc::new(ClientRecord { session: session.clone(), opened: Instant::now(), details: Mutex::default() });
+        let record = Arc::new(ClientRecord {
+            session: session.clone(),
+            opened: Instant::now(),
+            details: Mutex::default(),
+            unblocker: Arc::default(),
+        });
         node.clients.lock().insert(session.replies.id(), Arc::clone(&record));
         Registration { node: Arc::clone(node), record }
     }

@@ -223,6 +223,28 @@ fn waiters_are_served_in_order_and_one_that_has_left_takes_nothing() {
 }
 
 #[test]
+fn another_client_can_unblock_or_kill_a_waiter() {
+    let cluster = Cluster::for_redis(1, &[]);
+    let node = &cluster.nodes[0];
+    let (mut waiter, mut other) = (node.redis(), node.redis());
+    let id = shown(&waiter.run("CLIENT ID"));
+    for (reason, expected) in [("", "nil"), (" ERROR", "UNBLOCKED client unblocked via CLIENT UNBLOCK"), (" timeout", "nil")] {
+        let unblock = format!("CLIENT UNBLOCK {id}{reason}");
+        assert_eq!(other.run(&unblock), Reply::Number(0));
+        waiter.send(&["BLPOP k 0"]).expect("the node reads");
+        wait_metric(node, "blocked_clients", 1);
+        assert!(other.run(&format!("CLIENT UNBLOCK {id} NOW")).is_error("ERR CLIENT UNBLOCK reason"));
+        assert_eq!(other.pipeline(&[&unblock, &unblock]), [Reply::Number(1), Reply::Number(0)]);
+        assert_eq!(shown(&next(&mut waiter)), expected);
+    }
+    waiter.send(&["BLPOP k 0"]).expect("the node reads");
+    wait_metric(node, "blocked_clients", 1);
+    assert_eq!(other.run(&format!("CLIENT KILL ID {id}")), Reply::Number(1));
+    wait_metric(node, "blocked_clients", 0);
+    assert!(waiter.receive().is_err_and(|error| is_closed(&error)));
+}
+
+#[test]
 fn waiting_writes_nothing() {
     let cluster = Cluster::for_redis(3, &[]);
     let nodes @ [leader, _] = leader_and_follower(&cluster);

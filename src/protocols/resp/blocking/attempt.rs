@@ -14,6 +14,7 @@ use crate::keyspace::command::flags::WRITE;
 use crate::keyspace::command::{Call, Command};
 use crate::keyspace::snapshot::SnapshotView;
 use crate::keyspace::txn::{Stop, Txn};
+use crate::protocols::resp::blocking::sleep::Unblocker;
 use crate::protocols::resp::encode::{self, hide};
 use crate::protocols::resp::parse::request_of;
 use crate::service::fault::Fault;
@@ -22,6 +23,7 @@ use crate::service::reply::Reply;
 use crate::service::reply_queue::Closed;
 use crate::service::slots::Wait;
 use apexkv_client::protocol::Status;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// How often the removal of a receipt is tried. Each try waits for a leader as any command does.
@@ -54,6 +56,7 @@ pub(crate) struct RespSession<'a> {
     /// The timeout of each attempt.
     pub(crate) timeout_ms: u32,
     pub(crate) is_subscribed: bool,
+    pub(crate) unblocker: Arc<Unblocker>,
 }
 
 pub(crate) struct Attempts<'a> {

@@ -13,7 +13,7 @@
 //! | file | contents |
 //! |---|---|
 //! | `attempt` | one attempt, and which of its replies reach the client |
-//! | `sleep` | sleeping until the client is due or disconnects |
+//! | `sleep` | sleeping until the client is due, is unblocked or disconnects |
 //! | `sweeper` | the leader's thread that redelivers items; see `src/commands/receipts.rs` |
 
 pub(super) mod attempt;
@@ -25,7 +25,7 @@ use crate::connection::socket::ClientSocket;
 use crate::forward::forwarder::Route;
 use crate::keyspace::command::Call;
 use crate::protocols::resp::blocking::attempt::{Attempts, BlockingCall, Outcome};
-use crate::protocols::resp::blocking::sleep::{NO_LINKS, Sleeper, has_hung_up};
+use crate::protocols::resp::blocking::sleep::{Blocked, NO_LINKS, Sleeper, has_hung_up};
 use crate::service::fault::Fault;
 use crate::service::limits::AWAITED_KEYS_MAX;
 use crate::service::reply::Reply;
@@ -33,7 +33,6 @@ use crate::service::reply_queue::Closed;
 use crate::storage::files::reserved::database_key;
 use crate::watch::notifier::refresh;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 /// While this node's state is older than this, it may lack the change that a client waits for, so the client probes this often.
@@ -110,7 +109,8 @@ fn wait(
         Ok(ticket) => ticket,
         Err(fault) => return Ok(Some(fault.into())),
     };
-    let (_counted, mut check_at) = (Counted::new(&host.node.shared.blocked_clients), Instant::now() + PROBE_INTERVAL);
+    let blocked = Blocked::new(&host.node.shared.blocked_clients, Arc::clone(&attempts.session.unblocker), sleeper);
+    let mut check_at = Instant::now() + PROBE_INTERVAL;
     loop {
         let latest_users = host.node.users.last_change();
         must_probe |= std::mem::replace(&mut users, latest_users) != latest_users;
@@ -142,24 +142,9 @@ fn wait(
         if !sleeper.sleep(socket, deadline.map_or(wake_at, |deadline| deadline.min(wake_at))) {
             return Ok(None);
         }
-        if deadline.is_some_and(|deadline| Instant::now() >= deadline) {
-            return Ok(Some(Reply::NilArray));
+        let is_late = deadline.is_some_and(|deadline| Instant::now() >= deadline);
+        if let Some(reply) = blocked.imposed_reply().or(is_late.then_some(Reply::NilArray)) {
+            return Ok(Some(reply));
         }
-    }
-}
-
-/// Counts a client as blocked until it is dropped.
-struct Counted<'a>(&'a AtomicUsize);
-
-impl Counted<'_> {
-    fn new(count: &AtomicUsize) -> Counted<'_> {
-        count.fetch_add(1, Relaxed);
-        Counted(count)
-    }
-}
-
-impl Drop for Counted<'_> {
-    fn drop(&mut self) {
-        self.0.fetch_sub(1, Relaxed);
     }
 }

@@ -7,11 +7,14 @@ use crate::runtime::system::has_spare_files;
 use crate::runtime::wake::Wake;
 use crate::service::fault::Fault;
 use crate::service::flusher::timespec;
+use crate::service::reply::Reply;
 use crate::watch::node::Watches;
 use crate::watch::registry::Watcher;
 use crate::watch::waiters::Waiter;
+use parking_lot::Mutex;
 use rustix::event::{PollFd, PollFlags, poll};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::time::{Duration, Instant};
 
 pub(super) const NO_LINKS: &str = "blocking commands are not available, because the leader runs release 0.1.0 or this node is embedded. \
@@ -49,6 +52,52 @@ impl Sleeper {
             self.wake.clear();
         }
         !has_hung_up
+    }
+}
+
+/// Lets another connection end a client's wait, as CLIENT UNBLOCK does.
+#[derive(Default)]
+pub(crate) struct Unblocker(Mutex<Option<OpenWait>>);
+
+struct OpenWait {
+    wake: Arc<Wake>,
+    reply: Option<Reply<'static>>,
+}
+
+impl Unblocker {
+    /// Ends the wait with `reply`, unless an attempt that is in flight succeeds. Returns whether the client was waiting.
+    pub(crate) fn unblock(&self, reply: Reply<'static>) -> bool {
+        let mut open = self.0.lock();
+        let Some(wait) = open.as_mut().filter(|wait| wait.reply.is_none()) else { return false };
+        wait.reply = Some(reply);
+        wait.wake.signal();
+        true
+    }
+}
+
+/// Until it is dropped, a client counts as blocked, and can be unblocked.
+pub(super) struct Blocked<'a> {
+    count: &'a AtomicUsize,
+    unblocker: Arc<Unblocker>,
+}
+
+impl<'a> Blocked<'a> {
+    pub(super) fn new(count: &'a AtomicUsize, unblocker: Arc<Unblocker>, sleeper: &Sleeper) -> Blocked<'a> {
+        *unblocker.0.lock() = Some(OpenWait { wake: Arc::clone(&sleeper.wake), reply: None });
+        count.fetch_add(1, SeqCst);
+        Blocked { count, unblocker }
+    }
+
+    /// Returns the reply with which another connection has ended the wait.
+    pub(super) fn imposed_reply(&self) -> Option<Reply<'static>> {
+        self.unblocker.0.lock().as_ref()?.reply.clone()
+    }
+}
+
+impl Drop for Blocked<'_> {
+    fn drop(&mut self) {
+        *self.unblocker.0.lock() = None;
+        self.count.fetch_sub(1, SeqCst);
     }
 }
 
