@@ -433,13 +433,13 @@ fn a_change_makes_the_first_waiter_of_each_type_due_and_all_waiters_of_a_stream(
     };
     assert_eq!(due(&tickets), [0, 3, 4, 5], "they must look for changes from before they came");
     node.set(b"other", b"");
-    assert_eq!(due(&tickets), []);
+    assert!(due(&tickets).is_empty());
     for key in [b"a", b"b", b"a"] {
         node.set(key, b"");
         assert_eq!(due(&tickets), [0, 3, 4, 5]);
     }
     (tickets[1], tickets[4]) = (None, None);
-    assert_eq!(due(&tickets), []);
+    assert!(due(&tickets).is_empty());
     tickets[0] = None;
     assert_eq!(due(&tickets), [2]);
     drop(tickets);

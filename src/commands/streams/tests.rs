@@ -3,7 +3,8 @@
 use super::id::{NewId, StreamId};
 use super::layout::{COUNTERS, Consumer, Counters, ENTRIES, Label, Pending, Position, decode_fields, encode_fields, id_in, id_key};
 use super::pending::idle_ms;
-use super::{BlockingRead, TABLE, blocking_read};
+use super::read::BlockingRead;
+use super::{TABLE, blocking_read};
 use crate::keyspace::args::Args;
 use crate::service::limits::ELEMENT_KEY_BYTES_MAX;
 use std::time::Duration;
