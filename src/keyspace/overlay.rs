@@ -24,6 +24,9 @@ use crate::storage::index::store::Store;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+/// A page of names has room for this many that the batch has removed, so that a small limit does not make skipping them slow.
+const SKIPPED_NAMES_PER_PAGE: usize = 1_024;
+
 /// The applied state, as one batch reads it.
 pub(crate) trait KeySource {
     fn lookup(&mut self, key: &[u8]) -> Result<Option<KeyEntry>, Stop>;
@@ -399,12 +402,13 @@ impl KeyspaceView for Overlay<'_, '_> {
         self.anchor().is_timed = true;
         let database = split_database(prefix).map_or(0, |(database, _)| database);
         let (mut names, mut last, mut more) = (BTreeSet::<Box<[u8]>>::new(), Box::from(after), true);
+        let absent: BTreeSet<Key> = self.presence(database).filter(|(_, exists)| !exists).map(|(cell, _)| Arc::clone(&cell.key)).collect();
+        let page_size = limit.saturating_add(1 + absent.len().min(SKIPPED_NAMES_PER_PAGE));
         while more && names.len() <= limit && names.iter().map(|name| name.len()).sum::<usize>() < NAMES_BYTES_MAX {
-            let page = self.base.source.names(prefix, &last, limit.saturating_add(1));
+            let page = self.base.source.names(prefix, &last, page_size);
             more = !page.is_empty();
             last = page.last().cloned().unwrap_or(last);
-            names.extend(page);
-            self.presence(database).filter(|(_, exists)| !exists).for_each(|(cell, _)| _ = names.remove(&*cell.key));
+            names.extend(page.into_iter().filter(|name| !absent.contains(&**name)));
         }
         let is_next = |key: &[u8]| key.starts_with(prefix) && *key > *after && (!more || *key <= *last);
         names.extend(self.presence(database).filter(|(cell, exists)| *exists && is_next(&cell.key)).map(|(cell, _)| Box::from(&*cell.key)));

@@ -3,6 +3,7 @@
 use crate::executor::job::{Finished, Job, JobOutcome, ScheduledJob};
 use crate::executor::scheduler::{BatchSource, BatchStart, Scheduler};
 use crate::keyspace::collection::{Collection, Element};
+use crate::keyspace::database::stored_keys;
 use crate::keyspace::overlay::KeySource;
 use crate::keyspace::snapshot::{SnapshotView, load};
 use crate::keyspace::txn::{KeyEntry, Stop, Txn};
@@ -62,7 +63,8 @@ fn job(run: impl Fn(&mut Txn<'_>) -> Result<(), Stop> + 'static) -> TestJob {
     TestJob(Box::new(run))
 }
 
-struct Source(Values);
+/// The store, and the number of pages of names that were taken from it.
+struct Source(Values, Rc<Cell<usize>>);
 
 impl KeySource for Source {
     fn lookup(&mut self, key: &[u8]) -> Result<Option<KeyEntry>, Stop> {
@@ -73,8 +75,9 @@ impl KeySource for Source {
         load(&self.0, stored)
     }
 
-    fn names(&mut self, _: &[u8], _: &[u8], _: usize) -> Vec<Box<[u8]>> {
-        unreachable!("no job lists the keys")
+    fn names(&mut self, prefix: &[u8], after: &[u8], limit: usize) -> Vec<Box<[u8]>> {
+        self.1.set(self.1.get() + 1);
+        stored_keys(&self.0.store, prefix, after, limit, usize::MAX).0
     }
 
     fn store(&self) -> Option<&Store> {
@@ -107,6 +110,7 @@ struct Node {
     shared: SharedState,
     /// The last record that it has applied.
     last: RefCell<Vec<u8>>,
+    pages: Rc<Cell<usize>>,
 }
 
 impl Node {
@@ -121,7 +125,13 @@ impl Node {
         let Ok(Completion::Listed(segment)) = writer.run(DiskJob::List(segment)) else { panic!("the segment is not listed") };
         storage.log.add_prepared(segment);
         let values = Values::new(Arc::clone(&storage.store), Arc::default(), Arc::new(|error| panic!("{error}")));
-        Rc::new(Node { storage: RefCell::new(storage), values, shared: SharedState::default(), last: RefCell::default() })
+        Rc::new(Node {
+            storage: RefCell::new(storage),
+            values,
+            shared: SharedState::default(),
+            last: RefCell::default(),
+            pages: Rc::default(),
+        })
     }
 
     fn apply(&self, record: &[u8]) -> Outcome {
@@ -140,7 +150,8 @@ impl Node {
 
     /// Runs the jobs of one client to their end, and returns the texts of their errors.
     fn run(&self, jobs: impl IntoIterator<Item = TestJob>) -> Vec<String> {
-        let (mut scheduler, mut finished, mut source) = (Scheduler::new(), Finished::new(), Source(self.values.clone()));
+        let (mut scheduler, mut finished, mut source) =
+            (Scheduler::new(), Finished::new(), Source(self.values.clone(), Rc::clone(&self.pages)));
         jobs.into_iter().for_each(|job| scheduler.add(1, ScheduledJob::new(job, u64::MAX, 0)));
         let start = BatchStart { term: 1, level: 2, ..BatchStart::default() };
         while let Some(entries) = scheduler.run(&mut source, start, &self.shared, &mut finished) {
@@ -351,4 +362,16 @@ fn strings_in_a_long_record_get_their_own_crc() {
         let last = node.last.borrow();
         assert!(record::ops(record::view(&last).0.payload).all(|op| matches!(op, Some(Op::Typed(_))) == is_typed));
     }
+}
+
+#[test]
+fn a_short_page_of_names_skips_the_removed_ones_in_few_steps() {
+    let node = Node::new();
+    node.run([job(|txn| (0..3_002).try_for_each(|number| txn.put(&key(number), Vec::new(), 0)))]);
+    let errors = node.run([job(|txn| {
+        (0..3_000).try_for_each(|number| txn.remove(&key(number)))?;
+        assert_eq!(txn.names(b"", b"", 1)?, (vec![key(3_000).into()], true));
+        Ok(())
+    })]);
+    assert_eq!((errors.len(), node.pages.get()), (0, 3));
 }
