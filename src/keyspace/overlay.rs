@@ -12,7 +12,7 @@ use crate::keyspace::txn::{AtomicWrite, CommandResult, EntryValue, Growth, KeyEn
 use crate::replica::time::LeaderTimeSample;
 use crate::service::fault::FaultKind;
 use crate::service::limits::{
-    BULK_OPERATIONS_MAX, DELIVERIES_MAX, MESSAGES_BYTES_MAX, MESSAGES_MAX, NAMES_BYTES_MAX, OPERATIONS_MAX, READ_KEYS_MAX,
+    BULK_OPERATIONS_MAX, DELIVERIES_MAX, KEYS_BYTES_MAX, MESSAGES_BYTES_MAX, MESSAGES_MAX, NAMES_BYTES_MAX, OPERATIONS_MAX, READ_KEYS_MAX,
     WORKING_BYTES_MAX, WRITE_BYTES_MAX,
 };
 use crate::service::pubsub::ChannelMessage;
@@ -89,6 +89,8 @@ pub(crate) struct Overlay<'a, 'b> {
     anchor: Option<usize>,
     /// Bytes of the values that it has written and not overwritten.
     value_bytes: usize,
+    /// Bytes of the keys in `touched`.
+    key_bytes: usize,
     message_bytes: usize,
     deliveries: usize,
     effects: RunEffects,
@@ -110,6 +112,7 @@ impl<'a, 'b> Overlay<'a, 'b> {
             meter,
             anchor: None,
             value_bytes,
+            key_bytes: 0,
             message_bytes,
             deliveries,
             effects,
@@ -172,7 +175,7 @@ impl<'a, 'b> Overlay<'a, 'b> {
         while let Some((id, key, before)) = self.replaced.pop() {
             self.delta(id).replace(&key, before);
         }
-        (self.anchor, self.elements, self.effects) = Default::default();
+        (self.anchor, self.elements, self.key_bytes, self.effects) = Default::default();
     }
 
     fn delta(&mut self, id: u64) -> &mut Delta {
@@ -225,10 +228,14 @@ impl<'a, 'b> Overlay<'a, 'b> {
         let cell = &mut self.cells.all[number];
         if std::mem::replace(&mut cell.run, self.cells.runs) != self.cells.runs {
             self.touched.push((number, cell.state.clone()));
+            self.key_bytes += key.len();
         }
         match self.touched.len() {
             keys if self.cells.has_level_2 && keys > BULK_OPERATIONS_MAX => Err(too_many_operations()),
             keys if !self.cells.has_level_2 && keys > READ_KEYS_MAX => Err(too_many_keys()),
+            _ if self.key_bytes > KEYS_BYTES_MAX => {
+                Err(Stop::beyond_limit(format_args!("the keys of one transaction may have {} MiB; split it", KEYS_BYTES_MAX >> 20)))
+            }
             _ => Ok(cell),
         }
     }

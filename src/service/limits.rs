@@ -19,6 +19,8 @@ pub(crate) const BULK_OPERATIONS_MAX: usize = 65_000;
 pub(crate) const BULK_BYTES_MAX: usize = 16 << 20;
 /// Bytes of values that it may hold in memory while it runs.
 pub(crate) const WORKING_BYTES_MAX: usize = 3 * MAX_BODY;
+/// Bytes of the keys that it uses. The executor keeps a copy of each, and a script can make up far more than a request holds.
+pub(crate) const KEYS_BYTES_MAX: usize = 64 << 20;
 /// Keys that it may look up at once, which holds the index lock. At feature level 1, also all keys that it may read.
 pub(crate) const READ_KEYS_MAX: usize = 10_000;
 /// Accesses to elements of collections. A reply is built in memory, with about 100 bytes for each.

@@ -11,7 +11,7 @@ use crate::raft::{EntryId, HardState};
 use crate::replica::outcome::Outcome;
 use crate::replica::permissions::Permissions;
 use crate::runtime::fixture::{rounds, seed};
-use crate::service::limits::BULK_OPERATIONS_MAX;
+use crate::service::limits::{BULK_OPERATIONS_MAX, KEYS_BYTES_MAX};
 use crate::service::reply::StoredValue;
 use crate::service::session::SharedState;
 use crate::service::values::Values;
@@ -374,4 +374,15 @@ fn a_short_page_of_names_skips_the_removed_ones_in_few_steps() {
         Ok(())
     })]);
     assert_eq!((errors.len(), node.pages.get()), (0, 3));
+}
+
+#[test]
+fn the_keys_that_a_command_only_reads_are_limited_in_size() {
+    const KEY_BYTES: usize = 64 << 10;
+    let read = |count: usize| {
+        let long_key = |number| [&key(number)[..], &[0; KEY_BYTES - 5]].concat();
+        Node::new().run([job(move |txn| (0..count).try_for_each(|number| txn.get(&long_key(number)).map(drop)))])
+    };
+    assert_eq!(read(KEYS_BYTES_MAX / KEY_BYTES), [""; 0]);
+    assert_eq!(read(KEYS_BYTES_MAX / KEY_BYTES + 1), ["the keys of one transaction may have 64 MiB; split it; nothing was done"]);
 }
