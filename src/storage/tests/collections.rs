@@ -331,7 +331,7 @@ fn no_reader_sees_a_part_of_an_entry() {
         &|| drop(store.scan(b"", b"", 1, 1, true)),
         &|| drop(store.index()),
         &|| drop(store.ended(1, (1, 1))),
-        &|| _ = store.is_unchanged(&[], None),
+        &|| _ = store.is_unchanged(&[(b"old", 0)], None),
         &|| _ = store.removed_after(b"old", index - 1),
         &|| _ = store.keyspace(),
     ];
@@ -375,4 +375,25 @@ fn the_history_keeps_a_file_that_a_merge_drops_within_an_entry() {
     assert_eq!(previous, b"value");
     engine.discard().expect("removed");
     assert!(engine.log.dropped.is_empty(), "compacting the history releases the file");
+}
+
+#[test]
+fn versions_that_are_checked_in_parts_hold_for_one_state() {
+    let set = |key: &'static [u8]| Op::from(Operation::Set { key, value: b"" });
+    let remove = |key: &'static [u8]| Op::from(Operation::Remove { key });
+    // The second case moves a value, so that each key is absent when it is checked, but never both.
+    for (before, between, is_unchanged) in
+        [(set(b"other"), [set(b"first"), remove(b"other")], true), (set(b"second"), [set(b"first"), remove(b"second")], false)]
+    {
+        let mut engine = open(&SimulatedDisk::new(1));
+        engine.write(&[before]);
+        let store = Arc::clone(&engine.store);
+        let versions: [(&[u8], u64); 2] = [(b"first", 0), (b"second", 0)];
+        let parts = versions.chunks(1).inspect(|part| {
+            if part[0].0 == b"second" {
+                engine.write(&between);
+            }
+        });
+        assert_eq!(store.is_unchanged_in_parts(parts, None), is_unchanged);
+    }
 }
