@@ -78,7 +78,8 @@ impl Footprint<'_> {
         let mut ops = self.ops(Encoding { is_typed: shrinks, shrinks });
         // In a long record of several keys each string gets its own CRC, so that a read need not verify them all.
         let sets_string = states().any(|state| state.is_changed && state.entry.as_ref().is_some_and(|entry| !entry.kind.is_head()));
-        if has_level_2 && sets_string && self.cells.len() > 1 && ops.iter().map(Op::bytes).sum::<usize>() > PLAIN_RECORD_BYTES_MAX {
+        let has_several_keys = self.cells.len() > 1 || !self.deltas.is_empty();
+        if has_level_2 && sets_string && has_several_keys && ops.iter().map(Op::bytes).sum::<usize>() > PLAIN_RECORD_BYTES_MAX {
             ops = self.ops(Encoding { is_typed: true, shrinks });
         }
         if ops.is_empty() {

@@ -386,3 +386,14 @@ fn the_keys_that_a_command_only_reads_are_limited_in_size() {
     assert_eq!(read(KEYS_BYTES_MAX / KEY_BYTES), [""; 0]);
     assert_eq!(read(KEYS_BYTES_MAX / KEY_BYTES + 1), ["the keys of one transaction may have 64 MiB; split it; nothing was done"]);
 }
+
+#[test]
+fn a_string_that_shares_a_long_record_only_with_elements_gets_its_own_crc() {
+    let node = Node::new();
+    node.fill(NAME, 0..2_000);
+    node.run([job(|txn| {
+        open(txn, NAME)?.remove_ranges(txn, &[0..500, 1_000..1_500])?;
+        txn.put(NAME, b"string".to_vec(), 0)
+    })]);
+    assert!(record::ops(record::view(&node.last.borrow()).0.payload).any(|op| matches!(op, Some(Op::Typed(put)) if put.key == NAME)));
+}
