@@ -144,7 +144,7 @@ impl Command {
             }
         }
         txn.database = args.database;
-        txn.counts_lookups = self.flags & (flags::READ | flags::DIRECT) == flags::READ;
+        txn.counts_lookups = self.flags & (flags::READ | flags::DIRECT) == flags::READ && !txn.is_probe;
         (self.run)(txn, args)
     }
 }

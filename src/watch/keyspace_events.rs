@@ -141,7 +141,7 @@ impl Publisher {
             if read.is_ok() {
                 break;
             }
-            log::warn!(target: "notifications_lost", "keyspace notifications are lost: the history has dropped changes before they were sent");
+            log::warn!(target: "notifications_lost", "keyspace notifications are lost: the history has dropped their changes");
             self.position = done.max(history.oldest() - 1);
         }
         self.position = self.position.max(last);

@@ -42,8 +42,8 @@ fn the_list_shows_the_state_of_every_connection_with_the_fields_of_redis() {
     let own = list(&mut observer, "CLIENT INFO").remove(0);
     assert_eq!(own["addr"], observer.socket.local_addr().expect("it is connected").to_string());
     assert_eq!(own["laddr"], server.address.to_string());
-    let of_redis = "id addr laddr fd name age idle flags db sub psub ssub multi qbuf qbuf-free argv-mem multi-mem rbs rbp obl oll omem tot-mem \
-                    events cmd user redir resp";
+    let of_redis = "id addr laddr fd name age idle flags db sub psub ssub multi qbuf qbuf-free argv-mem multi-mem rbs rbp obl oll omem \
+                    tot-mem events cmd user redir resp";
     assert!(of_redis.split(' ').all(|name| own.contains_key(name)), "{own:?}");
     assert_eq!(names(&mut observer, "CLIENT LIST TYPE pubsub"), ["subscriber"]);
     assert_eq!(names(&mut observer, &format!("CLIENT LIST ID {} 999", own["id"])), ["observer"]);

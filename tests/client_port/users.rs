@@ -130,8 +130,8 @@ fn each_command_needs_its_permissions() {
     }
 }
 
-/// Redis commands with the permissions that they need, in the letters of `USERS`. Every command without keys must be here, because it has to
-/// check permissions itself.
+/// Redis commands with the permissions that they need, in the letters of `USERS`. Every command without keys must be here, because it
+/// has to check permissions itself.
 const REDIS: &str = "
     r: get a/k| mget a/k a/l| exists a/k| exists a/k a/l| ttl a/k| pttl a/k| strlen a/k| getrange a/k 0 1| substr a/k 0 1| touch a/k
     r: type a/k| expiretime a/k| pexpiretime a/k| getex a/k| watch a/k| subscribe a/k| eval \"return redis.call('get', KEYS[1])\" 1 a/k

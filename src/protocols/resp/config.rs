@@ -21,7 +21,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Redis's settings for the forms of its collections, with their names and defaults. They have no effect here, but tools and tests set them.
+/// Redis's settings for the forms of its collections, with their names and defaults. They have no effect here, but tools set them.
 const ENCODINGS: [(&[&str], i64); 12] = [
     (&["hash-max-listpack-entries", "hash-max-ziplist-entries"], 512),
     (&["hash-max-listpack-value", "hash-max-ziplist-value"], 64),

@@ -1,8 +1,8 @@
 //! The encoding of Redis requests on a forwarding link.
 //!
 //! * A command is sent as the client sent it. `DATABASE number` precedes each one that is not for database 0, and has no reply.
-//! * A transaction is the array `EXEC count [database key index]…`, followed by `count` commands. A command that the client's node has already
-//!   answered is sent as `ANSWERED reply`.
+//! * A transaction is the array `EXEC count [database key index]…`, followed by `count` commands. A command that the client's node has
+//!   already answered is sent as `ANSWERED reply`.
 //! * `AUTH` carries no secret, because the batch header has the identity to check.
 //! * `TEXT script` may precede an EVALSHA. It puts the script into the leader's cache, and has no reply.
 
