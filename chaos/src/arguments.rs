@@ -127,6 +127,10 @@ pub(crate) struct LoadArguments {
     /// run, otherwise false]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
     pub(crate) coordination: Option<bool>,
+    /// Also check job queues and other collections through Redis clients at every node, if the cluster supports them [default: true for run
+    /// on a scratch cluster without TLS, otherwise false]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    pub(crate) queues: Option<bool>,
     /// Write the operations of the mixed clients to this file, one JSON object per line; a long run keeps only the last million
     #[arg(long, value_name = "FILE")]
     pub(crate) history: Option<PathBuf>,
@@ -169,6 +173,8 @@ impl LoadArguments {
             mixed: usize::from(self.mixed.unwrap_or(0)),
             redis: self.redis,
             coordination: self.coordination.unwrap_or(false),
+            queues: self.queues.unwrap_or(false),
+            scratch_admin_ports: Vec::new(),
             keys: self.keys.max(u64::from(self.writers)),
             rate: self.rate,
             depth: usize::from(self.depth),

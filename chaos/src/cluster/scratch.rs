@@ -81,6 +81,11 @@ impl ScratchCluster {
         self.cluster.endpoints()
     }
 
+    /// Returns the admin addresses of all nodes.
+    pub(crate) fn admin_ports(&self) -> Vec<String> {
+        self.cluster.members().iter().map(NodeConfig::admin).collect()
+    }
+
     /// Returns a node's id.
     pub(crate) fn id(&self, node: usize) -> String {
         self.cluster.members()[node].id()

@@ -16,8 +16,10 @@ use std::path::Path;
 
 /// Checks before a run that its clients support the connection settings and that its output files are writable.
 pub(crate) fn preflight(arguments: &LoadArguments, tls: bool) -> Result<(), Error> {
-    if arguments.redis && tls {
-        return Err(Error::Usage("--redis: its clients support neither TLS nor login; omit --redis, or omit TLS and the login".to_owned()));
+    for (flag, is_set) in [("--redis", arguments.redis), ("--queues", arguments.queues == Some(true))] {
+        if is_set && tls {
+            return Err(Error::Usage(format!("{flag}: its clients support neither TLS nor login; omit {flag}, or omit TLS and the login")));
+        }
     }
     for path in [&arguments.history, &arguments.report, &arguments.json].into_iter().flatten() {
         let opened = OpenOptions::new().create(true).append(true).open(path);
@@ -35,6 +37,7 @@ pub(crate) fn conclude(
     injected: Vec<InjectedFault>,
     heading: &Heading,
 ) -> Result<RunVerdict, Error> {
+    evidence.explain_anomalies(injected.iter().map(|fault| fault.span.from..fault.span.to));
     let timeline = Timeline::of(evidence, &settings.endpoints, injected);
     let read_back = verify::read_back(evidence, settings, arguments.patience);
     let report = report::compose(settings, evidence, &read_back);

@@ -71,6 +71,7 @@ fn settings(endpoints: Vec<String>) -> LoadSettings {
         mixed: None,
         redis: false,
         coordination: None,
+        queues: None,
         history: None,
         report: None,
         json: None,

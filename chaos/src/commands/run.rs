@@ -8,6 +8,7 @@ use crate::cluster::scratch::ScratchCluster;
 use crate::error::{EXIT_INTERRUPTED, EXIT_OK, Error};
 use crate::faults::nemesis::Nemesis;
 use crate::faults::schedule::{Fault, FaultType, schedule};
+use crate::load::session::LoadSettings;
 use crate::load::threads::Load;
 use crate::screen::Screen;
 use crate::stop::Stop;
@@ -21,7 +22,8 @@ const MIXED_CLIENTS: u16 = 4;
 pub(crate) fn run(arguments: &RunArguments) -> Result<u8, Error> {
     let seed = arguments.seed.unwrap_or_else(|| rand::random::<u32>().into());
     let (mixed, coordination) = (arguments.load.mixed.or(Some(MIXED_CLIENTS)), arguments.load.coordination.or(Some(true)));
-    let load = LoadArguments { mixed, coordination, ..arguments.load.clone() };
+    let queues = arguments.load.queues.or(Some(arguments.endpoints.is_empty() && !arguments.scratch.tls));
+    let load = LoadArguments { mixed, coordination, queues, ..arguments.load.clone() };
     if !arguments.endpoints.is_empty() {
         let endpoints = EndpointArguments {
             endpoints: arguments.endpoints.clone(),
@@ -80,7 +82,7 @@ fn inject_and_verify(plan: &RunPlan<'_>, scratch: &mut ScratchCluster, stop: &St
     if !scratch.wait_ready(stop)? {
         return Ok(EXIT_INTERRUPTED);
     }
-    let settings = plan.load.settings(scratch.endpoints(), plan.seed);
+    let settings = LoadSettings { scratch_admin_ports: scratch.admin_ports(), ..plan.load.settings(scratch.endpoints(), plan.seed) };
     let mut load = Load::start(settings.clone(), screen)?;
     let (injected, outcome) = Nemesis::new(scratch, &mut load, stop, screen).execute(&plan.faults, plan.arguments.duration);
     let mut evidence = load.finish();

@@ -1,10 +1,11 @@
 //! The report of a run as one JSON object, for scripts.
 
+use super::redis::queues::findings::{JobCounts, QueueFindings};
 use super::report::RunReport;
 use super::threads::Evidence;
 use serde_json::{Value, json};
 
-/// Returns the verdict, the rows of the text report, and the counts of the writers and the coordination workloads.
+/// Returns the verdict, the rows of the text report, and the counts of the writers, the coordination workloads and the queues.
 pub(crate) fn render(report: &RunReport, evidence: &Evidence) -> Value {
     let verdict = if report.verdict.is_good() {
         "passed"
@@ -54,6 +55,28 @@ pub(crate) fn render(report: &RunReport, evidence: &Evidence) -> Value {
             "unknown": found.unknown,
             "violations": found.violations.list(),
         })),
-        "skipped": coordination.map_or(&[][..], |all| &all.skipped),
+        "queues": evidence.queues.as_ref().and_then(queues),
+        "skipped": evidence.skipped(),
     })
+}
+
+fn queues(found: &QueueFindings) -> Option<Value> {
+    let jobs = |counts: JobCounts| {
+        json!({
+            "acknowledged": counts.acknowledged,
+            "unknown": counts.unknown,
+            "delivered": counts.delivered,
+            "repeated": counts.repeated,
+            "lost": counts.lost,
+            "longest": counts.longest,
+        })
+    };
+    let mirror = found.mirror?;
+    Some(json!({
+        "blmove": found.blmove.map(jobs),
+        "brpop": found.brpop.map(jobs),
+        "collections": { "updates": mirror.updates, "replaced": mirror.replacements, "deleted": mirror.deletions, "reads": mirror.reads },
+        "at_rest": found.leftovers.map(|left| json!({ "orphaned_elements": left.orphaned_elements, "receipts": left.receipts })),
+        "violations": found.violations.list(),
+    }))
 }

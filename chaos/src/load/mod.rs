@@ -7,7 +7,7 @@
 //! | `mixed` | sends and records operations on a few shared keys, through the client library or `direct` |
 //! | `record` | stores the operations of the mixed clients |
 //! | `bank` | transfers money between accounts, increments a counter and sets keys with a TTL |
-//! | `redis` | Redis clients at every node: commands, transactions, scripts and subscriptions, with their checks |
+//! | `redis` | Redis clients at every node: commands, transactions, scripts, subscriptions and job queues, with their checks |
 //! | `coordination` | watchers, locks, leases and an exactly-once counter, with their checks |
 //! | `session` | state shared by these threads; `outage` derives outages, `throughput` counts responses |
 //! | `threads` | starts and stops the threads, and collects what they recorded as `Evidence` |

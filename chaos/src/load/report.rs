@@ -5,6 +5,7 @@ use super::bank::BankLedger;
 use super::coordination::findings::{CoordinationFindings, Violations};
 use super::record::MixedCounts;
 use super::redis;
+use super::redis::queues::findings::{JobCounts, QueueFindings};
 use super::session::LoadSettings;
 use super::threads::Evidence;
 use super::verify::ReadBack;
@@ -32,6 +33,8 @@ pub(crate) enum RunVerdict {
     RedisViolated,
     /// A watch, a lock, a lease or the exactly-once counter broke its guarantee.
     CoordinationViolated { what: &'static str },
+    /// A job was lost, invented, repeated or reordered, or collections were inconsistent or left something behind.
+    QueuesViolated,
     /// This many keys could not be read; all others match.
     Unproved { unread: u64 },
     /// The linearizability check of a shared key's history hit its limit.
@@ -52,6 +55,7 @@ impl RunVerdict {
             (0, _) if matches!(mixed, linearizability::Verdict::Violation { .. }) => RunVerdict::NotLinearizable,
             (0, _) if !evidence.ledger.violations.is_empty() => RunVerdict::BankViolated,
             (0, _) if redis.is_some_and(|redis| !redis.violations.is_empty()) => RunVerdict::RedisViolated,
+            (0, _) if evidence.queues.as_ref().is_some_and(|queues| !queues.violations.list().is_empty()) => RunVerdict::QueuesViolated,
             (0, 0) if redis.is_some_and(|redis| redis.undecided > 0) => RunVerdict::Undecided,
             (0, 0) if matches!(mixed, linearizability::Verdict::Undecided { .. }) => RunVerdict::Undecided,
             (0, 0) => idle(settings, evidence).map_or(RunVerdict::Passed, |what| RunVerdict::Idle { what }),
@@ -78,6 +82,7 @@ impl RunVerdict {
             | RunVerdict::NotLinearizable
             | RunVerdict::BankViolated
             | RunVerdict::RedisViolated
+            | RunVerdict::QueuesViolated
             | RunVerdict::CoordinationViolated { .. } => EXIT_VIOLATION,
             RunVerdict::Unproved { .. } | RunVerdict::Undecided | RunVerdict::Idle { .. } => EXIT_UNREACHABLE,
         }
@@ -95,7 +100,8 @@ fn idle(settings: &LoadSettings, evidence: &Evidence) -> Option<&'static str> {
         (evidence.faults == Some(0), "no fault was injected"),
     ];
     let idle = idle.into_iter().find(|(is_idle, _)| *is_idle).map(|(_, what)| what);
-    idle.or_else(|| evidence.redis.as_ref()?.idle()).or_else(|| evidence.coordination.as_ref()?.idle())
+    let idle = idle.or_else(|| evidence.redis.as_ref()?.idle()).or_else(|| evidence.coordination.as_ref()?.idle());
+    idle.or_else(|| evidence.queues.as_ref()?.idle())
 }
 
 /// A labelled row of the report.
@@ -136,6 +142,12 @@ pub(crate) fn compose(settings: &LoadSettings, evidence: &Evidence, read_back: &
     }
     rows.extend(evidence.redis.as_ref().map(redis_row));
     rows.extend(evidence.coordination.iter().flat_map(coordination_rows));
+    rows.extend(evidence.queues.as_ref().and_then(queues_row));
+    rows.extend(Some(evidence.skipped()).filter(|lines| !lines.is_empty()).map(|lines| ReportRow {
+        label: "Skipped",
+        lines,
+        is_bad: false,
+    }));
     let headline = match verdict {
         RunVerdict::Passed => "lost = 0: every acknowledged write is there".to_owned(),
         RunVerdict::Violated { keys } => format!("VIOLATED: lost = {keys} (keys that contradict their history)"),
@@ -143,6 +155,7 @@ pub(crate) fn compose(settings: &LoadSettings, evidence: &Evidence, read_back: &
         RunVerdict::NotLinearizable => "VIOLATED: the responses on a shared key contradict each other".to_owned(),
         RunVerdict::BankViolated => "VIOLATED: a transaction, an increment or a TTL went wrong: see Bank".to_owned(),
         RunVerdict::RedisViolated => "VIOLATED: a Redis client got a wrong result: see Redis".to_owned(),
+        RunVerdict::QueuesViolated => "VIOLATED: a job or a collection went wrong: see Queues".to_owned(),
         RunVerdict::CoordinationViolated { what } => format!("VIOLATED: {what}"),
         RunVerdict::Undecided => "UNPROVED: a shared key's history could not be decided".to_owned(),
         RunVerdict::Idle { what } => format!("UNPROVED: {what}"),
@@ -152,7 +165,8 @@ pub(crate) fn compose(settings: &LoadSettings, evidence: &Evidence, read_back: &
     let reason = read_back.last_failure.as_ref().filter(|_| read_back.unread > 0);
     let refusal = evidence.findings.last_refusal.as_ref().filter(|_| evidence.findings.latencies.is_empty());
     let start_failure = evidence.coordination.as_ref().and_then(|findings| findings.start_failure.as_ref());
-    details.extend(reason.or(refusal).or(start_failure).map(|reason| format!("last failure: {reason}")));
+    let queue_failure = evidence.queues.as_ref().and_then(|findings| findings.failure.as_ref());
+    details.extend(reason.or(refusal).or(start_failure).or(queue_failure).map(|reason| format!("last failure: {reason}")));
     RunReport { verdict, headline, details, rows }
 }
 
@@ -269,10 +283,25 @@ fn coordination_rows(findings: &CoordinationFindings) -> Vec<ReportRow> {
         let text = format!("{value} after {acknowledged} acknowledged ({repeated} repeated), {unknown} unknown");
         rows.push(row("Counter", &[text], &found.violations));
     }
-    if !findings.skipped.is_empty() {
-        rows.push(row("Skipped", &findings.skipped, &Violations::default()));
-    }
     rows
+}
+
+fn queues_row(findings: &QueueFindings) -> Option<ReportRow> {
+    let jobs = |command: &str, counts: JobCounts| {
+        let [acknowledged, lost, repeated, longest] = [counts.acknowledged, counts.lost, counts.repeated, counts.longest].map(grouped);
+        format!("{command}: {acknowledged} jobs, {lost} lost, {repeated} repeated; up to {longest} queued")
+    };
+    let mirror = findings.mirror?;
+    let [updates, replacements, deletions, reads] = [mirror.updates, mirror.replacements, mirror.deletions, mirror.reads].map(grouped);
+    let lines = [
+        findings.blmove.map(|counts| jobs("BLMOVE", counts)),
+        findings.brpop.map(|counts| jobs("BRPOP", counts)),
+        Some(format!("collections: {updates} updates, {replacements} replaced, {deletions} deleted, {reads} reads")),
+        findings.leftovers.map(|left| format!("at rest: {} orphaned elements, {} receipts", left.orphaned_elements, left.receipts)),
+    ];
+    let violations = findings.violations.list();
+    let lines = lines.into_iter().flatten().chain(violations.iter().cloned()).collect();
+    Some(ReportRow { label: "Queues", lines, is_bad: !violations.is_empty() })
 }
 
 fn numbers(evidence: &Evidence) -> Vec<ReportRow> {

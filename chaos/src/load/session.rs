@@ -33,6 +33,10 @@ pub(crate) struct LoadSettings {
     pub(crate) redis: bool,
     /// Whether watches, locks, leases and the exactly-once counter are checked.
     pub(crate) coordination: bool,
+    /// Whether job queues and other collections are checked.
+    pub(crate) queues: bool,
+    /// Admin addresses of the nodes of a scratch cluster. Empty for any other cluster, whose settings and leftovers are not the run's own.
+    pub(crate) scratch_admin_ports: Vec<String>,
     /// Total number of the writers' keys; at least one per writer.
     pub(crate) keys: u64,
     /// Maximum writes per second, summed over all writers.

@@ -4,6 +4,7 @@ use super::bank::{self, BankLedger};
 use super::coordination::findings::CoordinationFindings;
 use super::outage::Outage;
 use super::record::MixedCounts;
+use super::redis::queues::findings::QueueFindings;
 use super::session::{LoadSession, LoadSettings};
 use super::throughput::Throughput;
 use super::writer::{self, WriterFindings};
@@ -11,6 +12,7 @@ use super::{coordination, mixed, redis};
 use crate::error::Error;
 use crate::screen::{Screen, grouped, short_endpoint, short_time};
 use apexkv_chaos::linearizability;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::thread::{self, JoinHandle};
@@ -31,6 +33,8 @@ pub(crate) struct Evidence {
     pub(crate) redis: Option<redis::findings::RedisFindings>,
     /// What the coordination workloads have found; `None` if they were not requested.
     pub(crate) coordination: Option<CoordinationFindings>,
+    /// What the queue workloads have found; `None` if they were not requested.
+    pub(crate) queues: Option<QueueFindings>,
     /// How many faults were injected; `None` if the command injects none.
     pub(crate) faults: Option<usize>,
     pub(crate) outages: Vec<Outage>,
@@ -46,6 +50,23 @@ pub(crate) struct Evidence {
     pub(crate) ended: Instant,
 }
 
+impl Evidence {
+    /// Reports each repeated or overtaken job that neither one of the injected `faults` nor a change of the leader explains.
+    pub(crate) fn explain_anomalies(&mut self, faults: impl Iterator<Item = Range<Duration>>) {
+        let Some(queues) = &mut self.queues else { return };
+        let time = |instant: Instant| instant.saturating_duration_since(self.started);
+        let outages = self.outages.iter().map(|outage| time(outage.since)..time(outage.until));
+        let elections = self.leaders.iter().skip(1).map(|(at, _)| time(*at)..time(*at));
+        queues.explain_anomalies(faults.chain(outages).chain(elections));
+    }
+
+    /// Returns the workloads that the cluster does not support, with the reasons.
+    pub(crate) fn skipped(&self) -> Vec<String> {
+        let coordination = self.coordination.iter().flat_map(|findings| &findings.skipped);
+        coordination.chain(self.queues.iter().flat_map(|findings| &findings.skipped)).cloned().collect()
+    }
+}
+
 /// A running load.
 pub(crate) struct Load {
     session: Arc<LoadSession>,
@@ -54,6 +75,7 @@ pub(crate) struct Load {
     bank_clients: Vec<JoinHandle<BankLedger>>,
     redis: Option<redis::clients::RedisClients>,
     coordination: Option<JoinHandle<CoordinationFindings>>,
+    queues: Option<JoinHandle<QueueFindings>>,
     rate: WriteRate,
 }
 
@@ -77,6 +99,7 @@ impl Load {
             bank_clients: Vec::new(),
             redis: None,
             coordination: None,
+            queues: None,
             rate,
         };
         for number in 0..load.session.settings.writers {
@@ -101,6 +124,11 @@ impl Load {
             let session = Arc::clone(&load.session);
             let spawned = thread::Builder::new().name("coordination".to_owned()).spawn(move || coordination::clients::run(&session));
             load.coordination = Some(spawned.map_err(|error| Error::local("start a client thread", error))?);
+        }
+        if load.session.settings.queues {
+            let session = Arc::clone(&load.session);
+            let spawned = thread::Builder::new().name("queues".to_owned()).spawn(move || redis::queues::clients::run(&session));
+            load.queues = Some(spawned.map_err(|error| Error::local("start a client thread", error))?);
         }
         Ok(load)
     }
@@ -129,7 +157,7 @@ impl Load {
         });
     }
 
-    /// Stops all threads. Waits for their requests in flight, and for the watchers to catch up.
+    /// Stops all threads. Waits for their requests in flight, for the watchers to catch up, and for the queues to drain.
     pub(crate) fn finish(self) -> Evidence {
         let ended = Instant::now();
         self.session.writing.store(false, Ordering::Relaxed);
@@ -147,6 +175,10 @@ impl Load {
         let (redis, increments) = self.redis.map(redis::clients::RedisClients::finish).unzip();
         ledger.add(increments.unwrap_or_default());
         let coordination = self.coordination.map(|thread| thread.join().expect("a panic aborts the process, so every client returns"));
+        if self.queues.as_ref().is_some_and(|thread| !thread.is_finished()) {
+            self.session.screen.line("Draining the queues; a job whose pop was interrupted returns within 20 s");
+        }
+        let queues = self.queues.map(|thread| thread.join().expect("a panic aborts the process, so every client returns"));
         let (history, mixed) = std::mem::take(&mut *self.session.record.lock()).finish();
         self.session.screen.end_progress();
         findings.histories.sort_by_key(|(key, _)| *key);
@@ -158,6 +190,7 @@ impl Load {
             ledger,
             redis,
             coordination,
+            queues,
             faults: None,
             outages: tracker.outages().to_vec(),
             failovers: tracker.failovers(),

@@ -9,6 +9,8 @@ fn settings(node: &MemoryNode) -> LoadSettings {
         mixed: 1,
         redis: false,
         coordination: false,
+        queues: false,
+        scratch_admin_ports: Vec::new(),
         keys: 1,
         rate: None,
         depth: 1,

@@ -27,7 +27,7 @@ pub(super) struct RedisConnection {
 }
 
 impl RedisConnection {
-    fn open(endpoint: &str) -> Result<RedisConnection> {
+    pub(super) fn open(endpoint: &str) -> Result<RedisConnection> {
         let stream = endpoint.to_socket_addrs()?.find_map(|address| TcpStream::connect_timeout(&address, TIMEOUT).ok());
         let stream = stream.ok_or(ErrorKind::NotConnected)?;
         stream.set_nodelay(true)?;
@@ -63,10 +63,21 @@ impl RedisConnection {
     }
 }
 
+/// Collects what a group of clients has found.
+pub(super) trait Findings {
+    fn report(&mut self, violation: String);
+}
+
+impl Findings for RedisFindings {
+    fn report(&mut self, violation: String) {
+        self.violation(violation);
+    }
+}
+
 /// The context of one client thread.
-pub(super) struct RedisClient<'a> {
+pub(super) struct RedisClient<'a, F = RedisFindings> {
     pub(super) session: &'a LoadSession,
-    pub(super) findings: &'a Mutex<RedisFindings>,
+    pub(super) findings: &'a Mutex<F>,
     /// The index of its node among the endpoints.
     pub(super) node: usize,
     pub(super) random: ChaCha8Rng,
@@ -74,14 +85,14 @@ pub(super) struct RedisClient<'a> {
     pub(super) violations: Cell<u64>,
 }
 
-impl<'a> RedisClient<'a> {
+impl<'a, F: Findings> RedisClient<'a, F> {
     pub(super) fn endpoint(&self) -> &'a str {
         &self.session.settings.endpoints[self.node]
     }
 
     pub(super) fn violation(&self, text: impl std::fmt::Display) {
         if self.violations.replace(self.violations.get() + 1) < VIOLATIONS_MAX {
-            self.findings.lock().violation(format!("{}: {text}", self.endpoint()));
+            self.findings.lock().report(format!("{}: {text}", self.endpoint()));
         }
     }
 

@@ -10,6 +10,7 @@
 //! | `accounts` | moves money with WATCH, MULTI and EVALSHA; the sum must not change |
 //! | `pubsub` | publishes and receives numbered messages; `delivery` checks what arrived |
 //! | `clients` | starts and stops the threads |
+//! | `queues` | job queues and other collections, with threads and findings of their own |
 
 pub(crate) mod accounts;
 pub(crate) mod clients;
@@ -19,5 +20,6 @@ mod delivery;
 pub(crate) mod findings;
 mod order;
 mod pubsub;
+pub(crate) mod queues;
 pub(crate) mod registers;
 mod reply;

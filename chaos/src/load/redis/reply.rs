@@ -65,6 +65,25 @@ impl RedisReply {
         }
     }
 
+    /// Returns a count or a length. Fails for any other reply.
+    pub(super) fn number(&self) -> Result<u64> {
+        match self {
+            RedisReply::Number(number @ 0..) => Ok(number.unsigned_abs()),
+            other => Err(other.clone().into_error()),
+        }
+    }
+
+    /// Returns the strings of an array that has nothing else.
+    pub(super) fn texts(&self) -> Option<Vec<&str>> {
+        let RedisReply::List(replies) = self else { return None };
+        replies.iter().map(|reply| if let RedisReply::Text(text) = reply { Some(text.as_str()) } else { None }).collect()
+    }
+
+    /// Describes a reply that the caller cannot use.
+    pub(super) fn into_error(self) -> Error {
+        Error::other(format!("a Redis command got the reply {self:?}"))
+    }
+
     /// Unwraps the reply to an EXEC that ran a single command. Returns other replies unchanged.
     pub(super) fn only(&self) -> &RedisReply {
         match self {

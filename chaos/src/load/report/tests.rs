@@ -2,6 +2,7 @@ use super::*;
 use crate::arguments::Arguments;
 use crate::load::coordination::findings::{CounterFindings, LeaseFindings, LockFindings, WatchFindings};
 use crate::load::history::Violation;
+use crate::load::redis::queues::findings::{Anomaly, MirrorCounts};
 use crate::load::throughput::Throughput;
 use crate::load::writer::WriterFindings;
 use clap::Parser;
@@ -36,6 +37,7 @@ fn evidence(ledger: BankLedger, writes: u64, unread: u64, wrong_keys: &[u64]) ->
         ledger,
         redis: None,
         coordination: None,
+        queues: None,
         faults: None,
         outages: Vec::new(),
         failovers: 0,
@@ -141,6 +143,26 @@ fn an_idle_coordination_workload_proves_nothing_but_a_skipped_one_passes() {
     assert_eq!((report.verdict, lines("Watches"), lines("Skipped").as_deref()), (RunVerdict::Passed, None, Some("watches: too old")));
     assert_eq!(lines("Counter").as_deref(), Some("3 after 1 acknowledged (0 repeated), 2 unknown"));
     assert!(json["verdict"] == "passed" && json["watches"].is_null() && json["counter"]["unknown"] == 2, "{json}");
+}
+
+#[test]
+fn the_findings_of_the_queues_decide_the_exit_code() {
+    let outcome = |change: fn(&mut QueueFindings)| {
+        let (mut evidence, read_back) = evidence(BankLedger::default(), 5, 0, &[]);
+        let jobs = Some(JobCounts { delivered: 1, ..JobCounts::default() });
+        let mirror = Some(MirrorCounts { updates: 1, reads: 1, ..MirrorCounts::default() });
+        change(evidence.queues.insert(QueueFindings { blmove: jobs, brpop: jobs, mirror, ..QueueFindings::default() }));
+        evidence.explain_anomalies(std::iter::empty());
+        let report = compose(&settings(0), &evidence, &read_back);
+        (report.verdict.exit_code(), crate::load::json::render(&report, &evidence))
+    };
+    assert_eq!(outcome(|_| ()).0, 0);
+    assert_eq!(outcome(|found| found.brpop = Some(JobCounts::default())).0, 4);
+    assert_eq!(outcome(|found| found.failure = Some("no leader".to_owned())).0, 4);
+    let (code, json) = outcome(|found| found.anomalies.push(Anomaly { text: "twice".to_owned(), during: Duration::ZERO..Duration::ZERO }));
+    assert!(code == 1 && json["queues"]["violations"][0].to_string().contains("twice"), "{json}");
+    let (code, json) = outcome(|found| *found = QueueFindings { skipped: vec!["queues: too old".to_owned()], ..QueueFindings::default() });
+    assert!(code == 0 && json["queues"].is_null() && json["skipped"][0] == "queues: too old", "{json}");
 }
 
 #[test]

@@ -1,0 +1,254 @@
+//! Records what happens to each job of one queue, and checks it. No I/O. Times are microseconds since the start of the run.
+//!
+//! * Every acknowledged job is delivered, and none that was refused, never pushed or altered.
+//! * A producer's jobs leave the queue in order: a job's pop does not return before the pop of an earlier job was sent.
+//! * With BLMOVE, a job leaves the queue once, and stays in its consumer's processing list until LREM removes it.
+//! * With BRPOP and redelivery, a fault may repeat or delay a job. These are [`Anomaly`]s, for which the caller must find a fault.
+
+use super::findings::{Anomaly, JobCounts};
+use std::collections::BTreeMap;
+use std::fmt;
+use std::ops::Range;
+use std::time::Duration;
+
+/// How long after a pop's reply its node may still be removing the receipt, in microseconds. A fault in this time repeats the job.
+const RECEIPT_REMOVAL: u64 = 1_000_000;
+/// Maximum anomalies kept. A fault causes a few, a bug one for each job.
+const ANOMALIES_MAX: usize = 100_000;
+/// How much of an unrecognized job a message shows.
+const SHOWN_CHARS: usize = 40;
+
+/// How consumers take jobs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Pop {
+    Blmove,
+    Brpop,
+}
+
+impl Pop {
+    pub(super) fn command(self) -> &'static str {
+        match self {
+            Pop::Blmove => "BLMOVE",
+            Pop::Brpop => "BRPOP",
+        }
+    }
+}
+
+/// The outcome of a push.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Pushed {
+    Acknowledged,
+    Refused,
+    Unknown,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct JobId {
+    pub(super) producer: usize,
+    pub(super) number: usize,
+}
+
+impl JobId {
+    /// Returns the job as it is stored. Every 64th is too large for an inline list.
+    pub(super) fn payload(self) -> String {
+        let padding = if self.number % 64 == 63 { 3_000 } else { self.number * 37 % 200 };
+        format!("{}:{}:{}", self.producer, self.number, char::from(b'a' + (self.number % 26) as u8).to_string().repeat(padding))
+    }
+
+    fn parse(payload: &str) -> Option<JobId> {
+        let mut numbers = payload.split(':').map(str::parse);
+        Some(JobId { producer: numbers.next()?.ok()?, number: numbers.next()?.ok()? })
+    }
+}
+
+impl fmt::Display for JobId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "job {} of producer {}", self.number, self.producer + 1)
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Stage {
+    /// No consumer has seen the job.
+    Queued,
+    /// It must be in the processing list of this consumer.
+    Held(usize),
+    /// Its consumer has sent an LREM with an unknown outcome.
+    MaybeRemoved(usize),
+    Done,
+}
+
+#[derive(Debug)]
+struct Job {
+    pushed: Pushed,
+    sent: u64,
+    stage: Stage,
+    /// From the request to the reply of the first pop that returned it.
+    popped: Option<Range<u64>>,
+}
+
+#[derive(Debug)]
+pub(super) struct JobChecker {
+    pop: Pop,
+    /// The jobs of each producer, by number.
+    jobs: Vec<Vec<Job>>,
+    /// For each consumer, the pops without a reply that no job accounts for yet.
+    unanswered: BTreeMap<usize, u64>,
+    counts: JobCounts,
+    anomalies: Vec<Anomaly>,
+}
+
+impl JobChecker {
+    pub(super) fn new(pop: Pop, producers: usize) -> JobChecker {
+        let jobs = (0..producers).map(|_| Vec::new()).collect();
+        JobChecker { pop, jobs, unanswered: BTreeMap::new(), counts: JobCounts::default(), anomalies: Vec::new() }
+    }
+
+    /// Creates the jobs of a push before it is sent, because a consumer may get them before the producer gets its reply.
+    pub(super) fn create(&mut self, producer: usize, count: usize, now: u64) -> Vec<JobId> {
+        let jobs = &mut self.jobs[producer];
+        jobs.extend((0..count).map(|_| Job { pushed: Pushed::Unknown, sent: now, stage: Stage::Queued, popped: None }));
+        (jobs.len() - count..jobs.len()).map(|number| JobId { producer, number }).collect()
+    }
+
+    pub(super) fn pushed(&mut self, ids: &[JobId], outcome: Pushed) {
+        ids.iter().for_each(|id| self.jobs[id.producer][id.number].pushed = outcome);
+    }
+
+    pub(super) fn saw_length(&mut self, length: u64) {
+        self.counts.longest = self.counts.longest.max(length);
+    }
+
+    /// Records a pop that may have taken a job from the queue without telling the consumer.
+    pub(super) fn pop_unanswered(&mut self, consumer: usize) {
+        *self.unanswered.entry(consumer).or_default() += 1;
+    }
+
+    fn identify(&self, payload: &str) -> Result<JobId, String> {
+        let exists = |id: &JobId| self.jobs.get(id.producer).is_some_and(|jobs| id.number < jobs.len()) && id.payload() == payload;
+        JobId::parse(payload).filter(exists).ok_or_else(|| format!("{payload:.SHOWN_CHARS$} was delivered, but never pushed"))
+    }
+
+    /// Records that a pop, which lasted for `time`, returned a job.
+    pub(super) fn popped(&mut self, consumer: usize, payload: &str, time: Range<u64>) -> Result<(), String> {
+        let id = self.identify(payload)?;
+        let job = &mut self.jobs[id.producer][id.number];
+        if job.stage == Stage::Queued {
+            job.stage = if self.pop == Pop::Blmove { Stage::Held(consumer) } else { Stage::Done };
+            job.popped = Some(time);
+            return Ok(());
+        }
+        self.counts.repeated += 1;
+        let first = job.popped.clone().unwrap_or(time);
+        self.anomaly(format!("{id} left the queue twice"), first.start..first.end + RECEIPT_REMOVAL)
+    }
+
+    /// Keeps an anomaly, or fails with it if nothing can explain it.
+    fn anomaly(&mut self, text: String, during: Range<u64>) -> Result<(), String> {
+        if self.pop == Pop::Blmove {
+            return Err(text);
+        }
+        if self.anomalies.len() < ANOMALIES_MAX {
+            self.anomalies.push(Anomaly { text, during: Duration::from_micros(during.start)..Duration::from_micros(during.end) });
+        }
+        Ok(())
+    }
+
+    /// Records that a consumer found a job in its processing list.
+    pub(super) fn found(&mut self, consumer: usize, payload: &str) -> Result<(), String> {
+        let id = self.identify(payload)?;
+        let job = &mut self.jobs[id.producer][id.number];
+        match job.stage {
+            Stage::Queued => {
+                job.stage = Stage::Held(consumer);
+                let unanswered = self.unanswered.entry(consumer).or_default();
+                *unanswered = unanswered.checked_sub(1).ok_or_else(|| format!("{id} was moved by a BLMOVE that did not return it"))?;
+                Ok(())
+            }
+            Stage::Held(holder) | Stage::MaybeRemoved(holder) if holder == consumer => {
+                self.counts.repeated += 1;
+                Ok(())
+            }
+            Stage::Held(_) | Stage::MaybeRemoved(_) => Err(format!("{id} was moved to two processing lists")),
+            Stage::Done => Err(format!("{id} is in a processing list after LREM removed it")),
+        }
+    }
+
+    /// Records how many copies of a job an LREM removed; `None` if its outcome is unknown.
+    pub(super) fn removed(&mut self, payload: &str, count: Option<u64>) -> Result<(), String> {
+        let id = self.identify(payload)?;
+        let job = &mut self.jobs[id.producer][id.number];
+        let before = job.stage;
+        job.stage = match (before, count) {
+            (Stage::Held(holder), None) => Stage::MaybeRemoved(holder),
+            (stage, None) => stage,
+            (_, Some(_)) => Stage::Done,
+        };
+        match (before, count) {
+            (Stage::Held(_), Some(0)) => Err(format!("{id} vanished from its processing list")),
+            (_, Some(copies @ 2..)) => Err(format!("{id} was in its processing list {copies} times")),
+            _ => Ok(()),
+        }
+    }
+
+    fn all(&self) -> impl Iterator<Item = (JobId, &Job)> {
+        let producers = self.jobs.iter().enumerate();
+        producers.flat_map(|(producer, jobs)| jobs.iter().enumerate().map(move |(number, job)| (JobId { producer, number }, job)))
+    }
+
+    fn undelivered(&self) -> impl Iterator<Item = JobId> {
+        self.all().filter(|(_, job)| job.pushed == Pushed::Acknowledged && job.stage == Stage::Queued).map(|(id, _)| id)
+    }
+
+    /// Returns whether every acknowledged job has been delivered.
+    pub(super) fn is_complete(&self) -> bool {
+        self.undelivered().next().is_none()
+    }
+
+    /// Checks the whole history. `is_drained` says that the queue and the processing lists were found empty at the end.
+    pub(super) fn finish(mut self, is_drained: bool) -> (JobCounts, Vec<String>, Vec<Anomaly>) {
+        let count = |wanted: fn(&Job) -> bool| self.all().filter(|(_, job)| wanted(job)).count() as u64;
+        let mut counts = JobCounts {
+            acknowledged: count(|job| job.pushed == Pushed::Acknowledged),
+            unknown: count(|job| job.pushed == Pushed::Unknown),
+            delivered: count(|job| job.stage != Stage::Queued),
+            ..self.counts
+        };
+        let first = |wanted: fn(&Job) -> bool| self.all().find(|(_, job)| wanted(job)).map(|(id, _)| id);
+        let refused = first(|job| job.pushed == Pushed::Refused && job.stage != Stage::Queued);
+        let mut violations = Vec::from_iter(refused.map(|id| format!("{id} was delivered, although its push was refused")));
+        if is_drained {
+            counts.lost = self.undelivered().count() as u64;
+            // Redelivery ends at the socket: a reply that was written after the consumer stopped waiting is gone.
+            let excused = if self.pop == Pop::Brpop { self.unanswered.values().sum() } else { 0 };
+            let lost = self.undelivered().next().filter(|_| counts.lost > excused);
+            violations.extend(lost.map(|id| format!("{} acknowledged jobs were never delivered, such as {id}", counts.lost)));
+            violations.extend(first(|job| matches!(job.stage, Stage::Held(_))).map(|id| format!("{id} vanished from its processing list")));
+        }
+        let overtaken = self.overtaken();
+        violations.extend(overtaken.into_iter().try_for_each(|(text, during)| self.anomaly(text, during)).err());
+        (counts, violations, self.anomalies)
+    }
+
+    /// Describes each job that a later one overtook, with the time in which a lost pop would explain that. A push with an unknown outcome
+    /// may take effect late, so anything may overtake it.
+    fn overtaken(&self) -> Vec<(String, Range<u64>)> {
+        let mut overtaken = Vec::new();
+        for (producer, jobs) in self.jobs.iter().enumerate() {
+            // The first reply that had one of the later jobs, and that job's number.
+            let mut first_reply = (u64::MAX, 0);
+            for (number, job) in jobs.iter().enumerate().rev() {
+                let Some(popped) = &job.popped else { continue };
+                let (returned, later) = first_reply;
+                if job.pushed == Pushed::Acknowledged && returned < popped.start {
+                    overtaken.push((format!("{} was overtaken by its job {later}", JobId { producer, number }), job.sent..returned));
+                }
+                first_reply = first_reply.min((popped.end, number));
+            }
+        }
+        overtaken
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,129 @@
+use super::*;
+
+const BOTH: [Pop; 2] = [Pop::Blmove, Pop::Brpop];
+
+fn job(number: usize) -> String {
+    JobId { producer: 0, number }.payload()
+}
+
+/// Returns a checker whose only producer has pushed one job for each outcome, at time 1.
+fn pushed(pop: Pop, outcomes: &[Pushed]) -> JobChecker {
+    let mut checker = JobChecker::new(pop, 1);
+    for outcome in outcomes {
+        let ids = checker.create(0, 1, 1);
+        checker.pushed(&ids, *outcome);
+    }
+    checker
+}
+
+/// Pops and acknowledges a job.
+fn consume(checker: &mut JobChecker, number: usize, time: Range<u64>) {
+    assert_eq!(checker.popped(0, &job(number), time), Ok(()));
+    if checker.pop == Pop::Blmove {
+        assert_eq!(checker.removed(&job(number), Some(1)), Ok(()));
+    }
+}
+
+#[track_caller]
+fn assert_fails(checked: Result<(), String>, expected: &str) {
+    assert!(checked.as_ref().is_err_and(|text| text.contains(expected)), "{expected:?} is not in {checked:?}");
+}
+
+#[test]
+fn a_job_with_an_unknown_push_may_be_missing_or_late_and_concurrent_pops_have_no_order() {
+    for pop in BOTH {
+        let mut checker = pushed(pop, &[Pushed::Unknown, Pushed::Unknown, Pushed::Refused, Pushed::Acknowledged, Pushed::Acknowledged]);
+        consume(&mut checker, 4, 10..20);
+        assert!(!checker.is_complete());
+        consume(&mut checker, 3, 15..25);
+        consume(&mut checker, 0, 30..40);
+        assert!(checker.is_complete());
+        let (counts, violations, anomalies) = checker.finish(true);
+        assert_eq!(counts, JobCounts { acknowledged: 2, unknown: 2, delivered: 3, ..JobCounts::default() });
+        assert!(violations.is_empty() && anomalies.is_empty(), "{violations:?} {anomalies:?}");
+    }
+}
+
+#[test]
+fn an_acknowledged_job_is_lost_once_the_queue_is_drained() {
+    for pop in BOTH {
+        let (counts, violations, _) = pushed(pop, &[Pushed::Acknowledged; 2]).finish(true);
+        assert_eq!(counts.lost, 2);
+        assert_eq!(violations, ["2 acknowledged jobs were never delivered, such as job 0 of producer 1"]);
+        assert_eq!(pushed(pop, &[Pushed::Acknowledged]).finish(false).1, [""; 0]);
+    }
+}
+
+#[test]
+fn a_brpop_that_the_consumer_gave_up_excuses_one_loss() {
+    for (pop, jobs, violations) in [(Pop::Brpop, 1, 0), (Pop::Brpop, 2, 1), (Pop::Blmove, 1, 1)] {
+        let mut checker = pushed(pop, &vec![Pushed::Acknowledged; jobs]);
+        checker.pop_unanswered(0);
+        assert_eq!(checker.finish(true).1.len(), violations, "{pop:?}, {jobs} jobs");
+    }
+}
+
+#[test]
+fn a_job_that_was_never_pushed_altered_or_refused_is_a_violation() {
+    for pop in BOTH {
+        let mut checker = pushed(pop, &[Pushed::Refused, Pushed::Unknown]);
+        for payload in [job(2), JobId { producer: 1, number: 0 }.payload(), job(1).replacen('b', "c", 1), "0".to_owned(), String::new()] {
+            assert_fails(checker.popped(0, &payload, 2..3), "never pushed");
+            assert_fails(checker.found(0, &payload), "never pushed");
+        }
+        consume(&mut checker, 0, 2..3);
+        assert_eq!(checker.finish(true).1, ["job 0 of producer 1 was delivered, although its push was refused"]);
+    }
+}
+
+#[test]
+fn a_repeated_job_is_a_violation_for_blmove_and_needs_a_fault_near_its_first_pop_for_brpop() {
+    let [mut moved, mut popped] = BOTH.map(|pop| pushed(pop, &[Pushed::Acknowledged]));
+    consume(&mut moved, 0, 10..20);
+    assert_fails(moved.popped(1, &job(0), 30..40), "left the queue twice");
+    consume(&mut popped, 0, 10..20);
+    consume(&mut popped, 0, 9_000_000..9_000_001);
+    let (counts, violations, anomalies) = popped.finish(true);
+    assert_eq!((counts.delivered, counts.repeated, violations.len(), anomalies.len()), (1, 1, 0, 1));
+    assert_eq!(anomalies[0].during, Duration::from_micros(10)..Duration::from_micros(20 + RECEIPT_REMOVAL));
+}
+
+#[test]
+fn an_overtaken_job_is_a_violation_for_blmove_and_needs_a_fault_while_it_was_queued_for_brpop() {
+    let [moved, popped] = BOTH.map(|pop| {
+        let mut checker = pushed(pop, &[Pushed::Acknowledged; 3]);
+        consume(&mut checker, 2, 10..20);
+        consume(&mut checker, 1, 5..50);
+        consume(&mut checker, 0, 21..30);
+        checker.finish(true)
+    });
+    assert_eq!(moved.1, ["job 0 of producer 1 was overtaken by its job 2"]);
+    assert_eq!((popped.1.len(), popped.2.len()), (0, 1));
+    assert_eq!((&popped.2[0].text, &popped.2[0].during), (&moved.1[0], &(Duration::from_micros(1)..Duration::from_micros(20))));
+}
+
+#[test]
+fn a_consumer_recovers_jobs_after_an_unanswered_blmove_or_lrem() {
+    let mut checker = pushed(Pop::Blmove, &[Pushed::Acknowledged]);
+    checker.pop_unanswered(0);
+    let steps = [checker.found(0, &job(0)), checker.removed(&job(0), None), checker.found(0, &job(0)), checker.removed(&job(0), Some(0))];
+    assert_eq!(steps, [Ok(()), Ok(()), Ok(()), Ok(())]);
+    let (counts, violations, _) = checker.finish(true);
+    assert_eq!((counts.delivered, counts.repeated, violations.len()), (1, 1, 0));
+}
+
+#[test]
+fn a_processing_list_holds_exactly_the_jobs_that_were_moved_there_and_not_removed() {
+    let mut checker = pushed(Pop::Blmove, &[Pushed::Acknowledged; 5]);
+    checker.pop_unanswered(1);
+    assert_fails(checker.found(0, &job(0)), "did not return it");
+    assert_fails(checker.found(1, &job(0)), "two processing lists");
+    assert_fails(checker.removed(&job(0), Some(2)), "2 times");
+    assert_fails(checker.found(0, &job(0)), "after LREM removed it");
+    assert_eq!(checker.found(1, &job(1)), Ok(()));
+    assert_fails(checker.found(1, &job(2)), "did not return it");
+    assert_fails(checker.removed(&job(1), Some(0)), "vanished");
+    consume(&mut checker, 3, 2..3);
+    consume(&mut checker, 4, 4..5);
+    assert_eq!(checker.finish(true).1, ["job 2 of producer 1 vanished from its processing list"]);
+}

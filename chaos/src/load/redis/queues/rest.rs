@@ -1,0 +1,73 @@
+//! Brings the cluster to rest after the load: deletes the collections, drains the queues, and waits until the leader has removed all
+//! orphaned elements and pushed back the items of all receipts.
+
+use super::findings::Leftovers;
+use super::jobs::Queue;
+use super::mirror;
+use crate::load::redis::connection::RedisConnection;
+use crate::load::session::LoadSettings;
+use std::io::{Error, Read, Result, Write};
+use std::net::TcpStream;
+use std::time::{Duration, Instant};
+
+/// The leader pushes a receipt's item back in the second round that sees it, and its rounds are 10 s apart.
+const REDELIVERY_DELAY: Duration = Duration::from_secs(20);
+const PAUSE: Duration = Duration::from_millis(100);
+const METRICS_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Returns what is left once nothing is missing, or when the time is up; `None` for a cluster that is not a scratch cluster. Fails
+/// unless the last attempt has found the queues empty.
+pub(super) fn settle(settings: &LoadSettings, queues: &[Queue<'_>]) -> Result<Option<Leftovers>> {
+    let (deadline, mut node) = (Instant::now() + settings.patience + REDELIVERY_DELAY, 0);
+    loop {
+        let attempt = drain(settings, queues, &settings.endpoints[node], deadline);
+        let is_clean = attempt.as_ref().is_ok_and(|left| left.unwrap_or_default() == Leftovers::default());
+        if is_clean && queues.iter().all(|queue| queue.checker.lock().is_complete()) || Instant::now() > deadline {
+            return attempt;
+        }
+        node = (node + 1) % settings.endpoints.len();
+        std::thread::sleep(PAUSE);
+    }
+}
+
+fn drain(settings: &LoadSettings, queues: &[Queue<'_>], endpoint: &str, deadline: Instant) -> Result<Option<Leftovers>> {
+    let mut connection = RedisConnection::open(endpoint)?;
+    let keys = mirror::keys(settings);
+    connection.call(&[&["DEL"].into_iter().chain(keys.iter().map(String::as_str)).collect::<Vec<_>>()])?.number()?;
+    for queue in queues {
+        while !queue.drain_step(&mut connection)? {
+            if Instant::now() > deadline {
+                return Err(Error::other(format!("the queue of {} has not become empty", queue.pop.command())));
+            }
+        }
+    }
+    let pages = settings.scratch_admin_ports.iter().map(|address| metrics(address)).collect::<Result<Vec<_>>>()?;
+    (!pages.is_empty()).then(|| leftovers(&pages)).transpose()
+}
+
+fn metrics(address: &str) -> Result<String> {
+    let (mut stream, mut page) = (TcpStream::connect(address)?, String::new());
+    stream.set_read_timeout(Some(METRICS_TIMEOUT))?;
+    stream.write_all(format!("GET /metrics HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n").as_bytes())?;
+    stream.read_to_string(&mut page)?;
+    Ok(page)
+}
+
+/// Reads the metrics of all nodes. A missing metric is an error, not 0.
+fn leftovers(pages: &[String]) -> Result<Leftovers> {
+    let maximum = |name: &str| {
+        let value = |page: &String| page.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse::<u64>().ok());
+        let maximum = pages.iter().try_fold(0, |maximum, page| Some(value(page)?.max(maximum)));
+        maximum.ok_or_else(|| Error::other(format!("a node lacks the metric {name}")))
+    };
+    Ok(Leftovers { orphaned_elements: maximum("apexkv_orphaned_elements")?, receipts: maximum("apexkv_pop_receipts")? })
+}
+
+/// Describes each kind of leftover as a violation.
+pub(super) fn check(left: Leftovers) -> impl Iterator<Item = String> {
+    let kinds = [(left.orphaned_elements, "elements of deleted collections"), (left.receipts, "receipts of pops")];
+    kinds.into_iter().filter(|(count, _)| *count > 0).map(|(count, what)| format!("at rest, a node still has {count} {what}"))
+}
+
+#[cfg(test)]
+mod tests;
