@@ -49,7 +49,7 @@ fn script() -> String {
     text + "end\nreturn redis.call('INCR', KEYS[1])"
 }
 
-fn encode_redis(out: &mut Vec<u8>, args: &[&[u8]]) -> Result<()> {
+pub(crate) fn encode_redis(out: &mut Vec<u8>, args: &[&[u8]]) -> Result<()> {
     write!(out, "*{}\r\n", args.len())?;
     for arg in args {
         write!(out, "${}\r\n", arg.len())?;
@@ -154,6 +154,8 @@ pub(crate) struct Clients {
 pub(crate) struct ReplyCounts {
     pub(crate) succeeded: u64,
     pub(crate) failed: u64,
+    /// The longest time that one pipeline on every connection took.
+    pub(crate) slowest: Duration,
 }
 
 impl Clients {
@@ -163,24 +165,40 @@ impl Clients {
         Ok(Clients { load, connections, sha })
     }
 
-    /// Sends requests until `count` are sent or `time` has passed, at least one pipeline on each connection, and waits for all replies.
+    /// Runs the load; see [`run_pipelines`].
     pub(crate) fn run(&mut self, count: u64, time: Duration) -> Result<ReplyCounts> {
-        let (load, deadline) = (self.load, Instant::now() + time);
-        let (mut replies, mut sent, mut bytes) = (ReplyCounts::default(), 0, Vec::new());
-        let mut in_flight = vec![0; self.connections.len()];
-        while sent == 0 || replies.succeeded + replies.failed < sent {
-            let keep_sending = sent == 0 || Instant::now() < deadline;
-            for (connection, in_flight) in self.connections.iter_mut().zip(&mut in_flight) {
-                for _ in 0..*in_flight {
-                    *(if connection.receive(load.protocol)? { &mut replies.succeeded } else { &mut replies.failed }) += 1;
-                }
-                *in_flight = if keep_sending { load.depth.min(count - sent) } else { 0 };
-                bytes.clear();
-                (sent..sent + *in_flight).try_for_each(|number| load.encode(&mut bytes, number, &self.sha))?;
-                connection.stream.get_mut().write_all(&bytes)?;
-                sent += *in_flight;
-            }
-        }
-        Ok(replies)
+        let Clients { load, connections, sha } = self;
+        run_pipelines(connections, load.protocol, load.depth, count, time, |out, number| load.encode(out, number, sha))
     }
+}
+
+/// Sends requests until `count` are sent or `time` has passed, at least one pipeline on each connection, and waits for all replies.
+/// `encode` appends the request with a number.
+pub(crate) fn run_pipelines(
+    connections: &mut [Connection],
+    protocol: Protocol,
+    depth: u64,
+    count: u64,
+    time: Duration,
+    mut encode: impl FnMut(&mut Vec<u8>, u64) -> Result<()>,
+) -> Result<ReplyCounts> {
+    let deadline = Instant::now() + time;
+    let (mut replies, mut sent, mut bytes) = (ReplyCounts::default(), 0, Vec::new());
+    let mut in_flight = vec![0; connections.len()];
+    while sent == 0 || replies.succeeded + replies.failed < sent {
+        let started = Instant::now();
+        let keep_sending = sent == 0 || started < deadline;
+        for (connection, in_flight) in connections.iter_mut().zip(&mut in_flight) {
+            for _ in 0..*in_flight {
+                *(if connection.receive(protocol)? { &mut replies.succeeded } else { &mut replies.failed }) += 1;
+            }
+            *in_flight = if keep_sending { depth.min(count - sent) } else { 0 };
+            bytes.clear();
+            (sent..sent + *in_flight).try_for_each(|number| encode(&mut bytes, number))?;
+            connection.stream.get_mut().write_all(&bytes)?;
+            sent += *in_flight;
+        }
+        replies.slowest = replies.slowest.max(started.elapsed());
+    }
+    Ok(replies)
 }

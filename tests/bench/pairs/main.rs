@@ -1,13 +1,15 @@
 //! Compares this build with a release, a follower with its leader, and ApexKV with Redis: `make bench-pairs`. The subcommand
-//! [`coordination`] compares it with etcd.
+//! [`coordination`] compares it with etcd, and [`collections`] measures lists and sorted sets.
 //!
 //! The two sides of a row run alternately, so that a temporary slowdown of the machine affects both.
 
 #![allow(clippy::print_stdout, reason = "the table is the program's result")]
 
+mod collections;
 mod coordination;
 mod load;
 mod servers;
+mod table;
 
 use clap::Parser;
 use load::{Clients, KEYS, Load, Protocol, Request};
@@ -17,6 +19,7 @@ use std::io::{Error, Result};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
+use table::spread;
 
 /// Measures throughput and the servers' CPU time per request in pairs, on scratch clusters of three nodes
 #[derive(Parser)]
@@ -32,6 +35,8 @@ struct Arguments {
 enum Command {
     /// Compare watches and locks with etcd's, and measure the cost of idle watches and of exactly-once writes
     Coordination(coordination::Options),
+    /// Compare the speed and memory of lists and sorted sets with Redis's, and large collections with small ones
+    Collections(collections::Options),
 }
 
 #[derive(clap::Args)]
@@ -147,14 +152,6 @@ fn measure(servers: &Servers, at_leader: bool, load: Load, time: Duration) -> Re
     Ok(run)
 }
 
-/// Returns the minimum, median and maximum.
-fn spread(values: impl Iterator<Item = f64>) -> [f64; 3] {
-    let mut values: Vec<f64> = values.collect();
-    values.sort_by(f64::total_cmp);
-    let last = values.len() - 1;
-    [values[0], values[last / 2].midpoint(values[last.div_ceil(2)]), values[last]]
-}
-
 fn print(row: &Row, pairs: &[[Measurement; 2]]) {
     let medians = |of: fn(&Measurement) -> f64| [0, 1].map(|side| spread(pairs.iter().map(|pair| of(&pair[side])))[1]);
     let ratios = |of: fn(&Measurement) -> f64| spread(pairs.iter().map(|[new, base]| of(new) / of(base)));
@@ -206,6 +203,7 @@ fn compare(options: &Options) -> Result<()> {
 fn main() -> ExitCode {
     let result = match Arguments::parse() {
         Arguments { command: Some(Command::Coordination(options)), .. } => coordination::compare(&options),
+        Arguments { command: Some(Command::Collections(options)), .. } => collections::compare(&options),
         Arguments { options: Some(options), .. } => compare(&options),
         Arguments { .. } => Err(Error::other("give --new and --old, or a subcommand")),
     };

@@ -25,6 +25,14 @@ impl Servers {
         Servers::start(command.args(["--", "sh", "-c", "echo \"$APEXKV_ENDPOINTS\"; read -r _"]))
     }
 
+    /// Starts a cluster of one node, with its peer, client and admin port at these addresses. Its data and log stay in `dir`.
+    pub(crate) fn node(bin: &Path, dir: &Path, addresses: &[String]) -> Result<Servers> {
+        const SCRIPT: &str = r#"test -x "$1" || { echo "there is no server at $1" >&2; exit 1; }
+            "$1" --data-dir "$2/data" --id "$3" --listen-client "$4" --listen-admin "$5" --redis-timeout 20s >"$2/log" 2>&1 &
+            trap : INT; echo "$4"; read -r _; kill $!; wait $! || cat "$2/log" >&2"#;
+        Servers::start(Command::new("sh").args(["-c", SCRIPT, "sh"]).arg(bin.join("apexkv")).arg(dir).args(addresses))
+    }
+
     /// Starts a Redis that syncs every write.
     pub(crate) fn redis(scratch: &Path) -> Result<Servers> {
         const SCRIPT: &str = r#"command -v redis-server >/dev/null || { echo 'install redis-server, or use --only' >&2; exit 1; }
@@ -47,8 +55,7 @@ impl Servers {
                 pids="$pids $!"; shift 2
             done
             trap : INT; echo $pids; read -r _; kill -9 $pids; wait; rm -r "$dir""#;
-        let listeners = (0..6).map(|_| TcpListener::bind("127.0.0.1:0")).collect::<Result<Vec<_>>>()?;
-        let addresses = listeners.into_iter().map(|listener| Ok(listener.local_addr()?.to_string())).collect::<Result<Vec<_>>>()?;
+        let addresses = free_addresses(6)?;
         let (mut servers, pids) = Servers::spawn(Command::new("sh").args(["-c", SCRIPT, "sh"]).arg(server).arg(scratch).args(&addresses))?;
         servers.addresses = addresses.into_iter().skip(1).step_by(2).collect();
         servers.pids = pids.split(' ').map(str::to_owned).collect();
@@ -87,9 +94,17 @@ impl Servers {
 
     /// Returns the resident memory of the server with this address.
     pub(crate) fn resident_bytes(address: &str) -> Result<f64> {
-        let status = std::fs::read_to_string(format!("/proc/{}/status", info(address, "process_id")?))?;
-        let kib = status.split_once("VmRSS:").and_then(|(_, rest)| rest.split_whitespace().next()?.parse::<f64>().ok());
-        kib.map(|kib| kib * 1024.0).ok_or_else(|| Error::other(format!("the process at {address} has no VmRSS")))
+        Ok(process_figure(&info(address, "process_id")?, "status", "VmRSS:")? * 1024.0)
+    }
+
+    /// Returns the resident memory of the first server, without mapped files, which the kernel can reclaim.
+    pub(crate) fn anonymous_bytes(&self) -> Result<f64> {
+        Ok(process_figure(&self.pids[0], "status", "RssAnon:")? * 1024.0)
+    }
+
+    /// Returns how much the first server has read from the disk rather than from the page cache.
+    pub(crate) fn bytes_read(&self) -> Result<f64> {
+        process_figure(&self.pids[0], "io", "read_bytes:")
     }
 
     /// Returns the address of the leader, or of a follower.
@@ -118,13 +133,25 @@ impl Drop for Servers {
     }
 }
 
+pub(crate) fn free_addresses(count: usize) -> Result<Vec<String>> {
+    let listeners = (0..count).map(|_| TcpListener::bind("127.0.0.1:0")).collect::<Result<Vec<_>>>()?;
+    listeners.into_iter().map(|listener| Ok(listener.local_addr()?.to_string())).collect()
+}
+
+/// Returns the number after `label` in one of a process's files in `/proc`.
+fn process_figure(pid: &str, file: &str, label: &str) -> Result<f64> {
+    let text = std::fs::read_to_string(format!("/proc/{pid}/{file}"))?;
+    let figure = text.split_once(label).and_then(|(_, rest)| rest.split_whitespace().next()?.parse().ok());
+    figure.ok_or_else(|| Error::other(format!("/proc/{pid}/{file} has no {label}")))
+}
+
 fn info(address: &str, field: &str) -> Result<String> {
     let info = Connection::open(address)?.call(&["INFO"])?;
     let value = info.lines().find_map(|line| line.strip_prefix(field)?.strip_prefix(':'));
     value.map(str::to_owned).ok_or_else(|| Error::other(format!("INFO of {address} has no {field}")))
 }
 
-fn retry<T>(attempt: impl Fn() -> Result<T>) -> Result<T> {
+pub(crate) fn retry<T>(attempt: impl Fn() -> Result<T>) -> Result<T> {
     let deadline = Instant::now() + START_TIMEOUT;
     loop {
         match attempt() {
