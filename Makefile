@@ -18,6 +18,7 @@ RELEASED := 5d66a8e
 .PHONY: help cargo build test check proof bless sim cluster kill-leader demo chaos faults bench bench-peers bench-redis growth
 .PHONY: failover model bugbank fuzz fulldisk redis-tests redis-differential install uninstall deb clean
 .PHONY: doc package upgrade-test bench-build bench-pairs bench-coordination btrfs-test alerts-test lua-test manual-test
+.PHONY: bench-collections queue-tests
 
 help:
 	@echo 'make build        build the server, the client and the chaos tool (release)'
@@ -40,6 +41,7 @@ help:
 	@echo 'make bench-redis  redis-benchmark on ApexKV and on Redis, one after the other'
 	@echo 'make bench-pairs  this build against the last release (or the programs in OLD=DIR) and Redis, in pairs: four minutes'
 	@echo 'make bench-coordination  watches and locks against etcd; the cost of idle watches and exactly-once writes: two minutes'
+	@echo 'make bench-collections  speed and memory of lists and sorted sets against Redis, up to ten million elements: some minutes'
 	@echo 'make growth       throughput as keys, connections and values grow, on scratch clusters: RUNS=$(RUNS) of SECONDS=$(or $(SECONDS),3)'
 	@echo '                  for each point, some six minutes; KEYS_MAX=10000000 adds ten million keys, ARGS="--plot FILE.svg" a plot'
 	@echo 'make failover     kill the leader of a cluster of its own 50 times; ARGS="--how pause" silences it'
@@ -50,6 +52,7 @@ help:
 	@echo 'make fuzz         fuzz TARGET=$(TARGET) for SECONDS=$(or $(SECONDS),60), guided by coverage; TARGET=all takes one after another'
 	@echo 'make redis-tests  run the tests of the Redis library redis-py against a node; downloads them with pip'
 	@echo 'make redis-differential  compare a cluster with redis-server 7.0: ROUNDS=30 times COMMANDS=20000 random commands, from SEED'
+	@echo 'make queue-tests  run BullMQ and Celery while leaders are killed, and BullMQ on Redis too; downloads them with npm and pip'
 	@echo 'make manual-test  run all examples of the README and of getting started; needs redis-cli, and downloads redis-py with pip'
 	@echo 'make fulldisk     fill the disks of three nodes, on small file systems of their own: as root, or where user namespaces are allowed'
 	@echo 'make lua-test     compare the recorded Lua replies with redis-server 7.0.15; ARGS=--write records them again'
@@ -156,6 +159,9 @@ $(BUILD)/etcd-load: tests/bench/etcd-load/main.go
 bench-coordination: $(BUILD)/etcd-load bench-build
 	@$(BIN)/pairs coordination --new $(BIN) --etcd $(ETCD) --etcd-load $(BUILD)/etcd-load --scratch-in $(SCRATCH) $(ARGS)
 
+bench-collections: bench-build
+	@$(BIN)/pairs collections --new $(BIN) --scratch-in $(SCRATCH) $(ARGS)
+
 # Up to so many keys.
 KEYS_MAX ?= 1000000
 growth: build
@@ -208,6 +214,10 @@ redis-tests: build
 redis-differential: cargo
 	APEXKV_SEED=$(SEED) APEXKV_ROUNDS=$(or $(ROUNDS),30) APEXKV_COMMANDS=$(or $(COMMANDS),20000) \
 	$(CARGO) test --workspace --test cluster differential:: -- --nocapture
+
+# QUEUE_NODE_MODULES and QUEUE_PYTHON may name existing installations.
+queue-tests: build
+	@tests/queues/run.sh $(BUILD)/queues --server $(BIN)/apexkv --scratch-in $(SCRATCH) $(ARGS)
 
 manual-test: build
 	python3 -m venv $(BUILD)/manual && $(BUILD)/manual/bin/pip install --quiet --disable-pip-version-check redis
