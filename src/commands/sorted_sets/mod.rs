@@ -27,7 +27,7 @@ use crate::commands::sorted_sets::ranges::By;
 use crate::commands::sorted_sets::sorted_set::{Scored, score_of};
 use crate::keyspace::args::Args;
 use crate::keyspace::command::flags::{BLOCKS, READ, WRITE};
-use crate::keyspace::command::{Command, KeySpec};
+use crate::keyspace::command::{Command, KeySpec, wrong_arity};
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::fault::Fault;
 use crate::service::reply::Reply;
@@ -48,8 +48,8 @@ pub(super) static TABLE: &[Command] = &[
     Command::new("zcard", 2, KeySpec::First, READ, |txn, args| Ok(Reply::Int(SortedSet::open(txn, &args[1])?.0.len(txn)? as i64))),
     Command::new("zscore", 3, KeySpec::First, READ, |txn, args| score_reply(&SortedSet::open(txn, &args[1])?, txn, &args[2])),
     Command::new("zmscore", -3, KeySpec::First, READ, zmscore),
-    Command::new("zrank", 3, KeySpec::First, READ, |txn, args| rank(txn, args, End::First)),
-    Command::new("zrevrank", 3, KeySpec::First, READ, |txn, args| rank(txn, args, End::Last)),
+    Command::new("zrank", -3, KeySpec::First, READ, |txn, args| rank(txn, args, End::First)),
+    Command::new("zrevrank", -3, KeySpec::First, READ, |txn, args| rank(txn, args, End::Last)),
     Command::new("zrandmember", -2, KeySpec::First, READ, zrandmember),
     Command::new("zscan", -3, KeySpec::First, READ, zscan),
     Command::new("zrange", -4, KeySpec::First, READ, |txn, args| ranges::read(txn, args, None)),
@@ -216,11 +216,18 @@ fn zmscore<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
 
 /// ZRANK and ZREVRANK.
 fn rank(txn: &mut Txn<'_>, args: &Args<'_>, from: End) -> CommandResult<'static> {
+    let has_score = match args.len() {
+        3 => false,
+        4 if args.is(3, "WITHSCORE") => true,
+        4 => return Err(SYNTAX.into()),
+        _ => return Err(wrong_arity(&args.text(0).to_ascii_lowercase()).into()),
+    };
     let (set, key) = (SortedSet::open(txn, &args[1])?, MemberKey::new(&args[2]));
-    let Some(score) = set.score(txn, &key)? else { return Ok(Reply::Nil) };
+    let Some(score) = set.score(txn, &key)? else { return Ok(if has_score { Reply::NilArray } else { Reply::Nil }) };
     let set = set.ranked(txn)?;
     let rank = set.rank(txn, &key, score)?;
-    Ok(Reply::Int(from.slice(0..set.len, rank..rank + 1).start as i64))
+    let rank = Reply::Int(from.slice(0..set.len, rank..rank + 1).start as i64);
+    Ok(if has_score { Reply::Array(vec![rank, Reply::Double(score)]) } else { rank })
 }
 
 fn zrandmember<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {

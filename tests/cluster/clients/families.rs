@@ -95,6 +95,19 @@ fn a_bound_among_long_members_in_digest_order_is_refused() {
     assert_eq!(redis.run(&format!("ZLEXCOUNT z [{prefix} ({prefix}9")), Reply::Number(20));
 }
 
+/// WITHSCORE is an option of Redis 7.2, so the comparison with 7.0 does not cover it.
+#[test]
+fn a_rank_can_come_with_its_score() {
+    let cluster = Cluster::for_redis(1, &[]);
+    let mut redis = cluster.nodes[0].redis();
+    redis.run("ZADD z 1.5 a 2 b 3 c");
+    let ranked = |rank| Reply::List(vec![Reply::Number(rank), Reply::text("1.5")]);
+    let replies = redis.pipeline(&["ZRANK z a WITHSCORE", "ZREVRANK z a withscore", "ZRANK z x WITHSCORE"]);
+    assert_eq!(replies, [ranked(0), ranked(2), Reply::Nil]);
+    assert_eq!(redis.run("ZRANK z a WITHSCORES"), Reply::Error("ERR syntax error".to_owned()));
+    assert!(redis.run("ZRANK z a WITHSCORE x").is_error("ERR"));
+}
+
 #[test]
 fn random_members_come_from_the_whole_collection() {
     let cluster = Cluster::for_redis(1, &[]);

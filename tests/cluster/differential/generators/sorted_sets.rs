@@ -85,7 +85,9 @@ pub(super) fn case(random: &mut Generator) -> Case {
         15 if random.one_in(2) => Case::new(args![format!("BZPOP{end}"), random.keys("zset"), random.timeout()]).blocking(),
         15 => Case::new(args!["BZMPOP", random.timeout(), random.counted_keys("zset"), end, count(random)]).blocking(),
         16 => Case::new(args!["ZCARD", key]),
-        17..=19 => Case::new(args![random.pick(&["ZSCORE", "ZRANK", "ZREVRANK"]), key, random.name()]),
+        17 => Case::new(args!["ZSCORE", key, random.name()]),
+        // These take an option from Redis 7.2 on, so an extra argument gets another error than in 7.0.
+        18..=19 => Case::new(args![random.pick(&["ZRANK", "ZREVRANK"]), key, random.name()]).immutable(),
         20 => {
             let options = random.maybe(|random| args![random.index(), with_scores(random)]);
             Case::new(args!["ZRANDMEMBER", key, options]).checked(Check::Sample("ZRANGE", "0 -1 WITHSCORES", 2))
