@@ -3,8 +3,10 @@
 import os
 import select
 import sys
+from typing import Any
 
 from celery import Celery  # type: ignore[import-not-found]
+from kombu.transport.redis import QoS  # type: ignore[import-not-found]
 
 PADDING = "x" * 200
 
@@ -34,7 +36,7 @@ def produce() -> None:
     number = 0
     while not select.select([sys.stdin], [], [], 1 / float(os.environ["QUEUE_RATE"]))[0]:
         try:
-            job.delay(number, PADDING)
+            job.apply_async((number, PADDING), task_id=str(number))
             record("sent", number)
         except Exception as error:
             print(repr(error), file=sys.stderr)
@@ -42,8 +44,20 @@ def produce() -> None:
         number += 1
 
 
+def work() -> None:
+    remember = QoS.append
+
+    # Celery pops a job, and then stores it as unacknowledged with a second request. If that fails, it forgets the job.
+    def remember_or_record(qos: Any, message: Any, tag: str) -> None:
+        try:
+            remember(qos, message, tag)
+        except Exception:
+            record("dropped", int(message.headers["id"]))
+            raise
+
+    QoS.append = remember_or_record
+    app.worker_main(["worker", "--concurrency", "2", "--without-mingle", "--loglevel", "warning"])
+
+
 if __name__ == "__main__":
-    if sys.argv[1] == "produce":
-        produce()
-    else:
-        app.worker_main(["worker", "--concurrency", "2", "--without-mingle", "--loglevel", "warning"])
+    {"produce": produce, "work": work}[sys.argv[1]]()

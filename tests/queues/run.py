@@ -1,10 +1,11 @@
 """Runs BullMQ and Celery on a scratch cluster while its leaders are killed, and compares BullMQ's speed with that on Redis.
 
-Start it with `make queue-tests`. It exits with 1 if a job was lost, or a worker or a node has exited.
+Start it with `make queue-tests`. It exits with 1 if the cluster has lost a job, or a worker or a node has exited.
 
 An application has two roles. `produce` sends QUEUE_RATE numbered jobs a second until its input closes, and `work` runs them. Both find
 the leader through the ports in QUEUE_SENTINELS. They append lines to the file QUEUE_JOURNAL: `sent N` when the library has confirmed a job,
-`unconfirmed N` when it has raised an error instead, and `done N` each time that a job runs.
+`unconfirmed N` when it has raised an error instead, `dropped N` when a worker's library has received a job and then forgotten it, and
+`done N` each time that a job runs.
 """
 
 import argparse
@@ -25,6 +26,8 @@ from servers import TIMEOUT_SECONDS, Cluster, Failure, Process, redis, require, 
 HERE = Path(__file__).resolve().parent
 APPLICATIONS = {"bullmq": ["node", str(HERE / "bullmq_app.js")], "celery": [sys.executable, "-B", str(HERE / "celery_app.py")]}
 WORKERS = 2
+# An interrupted pop is redelivered within this time.
+REDELIVERY_SECONDS = 25
 
 
 def count(journal: Path, event: str) -> Counter[int]:
@@ -34,7 +37,7 @@ def count(journal: Path, event: str) -> Counter[int]:
 
 
 def survive_kills(name: str, cluster: Cluster, folder: Path, options: argparse.Namespace) -> bool:
-    """Prints what became of the application's jobs. Returns whether all that were confirmed have run."""
+    """Prints what became of the application's jobs. Returns whether all that were confirmed have reached a worker."""
     journal = folder / f"{name}.journal"
     journal.touch()
     sentinels = ",".join(map(str, cluster.sentinel_ports))
@@ -61,14 +64,17 @@ def survive_kills(name: str, cluster: Cluster, folder: Path, options: argparse.N
         let_jobs_flow()
         producer.child.communicate(timeout=TIMEOUT_SECONDS)
         sent = set(count(journal, "sent"))
-        wait_until(lambda: sent <= done(workers), options.patience)
+        wait_until(lambda: sent <= done(workers) | set(count(journal, "dropped")), options.patience)
+        wait_until(lambda: sent <= done(workers), REDELIVERY_SECONDS)
     runs, unconfirmed = count(journal, "done"), set(count(journal, "unconfirmed"))
-    lost, repeated = sorted(sent - set(runs)), sum(times > 1 for times in runs.values())
+    lost, repeated = sent - set(runs), sum(times > 1 for times in runs.values())
     print(f"{name}: {options.kills} leaders killed; {len(sent)} jobs sent, {len(lost)} lost, {repeated} repeated", end="")
     print(f"; {len(unconfirmed)} unconfirmed, of which {len(unconfirmed & set(runs))} ran")
-    if lost:
-        print(f"  lost: {lost[:20]}")
-    return not lost
+    dropped = lost & set(count(journal, "dropped"))
+    for jobs, how in [(dropped, "dropped by the library after a worker had received them"), (lost - dropped, "LOST without explanation")]:
+        if jobs:
+            print(f"  {len(jobs)} {how}: {sorted(jobs)[:20]}")
+    return lost == dropped
 
 
 def compare_speed(cluster: Cluster, folder: Path, options: argparse.Namespace) -> None:
