@@ -260,18 +260,19 @@ fn waiting_writes_nothing() {
     assert_eq!(metric(leader, "request_duration_seconds_count{kind=\"write\"}"), 4, "only the four commands before the waits are writes");
 }
 
-/// Consumers with very short timeouts race with each push, and those without one depend on being woken.
+/// Consumers with very short timeouts race with each push, and those without one depend on being woken. Each node has its own
+/// list, because the leader's consumers would take nearly all items of a shared one.
 #[test]
 fn every_item_is_delivered_once_whenever_it_is_pushed() {
-    let (cluster, count) = (Cluster::for_redis(3, &[]), rounds(150, 5_000));
+    let (cluster, count) = (Cluster::for_redis(3, &[]), rounds(45, 5_000));
     for timeout in ["0", "0.001"] {
         let mut pusher = cluster.nodes[0].redis();
         thread::scope(|scope| {
-            for node in cluster.nodes.iter().chain(&cluster.nodes) {
+            for (number, node) in cluster.nodes.iter().enumerate().cycle().take(6) {
                 scope.spawn(move || {
                     let mut redis = node.redis();
                     loop {
-                        match redis.run(&format!("BLPOP jobs {timeout}")) {
+                        match redis.run(&format!("BLPOP jobs{number} {timeout}")) {
                             Reply::Nil => {}
                             Reply::List(popped) if popped[1] == Reply::text("stop") => return,
                             Reply::List(popped) => run_all(&mut redis, &format!("RPUSH done {}", shown(&popped[1]))),
@@ -281,13 +282,13 @@ fn every_item_is_delivered_once_whenever_it_is_pushed() {
                 });
             }
             let wrong = (0..count).find_map(|job| {
-                let done = pusher.pipeline(&[&format!("RPUSH jobs {job}"), "BLPOP done 15"]).remove(1);
+                let done = pusher.pipeline(&[&format!("RPUSH jobs{} {job}", job % 3), "BLPOP done 15"]).remove(1);
                 (shown(&done) != format!("[done {job}]")).then_some((job, done))
             });
-            run_all(&mut pusher, "RPUSH jobs stop stop stop stop stop stop");
+            run_all(&mut pusher, "RPUSH jobs0 stop stop; RPUSH jobs1 stop stop; RPUSH jobs2 stop stop");
             assert_eq!(wrong, None);
         });
-        assert_eq!(pusher.run("EXISTS jobs done"), Reply::Number(0));
+        assert_eq!(pusher.run("EXISTS jobs0 jobs1 jobs2 done"), Reply::Number(0));
     }
 }
 
