@@ -154,3 +154,19 @@ fn a_long_stream_is_trimmed_and_claimed_as_in_redis() {
         xgroup create s h 0; xreadgroup group h a count 9 streams s >; xgroup destroy s g";
     both(|connect| connect(2).compare(Mode::Pipeline, &[additions, cases(commands)].concat()));
 }
+
+#[test]
+fn every_command_of_the_four_families_exists_with_its_arity() {
+    both(|connect| {
+        let mut pair = connect(2);
+        for family in ["hash", "list", "set", "sortedset"] {
+            let names = pair.theirs.call(args!["COMMAND LIST FILTERBY ACLCAT", family]);
+            assert!(names.items().len() > 10, "{names:?}");
+            // In a transaction, nothing blocks, and each command is checked as it is queued.
+            for name in names.items() {
+                let cases: Vec<Case> = (0..8).map(|count| Case::new(args![name.bytes(), "x ".repeat(count)])).collect();
+                pair.compare(Mode::Multi, &cases);
+            }
+        }
+    });
+}

@@ -2,7 +2,6 @@
 
 use crate::differential::case::{Case, args};
 use crate::differential::generators::Generator;
-use crate::differential::pair::Mode;
 
 fn side(random: &mut Generator) -> &'static str {
     random.pick(&["LEFT", "RIGHT", "left"])
@@ -31,8 +30,8 @@ pub(super) fn case(random: &mut Generator) -> Case {
         }
         _ => Case::new(match random.number(0..=3) {
             0 => args![random.pick(&["BLPOP", "BRPOP"]), random.keys("list"), random.timeout()],
-            1 if random.mode == Mode::Multi => args!["BLMOVE", key, other, side(random), side(random), random.timeout()],
-            2 if random.mode == Mode::Multi => args!["BRPOPLPUSH", key, other, random.timeout()],
+            1 => args!["BLMOVE", key, other, side(random), side(random), random.timeout()],
+            2 => args!["BRPOPLPUSH", key, other, random.timeout()],
             _ => args!["BLMPOP", random.timeout(), random.counted_keys("list"), side(random), random.pick(&["", "COUNT 2", "COUNT 0"])],
         })
         .blocking(),
