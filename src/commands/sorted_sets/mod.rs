@@ -24,7 +24,7 @@ use crate::commands::numbers::{NO_FLOAT, double_text, parse_double, pop_count, t
 use crate::commands::sorted_sets::algebra::Operation::{Difference, Intersection, Union};
 use crate::commands::sorted_sets::algebra::{Output, combine};
 use crate::commands::sorted_sets::ranges::By;
-use crate::commands::sorted_sets::sorted_set::{Scored, score_of};
+use crate::commands::sorted_sets::sorted_set::{Scored, members_reply, score_of};
 use crate::keyspace::args::Args;
 use crate::keyspace::command::flags::{BLOCKS, READ, WRITE};
 use crate::keyspace::command::{Command, KeySpec, wrong_arity};
@@ -72,14 +72,6 @@ pub(super) static TABLE: &[Command] = &[
     Command::new("zinterstore", -4, STORE_KEYS, WRITE, |txn, args| combine(txn, args, Intersection, Output::Store)),
     Command::new("zdiffstore", -4, STORE_KEYS, WRITE, |txn, args| combine(txn, args, Difference, Output::Store)),
 ];
-
-fn members_reply(members: Vec<Scored>, has_scores: bool) -> Reply<'static> {
-    if has_scores {
-        Reply::Pairs(members.into_iter().map(Scored::replies).collect())
-    } else {
-        Reply::Array(members.into_iter().map(|member| Reply::Bytes(member.name.into())).collect())
-    }
-}
 
 fn flat_replies(member: Scored) -> [Reply<'static>; 2] {
     member.replies().into()

@@ -3,8 +3,7 @@
 use crate::commands::arguments::{End, Indexes};
 use crate::commands::errors::SYNTAX;
 use crate::commands::numbers::{integer, parse_lenient_double};
-use crate::commands::sorted_sets::members_reply;
-use crate::commands::sorted_sets::sorted_set::{Ranked, Scored, SortedSet};
+use crate::commands::sorted_sets::sorted_set::{Ranked, Scored, SortedSet, members_reply};
 use crate::keyspace::args::Args;
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::fault::Fault;

@@ -39,6 +39,14 @@ impl Scored {
     }
 }
 
+pub(super) fn members_reply(members: Vec<Scored>, has_scores: bool) -> Reply<'static> {
+    if has_scores {
+        Reply::Pairs(members.into_iter().map(Scored::replies).collect())
+    } else {
+        Reply::Array(members.into_iter().map(|member| Reply::Bytes(member.name.into())).collect())
+    }
+}
+
 /// Maps a score to an integer with the same order. Adding 0 turns -0 into 0.
 fn sortable(score: f64) -> u64 {
     let bits = (score + 0.0).to_bits();
