@@ -64,9 +64,9 @@ fn kill_closes_the_connections_that_match_and_its_own_only_on_request() {
     killer.redis("MULTI");
     killer.redis("CLIENT KILL TYPE normal");
     assert!(killer.redis("EXEC").contains("not possible in a transaction"));
-    eventually("two connections are left", || names(&mut other, "CLIENT LIST") == ["killer", "c"]);
+    assert_eq!(names(&mut other, "CLIENT LIST"), ["killer", "c"]);
     assert_eq!(killer.redis("CLIENT KILL TYPE normal"), r":1\r\n");
+    assert_eq!(names(&mut killer, "CLIENT LIST"), ["killer"]);
     other.wait_for_end();
-    eventually("one connection is left", || names(&mut killer, "CLIENT LIST") == ["killer"]);
     assert_eq!(killer.exchange(&command("CLIENT KILL TYPE normal SKIPME no"), true), b":1\r\n");
 }

@@ -226,6 +226,8 @@ fn kill(state: &mut RespState, context: &Context<'_>, args: &Args<'_>) -> Comman
             state.local = Some(LocalCommand::Close(reply.clone()));
         } else {
             client.record.session.replies.close();
+            // Its thread ends later, but the next CLIENT LIST must not show it.
+            state.node.unlist(&client.record);
         }
     }
     Ok(reply)

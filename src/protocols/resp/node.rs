@@ -26,6 +26,10 @@ impl RespNode {
     pub(super) fn clients(&self) -> Vec<Arc<ClientRecord>> {
         self.clients.lock().values().cloned().collect()
     }
+
+    pub(super) fn unlist(&self, client: &ClientRecord) {
+        self.clients.lock().remove(&client.session.replies.id());
+    }
 }
 
 impl fmt::Debug for RespNode {
@@ -99,6 +103,6 @@ impl Registration {
 
 impl Drop for Registration {
     fn drop(&mut self) {
-        self.node.clients.lock().remove(&self.record.session.replies.id());
+        self.node.unlist(&self.record);
     }
 }
