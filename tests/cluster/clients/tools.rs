@@ -44,7 +44,9 @@ const WITH_SUBCOMMANDS: [&str; 4] = ["memory", "object", "xgroup", "xinfo"];
 fn command_describes_each_command_as_redis_does() {
     let cluster = Cluster::for_redis(1, &[]);
     let Reply::List(all) = cluster.nodes[0].redis().run("COMMAND") else { panic!("COMMAND is a list") };
-    let of_redis: BTreeMap<_, _> = include_str!("commands-7.0.15.txt").lines().filter_map(|line| line.split_once(' ')).collect();
+    let mut of_redis: BTreeMap<_, _> = include_str!("commands-7.0.15.txt").lines().filter_map(|line| line.split_once(' ')).collect();
+    // These take WITHSCORE, as in Redis 7.2.
+    of_redis.extend(["zrank", "zrevrank"].map(|name| (name, "-3 1 1 1 readonly")));
     let (mut compared, mut wrong) = (0, Vec::new());
     for description in &all {
         let Reply::List(fields) = description else { panic!("{description:?} is no list") };
