@@ -4,23 +4,24 @@ use crate::commands::errors::SYNTAX;
 use crate::commands::numbers::{integer, parse_integer};
 use crate::commands::strings::{TOO_LONG, value_and_expiry};
 use crate::keyspace::args::Args;
-use crate::keyspace::command::flags::{POINT, WRITE};
+use crate::keyspace::command::flags::{POINT, READ, WRITE};
 use crate::keyspace::command::{Command, KeySpec, check_key};
 use crate::keyspace::txn::{CommandResult, KeyEntry, Stop, Txn};
 use crate::service::fault::Fault;
 use crate::service::limits::BITOP_BYTES_MAX;
 use crate::service::reply::Reply;
+use apexkv_client::protocol::Command as Metric;
 use apexkv_client::user::Need;
 use std::ops::{Range, RangeInclusive};
 
 pub(super) static TABLE: &[Command] = &[
     Command::new("getbit", 3, KeySpec::First, POINT, getbit),
     Command::new("setbit", 4, KeySpec::First, WRITE, setbit),
-    Command::new("bitcount", -2, KeySpec::First, POINT, bitcount),
-    Command::new("bitpos", -3, KeySpec::First, POINT, bitpos),
+    Command::new("bitcount", -2, KeySpec::First, READ, bitcount).counted_as(Metric::Get),
+    Command::new("bitpos", -3, KeySpec::First, READ, bitpos).counted_as(Metric::Get),
     Command::new("bitop", -4, KeySpec::Custom(|args, visit| args.from(2).for_each(visit)), WRITE, bitop),
     Command::new("bitfield", -2, KeySpec::First, WRITE, |txn, args| bitfield(txn, args, true)),
-    Command::new("bitfield_ro", -2, KeySpec::First, POINT, |txn, args| bitfield(txn, args, false)),
+    Command::new("bitfield_ro", -2, KeySpec::First, READ, |txn, args| bitfield(txn, args, false)).counted_as(Metric::Get),
 ];
 
 /// An integer at some offset in a string.
@@ -105,12 +106,14 @@ fn update(txn: &mut Txn<'_>, key: &[u8], length: usize, change: impl FnOnce(&mut
     if change(&mut value) || grows { txn.put(key, value, expires_at) } else { Ok(()) }
 }
 
-fn value(txn: &mut Txn<'_>, key: &[u8]) -> Result<Option<Vec<u8>>, Stop> {
-    Ok(value_and_expiry(txn, key)?.map(|(value, _)| value))
+/// Returns these bytes of a key's value, as far as it has them.
+fn read(txn: &mut Txn<'_>, key: &[u8], bytes: Range<usize>) -> Result<Vec<u8>, Stop> {
+    txn.get(key)?.map_or(Ok(Vec::new()), |entry| txn.value_part(key, &entry, bytes))
 }
 
 fn getbit<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    Ok(Reply::Int(Field::bit(&args[2])?.get(&value(txn, &args[1])?.unwrap_or_default())))
+    let field = Field::bit(&args[2])?;
+    Ok(Reply::Int(Field { offset: field.offset % 8, ..field }.get(&read(txn, &args[1], field.bytes())?)))
 }
 
 fn setbit<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
@@ -134,35 +137,34 @@ fn unit(args: &Args<'_>, at: usize) -> Result<i64, Fault> {
 }
 
 /// Converts inclusive positions, in units of `unit` bits, to a range of bits. Negative positions count from the end.
-fn bit_range(value: &[u8], first: i64, last: i64, unit: i64) -> Range<usize> {
-    let length = value.len() as i64 * 8 / unit;
+fn bit_range(entry: &KeyEntry, first: i64, last: i64, unit: i64) -> Range<usize> {
+    let length = entry.len() as i64 * 8 / unit;
     let index = |position: i64| if position < 0 { (length + position).max(0) } else { position };
     let (start, end) = (index(first), index(last).min(length - 1) + 1);
     if start < end { (start * unit) as usize..(end * unit) as usize } else { 0..0 }
 }
 
 /// Returns the bytes that a range of bits touches, XORed with `flip`, and with the bits outside the range cleared.
-fn masked(mut value: Vec<u8>, bits: &Range<usize>, flip: u8) -> Vec<u8> {
-    value.truncate(bits.end.div_ceil(8));
-    value.drain(..bits.start / 8);
+fn masked(txn: &mut Txn<'_>, (key, entry): (&[u8], &KeyEntry), bits: &Range<usize>, flip: u8) -> Result<Vec<u8>, Stop> {
+    let mut value = txn.value_part(key, entry, bits.start / 8..bits.end.div_ceil(8))?;
     value.iter_mut().for_each(|byte| *byte ^= flip);
     if let Some(last) = value.len().checked_sub(1) {
         value[0] &= 0xff >> (bits.start % 8);
         value[last] &= 0xff << (bits.end.next_multiple_of(8) - bits.end);
     }
-    value
+    Ok(value)
 }
 
 fn bitcount<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     // As in Redis 7.0, the arguments are not checked if the key is missing.
-    let Some(value) = value(txn, &args[1])? else { return Ok(Reply::Int(0)) };
+    let Some(entry) = txn.get(&args[1])? else { return Ok(Reply::Int(0)) };
     let (first, last) = match args.len() {
         2 => (0, -1),
         4 | 5 => (integer(&args[2])?, integer(&args[3])?),
         _ => return Err(SYNTAX.into()),
     };
-    let bits = if last < first && first < 0 { 0..0 } else { bit_range(&value, first, last, unit(args, 4)?) };
-    let bytes = masked(value, &bits, 0);
+    let bits = if last < first && first < 0 { 0..0 } else { bit_range(&entry, first, last, unit(args, 4)?) };
+    let bytes = masked(txn, (&args[1], &entry), &bits, 0)?;
     let (words, rest) = bytes.as_chunks();
     let words = words.iter().map(|word| u64::from_le_bytes(*word)).chain(rest.iter().map(|byte| u64::from(*byte)));
     Ok(Reply::Int(words.map(|word| i64::from(word.count_ones())).sum()))
@@ -173,13 +175,13 @@ fn bitpos<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
         bit @ (0 | 1) => bit == 0,
         _ => return Err("The bit argument must be 1 or 0.".into()),
     };
-    let Some(value) = value(txn, &args[1])? else { return Ok(Reply::Int(if seeks_zero { 0 } else { -1 })) };
+    let Some(entry) = txn.get(&args[1])? else { return Ok(Reply::Int(if seeks_zero { 0 } else { -1 })) };
     if args.len() > 6 {
         return Err(SYNTAX.into());
     }
     let (first, unit, last) = (args.get(3).map(integer).transpose()?, unit(args, 5)?, args.get(4).map(integer).transpose()?);
-    let bits = bit_range(&value, first.unwrap_or(0), last.unwrap_or(-1), unit);
-    let bytes = masked(value, &bits, if seeks_zero { 0xff } else { 0 });
+    let bits = bit_range(&entry, first.unwrap_or(0), last.unwrap_or(-1), unit);
+    let bytes = masked(txn, (&args[1], &entry), &bits, if seeks_zero { 0xff } else { 0 })?;
     Ok(match bytes.iter().position(|byte| *byte != 0) {
         Some(at) => Reply::count(8 * (bits.start / 8 + at) + bytes[at].leading_zeros() as usize),
         // Without a last position, the zeros after the string count.
@@ -289,7 +291,7 @@ fn bitfield<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>, may_write: bool) -> Comma
     match actions.iter().filter(|(_, action)| !matches!(action, Action::Get)).map(|(field, _)| field.bytes().end).max() {
         Some(_) if !may_write => return Err("BITFIELD_RO only supports the GET subcommand".into()),
         Some(length) => update(txn, &args[1], length, perform_all)?,
-        None => _ = perform_all(&mut value(txn, &args[1])?.unwrap_or_default()),
+        None => _ = perform_all(&mut read(txn, &args[1], 0..usize::MAX)?),
     }
     Ok(Reply::Array(replies))
 }

@@ -28,6 +28,8 @@ const DENSE: u8 = 0;
 const SPARSE: u8 = 1;
 /// The dense form has 6 bits for each register.
 const DENSE_BYTES: usize = REGISTERS * 6 / 8;
+/// The sparse form has at most 2 bytes for each register.
+const SPARSE_BYTES_MAX: usize = REGISTERS * 2;
 
 /// A string whose header is that of a HyperLogLog.
 struct Encoded {
@@ -36,8 +38,9 @@ struct Encoded {
 }
 
 impl Encoded {
-    fn load(txn: &Txn<'_>, key: &[u8], entry: &KeyEntry) -> Result<Encoded, Stop> {
-        let value = txn.value(key, entry)?;
+    fn load(txn: &mut Txn<'_>, key: &[u8], entry: &KeyEntry) -> Result<Encoded, Stop> {
+        // One more byte is enough to find a longer string invalid.
+        let value = txn.value_part(key, entry, 0..HEADER_BYTES + SPARSE_BYTES_MAX + 1)?;
         match value.split_first_chunk::<HEADER_BYTES>() {
             Some((header, body))
                 if header.starts_with(MAGIC) && matches!((header[FORM_AT], body.len()), (DENSE, DENSE_BYTES) | (SPARSE, _)) =>

@@ -1,4 +1,61 @@
 use super::*;
+use crate::keyspace::args::Args;
+use crate::keyspace::meter::Meter;
+use crate::keyspace::txn::{EntryValue, KeyEntry, KeyspaceView, NewValue, Stop, Txn};
+use crate::replica::permissions::Permissions;
+use crate::replica::time::LeaderTimeSample;
+use crate::service::limits::DIRECT_READ_BYTES_MAX;
+use crate::service::reply::Reply;
+use crate::service::session::SharedState;
+use std::sync::Arc;
+
+/// A view with the limits of a client's thread, in which every key has the same string.
+struct OneString(KeyEntry, Meter);
+
+impl KeyspaceView for OneString {
+    fn now(&mut self) -> LeaderTimeSample {
+        unreachable!("no key expires")
+    }
+
+    fn has_level_2(&self) -> Result<bool, Stop> {
+        Ok(true)
+    }
+
+    fn get(&mut self, _: &[u8]) -> Result<Option<KeyEntry>, Stop> {
+        Ok(Some(self.0.clone()))
+    }
+
+    fn charge(&mut self, elements: usize, bytes: usize) -> Result<(), Stop> {
+        self.1.charge_direct(elements, bytes)
+    }
+}
+
+/// Runs a command on [`OneString`], and returns its number. Returns `None` if it exceeds the limits.
+fn number_within_limits(value: &[u8], line: &str) -> Option<i64> {
+    let NewValue { bytes, expires_at, kind, .. } = NewValue::string(value.to_vec(), 0);
+    let entry = KeyEntry { version: 1, expires_at, kind, database: 0, value: EntryValue::InMemory(Arc::new(bytes)) };
+    let (mut view, shared) = (OneString(entry, Meter::default()), SharedState::default());
+    let args = Args::from_parts(&line.split(' ').collect::<Vec<_>>());
+    match find(&args[0]).expect("a command").call(&mut Txn::new(&mut view, &Permissions::Root, &shared), &args) {
+        Ok(Reply::Int(number)) => Some(number),
+        Err(Stop::NeedsExecutor) => None,
+        other => panic!("{line:.40}: {other:?}"),
+    }
+}
+
+#[test]
+fn a_clients_thread_copies_only_a_small_part_of_a_large_string() {
+    let ones = vec![0xff; 2 * DIRECT_READ_BYTES_MAX];
+    for (line, number) in [("getbit k 9000001", 1), ("getbit k 90000001", 0), ("bitcount k -3 -1", 24), ("bitpos k 1 70 80 bit", 70)] {
+        assert_eq!(number_within_limits(&ones, line), Some(number), "{line}");
+    }
+    for line in ["bitcount k", "bitpos k 0", "bitfield_ro k get u8 0 get u8 16000000"] {
+        assert_eq!(number_within_limits(&ones, line), None, "{line}");
+        assert!(!find(line.split(' ').next().expect("a name").as_bytes()).expect("a command").has(POINT), "{line}");
+    }
+    let with_cached_count = [&b"HYLL\x01\0\0\0"[..], &7_u64.to_le_bytes(), &ones].concat();
+    assert_eq!(number_within_limits(&with_cached_count, "pfcount k"), Some(7));
+}
 
 #[test]
 fn every_row_is_found_by_its_name_in_any_case() {

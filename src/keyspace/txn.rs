@@ -19,6 +19,7 @@ use crate::storage::files::reserved::{RECEIPTS, database_key, is_reserved, lease
 use crate::storage::files::value_type::ValueType;
 use apexkv_client::user::Need;
 use std::borrow::Cow;
+use std::ops::Range;
 
 pub(crate) use crate::keyspace::entry::{EntryValue, Growth, KeyEntry, Names, NewValue, WRONG_TYPE};
 pub(crate) use crate::keyspace::stop::Stop;
@@ -304,6 +305,21 @@ impl<'t> Txn<'t> {
     /// Returns a copy of the value of `entry`, which belongs to `key`. It is empty for a collection.
     pub(crate) fn value(&self, key: &[u8], entry: &KeyEntry) -> Result<Vec<u8>, Stop> {
         if entry.kind.is_head() { Ok(Vec::new()) } else { self.load(key, entry) }
+    }
+
+    /// Returns a copy of a string's bytes in `range`, as far as it has them. They count against the limits of the command, so a read that
+    /// copies many moves to the executor, and must not have the flag `POINT`.
+    pub(crate) fn value_part(&mut self, key: &[u8], entry: &KeyEntry, range: Range<usize>) -> Result<Vec<u8>, Stop> {
+        let [start, end] = [range.start, range.end].map(|at| at.min(entry.len()));
+        self.charge(0, end - start)?;
+        match &entry.value {
+            _ if start == end => Ok(Vec::new()),
+            EntryValue::Stored(located) => {
+                let key = database_key(entry.database, key);
+                self.view.load(&StoredValue { key, located: located.clone(), range: start as u32..end as u32 })
+            }
+            EntryValue::InMemory(bytes) => Ok(bytes[start..end].to_vec()),
+        }
     }
 
     pub(super) fn load(&self, key: &[u8], entry: &KeyEntry) -> Result<Vec<u8>, Stop> {
