@@ -30,6 +30,8 @@ const SPARSE: u8 = 1;
 const DENSE_BYTES: usize = REGISTERS * 6 / 8;
 /// The sparse form has at most 2 bytes for each register.
 const SPARSE_BYTES_MAX: usize = REGISTERS * 2;
+/// Merging a key takes about as long as this many accesses to elements.
+const MERGE_WORK: usize = 64;
 
 /// A string whose header is that of a HyperLogLog.
 struct Encoded {
@@ -203,6 +205,7 @@ fn union(txn: &mut Txn<'_>, args: &Args<'_>) -> Result<(Sketch, u64), Stop> {
     let expires_at = entries[0].as_ref().map_or(0, |entry| entry.expires_at);
     for (key, entry) in keys.into_iter().zip(entries) {
         if let Some(entry) = entry {
+            txn.charge(MERGE_WORK, 0)?;
             union.merge(&Encoded::load(txn, key, &entry.string()?)?.decode()?);
         }
     }

@@ -4,12 +4,12 @@ use crate::keyspace::meter::Meter;
 use crate::keyspace::txn::{EntryValue, KeyEntry, KeyspaceView, NewValue, Stop, Txn};
 use crate::replica::permissions::Permissions;
 use crate::replica::time::LeaderTimeSample;
-use crate::service::limits::DIRECT_READ_BYTES_MAX;
+use crate::service::limits::{DIRECT_READ_BYTES_MAX, DIRECT_READ_ELEMENTS_MAX};
 use crate::service::reply::Reply;
 use crate::service::session::SharedState;
 use std::sync::Arc;
 
-/// A view with the limits of a client's thread, in which every key has the same string.
+/// A view with the limits of a client's thread, in which every key has the same string, except that no collection exists.
 struct OneString(KeyEntry, Meter);
 
 impl KeyspaceView for OneString {
@@ -23,6 +23,14 @@ impl KeyspaceView for OneString {
 
     fn get(&mut self, _: &[u8]) -> Result<Option<KeyEntry>, Stop> {
         Ok(Some(self.0.clone()))
+    }
+
+    fn get_all(&mut self, keys: &[&[u8]]) -> Result<(u64, Vec<Option<KeyEntry>>), Stop> {
+        Ok((1, vec![Some(self.0.clone()); keys.len()]))
+    }
+
+    fn head(&mut self, _: &[u8]) -> Result<Option<KeyEntry>, Stop> {
+        Ok(None)
     }
 
     fn charge(&mut self, elements: usize, bytes: usize) -> Result<(), Stop> {
@@ -55,6 +63,16 @@ fn a_clients_thread_copies_only_a_small_part_of_a_large_string() {
     }
     let with_cached_count = [&b"HYLL\x01\0\0\0"[..], &7_u64.to_le_bytes(), &ones].concat();
     assert_eq!(number_within_limits(&with_cached_count, "pfcount k"), Some(7));
+}
+
+#[test]
+fn the_work_for_each_input_of_a_command_counts_against_its_limits() {
+    let empty_sketch = b"HYLL\x01\0\0\0\0\0\0\0\0\0\0\x80\x7f\xff";
+    for (count, expected) in [(2, Some(0)), (DIRECT_READ_ELEMENTS_MAX + 1, None)] {
+        for command in ["pfcount".to_owned(), format!("sintercard {count}"), format!("zintercard {count}")] {
+            assert_eq!(number_within_limits(empty_sketch, &format!("{command}{}", " k".repeat(count))), expected, "{command}");
+        }
+    }
 }
 
 #[test]

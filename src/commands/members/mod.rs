@@ -220,7 +220,12 @@ impl<'a> Members<'a> {
 
 /// Sorts items by the sizes of their collections, smallest first. Items of equal size keep their order.
 pub(super) fn smallest_first<'a, T>(txn: &mut Txn<'_>, items: Vec<T>, members: impl Fn(&T) -> &Members<'a>) -> Result<Vec<T>, Stop> {
-    let mut sized = items.into_iter().map(|item| Ok((members(&item).len(txn)?, item))).collect::<Result<Vec<_>, Stop>>()?;
+    let mut sized = Vec::with_capacity(items.len());
+    for item in items {
+        // The length of an inline collection takes a pass over it, and a command may repeat a key a million times.
+        txn.charge(1, 0)?;
+        sized.push((members(&item).len(txn)?, item));
+    }
     sized.sort_by_key(|(len, _)| *len);
     Ok(sized.into_iter().map(|(_, item)| item).collect())
 }
