@@ -10,6 +10,8 @@ use std::ops::Range;
 pub(super) const NO_NUMKEYS: &str = "numkeys should be greater than 0";
 pub(super) const NEGATIVE_LIMIT: &str = "LIMIT can't be negative";
 
+/// The key follows a subcommand. HELP has none.
+pub(super) const KEY_AFTER_SUBCOMMAND: KeySpec = KeySpec::Custom(|args, visit| args.get(2).into_iter().for_each(visit));
 /// The keys are followed by a timeout.
 pub(super) const KEYS_BEFORE_TIMEOUT: KeySpec = KeySpec::Custom(|args, visit| args.from(1).take(args.len() - 2).for_each(visit));
 /// The first argument is the number of keys.

@@ -1,21 +1,21 @@
 //! OBJECT and MEMORY, which tell how a value is stored.
 
+use crate::commands::arguments::KEY_AFTER_SUBCOMMAND;
 use crate::commands::errors::SYNTAX;
 use crate::commands::numbers::{integer, parse_integer};
 use crate::keyspace::args::Args;
 use crate::keyspace::command::flags::READ;
-use crate::keyspace::command::{Command, KeySpec, check_key, wrong_arity};
+use crate::keyspace::command::{Command, Subcommands, check_key};
 use crate::keyspace::txn::{CommandResult, KeyEntry, Stop, Txn};
 use crate::service::limits::MEMORY_SAMPLES_MAX;
 use crate::service::reply::Reply;
 use crate::storage::files::value_type::ValueType;
 
-const KEY_AFTER_SUBCOMMAND: KeySpec = KeySpec::Custom(|args, visit| args.get(2).into_iter().for_each(visit));
+const OBJECT_SUBCOMMANDS: Subcommands = &[("encoding", 3), ("freq", 3), ("help", 2), ("idletime", 3), ("refcount", 3)];
 
-#[rustfmt::skip]
 pub(super) static TABLE: &[Command] = &[
-    Command::new("object", -2, KEY_AFTER_SUBCOMMAND, READ, object),
-    Command::new("memory", -2, KEY_AFTER_SUBCOMMAND, READ, memory),
+    Command::new("object", -2, KEY_AFTER_SUBCOMMAND, READ, object).with_subcommands(OBJECT_SUBCOMMANDS),
+    Command::new("memory", -2, KEY_AFTER_SUBCOMMAND, READ, memory).with_subcommands(&[("help", 2), ("usage", -3)]),
 ];
 
 /// About what the index and the log need for a key or an element, besides its bytes.
@@ -39,23 +39,13 @@ const MEMORY_HELP: &[&str] = &[
     "HELP: prints this.",
 ];
 
-/// Answers HELP, and any call that is not one of the `known` subcommands with the right number of arguments.
-fn help_or_error(args: &Args<'_>, known: &[&str], help: &[&'static str]) -> CommandResult<'static> {
-    match &*args.option(1) {
-        "HELP" if args.len() == 2 => Ok(Reply::Array(help.iter().map(|line| Reply::simple(line)).collect())),
-        name if name == "HELP" || known.contains(&name) => Err(wrong_arity(&format!("{}|{name}", args.text(0)).to_lowercase()).into()),
-        _ => Err(format!("unknown subcommand '{}'. Try {} HELP.", args.text(1), args.option(0)).into()),
-    }
-}
-
 fn object<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    let (subcommand, known) = (args.option(1), ["ENCODING", "REFCOUNT", "IDLETIME", "FREQ"]);
-    if args.len() != 3 || !known.contains(&&*subcommand) {
-        return help_or_error(args, &known, OBJECT_HELP);
+    if args.is(1, "HELP") {
+        return Ok(Reply::help(OBJECT_HELP));
     }
     check_key(&args[2], &txn.shared.limits)?;
     let Some(entry) = txn.get_any(&args[2])? else { return Ok(Reply::Nil) };
-    match &*subcommand {
+    match &*args.option(1) {
         "ENCODING" => Ok(Reply::bytes(encoding(txn, &args[2], &entry)?)),
         "REFCOUNT" => Ok(Reply::Int(1)),
         "IDLETIME" => Ok(Reply::Int(0)),
@@ -77,8 +67,8 @@ fn encoding(txn: &Txn<'_>, key: &[u8], entry: &KeyEntry) -> Result<&'static str,
 }
 
 fn memory<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    if args.len() < 3 || !args.is(1, "USAGE") {
-        return help_or_error(args, &["USAGE"], MEMORY_HELP);
+    if args.is(1, "HELP") {
+        return Ok(Reply::help(MEMORY_HELP));
     }
     let (key, mut samples) = (&args[2], 5);
     for at in (3..args.len()).step_by(2) {

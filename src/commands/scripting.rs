@@ -166,7 +166,7 @@ pub(super) fn script<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult
         }
         "FLUSH" => Err("SCRIPT FLUSH only support SYNC|ASYNC option".into()),
         "KILL" => Err(Fault::coded("NOTBUSY No scripts in execution right now.").into()),
-        _ => Ok(Reply::Array(HELP.map(Reply::simple).to_vec())),
+        _ => Ok(Reply::help(&HELP)),
     }
 }
 

@@ -109,6 +109,11 @@ impl<'a> Reply<'a> {
         Reply::Int(count as i64)
     }
 
+    /// Returns the reply to a HELP subcommand.
+    pub(crate) fn help(lines: &[&'static str]) -> Reply<'static> {
+        Reply::Array(lines.iter().map(|line| Reply::simple(line)).collect())
+    }
+
     /// Adds up `size` over the replies that it contains directly.
     fn sum(&self, size: fn(&Self) -> usize) -> usize {
         match self {

@@ -39,7 +39,7 @@ fn number(number: u64) -> Reply<'static> {
 pub(super) fn xinfo<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let subcommand = &*args.option(1);
     if subcommand == "HELP" {
-        return Ok(Reply::Array(HELP.map(Reply::simple).to_vec()));
+        return Ok(Reply::help(&HELP));
     }
     let stream = &Stream::existing(txn, &args[2])?;
     match (subcommand, args.len()) {

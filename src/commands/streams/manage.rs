@@ -28,7 +28,7 @@ const NO_STREAM: &str = "The XGROUP subcommand requires the key to exist. Note t
 pub(super) fn xgroup<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let subcommand = &*args.option(1);
     if subcommand == "HELP" {
-        return Ok(Reply::Array(HELP.map(Reply::simple).to_vec()));
+        return Ok(Reply::help(&HELP));
     }
     let (mut makes_stream, mut entries_read, mut at) = (false, None, 5);
     while at < args.len() {

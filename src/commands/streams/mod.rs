@@ -22,13 +22,11 @@ mod pending;
 mod read;
 mod stream;
 
+use crate::commands::arguments::KEY_AFTER_SUBCOMMAND;
 use crate::keyspace::command::flags::{BLOCKS, READ, WRITE};
 use crate::keyspace::command::{Command, KeySpec};
 
 pub(crate) use read::{blocking_read, last_id};
-
-/// The key follows a subcommand. HELP has none.
-const AFTER_SUBCOMMAND: KeySpec = KeySpec::Custom(|args, visit| args.get(2).into_iter().for_each(visit));
 
 pub(super) static TABLE: &[Command] = &[
     Command::new("xadd", -5, KeySpec::First, WRITE, entries::xadd),
@@ -40,12 +38,12 @@ pub(super) static TABLE: &[Command] = &[
     Command::new("xrevrange", -4, KeySpec::First, READ, |txn, args| entries::xrange(txn, args, true)),
     Command::new("xread", -4, KeySpec::Custom(read::visit_keys), READ | BLOCKS, read::xread),
     Command::new("xreadgroup", -7, KeySpec::Custom(read::visit_keys), WRITE | BLOCKS, read::xreadgroup),
-    Command::new("xgroup", -2, AFTER_SUBCOMMAND, WRITE, manage::xgroup).with_subcommands(manage::SUBCOMMANDS),
+    Command::new("xgroup", -2, KEY_AFTER_SUBCOMMAND, WRITE, manage::xgroup).with_subcommands(manage::SUBCOMMANDS),
     Command::new("xack", -4, KeySpec::First, WRITE, pending::xack),
     Command::new("xpending", -3, KeySpec::First, READ, pending::xpending),
     Command::new("xclaim", -6, KeySpec::First, WRITE, pending::xclaim),
     Command::new("xautoclaim", -6, KeySpec::First, WRITE, pending::xautoclaim),
-    Command::new("xinfo", -2, AFTER_SUBCOMMAND, READ, info::xinfo).with_subcommands(info::SUBCOMMANDS),
+    Command::new("xinfo", -2, KEY_AFTER_SUBCOMMAND, READ, info::xinfo).with_subcommands(info::SUBCOMMANDS),
 ];
 
 #[cfg(test)]

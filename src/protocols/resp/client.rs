@@ -6,7 +6,7 @@ use crate::connection::protocol::Context;
 use crate::keyspace::args::Args;
 use crate::keyspace::txn::CommandResult;
 use crate::protocols::resp::node::{ClientDetails, ClientRecord};
-use crate::protocols::resp::state::{LocalCommand, RespState, bad_subcommand, help, printable};
+use crate::protocols::resp::state::{LocalCommand, RespState, bad_subcommand, printable};
 use crate::service::fault::Fault;
 use crate::service::reply::Reply;
 use crate::service::session::SocketAddresses;
@@ -43,7 +43,7 @@ pub(super) fn command(state: &mut RespState, context: &Context<'_>, args: &Args<
         ("LIST", _) => return list(state, context, args),
         ("KILL", 3..) => return kill(state, context, args),
         ("UNBLOCK", 3..=4) => return unblock(state, context, args),
-        ("HELP", 2) => return Ok(help(&HELP)),
+        ("HELP", 2) => return Ok(Reply::help(&HELP)),
         _ => {
             return Err(bad_subcommand(
                 args,

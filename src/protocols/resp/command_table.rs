@@ -5,7 +5,7 @@ use crate::commands::numbers::parse_integer;
 use crate::keyspace::args::Args;
 use crate::keyspace::command::{Command, KeySpec, flags, has_arity};
 use crate::keyspace::txn::CommandResult;
-use crate::protocols::resp::state::{bad_subcommand, help};
+use crate::protocols::resp::state::bad_subcommand;
 use crate::service::fault::Fault;
 use crate::service::glob::Glob;
 use crate::service::limits::{DESCRIBED_COMMANDS_MAX, KEY_PATTERN_BYTES_MAX};
@@ -104,7 +104,7 @@ pub(super) fn command(all: &[Description], args: &Args<'_>) -> CommandResult<'st
             let call: Vec<&[u8]> = args.from(2).collect();
             keys(find(call[0]).ok_or("Invalid command specified")?, &Args::from_parts(&call))?
         }
-        ("HELP", 2) => help(&HELP),
+        ("HELP", 2) => Reply::help(&HELP),
         _ => return Err(bad_subcommand(args, &["COUNT", "GETKEYS", "HELP"])),
     })
 }

@@ -10,7 +10,7 @@ use crate::keyspace::command::Call;
 use crate::keyspace::txn::CommandResult;
 use crate::protocols::resp::info;
 use crate::protocols::resp::parse::request_of;
-use crate::protocols::resp::state::{LocalCommand, RespState, bad_subcommand, help, require_admin};
+use crate::protocols::resp::state::{LocalCommand, RespState, bad_subcommand, require_admin};
 use crate::runtime::slow;
 use crate::service::glob::Glob;
 use crate::service::limits::Limits;
@@ -72,7 +72,7 @@ pub(super) fn command(state: &mut RespState, context: &Context<'_>, args: &Args<
             *state.node.counters_at_reset.lock() = info::counters(context).into();
             Ok(Reply::OK)
         }
-        ("HELP", 2) => Ok(help(&HELP)),
+        ("HELP", 2) => Ok(Reply::help(&HELP)),
         _ => Err(bad_subcommand(args, &["GET", "SET", "RESETSTAT", "HELP"])),
     }
 }

@@ -5,7 +5,7 @@ use crate::commands::numbers::parse_integer;
 use crate::connection::protocol::Context;
 use crate::keyspace::args::Args;
 use crate::keyspace::txn::CommandResult;
-use crate::protocols::resp::state::{RespState, bad_subcommand, help, require_admin};
+use crate::protocols::resp::state::{RespState, bad_subcommand, require_admin};
 use crate::runtime::slow::{self, SlowEntry, SlowRequestKind};
 use crate::service::reply::Reply;
 use std::sync::atomic::Ordering::Relaxed;
@@ -36,7 +36,7 @@ pub(super) fn command(state: &mut RespState, context: &Context<'_>, args: &Args<
             first_id.fetch_max(entries()?.next().map_or(0, |latest| latest.id + 1), Relaxed);
             Reply::OK
         }
-        ("HELP", 2) => help(&HELP),
+        ("HELP", 2) => Reply::help(&HELP),
         _ => return Err(bad_subcommand(args, &["LEN", "RESET", "HELP"])),
     })
 }

@@ -299,11 +299,6 @@ pub(super) fn printable(name: &[u8], what: &str) -> Result<String, Fault> {
     name.map(str::to_owned).ok_or_else(|| format!("{what} cannot contain spaces, newlines or special characters.").into())
 }
 
-/// Returns the reply to a HELP subcommand.
-pub(super) fn help(lines: &[&'static str]) -> Reply<'static> {
-    Reply::Array(lines.iter().map(|line| Reply::simple(line)).collect())
-}
-
 /// Fails unless the client is an admin according to this node's state. For commands that concern only this node.
 pub(super) fn require_admin(context: &Context<'_>) -> Result<(), Fault> {
     if context.caller.permissions().include(Need::Admin) { Ok(()) } else { Err(Fault::coded("NOPERM only admins may run this command")) }
