@@ -183,6 +183,18 @@ fn bit_commands_refuse_more_than_a_value_holds_and_too_many_long_sources() {
     assert!(client.redis("BITOP OR \"\" k").starts_with("-ERR a key has 0 bytes"));
 }
 
+/// The string is too large for the client's thread, so reads of all of it run in the executor.
+#[test]
+fn the_bits_of_a_large_string_are_read_whole_and_in_part() {
+    let server = server();
+    let mut client = server.connect();
+    assert_eq!(client.redis("SETBIT k 16000001 1"), r":0\r\n");
+    for (line, number) in [("BITCOUNT k", 1), ("BITPOS k 1", 16_000_001), ("BITPOS k 1 -1", 16_000_001), ("GETBIT k 16000001", 1)] {
+        assert_eq!(client.redis(line), format!(r":{number}\r\n"), "{line}");
+    }
+    assert_eq!(client.redis("BITFIELD_RO k GET u2 16000000"), r"*1\r\n:1\r\n");
+}
+
 /// Libraries read a reply only after they have sent the whole command.
 #[test]
 fn a_value_over_the_limit_is_read_to_its_end_and_refused_with_the_limit() {
