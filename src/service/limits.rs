@@ -7,8 +7,8 @@ use std::time::Duration;
 
 // Limits for one command, transaction or script.
 
-/// Operations in its log entry at feature level 1, and on the direct path: one per key, or two for a key that is read and then set with a TTL. The format allows 4,096; the rest are
-/// for the permission checks of the users whose commands share the entry.
+/// Operations in its log entry at feature level 1, and on the direct path: one per key, or two for a key that is read and then set with a
+/// TTL. The format allows 4,096; the rest are for the permission checks of the users whose commands share the entry.
 pub(crate) const OPERATIONS_MAX: usize = 4_000;
 pub(crate) const USERS_PER_ENTRY_MAX: usize = MAX_OPERATIONS - OPERATIONS_MAX;
 /// Bytes of keys and values, if it changes several keys. Reading one of the values verifies the CRC of the whole record.

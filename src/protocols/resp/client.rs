@@ -1,4 +1,5 @@
-//! CLIENT. LIST, KILL and UNBLOCK cover the Redis connections of this node: all of them for an admin, and those of the same user for anyone else.
+//! CLIENT. LIST, KILL and UNBLOCK cover the Redis connections of this node: all of them for an admin, and those of the same user for anyone
+//! else.
 
 use crate::commands::errors::SYNTAX;
 use crate::commands::numbers::{integer, parse_integer};
