@@ -203,6 +203,7 @@ fn a_rename_makes_no_orphan_in_either_order() {
     engine.write(&[put(&item, b"item", ValueType::String, 0), put(b"a", b"", ValueType::List, 7)]);
     engine.write(&[Operation::Remove { key: b"a" }.into(), put(b"b", b"", ValueType::List, 7)]);
     assert_eq!(engine.store.orphaned_elements(), 0);
+    engine.store.visit_orphaned_elements(|key| panic!("{key:?} would be collected"));
     engine.write(&[put(b"c", b"", ValueType::List, 7), Operation::Remove { key: b"b" }.into()]);
     assert_eq!(engine.store.orphaned_elements(), 0);
     engine.write(&[Operation::Set { key: b"c", value: b"string" }.into()]);

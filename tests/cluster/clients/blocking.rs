@@ -1,6 +1,6 @@
 //! Blocking commands, at the leader and at followers. The expected replies are those of Redis 7.0.15.
 
-use crate::harness::node::{Node, TIMEOUT};
+use crate::harness::node::{Node, STALL_VARIABLE, TIMEOUT};
 use crate::harness::proxy::between_all;
 use crate::harness::redis::{Redis, Reply, is_closed};
 use crate::harness::{Cluster, LONG_REDIS_TIMEOUTS, STEADY, rounds, wait_for};
@@ -290,6 +290,26 @@ fn every_item_is_delivered_once_whenever_it_is_pushed() {
         });
         assert_eq!(pusher.run("EXISTS jobs0 jobs1 jobs2 done"), Reply::Number(0));
     }
+}
+
+#[test]
+fn a_timeout_does_not_interrupt_a_pop() {
+    let mut cluster = Cluster::new(1).with_flags(&LONG_REDIS_TIMEOUTS).with_flags(&["--disk-stall-handover", "60s"]);
+    let stall_file = cluster.scratch().join("stall");
+    cluster.nodes[0].environment.push((STALL_VARIABLE.to_owned(), stall_file.into()));
+    cluster.start_all();
+    let node = &cluster.nodes[0];
+    node.wait_ready();
+    let (mut redis, mut other) = (node.redis(), node.redis());
+    run_all(&mut redis, "RPUSH k job");
+    let before = node.wait_status("answers", |_| true).number("last_index");
+    node.stall_syncs(true);
+    redis.send(&["BLPOP k 0.05"]).expect("the node reads");
+    node.wait_status("has the pop", |status| status.number("last_index") > before);
+    // This wait begins later and lasts longer, so the timeout of the pop ends within it.
+    assert_eq!(other.run("BLPOP never 0.3"), Reply::Nil);
+    node.stall_syncs(false);
+    assert_eq!(shown(&next(&mut redis)), "[k job]");
 }
 
 #[test]

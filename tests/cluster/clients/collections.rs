@@ -65,6 +65,25 @@ fn a_read_of_a_busy_collection_sees_one_state() {
     }
 }
 
+/// A member moves between two sets, so their union always has it. The absent keys between them leave time for a move.
+#[test]
+fn a_read_of_several_collections_sees_one_state() {
+    let cluster = Cluster::for_redis(1, &[]);
+    let (mut reader, mut writer) = (cluster.nodes[0].redis(), cluster.nodes[0].redis());
+    assert_eq!(writer.run("SADD a member"), Reply::Number(1));
+    let union = format!("SUNION a {} b", numbers(0..2_000));
+    std::thread::scope(|scope| {
+        let mover = scope.spawn(|| {
+            for command in ["SMOVE a b member", "SMOVE b a member"].repeat(rounds(100, 1_000)) {
+                assert_eq!(writer.run(command), Reply::Number(1));
+            }
+        });
+        while !mover.is_finished() {
+            assert_eq!(reader.run(&union), Reply::texts(&["member"]));
+        }
+    });
+}
+
 #[test]
 fn the_largest_entry_is_atomic_for_readers_and_its_elements_are_collected() {
     const ELEMENTS: usize = 64_998;
