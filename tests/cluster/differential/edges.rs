@@ -110,6 +110,17 @@ fn removing_most_of_a_large_collection_keeps_the_rest_and_the_ttl() {
 }
 
 #[test]
+fn a_copy_of_a_large_collection_is_independent_of_the_original() {
+    both(|connect| {
+        let mut pair = connect(2);
+        pair.compare(Mode::Pipeline, &[Case::new(args!["RPUSH list", numbered(500, |number| number.to_string())])]);
+        pair.compare(Mode::Pipeline, &cases("copy list other"));
+        pair.compare(Mode::Pipeline, &cases("lpop other"));
+        pair.compare(Mode::Pipeline, &cases("lindex list 0; rpop list; lindex other -1"));
+    });
+}
+
+#[test]
 fn insertions_that_exhaust_the_positions_of_a_list_keep_its_order_and_ttl() {
     // Each item goes between the two before it, which is the quickest way to make positions long.
     let insert = |number: i64| Case::new(args!["LINSERT list", if number % 2 == 0 { "BEFORE" } else { "AFTER" }, number - 1, number]);
