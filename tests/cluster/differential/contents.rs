@@ -1,6 +1,7 @@
 //! Compares all keys of a cluster with those of Redis: types, values, and whether they expire.
 
 use crate::differential::case::{Case, UNORDERED, UNORDERED_PAIRS, args, scanned, without_negative_zero};
+use crate::differential::generators::bits::HYPERLOGLOG;
 use crate::differential::generators::streams::TIMELESS;
 use crate::differential::generators::{DATABASES, HAS_TTL};
 use crate::differential::pair::{Mode, Pair};
@@ -22,6 +23,7 @@ pub(super) fn compare(node: &Node, reference: &Reference) {
                 "+set" => (case("SMEMBERS", "").checked(UNORDERED), Some(("SSCAN", 1))),
                 "+zset" => (case("ZRANGE", "0 -1 WITHSCORES"), Some(("ZSCAN", 2))),
                 "+stream" => (Case::new(args!["XINFO STREAM", key.clone(), "FULL COUNT 0"]).checked(TIMELESS), None),
+                _ if key.starts_with(HYPERLOGLOG.as_bytes()) => (case("PFCOUNT", ""), None),
                 _ => (case("GET", ""), None),
             };
             cases.extend([whole, case("TTL", "").checked(HAS_TTL)]);

@@ -104,7 +104,8 @@ fn removing_most_of_a_large_collection_keeps_the_rest_and_the_ttl() {
         let mut pair = connect(2);
         pair.compare(Mode::Pipeline, &[Case::new(args!["RPUSH list", items]), Case::new(args!["ZADD zset", members])]);
         let removals = "expire list 1000000; expire zset 1000000; copy list trimmed; copy list popped; copy zset lowest; copy zset emptied
-            lrem list 0 0; ltrim trimmed 4700 -9; rpop popped 4990; zremrangebyscore zset (5 2300; zpopmax lowest 2490; zpopmin emptied 9999";
+            lrem list 0 0; ltrim trimmed 4700 -9; rpop popped 4990; zremrangebyscore zset (5 2300; zpopmax lowest 2490
+            zpopmin emptied 9999";
         pair.compare(Mode::Pipeline, &cases(removals));
     });
 }

@@ -1,8 +1,10 @@
 //! Random commands on few keys. **A family of commands is one file, and one row of [`FAMILIES`].**
 
+pub(super) mod bits;
 mod generic;
 mod hashes;
 mod lists;
+mod lua;
 mod sets;
 mod sorted_sets;
 pub(super) mod streams;
@@ -26,6 +28,9 @@ const FAMILIES: &[Family] = &[
     (6, sorted_sets::case),
     (7, streams::case),
     (2, generic::case),
+    (2, bits::case),
+    (1, bits::hyperloglog_case),
+    (1, lua::case),
 ];
 
 /// Each of these has three keys, like `hash:0`. They mostly hold the type that their name says.
