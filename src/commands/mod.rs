@@ -15,8 +15,9 @@
 //! ```
 //!
 //! The [`flags`](crate::keyspace::command::flags) decide where it runs. A function must return its errors before its first change. Add test
-//! cases to `tests/client_port/redis-7.0.15.txt`, with the replies of a real Redis, and add the name to `docs/redis.md`. Commands that only
-//! affect the connection are in a second table, in `protocols/resp/session.rs`.
+//! cases to `tests/client_port/redis-7.0.15.txt`, with the replies of a real Redis, add a line with its syntax and summary to
+//! `protocols/resp/command_docs/table.txt`, and add the name to `docs/redis.md`. Commands that only affect the connection are in a second
+//! table, in `protocols/resp/session.rs`.
 
 mod arguments;
 mod bits;

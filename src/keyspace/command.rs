@@ -64,7 +64,7 @@ pub(crate) struct Command {
     /// The number of arguments, including the name. A negative number `-n` means at least `n`.
     pub(crate) arity: isize,
     pub(crate) keys: KeySpec,
-    subcommands: Subcommands,
+    pub(crate) subcommands: Subcommands,
     flags: u16,
     run: CommandFn,
     /// Its label in `apexkv_requests_total`.

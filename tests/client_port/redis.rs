@@ -167,6 +167,8 @@ fn a_command_that_is_missing_names_the_reason_or_the_remedy() {
         assert!(reply.starts_with("-ERR unknown command ") && reply.contains(reason), "{reply}");
     }
     let keys: String = (0..4_001).map(|number| format!(" {number}")).collect();
+    assert_eq!(client.redis(&format!("DEL{keys}")), r":0\r\n", "it changes nothing, so the limit of a read applies");
+    client.redis("SET 7 v");
     assert!(client.redis(&format!("DEL{keys}")).contains("it may use 4000"));
 }
 
@@ -385,9 +387,18 @@ fn keys_and_sizes_beyond_the_limits_are_refused_and_the_connection_stays_open() 
     let long = "k".repeat(70_000);
     let many = |command: &str, count: usize| (0..count).fold(command.to_owned(), |line, number| format!("{line} {number}"));
     let halves = format!("MSET a {0} b {0}", "v".repeat(2 << 20));
-    for line in ["GET \"\"", &format!("SET {long} v"), &many("DEL", 4_001), &many("MGET", 10_001), &many("MSET", 8_002), &halves] {
+    client.redis("SET 0 kept");
+    for (line, limit) in [
+        ("GET \"\"", "0 bytes"),
+        (&format!("SET {long} v"), "70000 bytes"),
+        (&many("DEL", 4_001), "4000"),
+        (&many("MGET", 10_001), "10000"),
+        (&many("MSET", 8_002), "4000"),
+        (&halves, "4 MiB"),
+    ] {
         let found = client.redis(line);
-        assert!(found.starts_with("-ERR "), "{}: {found}", &line[..10]);
+        assert!(found.starts_with("-ERR ") && found.contains(limit), "{line:.10}: {found}");
+        assert_eq!([client.redis("DBSIZE"), client.redis("GET 0")], [r":1\r\n", r"$4\r\nkept\r\n"], "after {line:.10}");
     }
     assert!(client.exchange(&array(&[b"GET", b"\xffapexkv\0x"]), false).starts_with(b"-ERR keys that begin"));
     assert_eq!(client.redis(&many("MSET", 8_000)), r"+OK\r\n");
@@ -460,7 +471,12 @@ fn libraries_find_what_they_look_for_when_they_connect() {
     assert!(client.redis("INFO replication").starts_with(r"=") && !client.redis("INFO replication").contains("redis_version"));
     assert_eq!(client.redis("ROLE"), r"*3\r\n$6\r\nmaster\r\n:9\r\n*1\r\n*3\r\n$16\r\nfollower.example\r\n$4\r\n9001\r\n$1\r\n7\r\n");
     assert_eq!(client.redis("WAIT 5 0"), r":1\r\n");
-    assert!(client.redis("COMMAND DOCS").starts_with("-ERR "), "only then does redis-cli use its built-in help");
+    let docs = client.redis("COMMAND DOCS");
+    assert!(docs.starts_with(&client.redis("COMMAND COUNT").replace(':', "%")), "each command has a document");
+    for name in ["ZADD", "xgroup|create"] {
+        let one = client.redis(&format!("COMMAND DOCS {name} nosuch {name}"));
+        assert!(one.contains("arguments") && docs.contains(one.strip_prefix(r"%1\r\n").expect("one document")), "{one}");
+    }
     assert!(client.redis("CONFIG GET maxmemory*").starts_with("%2"));
 }
 

@@ -5,6 +5,7 @@ use crate::commands::numbers::parse_integer;
 use crate::keyspace::args::Args;
 use crate::keyspace::command::{Command, KeySpec, flags, has_arity};
 use crate::keyspace::txn::CommandResult;
+use crate::protocols::resp::command_docs;
 use crate::protocols::resp::state::bad_subcommand;
 use crate::service::fault::Fault;
 use crate::service::glob::Glob;
@@ -16,7 +17,7 @@ const HELP: [&str; 7] = [
     "COUNT: the number of commands.",
     "LIST [FILTERBY PATTERN <pattern>|ACLCAT <category>|MODULE <name>]: their names.",
     "INFO [<name> ...]: their arities, flags and key positions.",
-    "DOCS <name> ...: which of them exist. Their documentation is in docs/redis.md.",
+    "DOCS [<name> ...]: their summaries and syntax.",
     "GETKEYS <command> <arg> ...: the keys among these arguments.",
     "HELP: prints this.",
 ];
@@ -97,9 +98,8 @@ pub(super) fn command(all: &[Description], args: &Args<'_>) -> CommandResult<'st
             return Err(format!("ask for at most {DESCRIBED_COMMANDS_MAX} commands at once").into());
         }
         ("INFO", _) => Reply::Array(args.from(2).map(|name| find(name).map_or(Reply::Nil, Description::info)).collect()),
-        // After an error, redis-cli uses its built-in help, which has the syntax of each command. After a reply it would show none.
-        ("DOCS", 2) => return Err("this server has no documentation of its commands; see docs/redis.md".into()),
-        ("DOCS", _) => Reply::Map(args.from(2).filter_map(find).map(|known| (Reply::bytes(known.name), Reply::Map(Vec::new()))).collect()),
+        ("DOCS", 2) => command_docs::all(),
+        ("DOCS", _) => command_docs::named(args.from(2)),
         ("GETKEYS", 4..) => {
             let call: Vec<&[u8]> = args.from(2).collect();
             keys(find(call[0]).ok_or("Invalid command specified")?, &Args::from_parts(&call))?

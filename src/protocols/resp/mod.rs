@@ -10,12 +10,14 @@
 //! | `select` | the database of a connection |
 //! | `blocking/` | waiting in BLPOP and the like |
 //! | `client`, `command_table`, `slowlog` | CLIENT, COMMAND and SLOWLOG |
+//! | `command_docs/` | COMMAND DOCS: the syntax and a summary of each command |
 //! | `node` | what the connections of a node share |
 //! | `sentinel/` | the Sentinel port, which names the leader |
 //! | `forwarded`, `legacy_relay/` | requests on a forwarding link; relaying to a leader of release 0.1.0 |
 
 mod blocking;
 mod client;
+mod command_docs;
 mod command_table;
 mod config;
 mod encode;

@@ -62,7 +62,7 @@ static TABLE: &[SessionCommand] = &[
     row("info", -1, 0, |state, context, args| Ok(info::info(args, context, &state.node, state.addresses, state.is_always_master))),
     row("role", 1, 0, |_, context, _| Ok(info::role(&context.cluster.facts()))),
     row("config", -2, 0, config::command),
-    row("command", -1, 0, command),
+    row("command", -1, 0, |_, _, args| command_table::command(&descriptions(), args)),
     row("slowlog", -2, 0, slowlog::command),
     row("time", 1, 0, |_, _, _| Ok(time())),
     row("wait", 3, 0, wait),
@@ -136,14 +136,15 @@ fn echo(_: &mut RespState, _: &Context<'_>, args: &Args<'_>) -> CommandResult<'s
     Ok(Reply::bytes(&args[1]))
 }
 
-fn command(_: &mut RespState, _: &Context<'_>, args: &Args<'_>) -> CommandResult<'static> {
+/// Describes the commands of both tables.
+pub(super) fn descriptions() -> Vec<Description> {
     let describe = |row: &SessionCommand| Description {
         name: row.name,
         arity: row.arity,
         needs_login: !row.has(NO_LOGIN),
         command: (row.name == WATCH.name).then_some(&WATCH),
     };
-    command_table::command(&commands::all().map(Description::of).chain(TABLE.iter().map(describe)).collect::<Vec<_>>(), args)
+    commands::all().map(Description::of).chain(TABLE.iter().map(describe)).collect()
 }
 
 /// WAIT: returns the number of followers that are guaranteed to have every acknowledged write.
