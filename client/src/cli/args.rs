@@ -165,7 +165,8 @@ pub(crate) enum Command {
     },
     /// Turn on the features of this release, once all nodes run it; they then cannot go back to an earlier one
     ///
-    /// Raises the cluster's feature level, which leases, locks and exactly-once writes need. A new cluster does not need it. Safe to repeat.
+    /// Raises the cluster's feature level, which collections, leases, locks and exactly-once writes need. A new cluster does not need it.
+    /// Safe to repeat.
     Upgrade,
     /// Measure the round-trip time to the first endpoint that responds
     Ping,
