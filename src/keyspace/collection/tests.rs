@@ -214,6 +214,10 @@ fn compare(txn: &mut Txn<'_>, model: &Model, random: &mut ChaCha8Rng) -> Result<
     let expected: Vec<_> = model.clone().into_iter().take(end as usize).skip(start as usize).collect();
     let found: Result<Vec<_>, _> = collection.range(txn, start..end)?.into_iter().map(|element| pair(txn, element)).collect();
     assert_eq!(found?, expected);
+    // Single elements, in either direction, come from the cache.
+    for rank in (start..end.min(len)).chain((end..start.min(len)).rev()) {
+        assert_eq!(collection.select(txn, rank)?.as_ref().map(Element::key), model.keys().nth(rank as usize).map(Vec::as_slice));
+    }
     let mut cursor = collection.cursor(0..len, true);
     for (key, value) in model.iter().rev() {
         assert_eq!(cursor.next(txn)?.map(|element| pair(txn, element)).transpose()?, Some((key.clone(), value.clone())));

@@ -3,10 +3,12 @@
 //! Each change knows the rank that its key has among the stored elements, and its *weight*: +1 if it adds an element, -1 if it removes one.
 //! So the rank of a key is its stored rank plus the weight of the changes before it.
 
+use crate::keyspace::elements::cache::StoredCache;
 use crate::keyspace::entry::Key;
 use crate::storage::files::record::{Op, Operation, TypedPut};
 use crate::storage::files::value_type::ValueKind;
-use std::cell::OnceCell;
+use std::cell::RefCell;
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 /// A block with this many changes is split in two.
@@ -45,7 +47,7 @@ impl ElementChange {
 #[derive(Debug, Default)]
 struct Block {
     /// Never empty.
-    changes: Vec<ElementChange>,
+    changes: VecDeque<ElementChange>,
     weight: i64,
 }
 
@@ -53,8 +55,7 @@ struct Block {
 pub(crate) struct Delta {
     blocks: Vec<Block>,
     weight: i64,
-    /// The number of stored elements, once it was needed.
-    pub(super) stored_len: OnceCell<u64>,
+    pub(super) stored: RefCell<StoredCache>,
 }
 
 impl Delta {
@@ -83,7 +84,7 @@ impl Delta {
     /// The weight of the changes with lesser keys.
     pub(super) fn weight_before(&self, stored_key: &[u8]) -> i64 {
         let (block, Ok(position) | Err(position)) = self.find(stored_key);
-        let own = self.blocks.get(block).map_or(0, |block| block.changes[..position].iter().map(ElementChange::weight).sum());
+        let own = self.blocks.get(block).map_or(0, |block| block.changes.range(..position).map(ElementChange::weight).sum());
         own + self.blocks[..block].iter().map(|block| block.weight).sum::<i64>()
     }
 
@@ -91,7 +92,7 @@ impl Delta {
     pub(super) fn seek(&self, rank: u64) -> (u64, impl Iterator<Item = &ElementChange>) {
         let (mut blocks, mut weight) = (&self.blocks[..], 0);
         while let [block, rest @ ..] = blocks
-            && block.changes.last().is_some_and(|last| last.end_rank(weight + block.weight - last.weight()) <= rank)
+            && block.changes.back().is_some_and(|last| last.end_rank(weight + block.weight - last.weight()) <= rank)
         {
             (blocks, weight) = (rest, weight + block.weight);
         }
@@ -111,7 +112,7 @@ impl Delta {
         let block = &mut self.blocks[number];
         let before = match (position, change) {
             (Ok(position), Some(change)) => Some(std::mem::replace(&mut block.changes[position], change)),
-            (Ok(position), None) => Some(block.changes.remove(position)),
+            (Ok(position), None) => block.changes.remove(position),
             (Err(position), change) => {
                 change.into_iter().for_each(|change| block.changes.insert(position, change));
                 None

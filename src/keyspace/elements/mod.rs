@@ -3,6 +3,7 @@
 //! **Each access to the index checks, under the same lock, that the head which named the id still has its version.** Entries are applied
 //! while a command runs, and the ranks in a delta hold only for that version.
 
+mod cache;
 pub(crate) mod delta;
 
 use crate::keyspace::elements::delta::{Delta, ElementChange};
@@ -11,7 +12,9 @@ use crate::keyspace::stop::Stop;
 use crate::service::reply::{Reply, StoredValue};
 use crate::storage::files::reserved::{IdKey, element_prefix};
 use crate::storage::index::guard::IndexGuard;
+use crate::storage::index::state::Located;
 use crate::storage::index::store::Store;
+use std::ops::Range;
 use std::sync::Arc;
 
 /// The number of elements that are taken from the index while its lock is held once.
@@ -83,12 +86,37 @@ impl Elements<'_> {
         [&element_prefix(self.id), key].concat()
     }
 
+    fn stored_len(&self) -> Result<u64, Stop> {
+        let mut cache = self.delta.stored.borrow_mut();
+        match cache.len {
+            Some(len) => Ok(len),
+            None => Ok(*cache.len.insert(self.read(|index| stored_len(index, self.id))?)),
+        }
+    }
+
+    /// Returns the keys and locations of the stored elements with these ranks, which must exist.
+    fn stored_range(&self, ranks: Range<u64>) -> Result<Vec<(Vec<u8>, Located)>, Stop> {
+        let found: Vec<_> = self.read(|index| {
+            let before = index.rank(&element_prefix(self.id));
+            index.range(before + ranks.start..before + ranks.end).map(|entry| (entry.key().to_vec(), entry.pin())).collect()
+        })?;
+        assert_eq!(found.len() as u64, ranks.end - ranks.start, "collection {} has the elements that it has counted", self.id);
+        Ok(found)
+    }
+
+    /// Like [`Elements::stored_range`] for one element, through the cache.
+    fn stored_at(&self, rank: u64) -> Result<(Vec<u8>, Located), Stop> {
+        let len = self.stored_len()?;
+        let mut cache = self.delta.stored.borrow_mut();
+        if cache.select(rank).is_none() {
+            let ranks = cache.ranks_to_read(rank, len);
+            cache.keep(ranks.start, self.stored_range(ranks)?, len);
+        }
+        Ok(cache.select(rank).expect("it has just been read").clone())
+    }
+
     pub(super) fn len(&self) -> Result<u64, Stop> {
-        let stored = match self.delta.stored_len.get() {
-            Some(stored) => *stored,
-            None => self.read(|index| stored_len(index, self.id)).map(|stored| *self.delta.stored_len.get_or_init(|| stored))?,
-        };
-        Ok(stored.strict_add_signed(self.delta.weight()))
+        Ok(self.stored_len()?.strict_add_signed(self.delta.weight()))
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Result<Option<Element>, Stop> {
@@ -118,13 +146,13 @@ impl Elements<'_> {
                 continue;
             }
             let unchanged = changes.peek().map_or(u64::MAX, |change| change.stored_rank - next_stored);
-            let (size, before) = (unchanged.min((count - found.len()).min(ELEMENTS_PER_LOCK) as u64), found.len());
-            self.read(|index| {
-                let start = index.rank(&element_prefix(self.id)) + next_stored;
-                let stored = index.range(start..start + size);
-                found.extend(stored.map(|entry| Element { stored_key: entry.key().to_vec(), value: EntryValue::Stored(entry.pin()) }));
-            })?;
-            assert_eq!((found.len() - before) as u64, size, "collection {} has the elements that it has counted", self.id);
+            let size = unchanged.min((count - found.len()).min(ELEMENTS_PER_LOCK) as u64);
+            let element = |(stored_key, located)| Element { stored_key, value: EntryValue::Stored(located) };
+            if size == 1 {
+                found.push(element(self.stored_at(next_stored)?));
+            } else {
+                found.extend(self.stored_range(next_stored..next_stored + size)?.into_iter().map(element));
+            }
             next_stored += size;
         }
         Ok(found)
@@ -136,8 +164,11 @@ impl Elements<'_> {
         if let Some(change) = self.delta.get(&stored_key) {
             return Ok((ElementChange { value, ..change.clone() }, change.value.as_ref().map(|value| value.len())));
         }
-        let length = |index: &IndexGuard<'_>| index.lookup(&stored_key).map(|located| located.value_bytes as usize);
-        let (stored_rank, length) = self.read(|index| (stored_rank(index, self.id, &stored_key), length(index)))?;
+        let length = |located: &Located| located.value_bytes as usize;
+        let (stored_rank, length) = match self.delta.stored.borrow().find(&stored_key) {
+            Some((rank, located)) => (rank, located.map(length)),
+            None => self.read(|index| (stored_rank(index, self.id, &stored_key), index.lookup(&stored_key).as_ref().map(length)))?,
+        };
         Ok((ElementChange { stored_key: stored_key.into(), stored_rank, is_stored: length.is_some(), value }, length))
     }
 }
