@@ -1,13 +1,13 @@
 //! The changes that an execution batch has made to the elements of one large collection, in key order.
 //!
-//! Each change knows the rank that its key has among the stored elements, and its *weight*: +1 if it adds an element, -1 if it removes one.
-//! So the rank of a key is its stored rank plus the weight of the changes before it.
+//! Each change has a *weight*: +1 if it adds an element, -1 if it removes one. So the rank of a key is its rank among the stored elements
+//! plus the weight of the changes before it.
 
 use crate::keyspace::elements::cache::StoredCache;
 use crate::keyspace::entry::Key;
 use crate::storage::files::record::{Op, Operation, TypedPut};
 use crate::storage::files::value_type::ValueKind;
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -18,8 +18,8 @@ const BLOCK_MAX: usize = if cfg!(test) { 4 } else { 128 };
 #[derive(Clone, Debug)]
 pub(crate) struct ElementChange {
     pub(crate) stored_key: Key,
-    /// The number of stored elements with lesser keys.
-    pub(super) stored_rank: u64,
+    /// The number of stored elements with lesser keys. Only access by rank needs it, and in a large index it costs several cache misses.
+    pub(super) stored_rank: OnceCell<u64>,
     pub(crate) is_stored: bool,
     /// `None` if the element is removed.
     pub(crate) value: Option<Arc<Vec<u8>>>,
@@ -30,9 +30,13 @@ impl ElementChange {
         i64::from(self.value.is_some()) - i64::from(self.is_stored)
     }
 
+    pub(super) fn stored_rank(&self) -> u64 {
+        *self.stored_rank.get().expect("the changes are ranked before they are searched by rank")
+    }
+
     /// The number of elements up to and including this one, given the weight of the changes before it.
     fn end_rank(&self, weight_before: i64) -> u64 {
-        self.stored_rank.strict_add_signed(weight_before) + u64::from(self.value.is_some())
+        self.stored_rank().strict_add_signed(weight_before) + u64::from(self.value.is_some())
     }
 
     pub(crate) fn op(&self, shrinks: bool) -> Op<'_> {
@@ -55,6 +59,8 @@ struct Block {
 pub(crate) struct Delta {
     blocks: Vec<Block>,
     weight: i64,
+    /// Includes the keys of all changes that lack their stored rank.
+    pub(super) unranked: RefCell<Vec<Key>>,
     pub(super) stored: RefCell<StoredCache>,
 }
 
@@ -88,7 +94,8 @@ impl Delta {
         own + self.blocks[..block].iter().map(|block| block.weight).sum::<i64>()
     }
 
-    /// Returns what follows the first `rank` elements: the stored rank at which to continue, and the remaining changes.
+    /// Returns what follows the first `rank` elements: the stored rank at which to continue, and the remaining changes. All changes must
+    /// have their stored ranks.
     pub(super) fn seek(&self, rank: u64) -> (u64, impl Iterator<Item = &ElementChange>) {
         let (mut blocks, mut weight) = (&self.blocks[..], 0);
         while let [block, rest @ ..] = blocks
@@ -106,6 +113,8 @@ impl Delta {
     /// Sets the change of a key, or drops it. Returns the previous one.
     pub(crate) fn replace(&mut self, stored_key: &[u8], change: Option<ElementChange>) -> Option<ElementChange> {
         let ((number, position), added) = (self.find(stored_key), change.as_ref().map_or(0, ElementChange::weight));
+        let unranked = change.as_ref().filter(|change| change.stored_rank.get().is_none());
+        self.unranked.get_mut().extend(unranked.map(|change| Arc::clone(&change.stored_key)));
         if self.blocks.is_empty() {
             self.blocks.push(Block::default());
         }

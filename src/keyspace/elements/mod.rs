@@ -14,6 +14,7 @@ use crate::storage::files::reserved::{IdKey, element_prefix};
 use crate::storage::index::guard::IndexGuard;
 use crate::storage::index::state::Located;
 use crate::storage::index::store::Store;
+use std::cell::OnceCell;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -133,19 +134,32 @@ impl Elements<'_> {
         Ok(self.read(|index| stored_rank(index, self.id, &stored_key))?.strict_add_signed(self.delta.weight_before(&stored_key)))
     }
 
+    /// Gives every change its stored rank.
+    fn rank_changes(&self) -> Result<(), Stop> {
+        let mut unranked = self.delta.unranked.borrow_mut();
+        while let Some(stored_key) = unranked.last() {
+            if let Some(change) = self.delta.get(stored_key).filter(|change| change.stored_rank.get().is_none()) {
+                _ = change.stored_rank.set(self.read(|index| stored_rank(index, self.id, stored_key))?);
+            }
+            unranked.pop();
+        }
+        Ok(())
+    }
+
     /// Returns `count` elements from rank `first` on. They must exist.
     pub(super) fn range(&self, first: u64, count: usize) -> Result<Vec<Element>, Stop> {
+        self.rank_changes()?;
         let mut found = Vec::with_capacity(count);
         let (mut next_stored, changes) = self.delta.seek(if count > 0 { first } else { 0 });
         let mut changes = changes.peekable();
         while found.len() < count {
-            if let Some(change) = changes.next_if(|change| change.stored_rank == next_stored) {
+            if let Some(change) = changes.next_if(|change| change.stored_rank() == next_stored) {
                 let element = |value| Element { stored_key: change.stored_key.to_vec(), value: EntryValue::InMemory(value) };
                 found.extend(change.value.clone().map(element));
                 next_stored += u64::from(change.is_stored);
                 continue;
             }
-            let unchanged = changes.peek().map_or(u64::MAX, |change| change.stored_rank - next_stored);
+            let unchanged = changes.peek().map_or(u64::MAX, |change| change.stored_rank() - next_stored);
             let size = unchanged.min((count - found.len()).min(ELEMENTS_PER_LOCK) as u64);
             let element = |(stored_key, located)| Element { stored_key, value: EntryValue::Stored(located) };
             if size == 1 {
@@ -166,8 +180,8 @@ impl Elements<'_> {
         }
         let length = |located: &Located| located.value_bytes as usize;
         let (stored_rank, length) = match self.delta.stored.borrow().find(&stored_key) {
-            Some((rank, located)) => (rank, located.map(length)),
-            None => self.read(|index| (stored_rank(index, self.id, &stored_key), index.lookup(&stored_key).as_ref().map(length)))?,
+            Some((rank, located)) => (OnceCell::from(rank), located.map(length)),
+            None => (OnceCell::new(), self.read(|index| index.lookup(&stored_key).as_ref().map(length))?),
         };
         Ok((ElementChange { stored_key: stored_key.into(), stored_rank, is_stored: length.is_some(), value }, length))
     }
