@@ -41,7 +41,7 @@ help:
 	@echo 'make bench-redis  redis-benchmark on ApexKV and on Redis, one after the other'
 	@echo 'make bench-pairs  this build against the last release (or the programs in OLD=DIR) and Redis, in pairs: four minutes'
 	@echo 'make bench-coordination  watches and locks against etcd; the cost of idle watches and exactly-once writes: two minutes'
-	@echo 'make bench-collections  speed and memory of lists and sorted sets against Redis, up to ten million elements: some minutes'
+	@echo 'make bench-collections  speed and memory of lists and sorted sets against Redis, up to ten million elements: ten minutes'
 	@echo 'make growth       throughput as keys, connections and values grow, on scratch clusters: RUNS=$(RUNS) of SECONDS=$(or $(SECONDS),3)'
 	@echo '                  for each point, some six minutes; KEYS_MAX=10000000 adds ten million keys, ARGS="--plot FILE.svg" a plot'
 	@echo 'make failover     kill the leader of a cluster of its own 50 times; ARGS="--how pause" silences it'

@@ -1,8 +1,8 @@
 //! The attempts of blocking commands. The function of such a command never waits. The client's node does, and runs the command again and
 //! again, wrapped in [`PROBE`] or [`POP`]; see `src/protocols/resp/blocking/`.
 //!
-//! An attempt has the arguments `name key options command…`. The key is the command's first, for the executor and the log of slow requests.
-//! The options are one byte, 1 if the client is already waiting, followed by the id of a receipt if the pop must store one.
+//! An attempt has the arguments `name key options command…`. The key is the command's first, for the executor and the log of slow
+//! requests. The options are one byte, 1 if the client is already waiting, followed by the id of a receipt if the pop must store one.
 
 use crate::commands::numbers::{parse_integer, timeout_seconds};
 use crate::commands::{find, receipts, streams};

@@ -252,7 +252,8 @@ impl<'t> Txn<'t> {
         Ok(self.view.peek(&self.stored_key(key)?)?.map(|entry| entry.kind.value_type))
     }
 
-    /// Reads several keys of any type from one state, and returns the log index of that state. Two calls of [`Txn::get`] could see half of a write.
+    /// Reads several keys of any type from one state, and returns the log index of that state. Two calls of [`Txn::get`] could see half
+    /// of a write.
     pub(crate) fn get_all(&mut self, keys: &[&[u8]]) -> Result<(u64, Vec<Option<KeyEntry>>), Stop> {
         if keys.len() > READ_KEYS_MAX {
             return Err(format!("one command reads at most {READ_KEYS_MAX} keys here: send several; nothing was done").into());

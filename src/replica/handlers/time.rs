@@ -176,8 +176,8 @@ fn expiry_records(expired: &[(Box<[u8]>, u64)]) -> (Vec<u8>, u64) {
     (records, expired.len() as u64)
 }
 
-/// Returns a record for the keys of each lease that is gone, and their number. The keys of a lease vanish at one revision. If one of them is
-/// overwritten first, the entry has no effect, and the next group has the remaining ones.
+/// Returns a record for the keys of each lease that is gone, and their number. The keys of a lease vanish at one revision. If one of them
+/// is overwritten first, the entry has no effect, and the next group has the remaining ones.
 fn orphan_records(orphans: &[Orphans]) -> (Vec<u8>, u64) {
     let mut records = Vec::new();
     for Orphans { lease, keys } in orphans {

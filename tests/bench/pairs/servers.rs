@@ -1,4 +1,4 @@
-//! The servers under test: a scratch cluster, a Redis or an etcd cluster, with their addresses, and the CPU time and memory of their processes.
+//! The servers under test: a scratch cluster, a Redis or an etcd cluster, with their addresses, CPU time and memory.
 
 use crate::load::Connection;
 use std::collections::HashMap;

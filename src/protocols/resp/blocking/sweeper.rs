@@ -46,11 +46,11 @@ impl Drop for Sweeper {
 }
 
 fn run(node: &Arc<NodeContext>, store: &Store, stopped: &Receiver<()>) {
-    let mut seen = BTreeSet::new();
+    let mut seen = BTreeSet::<Box<[u8]>>::new();
     while stopped.recv_timeout(2 * node.shared.limits.request_timeout) == Err(RecvTimeoutError::Timeout) {
         let term = node.serving();
         let present = if term > 0 { receipt_keys(store) } else { BTreeSet::new() };
-        let mut overdue: Vec<&[u8]> = present.intersection(&seen).map(|key: &Box<[u8]>| &**key).collect();
+        let mut overdue: Vec<&[u8]> = present.intersection(&seen).map(|key| &**key).collect();
         // Undo the latest pop first, so that the items get their old order.
         overdue.sort_by_cached_key(|key| Reverse(store.lookup(key).map(|found| found.version)));
         let running = overdue.into_iter().take_while(|_| stopped.try_recv() == Err(TryRecvError::Empty));
