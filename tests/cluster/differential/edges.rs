@@ -176,7 +176,9 @@ fn every_command_of_the_four_families_exists_with_its_arity() {
             assert!(names.items().len() > 10, "{names:?}");
             // In a transaction, nothing blocks, and each command is checked as it is queued.
             for name in names.items() {
-                let cases: Vec<Case> = (0..8).map(|count| Case::new(args![name.bytes(), "x ".repeat(count)])).collect();
+                // These two take WITHSCORE, as in Redis 7.2.
+                let counts = if matches!(&name.bytes()[..], b"zrank" | b"zrevrank") { 0..3 } else { 0..8 };
+                let cases: Vec<Case> = counts.map(|count| Case::new(args![name.bytes(), "x ".repeat(count)])).collect();
                 pair.compare(Mode::Multi, &cases);
             }
         }

@@ -70,13 +70,18 @@ fn run(connection: &mut Connection, mode: Mode, version: i64, commands: &[Args])
             vec![connection.call(args!["EVAL", Vec::from(SCRIPT), 0, version, counted])]
         }
     };
-    // A script of ApexKV returns a set as an array.
-    let as_array = |reply: &Value| match reply {
-        Value::Aggregate('~', items) if mode == Mode::Script => Value::Aggregate('*', items.clone()),
-        reply => reply.clone(),
-    };
+    let normalize = if mode == Mode::Script { from_script } else { Value::clone };
     match replies.last() {
-        Some(Value::Aggregate('*', items)) if items.len() == commands.len() => Ok(items.iter().map(as_array).collect()),
+        Some(Value::Aggregate('*', items)) if items.len() == commands.len() => Ok(items.iter().map(normalize).collect()),
         _ => Err(replies),
+    }
+}
+
+/// Removes the known differences in what a script returns: ApexKV returns a set as an array, and clamps 2^63, where Redis overflows.
+fn from_script(reply: &Value) -> Value {
+    match reply {
+        Value::Aggregate(kind, items) => Value::Aggregate(if *kind == '~' { '*' } else { *kind }, items.iter().map(from_script).collect()),
+        Value::Line(line) if *line == format!(":{}", i64::MAX) => Value::Line(format!(":{}", i64::MIN)),
+        reply => reply.clone(),
     }
 }

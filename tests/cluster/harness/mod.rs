@@ -185,14 +185,16 @@ impl Cluster {
 
     fn leader(&self) -> Option<(usize, NodeStatus)> {
         let statuses: Vec<Option<NodeStatus>> = self.nodes.iter().map(Node::status).collect();
-        let term = statuses.iter().flatten().map(|status| status.number("term")).max()?;
-        let agree = |address: &str| {
-            let follows = |status: &&NodeStatus| status.number("term") == term && status.text("leader") == address;
+        let agree = |leader: &NodeStatus, address: &str| {
+            // A node of another cluster has terms of its own.
+            let members = statuses.iter().flatten().filter(|status| status.0["cluster_id"] == leader.0["cluster_id"]);
+            let term = members.map(|status| status.number("term")).max();
+            let follows = |status: &&NodeStatus| Some(status.number("term")) == term && status.text("leader") == address;
             statuses.iter().flatten().filter(follows).count() > self.nodes.len() / 2
         };
         let number = (0..self.nodes.len()).find(|number| {
-            let leads = statuses[*number].as_ref().is_some_and(|status| status.leads() && status.number("commit_index") > 0);
-            leads && agree(self.nodes[*number].advertised())
+            let leader = statuses[*number].as_ref().filter(|status| status.leads() && status.number("commit_index") > 0);
+            leader.is_some_and(|leader| agree(leader, self.nodes[*number].advertised()))
         })?;
         statuses.into_iter().nth(number).flatten().map(|status| (number, status))
     }

@@ -239,22 +239,27 @@ fn arguments(byte: u8) -> Vec<Vec<u8>> {
     numbers.map(|number: u32| number.to_string().into_bytes()).collect()
 }
 
-/// Returns the names and arities in the server's command tables, read from their source so that no command is forgotten.
+/// Returns the names and arities in the server's command tables, read from their source so that no command is forgotten. The server under
+/// test has feature level 1, and so no collections.
 fn table() -> &'static [(&'static str, isize)] {
     static TABLE: OnceLock<Vec<(&str, isize)>> = OnceLock::new();
     TABLE.get_or_init(|| {
-        let commands = include_str!("../../../src/commands/mod.rs");
+        let families = [
+            include_str!("../../../src/commands/mod.rs"),
+            include_str!("../../../src/commands/bits.rs"),
+            include_str!("../../../src/commands/hyperloglog.rs"),
+        ];
         let session = include_str!("../../../src/protocols/resp/session.rs");
-        [rows(commands, " Command::new("), rows(session, " row(")].concat()
+        [families.map(|source| rows(source, " Command::new(")).concat(), rows(session, " row(")].concat()
     })
 }
 
 /// Returns the first two fields of each row of the table in a source file.
 fn rows(source: &'static str, row: &str) -> Vec<(&'static str, isize)> {
-    let (table, _) = source.split_once("static TABLE").and_then(|(_, rest)| rest.split_once("\n];")).expect("a table of commands");
+    let (table, _) = source.split_once("static TABLE:").and_then(|(_, rest)| rest.split_once("\n];")).expect("a table of commands");
     let fields = table.split(row).skip(1).map(|row| row.split(['"', ',']).collect::<Vec<_>>());
     let rows: Vec<_> = fields.map(|fields| (fields[1], fields[3].trim().parse().expect("an arity"))).collect();
-    assert!(rows.len() > 20, "only {rows:?} were found");
+    assert!(rows.len() >= 3, "only {rows:?} were found");
     rows
 }
 

@@ -241,7 +241,7 @@ fn a_record_from_a_newer_binary_is_no_fault_of_the_peer() {
     // An unknown kind, flag, extension length, and operation.
     for (at, value) in [(4, 9), (5, 1), (6, 8), (4, 2)] {
         let mut record = Vec::new();
-        encode(&mut record, Kind::NoOp, if value == 2 { &[9] } else { &[] });
+        encode(&mut record, Kind::NoOp, if value == 2 { &[99] } else { &[] });
         record[at] = value;
         seal(&mut record, EntryId { term: 1, index: 1 });
         let (envelope, _) = append(1, EntryId::default(), &[1]);
