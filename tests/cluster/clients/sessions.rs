@@ -47,7 +47,9 @@ fn each_kind_of_write_is_applied_once_even_across_a_failover() {
     cluster.nodes[leader].kill();
     cluster.wait_new_leader(&[(leader + 1) % 3, (leader + 2) % 3], &status);
     let mut client = RawClient::connect(&cluster.nodes[cluster.wait_leader().0]);
-    assert_eq!(client.call_with(last, UPDATE, b"n", &[INCREMENT]).numbers(REPEATED), [header.sequence]);
+    // The write renews the session's TTL, for which a new leader is not ready at once.
+    let attempt = || Some(client.call_with(last, UPDATE, b"n", &[INCREMENT])).filter(|response| response.0 != Status::Busy as u8);
+    assert_eq!(wait_for("the new leader takes the write", TIMEOUT, attempt).numbers(REPEATED), [header.sequence]);
     assert_eq!(client.call_with(last, SESSION, b"", &[&[SESSION_QUERY]]).numbers(OK), [header.sequence, last.request_id, 2]);
     assert_eq!(client.call_with(header, Command::Get as u8, b"n", &[]).text(), "2");
 }

@@ -20,7 +20,8 @@ impl World {
         self.wants_upgrade = true;
         self.schedule(self.now + RETRY_INTERVAL, SimEvent::Upgrade);
         let Some(leader) = self.leader() else { return };
-        let Some(process) = &self.members[leader].process else { return };
+        // An old release does not know the command.
+        let Some(process) = self.members[leader].process.as_ref().filter(|process| process.supports_level_2) else { return };
         process.read_queue.request_upgrade(bounded(1).0);
         process.inbox.push(Event::Reads(process.read_queue.clone()));
         self.wake_soon(leader);
