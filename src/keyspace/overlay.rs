@@ -24,7 +24,7 @@ use crate::storage::index::store::Store;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// A page of names has room for this many that the batch has removed, so that a small limit does not make skipping them slow.
+/// A page of names is longer by this many, for those that the batch has removed, so that a small limit does not make skipping them slow.
 const SKIPPED_NAMES_PER_PAGE: usize = 1_024;
 
 /// The applied state, as one batch reads it.

@@ -10,7 +10,7 @@ use crate::service::fault::Fault;
 use crate::service::reply::Reply;
 use std::ops::{Range, RangeInclusive};
 
-/// An error reply has no room for more of a name.
+/// An error reply quotes at most this many bytes of a name, since it is truncated there anyway.
 const QUOTED_BYTES_MAX: usize = 1 << 10;
 
 /// Returns the name of a key or a group, for an error.
