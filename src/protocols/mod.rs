@@ -1,4 +1,5 @@
-//! The protocols of the client port, each in a folder. Only `frontend/protocols.rs` names them.
+//! The protocols of the clients, each in a folder. Only `frontend/protocols.rs` names them.
 
+pub(crate) mod etcd;
 pub(crate) mod native;
 pub(crate) mod resp;
