@@ -92,6 +92,15 @@ pub(crate) const WATCHES_MAX: usize = 100_000;
 /// Keys for which one blocking command waits. Each change of one of them makes it look at all, on its client's thread.
 pub(crate) const AWAITED_KEYS_MAX: usize = 4_000;
 
+// Messages of the etcd API.
+
+/// Messages inside each other, which are decoded recursively. A transaction in a transaction takes two levels.
+pub(crate) const ETCD_NESTING_MAX: usize = 16;
+/// Items in all lists of a request, and values in its JSON. Either takes a hundred times its length in memory. The largest valid
+/// transaction has 384 items and about 5,000 values.
+pub(crate) const ETCD_LIST_ITEMS_MAX: usize = 4 << 10;
+pub(crate) const ETCD_JSON_VALUES_MAX: usize = 16 << 10;
+
 // Scripts.
 
 /// Compilation cannot be interrupted, and its time can be quadratic in the length of the script.

@@ -6,4 +6,5 @@
 #![allow(dead_code)]
 
 mod call;
+mod messages;
 mod status;

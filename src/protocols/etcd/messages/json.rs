@@ -1,0 +1,186 @@
+//! Translates between protobuf and the JSON of etcd's gateway. Bytes are base64, 64-bit numbers are strings, and enumerations are names.
+//! Replies omit defaults. Requests may also use plain numbers, `null` and names in camel case, and their unknown fields are ignored.
+
+use super::schema::{Described, Field, Kind};
+use super::types::*;
+use super::wire::{Encoded, take_field, too_deep};
+use crate::protocols::etcd::call::Method;
+use crate::protocols::etcd::status::{Code, Status};
+use crate::service::limits::{ETCD_JSON_VALUES_MAX, ETCD_NESTING_MAX};
+use base64::Engine;
+use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD, URL_SAFE_NO_PAD};
+use prost::encoding::{WireType, encode_key, encode_varint};
+use serde_json::Value;
+
+/// The fields of a method's request, and of its reply.
+fn fields_of(method: Method) -> (&'static [Field], &'static [Field]) {
+    match method {
+        Method::Range => (RangeRequest::fields(), RangeResponse::fields()),
+        Method::Put => (PutRequest::fields(), PutResponse::fields()),
+        Method::DeleteRange => (DeleteRangeRequest::fields(), DeleteRangeResponse::fields()),
+        Method::Txn => (TxnRequest::fields(), TxnResponse::fields()),
+        Method::Compact => (CompactionRequest::fields(), CompactionResponse::fields()),
+        Method::Watch => (WatchRequest::fields(), WatchResponse::fields()),
+        Method::LeaseGrant => (LeaseGrantRequest::fields(), LeaseGrantResponse::fields()),
+        Method::LeaseRevoke => (LeaseRevokeRequest::fields(), LeaseRevokeResponse::fields()),
+        Method::LeaseKeepAlive => (LeaseKeepAliveRequest::fields(), LeaseKeepAliveResponse::fields()),
+        Method::LeaseTimeToLive => (LeaseTimeToLiveRequest::fields(), LeaseTimeToLiveResponse::fields()),
+        Method::LeaseLeases => (LeaseLeasesRequest::fields(), LeaseLeasesResponse::fields()),
+        Method::MemberList => (MemberListRequest::fields(), MemberListResponse::fields()),
+        Method::Status => (StatusRequest::fields(), StatusResponse::fields()),
+        Method::Alarm => (AlarmRequest::fields(), AlarmResponse::fields()),
+        Method::Authenticate => (AuthenticateRequest::fields(), AuthenticateResponse::fields()),
+    }
+}
+
+/// Translates one request to protobuf. As in etcd, an empty text is an empty request, and text after the request is ignored.
+pub(crate) fn request_from_json(method: Method, text: &[u8]) -> Result<Vec<u8>, Status> {
+    if count_values(text) > ETCD_JSON_VALUES_MAX {
+        return Err(Status::TOO_LARGE);
+    }
+    match serde_json::Deserializer::from_slice(text).into_iter::<Value>().next() {
+        None | Some(Ok(Value::Null)) => Ok(Vec::new()),
+        Some(Ok(value)) if value.is_object() => encode_message(fields_of(method).0, &value, 1),
+        Some(Ok(_)) => Err(Status::constant(Code::InvalidArgument, "the request must be a JSON object")),
+        Some(Err(error)) => Err(Status::new(Code::InvalidArgument, format!("the request is not valid JSON: {error}"))),
+    }
+}
+
+/// An upper bound for the values that parsing allocates: each follows a bracket or a comma.
+fn count_values(text: &[u8]) -> usize {
+    let (mut count, mut is_in_string, mut bytes) = (0, false, text.iter());
+    while let Some(byte) = bytes.next() {
+        match byte {
+            b'"' => is_in_string = !is_in_string,
+            b'\\' if is_in_string => _ = bytes.next(),
+            b'[' | b'{' | b',' if !is_in_string => count += 1,
+            _ => {}
+        }
+    }
+    count
+}
+
+fn encode_message(fields: &[Field], object: &Value, depth: usize) -> Result<Vec<u8>, Status> {
+    if depth > ETCD_NESTING_MAX {
+        return Err(too_deep());
+    }
+    let mut out = Vec::new();
+    for (name, value) in object.as_object().into_iter().flatten().filter(|(_, value)| !value.is_null()) {
+        let Some(field) = fields.iter().find(|field| field.name == name || is_camel_case_of(field.name, name)) else { continue };
+        let values = match value {
+            Value::Array(values) if field.is_repeated => values.as_slice(),
+            _ if field.is_repeated => return Err(mismatch(field, "a list")),
+            _ => std::slice::from_ref(value),
+        };
+        values.iter().try_for_each(|value| encode_value(field, value, depth, &mut out))?;
+    }
+    Ok(out)
+}
+
+fn is_camel_case_of(name: &str, candidate: &str) -> bool {
+    let capitalized = |(position, byte): (usize, u8)| if name[..position].ends_with('_') { byte.to_ascii_uppercase() } else { byte };
+    name.bytes().enumerate().filter(|(_, byte)| *byte != b'_').map(capitalized).eq(candidate.bytes())
+}
+
+/// Also encodes a default, since that selects an alternative of a `oneof`.
+fn encode_value(field: &Field, value: &Value, depth: usize, out: &mut Vec<u8>) -> Result<(), Status> {
+    let owned;
+    let (encoded, expected) = match field.kind {
+        Kind::Bool => (value.as_bool().map(|flag| Encoded::Varint(flag.into())), "true or false"),
+        Kind::Int64 => (integer::<i64>(value).map(|number| Encoded::Varint(number.cast_unsigned())), "a signed integer of 64 bits"),
+        Kind::Uint64 => (integer::<u64>(value).map(Encoded::Varint), "an unsigned integer of 64 bits"),
+        Kind::String => (value.as_str().map(|text| Encoded::Delimited(text.as_bytes())), "a string"),
+        Kind::Bytes => {
+            let decode = |text: &str| STANDARD_NO_PAD.decode(text).or_else(|_| URL_SAFE_NO_PAD.decode(text)).ok();
+            // The `base64` program breaks its output into lines.
+            owned = value.as_str().and_then(|text| decode(text.replace(['\r', '\n'], "").trim_end_matches('=')));
+            (owned.as_deref().map(Encoded::Delimited), "a string in base64")
+        }
+        Kind::Enum(names) => {
+            let number = match value {
+                Value::String(name) => names.iter().position(|known| known == name).map(|number| number as u64),
+                _ => integer::<i32>(value).map(|number| i64::from(number).cast_unsigned()),
+            };
+            let number = number.ok_or_else(|| mismatch(field, &format!("a number or one of {}", names.join(", "))))?;
+            (Some(Encoded::Varint(number)), "")
+        }
+        Kind::Message(fields) => {
+            owned = value.is_object().then(|| encode_message(fields(), value, depth + 1)).transpose()?;
+            (owned.as_deref().map(Encoded::Delimited), "an object")
+        }
+    };
+    match encoded {
+        Some(Encoded::Varint(number)) => {
+            encode_key(field.tag, WireType::Varint, out);
+            encode_varint(number, out);
+        }
+        Some(Encoded::Delimited(bytes)) => {
+            encode_key(field.tag, WireType::LengthDelimited, out);
+            encode_varint(bytes.len() as u64, out);
+            out.extend_from_slice(bytes);
+        }
+        Some(Encoded::Fixed) | None => return Err(mismatch(field, expected)),
+    }
+    Ok(())
+}
+
+fn integer<T: std::str::FromStr>(value: &Value) -> Option<T> {
+    match value {
+        Value::String(text) => text.parse().ok(),
+        Value::Number(number) => number.to_string().trim_end_matches(".0").parse().ok(),
+        _ => None,
+    }
+}
+
+/// The value is not quoted: it may be a password.
+fn mismatch(field: &Field, expected: &str) -> Status {
+    Status::new(Code::InvalidArgument, format!("invalid value for the field \"{}\": expected {expected}", field.name))
+}
+
+/// Translates a reply that this server has encoded to one line of JSON.
+pub(crate) fn reply_to_json(method: Method, reply: &[u8]) -> Vec<u8> {
+    let mut out = String::with_capacity(reply.len() + reply.len() / 3 + 128);
+    write_message(fields_of(method).1, reply, &mut out);
+    out.into_bytes()
+}
+
+/// Makes one pass for each field, so that the items of a list need not be adjacent.
+fn write_message(fields: &[Field], message: &[u8], out: &mut String) {
+    out.push('{');
+    for field in fields {
+        let mut rest = message;
+        let mut values = std::iter::from_fn(|| take_field(&mut rest)).filter(|(tag, _)| *tag == field.tag).map(|(_, value)| value);
+        let Some(first) = values.next() else { continue };
+        out.extend([if out.ends_with('{') { "\"" } else { ",\"" }, field.name, if field.is_repeated { "\":[" } else { "\":" }]);
+        write_value(field.kind, first, out);
+        if field.is_repeated {
+            for value in values {
+                out.push(',');
+                write_value(field.kind, value, out);
+            }
+            out.push(']');
+        }
+    }
+    out.push('}');
+}
+
+fn write_value(kind: Kind, value: Encoded<'_>, out: &mut String) {
+    let mut digits = itoa::Buffer::new();
+    match (kind, value) {
+        (Kind::Bool, Encoded::Varint(flag)) => out.push_str(if flag == 0 { "false" } else { "true" }),
+        (Kind::Int64, Encoded::Varint(number)) => out.extend(["\"", digits.format(number.cast_signed()), "\""]),
+        (Kind::Uint64, Encoded::Varint(number)) => out.extend(["\"", digits.format(number), "\""]),
+        (Kind::Enum(names), Encoded::Varint(number)) => match names.get(number as usize) {
+            Some(name) => out.extend(["\"", name, "\""]),
+            None => out.push_str(digits.format(number.cast_signed())),
+        },
+        (Kind::Bytes, Encoded::Delimited(bytes)) => {
+            out.push('"');
+            STANDARD.encode_string(bytes, out);
+            out.push('"');
+        }
+        (Kind::String, Encoded::Delimited(text)) => out.push_str(&Value::from(String::from_utf8_lossy(text)).to_string()),
+        (Kind::Message(fields), Encoded::Delimited(message)) => write_message(fields(), message, out),
+        _ => out.push_str("null"),
+    }
+}

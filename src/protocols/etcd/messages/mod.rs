@@ -1,0 +1,20 @@
+//! The messages of the etcd API, under the names that etcd 3.6 gives them in `rpc.proto` and `kv.proto`.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `schema` | the macros that turn one declaration into a prost struct and a table of its fields |
+//! | `types` | the declarations |
+//! | `wire` | walks encoded messages, and decodes requests within limits |
+//! | `json` | translates between protobuf and the gateway's JSON, by the tables |
+
+mod json;
+mod schema;
+mod types;
+mod wire;
+
+pub(crate) use json::{reply_to_json, request_from_json};
+pub(crate) use types::*;
+pub(crate) use wire::decode;
+
+#[cfg(test)]
+mod tests;
