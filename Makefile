@@ -15,7 +15,7 @@ BIN := $(BUILD)/release
 RELEASED := 5d66a8e
 
 .DEFAULT_GOAL := help
-.PHONY: help cargo build test check proof bless sim cluster kill-leader demo chaos faults bench bench-peers bench-redis growth
+.PHONY: help cargo build test check proof bless sim cluster kill-leader demo chaos faults bench bench-compare bench-etcd growth
 .PHONY: failover model bugbank fuzz fulldisk redis-tests redis-differential install uninstall deb clean
 .PHONY: doc package upgrade-test bench-build bench-pairs bench-coordination btrfs-test alerts-test lua-test manual-test
 .PHONY: bench-collections queue-tests
@@ -37,8 +37,7 @@ help:
 	@echo 'make faults       break a cluster of its own in every way for 30 s, then check the history; report in target/faults.html'
 	@echo 'make bench        the standard table on a scratch cluster, beside the limits of this machine: RUNS=$(RUNS), some minutes;'
 	@echo '                  with ARGS one measurement: make bench ARGS="--workload get --connections 16"'
-	@echo 'make bench-peers  the same load on ApexKV, Redis, ZooKeeper and etcd, as far as they are installed'
-	@echo 'make bench-redis  redis-benchmark on ApexKV and on Redis, one after the other'
+	@echo 'make bench-compare  ApexKV against Redis, Redis with two replicas, etcd, and the programs in OLD=DIR if given: seven minutes'
 	@echo 'make bench-pairs  this build against the last release (or the programs in OLD=DIR) and Redis, in pairs: four minutes'
 	@echo 'make bench-coordination  watches and locks against etcd; the cost of idle watches and exactly-once writes: two minutes'
 	@echo 'make bench-collections  speed and memory of lists and sorted sets against Redis, up to ten million elements: ten minutes'
@@ -138,12 +137,6 @@ bench: bench-build
 	python3 -B tests/bench/table.py --bin $(BIN) --scratch-in $(SCRATCH) --runs $(RUNS)
 endif
 
-bench-peers: bench-build
-	@tests/bench/peers.sh $(BIN) $(SCRATCH)
-
-bench-redis: build
-	@python3 -B tests/bench/redis.py --bin $(BIN) --scratch-in $(SCRATCH) --runs $(RUNS) $(ARGS)
-
 bench-pairs: bench-build
 	@old=$(or $(OLD),$$(CARGO='$(CARGO)' tests/upgrade/build-release.sh $(RELEASED) $(BUILD)/releases optimised)) && \
 	$(BIN)/pairs --new $(BIN) --old "$$old" --scratch-in $(SCRATCH) $(ARGS)
@@ -151,10 +144,15 @@ bench-pairs: bench-build
 # The etcd server, and where the source of its Go client is installed.
 ETCD ?= etcd
 ETCD_GOPATH ?= /usr/share/gocode
-$(BUILD)/etcd-load: tests/bench/etcd-load/main.go
+$(BUILD)/etcd-load: $(wildcard tests/bench/etcd-load/*.go)
 	@command -v go >/dev/null && test -d $(ETCD_GOPATH)/src/go.etcd.io/etcd/clientv3 || { echo 'make: this needs etcd, Go and the Go client of' \
 	'etcd 3.4. On Debian 12: apt-get install etcd-server golang-go golang-etcd-server-dev; elsewhere set ETCD and ETCD_GOPATH' >&2; exit 1; }
-	GOPATH=$(ETCD_GOPATH) GO111MODULE=off go build -o $@ $<
+	GOPATH=$(ETCD_GOPATH) GO111MODULE=off go build -o $@ $^
+
+# NEW=DIR measures the programs in that folder, and builds none.
+COMPARISON = --new $(or $(NEW),$(BIN)) --etcd $(ETCD) --etcd-load $(BUILD)/etcd-load --scratch-in $(SCRATCH) --out $(BUILD)
+bench-compare: $(if $(NEW),,build) $(if $(findstring --without etcd,$(ARGS)),,$(BUILD)/etcd-load)
+	@python3 -B tests/bench/compare.py $(COMPARISON) $(if $(OLD),--old $(OLD)) $(ARGS)
 
 bench-coordination: $(BUILD)/etcd-load bench-build
 	@$(BIN)/pairs coordination --new $(BIN) --etcd $(ETCD) --etcd-load $(BUILD)/etcd-load --scratch-in $(SCRATCH) $(ARGS)

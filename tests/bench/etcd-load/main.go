@@ -1,5 +1,6 @@
-// The etcd side of `make bench-coordination`. Each run takes one measurement through etcd's own Go client, by the method of
-// pairs/coordination/apexkv.rs, and prints its numbers. pairs/coordination/etcd.rs starts it.
+// A load generator for etcd's API. Each run takes one measurement through etcd's own Go client, and prints its numbers.
+//
+// This file has the etcd side of `make bench-coordination`, by the method of pairs/coordination/apexkv.rs.
 //
 // Many watches use the gRPC stream directly. That is faster than clientv3.Watch, which has a goroutine for each watch.
 package main
@@ -23,13 +24,16 @@ import (
 
 var (
 	endpoints   = flag.String("endpoints", "", "client addresses of the nodes, separated by commas")
-	pids        = flag.String("pids", "", "their process ids")
+	pids        = flag.String("pids", "", "memory: their process ids")
 	duration    = flag.Duration("time", time.Second, "how long to measure")
 	pause       = flag.Duration("pause", 0, "latency: pause before each write")
 	valueBytes  = flag.Int("value-bytes", 0, "size of the values")
-	connections = flag.Int("connections", 1, "fan-out, memory, lock: number of connections")
+	connections = flag.Int("connections", 1, "fan-out, memory, lock, put, range: number of connections")
 	watches     = flag.Int("watches", 1, "fan-out, memory: watches on each connection")
 	window      = flag.Int("window", 1, "fan-out: maximum number of writes that some watcher has not received")
+	clients     = flag.Int("clients", 1, "put, range: clients, which share the connections")
+	keys        = flag.Int("keys", 1, "fill, put, range, list: number of keys")
+	pageKeys    = flag.Int64("page-keys", 500, "list: keys in a page")
 )
 
 // Every measurement must end within this time after its duration.
@@ -228,8 +232,8 @@ func main() {
 	flag.Parse()
 	time.AfterFunc(*duration+timeout, func() { log.Fatal("the measurement has timed out") })
 	nodes, processes := strings.Split(*endpoints, ","), strings.Split(*pids, ",")
-	if len(nodes) < 2 || len(processes) != len(nodes) {
-		log.Fatal("give the -endpoints and -pids of at least two nodes")
+	if len(nodes) < 2 || flag.Arg(0) == "memory" && len(processes) != len(nodes) {
+		log.Fatal("give the -endpoints of at least two nodes, and for memory their -pids")
 	}
 	leader, follower := findRoles(nodes)
 	switch flag.Arg(0) {
@@ -241,7 +245,15 @@ func main() {
 		lock(nodes[leader])
 	case "memory":
 		memory(nodes[leader], processes[leader])
+	case "fill":
+		fill(nodes[leader])
+	case "put":
+		rate(nodes[leader], put)
+	case "range":
+		rate(nodes[leader], get)
+	case "list":
+		list(nodes[leader])
 	default:
-		log.Fatal("name one of latency, fan-out, lock and memory")
+		log.Fatal("name one of latency, fan-out, lock, memory, fill, put, range and list")
 	}
 }

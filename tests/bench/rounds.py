@@ -1,0 +1,132 @@
+"""Measures stores in interleaved rounds, and turns the samples into tables.
+
+The speed of a shared machine drifts, so a ratio is taken within each round, and the median of those ratios is reported.
+"""
+
+import argparse
+import statistics
+import sys
+import time
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from measuring import progress
+from processes import Failure
+from stores import Store
+
+# The figures of one run, by name.
+Sample = dict[str, float]
+# For each store, a sample from each round.
+Samples = dict[str, list[Sample]]
+ATTEMPTS = 3
+
+
+def positive(text: str) -> float:
+    if not 0 < float(text) < 1e6:
+        raise argparse.ArgumentTypeError("give a number above 0")
+    return float(text)
+
+
+def count(text: str) -> int:
+    return int(positive(str(int(text))))
+
+
+def add_options(parser: argparse.ArgumentParser, rounds: int, seconds: float) -> None:
+    """The options that all comparisons have."""
+    parser.add_argument("--new", type=Path, required=True, metavar="DIR", help="folder of the apexkv and apexkv-client to measure")
+    parser.add_argument("--scratch-in", type=Path, default=Path("target"), metavar="DIR", help="for the servers' data, on a real disk")
+    parser.add_argument("--etcd", default="etcd", metavar="PROGRAM", help="the etcd server")
+    parser.add_argument("--etcd-load", default="target/etcd-load", metavar="PROGRAM", help="the load generator for etcd's API")
+    parser.add_argument("--only", action="append", metavar="TEXT", help="only the rows whose name contains this text; may be repeated")
+    parser.add_argument("--rounds", type=count, default=rounds, help="runs of each store in each row (default: %(default)s)")
+    parser.add_argument("--seconds", type=positive, default=seconds, help="duration of a run (default: %(default)s)")
+
+
+def select(names: Iterable[str], only: Sequence[str] | None) -> list[str]:
+    names = list(names)
+    for text in only or ():
+        if not any(text in name for name in names):
+            raise Failure(f"--only '{text}' matches no row. The rows are:\n  " + "\n  ".join(names))
+    return [name for name in names if not only or any(text in name for text in only)]
+
+
+def order(names: Sequence[str], number: int) -> list[str]:
+    """The order of a round. It rotates, and changes direction after each full turn, so that no store always follows the same one."""
+    turn, first = divmod(number, len(names))
+    rotated = [*names[first:], *names[:first]]
+    return rotated[::-1] if turn % 2 and len(names) > 2 else rotated
+
+
+def interleave(row: str, stores: Mapping[str, Store], rounds: int, measure: Callable[[Store], Sample]) -> Samples:
+    """Measures each store once in each round. A run that fails is reported and repeated."""
+    samples: Samples = {name: [] for name in stores}
+    started = time.monotonic()
+    for number in range(rounds):
+        progress(f"{row}: round {number + 1} of {rounds}")
+        for name in order(list(stores), number):
+            for attempt in range(1, ATTEMPTS + 1):
+                try:
+                    samples[name].append(measure(stores[name]))
+                    break
+                except Failure as failure:
+                    if attempt == ATTEMPTS:
+                        raise
+                    print(f"{row}, {name}: a run failed and is repeated: {failure}", file=sys.stderr)
+                finally:
+                    stores[name].settle()
+    progress("")
+    print(f"{row}: measured in {time.monotonic() - started:.0f} s", file=sys.stderr)
+    return samples
+
+
+@dataclass(frozen=True)
+class Spread:
+    lowest: float
+    median: float
+    highest: float
+
+    @staticmethod
+    def of(values: Sequence[float]) -> "Spread":
+        return Spread(min(values), statistics.median(values), max(values))
+
+    def __str__(self) -> str:
+        return f"{self.median:.2f} ({self.lowest:.2f} to {self.highest:.2f})"
+
+
+def spread(samples: Samples, store: str, figure: str) -> Spread:
+    return Spread.of([sample[figure] for sample in samples[store]])
+
+
+def median(samples: Samples, store: str, figure: str) -> str:
+    """With about three significant digits; empty if the store or the figure was not measured."""
+    if store not in samples or figure not in samples[store][0]:
+        return ""
+    value = spread(samples, store, figure).median
+    return f"{float(f'{value:.3g}'):,.{0 if value >= 100 or value == 0 else 1 if value >= 10 else 2}f}"
+
+
+def ratio(samples: Samples, store: str, base: str, figure: str) -> str:
+    """The median and range of the rounds' ratios; empty if there is none."""
+    pairs = zip(samples.get(store, []), samples.get(base, []), strict=False)
+    ratios = [ours[figure] / theirs[figure] for ours, theirs in pairs if theirs[figure]]
+    return str(Spread.of(ratios)) if ratios else ""
+
+
+def table(heads: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
+    """A table in Markdown that is also aligned as text. Empty columns are left out."""
+    columns = [column for column in zip(heads, *rows, strict=True) if any(column[1:])]
+    if not columns:
+        return ""
+    widths = [max(3, *map(len, column)) for column in columns]
+    cells = [[cell.ljust(widths[0]) for cell in columns[0]]]
+    cells += [[cell.rjust(width) for cell in column] for column, width in zip(columns[1:], widths[1:], strict=True)]
+    lines = ["| " + " | ".join(line) + " |" for line in zip(*cells, strict=True)]
+    rule = "|" + "-" * (widths[0] + 2) + "|" + "".join("-" * (width + 1) + ":|" for width in widths[1:])
+    return "\n".join([lines[0], rule, *lines[1:], "", ""])
+
+
+def details(results: Mapping[str, Samples], figures: Mapping[str, str]) -> str:
+    """The medians of more figures, for each store of each row. `figures` has their headings."""
+    rows = [[f"{row}: {store}", *(median(found, store, name) for name in figures)] for row, found in results.items() for store in found]
+    return table(["", *figures.values()], [row for row in rows if any(row[1:])])

@@ -1,0 +1,160 @@
+"""The stores under test, on loopback and with default settings, except that Redis syncs every write."""
+
+import json
+import socket
+import time
+import urllib.request
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+
+from measuring import Object
+from processes import HOST, TIMEOUT_SECONDS, Failure, Process, Scratch, output
+
+# A store is at rest once it has written nothing for the first time. One that never rests is waited for no longer than the second.
+REST_SECONDS, REST_TIMEOUT_SECONDS = 0.06, 5.0
+
+
+def call(port: int, commands: Sequence[Sequence[str]]) -> str:
+    """Sends a pipeline of Redis commands whose replies are strings or numbers, and returns the last reply."""
+    request = "".join(f"*{len(args)}\r\n" + "".join(f"${len(arg)}\r\n{arg}\r\n" for arg in args) for args in commands)
+    with socket.create_connection((HOST, port), TIMEOUT_SECONDS) as connection, connection.makefile("rb") as replies:
+        connection.sendall(request.encode())
+        for args in commands:
+            line = replies.readline().decode()
+            if not line or line.startswith("-"):
+                raise Failure(f"{args[0]} failed: {line.strip() or 'the connection was closed'}")
+            reply = replies.read(int(line[1:]) + 2).decode() if line.startswith("$") else line[1:]
+    return reply
+
+
+def info(port: int) -> dict[str, str]:
+    return dict(line.split(":", 1) for line in call(port, [["INFO"]]).splitlines() if ":" in line)
+
+
+class Store:
+    """Some nodes. `ports` are their ports for Redis clients, `etcd_ports` those for etcd clients."""
+
+    def __init__(self, scratch: Scratch) -> None:
+        self.scratch = scratch
+        self.nodes: list[Process] = []
+        self.ports: list[int] = []
+        self.etcd_ports: list[int] = []
+
+    def leads(self, node: int) -> bool:
+        return info(self.ports[node])["role"] == "master"
+
+    def leader(self) -> int:
+        running = [node for node, process in enumerate(self.nodes) if not process.killed]
+        return self.scratch.wait_for("a leader", lambda: [node for node in running if self.leads(node)])[0]
+
+    def wait_ready(self) -> None:
+        """Waits until all nodes take part."""
+        raise NotImplementedError
+
+    def etcd_endpoints(self) -> str:
+        return ",".join(f"{HOST}:{port}" for port in self.etcd_ports)
+
+    def cpu_seconds(self) -> float:
+        return sum(node.cpu_seconds() for node in self.nodes)
+
+    def written_bytes(self) -> int:
+        return sum(node.figure("io", "write_bytes") for node in self.nodes)
+
+    def has_background_work(self) -> bool:
+        """Whether work goes on that `written_bytes` does not show."""
+        return False
+
+    def settle(self) -> None:
+        """Waits for the work that a load has left behind, which would slow the next store down."""
+        deadline = time.monotonic() + REST_TIMEOUT_SECONDS
+        while time.monotonic() < deadline:
+            before = self.written_bytes()
+            time.sleep(REST_SECONDS)
+            if self.written_bytes() == before and not self.has_background_work():
+                return
+
+
+class ApexKV(Store):
+    def __init__(
+        self, scratch: Scratch, programs: Path, nodes: int = 3, etcd_api: bool = False, environment: Mapping[str, str] | None = None
+    ) -> None:
+        super().__init__(scratch)
+        peers = [f"{HOST}:{scratch.port()}" for _ in range(nodes)]
+        for peer in peers:
+            self.ports.append(scratch.port())
+            client = f"{HOST}:{self.ports[-1]}"
+            flags = ["--id", peer, "--peers", ",".join(peers), "--listen-client", client, "--advertise-client", client]
+            flags += ["--listen-admin", f"{HOST}:{scratch.port()}", "--data-dir", str(scratch.new_folder("apexkv"))]
+            if etcd_api:
+                self.etcd_ports.append(scratch.port())
+                flags += ["--listen-etcd", f"{HOST}:{self.etcd_ports[-1]}"]
+            self.nodes.append(scratch.start([programs / "apexkv", *flags], environment))
+        self.client_flags = ["-o", "json", "--endpoints", ",".join(f"{HOST}:{port}" for port in self.ports)]
+        self.client = [str(programs / "apexkv-client"), *self.client_flags]
+
+    def statuses(self) -> list[Object]:
+        return [reply["node"] for reply in map(json.loads, output([*self.client, "status"]).splitlines()) if reply["ok"]]
+
+    def wait_ready(self) -> None:
+        def is_ready() -> bool:
+            call(self.ports[self.leader()], [["SET", "ready", ""]])
+            applied = [status["applied_index"] for status in self.statuses()]
+            return len(applied) == len(self.nodes) and all(applied)
+
+        self.scratch.wait_for("all nodes of ApexKV", is_ready)
+
+    def enable_read_leases(self) -> None:
+        output([*self.client, "read-leases", "on"])
+        if len(self.nodes) > 1:
+            self.scratch.wait_for("a read lease", lambda: any(status["read_leases"]["held"] for status in self.statuses()))
+
+
+class Redis(Store):
+    """A primary, which is the first node, and its replicas. Each syncs its append-only file after every batch of writes."""
+
+    def __init__(self, scratch: Scratch, replicas: int, environment: Mapping[str, str] | None = None) -> None:
+        super().__init__(scratch)
+        self.ports = [scratch.port() for _ in range(1 + replicas)]
+        for port in self.ports:
+            flags = ["--bind", HOST, "--port", port, "--dir", scratch.new_folder("redis"), "--save", ""]
+            flags += ["--appendonly", "yes", "--appendfsync", "always", "--repl-diskless-sync-delay", 0]
+            flags += ["--replicaof", HOST, self.ports[0]] if self.nodes else []
+            self.nodes.append(scratch.start(["redis-server", *flags], environment))
+            scratch.wait_for("Redis", lambda: info(self.ports[len(self.nodes) - 1]))
+
+    def wait_ready(self) -> None:
+        replicas = len(self.nodes) - 1
+        commands = [["SET", "ready", ""], ["WAIT", str(replicas), "100"]]
+        self.scratch.wait_for("the replicas of Redis", lambda: int(call(self.ports[0], commands)) == replicas)
+
+    def has_background_work(self) -> bool:
+        return any(info(port)["aof_rewrite_in_progress"] == "1" for port in self.ports)
+
+
+class Etcd(Store):
+    def __init__(self, scratch: Scratch, server: str) -> None:
+        super().__init__(scratch)
+        peers = {name: f"http://{HOST}:{scratch.port()}" for name in "abc"}
+        members = ",".join(f"{name}={peer}" for name, peer in peers.items())
+        for name, peer in peers.items():
+            self.etcd_ports.append(scratch.port())
+            client = f"http://{HOST}:{self.etcd_ports[-1]}"
+            flags = ["--name", name, "--data-dir", scratch.new_folder("etcd"), "--initial-cluster", members]
+            flags += ["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer]
+            self.nodes.append(scratch.start([server, *flags, "--listen-client-urls", client, "--advertise-client-urls", client]))
+
+    def get(self, node: int, path: str) -> str:
+        without_proxy = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        with without_proxy.open(f"http://{HOST}:{self.etcd_ports[node]}{path}", timeout=10) as reply:
+            return str(reply.read().decode())
+
+    def leads(self, node: int) -> bool:
+        return "\netcd_server_is_leader 1\n" in self.get(node, "/metrics")
+
+    def wait_ready(self) -> None:
+        self.scratch.wait_for("all nodes of etcd", lambda: all('"true"' in self.get(node, "/health") for node in range(len(self.nodes))))
+
+
+def version(server: object) -> str:
+    """The version number that a server prints for --version."""
+    return next(arg for arg in output([server, "--version"]).replace("=", " ").split() if arg[0].isdigit())
