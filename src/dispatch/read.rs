@@ -4,11 +4,13 @@
 //! a write that arrived together with the read. The lookup may happen before or after the confirmation. A few small reads are looked up
 //! first, so that the client's thread need not wait. All others wait for the confirmation, so that no large reply is held in memory.
 //!
+//! A read lease gives the same proof at once, so the client's thread answers all such reads itself.
+//!
 //! A read of collections takes several lookups. If a collection changes between them twice, or the read is large, it runs in the executor.
 
 use crate::dispatch::emit::Emitter;
 use crate::dispatch::node::{Attached, NodeContext};
-use crate::dispatch::pipeline::{Interrupt, Pipeline, Requester, Ticket, WritePath};
+use crate::dispatch::pipeline::{Interrupt, Pipeline, Requester, Scope, Ticket, WritePath};
 use crate::dispatch::request::Request;
 use crate::keyspace::command::flags::{LOGIN, PUBLISH, READ, STALE, WRITE};
 use crate::keyspace::command::{Call, KeySpec};
@@ -20,6 +22,7 @@ use crate::replica::event::{ClientBatch, Slot as SlotId};
 use crate::replica::outcome::Outcome;
 use crate::replica::reads::EarlyRead;
 use crate::runtime::slow::KeyPrefix;
+use crate::service::clock::machine_time;
 use crate::service::fault::{Fault, FaultKind};
 use crate::service::limits::REPLY_BYTES_MAX;
 use crate::service::reply::Reply;
@@ -112,6 +115,12 @@ pub(super) fn run(
         let slot = pipeline.replies.reserve_slot();
         return emit(pipeline, slot, reader, pending, [(first, reply)].into_iter());
     }
+    // PUBLISH must be admitted, so that a drain waits for its messages.
+    if let Some(term) = leased_term(pipeline.scope, attached).filter(|_| !first.has(PUBLISH)) {
+        let count = answer_confirmed(pipeline, ReadContext { term, ..reader }, pending, reads)?;
+        attached.raft.read_index.lease.reads.add(count as u64);
+        return Ok(count);
+    }
     let arrival = pipeline.arrival;
     let has_committed = arrival < pipeline.replies.next_slot() && pipeline.replies.with(|slots| slots.has_applied_since(arrival));
     if has_committed && !first.has(PUBLISH) {
@@ -130,7 +139,7 @@ pub(super) fn run(
     let (_kept, reader) = (Release(&node.outlet.memory.in_flight, kept), ReadContext { term: ticket.term, ..reader });
     let slot = pipeline.replies.next_slot();
     if let Some(early) = look_up_early(reader, reads) {
-        pipeline.push([ReplySlot::Reads(pending, early)]);
+        pipeline.push([ReplySlot::Reads(pending, Box::new(early))]);
         confirm(pipeline, attached, slot, &ticket);
         return Ok(reads.len());
     }
@@ -145,6 +154,31 @@ pub(super) fn run(
             fill(pipeline, slot, reader, reads.iter().map(|read| (read, error.clone())), record)
         }
     }
+}
+
+/// Returns the term in which this node holds a read lease now, if requests with this scope may run in it.
+fn leased_term(scope: Scope, attached: &Attached) -> Option<u64> {
+    let queue = &attached.raft.read_index;
+    let term = if let Scope::Forwarded(term @ 1..) = scope { term } else { queue.serving() };
+    (term == queue.serving() && queue.has_lease(term, machine_time)).then_some(term)
+}
+
+/// Answers reads that are already confirmed. Small replies take one step in the reply queue, like a PING.
+fn answer_confirmed(
+    pipeline: &mut Pipeline,
+    reader: ReadContext<'_>,
+    pending: PendingRequest,
+    reads: &[Request<'_>],
+) -> Result<usize, Interrupt> {
+    let Some(small) = look_up_early(reader, reads) else {
+        let slot = pipeline.replies.reserve_slot();
+        return emit(pipeline, slot, reader, pending, evaluate_all(reader, reads));
+    };
+    let now = Instant::now();
+    pending.record_reads(now, reads.len(), None, &reader.node.outlet.metrics);
+    pipeline.push([ReplySlot::Ready(Box::new(small.replies))]);
+    pipeline.note_progress(now);
+    Ok(reads.len())
 }
 
 /// Runs reads up to the first that needs the executor.
@@ -164,13 +198,13 @@ impl Drop for Release<'_> {
 }
 
 /// Runs a few small reads of named keys before their confirmation. Returns `None` if the reads must be confirmed first.
-fn look_up_early(reader: ReadContext<'_>, reads: &[Request<'_>]) -> Option<Box<Unconfirmed>> {
+fn look_up_early(reader: ReadContext<'_>, reads: &[Request<'_>]) -> Option<Unconfirmed> {
     let names_keys = |read: &Request<'_>| read.call().is_some_and(|call| !matches!(call.command.keys, KeySpec::None));
     // Without a term, this node's state may lack writes that were acknowledged.
     if reader.term == 0 || reads.len() > EARLY_READS_MAX || !reads.iter().all(names_keys) {
         return None;
     }
-    let mut early = Box::<Unconfirmed>::default();
+    let mut early = Unconfirmed::default();
     for read in reads {
         let reply = reader.evaluate(read, None)?;
         let bytes = reply.stored_bytes();

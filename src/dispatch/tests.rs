@@ -1,7 +1,7 @@
 //! What the dispatcher hands to the Raft thread and the executor, neither of which answers here.
 
 use crate::dispatch::node::{Attached, NodeContext};
-use crate::dispatch::pipeline::{Pipeline, Scope};
+use crate::dispatch::pipeline::{Interrupt, Pipeline, Scope};
 use crate::dispatch::request::{Action, Request};
 use crate::dispatch::route::dispatch;
 use crate::executor::inbox::{Message, RaftInbox, ReplyTo};
@@ -10,7 +10,9 @@ use crate::keyspace::command::flags::{BLIND, POINT};
 use crate::keyspace::command::{Call, Command, KeySpec};
 use crate::raft::EntryId;
 use crate::replica::event::Event;
+use crate::replica::read_lease::shared::ENDLESS;
 use crate::runtime::mailbox::{Receiver, unbounded};
+use crate::service::clock::machine_time;
 use crate::service::flusher::Flusher;
 use crate::service::memory::ClientMemory;
 use crate::service::reply::Reply;
@@ -97,4 +99,38 @@ fn a_long_pipeline_of_writes_that_read_reaches_the_executor_in_few_messages() {
         rest = &rest[dispatch(&mut pipeline, rest, &Caller::default().principal()).expect("it leads")..];
     }
     assert_eq!(executor.try_iter().count(), 3);
+}
+
+/// Dispatches a GET. Returns whether it was answered without the Raft thread.
+fn is_answered_at_once(pipeline: &mut Pipeline, raft: &Receiver<Event<ReplyTo>>) -> bool {
+    assert_eq!(dispatch(pipeline, &[request(&GET, "key", 5_000)], &Caller::default().principal()), Ok(1));
+    let is_answered = pipeline.replies.with(|slots| slots.is_answered());
+    assert_eq!(is_answered, raft.is_empty());
+    is_answered
+}
+
+fn set_lease_end(pipeline: &Pipeline, end: u64) {
+    pipeline.node.attached.get().expect("it is attached").raft.read_index.lease.set_end(end);
+}
+
+#[test]
+fn a_read_lease_answers_reads_until_the_clock_reaches_its_end() {
+    let (mut pipeline, raft, _executor) = leader();
+    for end in [ENDLESS, machine_time() + 3_600_000] {
+        set_lease_end(&pipeline, end);
+        assert!(is_answered_at_once(&mut pipeline, &raft));
+    }
+    // As after a pause of the process: the Raft thread has not withdrawn the lease yet.
+    set_lease_end(&pipeline, machine_time());
+    assert!(!is_answered_at_once(&mut pipeline, &raft));
+}
+
+#[test]
+fn a_read_lease_answers_no_read_that_was_forwarded_in_another_term() {
+    let (mut pipeline, raft, _executor) = leader();
+    set_lease_end(&pipeline, ENDLESS);
+    pipeline.scope = Scope::Forwarded(1);
+    assert!(is_answered_at_once(&mut pipeline, &raft));
+    pipeline.scope = Scope::Forwarded(2);
+    assert_eq!(dispatch(&mut pipeline, &[request(&GET, "key", 5_000)], &Caller::default().principal()), Err(Interrupt::NotLeading));
 }

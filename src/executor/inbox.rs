@@ -9,6 +9,7 @@ use crate::replica::outcome::{self, Outcome};
 use crate::replica::permissions::Permissions;
 use crate::replica::reads::{EarlyRead, ReadIndexQueue};
 use crate::runtime::mailbox::Sender;
+use crate::service::clock::machine_time;
 use crate::service::fault::Fault;
 use crate::service::reply::Reply;
 use crate::service::reply_queue::ReplyQueue;
@@ -165,8 +166,12 @@ impl RaftInbox {
         }
     }
 
-    /// Requests a ReadIndex confirmation.
+    /// Requests a ReadIndex confirmation. Under a read lease, the read is answered before this returns.
     pub(crate) fn confirm(&self, read: EarlyRead<ReplyTo>) {
+        if self.read_index.has_lease(read.term, machine_time) {
+            self.read_index.lease.reads.increment();
+            return read.client.complete([(read.slot, Outcome::Proceed)]);
+        }
         if self.read_index.enter(read) && self.reads.send(Event::Reads(Arc::clone(&self.read_index))).is_err() {
             for read in self.read_index.take() {
                 read.client.complete([(read.slot, Outcome::NotLeader { leader: None })]);

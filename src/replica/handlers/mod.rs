@@ -4,6 +4,7 @@
 //! | file | what |
 //! |---|---|
 //! | `clients.rs`, `reads.rs` | writes enter the log or the hold queue; reads are confirmed |
+//! | `read_lease.rs` | the read lease |
 //! | `peers.rs` | messages and links of other nodes |
 //! | `disk.rs`, `preparing.rs` | log writer jobs; whether the log has space |
 //! | `apply.rs` | applying committed entries, and replying |
@@ -25,6 +26,7 @@ mod maintenance;
 mod orphans;
 mod peers;
 mod preparing;
+mod read_lease;
 mod reads;
 mod restart;
 mod snapshots;

@@ -33,3 +33,17 @@ fn the_raft_thread_is_notified_once_and_misses_no_read() {
     assert_eq!(queue.take().len(), 1);
     assert!(enter(6), "it does not poll again after taking all reads");
 }
+
+#[test]
+fn a_read_lease_confirms_only_reads_of_its_term() {
+    let queue = ReadIndexQueue::<()>::new();
+    queue.set_serving(3);
+    assert!(!queue.has_lease(3, || panic!("without a lease no clock is read")));
+    queue.lease.set_end(500);
+    assert!(queue.has_lease(3, || 499) && !queue.has_lease(3, || 500));
+    queue.set_serving(5);
+    assert!(!queue.has_lease(5, || 1), "the lease has ended with its term");
+    queue.lease.set_end(crate::replica::read_lease::shared::ENDLESS);
+    assert!(queue.has_lease(5, || panic!("a sole voter reads no clock")));
+    assert!(!queue.has_lease(3, || 1) && !queue.has_lease(0, || 1));
+}
