@@ -18,7 +18,7 @@ RELEASED := 5d66a8e
 .PHONY: help cargo build test check proof bless sim cluster kill-leader demo chaos faults bench bench-compare bench-etcd growth
 .PHONY: failover model bugbank fuzz fulldisk redis-tests redis-differential install uninstall deb clean
 .PHONY: doc package upgrade-test bench-build bench-pairs bench-coordination btrfs-test alerts-test lua-test manual-test
-.PHONY: bench-collections queue-tests
+.PHONY: bench-collections queue-tests etcd-tests
 
 help:
 	@echo 'make build        build the server, the client and the chaos tool (release)'
@@ -38,6 +38,7 @@ help:
 	@echo 'make bench        the standard table on a scratch cluster, beside the limits of this machine: RUNS=$(RUNS), some minutes;'
 	@echo '                  with ARGS one measurement: make bench ARGS="--workload get --connections 16"'
 	@echo 'make bench-compare  ApexKV against Redis, Redis with two replicas, etcd, and the programs in OLD=DIR if given: seven minutes'
+	@echo 'make bench-etcd   the etcd API against etcd: Put, Range, lists, and failover under kube-apiserver: four minutes'
 	@echo 'make bench-pairs  this build against the last release (or the programs in OLD=DIR) and Redis, in pairs: four minutes'
 	@echo 'make bench-coordination  watches and locks against etcd; the cost of idle watches and exactly-once writes: two minutes'
 	@echo 'make bench-collections  speed and memory of lists and sorted sets against Redis, up to ten million elements: ten minutes'
@@ -52,6 +53,7 @@ help:
 	@echo 'make redis-tests  run the tests of the Redis library redis-py against a node; downloads them with pip'
 	@echo 'make redis-differential  compare a cluster with redis-server 7.0: ROUNDS=30 times COMMANDS=20000 random commands, from SEED'
 	@echo 'make queue-tests  run BullMQ and Celery while leaders are killed, and BullMQ on Redis too; downloads them with npm and pip'
+	@echo 'make etcd-tests   check the etcd API with etcdctl and kube-apiserver, across a kill of the leader; downloads them with micromamba'
 	@echo 'make manual-test  run all examples of the README and of getting started; needs redis-cli, and downloads redis-py with pip'
 	@echo 'make fulldisk     fill the disks of three nodes, on small file systems of their own: as root, or where user namespaces are allowed'
 	@echo 'make lua-test     compare the recorded Lua replies with redis-server 7.0.15; ARGS=--write records them again'
@@ -153,6 +155,16 @@ $(BUILD)/etcd-load: $(wildcard tests/bench/etcd-load/*.go)
 COMPARISON = --new $(or $(NEW),$(BIN)) --etcd $(ETCD) --etcd-load $(BUILD)/etcd-load --scratch-in $(SCRATCH) --out $(BUILD)
 bench-compare: $(if $(NEW),,build) $(if $(findstring --without etcd,$(ARGS)),,$(BUILD)/etcd-load)
 	@python3 -B tests/bench/compare.py $(COMPARISON) $(if $(OLD),--old $(OLD)) $(ARGS)
+
+# ETCDCTL and KUBE_APISERVER may name existing programs.
+LOCATE := tests/etcd/locate.sh $(BUILD)/etcd-tools
+FIND_APISERVER = apiserver=$(or $(KUBE_APISERVER),$$($(LOCATE) kube-apiserver))
+bench-etcd: $(if $(NEW),,build) $(BUILD)/etcd-load
+	@$(FIND_APISERVER) && python3 -B tests/bench/compare_etcd.py $(COMPARISON) --kube-apiserver "$$apiserver" $(ARGS)
+
+etcd-tests: $(if $(NEW),,build)
+	@$(FIND_APISERVER) && etcdctl=$(or $(ETCDCTL),$$($(LOCATE) etcdctl)) && PYTHONPATH=tests/bench python3 -B tests/etcd/check.py \
+	--bin $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) --etcdctl "$$etcdctl" --kube-apiserver "$$apiserver" $(ARGS)
 
 bench-coordination: $(BUILD)/etcd-load bench-build
 	@$(BIN)/pairs coordination --new $(BIN) --etcd $(ETCD) --etcd-load $(BUILD)/etcd-load --scratch-in $(SCRATCH) $(ARGS)

@@ -8,7 +8,6 @@ import argparse
 import enum
 import json
 import os
-import sys
 import time
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
@@ -18,7 +17,7 @@ import loads
 import plot
 from measuring import machine
 from processes import Failure, Scratch, output, require_programs, run_main, scratch_in
-from rounds import Sample, Samples, add_options, count, details, interleave, median, ratio, select, spread, table
+from rounds import Sample, Samples, add_options, count, details, folder, interleave, keep_going, median, ratio, select, spread, table
 from stores import ApexKV, Etcd, Redis, Store, version
 
 STORES = {
@@ -132,20 +131,14 @@ def prepare(options: argparse.Namespace, scratch: Scratch, setup: Setup, rows: l
     return stores
 
 
-def measure(options: argparse.Namespace, rows: Mapping[str, Row], results: dict[str, Samples]) -> None:
-    """Fills `results`. A row or setup that fails is reported, and costs none of the others."""
-    for setup in Setup:
-        chosen = {name: row for name, row in rows.items() if row.setup is setup}
-        if not chosen:
-            continue
-        with scratch_in(options.scratch_in) as scratch:
-            stores = prepare(options, scratch, setup, list(chosen.values()))
-            for name, row in chosen.items():
-                rounds = options.long_rounds if row.kind is Kind.LONG else options.rounds
-                try:
-                    results[name] = interleave(name, {key: stores[key] for key in stores if key in row.stores}, rounds, row.measure)
-                except (Failure, OSError) as failure:
-                    print(f"{name} has failed: {failure}", file=sys.stderr)
+def measure(options: argparse.Namespace, setup: Setup, rows: Mapping[str, Row], results: dict[str, Samples]) -> None:
+    """Fills `results` with the rows of one setup."""
+    with scratch_in(options.scratch_in) as scratch:
+        stores = prepare(options, scratch, setup, list(rows.values()))
+        for name, row in rows.items():
+            rounds = options.long_rounds if row.kind is Kind.LONG else options.rounds
+            with keep_going(name):
+                results[name] = interleave(name, {key: stores[key] for key in stores if key in row.stores}, rounds, row.measure)
 
 
 def throughput_tables(results: Mapping[str, Samples]) -> str:
@@ -187,7 +180,8 @@ def draw(results: Mapping[str, Samples]) -> str:
         spreads = {store: spread(found, store, "rate") for store in STORES if store in found}
         return [plot.Bar(STORES[store], rates.lowest, rates.median, rates.highest) for store, rates in spreads.items()]
 
-    return plot.bar_panels("Requests per second", {row: bars(found) for row, found in results.items()}, list(STORES.values()))
+    panels = {row: bars(found) for row, found in results.items()}
+    return plot.bar_panels("Requests per second, by connections x pipeline", panels, list(STORES.values()))
 
 
 def report(options: argparse.Namespace, heading: str, rows: Mapping[str, Row], results: Mapping[str, Samples]) -> None:
@@ -207,15 +201,11 @@ def parse() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
     add_options(parser, rounds=8, seconds=0.4)
     parser.add_argument("--long-rounds", type=count, default=3, help="rounds of the rows segments and bulk (default: %(default)s)")
-    parser.add_argument("--old", type=Path, metavar="DIR", help="folder of an older apexkv and apexkv-client, to compare with")
+    parser.add_argument("--old", type=folder, metavar="DIR", help="folder of an older apexkv and apexkv-client, to compare with")
     parser.add_argument("--without", action="append", default=[], choices=list(STORES)[1:], help="leave a store out; may be repeated")
     parser.add_argument("--nodes", type=count, default=3, help="of ApexKV (default: %(default)s)")
-    parser.add_argument("--out", type=Path, metavar="DIR", help="write compare.md, compare.svg and compare.json there")
     options = parser.parse_args()
-    options.new = options.new.resolve()
-    if options.old:
-        options.old = options.old.resolve()
-    else:
+    if not options.old:
         options.without.append("old")
     return options
 
@@ -255,7 +245,10 @@ def main() -> None:
         options.out.mkdir(parents=True, exist_ok=True)
     results: dict[str, Samples] = {}
     try:
-        measure(options, rows, results)
+        for setup in Setup:
+            if chosen := {name: row for name, row in rows.items() if row.setup is setup}:
+                with keep_going("; ".join(chosen)):
+                    measure(options, setup, chosen, results)
     finally:
         report(options, heading, rows, results)
     print(f"This took {time.monotonic() - started:.0f} s.")

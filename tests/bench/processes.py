@@ -92,6 +92,8 @@ class Process:
     def has_finished(self) -> bool:
         """Whether it has exited by itself with code 0. Any other code is a Failure."""
         if not self.killed and self.child.poll():
+            # Reported once: the next attempt at a measurement starts another process.
+            self.killed = True
             tail = "\n".join(self.log.read_text(errors="replace").splitlines()[-10:])
             raise Failure(f"{self.command[0]} exited with code {self.child.returncode}:\n{tail}")
         return self.child.returncode == 0

@@ -4,10 +4,11 @@ The speed of a shared machine drifts, so a ratio is taken within each round, and
 """
 
 import argparse
+import contextlib
 import statistics
 import sys
 import time
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -32,12 +33,17 @@ def count(text: str) -> int:
     return int(positive(str(int(text))))
 
 
+def folder(text: str) -> Path:
+    return Path(text).resolve()
+
+
 def add_options(parser: argparse.ArgumentParser, rounds: int, seconds: float) -> None:
     """The options that all comparisons have."""
-    parser.add_argument("--new", type=Path, required=True, metavar="DIR", help="folder of the apexkv and apexkv-client to measure")
+    parser.add_argument("--new", type=folder, required=True, metavar="DIR", help="folder of the apexkv and apexkv-client to measure")
     parser.add_argument("--scratch-in", type=Path, default=Path("target"), metavar="DIR", help="for the servers' data, on a real disk")
     parser.add_argument("--etcd", default="etcd", metavar="PROGRAM", help="the etcd server")
     parser.add_argument("--etcd-load", default="target/etcd-load", metavar="PROGRAM", help="the load generator for etcd's API")
+    parser.add_argument("--out", type=Path, metavar="DIR", help="also write the results into files there")
     parser.add_argument("--only", action="append", metavar="TEXT", help="only the rows whose name contains this text; may be repeated")
     parser.add_argument("--rounds", type=count, default=rounds, help="runs of each store in each row (default: %(default)s)")
     parser.add_argument("--seconds", type=positive, default=seconds, help="duration of a run (default: %(default)s)")
@@ -49,6 +55,15 @@ def select(names: Iterable[str], only: Sequence[str] | None) -> list[str]:
         if not any(text in name for name in names):
             raise Failure(f"--only '{text}' matches no row. The rows are:\n  " + "\n  ".join(names))
     return [name for name in names if not only or any(text in name for text in only)]
+
+
+@contextlib.contextmanager
+def keep_going(what: str) -> Iterator[None]:
+    """Reports a failure, so that it does not cost the rest of a long run."""
+    try:
+        yield
+    except (Failure, OSError) as failure:
+        print(f"{what} has failed: {failure}", file=sys.stderr)
 
 
 def order(names: Sequence[str], number: int) -> list[str]:
