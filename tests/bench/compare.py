@@ -65,7 +65,7 @@ def throughput(options: argparse.Namespace, command: str, connections: int, pipe
 
     def measure(store: Store) -> Sample:
         if isinstance(store, Etcd):
-            return loads.etcd_rate(options.etcd_load, store, etcd_call, connections, options.seconds)
+            return loads.etcd_rate(options, store, etcd_call, connections)
         return benchmark(store)
 
     stores = (*BUILDS, "redis", "leases" if command == "GET" else "replicas")

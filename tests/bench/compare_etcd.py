@@ -111,7 +111,7 @@ class Failover:
 
 def all_rows(options: argparse.Namespace) -> dict[str, Row]:
     def rate(call: str, keys: int) -> Callable[[Store], Sample]:
-        return lambda store: loads.etcd_rate(options.etcd_load, store, call, CLIENTS, options.seconds, keys)
+        return lambda store: loads.etcd_rate(options, store, call, CLIENTS, keys)
 
     small = partial(loads.etcd_fill, options.etcd_load, keys=options.keys, value_bytes=loads.VALUE_BYTES)
     large = partial(loads.etcd_fill, options.etcd_load, keys=options.keys, value_bytes=LIST_VALUE_BYTES)
@@ -184,8 +184,8 @@ def main() -> None:
     rows = {name: rows[name] for name in select(rows, options.only)}
     heading = "\n".join([
         *machine(os.fspath(options.scratch_in)), servers(options, rows),
-        f"{options.keys:,} keys, {CLIENTS} clients. Medians of {options.rounds} rounds of {options.seconds} s, {options.lists} lists and "
-        f"{options.kills} kills; in parentheses the range.\n",
+        f"{options.keys:,} keys, {CLIENTS} clients on {options.etcd_connections} connections. Medians of {options.rounds} rounds of "
+        f"{options.seconds} s, {options.lists} lists and {options.kills} kills; in parentheses the range.\n",
     ])
     print(heading, flush=True)
     if options.out:

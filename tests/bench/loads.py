@@ -1,25 +1,25 @@
 """Runs the load generators, and returns their figures. `rate` is per second, latencies are in ms, `cpu` in µs per request."""
 
+import argparse
 import csv
 import json
 import time
 from dataclasses import dataclass, field
+from functools import partial
 
 from processes import HOST, Command, Failure, output
 from rounds import Sample
 from stores import ApexKV, Store, call
 
 KEYS, VALUE_BYTES = 100_000, 256
-CLIENTS_PER_CONNECTION = 8
 FILL_BATCH = 1_000
 
 
 def fill(store: Store) -> None:
     """Writes all keys that redis-benchmark reads."""
-    port, value = store.ports[store.leader()], "x" * VALUE_BYTES
     for first in range(0, KEYS, FILL_BATCH):
-        commands = [["SET", f"key:{key:012}", value] for key in range(first, first + FILL_BATCH)]
-        store.scratch.wait_for("the keys to be written", lambda: call(port, commands))  # noqa: B023
+        commands = [["SET", f"key:{key:012}", "x" * VALUE_BYTES] for key in range(first, first + FILL_BATCH)]
+        store.scratch.wait_for("the keys to be written", partial(call, store.ports[store.leader()], commands))
 
 
 def redis_benchmark(store: Store, requests: int, flags: Command) -> Sample:
@@ -58,10 +58,10 @@ def etcd_fill(program: str, store: Store, keys: int, value_bytes: int) -> None:
     output(etcd_load(program, store, "-keys", keys, "-value-bytes", value_bytes, "fill"))
 
 
-def etcd_rate(program: str, store: Store, call: str, clients: int, seconds: float, keys: int = KEYS) -> Sample:
-    flags = ["-clients", clients, "-connections", -(-clients // CLIENTS_PER_CONNECTION), "-keys", keys, "-value-bytes", VALUE_BYTES]
+def etcd_rate(options: argparse.Namespace, store: Store, method: str, clients: int, keys: int = KEYS) -> Sample:
+    flags = ["-clients", clients, "-connections", min(clients, options.etcd_connections), "-keys", keys, "-value-bytes", VALUE_BYTES]
     cpu = store.cpu_seconds()
-    result: Sample = json.loads(output(etcd_load(program, store, *flags, "-time", f"{seconds}s", call)))
+    result: Sample = json.loads(output(etcd_load(options.etcd_load, store, *flags, "-time", f"{options.seconds}s", method)))
     return {**result, "cpu": (store.cpu_seconds() - cpu) * 1e6 / result["requests"]}
 
 

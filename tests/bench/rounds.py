@@ -43,6 +43,7 @@ def add_options(parser: argparse.ArgumentParser, rounds: int, seconds: float) ->
     parser.add_argument("--scratch-in", type=Path, default=Path("target"), metavar="DIR", help="for the servers' data, on a real disk")
     parser.add_argument("--etcd", default="etcd", metavar="PROGRAM", help="the etcd server")
     parser.add_argument("--etcd-load", default="target/etcd-load", metavar="PROGRAM", help="the load generator for etcd's API")
+    parser.add_argument("--etcd-connections", type=count, default=4, metavar="N", help="that its clients share (default: %(default)s)")
     parser.add_argument("--out", type=Path, metavar="DIR", help="also write the results into files there")
     parser.add_argument("--only", action="append", metavar="TEXT", help="only the rows whose name contains this text; may be repeated")
     parser.add_argument("--rounds", type=count, default=rounds, help="runs of each store in each row (default: %(default)s)")

@@ -81,7 +81,9 @@ func get(client *clientv3.Client, key, value string) {
 // Lets each client repeat a call, one at a time. With enough keys, each client picks at random from a share of its own.
 func rate(leader string, call func(client *clientv3.Client, key, value string)) {
 	// The servers need the CPU: one thread does not spin in Go's scheduler, and a larger heap is collected less often.
-	runtime.GOMAXPROCS(1)
+	if os.Getenv("GOMAXPROCS") == "" {
+		runtime.GOMAXPROCS(1)
+	}
 	debug.SetGCPercent(400)
 	names, value := keyNames(), strings.Repeat("v", *valueBytes)
 	links := make([]*clientv3.Client, *connections)
