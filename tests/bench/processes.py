@@ -1,4 +1,4 @@
-"""Scratch processes on loopback: they and their files are gone when the program ends, however it ends."""
+"""Scratch processes on loopback. They end with the program, however it ends; their files remain only after a SIGKILL."""
 
 import contextlib
 import ctypes

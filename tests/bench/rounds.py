@@ -45,17 +45,20 @@ def add_options(parser: argparse.ArgumentParser, rounds: int, seconds: float) ->
     parser.add_argument("--etcd-load", default="target/etcd-load", metavar="PROGRAM", help="the load generator for etcd's API")
     parser.add_argument("--etcd-connections", type=count, default=4, metavar="N", help="that its clients share (default: %(default)s)")
     parser.add_argument("--out", type=Path, metavar="DIR", help="also write the results into files there")
-    parser.add_argument("--only", action="append", metavar="TEXT", help="only the rows whose name contains this text; may be repeated")
+    parser.add_argument("--only", action="append", metavar="TEXT", help="only this row, or those that contain the text; may be repeated")
     parser.add_argument("--rounds", type=count, default=rounds, help="runs of each store in each row (default: %(default)s)")
     parser.add_argument("--seconds", type=positive, default=seconds, help="duration of a run (default: %(default)s)")
 
 
 def select(names: Iterable[str], only: Sequence[str] | None) -> list[str]:
     names = list(names)
+    chosen = set() if only else set(names)
     for text in only or ():
-        if not any(text in name for name in names):
+        matches = [text] if text in names else [name for name in names if text in name]
+        chosen.update(matches)
+        if not matches:
             raise Failure(f"--only '{text}' matches no row. The rows are:\n  " + "\n  ".join(names))
-    return [name for name in names if not only or any(text in name for text in only)]
+    return [name for name in names if name in chosen]
 
 
 @contextlib.contextmanager
