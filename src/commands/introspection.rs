@@ -57,7 +57,7 @@ fn encoding(txn: &Txn<'_>, key: &[u8], entry: &KeyEntry) -> Result<&'static str,
     Ok(match entry.kind.value_type {
         ValueType::String if entry.len() <= INTEGER_BYTES_MAX && parse_integer(&txn.value(key, entry)?).is_some() => "int",
         ValueType::String if entry.len() <= EMBEDDED_BYTES_MAX => "embstr",
-        ValueType::String => "raw",
+        ValueType::String | ValueType::EtcdString => "raw",
         ValueType::Stream => "stream",
         _ if entry.kind.collection == 0 => "listpack",
         ValueType::Hash | ValueType::Set => "hashtable",

@@ -2,6 +2,7 @@
 
 use crate::error::{OnCorruption, Result};
 use crate::service::clock::PublishedTime;
+use crate::storage::files::value_type::Counters;
 use crate::storage::index::state::Located;
 use crate::storage::index::store::{Checked, Store};
 use std::ops::Range;
@@ -28,6 +29,16 @@ impl Values {
     /// Appends a range of a value to `out`.
     pub(crate) fn read(&self, key: &[u8], located: &Located, range: Range<u32>, out: &mut Vec<u8>) -> Result<()> {
         self.store.read_part(key, located, range, out).inspect_err(|error| (self.on_damage)(error))
+    }
+
+    /// Appends a value to `out`, and returns the key's counters.
+    pub(crate) fn read_counted(&self, key: &[u8], located: &Located, out: &mut Vec<u8>) -> Result<Counters> {
+        self.store.read_counted(key, located, out).inspect_err(|error| (self.on_damage)(error))
+    }
+
+    /// Returns a key's counters.
+    pub(crate) fn counters(&self, key: &[u8], located: &Located) -> Result<Counters> {
+        self.store.counters(key, located).inspect_err(|error| (self.on_damage)(error))
     }
 
     /// Appends the value of a collection's head to `out`.

@@ -151,7 +151,7 @@ impl Publisher {
         let Some((database, key)) = split_database(change.key()) else { return };
         let value_type = change.after().map(|after| after.kind().value_type);
         let (class, event) = match value_type {
-            Some(ValueType::String) => ('$', "set"),
+            Some(ValueType::String | ValueType::EtcdString) => ('$', "set"),
             Some(ValueType::List) => ('l', "list"),
             Some(ValueType::Set) => ('s', "set"),
             Some(ValueType::Hash) => ('h', "hash"),

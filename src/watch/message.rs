@@ -33,7 +33,7 @@ impl WatchRequest {
     pub(super) fn need(&self) -> Need<'_> {
         match &self.range {
             KeyRange::Key(key) => Need::Read(key),
-            KeyRange::Prefix(prefix) => Need::ReadAll(prefix),
+            range => Need::ReadAll(range.prefix()),
         }
     }
 }

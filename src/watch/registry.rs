@@ -161,7 +161,7 @@ impl Registry {
     /// Adds a watch that is pending from the revision `first`.
     pub(super) fn add(&mut self, range: &KeyRange, first: u64, mailbox: Arc<Mailbox>, id: u64) -> SlotId {
         let (name, position) = (indexed(range.prefix()), self.position);
-        if let KeyRange::Prefix(_) = range {
+        if !matches!(range, KeyRange::Key(_)) {
             *self.lengths.entry(name.len()).or_default() += 1;
         }
         let (groups, slots) = self.groups_of(range);
@@ -188,7 +188,7 @@ impl Registry {
         if group.watches == 0 {
             groups.remove(name);
         }
-        if let (KeyRange::Prefix(_), Some(count)) = (range, self.lengths.get_mut(&name.len())) {
+        if let (KeyRange::Prefix(_) | KeyRange::Span { .. }, Some(count)) = (range, self.lengths.get_mut(&name.len())) {
             *count -= 1;
             if *count == 0 {
                 self.lengths.remove(&name.len());

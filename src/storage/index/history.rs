@@ -90,6 +90,12 @@ impl<'a> Change<'a> {
         self.encoded.states()[0].map_or(0, |(value, _)| value.version)
     }
 
+    /// By how much it changed the number of keys.
+    pub(super) fn added_keys(&self) -> i64 {
+        let [before, after] = self.encoded.states();
+        i64::from(after.is_some()) - i64::from(before.is_some())
+    }
+
     /// The previous value; `None` if the key was created.
     pub(crate) fn before(&self) -> Option<Located> {
         self.pin(self.encoded.states()[0])

@@ -15,6 +15,8 @@ const UNDO_ENTRY_BYTES: usize = 80;
 pub(crate) enum KeyRange {
     Key(Box<[u8]>),
     Prefix(Box<[u8]>),
+    /// The keys from `start` up to `end`, which is excluded.
+    Span { start: Box<[u8]>, end: Option<Box<[u8]>> },
 }
 
 impl KeyRange {
@@ -22,6 +24,7 @@ impl KeyRange {
         match self {
             KeyRange::Key(only) => key == &**only,
             KeyRange::Prefix(prefix) => key.starts_with(prefix) && !is_reserved(key),
+            KeyRange::Span { start, end } => *key >= **start && is_before(key, end.as_deref()) && !is_reserved(key),
         }
     }
 
@@ -29,7 +32,23 @@ impl KeyRange {
     pub(crate) fn prefix(&self) -> &[u8] {
         match self {
             KeyRange::Key(bytes) | KeyRange::Prefix(bytes) => bytes,
+            KeyRange::Span { start, end } => covering_prefix(start, end.as_deref()),
         }
+    }
+}
+
+fn is_before(key: &[u8], end: Option<&[u8]>) -> bool {
+    end.is_none_or(|end| key < end)
+}
+
+/// Returns the longest prefix of all keys in a span: `/a/` for the one from `/a/` to `/a0`.
+fn covering_prefix<'a>(start: &'a [u8], end: Option<&[u8]>) -> &'a [u8] {
+    let with_highest_bytes = |length: usize| &start[..length + start[length..].iter().take_while(|byte| **byte == u8::MAX).count()];
+    let Some(end) = end else { return with_highest_bytes(0) };
+    let common = start.iter().zip(end).take_while(|(one, other)| one == other).count();
+    match (start.get(common), &end[common..]) {
+        (Some(low), [high]) if low.checked_add(1) == Some(*high) => with_highest_bytes(common + 1),
+        _ => &start[..common],
     }
 }
 
@@ -41,6 +60,10 @@ pub(crate) struct PageEnd(Box<[u8]>);
 #[derive(Debug)]
 pub(crate) struct RangeAt {
     revision: u64,
+    /// The keys that are read at `revision + 1` instead.
+    ahead: Vec<KeyRange>,
+    /// The reader needs no more than the first this many keys.
+    wanted: usize,
     /// The keys up to this one have been returned. Empty before the first page.
     cursor: Box<[u8]>,
     /// For the keys after the cursor that existed at `revision`: their first change after it, if that is not after `undone`.
@@ -52,7 +75,36 @@ pub(crate) struct RangeAt {
 impl RangeAt {
     /// Starts a read at `revision`, which must be applied.
     pub(crate) fn new(revision: u64) -> RangeAt {
-        RangeAt { revision, cursor: Box::default(), undo: BTreeMap::new(), undo_bytes: 0, undone: revision }
+        let (ahead, cursor, undo) = Default::default();
+        RangeAt { revision, ahead, wanted: usize::MAX, cursor, undo, undo_bytes: 0, undone: revision }
+    }
+
+    /// Reads the keys in `ahead` at the next revision, which must be applied. That shows the state in the middle of a transaction.
+    pub(crate) fn with_ahead(self, ahead: Vec<KeyRange>) -> RangeAt {
+        RangeAt { ahead, ..self }
+    }
+
+    /// Bounds the memory of a reader that ignores all but the first `wanted` keys.
+    pub(crate) fn with_limit(self, wanted: usize) -> RangeAt {
+        RangeAt { wanted, ..self }
+    }
+
+    /// Whether the read shows what the entry `revision` did to a key.
+    fn shows(&self, key: &[u8], revision: u64) -> bool {
+        revision <= self.revision || revision == self.revision + 1 && self.ahead.iter().any(|range| range.contains(key))
+    }
+
+    /// Returns the number of clients' keys from `start` up to `end`. It comes from ranks, so it costs nothing for unchanged keys.
+    pub(crate) fn count(&self, store: &Store, start: &[u8], end: Option<&[u8]>) -> Result<u64, Compacted> {
+        let ((applied, count), mut added) = (store.count_between(start, end), 0);
+        store.history().read(self.revision + 1, applied, |change| {
+            let key = change.key();
+            if key >= start && is_before(key, end) && !is_reserved(key) && !self.shows(key, change.revision()) {
+                added += change.added_keys();
+            }
+            ControlFlow::Continue(())
+        })?;
+        Ok(count.strict_sub_signed(added))
     }
 
     pub(crate) fn revision(&self) -> u64 {
@@ -77,13 +129,15 @@ impl RangeAt {
         let current = match range {
             KeyRange::Key(key) => Page { entries: store.lookup(key).map(|found| (key.clone(), found)).into_iter().collect(), more: false },
             KeyRange::Prefix(prefix) => store.scan(prefix, &self.cursor, max_keys, max_bytes, keys_only),
+            KeyRange::Span { start, end } => {
+                store.scan_while(start, |key| is_before(key, end.as_deref()), &self.cursor, max_keys, max_bytes, keys_only)
+            }
         };
         // After the scan, so that every change that it has seen is undone.
         self.extend_undo(store, range)?;
         // The scan says nothing about the keys after this one.
         let end = current.entries.last().filter(|_| current.more).map(|(key, _)| key.clone());
-        let is_unchanged = |version| version <= self.revision;
-        let mut unchanged = current.entries.into_iter().filter(|(_, found)| is_unchanged(found.version)).peekable();
+        let mut unchanged = current.entries.into_iter().filter(|(key, found)| self.shows(key, found.version)).peekable();
         let mut changed = self.undo.iter().take_while(|(key, _)| end.as_ref().is_none_or(|end| *key <= end)).peekable();
         let (mut page, mut bytes) = (Page { entries: Vec::new(), more: current.more }, 0);
         loop {
@@ -129,9 +183,13 @@ impl RangeAt {
         let applied = store.applied();
         store.history().read(self.undone + 1, applied, |change| {
             let key = change.key();
-            if (1..=self.revision).contains(&change.version_before()) && range.contains(key) && *key > *self.cursor {
+            let is_first = || matches!(change.version_before(), before @ 1.. if self.shows(key, before));
+            if range.contains(key) && *key > *self.cursor && !self.shows(key, change.revision()) && is_first() {
                 self.undo.insert(key.into(), change.id());
                 self.undo_bytes += UNDO_ENTRY_BYTES + key.len();
+            }
+            if self.undo.len() > self.wanted {
+                self.undo_bytes -= self.undo.pop_last().map_or(0, |(key, _)| UNDO_ENTRY_BYTES + key.len());
             }
             ControlFlow::Continue(())
         })?;

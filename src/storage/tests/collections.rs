@@ -7,7 +7,7 @@ use crate::storage::disk::simulated::CrashPolicy;
 use crate::storage::files::data_file::{only_op, record_bytes};
 use crate::storage::files::record::{MAX_OPERATIONS_LEVEL_2, Op, TypedPut};
 use crate::storage::files::reserved::{database_key, element_prefix, split_database, split_element};
-use crate::storage::files::value_type::{ValueKind, ValueType};
+use crate::storage::files::value_type::{Counters, ValueKind, ValueType};
 use crate::storage::index::history_range::{KeyRange, RangeAt};
 use crate::storage::index::state::Located;
 use rand::{RngExt, SeedableRng};
@@ -29,12 +29,17 @@ type Model = BTreeMap<Vec<u8>, Stored>;
 fn apply_op(model: &mut Model, version: u64, op: &Op<'_>) {
     match op.untyped().change() {
         Some(Change::Stored { value, life }) => {
+            let value = if let Op::Typed(put) = op { put.value } else { value };
             let stored = Stored { version, value: value.to_vec(), expires_at: life, kind: op.typed().unwrap_or_default() };
             model.insert(op.key().to_vec(), stored);
         }
         Some(Change::Removed) => drop(model.remove(op.key())),
         None => {}
     }
+}
+
+fn stored_kind(located: &Located) -> ValueKind {
+    ValueKind { value_type: located.typed.unwrap_or_default(), ..located.kind() }
 }
 
 fn put<'a>(key: &'a [u8], value: &'a [u8], value_type: ValueType, collection: u64) -> Op<'a> {
@@ -86,10 +91,18 @@ impl Engine {
         self.store.read_head(key, located, &mut value).and_then(|()| self.store.read(key, located, &mut shown)).expect("intact");
         let checked = self.store.check(key, located).expect("intact");
         checked.copy(0, usize::MAX, &mut copied);
-        assert_eq!(shown, if located.kind().is_head() { &[][..] } else { &value }, "a collection reads as an empty value");
+        let expected = match located.typed {
+            Some(ValueType::EtcdString) => Counters::split(&value).expect("it has counters"),
+            // A collection reads as an empty value.
+            _ => (Counters::first(located.version), if located.kind().is_head() { &[][..] } else { &value }),
+        };
+        let mut counted = Vec::new();
+        assert_eq!((self.store.read_counted(key, located, &mut counted).expect("intact"), &shown[..]), expected);
+        assert_eq!((self.store.counters(key, located).expect("intact"), &counted[..]), expected);
+        assert_ne!(located.kind().value_type, ValueType::EtcdString, "commands see a plain string");
         assert!(copied == shown && checked.crc == crc32fast::hash(&shown));
         assert_eq!((located.value_bytes as usize, located.stored_bytes() as usize), (shown.len(), value.len()));
-        Stored { version: located.version, value, expires_at: located.life, kind: located.kind() }
+        Stored { version: located.version, value, expires_at: located.life, kind: stored_kind(located) }
     }
 
     /// Compares the keys, their ranks, the statistics and the orphans with the model.
@@ -99,7 +112,7 @@ impl Engine {
         for ((rank, entry), (key, stored)) in (0..).zip(index.range(0..u64::MAX)).zip(model) {
             assert_eq!(self.stored(key, &entry.pin()), *stored);
             let found = index.lookup(key).expect("it is in the range");
-            assert_eq!((index.rank(key), index.version(key), found.kind()), (rank, stored.version, stored.kind));
+            assert_eq!((index.rank(key), index.version(key), stored_kind(&found)), (rank, stored.version, stored.kind));
             live += record_bytes(key.len(), stored.value.len(), stored.expires_at > 0, found.typed);
         }
         drop(index);
@@ -153,7 +166,7 @@ fn write_random(engine: &mut Engine, model: &mut Model, random: &mut ChaCha8Rng)
             _ => element(random.random_range(1..5), random.random_range(0..6)),
         };
         if changes.iter().all(|(other, _)| *other != key) {
-            changes.push((key, vec![random.random(); random.random_range(0..200)]));
+            changes.push((key, (0..random.random_range(0..200)).map(|_| random.random()).collect()));
         }
     }
     let mut ops = Vec::new();
@@ -164,6 +177,7 @@ fn write_random(engine: &mut Engine, model: &mut Model, random: &mut ChaCha8Rng)
         ops.push(match random.random_range(0..8) {
             0 | 1 => Operation::Remove { key }.into(),
             2 => Operation::SetWithLife { key, value, life: expires_at }.into(),
+            4 if value.len() >= 16 => typed(ValueType::EtcdString, 0),
             4.. if split_element(key).is_none() => typed(TYPES[random.random_range(0..5)], random.random_range(0..5)),
             _ => typed(ValueType::String, 0),
         });
@@ -397,4 +411,27 @@ fn versions_that_are_checked_in_parts_hold_for_one_state() {
         });
         assert_eq!(store.is_unchanged_in_parts(parts, None), is_unchanged);
     }
+}
+
+#[test]
+fn a_range_count_counts_the_keys_of_clients_and_is_evaluated_again_after_a_restart() {
+    let device = SimulatedDisk::new(1);
+    let (mut engine, reserved) = (open(&device), [element(1, 0), database_key(2, b"a").to_vec()]);
+    let keys: [&[u8]; 4] = [b"a", b"b", b"\xffapexkv", b"\xffapexkv\x01"];
+    let all = keys.iter().copied().chain(reserved.iter().map(Vec::as_slice));
+    engine.write(&all.map(|key| put(key, b"", ValueType::String, 0)).collect::<Vec<_>>());
+    let bounds = [&keys[..], &[b"\0", b"b\0", b"\xffapexkv\0", &reserved[1], b"\xff\xff", b""]].concat();
+    let mut last_written = 0;
+    for (start, end) in bounds.iter().filter(|start| !start.is_empty()).flat_map(|start| bounds.iter().map(move |end| (*start, *end))) {
+        let found = keys.iter().filter(|key| **key >= start && (end.is_empty() || **key < end)).count() as u64;
+        for count in [found, found + 1] {
+            let index = engine.append(&[Op::RangeCount { start, end, count }, Operation::Set { key: b"a", value: b"" }.into()]);
+            let effect = if count == found { Effect::Written } else { Effect::Refused { operation: 0, current: found } };
+            assert_eq!(engine.apply()[0].effect, effect, "{count} from {start:?} to {end:?}");
+            last_written = if count == found { index } else { last_written };
+        }
+    }
+    let hash = engine.applier.hash();
+    let engine = restart(&device, engine);
+    assert_eq!((engine.applier.hash(), engine.store.lookup(b"a").expect("it stays").version), (hash, last_written));
 }

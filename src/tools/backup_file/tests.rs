@@ -214,6 +214,7 @@ fn types_and_ids_are_restored_and_need_level_2() {
     };
     let (element, elsewhere) = ([&element_prefix(7)[..], b"m"].concat(), database_key(3, b"list"));
     let ops = [
+        put(b"etcd", b"\x03\0\0\0\0\0\0\0\x02\0\0\0\0\0\0\0value", 0, ValueType::EtcdString, 0),
         put(b"hash", b"inline", 99, ValueType::Hash, 0),
         put(&element, b"item", 0, ValueType::String, 0),
         put(&elsewhere, b"", 0, ValueType::List, 7),
@@ -226,10 +227,10 @@ fn types_and_ids_are_restored_and_need_level_2() {
         [&header[..], &records, &trailer.encode()].concat()
     };
     let (backup, device) = (open(&file(level_record(2))).expect("intact"), SimulatedDisk::new(1));
-    assert_eq!(backup.keys(), 2, "an element is not a key");
+    assert_eq!(backup.keys(), 3, "an element is not a key");
     backup.restore(device.boot(), MEMBERS[0], &members(), &|_, _| {}).expect("restored");
     let inspected = inspect(device.boot(), &InspectHooks { marks: &|_| Ok(()), progress: &|_, _| {} }).expect("readable");
-    assert_eq!(inspected.report.log.as_ref().and_then(|log| log.keys), Some(2));
+    assert_eq!(inspected.report.log.as_ref().and_then(|log| log.keys), Some(3));
     let mut expected = ops.iter();
     let compare = |_, op: Op<'_>| {
         assert_eq!(Some(&op), expected.next());

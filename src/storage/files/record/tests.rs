@@ -1,5 +1,5 @@
 use super::*;
-use crate::storage::files::value_type::{ValueKind, ValueType};
+use crate::storage::files::value_type::{Counters, ValueKind, ValueType};
 
 const OPERATIONS: [Operation<'static>; 8] = [
     Operation::Set { key: b"a", value: b"1" },
@@ -41,7 +41,7 @@ fn a_malformed_payload_is_told_apart_from_one_of_a_newer_release() {
     let many: Vec<Operation<'_>> = keys.iter().map(|key| Operation::Remove { key }).collect();
     assert_eq!(check(&many[1..], |_| {}), Ok(()));
     assert_eq!(check(&many, |_| {}), Err(BadRecord::Malformed), "too many operations");
-    for code in [0, 10, 255] {
+    for code in [0, 11, 255] {
         let newer = |payload: &mut Vec<u8>| payload.extend([code, 1, 2]);
         assert_eq!(check(&OPERATIONS, newer), Err(BadRecord::Unknown), "operation {code}");
     }
@@ -92,7 +92,7 @@ fn an_invalid_typed_put_is_refused_and_an_unknown_type_is_from_a_newer_release()
     let check = |payload: &[u8]| check_payload(&Record { kind: Kind::Command, id, payload });
     assert_eq!(check(&payload), Ok(()));
     assert!((0..payload.len()).all(|length| check(&payload[..length]) == Err(BadRecord::Malformed)));
-    for tag in [1, 7, 0x47] {
+    for tag in [7, 0x47] {
         assert_eq!(check(&[&payload[..17], &[tag], &payload[18..]].concat()), Err(BadRecord::Unknown), "type {tag}");
     }
     let mut out = vec![7];
@@ -109,4 +109,17 @@ fn only_puts_that_shrink_are_exempt_from_shortages() {
     };
     assert_eq!(judge(Operation::Remove { key: b"e" }.into()), (false, false));
     assert_eq!(judge(Op::Typed(ELEMENT)), (true, true));
+}
+
+#[test]
+fn etcd_strings_and_range_counts_match_the_golden_bytes_and_read_as_plain_operations() {
+    let (value, kind) = (Counters { created: 3, writes: 2 }.before(b"v"), ValueKind { value_type: ValueType::EtcdString, collection: 0 });
+    let put = TypedPut { value: &value, kind, ..ELEMENT };
+    let both = [Op::RangeCount { start: b"a", end: b"b", count: 7 }, Op::Typed(put)];
+    let payload = &record_of(&both)[HEADER_BYTES..];
+    let golden = "0a010000000100000007000000000000006162090100000011000000000000000000000001832bb8b0650300000000000000020000000000000076";
+    assert_eq!(payload.iter().map(|byte| format!("{byte:02x}")).collect::<String>(), golden);
+    assert!(placed_ops(payload).eq([(32, Some(both[0])), (32 + both[0].bytes() as u32, Some(both[1]))]));
+    assert!(operations(payload).flatten().eq([Operation::Check { key: NEVER, version: 0 }, Operation::Set { key: b"e", value: b"v" }]));
+    assert!(!encode_ops_if_valid(&mut Vec::new(), &[Op::Typed(TypedPut { value: &value[..15], ..put })], 1), "incomplete counters");
 }

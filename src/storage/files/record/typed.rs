@@ -12,6 +12,8 @@
 //!     22    8 collection    the id of the elements, 0 if they are inline; only in the head of a collection
 //!      …    … key, then value
 //! ```
+//!
+//! The value of an etcd string begins with two counters of 8 bytes, which count towards its length.
 
 use crate::storage::files::fields::Put;
 use crate::storage::files::value_type::{ValueKind, ValueType};
@@ -27,6 +29,7 @@ const SHRINKS: u8 = 1 << 7;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct TypedPut<'a> {
     pub(crate) key: &'a [u8],
+    /// As it is stored.
     pub(crate) value: &'a [u8],
     /// The expiry time; 0 if the value never expires.
     pub(crate) expires_at: u64,
@@ -37,7 +40,7 @@ pub(crate) struct TypedPut<'a> {
 
 /// The size of a typed put with a key and a value of these lengths.
 pub(in crate::storage) fn typed_put_bytes(value_type: ValueType, key: usize, value: usize) -> usize {
-    METADATA_AT + if value_type == ValueType::String { 0 } else { 8 } + key + value
+    METADATA_AT + if value_type.is_head() { 8 } else { 0 } + key + value
 }
 
 fn crc_of(operation: &[u8]) -> u32 {
@@ -56,6 +59,11 @@ impl<'a> TypedPut<'a> {
     /// Its size in a payload.
     pub(super) fn bytes(&self) -> usize {
         typed_put_bytes(self.kind.value_type, self.key.len(), self.value.len())
+    }
+
+    /// The value without the counters of an etcd string.
+    pub(super) fn plain_value(&self) -> &'a [u8] {
+        &self.value[self.kind.value_type.hidden_bytes()..]
     }
 
     pub(super) fn encode(&self, out: &mut Vec<u8>) {
@@ -80,7 +88,8 @@ impl<'a> TypedPut<'a> {
         let (fixed, rest) = bytes.split_at_checked(METADATA_AT)?;
         let value_type = ValueType::from_number(fixed[TAG_AT] & !SHRINKS)?;
         let (collection, rest) = match value_type {
-            ValueType::String => (0, rest),
+            _ if value_length < value_type.hidden_bytes() => return None,
+            ValueType::String | ValueType::EtcdString => (0, rest),
             _ => rest.split_first_chunk().map(|(id, rest)| (u64::from_le_bytes(*id), rest))?,
         };
         let (key, rest) = rest.split_at_checked(key_length)?;
