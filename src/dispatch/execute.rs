@@ -5,6 +5,7 @@ use crate::dispatch::node::Attached;
 use crate::dispatch::pipeline::{EXECUTOR_WINDOW_BYTES, Interrupt, Piggybacked, Pipeline, Requester, Scope, WritePath, push_done};
 use crate::dispatch::request::Request;
 use crate::executor::inbox::{ClientJob, Commands, JobOrigin, Message};
+use crate::executor::solo::ExecutorJob;
 use crate::keyspace::command::flags::{BLIND, DIRECT, READ};
 use crate::runtime::slow::KeyPrefix;
 use crate::service::fault::Fault;
@@ -79,7 +80,8 @@ pub(super) fn run(
     let term = if pipeline.scope == Scope::Redirected { 0 } else { ticket.term };
     let origin = Arc::new(JobOrigin { replies: Arc::clone(&pipeline.replies), principal: Arc::clone(sender.principal), term });
     let first = pipeline.replies.next_slot();
-    let jobs = works.into_iter().map(|(slot, work)| ClientJob { origin: Arc::clone(&origin), slot: first + slot, work }).collect();
+    let job = |(slot, work)| ExecutorJob::Client(ClientJob { origin: Arc::clone(&origin), slot: first + slot, work });
+    let jobs = works.into_iter().map(job).collect();
     let deadline = Instant::now() + Duration::from_millis(ticket.timeout_ms.into());
     let commands = Commands { jobs, deadline, timeout_ms: if pipeline.since.is_some() { timeout_ms } else { 0 } };
     pipeline.piggybacked = piggybacked;
@@ -88,7 +90,8 @@ pub(super) fn run(
         && let Message::Commands(Commands { jobs, .. }) = unsent.0
     {
         // The process is stopping.
-        pipeline.replies.executed(jobs.into_iter().map(|job| (job.slot, Fault::NO_LEADER.into(), None)));
+        let slots = jobs.iter().filter_map(|job| if let ExecutorJob::Client(job) = job { Some(job.slot) } else { None });
+        pipeline.replies.executed(slots.map(|slot| (slot, Fault::NO_LEADER.into(), None)));
     }
     Ok(count)
 }

@@ -1,9 +1,10 @@
 //! Prevents starvation of the executor: direct writes wait while their key is *contested*, that is, while executor commands keep
-//! conflicting on it.
+//! conflicting on it, or on a range that contains it.
 
 use crate::storage::files::record::{operations, view};
+use crate::storage::index::history_range::KeyRange;
 use parking_lot::{Condvar, Mutex};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
@@ -11,25 +12,29 @@ use std::time::{Duration, Instant};
 /// A direct write waits for the executor at most this long.
 const WAIT_MAX: Duration = Duration::from_secs(1);
 
+/// The contested ranges, by the client whose command depends on them.
+pub(crate) type ContestedRanges = BTreeMap<u64, Vec<KeyRange>>;
+
 /// The contested keys. The executor thread publishes them, and connection threads wait for them.
 #[derive(Debug, Default)]
 pub(crate) struct Contested {
-    /// The number of keys. It is usually 0, and then a write takes no lock.
+    /// The number of keys and ranges. It is usually 0, and then a write takes no lock.
     count: AtomicUsize,
-    keys: Mutex<BTreeSet<Box<[u8]>>>,
+    keys: Mutex<(BTreeSet<Box<[u8]>>, ContestedRanges)>,
     changed: Condvar,
 }
 
 impl Contested {
     /// Replaces the set of contested keys.
-    pub(crate) fn publish(&self, keys: &BTreeSet<Box<[u8]>>) {
-        if self.count.load(Relaxed) == 0 && keys.is_empty() {
+    pub(crate) fn publish(&self, keys: &BTreeSet<Box<[u8]>>, ranges: &ContestedRanges) {
+        let count = keys.len() + ranges.len();
+        if self.count.load(Relaxed) == 0 && count == 0 {
             return;
         }
         let mut present = self.keys.lock();
-        if *present != *keys {
-            present.clone_from(keys);
-            self.count.store(keys.len(), Relaxed);
+        if (&present.0, &present.1) != (keys, ranges) {
+            *present = (keys.clone(), ranges.clone());
+            self.count.store(count, Relaxed);
             self.changed.notify_all();
         }
     }
@@ -47,11 +52,12 @@ impl Contested {
     }
 }
 
-fn changes_any(mut records: &[u8], keys: &BTreeSet<Box<[u8]>>) -> bool {
+fn changes_any(mut records: &[u8], (keys, ranges): &(BTreeSet<Box<[u8]>>, ContestedRanges)) -> bool {
     while !records.is_empty() {
         let (record, length) = view(records);
         let mut changed = operations(record.payload).flatten().filter(|operation| operation.change().is_some());
-        if changed.any(|operation| keys.contains(operation.key())) {
+        if changed.any(|operation| keys.contains(operation.key()) || ranges.values().flatten().any(|range| range.contains(operation.key())))
+        {
             return true;
         }
         records = &records[length..];

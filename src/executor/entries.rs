@@ -2,6 +2,7 @@
 
 use crate::keyspace::cells::{Cell, Encoding, Key, PLAIN_RECORD_BYTES_MAX};
 use crate::keyspace::elements::delta::Delta;
+use crate::keyspace::solo_entry::SoloEntry;
 use crate::replica::event::{Request, Slot};
 use crate::replica::permissions::Permissions;
 use crate::storage::files::record::{MAX_OPERATIONS, MAX_OPERATIONS_LEVEL_2, Op, Operation, bind_index, encode_ops_if_valid};
@@ -30,6 +31,8 @@ pub(super) struct Footprint<'a> {
     pub(super) cells: Vec<&'a Cell>,
     /// The changes to its large collections, by id.
     pub(super) deltas: Vec<(u64, &'a Delta)>,
+    /// If the group is a solo job that writes: its entry. The cells then only hold the keys.
+    pub(super) solo: Option<&'a SoloEntry>,
     /// The versions of the user records that authorized its commands.
     users: BTreeMap<Box<[u8]>, u64>,
     pub(super) is_open: bool,
@@ -47,7 +50,7 @@ impl Footprint<'_> {
     }
 
     pub(super) fn writes(&self) -> bool {
-        self.cells.iter().any(|cell| cell.writes())
+        self.solo.is_some() || self.cells.iter().any(|cell| cell.writes())
     }
 
     pub(super) fn is_timed(&self) -> bool {
@@ -73,6 +76,10 @@ impl Footprint<'_> {
     /// `applied` is the applied index from before the batch. An absent key that is set and removed again is back at version 0, so if such a
     /// key is watched, the replica also checks for removals after that index.
     pub(super) fn encode(&self, records: &mut Vec<u8>, applied: u64, has_level_2: bool) -> bool {
+        if let Some(solo) = self.solo {
+            records.extend_from_slice(&solo.record);
+            return true;
+        }
         let states = || self.cells.iter().map(|cell| &cell.state);
         let shrinks = has_level_2 && states().any(|state| state.has_shrunk) && !states().any(|state| state.has_grown);
         let mut ops = self.ops(Encoding { is_typed: shrinks, shrinks });

@@ -1,6 +1,7 @@
 //! The messages to the executor thread, and the recipients of the Raft thread's outcomes.
 
 use crate::executor::job::Job;
+use crate::executor::solo::ExecutorJob;
 use crate::keyspace::command::{Call, KeySpec};
 use crate::keyspace::multi::Multi;
 use crate::keyspace::txn::{Stop, Txn};
@@ -84,7 +85,7 @@ impl Job for ClientJob {
 /// Commands of one client, in their order.
 #[derive(Debug)]
 pub struct Commands {
-    pub(crate) jobs: Vec<ClientJob>,
+    pub(crate) jobs: Vec<ExecutorJob>,
     pub(crate) deadline: Instant,
     /// See [`ScheduledJob::timeout`](crate::executor::job::ScheduledJob::timeout).
     pub(crate) timeout_ms: u32,

@@ -12,6 +12,7 @@
 //! | `job` | the jobs that the scheduler runs, and their outcomes |
 //! | `scheduler` | which commands run together, and what happens when their entry is answered; no threads or clocks |
 //! | `entries` | turns groups into records |
+//! | `solo` | jobs that get an entry of their own, such as etcd's writes |
 //! | `inbox`, `thread` | the executor thread and its messages |
 //! | `contested` | holds back direct writes to keys on which a group has conflicted twice |
 
@@ -20,4 +21,5 @@ pub(crate) mod entries;
 pub(crate) mod inbox;
 pub(crate) mod job;
 pub(crate) mod scheduler;
+pub(crate) mod solo;
 pub(crate) mod thread;

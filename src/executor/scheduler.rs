@@ -1,5 +1,6 @@
 //! Decides which commands run together, and what happens when their entries are answered. It uses no threads, sockets or clocks.
 
+use crate::executor::contested::ContestedRanges;
 use crate::executor::entries::{BatchEntries, Footprint};
 use crate::executor::job::{Finished, Job, JobOutcome, Retry, ScheduledJob};
 use crate::keyspace::cells::{Cells, Key};
@@ -12,6 +13,7 @@ use crate::replica::time::LeaderTimeSample;
 use crate::service::fault::Fault;
 use crate::service::limits::USERS_PER_ENTRY_MAX;
 use crate::service::session::SharedState;
+use crate::storage::index::history_range::KeyRange;
 use ahash::RandomState;
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
@@ -23,7 +25,7 @@ const BATCH_REPLY_BYTES_MAX: usize = 4 << 20;
 /// While the groups in flight have more bytes than this, no command runs.
 const IN_FLIGHT_BYTES_MAX: usize = 32 << 20;
 /// A command that has waited for more than this many different keys in a row is starved. So is one that has run until the end of its
-/// batch before it met a busy key. It runs first, once no group is in flight.
+/// batch before it met a busy key, and one that depends on a range and has conflicted twice. It runs first, once no group is in flight.
 const WAITS_MAX: u32 = 8;
 
 const TOO_LARGE: &str = "the command and those that ran with it do not fit into one entry; nothing was changed";
@@ -71,6 +73,8 @@ struct CommandGroup<J: Job> {
     /// In the order in which they take effect.
     commands: Vec<RanCommand<J>>,
     keys: Arc<[Key]>,
+    /// The ranges that its entry depends on.
+    ranges: Vec<KeyRange>,
     /// Whether it has a log entry. If so, its keys are busy.
     has_entry: bool,
     /// Whether it has the only command of its batch.
@@ -124,6 +128,7 @@ pub(crate) struct Scheduler<J: Job> {
     /// The clients whose commands have conflicted twice in a row, with the keys of their group.
     contests: BTreeMap<u64, Arc<[Key]>>,
     contested: BTreeSet<Box<[u8]>>,
+    contested_ranges: ContestedRanges,
     /// The number of commands in flight that have messages to publish, and whose clients were already told UNKNOWN.
     abandoned: usize,
     /// The messages of those that have committed since.
@@ -145,6 +150,7 @@ impl<J: Job> Scheduler<J> {
             busy,
             contests,
             contested,
+            contested_ranges: ContestedRanges::new(),
             abandoned: 0,
             late_messages,
             bytes: 0,
@@ -165,6 +171,11 @@ impl<J: Job> Scheduler<J> {
     /// Returns the keys whose direct writes must wait.
     pub(crate) fn contested(&self) -> &BTreeSet<Box<[u8]>> {
         &self.contested
+    }
+
+    /// Returns the ranges whose direct writes must wait.
+    pub(crate) fn contested_ranges(&self) -> &ContestedRanges {
+        &self.contested_ranges
     }
 
     /// Whether a timed-out command may still commit, and would then have to publish messages.
@@ -248,7 +259,7 @@ impl<J: Job> Scheduler<J> {
                 break;
             }
             let permissions = task.job.permissions();
-            let likely_key = task.job.likely_key().and_then(busy);
+            let likely_key = task.job.likely_key().and_then(|key| busy(key).or_else(|| batch.cells.claimed(key)));
             let runs = likely_key.is_none();
             let ran = match likely_key {
                 Some(key) => Err(key),
@@ -329,6 +340,9 @@ impl<J: Job> Scheduler<J> {
         for (id, open) in cells.collections.iter().filter(|(_, open)| open.delta.iter().next().is_some()) {
             groups.get_mut(&cells.group(open.cell)).expect("a command has changed the collection").1.deltas.push((*id, &open.delta));
         }
+        for (cell, entry) in &cells.solo_entries {
+            groups.get_mut(&cells.group(*cell)).expect("a job has proposed the entry").1.solo = Some(entry);
+        }
         let mut failed = Vec::new();
         for (commands, footprint) in groups.into_values() {
             self.last_slot += 1;
@@ -353,7 +367,8 @@ impl<J: Job> Scheduler<J> {
             let replies: usize = commands.iter().filter_map(|command| command.result.as_ref().ok()).map(J::memory).sum();
             let bytes = entries.records.len() - before + replies;
             self.bytes += bytes;
-            self.open.insert(slot, CommandGroup { commands, keys, has_entry, is_alone, term: start.term, bytes });
+            let ranges = footprint.solo.map_or(Vec::new(), |solo| solo.ranges.clone());
+            self.open.insert(slot, CommandGroup { commands, keys, ranges, has_entry, is_alone, term: start.term, bytes });
         }
         for (key, client) in blocked {
             match self.busy.get_mut(&key) {
@@ -417,10 +432,16 @@ impl<J: Job> Scheduler<J> {
                 self.turns.push_back(client);
             }
             self.set_contest(client, is_contested.then_some(&group.keys));
+            // A new key in a range is not busy, so other commands could add one before each attempt.
+            if is_contested && !group.ranges.is_empty() {
+                self.contested_ranges.insert(client, group.ranges.clone());
+                self.starved = self.starved.or(Some(client));
+            }
         }
     }
 
     fn set_contest(&mut self, client: u64, keys: Option<&Arc<[Key]>>) {
+        self.contested_ranges.remove(&client);
         let before = match keys {
             Some(keys) => self.contests.insert(client, Arc::clone(keys)),
             None => self.contests.remove(&client),

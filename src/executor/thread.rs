@@ -3,9 +3,10 @@
 
 use crate::executor::contested::Contested;
 use crate::executor::entries::BatchEntries;
-use crate::executor::inbox::{ClientJob, Commands, Message, RaftInbox, ReplyTo};
+use crate::executor::inbox::{Commands, Message, RaftInbox, ReplyTo};
 use crate::executor::job::{Finished, JobOutcome, ScheduledJob};
 use crate::executor::scheduler::{BatchSource, BatchStart, LateMessages, Scheduler};
+use crate::executor::solo::ExecutorJob;
 use crate::keyspace::database::stored_keys;
 use crate::keyspace::overlay::{KeySource, OwnedMessage};
 use crate::keyspace::snapshot::load;
@@ -48,7 +49,7 @@ pub(crate) struct Executor {
 impl Executor {
     /// Runs until [`Message::Stop`].
     pub(crate) fn run(self) {
-        let (mut scheduler, started) = (Scheduler::<ClientJob>::new(), Instant::now());
+        let (mut scheduler, started) = (Scheduler::<ExecutorJob>::new(), Instant::now());
         let clock = |time: Instant| time.saturating_duration_since(started).as_millis() as u64;
         let (mut next_check, mut has_more, mut owed) = (0, false, 0);
         loop {
@@ -69,8 +70,7 @@ impl Executor {
                 match message {
                     Message::Commands(Commands { jobs, deadline, timeout_ms }) => {
                         for job in jobs {
-                            let client = Arc::as_ptr(&job.origin.replies) as u64;
-                            scheduler.add(client, ScheduledJob::new(job, clock(deadline), timeout_ms.into()));
+                            scheduler.add(job.client(), ScheduledJob::new(job, clock(deadline), timeout_ms.into()));
                         }
                     }
                     Message::Answered(answers) => {
@@ -85,7 +85,7 @@ impl Executor {
             }
             scheduler.unpark();
             has_more = self.run_batch(&mut scheduler, &mut finished);
-            self.contested.publish(scheduler.contested());
+            self.contested.publish(scheduler.contested(), scheduler.contested_ranges());
             self.publish(&finished, &scheduler.take_late_messages());
             // A drain must not complete while messages are still to be published.
             let (admission, owed_before) =
@@ -100,7 +100,7 @@ impl Executor {
     }
 
     /// Runs one batch, and returns whether any command ran. Runs nothing while the output share is exhausted, since any reply may be large.
-    fn run_batch(&self, scheduler: &mut Scheduler<ClientJob>, finished: &mut Finished<ClientJob>) -> bool {
+    fn run_batch(&self, scheduler: &mut Scheduler<ExecutorJob>, finished: &mut Finished<ExecutorJob>) -> bool {
         if self.outlet.memory.output.is_exhausted() {
             return false;
         }
@@ -121,7 +121,7 @@ impl Executor {
     }
 
     /// Publishes the messages of all commands that have committed, in their order.
-    fn publish(&self, finished: &Finished<ClientJob>, late: &[LateMessages]) {
+    fn publish(&self, finished: &Finished<ExecutorJob>, late: &[LateMessages]) {
         let send = |term: u64, messages: &[OwnedMessage]| {
             messages
                 .iter()
@@ -139,7 +139,18 @@ impl Executor {
     }
 
     /// Gives each client all its replies at once.
-    fn answer(&self, mut finished: Finished<ClientJob>) {
+    fn answer(&self, all: Finished<ExecutorJob>) {
+        let mut finished = Vec::new();
+        for (job, verdict) in all {
+            match (job, verdict) {
+                (ExecutorJob::Client(job), verdict) => finished.push((job, verdict)),
+                (ExecutorJob::Solo(job), JobOutcome::Done { version, .. }) => job.procedure.finish(Ok(version)),
+                (ExecutorJob::Solo(job), JobOutcome::Error(fault)) => job.procedure.finish(Err(fault)),
+                (ExecutorJob::Solo(job), JobOutcome::Failed(outcome)) => {
+                    job.procedure.finish(Err(fault(&outcome, true, self.outlet.cluster.as_ref())));
+                }
+            }
+        }
         finished.sort_by_key(|(job, _)| Arc::as_ptr(&job.origin.replies));
         let mut finished = finished.into_iter().peekable();
         while let Some((first, _)) = finished.peek() {
@@ -179,6 +190,10 @@ impl KeySource for StoreSource<'_> {
 
     fn store(&self) -> Option<&Store> {
         Some(&self.values.store)
+    }
+
+    fn values(&self) -> Option<&Values> {
+        Some(self.values)
     }
 
     fn count(&mut self) -> u64 {

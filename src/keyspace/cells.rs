@@ -2,6 +2,7 @@
 //! client form a *group*, and each group becomes one log entry.
 
 use crate::keyspace::elements::delta::Delta;
+use crate::keyspace::solo_entry::SoloEntry;
 use crate::keyspace::txn::{EntryValue, KeyEntry};
 use crate::storage::files::record::{Op, Operation, TypedPut};
 use crate::storage::files::reserved::IdKey;
@@ -29,6 +30,8 @@ pub(crate) struct Cell {
     pub(crate) state: CellState,
     /// Whether a command that was not rolled back has used it.
     pub(crate) is_used: bool,
+    /// Whether it only holds its key for a solo entry. No other command may use it.
+    pub(crate) is_claimed: bool,
     /// The number of the last command execution that used it.
     pub(crate) run: u64,
     /// Union-find parent: another cell of its group, or its own index.
@@ -124,6 +127,8 @@ pub(crate) struct Cells {
     pub(crate) all: Vec<Cell>,
     numbers: HashMap<Key, usize, RandomState>,
     pub(crate) collections: BTreeMap<u64, OpenCollection>,
+    /// Each with a cell of its group.
+    pub(crate) solo_entries: Vec<(usize, SoloEntry)>,
     /// Bytes of all records.
     pub(crate) bytes: usize,
     pub(crate) runs: u64,
@@ -148,6 +153,12 @@ impl Cells {
         self.numbers.get(key).copied()
     }
 
+    /// Returns the key if a solo entry of the batch has claimed it.
+    pub(crate) fn claimed(&self, key: &[u8]) -> Option<Key> {
+        self.solo_entries.first()?;
+        self.find(key).map(|number| &self.all[number]).filter(|cell| cell.is_claimed).map(|cell| Arc::clone(&cell.key))
+    }
+
     /// Adds the cell of a key with its stored state, or an anchor if the key is empty. Returns its index.
     pub(crate) fn add(&mut self, key: &[u8], stored: Option<KeyEntry>, is_expired: bool) -> usize {
         let (key, number) = (Key::from(key), self.all.len());
@@ -159,7 +170,7 @@ impl Cells {
         if let Some(id @ 1..) = state.entry.as_ref().map(|entry| entry.kind.collection) {
             self.collections.insert(id, OpenCollection { cell: number, is_stored: true, delta: Delta::default() });
         }
-        self.all.push(Cell { key, version, is_expired, state, is_used: false, run: 0, group: number, group_bytes: 0 });
+        self.all.push(Cell { key, version, is_expired, state, is_used: false, is_claimed: false, run: 0, group: number, group_bytes: 0 });
         number
     }
 

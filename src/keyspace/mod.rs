@@ -9,7 +9,7 @@
 //! `command` defines a row of a command table, `args` the arguments of a call, and `multi` a queued transaction. `cells` holds the keys of
 //! an execution batch, and `cpu_budget` limits how long a transaction or script may run. `session` and `guards` add the conditions of
 //! sessions and leases to a write. `collection` is what hashes, lists, sets, sorted sets and streams are made of, `meter` bounds the work
-//! on them, and `database` maps the Redis databases to stored keys.
+//! on them, and `database` maps the Redis databases to stored keys. `solo_entry` is the entry of a job that shares it with no other.
 
 pub(crate) mod args;
 pub(crate) mod blind;
@@ -26,5 +26,6 @@ pub(crate) mod multi;
 pub(crate) mod overlay;
 pub(crate) mod session;
 pub(crate) mod snapshot;
+pub(crate) mod solo_entry;
 mod stop;
 pub(crate) mod txn;

@@ -8,6 +8,7 @@ use crate::keyspace::elements::delta::{Delta, ElementChange};
 use crate::keyspace::elements::{Elements, Origin, stored_len};
 use crate::keyspace::meter::Meter;
 use crate::keyspace::snapshot::load_inline;
+use crate::keyspace::solo_entry::{SoloEntry, claimed_keys};
 use crate::keyspace::txn::{AtomicWrite, CommandResult, EntryValue, Growth, KeyEntry, KeyspaceView, Names, NewValue, Stop};
 use crate::replica::time::LeaderTimeSample;
 use crate::service::fault::FaultKind;
@@ -18,7 +19,8 @@ use crate::service::limits::{
 use crate::service::pubsub::ChannelMessage;
 use crate::service::reply::{PENDING_VERSION, StoredValue, WriteResult};
 use crate::service::session::{CollectionIds, SharedState};
-use crate::storage::files::record::{Change, Operation};
+use crate::service::values::Values;
+use crate::storage::files::record::{Change, Op, Operation};
 use crate::storage::files::reserved::{RECEIPTS, SESSIONS, lease_in, lease_key, split_database};
 use crate::storage::index::store::Store;
 use std::collections::BTreeSet;
@@ -38,6 +40,11 @@ pub(crate) trait KeySource {
 
     /// Returns the store, for collections and databases. A source for feature level 1 needs none.
     fn store(&self) -> Option<&Store> {
+        None
+    }
+
+    /// Returns the store with its values, for solo jobs.
+    fn values(&self) -> Option<&Values> {
         None
     }
 
@@ -211,6 +218,7 @@ impl<'a, 'b> Overlay<'a, 'b> {
 
     fn touch(&mut self, key: &[u8]) -> Result<&mut Cell, Stop> {
         let number = match self.cells.find(key) {
+            Some(number) if self.cells.all[number].is_claimed => return Err(Stop::KeyBusy(key.into())),
             Some(number) => number,
             None => {
                 if let Some(key) = (self.base.busy)(key) {
@@ -454,6 +462,31 @@ impl KeyspaceView for Overlay<'_, '_> {
 
     fn run_again(&mut self) -> Result<(), Stop> {
         self.effects.runs_again = true;
+        Ok(())
+    }
+
+    fn applied_state(&mut self) -> Result<&Values, Stop> {
+        self.anchor();
+        Ok(self.base.source.values().expect("a source for solo jobs has values"))
+    }
+
+    fn write_alone(&mut self, ops: &[Op<'_>]) -> Result<(), Stop> {
+        let in_use = |key: &[u8]| (self.base.busy)(key).or_else(|| self.cells.find(key).map(|_| key.into()));
+        if let Some(key) = claimed_keys(ops).find_map(in_use) {
+            return Err(Stop::KeyBusy(key));
+        }
+        let entry = SoloEntry::new(ops)?;
+        self.anchor();
+        for key in claimed_keys(ops) {
+            if self.cells.find(key).is_none() {
+                let cell = self.cells.add(key, None, false);
+                self.cells.all[cell].is_claimed = true;
+                self.touched.push((cell, CellState::default()));
+            }
+        }
+        self.cells.bytes += entry.record.len();
+        self.cells.solo_entries.push((self.touched[0].0, entry));
+        self.effects.changes = true;
         Ok(())
     }
 }

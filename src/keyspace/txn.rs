@@ -14,7 +14,7 @@ use crate::service::pubsub::ChannelMessage;
 use crate::service::reply::{PENDING_VERSION, Reply, StoredValue, WriteReply};
 use crate::service::session::{CollectionIds, SharedState};
 use crate::service::values::Values;
-use crate::storage::files::record::{Change, MAX_BODY, MAX_KEY, Operation};
+use crate::storage::files::record::{Change, MAX_BODY, MAX_KEY, Op, Operation};
 use crate::storage::files::reserved::{RECEIPTS, database_key, is_reserved, lease_in, lease_key, session_key};
 use crate::storage::files::value_type::ValueType;
 use apexkv_client::user::Need;
@@ -117,6 +117,12 @@ pub(crate) trait KeyspaceView {
         Err(Stop::NeedsExecutor)
     }
     fn store(&self) -> Result<&Values, Stop> {
+        Err(Stop::NeedsExecutor)
+    }
+    fn applied_state(&mut self) -> Result<&Values, Stop> {
+        Err(Stop::NeedsExecutor)
+    }
+    fn write_alone(&mut self, _ops: &[Op<'_>]) -> Result<(), Stop> {
         Err(Stop::NeedsExecutor)
     }
 }
@@ -501,6 +507,19 @@ impl<'t> Txn<'t> {
     pub(crate) fn store(&self, need: Need<'_>) -> Result<&Values, Stop> {
         self.require(need)?;
         self.view.store()
+    }
+
+    /// For a solo job: returns the applied state, without the changes of the batch. The job must check permissions itself. Unless it calls
+    /// [`Txn::write_alone`], its result is confirmed by ReadIndex.
+    pub(crate) fn applied_state(&mut self) -> Result<&Values, Stop> {
+        self.view.applied_state()
+    }
+
+    /// For a solo job, as its last step: proposes an entry with these operations, which must include the conditions for all that it has
+    /// read. If one fails, the job runs again.
+    pub(crate) fn write_alone(&mut self, ops: &[Op<'_>]) -> Result<(), Stop> {
+        let Permissions::User(user) = self.permissions else { return self.view.write_alone(ops) };
+        self.view.write_alone(&[&[Operation::Check { key: &user.key, version: user.version }.into()], ops].concat())
     }
 }
 

@@ -96,6 +96,12 @@ pub(crate) const AWAITED_KEYS_MAX: usize = 4_000;
 
 /// Messages inside each other, which are decoded recursively. A transaction in a transaction takes two levels.
 pub(crate) const ETCD_NESTING_MAX: usize = 16;
+/// Compares of a Txn, and operations in each of its branches, nested ones included. It is the default of etcd.
+pub(crate) const ETCD_TXN_ITEMS_MAX: usize = 128;
+/// Keys that the compares and deletes of one writing call may visit in the executor. Their ranges may overlap.
+pub(crate) const ETCD_VISITED_KEYS_MAX: usize = 2 * BULK_OPERATIONS_MAX;
+/// Bytes of a reply. gRPC clients refuse longer ones.
+pub(crate) const ETCD_REPLY_BYTES_MAX: usize = i32::MAX as usize;
 /// Items in all lists of a request, and values in its JSON. Either takes a hundred times its length in memory. The largest valid
 /// transaction has 384 items and about 5,000 values.
 pub(crate) const ETCD_LIST_ITEMS_MAX: usize = 4 << 10;

@@ -6,5 +6,6 @@
 #![allow(dead_code)]
 
 mod call;
+mod kv;
 mod messages;
 mod status;

@@ -44,6 +44,9 @@ impl Status {
     pub(crate) const LEASE_TTL_TOO_LARGE: Status = Status::constant(Code::OutOfRange, "etcdserver: too large lease TTL");
     pub(crate) const EMPTY_KEY: Status = Status::constant(Code::InvalidArgument, "etcdserver: key is not provided");
     pub(crate) const KEY_NOT_FOUND: Status = Status::constant(Code::InvalidArgument, "etcdserver: key not found");
+    pub(crate) const VALUE_PROVIDED: Status = Status::constant(Code::InvalidArgument, "etcdserver: value is provided");
+    pub(crate) const LEASE_PROVIDED: Status = Status::constant(Code::InvalidArgument, "etcdserver: lease is provided");
+    pub(crate) const INVALID_SORT: Status = Status::constant(Code::InvalidArgument, "etcdserver: invalid sort option");
     pub(crate) const DUPLICATE_KEY: Status = Status::constant(Code::InvalidArgument, "etcdserver: duplicate key given in txn request");
     pub(crate) const TOO_MANY_OPERATIONS: Status =
         Status::constant(Code::InvalidArgument, "etcdserver: too many operations in txn request");

@@ -16,7 +16,10 @@ pub(crate) enum KeyRange {
     Key(Box<[u8]>),
     Prefix(Box<[u8]>),
     /// The keys from `start` up to `end`, which is excluded.
-    Span { start: Box<[u8]>, end: Option<Box<[u8]>> },
+    Span {
+        start: Box<[u8]>,
+        end: Option<Box<[u8]>>,
+    },
 }
 
 impl KeyRange {

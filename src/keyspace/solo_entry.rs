@@ -1,0 +1,39 @@
+//! The entry of a *solo job*: a job that reads the applied state itself, chooses its conditions, and shares its entry with no other. So
+//! each of its runs that takes effect has a revision of its own.
+
+use crate::keyspace::blind::WriteSize;
+use crate::keyspace::txn::Stop;
+use crate::storage::files::record::{Change, MAX_OPERATIONS_LEVEL_2, Op, encode_ops_if_valid};
+use crate::storage::files::reserved::is_reserved;
+use crate::storage::index::history_range::KeyRange;
+
+#[derive(Debug)]
+pub(crate) struct SoloEntry {
+    /// The unsealed record.
+    pub(crate) record: Vec<u8>,
+    /// The ranges whose keys it counts.
+    pub(crate) ranges: Vec<KeyRange>,
+}
+
+impl SoloEntry {
+    /// Encodes the operations. Fails if they exceed the limits of an entry.
+    pub(super) fn new(ops: &[Op<'_>]) -> Result<SoloEntry, Stop> {
+        let (mut size, mut entry) = (WriteSize::default(), SoloEntry { record: Vec::new(), ranges: Vec::new() });
+        for op in ops {
+            size.add(1, op.bytes(), matches!(op.untyped().change(), Some(Change::Stored { .. })).then(|| op.bytes()));
+            if let Op::RangeCount { start, end, .. } = *op {
+                entry.ranges.push(KeyRange::Span { start: start.into(), end: (!end.is_empty()).then(|| end.into()) });
+            }
+        }
+        size.check_bulk()?;
+        let is_valid = encode_ops_if_valid(&mut entry.record, ops, MAX_OPERATIONS_LEVEL_2);
+        if is_valid { Ok(entry) } else { Err(Stop::beyond_limit("a key is too long for the log; use a shorter one")) }
+    }
+}
+
+/// Returns the keys that are busy while an entry with these operations is in flight. Conditions on reserved keys make none busy, so that
+/// the keys of one lease or user do not wait for each other.
+pub(super) fn claimed_keys<'a>(ops: &[Op<'a>]) -> impl Iterator<Item = &'a [u8]> {
+    let operations = ops.iter().map(Op::untyped);
+    operations.filter(|operation| !is_reserved(operation.key()) || operation.change().is_some()).map(|operation| operation.key())
+}

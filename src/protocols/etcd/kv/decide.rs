@@ -1,0 +1,234 @@
+//! Decides a request at the applied revision. All compares, nested ones too, see the state before the request.
+
+use super::compact::{self, COMPACT_KEY};
+use super::reply::lease_of;
+use super::scan::{Halt, Moment, Scanner};
+use super::{key_range, shape};
+use crate::protocols::etcd::messages::{Compare, CompareResult, CompareTarget, DeleteRangeRequest, PutRequest, Request, TargetUnion};
+use crate::protocols::etcd::status::Status;
+use crate::storage::files::record::{Op, Operation, TypedPut};
+use crate::storage::files::reserved::{IdKey, LEASED, lease_key};
+use crate::storage::files::value_type::{Counters, ValueKind, ValueType};
+use crate::storage::index::history_range::KeyRange;
+use crate::storage::index::state::Located;
+use std::borrow::Cow;
+use std::cmp::Ordering;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::ControlFlow;
+
+/// What the reply needs to know. Both lists are in the order of execution.
+#[derive(Debug, Default)]
+pub(super) struct Decision {
+    /// The revision at which the request was decided.
+    pub(super) revision: u64,
+    /// For each Txn, whether its compares held.
+    pub(super) succeeded: Vec<bool>,
+    /// For each DeleteRange, the number of keys that it deletes.
+    pub(super) deleted: Vec<u64>,
+}
+
+/// What a request does to a key.
+enum Effect<'r> {
+    None,
+    Delete,
+    Put { stored: Cow<'r, [u8]>, value_type: ValueType, expires_at: u64 },
+}
+
+/// The conditions and effects of a request. If the conditions hold at a later revision, it would be decided in the same way there.
+#[derive(Default)]
+pub(super) struct Changes<'r> {
+    /// Each key with its version; 0 if it is absent.
+    keys: BTreeMap<Box<[u8]>, (u64, Effect<'r>)>,
+    /// Each span with the number of its keys.
+    counts: Vec<(KeyRange, u64)>,
+    leases: BTreeSet<IdKey>,
+    /// The version of the compact revision, if a range names a revision.
+    compaction: Option<u64>,
+}
+
+impl<'r> Changes<'r> {
+    /// Makes the request depend on a key, and returns its effect on that key.
+    fn rely_on(&mut self, key: Box<[u8]>, found: Option<&Located>) -> &mut Effect<'r> {
+        &mut self.keys.entry(key).or_insert((found.map_or(0, |found| found.version), Effect::None)).1
+    }
+
+    /// Makes the request depend on a range having only these `count` keys, on each of which it relies.
+    fn rely_on_count(&mut self, range: KeyRange, count: u64) {
+        match range {
+            KeyRange::Key(key) if count == 0 => _ = self.rely_on(key, None),
+            KeyRange::Key(_) => {}
+            span => self.counts.push((span, count)),
+        }
+    }
+
+    /// Returns the operations of the entry, or `None` if the request changes nothing.
+    pub(super) fn ops(&self) -> Option<Vec<Op<'_>>> {
+        self.keys.values().find(|(_, effect)| !matches!(effect, Effect::None))?;
+        let mut ops = Vec::with_capacity(self.keys.len() + 2);
+        ops.extend(self.compaction.map(|version| Op::from(Operation::Check { key: &COMPACT_KEY, version })));
+        ops.extend(self.leases.iter().map(|key| Op::from(Operation::Present { key })));
+        for (range, count) in &self.counts {
+            let KeyRange::Span { start, end } = range else { unreachable!("only spans are counted") };
+            ops.push(Op::RangeCount { start, end: end.as_deref().unwrap_or_default(), count: *count });
+        }
+        for (key, (version, effect)) in &self.keys {
+            let version = *version;
+            ops.push(if let Effect::Delete = effect { Operation::End { key, version } } else { Operation::Check { key, version } }.into());
+            if let Effect::Put { stored, value_type, expires_at } = effect {
+                let kind = ValueKind { value_type: *value_type, collection: 0 };
+                ops.push(Op::Typed(TypedPut { key, value: stored, expires_at: *expires_at, kind, shrinks: false }));
+            }
+        }
+        Some(ops)
+    }
+}
+
+/// Decides a request without writes.
+pub(super) fn read(scanner: &mut Scanner<'_>, request: &Request) -> Result<Decision, Halt> {
+    decide(scanner, request, false).map(|(decision, _)| decision)
+}
+
+/// Decides a request that may write.
+pub(super) fn write<'r>(scanner: &mut Scanner<'_>, request: &'r Request) -> Result<(Decision, Changes<'r>), Halt> {
+    decide(scanner, request, true)
+}
+
+fn decide<'r>(scanner: &mut Scanner<'_>, request: &'r Request, may_write: bool) -> Result<(Decision, Changes<'r>), Halt> {
+    let revision = scanner.values.store.applied();
+    let (decision, changes) = (Decision { revision, ..Decision::default() }, Changes::default());
+    let mut decider = Decider { moment: Moment::at(revision), may_write, decision, changes };
+    decider.request(scanner, request)?;
+    Ok((decider.decision, decider.changes))
+}
+
+struct Decider<'r> {
+    moment: Moment,
+    /// If not, compares need no conditions.
+    may_write: bool,
+    decision: Decision,
+    changes: Changes<'r>,
+}
+
+impl<'r> Decider<'r> {
+    fn request(&mut self, scanner: &mut Scanner<'_>, request: &'r Request) -> Result<(), Halt> {
+        match request {
+            Request::RequestRange(range) if range.revision > 0 => {
+                self.changes.compaction = Some(compact::check_readable(scanner.values, range.revision as u64, self.moment.revision)?);
+            }
+            Request::RequestRange(_) => {}
+            Request::RequestPut(put) => self.put(scanner, put)?,
+            Request::RequestDeleteRange(delete) => self.delete(scanner, delete)?,
+            Request::RequestTxn(txn) => {
+                let mut succeeded = true;
+                for compare in &txn.compare {
+                    succeeded = succeeded && self.compare(scanner, compare)?;
+                }
+                self.decision.succeeded.push(succeeded);
+                shape::requests(if succeeded { &txn.success } else { &txn.failure })
+                    .try_for_each(|nested| self.request(scanner, nested))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether a compare holds for each key of its range.
+    fn compare(&mut self, scanner: &mut Scanner<'_>, compare: &Compare) -> Result<bool, Halt> {
+        let (range, mut count) = (key_range(&compare.key, &compare.range_end), 0);
+        let flow = scanner.scan(&range, &self.moment, usize::MAX, |scanner, key, found| {
+            let holds = satisfies(compare, order_of(scanner, compare, &key, &found)?);
+            count += 1;
+            if self.may_write {
+                self.changes.rely_on(key, Some(&found));
+            }
+            Ok(if holds { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
+        })?;
+        // One key that fails decides, whatever else the range holds.
+        if flow.is_break() {
+            return Ok(false);
+        }
+        self.changes.rely_on_count(range, count);
+        // An empty range counts as one key whose numbers are 0. It has no value to compare.
+        Ok(count > 0 || compare.target() != CompareTarget::Value && satisfies(compare, 0.cmp(&operand(compare))))
+    }
+
+    fn put(&mut self, scanner: &mut Scanner<'_>, put: &'r PutRequest) -> Result<(), Halt> {
+        if put.lease != 0 {
+            self.check_lease(scanner, put.lease)?;
+        }
+        let found = scanner.get(&put.key, &self.moment)?;
+        let (stored, value_type, lease) = match &found {
+            None if put.ignore_value || put.ignore_lease => return Err(Status::KEY_NOT_FOUND.into()),
+            None => (Cow::from(&put.value), ValueType::String, put.lease),
+            Some(found) => {
+                let Counters { created, writes } = scanner.counters(&put.key, found)?;
+                let value = if put.ignore_value { scanner.value(&put.key, found)?.into() } else { Cow::from(&put.value) };
+                let lease = if put.ignore_lease { lease_of(found) } else { put.lease };
+                (Counters { created, writes: writes + 1 }.before(&value).into(), ValueType::EtcdString, lease)
+            }
+        };
+        // If an inherited lease is gone, the request runs again until the key is gone too.
+        self.changes.leases.extend((lease > 0).then(|| lease_key(lease as u64)));
+        let expires_at = if lease > 0 { LEASED + lease as u64 } else { 0 };
+        *self.changes.rely_on(put.key[..].into(), found.as_ref()) = Effect::Put { stored, value_type, expires_at };
+        Ok(())
+    }
+
+    fn check_lease(&self, scanner: &Scanner<'_>, lease: i64) -> Result<(), Halt> {
+        let (store, key) = (&scanner.values.store, lease_key(lease as u64));
+        match store.lookup(&key) {
+            Some(_) => Ok(()),
+            // The history has no leases, so it cannot tell whether this one existed when the compares chose the branch.
+            None if store.removed_after(&key, self.moment.revision) => Err(Halt::Overtaken),
+            None => Err(Status::LEASE_NOT_FOUND.into()),
+        }
+    }
+
+    fn delete(&mut self, scanner: &mut Scanner<'_>, delete: &DeleteRangeRequest) -> Result<(), Halt> {
+        let (range, mut count, mut deleted) = (key_range(&delete.key, &delete.range_end), 0, 0);
+        _ = scanner.scan(&range, &self.moment, usize::MAX, |_, key, found| {
+            let before = std::mem::replace(self.changes.rely_on(key, Some(&found)), Effect::Delete);
+            count += 1;
+            deleted += u64::from(matches!(before, Effect::None));
+            Ok(ControlFlow::Continue(()))
+        })?;
+        self.changes.rely_on_count(range, count);
+        self.decision.deleted.push(deleted);
+        Ok(())
+    }
+}
+
+/// Returns the number that a compare has for its target. As in etcd, one for another target counts as 0.
+fn operand(compare: &Compare) -> i64 {
+    match (compare.target(), &compare.target_union) {
+        (CompareTarget::Version, Some(TargetUnion::Version(number)))
+        | (CompareTarget::Create, Some(TargetUnion::CreateRevision(number)))
+        | (CompareTarget::Mod, Some(TargetUnion::ModRevision(number)))
+        | (CompareTarget::Lease, Some(TargetUnion::Lease(number))) => *number,
+        _ => 0,
+    }
+}
+
+/// Compares the target of a key with the operand.
+fn order_of(scanner: &mut Scanner<'_>, compare: &Compare, key: &[u8], found: &Located) -> Result<Ordering, Halt> {
+    let number = match compare.target() {
+        CompareTarget::Version => scanner.counters(key, found)?.writes as i64,
+        CompareTarget::Create => scanner.counters(key, found)?.created as i64,
+        CompareTarget::Mod => found.version as i64,
+        CompareTarget::Lease => lease_of(found),
+        CompareTarget::Value => {
+            let value = scanner.value(key, found)?;
+            scanner.release(value.len());
+            return Ok(value[..].cmp(if let Some(TargetUnion::Value(operand)) = &compare.target_union { operand } else { &[] }));
+        }
+    };
+    Ok(number.cmp(&operand(compare)))
+}
+
+fn satisfies(compare: &Compare, order: Ordering) -> bool {
+    match compare.result() {
+        CompareResult::Equal => order.is_eq(),
+        CompareResult::NotEqual => order.is_ne(),
+        CompareResult::Greater => order.is_gt(),
+        CompareResult::Less => order.is_lt(),
+    }
+}

@@ -1,0 +1,140 @@
+//! The meaning of the KV service on one node: Range, Put, DeleteRange, Txn and Compact. Nothing here waits, or knows where a call runs.
+//!
+//! A call takes two steps. First it is *decided* at one revision: its compares choose the branches, and its writes become one conditional
+//! entry. Then its reply is read from the history. **The reads of a writing Txn take place around its entry**, not when it is decided: a
+//! range is no condition there, so two clients could each see an empty queue and both take a lock.
+//!
+//! A key exists until an entry removes it. So calls see a key whose TTL has just passed, as etcd's do.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `shape` | the checks that need no state |
+//! | `access` | permissions |
+//! | `scan` | reads keys at a revision, within a budget of work and memory |
+//! | `decide` | evaluates compares, and collects conditions and effects |
+//! | `select` | the filters, order and limit of a Range |
+//! | `reply` | encodes the reply |
+//! | `write` | the executor's job |
+//! | `compact` | the compact revision |
+
+mod access;
+mod compact;
+mod decide;
+mod reply;
+mod scan;
+mod select;
+mod shape;
+mod write;
+
+pub(super) use self::access::may_read;
+pub(super) use self::compact::compact_revision;
+pub(super) use self::reply::key_value;
+pub(super) use self::write::{Executed, Write};
+
+use self::scan::{Halt, Scanner};
+use self::write::WriteRequest;
+use super::call::{Message, Method};
+use super::messages::{Request, ResponseHeader, decode};
+use super::status::{Code, Status};
+use crate::service::limits::Limits;
+use crate::service::memory::Share;
+use crate::service::users::caller::Principal;
+use crate::service::values::Values;
+use crate::storage::index::history_range::KeyRange;
+use std::sync::Arc;
+use std::time::Instant;
+
+/// A request whose shape is valid.
+#[derive(Clone)]
+pub(super) enum Plan {
+    Read(Read),
+    Write(Write),
+}
+
+/// What a reply is built with.
+pub(super) struct Context<'a> {
+    pub(super) values: &'a Values,
+    /// The share in which the reply is reserved.
+    pub(super) output: &'a Share,
+    /// Its revision is ignored.
+    pub(super) header: ResponseHeader,
+    pub(super) deadline: Instant,
+    /// Whether the thread has other calls to serve, and so can spend only little work on this one.
+    pub(super) is_brief: bool,
+}
+
+/// Why there is no reply.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Failure {
+    Status(Status),
+    /// It needs a thread that is not [brief](Context::is_brief).
+    TooLong,
+    /// Another attempt may succeed: memory is short, or the history or the permissions have changed during this one.
+    Later,
+}
+
+impl From<Halt> for Failure {
+    fn from(halt: Halt) -> Failure {
+        match halt {
+            Halt::Status(status) => Failure::Status(status),
+            Halt::OverBudget => Failure::TooLong,
+            Halt::NoMemory | Halt::Overtaken => Failure::Later,
+        }
+    }
+}
+
+/// Decodes a request of the KV service, and checks its shape.
+pub(super) fn plan(method: Method, message: &[u8], limits: &Limits) -> Result<Plan, Status> {
+    let request = match method {
+        Method::Range => Request::RequestRange(decode(message)?),
+        Method::Put => Request::RequestPut(decode(message)?),
+        Method::DeleteRange => Request::RequestDeleteRange(decode(message)?),
+        Method::Txn => Request::RequestTxn(decode(message)?),
+        Method::Compact => return Ok(Plan::Write(Write::new(WriteRequest::Compact(decode(message)?), message.len()))),
+        other => return Err(Status::new(Code::Unimplemented, format!("{other:?} is not a method of the KV service"))),
+    };
+    shape::check(&request, limits)?;
+    Ok(match shape::all(&request, &|request| matches!(request, Request::RequestRange(_) | Request::RequestTxn(_))) {
+        true => Plan::Read(Read(Arc::new(request))),
+        false => Plan::Write(Write::new(WriteRequest::Keys(request), message.len())),
+    })
+}
+
+/// A Range, or a Txn without writes.
+#[derive(Clone)]
+pub(super) struct Read(Arc<Request>);
+
+impl Read {
+    /// Whether it has ranges, and all of them accept a stale state.
+    pub(super) fn is_serializable(&self) -> bool {
+        let has_no_range = |is_serializable| {
+            shape::all(&self.0, &|request| !matches!(request, Request::RequestRange(range) if range.serializable == is_serializable))
+        };
+        has_no_range(false) && !has_no_range(true)
+    }
+
+    /// Reads the applied state. Replies and errors are linearizable only if the caller has them confirmed.
+    pub(super) fn answer(&self, principal: &Principal, context: &Context<'_>) -> Result<Message, Failure> {
+        let permissions = principal.permissions();
+        if !access::allows(&permissions, &self.0) {
+            return Err(Failure::Status(access::denial(principal, &permissions)));
+        }
+        let mut scanner = Scanner::for_reply(context);
+        let decision = decide::read(&mut scanner, &self.0)?;
+        let message = reply::encode(scanner, &self.0, &decision, None, &context.header)?;
+        // A value may have been written after the client lost its permission.
+        if permissions.hold_in(&context.values.store) { Ok(message) } else { Err(Failure::Later) }
+    }
+}
+
+/// Returns the keys that a request names. An empty end means one key, and a zero byte means no end.
+pub(super) fn key_range(key: &[u8], range_end: &[u8]) -> KeyRange {
+    match range_end {
+        [] => KeyRange::Key(key.into()),
+        [0] => KeyRange::Span { start: key.into(), end: None },
+        end => KeyRange::Span { start: key.into(), end: Some(end.into()) },
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,166 @@
+//! Encodes the reply to a decided request. Values are appended one by one to their final buffer, after its size is reserved.
+
+use super::decide::Decision;
+use super::scan::{Halt, Moment, Scanner, data_loss};
+use super::select::{Selection, select};
+use super::{key_range, shape};
+use crate::protocols::etcd::call::Message;
+use crate::protocols::etcd::messages::{
+    DeleteRangeResponse, KeyValue, PutResponse, RangeRequest, RangeResponse, Request, ResponseHeader, TxnResponse,
+};
+use crate::protocols::etcd::status::Status;
+use crate::service::values::Values;
+use crate::storage::files::reserved::lease_in;
+use crate::storage::index::state::Located;
+use prost::Message as _;
+use prost::encoding::{WireType, encode_key, encode_varint, message};
+use std::slice;
+
+/// The tags of the fields that are appended to an encoded message.
+const RANGE_KVS: u32 = 2;
+const PUT_PREV_KV: u32 = 2;
+const DELETE_PREV_KVS: u32 = 3;
+const TXN_RESPONSES: u32 = 3;
+/// The most that an encoded `KeyValue` adds to its key and value: seven tags, three lengths and four numbers.
+const KEY_VALUE_OVERHEAD: usize = 7 + 3 * 4 + 4 * 10;
+
+/// Returns the id of a key's lease, or 0.
+pub(super) fn lease_of(found: &Located) -> i64 {
+    lease_in(found.life).unwrap_or(0) as i64
+}
+
+/// Reads a key with all fields.
+pub(in crate::protocols::etcd) fn key_value(values: &Values, key: &[u8], found: &Located) -> Result<KeyValue, Status> {
+    let mut kv = KeyValue::default();
+    fill(&mut kv, values, key, found, false).map(|()| kv)
+}
+
+/// Overwrites `kv`, and reuses its buffers.
+fn fill(kv: &mut KeyValue, values: &Values, key: &[u8], found: &Located, keys_only: bool) -> Result<(), Status> {
+    key.clone_into(&mut kv.key);
+    kv.value.clear();
+    let counters =
+        if keys_only { values.counters(key, found) } else { values.read_counted(key, found, &mut kv.value) }.map_err(data_loss)?;
+    (kv.create_revision, kv.version) = (counters.created as i64, counters.writes as i64);
+    (kv.mod_revision, kv.lease) = (found.version as i64, lease_of(found));
+    Ok(())
+}
+
+/// `entry` is the index of the request's entry, if it has one.
+pub(super) fn encode(
+    scanner: Scanner<'_>,
+    request: &Request,
+    decision: &Decision,
+    entry: Option<u64>,
+    header: &ResponseHeader,
+) -> Result<Message, Halt> {
+    let moment = Moment::at(entry.map_or(decision.revision, |index| index - 1));
+    let (succeeded, deleted) = (decision.succeeded.iter(), decision.deleted.iter());
+    let mut encoder = Encoder { scanner, moment, succeeded, deleted, out: Vec::with_capacity(64) };
+    encoder.response(request, Some(ResponseHeader { revision: entry.unwrap_or(decision.revision) as i64, ..header.clone() }))?;
+    let Encoder { scanner, mut out, .. } = encoder;
+    out.shrink_to(out.len() + out.len() / 8 + 256);
+    let reservation = scanner.into_reservation(out.capacity()).map(|reservation| Box::new(reservation) as _);
+    Ok(Message { bytes: out, reservation })
+}
+
+struct Encoder<'a> {
+    scanner: Scanner<'a>,
+    /// The state after the operations that have their responses.
+    moment: Moment,
+    succeeded: slice::Iter<'a, bool>,
+    deleted: slice::Iter<'a, u64>,
+    out: Vec<u8>,
+}
+
+impl Encoder<'_> {
+    /// Appends the fields of a response. Only the outermost one gets a `header`; the others name just the revision that they reflect.
+    fn response(&mut self, request: &Request, header: Option<ResponseHeader>) -> Result<(), Halt> {
+        let header_after = |moment: &Moment| {
+            let revision = (moment.revision + u64::from(!moment.written.is_empty())) as i64;
+            header.clone().or(Some(ResponseHeader { revision, ..ResponseHeader::default() }))
+        };
+        match request {
+            Request::RequestRange(range) => {
+                let named = (range.revision > 0).then(|| Moment::at(range.revision as u64));
+                let selection = select(&mut self.scanner, range, named.as_ref().unwrap_or(&self.moment))?;
+                let (header, more, count) = (header_after(&self.moment), selection.more, selection.count as i64);
+                RangeResponse { header, kvs: Vec::new(), more, count }.encode_raw(&mut self.out);
+                self.key_values(RANGE_KVS, selection, range.keys_only)
+            }
+            Request::RequestPut(put) => {
+                let previous = self.previous(put.prev_kv, &put.key, &[])?;
+                self.moment.written.push(key_range(&put.key, &[]));
+                PutResponse { header: header_after(&self.moment), prev_kv: None }.encode_raw(&mut self.out);
+                self.key_values(PUT_PREV_KV, previous, false)
+            }
+            Request::RequestDeleteRange(delete) => {
+                let deleted = *self.deleted.next().expect("each delete of the branch is decided") as i64;
+                let previous = self.previous(delete.prev_kv && deleted > 0, &delete.key, &delete.range_end)?;
+                self.moment.written.extend((deleted > 0).then(|| key_range(&delete.key, &delete.range_end)));
+                DeleteRangeResponse { header: header_after(&self.moment), deleted, prev_kvs: Vec::new() }.encode_raw(&mut self.out);
+                self.key_values(DELETE_PREV_KVS, previous, false)
+            }
+            Request::RequestTxn(txn) => {
+                let succeeded = *self.succeeded.next().expect("each Txn of the branch is decided");
+                TxnResponse { header: Some(header.unwrap_or_default()), succeeded, responses: Vec::new() }.encode_raw(&mut self.out);
+                for nested in shape::requests(if succeeded { &txn.success } else { &txn.failure }) {
+                    let start = self.out.len();
+                    self.response(nested, None)?;
+                    self.wrap(start, response_tag(nested));
+                    self.wrap(start, TXN_RESPONSES);
+                }
+                Ok(())
+            }
+        }
+    }
+
+    /// Selects the keys that a write is about to change, if the client wants them.
+    fn previous(&mut self, is_wanted: bool, key: &[u8], range_end: &[u8]) -> Result<Selection, Halt> {
+        if !is_wanted {
+            return Ok(Selection::default());
+        }
+        select(&mut self.scanner, &RangeRequest { key: key.into(), range_end: range_end.into(), ..RangeRequest::default() }, &self.moment)
+    }
+
+    fn key_values(&mut self, tag: u32, Selection { keys, .. }: Selection, keys_only: bool) -> Result<(), Halt> {
+        let (mut bytes, mut verified, mut longest) = (0, 0, 0);
+        for selected in &keys {
+            let stored = selected.found.value_bytes as usize;
+            let size = KEY_VALUE_OVERHEAD + selected.key.len() + if keys_only { 0 } else { stored };
+            verified += if keys_only && !selected.found.has_counters() { 0 } else { stored };
+            (bytes, longest) = (bytes + size, longest.max(size));
+        }
+        self.scanner.spend(0, verified)?;
+        // Each key passes through `kv`.
+        self.scanner.hold(bytes + longest)?;
+        self.out.reserve(bytes);
+        let mut kv = KeyValue::default();
+        for selected in keys {
+            fill(&mut kv, self.scanner.values, &selected.key, &selected.found, keys_only)?;
+            message::encode(tag, &kv, &mut self.out);
+            selected.release(&mut self.scanner);
+        }
+        self.scanner.release(longest);
+        Ok(())
+    }
+
+    /// Turns the bytes from `start` on into a field that holds a message.
+    fn wrap(&mut self, start: usize, tag: u32) {
+        let end = self.out.len();
+        encode_key(tag, WireType::LengthDelimited, &mut self.out);
+        encode_varint((end - start) as u64, &mut self.out);
+        let prefix_bytes = self.out.len() - end;
+        self.out[start..].rotate_right(prefix_bytes);
+    }
+}
+
+/// Returns the tag in a `ResponseOp` of the response to a request.
+fn response_tag(request: &Request) -> u32 {
+    match request {
+        Request::RequestRange(_) => 1,
+        Request::RequestPut(_) => 2,
+        Request::RequestDeleteRange(_) => 3,
+        Request::RequestTxn(_) => 4,
+    }
+}

@@ -1,0 +1,207 @@
+//! Reads keys at a revision, within a budget of work and memory. It holds the index lock for one page at a time.
+
+use super::Context;
+use crate::error::Error;
+use crate::protocols::etcd::status::{Code, Status};
+use crate::service::format::unreadable;
+use crate::service::limits::{ETCD_REPLY_BYTES_MAX, ETCD_VISITED_KEYS_MAX, WORKING_BYTES_MAX};
+use crate::service::memory::Reservation;
+use crate::service::values::Values;
+use crate::storage::files::value_type::Counters;
+use crate::storage::index::history::Compacted;
+use crate::storage::index::history_range::{KeyRange, RangeAt};
+use crate::storage::index::state::Located;
+use std::ops::ControlFlow;
+use std::time::Instant;
+
+/// The size of a page. The Raft thread waits while one is taken.
+const PAGE_KEYS: usize = 512;
+const PAGE_BYTES: usize = 256 << 10;
+/// What a thread with other calls spends on one: about 100 µs.
+const BRIEF_KEYS_MAX: usize = 256;
+const BRIEF_BYTES_MAX: usize = 64 << 10;
+/// Passing over this many revisions of the history costs about as much as one key.
+const REVISIONS_PER_KEY: u64 = 8;
+
+/// Why reading has stopped.
+#[derive(Debug)]
+pub(super) enum Halt {
+    Status(Status),
+    OverBudget,
+    NoMemory,
+    /// The state at the revision is no longer known.
+    Overtaken,
+}
+
+impl From<Status> for Halt {
+    fn from(status: Status) -> Halt {
+        Halt::Status(status)
+    }
+}
+
+impl From<Compacted> for Halt {
+    fn from(_: Compacted) -> Halt {
+        Halt::Overtaken
+    }
+}
+
+pub(super) fn data_loss(error: Error) -> Status {
+    Status::new(Code::DataLoss, unreadable(&error).text)
+}
+
+/// The state that a read sees.
+pub(super) struct Moment {
+    pub(super) revision: u64,
+    /// The keys that a Txn has written so far. They are read at the next revision, which is its own.
+    pub(super) written: Vec<KeyRange>,
+}
+
+impl Moment {
+    pub(super) fn at(revision: u64) -> Moment {
+        Moment { revision, written: Vec::new() }
+    }
+
+    fn reader(&self) -> RangeAt {
+        RangeAt::new(self.revision).with_ahead(self.written.clone())
+    }
+}
+
+/// The store, and what one call may still spend on it.
+pub(super) struct Scanner<'a> {
+    pub(super) values: &'a Values,
+    keys_left: usize,
+    bytes_left: usize,
+    deadline: Option<Instant>,
+    /// The reservation and its maximum. The executor has none: its budget bounds its memory.
+    memory: Option<(Reservation, usize)>,
+    /// The bytes in use. The reservation may be larger.
+    held: usize,
+}
+
+impl<'a> Scanner<'a> {
+    pub(super) fn for_reply(context: &Context<'a>) -> Scanner<'a> {
+        let (keys_left, bytes_left) = if context.is_brief { (BRIEF_KEYS_MAX, BRIEF_BYTES_MAX) } else { (usize::MAX, usize::MAX) };
+        let memory = Some((context.output.reservation(), context.output.limit().min(ETCD_REPLY_BYTES_MAX)));
+        let deadline = (!context.is_brief).then_some(context.deadline);
+        Scanner { values: context.values, keys_left, bytes_left, deadline, memory, held: 0 }
+    }
+
+    pub(super) fn for_executor(values: &'a Values) -> Scanner<'a> {
+        Scanner { values, keys_left: ETCD_VISITED_KEYS_MAX, bytes_left: WORKING_BYTES_MAX, deadline: None, memory: None, held: 0 }
+    }
+
+    /// Counts work against the budget.
+    pub(super) fn spend(&mut self, keys: usize, bytes: usize) -> Result<(), Halt> {
+        (self.keys_left, self.bytes_left) =
+            self.keys_left.checked_sub(keys).zip(self.bytes_left.checked_sub(bytes)).ok_or(Halt::OverBudget)?;
+        Ok(())
+    }
+
+    /// Reserves memory that is about to be used.
+    pub(super) fn hold(&mut self, bytes: usize) -> Result<(), Halt> {
+        self.held += bytes;
+        match &mut self.memory {
+            Some((_, maximum)) if self.held > *maximum => {
+                let text = format!("the reply needs more than {} MiB of memory; set a limit, and read the range in pages", *maximum >> 20);
+                Err(Status::new(Code::ResourceExhausted, text).into())
+            }
+            Some((reservation, _)) if self.held > reservation.bytes() => {
+                // Growing by more than is missing spares most keys an update of the shared counter.
+                let missing = self.held - reservation.bytes();
+                let has_grown = reservation.try_grow(missing.max(reservation.bytes() / 8)) || reservation.try_grow(missing);
+                if has_grown { Ok(()) } else { Err(Halt::NoMemory) }
+            }
+            _ => Ok(()),
+        }
+    }
+
+    pub(super) fn release(&mut self, bytes: usize) {
+        self.held -= bytes;
+    }
+
+    /// Returns the reservation, cut to `bytes`.
+    pub(super) fn into_reservation(self, bytes: usize) -> Option<Reservation> {
+        let (mut reservation, _) = self.memory?;
+        reservation.resize(bytes);
+        Some(reservation)
+    }
+
+    pub(super) fn counters(&mut self, key: &[u8], found: &Located) -> Result<Counters, Halt> {
+        // Reading the counters verifies the CRC of the value.
+        self.spend(0, if found.has_counters() { found.value_bytes as usize } else { 0 })?;
+        Ok(self.values.counters(key, found).map_err(data_loss)?)
+    }
+
+    /// Returns a copy of a value. The caller releases its bytes.
+    pub(super) fn value(&mut self, key: &[u8], found: &Located) -> Result<Vec<u8>, Halt> {
+        self.spend(0, found.value_bytes as usize)?;
+        self.hold(found.value_bytes as usize)?;
+        let mut value = Vec::new();
+        self.values.read(key, found, 0..found.value_bytes, &mut value).map_err(data_loss)?;
+        Ok(value)
+    }
+
+    /// Counts a pass over the history since `moment`.
+    fn spend_on_history(&mut self, moment: &Moment) -> Result<(), Halt> {
+        self.spend(((self.values.store.applied() - moment.revision) / REVISIONS_PER_KEY) as usize, 0)
+    }
+
+    /// Returns the number of keys from `start` up to `end`.
+    pub(super) fn count(&mut self, start: &[u8], end: Option<&[u8]>, moment: &Moment) -> Result<u64, Halt> {
+        self.spend_on_history(moment)?;
+        Ok(moment.reader().count(&self.values.store, start, end)?)
+    }
+
+    pub(super) fn get(&mut self, key: &[u8], moment: &Moment) -> Result<Option<Located>, Halt> {
+        self.spend(1, key.len())?;
+        let store = &self.values.store;
+        match store.lookup(key) {
+            Some(found) if found.version <= moment.revision => Ok(Some(found)),
+            None if store.applied() == moment.revision => Ok(None),
+            _ => {
+                self.spend_on_history(moment)?;
+                let (mut page, _) = moment.reader().peek(store, &KeyRange::Key(key.into()), 1, PAGE_BYTES, true)?;
+                Ok(page.entries.pop().map(|(_, found)| found))
+            }
+        }
+    }
+
+    /// Visits the keys of a range in order, until `visit` breaks, which it must at the `wanted`th key at the latest. Returns whether it did.
+    pub(super) fn scan(
+        &mut self,
+        range: &KeyRange,
+        moment: &Moment,
+        wanted: usize,
+        mut visit: impl FnMut(&mut Self, Box<[u8]>, Located) -> Result<ControlFlow<()>, Halt>,
+    ) -> Result<ControlFlow<()>, Halt> {
+        if let KeyRange::Key(key) = range {
+            return self.get(key, moment)?.map_or(Ok(ControlFlow::Continue(())), |found| visit(self, key.clone(), found));
+        }
+        self.spend_on_history(moment)?;
+        let (mut reader, mut page_keys) = (moment.reader().with_limit(wanted), wanted);
+        loop {
+            if self.deadline.is_some_and(|deadline| Instant::now() > deadline) {
+                return Err(Status::TIMED_OUT.into());
+            }
+            page_keys = page_keys.min(PAGE_KEYS).min(self.keys_left).max(1);
+            let (page, end) = reader.peek(&self.values.store, range, page_keys, PAGE_BYTES, true)?;
+            let (keys, undo_bytes) = (if page.more { page_keys } else { page.entries.len() }, reader.bytes());
+            self.spend(keys, page.entries.iter().map(|(key, _)| key.len()).sum())?;
+            self.hold(undo_bytes)?;
+            let mut flow = ControlFlow::Continue(());
+            for (key, found) in page.entries {
+                flow = visit(self, key, found)?;
+                if flow.is_break() {
+                    break;
+                }
+            }
+            self.release(undo_bytes);
+            if flow.is_break() || !page.more {
+                return Ok(flow);
+            }
+            reader.advance(end);
+            // Keys that were created after the revision take up space in a page, but are not visited.
+            page_keys *= 2;
+        }
+    }
+}

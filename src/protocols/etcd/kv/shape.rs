@@ -1,0 +1,126 @@
+//! The checks of a request that need no state.
+
+use super::key_range;
+use crate::keyspace::txn::RESERVED;
+use crate::protocols::etcd::messages::{CompareResult, CompareTarget, Request, RequestOp, SortOrder, SortTarget, TxnRequest};
+use crate::protocols::etcd::status::{Code, Status};
+use crate::service::limits::{ETCD_TXN_ITEMS_MAX, Limits};
+use crate::storage::files::reserved::is_reserved;
+use crate::storage::index::history_range::KeyRange;
+
+/// Returns the requests of a branch. [`check`] has made sure that no operation is empty.
+pub(super) fn requests(branch: &[RequestOp]) -> impl Iterator<Item = &Request> {
+    branch.iter().filter_map(|op| op.request.as_ref())
+}
+
+/// Whether a request satisfies `holds`, and so do all that are nested in either of its branches.
+pub(super) fn all(request: &Request, holds: &impl Fn(&Request) -> bool) -> bool {
+    let Request::RequestTxn(txn) = request else { return holds(request) };
+    holds(request) && requests(&txn.success).chain(requests(&txn.failure)).all(|nested| all(nested, holds))
+}
+
+pub(super) fn check(request: &Request, limits: &Limits) -> Result<(), Status> {
+    let Request::RequestTxn(txn) = request else { return check_fields(request, limits) };
+    if [count_compares(txn), count_operations(&txn.success), count_operations(&txn.failure)].iter().any(|count| *count > ETCD_TXN_ITEMS_MAX)
+    {
+        return Err(Status::TOO_MANY_OPERATIONS);
+    }
+    check_fields(request, limits)?;
+    writes_of(request).map(drop)
+}
+
+fn nested(branch: &[RequestOp]) -> impl Iterator<Item = &TxnRequest> {
+    requests(branch).filter_map(|request| if let Request::RequestTxn(txn) = request { Some(txn) } else { None })
+}
+
+fn count_compares(txn: &TxnRequest) -> usize {
+    txn.compare.len() + nested(&txn.success).chain(nested(&txn.failure)).map(count_compares).sum::<usize>()
+}
+
+fn count_operations(branch: &[RequestOp]) -> usize {
+    branch.len() + nested(branch).map(|txn| count_operations(&txn.success) + count_operations(&txn.failure)).sum::<usize>()
+}
+
+fn check_fields(request: &Request, limits: &Limits) -> Result<(), Status> {
+    match request {
+        Request::RequestRange(range) => {
+            check_key(&range.key, &range.range_end)?;
+            let is_known = SortOrder::is_valid(range.sort_order) && SortTarget::is_valid(range.sort_target);
+            if is_known { Ok(()) } else { Err(Status::INVALID_SORT) }
+        }
+        Request::RequestPut(put) => {
+            check_key(&put.key, &[])?;
+            match () {
+                () if put.ignore_value && !put.value.is_empty() => Err(Status::VALUE_PROVIDED),
+                () if put.ignore_lease && put.lease != 0 => Err(Status::LEASE_PROVIDED),
+                () if put.key.len() > limits.key_bytes_max as usize || put.value.len() > limits.value_bytes_max as usize => {
+                    Err(Status::TOO_LARGE)
+                }
+                () => Ok(()),
+            }
+        }
+        Request::RequestDeleteRange(delete) => check_key(&delete.key, &delete.range_end),
+        Request::RequestTxn(txn) => {
+            for compare in &txn.compare {
+                check_key(&compare.key, &compare.range_end)?;
+                if !CompareResult::is_valid(compare.result) || !CompareTarget::is_valid(compare.target) {
+                    return Err(Status::new(Code::InvalidArgument, "a compare has an unknown result or target; use those of etcd 3.6"));
+                }
+            }
+            // This is etcd's error for an empty operation.
+            let mut operations = txn.success.iter().chain(&txn.failure);
+            operations.try_for_each(|op| check_fields(op.request.as_ref().ok_or(Status::KEY_NOT_FOUND)?, limits))
+        }
+    }
+}
+
+/// A range may begin among the reserved keys, which it skips: a client that reads pages makes up such bounds.
+fn check_key(key: &[u8], range_end: &[u8]) -> Result<(), Status> {
+    match key {
+        [] => Err(Status::EMPTY_KEY),
+        _ if range_end.is_empty() && is_reserved(key) => Err(Status::new(Code::InvalidArgument, RESERVED)),
+        _ => Ok(()),
+    }
+}
+
+/// What a request may write, whichever branches it takes.
+#[derive(Default)]
+struct Writes<'a> {
+    puts: Vec<&'a [u8]>,
+    deletes: Vec<KeyRange>,
+}
+
+impl<'a> Writes<'a> {
+    fn covers(&self, key: &[u8]) -> bool {
+        self.puts.contains(&key) || self.deletes.iter().any(|range| range.contains(key))
+    }
+
+    fn add(&mut self, other: Writes<'a>) {
+        self.puts.extend(other.puts);
+        self.deletes.extend(other.deletes);
+    }
+}
+
+/// Fails if a key that is put may be put again or deleted, because an entry writes no key twice. Deletes may overlap.
+fn writes_of(request: &Request) -> Result<Writes<'_>, Status> {
+    let mut all = Writes::default();
+    match request {
+        Request::RequestRange(_) => {}
+        Request::RequestPut(put) => all.puts.push(&put.key),
+        Request::RequestDeleteRange(delete) => all.deletes.push(key_range(&delete.key, &delete.range_end)),
+        Request::RequestTxn(txn) => {
+            for branch in [&txn.success, &txn.failure] {
+                let mut earlier = Writes::default();
+                for request in requests(branch) {
+                    let next = writes_of(request)?;
+                    if next.puts.iter().any(|key| earlier.covers(key)) || earlier.puts.iter().any(|key| next.covers(key)) {
+                        return Err(Status::DUPLICATE_KEY);
+                    }
+                    earlier.add(next);
+                }
+                all.add(earlier);
+            }
+        }
+    }
+    Ok(all)
+}

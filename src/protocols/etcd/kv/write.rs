@@ -1,0 +1,166 @@
+//! A write as a solo job of the executor. Each gets its own entry, and so its own revision and events.
+//!
+//! **Once an entry may have taken effect, the only error is *request timed out*.** Clients take all others to mean that it has not.
+
+use super::compact::{self, COMPACT_KEY};
+use super::decide::{self, Changes, Decision};
+use super::scan::{Halt, Scanner};
+use super::{Context, Failure, access, reply};
+use crate::executor::inbox;
+use crate::executor::solo::{SoloJob, SoloProcedure};
+use crate::keyspace::txn::{Stop, Txn};
+use crate::protocols::etcd::call::Message;
+use crate::protocols::etcd::messages::{CompactionRequest, CompactionResponse, Request, ResponseHeader};
+use crate::protocols::etcd::status::{Code, Status};
+use crate::runtime::mailbox::Sender;
+use crate::service::fault::Fault;
+use crate::service::limits::{BULK_OPERATIONS_MAX, WORKING_BYTES_MAX};
+use crate::service::slots::REQUEST_OVERHEAD;
+use crate::service::users::caller::Principal;
+use crate::storage::files::record::Operation;
+use crate::storage::files::reserved::NEVER;
+use parking_lot::Mutex;
+use prost::Message as _;
+use std::sync::Arc;
+use std::time::Instant;
+
+const NEEDS_UPGRADE: Status = Status::constant(
+    Code::FailedPrecondition,
+    "the etcd API needs feature level 2, and this cluster is at level 1. When all nodes run this release, run `apexkv-client upgrade`",
+);
+
+pub(super) enum WriteRequest {
+    /// A Put, a DeleteRange, or a Txn that has one of them.
+    Keys(Request),
+    Compact(CompactionRequest),
+}
+
+/// A request that may write.
+#[derive(Clone)]
+pub(in crate::protocols::etcd) struct Write {
+    request: Arc<WriteRequest>,
+    message_bytes: usize,
+}
+
+impl Write {
+    pub(super) fn new(request: WriteRequest, message_bytes: usize) -> Write {
+        Write { request: Arc::new(request), message_bytes }
+    }
+
+    /// Its bytes in the in-flight share: those of the request, and as many for its entry.
+    pub(in crate::protocols::etcd) fn cost(&self) -> usize {
+        REQUEST_OVERHEAD + 2 * self.message_bytes
+    }
+
+    /// Runs it in `term`, and calls `done` on the executor's thread. A fault means that it had no effect, unless that is unknown.
+    pub(in crate::protocols::etcd) fn submit(
+        &self,
+        executor: &Sender<inbox::Message>,
+        principal: Arc<Principal>,
+        term: u64,
+        deadline: Instant,
+        done: impl FnOnce(Result<Executed, Fault>) + Send + Sync + 'static,
+    ) {
+        let (request, decision) = (Arc::clone(&self.request), Mutex::new(Err(Status::TIMED_OUT)));
+        let procedure = WriteProcedure { request, principal: Arc::clone(&principal), decision, done };
+        SoloJob::new(Box::new(procedure), principal, term).submit(executor, deadline);
+    }
+}
+
+struct WriteProcedure<F> {
+    request: Arc<WriteRequest>,
+    principal: Arc<Principal>,
+    /// The result of the last run.
+    decision: Mutex<Result<Decision, Status>>,
+    done: F,
+}
+
+impl<F> WriteProcedure<F> {
+    /// The inner error is the reply. It depends on the state, so the executor has it confirmed.
+    fn attempt(&self, txn: &mut Txn<'_>) -> Result<Result<Decision, Status>, Stop> {
+        let (permissions, has_level_2) = (txn.permissions, txn.has_level_2()?);
+        let values = txn.applied_state()?;
+        let is_allowed = match &*self.request {
+            WriteRequest::Keys(request) => access::allows(permissions, request),
+            WriteRequest::Compact(_) => access::may_compact(permissions),
+        };
+        match &*self.request {
+            _ if !is_allowed => Ok(Err(access::denial(&self.principal, permissions))),
+            _ if !has_level_2 => Ok(Err(NEEDS_UPGRADE)),
+            WriteRequest::Keys(request) => {
+                let decided = decide::write(&mut Scanner::for_executor(values), request);
+                propose(txn, decided)
+            }
+            WriteRequest::Compact(CompactionRequest { revision, .. }) => match compact::check_compactable(values, *revision) {
+                Ok(expected) => {
+                    let value = revision.to_string().into_bytes();
+                    txn.write_alone(&[Operation::CompareAndSet { key: &COMPACT_KEY, expected, value: &value }.into()])?;
+                    Ok(Ok(Decision::default()))
+                }
+                Err(status) => Ok(Err(status)),
+            },
+        }
+    }
+}
+
+/// Proposes the entry of a decided request, if it needs one.
+fn propose(txn: &mut Txn<'_>, decided: Result<(Decision, Changes<'_>), Halt>) -> Result<Result<Decision, Status>, Stop> {
+    match decided {
+        Ok((decision, changes)) => changes.ops().map_or(Ok(()), |ops| txn.write_alone(&ops)).map(|()| Ok(decision)),
+        Err(Halt::Status(status)) => Ok(Err(status)),
+        Err(Halt::OverBudget | Halt::NoMemory) => Err(Stop::beyond_limit(format_args!(
+            "one call may compare and delete {BULK_OPERATIONS_MAX} keys, and read {} MiB for that; use smaller ranges",
+            WORKING_BYTES_MAX >> 20
+        ))),
+        // This key is never busy, so the job runs again in the next batch.
+        Err(Halt::Overtaken) => Err(Stop::KeyBusy(NEVER.into())),
+    }
+}
+
+impl<F: FnOnce(Result<Executed, Fault>) + Send + Sync> SoloProcedure for WriteProcedure<F> {
+    fn run(&self, txn: &mut Txn<'_>) -> Result<(), Stop> {
+        *self.decision.lock() = match self.attempt(txn) {
+            Err(Stop::Abort(exceeded)) => Err(Status::new(Code::InvalidArgument, exceeded.text)),
+            attempted => attempted?,
+        };
+        Ok(())
+    }
+
+    fn likely_key(&self) -> Option<&[u8]> {
+        match &*self.request {
+            WriteRequest::Keys(Request::RequestPut(put)) => Some(&put.key),
+            WriteRequest::Keys(Request::RequestTxn(txn)) => txn.compare.first().map(|compare| &compare.key[..]),
+            _ => None,
+        }
+    }
+
+    fn finish(self: Box<Self>, outcome: Result<u64, Fault>) {
+        let WriteProcedure { request, decision, done, .. } = *self;
+        done(outcome.map(|index| Executed { request, decision: decision.into_inner(), entry: (index > 0).then_some(index) }));
+    }
+}
+
+/// A write whose entry is applied, or that needed none and is confirmed.
+pub(in crate::protocols::etcd) struct Executed {
+    request: Arc<WriteRequest>,
+    decision: Result<Decision, Status>,
+    /// The index of its entry.
+    entry: Option<u64>,
+}
+
+impl Executed {
+    /// Builds the reply. It may be called again after a failure that is not final.
+    pub(in crate::protocols::etcd) fn answer(&self, context: &Context<'_>) -> Result<Message, Failure> {
+        let decision = self.decision.as_ref().map_err(|status| Failure::Status(status.clone()))?;
+        let WriteRequest::Keys(request) = &*self.request else {
+            let header = Some(ResponseHeader { revision: self.entry.unwrap_or(0) as i64, ..context.header.clone() });
+            return Ok(Message { bytes: CompactionResponse { header }.encode_to_vec(), reservation: None });
+        };
+        reply::encode(Scanner::for_reply(context), request, decision, self.entry, &context.header).map_err(|halt| match halt {
+            Halt::Status(_) if self.entry.is_some() => Failure::Status(Status::TIMED_OUT),
+            // Its revision is fixed, so another attempt would fail too.
+            Halt::Overtaken => Failure::Status(Status::TIMED_OUT),
+            other => other.into(),
+        })
+    }
+}
