@@ -32,7 +32,7 @@ pub(crate) struct SoloJob {
     principal: Arc<Principal>,
     /// It runs only in this term.
     term: u64,
-    pub(super) procedure: Box<dyn SoloProcedure>,
+    procedure: Box<dyn SoloProcedure>,
 }
 
 impl SoloJob {
@@ -47,8 +47,13 @@ impl SoloJob {
             && let Message::Commands(Commands { mut jobs, .. }) = unsent.0
             && let Some(ExecutorJob::Solo(job)) = jobs.pop()
         {
-            job.procedure.finish(Err(Fault::NO_LEADER));
+            job.finish(Err(Fault::NO_LEADER));
         }
+    }
+
+    /// See [`SoloProcedure::finish`].
+    pub(crate) fn finish(self, outcome: Result<u64, Fault>) {
+        self.procedure.finish(outcome);
     }
 }
 
@@ -67,7 +72,7 @@ pub(crate) enum ExecutorJob {
 
 impl ExecutorJob {
     /// Returns the number of its client. The jobs of one client keep their order.
-    pub(super) fn client(&self) -> u64 {
+    pub(crate) fn client(&self) -> u64 {
         match self {
             ExecutorJob::Client(job) => Arc::as_ptr(&job.origin.replies) as u64,
             ExecutorJob::Solo(job) => job.client,

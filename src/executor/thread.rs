@@ -144,10 +144,10 @@ impl Executor {
         for (job, verdict) in all {
             match (job, verdict) {
                 (ExecutorJob::Client(job), verdict) => finished.push((job, verdict)),
-                (ExecutorJob::Solo(job), JobOutcome::Done { version, .. }) => job.procedure.finish(Ok(version)),
-                (ExecutorJob::Solo(job), JobOutcome::Error(fault)) => job.procedure.finish(Err(fault)),
+                (ExecutorJob::Solo(job), JobOutcome::Done { version, .. }) => job.finish(Ok(version)),
+                (ExecutorJob::Solo(job), JobOutcome::Error(fault)) => job.finish(Err(fault)),
                 (ExecutorJob::Solo(job), JobOutcome::Failed(outcome)) => {
-                    job.procedure.finish(Err(fault(&outcome, true, self.outlet.cluster.as_ref())));
+                    job.finish(Err(fault(&outcome, true, self.outlet.cluster.as_ref())));
                 }
             }
         }
@@ -170,9 +170,9 @@ impl Executor {
 }
 
 /// The applied state, for one batch.
-struct StoreSource<'a> {
-    values: &'a Values,
-    began: Instant,
+pub(crate) struct StoreSource<'a> {
+    pub(crate) values: &'a Values,
+    pub(crate) began: Instant,
 }
 
 impl KeySource for StoreSource<'_> {

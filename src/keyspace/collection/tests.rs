@@ -7,7 +7,6 @@ use crate::keyspace::database::stored_keys;
 use crate::keyspace::overlay::KeySource;
 use crate::keyspace::snapshot::{SnapshotView, load};
 use crate::keyspace::txn::{KeyEntry, Stop, Txn};
-use crate::raft::{EntryId, HardState};
 use crate::replica::outcome::Outcome;
 use crate::replica::permissions::Permissions;
 use crate::runtime::fixture::{rounds, seed};
@@ -15,16 +14,12 @@ use crate::service::limits::{BULK_OPERATIONS_MAX, KEYS_BYTES_MAX};
 use crate::service::reply::StoredValue;
 use crate::service::session::SharedState;
 use crate::service::values::Values;
-use crate::storage::Options;
-use crate::storage::disk::simulated::SimulatedDisk;
 use crate::storage::files::record::{self, Op, Operation};
 use crate::storage::files::value_type::ValueType;
+use crate::storage::fixture;
 use crate::storage::index::applier::Effect;
 use crate::storage::index::store::Store;
-use crate::storage::log::jobs::{Completion, Job as DiskJob};
 use crate::storage::recovery::OpenedStorage;
-use crate::storage::recovery::directory::{BootstrapRecord, Directory, InitialMember};
-use crate::storage::repair::OpenOutcome;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use std::cell::{Cell, RefCell};
@@ -115,15 +110,7 @@ struct Node {
 
 impl Node {
     fn new() -> Rc<Node> {
-        let mut directory = Directory::open(SimulatedDisk::new(1).boot(), "n:1").expect("the disk works");
-        let members = vec![InitialMember { id: "n:1".to_owned(), uuid: directory.identity().uuid }];
-        directory.found(&BootstrapRecord { cluster: 1, members }).expect("the disk works");
-        let opened = directory.open_log(&Options { segment_bytes: 16 << 20, reserve_bytes: 0 }).and_then(OpenOutcome::or_quarantine);
-        let mut storage = opened.expect("the disk works");
-        let (segment, writer) = (storage.workers.preparer.prepare(0).expect("space on the disk"), &mut storage.workers.writer);
-        writer.run(DiskJob::HardState { ticket: 1, state: HardState { term: 1, vote: None } }).expect("the disk works");
-        let Ok(Completion::Listed(segment)) = writer.run(DiskJob::List(segment)) else { panic!("the segment is not listed") };
-        storage.log.add_prepared(segment);
+        let storage = fixture::open();
         let values = Values::new(Arc::clone(&storage.store), Arc::default(), Arc::new(|error| panic!("{error}")));
         Rc::new(Node {
             storage: RefCell::new(storage),
@@ -135,13 +122,8 @@ impl Node {
     }
 
     fn apply(&self, record: &[u8]) -> Outcome {
-        let (OpenedStorage { log, applier, store, .. }, mut record) = (&mut *self.storage.borrow_mut(), record.to_vec());
-        record::seal(&mut record, EntryId { term: 1, index: store.applied() + 1 });
-        self.last.replace(record.clone());
-        applier.stage(&record);
-        applier.place(&log.append(record));
-        log.freeze();
-        let applied = applier.slice().apply_next();
+        self.last.replace(record.to_vec());
+        let applied = fixture::apply(&mut self.storage.borrow_mut(), record);
         match applied.effect {
             Effect::Refused { operation, current } => Outcome::Refused { operation, current },
             _ => Outcome::Written { version: applied.id.index },

@@ -9,7 +9,7 @@ fn a_value_with_a_ttl_is_shown_with_its_expiry_time() {
     assert_eq!(key_line(&Operation::Set { key: b"k", value: b"v" }.into(), 7), "k\t7\tv");
     assert_eq!(key_line(&operation.into(), 7), "k\t7\tv\tends 9");
     assert_eq!(key_object(&operation.into(), 7)["ends_at_ms"], json!(9));
-    assert_eq!(describe(&operation), ("set-ttl", Some(("ends_at_ms", 9)), Some(&b"v"[..])));
+    assert_eq!(describe(&operation.into()), ("set-ttl", Some(("ends_at_ms", 9)), Some(&b"v"[..])));
 }
 
 #[test]
@@ -25,4 +25,15 @@ fn heads_elements_and_keys_of_other_databases_are_labelled() {
     let element = Operation::Set { key: &key, value: b"v" }.into();
     assert!(key_line(&element, 7).ends_with("member\t7\tv\telement_of 00000000000000ab"));
     assert_eq!(key_object(&element, 7)["name"], json!("member"));
+}
+
+#[test]
+fn an_etcd_string_shows_its_plain_value_and_its_counters_and_a_range_count_its_end() {
+    use crate::storage::files::record::TypedPut;
+    use crate::storage::files::value_type::ValueKind;
+
+    let (value, kind) = (Counters { created: 3, writes: 2 }.before(b"v"), ValueKind { value_type: ValueType::EtcdString, collection: 0 });
+    let put = Op::Typed(TypedPut { key: b"k", value: &value, expires_at: 0, kind, shrinks: false });
+    assert_eq!(key_line(&put, 5), "k\t5\tv\tcreated 3\twrites 2");
+    assert_eq!(describe(&Op::RangeCount { start: b"a", end: b"b", count: 4 }), ("count", Some(("expected", 4)), Some(&b"b"[..])));
 }

@@ -1,0 +1,319 @@
+//! Races, limits, permissions and compaction.
+
+use super::*;
+use crate::replica::permissions::{Permissions, UserRecord};
+use crate::service::limits::{BULK_OPERATIONS_MAX, ETCD_TXN_ITEMS_MAX};
+use crate::storage::files::reserved::user_key;
+use apexkv_client::user::{Grant, User};
+
+fn range(key: &str, end: &str) -> RangeRequest {
+    RangeRequest { key: key.into(), range_end: end.into(), ..Default::default() }
+}
+
+fn get(key: &str, end: &str) -> Request {
+    Request::RequestRange(range(key, end))
+}
+
+fn put_with(key: &str, options: PutRequest) -> Request {
+    Request::RequestPut(PutRequest { key: key.into(), ..options })
+}
+
+fn put(key: &str) -> Request {
+    put_with(key, PutRequest::default())
+}
+
+fn swap(key: &str) -> Request {
+    put_with(key, PutRequest { prev_kv: true, ..Default::default() })
+}
+
+fn delete(key: &str, end: &str) -> Request {
+    Request::RequestDeleteRange(DeleteRangeRequest { key: key.into(), range_end: end.into(), prev_kv: false })
+}
+
+fn is_absent(key: &str, end: &str) -> Vec<Compare> {
+    vec![Compare { target: CompareTarget::Create as i32, key: key.into(), range_end: end.into(), ..Default::default() }]
+}
+
+impl Node {
+    fn range(&mut self, request: RangeRequest) -> Result<RangeResponse, Status> {
+        let Response::ResponseRange(response) = self.call(&Request::RequestRange(request))? else { unreachable!() };
+        Ok(response)
+    }
+
+    fn txn_response(&self, request: &Request, pending: &Pending) -> TxnResponse {
+        let Ok(Response::ResponseTxn(response)) = self.response(request, pending) else { panic!("the Txn has failed") };
+        response
+    }
+
+    fn compact(&mut self, revision: u64) -> Result<(), Status> {
+        let request = CompactionRequest { revision: revision as i64, physical: true }.encode_to_vec();
+        let pending = self.submit(plan(Method::Compact, &request, &Limits::default())?);
+        self.settle();
+        let reply = self.reply(|context| pending.lock().as_ref().expect("it is finished").answer(context))?;
+        assert_eq!(
+            CompactionResponse::decode(&*reply).ok().and_then(|reply| reply.header).map(|it| it.revision),
+            Some(self.applied() as i64)
+        );
+        Ok(())
+    }
+
+    /// Sets the keys `k00000` and so on.
+    fn fill(&mut self, count: usize, value: &[u8]) {
+        let keys: Vec<_> = (0..count).map(|number| format!("k{number:05}").into_bytes()).collect();
+        keys.chunks(4_000).for_each(|keys| _ = self.direct(&keys.iter().map(|key| Operation::Set { key, value }).collect::<Vec<_>>()));
+    }
+
+    fn store_user(&mut self, user: &User) {
+        self.direct(&[Operation::Set { key: &user_key(b"app"), value: &user.encode() }]);
+    }
+}
+
+fn user(grants: &[(&str, &str)]) -> User {
+    User { grants: grants.iter().filter_map(|(may, prefix)| Grant::named(may, prefix.as_bytes())).collect(), ..User::default() }
+}
+
+#[test]
+fn two_clients_that_join_an_empty_lock_queue_together_see_the_same_holder() {
+    let first =
+        RangeRequest { sort_target: SortTarget::Create as i32, sort_order: SortOrder::Ascend as i32, limit: 1, ..range("l/", "l0") };
+    let join = |key| txn(is_absent(key, ""), vec![put(key), Request::RequestRange(first.clone())], Vec::new());
+    let (mut node, requests) = (Node::new(), [join("l/b"), join("l/a")]);
+    let pending = requests.each_ref().map(|request| node.start(request));
+    assert!(node.batch() && node.in_flight.len() == 2, "both are decided while the queue is empty");
+    node.settle();
+    node.call(&delete("l/b", "")).expect("the holder leaves");
+    for (request, pending) in requests.iter().zip(&pending) {
+        let Some(Response::ResponseRange(holder)) = node.txn_response(request, pending).responses.remove(1).response else {
+            unreachable!()
+        };
+        assert_eq!(holder.kvs[0].key, b"l/b");
+    }
+}
+
+#[test]
+fn puts_of_different_keys_share_a_batch_even_on_one_lease_and_those_of_one_key_take_turns() {
+    let mut node = Node::new();
+    let requests = ["a", "b", "a", "c", "a"].map(|key| put_with(key, PutRequest { lease: 1, ..Default::default() }));
+    let (pending, start) = (requests.each_ref().map(|request| node.start(request)), node.applied() as i64);
+    assert!(node.batch() && node.in_flight.len() == 3);
+    node.settle();
+    let revision = |(request, pending)| match node.response(request, pending) {
+        Ok(Response::ResponsePut(PutResponse { header: Some(header), .. })) => header.revision - start,
+        other => panic!("{other:?}"),
+    };
+    assert_eq!(requests.iter().zip(&pending).map(revision).collect::<Vec<_>>(), [1, 2, 4, 3, 5]);
+    let found = node.range(range("a", "")).expect("it is readable").kvs.remove(0);
+    assert_eq!((found.create_revision - start, found.version, found.lease), (1, 3, 1));
+}
+
+#[test]
+fn a_key_that_enters_a_range_before_the_entry_counts_for_deletes_and_compares() {
+    let (mut node, request) = (Node::new(), delete("k", "l"));
+    node.set("k1", "");
+    let pending = node.start(&request);
+    node.batch();
+    node.set("k2", "");
+    node.settle();
+    assert!(matches!(node.response(&request, &pending), Ok(Response::ResponseDeleteRange(DeleteRangeResponse { deleted: 2, .. }))));
+
+    let request = txn(is_absent("k", "l"), vec![put("other")], Vec::new());
+    let pending = node.start(&request);
+    node.batch();
+    node.set("k3", "");
+    node.settle();
+    assert!(!node.txn_response(&request, &pending).succeeded && node.values.store.lookup(b"other").is_none());
+}
+
+#[test]
+fn a_stream_of_inserts_does_not_starve_a_delete_of_their_range() {
+    let mut node = Node::new();
+    node.set("k", "");
+    node.start(&put("k-first"));
+    node.batch();
+    let (pending, mut was_contested) = (node.start(&delete("k", "l")), false);
+    // After each commit, a further insert is already in the log before the delete can run again.
+    for round in 0.. {
+        node.batch();
+        node.start(&put(&format!("k{round}")));
+        node.batch();
+        while node.commit().is_some() && node.in_flight.len() > 1 {}
+        was_contested |= node.scheduler.contested_ranges().values().flatten().any(|range| range.contains(b"k-direct"));
+        if pending.lock().is_some() {
+            break;
+        }
+        assert!(round < 10, "the delete starves");
+    }
+    node.settle();
+    assert!(was_contested && node.scheduler.contested_ranges().is_empty(), "direct writes wait, but only meanwhile");
+}
+
+#[test]
+fn a_put_whose_lease_goes_before_its_entry_has_no_effect() {
+    let (mut node, request) = (Node::new(), put_with("a", PutRequest { lease: 1, ..Default::default() }));
+    let pending = node.start(&request);
+    node.batch();
+    node.direct(&[Operation::Delete { key: &lease_key(1) }]);
+    node.settle();
+    assert_eq!((node.response(&request, &pending), node.values.store.keys()), (Err(Status::LEASE_NOT_FOUND), 0));
+}
+
+#[test]
+fn after_an_effect_the_only_error_is_a_timeout() {
+    let (mut node, request) = (Node::new(), swap("a"));
+    node.set("a", &"v".repeat(2_000));
+    let pending = node.start(&request);
+    node.settle();
+    assert!(node.response(&request, &pending).is_ok());
+    let output = std::mem::replace(&mut node.output, Share::new(1_000, Arc::default()));
+    assert_eq!(node.response(&request, &pending), Err(Status::TIMED_OUT), "the reply can never fit");
+    node.output = output;
+    node.values.store.history().compact(node.applied());
+    assert_eq!(node.response(&request, &pending), Err(Status::TIMED_OUT), "the previous value is no longer known");
+}
+
+#[test]
+fn revisions_below_a_compaction_or_the_history_are_compacted_and_later_ones_are_future() {
+    let mut node = Node::new();
+    let [first, second, third] = ["1", "2", "3"].map(|value| node.set("a", value));
+    let at = |revision: u64| RangeRequest { revision: revision as i64, ..range("a", "") };
+    let value_at = |node: &mut Node, revision| node.range(at(revision)).map(|mut response| response.kvs.remove(0).value);
+    assert_eq!((value_at(&mut node, third + 1), node.compact(third + 1)), (Err(Status::FUTURE_REVISION), Err(Status::FUTURE_REVISION)));
+
+    let request = txn(Vec::new(), vec![put("b"), Request::RequestRange(at(first))], Vec::new());
+    let compaction = CompactionRequest { revision: second as i64, physical: false }.encode_to_vec();
+    node.submit(plan(Method::Compact, &compaction, &Limits::default()).expect("it is valid"));
+    let pending = node.start(&request);
+    node.settle();
+    assert_eq!((node.response(&request, &pending), node.values.store.keys()), (Err(Status::COMPACTED), 1));
+
+    assert_eq!((value_at(&mut node, first), value_at(&mut node, second)), (Err(Status::COMPACTED), Ok(b"2".into())));
+    assert_eq!((node.compact(second), compact_revision(&node.values)), (Err(Status::COMPACTED), Ok(second)));
+    node.values.store.history().compact(third + 1);
+    assert_eq!((value_at(&mut node, third), value_at(&mut node, third + 1)), (Err(Status::COMPACTED), Ok(b"3".into())));
+    assert_eq!(node.compact(third), Ok(()), "a revision that the history has dropped can still be compacted");
+}
+
+#[test]
+fn a_page_and_a_count_cost_their_own_size_and_replies_are_reserved() {
+    let mut node = Node::new();
+    node.fill(5_000, &[0; 100]);
+    let revision = node.applied() as i64;
+    node.call(&delete("k00003", "k00400")).expect("it fits");
+    let answer = |node: &Node, request: RangeRequest, is_brief| {
+        let Ok(Plan::Read(read)) = plan_of(&Request::RequestRange(request)) else { unreachable!() };
+        read.answer(&node.principal, &node.context(is_brief))
+    };
+    for (limit, count_only) in [(10, false), (0, true)] {
+        let message = answer(&node, RangeRequest { limit, count_only, revision, ..range("k", "l") }, true).expect("it is brief");
+        let page = RangeResponse::decode(&*message.bytes).expect("it is valid");
+        assert_eq!((page.kvs.len() as i64, page.count, page.more), (limit, 5_000, !count_only));
+    }
+    assert_eq!(answer(&node, range("k", "l"), true).err(), Some(Failure::TooLong));
+
+    node.output = Share::new(300_000, Arc::default());
+    assert_eq!(node.range(range("k", "l")).map_err(|status| status.code), Err(Code::ResourceExhausted));
+    let best = RangeRequest { limit: 3, sort_target: SortTarget::Value as i32, ..range("k", "l") };
+    assert_eq!(node.range(best).map(|response| response.kvs.len()), Ok(3), "a sort keeps only the best keys");
+    let page = || RangeRequest { limit: 600, ..range("k", "l") };
+    let unsent = answer(&node, page(), false).expect("it fits");
+    assert_eq!(answer(&node, page(), false).err(), Some(Failure::Later));
+    drop(unsent);
+    assert!(answer(&node, page(), false).is_ok());
+}
+
+#[test]
+fn a_delete_of_too_many_keys_is_refused_and_not_split() {
+    let mut node = Node::new();
+    node.fill(BULK_OPERATIONS_MAX, b"");
+    assert_eq!(node.call(&delete("k", "l")).map_err(|status| status.code), Err(Code::InvalidArgument));
+    assert_eq!(node.values.store.keys(), BULK_OPERATIONS_MAX as u64);
+}
+
+#[test]
+fn a_cluster_at_level_1_refuses_writes() {
+    let mut node = Node { level: 1, ..Node::new() };
+    assert_eq!((node.call(&put("a")).map_err(|status| status.code), node.values.store.keys()), (Err(Code::FailedPrecondition), 0));
+}
+
+#[test]
+fn invalid_shapes_get_the_errors_of_etcd() {
+    let all = |requests| txn(Vec::new(), requests, Vec::new());
+    let gets = |count| vec![get("a", ""); count];
+    let cases = [
+        (get("", "b"), Some(Status::EMPTY_KEY)),
+        (txn(is_absent("", ""), Vec::new(), Vec::new()), Some(Status::EMPTY_KEY)),
+        (txn(Vec::new(), Vec::new(), vec![delete("", "")]), Some(Status::EMPTY_KEY)),
+        (Request::RequestTxn(TxnRequest { success: vec![RequestOp::default()], ..Default::default() }), Some(Status::KEY_NOT_FOUND)),
+        (put_with("a", PutRequest { ignore_value: true, value: vec![1], ..Default::default() }), Some(Status::VALUE_PROVIDED)),
+        (put_with("a", PutRequest { ignore_lease: true, lease: 1, ..Default::default() }), Some(Status::LEASE_PROVIDED)),
+        (put(&"k".repeat(Limits::default().key_bytes_max as usize + 1)), Some(Status::TOO_LARGE)),
+        (Request::RequestRange(RangeRequest { sort_target: 5, ..range("a", "") }), Some(Status::INVALID_SORT)),
+        (all(vec![put("a"), put("a")]), Some(Status::DUPLICATE_KEY)),
+        (all(vec![put("b"), all(vec![delete("a", "\0")])]), Some(Status::DUPLICATE_KEY)),
+        (all(vec![delete("a", "c"), put("b")]), Some(Status::DUPLICATE_KEY)),
+        (all(vec![delete("a", "c"), delete("b", ""), put("c")]), None),
+        (all(vec![txn(Vec::new(), vec![put("a")], vec![put("a")])]), None),
+        (txn(Vec::new(), gets(ETCD_TXN_ITEMS_MAX), gets(ETCD_TXN_ITEMS_MAX)), None),
+        (all(vec![all(gets(ETCD_TXN_ITEMS_MAX))]), Some(Status::TOO_MANY_OPERATIONS)),
+    ];
+    for (request, expected) in cases {
+        assert_eq!(plan_of(&request).err(), expected, "{request:?}");
+    }
+    let reserved = Request::RequestPut(PutRequest { key: lease_key(1).into(), ..Default::default() });
+    assert_eq!(plan_of(&reserved).err().map(|status| status.code), Some(Code::InvalidArgument));
+}
+
+#[test]
+fn a_read_is_serializable_only_if_all_its_ranges_are() {
+    let stale = || Request::RequestRange(RangeRequest { serializable: true, ..range("a", "") });
+    let is_serializable = |request| matches!(plan_of(&request), Ok(Plan::Read(read)) if read.is_serializable());
+    assert!(is_serializable(stale()) && is_serializable(txn(Vec::new(), vec![stale()], vec![stale()])));
+    assert!(!is_serializable(get("a", "")) && !is_serializable(txn(Vec::new(), vec![stale()], vec![get("a", "")])));
+    assert!(!is_serializable(txn(is_absent("a", ""), Vec::new(), Vec::new())));
+}
+
+#[test]
+fn the_prefix_of_a_span_is_the_longest_that_all_its_keys_share() {
+    let cases: [[&[u8]; 3]; 7] = [
+        [b"/a/", b"/a0", b"/a/"],
+        [b"/a/x\0", b"/a0", b"/a/"],
+        [b"/a/", b"/a0\0", b"/a"],
+        [b"/a/", b"/a1", b"/a"],
+        [b"a\xff", b"b", b"a\xff"],
+        [b"a", b"a\0", b"a"],
+        [b"a", b"\0", b""],
+    ];
+    cases.iter().for_each(|[key, end, prefix]| assert_eq!(key_range(key, end).prefix(), *prefix, "{key:?} to {end:?}"));
+}
+
+#[test]
+fn each_part_of_both_branches_needs_its_permission() {
+    let user = Some(user(&[("read-write", "a/"), ("read", "r/"), ("write", "w/")]));
+    let permissions = Permissions::User(Arc::new(UserRecord { key: user_key(b"app"), version: 1, users: 1, user }));
+    let with_previous = Request::RequestDeleteRange(DeleteRangeRequest { key: "w/1".into(), prev_kv: true, ..Default::default() });
+    let allowed = [get("r/1", ""), get("r/", "r0"), put("w/1"), swap("a/1"), delete("w/1", ""), delete("a/", "a0")];
+    let denied = [get("w/1", ""), get("r/", "r1"), get("r/", "\0"), put("r/1"), swap("w/1"), delete("r/1", ""), delete("w/", "w0")];
+    assert!(access::allows(&permissions, &txn(is_absent("r/", "r0"), allowed.into(), Vec::new())));
+    for request in denied.into_iter().chain([with_previous, delete("r/", "r0"), txn(is_absent("w/1", ""), Vec::new(), Vec::new())]) {
+        assert!(!access::allows(&permissions, &request), "{request:?}");
+        assert!(!access::allows(&permissions, &txn(Vec::new(), Vec::new(), vec![request.clone()])), "{request:?} in the other branch");
+    }
+}
+
+#[test]
+fn a_permission_that_is_revoked_before_the_entry_stops_it_and_one_revoked_afterwards_changes_no_reply() {
+    let (mut node, request) = (Node::new(), swap("a"));
+    node.store_user(&user(&[("read-write", "a")]));
+    assert_eq!(node.call(&request), Err(Status::USER_EMPTY));
+    node.principal = Principal::new(&node.users, ClientIdentity::Certified("app".to_owned()));
+    assert_eq!((node.call(&get("b", "")), node.compact(1)), (Err(Status::PERMISSION_DENIED), Err(Status::PERMISSION_DENIED)));
+    let earlier = node.start(&request);
+    node.settle();
+    let (version, later) = (node.applied(), node.start(&request));
+    node.batch();
+    node.store_user(&user(&[("write", "compact_rev_key")]));
+    node.settle();
+    assert!(node.response(&request, &earlier).is_ok());
+    assert_eq!(node.response(&request, &later), Err(Status::PERMISSION_DENIED));
+    assert_eq!((node.values.store.lookup(b"a").map(|found| found.version), node.compact(1)), (Some(version), Ok(())));
+}
