@@ -30,7 +30,7 @@ help:
 	@echo 'make bless        record the transcripts of the Raft scripts and the valid fuzz inputs again; read the diff before you commit'
 	@echo 'make sim          simulate SEEDS=$(SEEDS) clusters with faults of all kinds, from seed FIRST=$(FIRST) on;'
 	@echo '                  with CHANGES=1 machines also come, go and are replaced'
-	@echo 'make cluster      three nodes in this terminal, clients at localhost:9001 to 9003'
+	@echo 'make cluster      three nodes in this terminal, clients at localhost:9001 to 9003; ARGS=--etcd adds etcd at 11001 to 11003'
 	@echo 'make kill-leader  kill -9 the leader of the running cluster'
 	@echo 'make demo         unattended: a cluster, three killed leaders, the verdict'
 	@echo 'make chaos        loop writes on the running cluster until Ctrl-C, then verify'

@@ -14,6 +14,8 @@ use std::time::Duration;
 pub(crate) const CLIENT_PORT_OFFSET: u16 = 1000;
 /// A node's admin port is its peer port plus this.
 pub(crate) const ADMIN_PORT_OFFSET: u16 = 2000;
+/// With `--etcd`, a node's etcd port is its peer port plus this.
+pub(crate) const ETCD_PORT_OFFSET: u16 = 3000;
 
 /// Writes to an ApexKV cluster in a loop, across failovers, and checks that no acknowledged write is lost.
 ///
@@ -205,6 +207,9 @@ pub(crate) struct ScratchArguments {
     /// Use TLS between nodes and with clients, and make clients log in; certificates are generated in the scratch directory
     #[arg(long)]
     pub(crate) tls: bool,
+    /// Also serve the etcd API at every node. with-cluster passes the addresses in ETCDCTL_ENDPOINTS
+    #[arg(long)]
+    pub(crate) etcd: bool,
 }
 
 #[derive(Debug, Args)]
@@ -279,6 +284,9 @@ pub(crate) struct ClusterArguments {
     /// Peer port of the first node; clients connect to port + 1000
     #[arg(long, value_name = "PORT", default_value_t = 8001, value_parser = clap::value_parser!(u16).range(1..=63_000))]
     pub(crate) base_port: u16,
+    /// Also serve the etcd API, at each node's peer port + 3000
+    #[arg(long)]
+    pub(crate) etcd: bool,
     /// Parent of the nodes' data directories; existing data is reused
     #[arg(long, value_name = "DIR", default_value = "data")]
     pub(crate) data_dir: PathBuf,

@@ -25,6 +25,7 @@ pub(super) fn render(status: &StatusView, board: &StatsBoard) -> String {
         add_cluster(&mut text, &position, member, board);
     }
     status.watches.get().into_iter().for_each(|watches| add_watches(&mut text, watches));
+    status.etcd.get().into_iter().for_each(|etcd| etcd.each(&mut |metric, help, value| text.value(metric, help, &value)));
     let blocked = status.shared.get().map_or(0, |shared| shared.blocked_clients.load(Ordering::Relaxed));
     text.gauge("blocked_clients", "Clients that wait in a blocking command, like BLPOP.", blocked as f64);
     let (version, revision) = (env!("CARGO_PKG_VERSION"), option_env!("APEXKV_REVISION").unwrap_or("unknown"));

@@ -31,12 +31,15 @@ impl MetricsText {
 
     /// Adds a metric, unless it appears only in STATUS.
     pub(super) fn metric(&mut self, figure: &MetricSample) {
-        let Some(metric) = figure.metric else { return };
-        match &figure.value {
-            MetricValue::Total(number) => self.counter(metric, figure.help, *number as f64),
-            MetricValue::Level(number) => self.gauge(metric, figure.help, *number as f64),
-            MetricValue::Seconds(number) => self.gauge(metric, figure.help, *number),
-            MetricValue::Times(counts) => self.histogram(metric, figure.help, counts),
+        figure.metric.into_iter().for_each(|metric| self.value(metric, figure.help, &figure.value));
+    }
+
+    pub(super) fn value(&mut self, metric: &str, help: &'static str, value: &MetricValue) {
+        match value {
+            MetricValue::Total(number) => self.counter(metric, help, *number as f64),
+            MetricValue::Level(number) => self.gauge(metric, help, *number as f64),
+            MetricValue::Seconds(number) => self.gauge(metric, help, *number),
+            MetricValue::Times(counts) => self.histogram(metric, help, counts),
         }
     }
 

@@ -1,10 +1,11 @@
 //! Flags added after 0.1.0. Adding a field to [`Flags`] would be a breaking change, because all its fields are public. These flags are read
 //! through `Settings` instead.
 
-use crate::config::{Flags, parse_size};
+use crate::config::{Config, Flags, is_loopback, parse_size, split_address};
 use crate::error::{Error, Result};
 use crate::runtime::system;
 use crate::storage::index::history::HISTORY_BYTES;
+use apexkv_client::input;
 use clap::{Args, Command, CommandFactory, ValueEnum};
 
 /// A smaller value is more likely a size that lacks its unit.
@@ -15,6 +16,16 @@ const HISTORY_MEMORY_DIVISOR: u64 = 16;
 // No doc comment: clap would make it the description of the program.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct AddedFlags {
+    /// Address to listen on for clients of the etcd v3 API, over gRPC and JSON, for example 0.0.0.0:2379
+    ///
+    /// It has the TLS, the users and the connection limit of the client port.
+    #[arg(long, value_name = "ADDR:PORT", value_parser = input::address, env = "APEXKV_LISTEN_ETCD", display_order = 8)]
+    listen_etcd: Option<String>,
+    /// Address that etcd's member list shows for this node [default: the host of --advertise-client, the port of --listen-etcd]
+    ///
+    /// Some clients, such as Patroni, connect to the addresses in that list. If --listen-etcd is a loopback address, that is the default.
+    #[arg(long, value_name = "HOST:PORT", value_parser = input::address, env = "APEXKV_ADVERTISE_ETCD", display_order = 10)]
+    advertise_etcd: Option<String>,
     /// The role that HELLO and INFO report to Redis clients
     ///
     /// Every node serves writes, but StackExchange.Redis (.NET) never sends one to a node that reports itself as a replica: use master for
@@ -37,7 +48,29 @@ pub(super) enum RedisRole {
     Master,
 }
 
+/// The addresses of a node's etcd port.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct EtcdAddresses {
+    pub(crate) listen: String,
+    pub(crate) advertise: String,
+}
+
+impl EtcdAddresses {
+    /// Returns the URL at which clients reach the node that has this `config`.
+    pub(crate) fn url(&self, config: &Config) -> String {
+        format!("{}://{}", if config.flags.tls_dir.is_some() { "https" } else { "http" }, self.advertise)
+    }
+}
+
 impl AddedFlags {
+    /// Returns `None` if the node has no etcd port. The flags must have been checked.
+    pub(super) fn etcd(&self, config: &Config) -> Option<EtcdAddresses> {
+        let listen = self.listen_etcd.clone()?;
+        let ((own_host, port), (client_host, _)) = (listen.rsplit_once(':')?, config.advertise_client.rsplit_once(':')?);
+        let derived = || format!("{}:{port}", if is_loopback(own_host) { own_host } else { client_host });
+        Some(EtcdAddresses { advertise: self.advertise_etcd.clone().unwrap_or_else(derived), listen })
+    }
+
     pub(super) fn history_bytes(&self) -> u64 {
         self.history_bytes.unwrap_or_else(|| HISTORY_BYTES.min(system::memory() / HISTORY_MEMORY_DIVISOR))
     }
@@ -48,6 +81,14 @@ impl AddedFlags {
             let remedy = "sizes may have a unit, for instance 64MiB";
             return Err(Error::Config(format!("--history-bytes {bytes} is too small; use at least {HISTORY_BYTES_MIN}; {remedy}")));
         }
+        for (flag, address) in [("--listen-etcd", &self.listen_etcd), ("--advertise-etcd", &self.advertise_etcd)] {
+            address.iter().try_for_each(|address| split_address(flag, address).map(drop))?;
+        }
+        if self.advertise_etcd.is_some() && self.listen_etcd.is_none() {
+            return Err(Error::Config(
+                "--advertise-etcd needs --listen-etcd: without it, this node does not serve the etcd API".to_owned(),
+            ));
+        }
         if self.redis_role == RedisRole::Master && flags.listen_sentinel.is_some() {
             return Err(Error::Config(
                 "--redis-role master cannot be combined with --listen-sentinel, whose clients find the leader by its role; remove one of \
@@ -57,6 +98,19 @@ impl AddedFlags {
         }
         Ok(())
     }
+}
+
+/// Returns all listen addresses with their flags. The first three are for peers, clients and admin HTTP.
+pub(crate) fn listen_addresses<'a>(config: &'a Config, etcd: Option<&'a EtcdAddresses>) -> Vec<(&'static str, &'a str)> {
+    let all = [
+        ("--listen-peer", Some(&config.listen_peer)),
+        ("--listen-client", Some(&config.listen_client)),
+        ("--listen-admin", Some(&config.listen_admin)),
+        ("--listen-redis", config.flags.listen_redis.as_ref()),
+        ("--listen-sentinel", config.flags.listen_sentinel.as_ref()),
+        ("--listen-etcd", etcd.map(|etcd| &etcd.listen)),
+    ];
+    all.into_iter().filter_map(|(flag, name)| Some((flag, name?.as_str()))).collect()
 }
 
 /// Returns the server's command line definition, with all flags.

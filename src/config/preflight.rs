@@ -1,6 +1,7 @@
 //! Runs the startup checks without starting. They change no file, lock no directory and need no free ports, so they work while the node is
 //! running. They call the same functions as startup, except where those have side effects.
 
+use crate::config::added_flags::{EtcdAddresses, listen_addresses};
 use crate::config::sources::Settings;
 use crate::config::{Config, own_id, protection};
 use crate::error::{Error, Result};
@@ -34,7 +35,8 @@ pub(crate) fn check(settings: &Settings) -> Result<Vec<String>> {
         Ok(id) => settings.of(&id)?,
         Err(unknown) => return Ok(vec![format!("{unknown}; startup would wait. Files and addresses are not tested")]),
     };
-    protection::check(&config)?;
+    let etcd = settings.etcd(&config);
+    protection::check_ports(&config, etcd.as_ref())?;
     let mut warnings = Vec::from_iter(data_directory(&config.data_dir)?);
     let has_run = super::data_dir::owner(&config.data_dir)?.is_some();
     other_owner(&config).map_or(Ok(()), |reason| Err(Error::Directory(reason)))?;
@@ -44,8 +46,8 @@ pub(crate) fn check(settings: &Settings) -> Result<Vec<String>> {
         warnings.extend(tls.valid_until().err().map(|reason| format!("other nodes would refuse the certificate: {reason}")));
     }
     root_secret(&config)?;
-    distinct_sockets(&config)?;
-    for (flag, name) in listen_addresses(&config) {
+    distinct_sockets(&config, etcd.as_ref())?;
+    for (flag, name) in listen_addresses(&config, etcd.as_ref()) {
         warnings.extend(local_address(flag, name, has_run)?);
     }
     if !has_run && config.members.len() > VOTERS_MAX {
@@ -87,31 +89,19 @@ fn data_directory(path: &Path) -> Result<Option<String>> {
     open_directory(path).map(|(_, warning)| warning)
 }
 
-/// Returns all listen addresses with their flags. The first three are for peers, clients and admin HTTP.
-pub(crate) fn listen_addresses(config: &Config) -> Vec<(&'static str, &str)> {
-    let all = [
-        ("--listen-peer", Some(&config.listen_peer)),
-        ("--listen-client", Some(&config.listen_client)),
-        ("--listen-admin", Some(&config.listen_admin)),
-        ("--listen-redis", config.flags.listen_redis.as_ref()),
-        ("--listen-sentinel", config.flags.listen_sentinel.as_ref()),
-    ];
-    all.into_iter().filter_map(|(flag, name)| Some((flag, name?.as_str()))).collect()
-}
-
 /// Resolves `name`. Returns an empty set if it does not resolve.
 fn sockets(name: &str) -> BTreeSet<SocketAddr> {
     all_families(name.to_socket_addrs().into_iter().flatten().collect())
 }
 
 /// Fails if two listen addresses are spelt differently but need the same port, such as `0.0.0.0:1` and `localhost:1`.
-pub(crate) fn distinct_sockets(config: &Config) -> Result<()> {
+pub(crate) fn distinct_sockets(config: &Config, etcd: Option<&EtcdAddresses>) -> Result<()> {
     let collide = |one: &SocketAddr, other: &SocketAddr| {
         let shares_address = one.ip() == other.ip() || one.ip().is_unspecified() || other.ip().is_unspecified();
         one.port() == other.port() && one.is_ipv4() == other.is_ipv4() && shares_address
     };
     let mut taken: Vec<(&str, SocketAddr)> = Vec::new();
-    for (flag, name) in listen_addresses(config) {
+    for (flag, name) in listen_addresses(config, etcd) {
         let own = sockets(name);
         if let Some((other, socket)) = taken.iter().find(|(_, taken)| own.iter().any(|own| collide(own, taken))) {
             return Err(Error::Config(format!("{flag} {name} and {other} both need {socket}; give each its own port")));

@@ -1,8 +1,8 @@
 //! Merges settings from the command line, the environment, a TOML file and the defaults, in this order of precedence. A value from the file
 //! becomes the default of its flag, so clap validates all sources and applies the precedence.
 
-use crate::config::added_flags::{AddedFlags, RedisRole, server_command, with_added_flags};
-use crate::config::{Config, Flags, own_id};
+use crate::config::added_flags::{AddedFlags, EtcdAddresses, RedisRole, listen_addresses, server_command, with_added_flags};
+use crate::config::{Config, Flags, distinct_ports, own_id};
 use crate::error::{Error, Result};
 use apexkv_client::input;
 use clap::builder::Resettable;
@@ -104,6 +104,11 @@ impl Settings {
         self.added_flags().history_bytes()
     }
 
+    /// Returns the addresses of the etcd port, if the node has one.
+    pub(crate) fn etcd(&self, config: &Config) -> Option<EtcdAddresses> {
+        self.added_flags().etcd(config)
+    }
+
     fn check_added_flags(&self) -> Result<()> {
         self.added_flags().check(&self.flags()).map_err(|error| self.locate(error))
     }
@@ -111,7 +116,9 @@ impl Settings {
     /// Returns the validated settings for the node `id`.
     pub fn of(&self, id: &str) -> Result<Config> {
         self.check_added_flags()?;
-        Config::new(Flags { id: Some(id.to_owned()), ..self.flags() }).map_err(|error| self.locate(error))
+        let config = Config::new(Flags { id: Some(id.to_owned()), ..self.flags() }).map_err(|error| self.locate(error))?;
+        distinct_ports(&listen_addresses(&config, self.etcd(&config).as_ref())).map_err(|error| self.locate(error))?;
+        Ok(config)
     }
 
     /// Validates everything that does not depend on the node's id.
@@ -134,7 +141,7 @@ impl Settings {
     pub fn list(&self) -> Result<String> {
         self.check()?;
         let config = own_id::find(&self.flags())?.ok().map(|id| self.of(&id)).transpose()?;
-        let derived = config.as_ref().map_or(Vec::new(), derived);
+        let derived = config.as_ref().map_or(Vec::new(), |config| derived(config, self.etcd(config)));
         let mut list = String::new();
         for arg in settings(&server_command()) {
             let (name, values) = (name(arg), self.values(arg));
@@ -300,8 +307,8 @@ fn is_list(arg: &Arg) -> bool {
 }
 
 /// Returns the values that are derived from the node's id unless they are given.
-fn derived(config: &Config) -> Vec<(&'static str, String)> {
-    vec![
+fn derived(config: &Config, etcd: Option<EtcdAddresses>) -> Vec<(&'static str, String)> {
+    let mut derived = vec![
         ("id", config.id.clone()),
         ("data-dir", config.data_dir.display().to_string()),
         ("listen-peer", config.listen_peer.clone()),
@@ -310,7 +317,9 @@ fn derived(config: &Config) -> Vec<(&'static str, String)> {
         ("advertise-client", config.advertise_client.clone()),
         ("advertise-peer", config.advertise_peer.clone()),
         ("replace-after", config.replace_after.map_or("0".to_owned(), |after| format!("{}s", after.as_secs_f64()))),
-    ]
+    ];
+    derived.extend(etcd.map(|etcd| ("advertise-etcd", etcd.advertise)));
+    derived
 }
 
 /// Extracts the description of a setting's default from its help text.

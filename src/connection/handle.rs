@@ -24,7 +24,8 @@ const ENCRYPTED_BYTES: usize = 64 << 10;
 /// A client's socket as the sink of its replies.
 pub(crate) struct Transport {
     pub(crate) socket: ClientSocket,
-    /// Locked only under the lock of the reply queue, which the Raft thread merely tries.
+    /// Locked only under the lock of the reply queue, which the Raft thread merely tries, or by a connection's own thread if
+    /// that sends all its replies.
     pub(super) tls: OnceLock<Mutex<TlsSession>>,
     pub(crate) caller: Arc<Caller>,
     metrics: Arc<Metrics>,
@@ -110,7 +111,7 @@ impl Connection {
     }
 
     /// Takes a lock, so it should not be called for every request.
-    pub(super) fn set_idle_since(&self, since: Option<Instant>) {
+    pub(crate) fn set_idle_since(&self, since: Option<Instant>) {
         *self.idle_since.lock() = since;
     }
 
@@ -121,7 +122,7 @@ impl Connection {
     }
 
     /// Shuts down the sending side. All replies must have been sent.
-    pub(super) fn stop_sending(&self) -> io::Result<()> {
+    pub(crate) fn stop_sending(&self) -> io::Result<()> {
         self.replies.with(|_| self.transport.end_tls());
         self.socket().shut_down(Shutdown::Write)
     }

@@ -39,7 +39,7 @@ impl ReceiveBuffer {
     }
 
     /// Decrypts all input from now on. Fails if the TLS session has already failed.
-    pub(super) fn decrypt_with(&mut self, mut decryptor: Decryptor) -> rustix::io::Result<()> {
+    pub(crate) fn decrypt_with(&mut self, mut decryptor: Decryptor) -> rustix::io::Result<()> {
         decryptor.decrypt(&mut self.bytes)?;
         self.decryptor = Some(decryptor);
         Ok(())

@@ -14,4 +14,4 @@ pub(crate) mod input;
 pub(crate) mod protocol;
 pub(crate) mod receive;
 pub(crate) mod socket;
-mod tls;
+pub(crate) mod tls;

@@ -8,7 +8,7 @@ use crate::connection::protocol::{Context, Decoded, Flow, Protocol};
 use crate::connection::tls::{self, Opening};
 use crate::dispatch::pipeline::Scope;
 use crate::dispatch::request::Request;
-use crate::net::tls::TLS_ONLY;
+use crate::net::tls::{Alpn, TLS_ONLY};
 use crate::service::fault::Fault;
 use crate::service::format::{Encoded, ReplyFormat};
 use crate::service::input_budget::FREE_BYTES;
@@ -121,7 +121,7 @@ struct ReceiveLoop<'a> {
 
 impl ReceiveLoop<'_> {
     fn run(&mut self, choose: Choose<'_>) -> Result<(), Closed> {
-        let is_refused = match tls::open(self.connection, self.client.node()) {
+        let is_refused = match tls::open(self.connection, self.client.node(), Alpn::None) {
             Opening::Plain => false,
             Opening::Refused => true,
             Opening::Encrypted(decryptor) => self.input.decrypt_with(decryptor).map(|()| false).map_err(|_| Closed)?,

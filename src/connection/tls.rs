@@ -4,7 +4,7 @@
 use crate::connection::handle::Connection;
 use crate::dispatch::node::NodeContext;
 use crate::net::sockets::WithDeadline;
-use crate::net::tls::{Callers, HANDSHAKE_BYTE, names};
+use crate::net::tls::{Alpn, Callers, HANDSHAKE_BYTE, names};
 use apexkv_client::tls::session::RECORD_BYTES;
 use parking_lot::Mutex;
 use rustix::io::Errno;
@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 /// How a connection starts.
-pub(super) enum Opening {
+pub(crate) enum Opening {
     Plain,
     Encrypted(Decryptor),
     /// The client does not use TLS, but this port requires it.
@@ -23,7 +23,7 @@ pub(super) enum Opening {
 
 /// Waits for the first byte, and performs the TLS handshake if that byte starts one. Until it arrives, the client counts as idle. The whole
 /// handshake has the same timeout as a request, however slowly its bytes arrive.
-pub(super) fn open(connection: &Arc<Connection>, node: &NodeContext) -> Opening {
+pub(crate) fn open(connection: &Arc<Connection>, node: &NodeContext, alpn: Alpn) -> Opening {
     let Some(tls) = &node.tls else { return Opening::Plain };
     let socket = connection.socket();
     connection.set_idle_since(Some(Instant::now()));
@@ -36,7 +36,7 @@ pub(super) fn open(connection: &Arc<Connection>, node: &NodeContext) -> Opening 
     }
     // Get the address now: it is unavailable after the client resets the connection.
     let from = socket.stream().peer_addr();
-    let handshake = tls.shake_hands(Callers::Clients, &mut WithDeadline::new(socket.stream(), node.shared.limits.frame_time));
+    let handshake = tls.shake_hands_with(Callers::Clients, alpn, &mut WithDeadline::new(socket.stream(), node.shared.limits.frame_time));
     match handshake.and_then(|session| socket.set_receive_timeout(None).map(|()| session)) {
         Ok(session) => {
             let certificate = session.certificate();
@@ -53,7 +53,7 @@ pub(super) fn open(connection: &Arc<Connection>, node: &NodeContext) -> Opening 
 }
 
 /// Decrypts the input of a TLS connection.
-pub(super) struct Decryptor {
+pub(crate) struct Decryptor {
     connection: Arc<Connection>,
     received: Vec<u8>,
     /// Whether the client has closed the TLS session.

@@ -5,10 +5,12 @@ use crate::connection::handle::Connection;
 use crate::connection::receive::serve;
 use crate::connection::socket::ClientSocket;
 use crate::error::Result;
-use crate::frontend::protocols::Protocols;
+use crate::frontend::protocols::{Listener, Protocols};
 use crate::net::accept::Connections;
 use crate::net::connection_limit::{OccupiedSlot, SlotDecision, SlotPolicy};
+use crate::protocols::etcd;
 use crate::runtime::threads::{CONNECTION_STACK, spawn_with_stack};
+use crossbeam_channel::Sender;
 use parking_lot::Mutex;
 use std::net::{IpAddr, TcpStream};
 use std::sync::Arc;
@@ -22,26 +24,35 @@ pub(super) struct Port {
     pub(super) host: Arc<Host>,
     pub(super) protocols: Protocols,
     pub(super) members: Arc<Mutex<Vec<IpAddr>>>,
-    /// The file descriptors that clients may use. A connection with watches takes two.
+    /// The file descriptors that clients may use. A connection with watches takes two, and so does one to the etcd port.
     pub(super) descriptors: usize,
+    pub(super) etcd_metrics: Arc<etcd::EtcdMetrics>,
     pub(super) connections: Arc<Connections<Connection>>,
 }
 
 impl Port {
     /// Starts the thread of a client, or hands the client to the overflow thread. Fails if the system has no thread left.
-    pub(super) fn accept(self: &Arc<Self>, stream: TcpStream, overflow: &crossbeam_channel::Sender<ClientSocket>) -> Result<()> {
+    pub(super) fn accept(
+        self: &Arc<Self>,
+        listener: Listener,
+        stream: TcpStream,
+        overflow: &Sender<(Listener, ClientSocket)>,
+    ) -> Result<()> {
         let (Ok(socket), metrics) = (ClientSocket::new(stream), &self.host.node.outlet.metrics) else { return Ok(()) };
         if !self.has_slot(socket.address()) {
             metrics.connections_turned_away.increment();
             // If the queue is full, the connection is closed without a reply.
-            let _ = overflow.try_send(socket);
+            let _ = overflow.try_send((listener, socket));
             return Ok(());
         }
         let (port, connection) = (Arc::clone(self), self.connections.open(|id| Connection::new(id, socket, &self.host.node)));
         metrics.connections_accepted.increment();
         metrics.connections_open.raise();
         let started = spawn_with_stack(CONNECTION_STACK, &format!("client-{}", connection.replies.id()), move || {
-            serve(&connection, &port.host, &|first, session| port.protocols.choose(first, session));
+            match listener {
+                Listener::Client => serve(&connection, &port.host, &|first, session| port.protocols.choose(first, session)),
+                Listener::Etcd => etcd::serve(&connection, &port.host.node, &port.etcd_metrics, |_| Box::new(etcd::unserved::Unserved)),
+            }
             connection.end(|| port.host.node.outlet.metrics.connections_open.lower());
         });
         started.map(drop).inspect_err(|_| metrics.connections_open.lower())
@@ -50,7 +61,8 @@ impl Port {
     /// Whether a new client from `address` gets a connection slot. If another client is evicted for it, waits until that one has closed.
     fn has_slot(&self, address: IpAddr) -> bool {
         let (limits, members) = (&self.host.node.shared.limits, self.members.lock());
-        let descriptors = self.descriptors.saturating_sub(self.host.watches.get().map_or(0, |watches| watches.connections()));
+        let wakes = self.host.watches.get().map_or(0, |watches| watches.connections()) + self.etcd_metrics.connections.get() as usize;
+        let descriptors = self.descriptors.saturating_sub(wakes);
         let rules = SlotPolicy { slots: limits.connections_max.min(descriptors), idle_min: limits.idle_time, members: &members };
         if rules.has_plenty(self.connections.count()) {
             return true;

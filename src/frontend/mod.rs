@@ -18,6 +18,7 @@ use crate::executor::inbox::{Message, RaftInbox};
 use crate::executor::thread::Executor;
 use crate::forward::forwarder::Forwarder;
 use crate::frontend::accept::Port;
+use crate::frontend::protocols::Listener;
 use crate::net::accept::{Acceptor, Connections};
 use crate::net::tls::Tls;
 use crate::peers::Peers;
@@ -42,10 +43,12 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 use std::thread::JoinHandle;
 
+pub(crate) use crate::protocols::etcd::EtcdMetrics;
 pub(crate) use protocols::Protocols;
 
 pub(crate) struct FrontendConfig {
     pub(crate) listeners: Vec<TcpListener>,
+    pub(crate) etcd_listeners: Vec<TcpListener>,
     pub(crate) protocols: Protocols,
     /// `None` if the client port has no TLS.
     pub(crate) tls: Option<Arc<Tls>>,
@@ -61,7 +64,7 @@ pub(crate) struct FrontendConfig {
 /// The running client port. Dropping it stops it.
 pub(crate) struct Frontend {
     port: Arc<Port>,
-    acceptor: Option<Acceptor>,
+    acceptors: Vec<Acceptor>,
     redelivery: Option<protocols::Redelivery>,
     threads: Vec<JoinHandle<()>>,
 }
@@ -69,25 +72,34 @@ pub(crate) struct Frontend {
 impl Frontend {
     /// Starts to serve. Until [`Frontend::attach`], only requests that need no leader succeed.
     pub(crate) fn start(config: FrontendConfig) -> Result<Frontend> {
-        let FrontendConfig { listeners, protocols, tls, users, members, shared, memory, metrics, cluster } = config;
+        let FrontendConfig { listeners, etcd_listeners, protocols, tls, users, members, shared, memory, metrics, cluster } = config;
         metrics.connections_limit.set(shared.limits.connections_max as u64);
         let (limits, outlet) = (shared.limits.clone(), Arc::new(Outlet { metrics, cluster, memory, flusher: Flusher::new()? }));
         let (attached, backups, is_stopping, forwarder, watches) = Default::default();
         let node =
             Arc::new(NodeContext { shared: Arc::new(shared), outlet: Arc::clone(&outlet), users, tls, attached, backups, is_stopping });
         let (host, descriptors) = (Arc::new(Host { node, forwarder, watches }), system::client_files().max(limits.connections_max));
-        let port = Arc::new(Port { host, protocols, members, descriptors, connections: Connections::new() });
-        let mut frontend = Frontend { port: Arc::clone(&port), acceptor: None, redelivery: None, threads: Vec::new() };
+        let port = Arc::new(Port { host, protocols, members, descriptors, etcd_metrics: Arc::default(), connections: Connections::new() });
+        let mut frontend = Frontend { port: Arc::clone(&port), acceptors: Vec::new(), redelivery: None, threads: Vec::new() };
         let stall_time = limits.stall_time;
         frontend.threads.push(spawn("client-flusher", move || outlet.flusher.run(stall_time, || outlet.memory.output.is_exhausted()))?);
         let (overflow, arrivals) = crossbeam_channel::bounded(overflow::HANDLED_MAX);
         frontend.threads.push(spawn("client-overflow", move || overflow::run(&arrivals, &limits))?);
-        frontend.acceptor = Some(Acceptor::start("client", &listeners, move |stream| port.accept(stream, &overflow))?);
+        for (name, listener, sockets) in [("client", Listener::Client, listeners), ("etcd", Listener::Etcd, etcd_listeners)] {
+            let (port, overflow) = (Arc::clone(&port), overflow.clone());
+            if !sockets.is_empty() {
+                frontend.acceptors.push(Acceptor::start(name, &sockets, move |stream| port.accept(listener, stream, &overflow))?);
+            }
+        }
         Ok(frontend)
     }
 
     pub(crate) fn node(&self) -> &Arc<NodeContext> {
         &self.port.host.node
+    }
+
+    pub(crate) fn etcd_metrics(&self) -> Arc<EtcdMetrics> {
+        Arc::clone(&self.port.etcd_metrics)
     }
 
     /// Connects the port to the Raft thread and the store, and starts the executor.
@@ -133,7 +145,7 @@ impl Frontend {
         let (node, timeout) = (&host.node, host.node.shared.limits.stop_time);
         node.is_stopping.store(true, SeqCst);
         node.outlet.memory.input.close();
-        self.acceptor.take().into_iter().for_each(Acceptor::stop);
+        self.acceptors.drain(..).for_each(Acceptor::stop);
         connections.all().iter().for_each(|connection| connection.stop_receiving());
         if connections.wait_until_ended(timeout) > 0 {
             connections.all().iter().for_each(|connection| connection.replies.close());

@@ -2,7 +2,7 @@
 //! time and each only briefly, so that refused clients cannot tie up resources.
 
 use crate::connection::socket::ClientSocket;
-use crate::frontend::protocols::{HEAD_BYTES, refusal};
+use crate::frontend::protocols::{HEAD_BYTES, Listener, refusal};
 use crate::service::flusher::timespec;
 use crate::service::limits::Limits;
 use crossbeam_channel::Receiver;
@@ -18,6 +18,7 @@ const ROUND: Duration = Duration::from_millis(20);
 
 /// A connection that is being refused.
 struct RefusedClient {
+    listener: Listener,
     socket: ClientSocket,
     head: Vec<u8>,
     answered: bool,
@@ -26,17 +27,17 @@ struct RefusedClient {
 }
 
 /// Runs the overflow thread until all senders of `arrivals` are dropped.
-pub(crate) fn run(arrivals: &Receiver<ClientSocket>, limits: &Limits) {
+pub(crate) fn run(arrivals: &Receiver<(Listener, ClientSocket)>, limits: &Limits) {
     let mut refused: Vec<RefusedClient> = Vec::new();
     loop {
         if refused.is_empty() {
-            let Ok(socket) = arrivals.recv() else { return };
-            refused.push(RefusedClient::new(socket, limits));
+            let Ok(arrival) = arrivals.recv() else { return };
+            refused.push(RefusedClient::new(arrival, limits));
         }
         while refused.len() < HANDLED_MAX
-            && let Ok(socket) = arrivals.try_recv()
+            && let Ok(arrival) = arrivals.try_recv()
         {
-            refused.push(RefusedClient::new(socket, limits));
+            refused.push(RefusedClient::new(arrival, limits));
         }
         let mut descriptors: Vec<_> = refused.iter().map(|connection| PollFd::new(&connection.socket, PollFlags::IN)).collect();
         // Ignore errors: receiving does not wait, so trying all sockets does no harm.
@@ -47,8 +48,8 @@ pub(crate) fn run(arrivals: &Receiver<ClientSocket>, limits: &Limits) {
 }
 
 impl RefusedClient {
-    fn new(socket: ClientSocket, limits: &Limits) -> RefusedClient {
-        RefusedClient { socket, head: Vec::new(), answered: false, discarded: 0, deadline: Instant::now() + limits.linger_time }
+    fn new((listener, socket): (Listener, ClientSocket), limits: &Limits) -> RefusedClient {
+        RefusedClient { listener, socket, head: Vec::new(), answered: false, discarded: 0, deadline: Instant::now() + limits.linger_time }
     }
 
     /// Handles the bytes that have arrived. Returns false when the connection can be dropped.
@@ -65,7 +66,7 @@ impl RefusedClient {
             Err(_) => return false,
         }
         if !self.answered
-            && let Some(reply) = refusal(&self.head, limits.connections_max)
+            && let Some(reply) = refusal(self.listener, &self.head, limits.connections_max)
         {
             self.answered = true;
             self.deadline = Instant::now() + limits.linger_time;

@@ -1,10 +1,12 @@
-//! The list of protocols. The first byte of a connection tells which one its client speaks.
+//! The list of protocols. On the client port, the first byte of a connection tells which one its client speaks. The etcd API has its own
+//! port, because the first byte of HTTP could also begin a Redis command.
 
 use crate::connection::protocol::Protocol;
 use crate::dispatch::node::NodeContext;
 use crate::error::Result;
 use crate::forward::inbound::DecodeBatch;
 use crate::net::tls::HANDSHAKE_BYTE;
+use crate::protocols::etcd;
 use crate::protocols::native::{self, Native};
 use crate::protocols::resp::{self, Resp};
 use crate::service::cluster::SentinelPort;
@@ -16,6 +18,13 @@ use std::sync::Arc;
 pub(super) const DECODE_FORWARDED: DecodeBatch = resp::decode_forwarded;
 /// The maximum number of bytes that [`refusal`] needs.
 pub(super) const HEAD_BYTES: usize = native::HEADER_WITH_ID;
+
+/// The kind of listener at which a connection has arrived.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Listener {
+    Client,
+    Etcd,
+}
 
 /// The settings of the protocols.
 #[derive(Clone, Debug)]
@@ -52,9 +61,13 @@ impl Redelivery {
 
 /// Returns the error for a client that gets no connection slot, or `None` while `head` is too short to tell its protocol. A TLS client gets
 /// nothing: plaintext would confuse it, and a handshake is too expensive for a refusal.
-pub(super) fn refusal(head: &[u8], connections_max: usize) -> Option<Vec<u8>> {
+pub(super) fn refusal(listener: Listener, head: &[u8], connections_max: usize) -> Option<Vec<u8>> {
     match *head.first()? {
         HANDSHAKE_BYTE => Some(Vec::new()),
+        _ if listener == Listener::Etcd => etcd::refusal(
+            head,
+            &format!("this node has its maximum of {connections_max} connections: use fewer, or raise --max-connections"),
+        ),
         first if resp::begins_redis(first) => Some(resp::NO_SLOT.to_vec()),
         _ => native::refusal(head, connections_max),
     }

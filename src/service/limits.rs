@@ -107,6 +107,27 @@ pub(crate) const ETCD_REPLY_BYTES_MAX: usize = i32::MAX as usize;
 pub(crate) const ETCD_LIST_ITEMS_MAX: usize = 4 << 10;
 pub(crate) const ETCD_JSON_VALUES_MAX: usize = 16 << 10;
 
+// HTTP on the etcd port.
+
+/// Streams of a connection, and its calls. A call whose stream was reset counts until its work has ended.
+pub(crate) const ETCD_CALLS_MAX: usize = 1_000;
+/// Streams that an unauthenticated client may leave open. No memory budget covers them.
+pub(crate) const HTTP2_UNAUTHENTICATED_STREAMS_MAX: usize = 100;
+/// Bytes of the headers of a request, when decoded.
+pub(crate) const HTTP_HEAD_BYTES_MAX: usize = 16 << 10;
+/// A token has a user's name and secret, encoded.
+pub(crate) const ETCD_TOKEN_BYTES_MAX: usize = 4 << 10;
+/// Resets of streams, after which the client must use another connection. Clients reset each call that they give up, so this is far above
+/// the library's default of 33 per second.
+pub(crate) const HTTP2_RESETS_BURST: u64 = 10_000;
+pub(crate) const HTTP2_RESETS_PER_SECOND: u64 = 1_000;
+/// CONTINUATION frames of one request's headers, which fit into a single frame.
+pub(crate) const HTTP2_CONTINUATIONS_MAX: usize = 8;
+/// Entries in a SETTINGS frame. About ten are defined.
+pub(crate) const HTTP2_SETTINGS_MAX: usize = 32;
+/// Answers to PING and SETTINGS that wait for a client that does not read.
+pub(crate) const HTTP2_UNSENT_ACKS_MAX: usize = 1_000;
+
 // Scripts.
 
 /// Compilation cannot be interrupted, and its time can be quadratic in the length of the script.

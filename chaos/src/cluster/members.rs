@@ -1,6 +1,6 @@
 //! Configuration of the nodes of a local cluster: ids, addresses, data directories and command lines. Starts no node.
 
-use crate::arguments::{ADMIN_PORT_OFFSET, CLIENT_PORT_OFFSET};
+use crate::arguments::{ADMIN_PORT_OFFSET, CLIENT_PORT_OFFSET, ETCD_PORT_OFFSET};
 use crate::error::Error;
 use std::ffi::OsString;
 use std::net::SocketAddr;
@@ -22,6 +22,8 @@ pub(crate) struct NodeConfig {
     pub(crate) dial: Vec<(String, SocketAddr)>,
     /// Directory with its certificate, if it uses TLS.
     pub(crate) tls_dir: Option<PathBuf>,
+    /// Whether it serves the etcd API.
+    pub(crate) serves_etcd: bool,
     /// Extra arguments for the server.
     pub(crate) flags: Vec<String>,
 }
@@ -42,9 +44,15 @@ impl NodeConfig {
         format!("{}:{}", self.host, self.port + ADMIN_PORT_OFFSET)
     }
 
-    /// Returns the node's three ports, each with its name.
-    pub(crate) fn ports(&self) -> [(u16, &'static str); 3] {
-        [(self.port, "peer"), (self.port + CLIENT_PORT_OFFSET, "client"), (self.port + ADMIN_PORT_OFFSET, "admin")]
+    /// Returns the address of the etcd port, if it has one.
+    pub(crate) fn etcd(&self) -> Option<String> {
+        self.serves_etcd.then(|| format!("{}:{}", self.host, self.port + ETCD_PORT_OFFSET))
+    }
+
+    /// Returns the node's ports, each with its name.
+    pub(crate) fn ports(&self) -> Vec<(u16, &'static str)> {
+        let usual = [(0, "peer"), (CLIENT_PORT_OFFSET, "client"), (ADMIN_PORT_OFFSET, "admin")].into_iter();
+        usual.chain(self.serves_etcd.then_some((ETCD_PORT_OFFSET, "etcd"))).map(|(offset, name)| (self.port + offset, name)).collect()
     }
 
     /// Returns the server's arguments.
@@ -55,6 +63,7 @@ impl NodeConfig {
         }
         arguments.extend(["--data-dir".into(), self.data_dir.clone().into()]);
         arguments.extend(self.dial.iter().flat_map(|(id, address)| ["--dial".into(), format!("{id}={address}").into()]));
+        arguments.extend(self.etcd().into_iter().flat_map(|address| ["--listen-etcd".into(), address.into()]));
         arguments.extend(self.flags.iter().map(OsString::from));
         arguments.extend(self.tls_dir.iter().flat_map(|dir| ["--tls-dir".into(), dir.clone().into()]));
         arguments
@@ -84,6 +93,7 @@ pub(crate) fn members(host: &str, ports: &[u16], data_dir: &Path) -> Vec<NodeCon
         peers: ports.iter().filter(|other| *other != port).map(id).collect(),
         dial: Vec::new(),
         tls_dir: None,
+        serves_etcd: false,
         flags: Vec::new(),
     };
     ports.iter().map(member).collect()

@@ -1,13 +1,13 @@
 //! Checks whether local ports are free, and finds free ones. A port is checked by binding it briefly.
 
 use super::members::NodeConfig;
-use crate::arguments::{ADMIN_PORT_OFFSET, CLIENT_PORT_OFFSET};
+use crate::arguments::{ADMIN_PORT_OFFSET, CLIENT_PORT_OFFSET, ETCD_PORT_OFFSET};
 use crate::error::Error;
 use rand::RngExt;
 use std::io;
 use std::net::{TcpListener, ToSocketAddrs};
 
-/// Range of peer ports for scratch clusters. The client and admin ports derived from them stay below the ephemeral port range.
+/// Range of peer ports for scratch clusters. The ports derived from them stay below the ephemeral port range.
 const SCRATCH_PORTS: std::ops::Range<u16> = 20_000..28_000;
 const TRIES_MAX: u32 = 1_000;
 
@@ -44,7 +44,7 @@ pub(crate) fn check_free(members: &[NodeConfig], remedy: &str) -> Result<(), Err
     Ok(())
 }
 
-/// Finds peer ports on 127.0.0.1 whose client and admin ports are also free. Another process may still take one before the nodes start.
+/// Finds peer ports on 127.0.0.1 whose derived ports are also free. Another process may still take one before the nodes start.
 pub(crate) fn find_free(count: usize) -> Result<Vec<u16>, Error> {
     let mut rng = rand::rng();
     let mut ports = Vec::new();
@@ -55,7 +55,7 @@ pub(crate) fn find_free(count: usize) -> Result<Vec<u16>, Error> {
             break;
         }
         let port = rng.random_range(SCRATCH_PORTS);
-        let all = [port, port + CLIENT_PORT_OFFSET, port + ADMIN_PORT_OFFSET];
+        let all = [port, port + CLIENT_PORT_OFFSET, port + ADMIN_PORT_OFFSET, port + ETCD_PORT_OFFSET];
         let bound: io::Result<Vec<TcpListener>> = all.iter().map(|port| TcpListener::bind(("127.0.0.1", *port))).collect();
         if let Ok(listeners) = bound {
             held.extend(listeners);
@@ -63,7 +63,7 @@ pub(crate) fn find_free(count: usize) -> Result<Vec<u16>, Error> {
         }
     }
     if ports.len() < count {
-        let range = format!("{} to {}", SCRATCH_PORTS.start, SCRATCH_PORTS.end + ADMIN_PORT_OFFSET);
+        let range = format!("{} to {}", SCRATCH_PORTS.start, SCRATCH_PORTS.end + ETCD_PORT_OFFSET);
         return Err(Error::Usage(format!("there are not enough free ports from {range} on 127.0.0.1: stop processes that listen there")));
     }
     Ok(ports)

@@ -18,8 +18,16 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// Environment variables that configure a single node, so the nodes must not inherit them.
-const PER_NODE_VARIABLES: [&str; 6] =
-    ["APEXKV_PEERS", "APEXKV_LISTEN_PEER", "APEXKV_LISTEN_CLIENT", "APEXKV_LISTEN_ADMIN", "APEXKV_ADVERTISE_CLIENT", "APEXKV_DIAL"];
+const PER_NODE_VARIABLES: [&str; 8] = [
+    "APEXKV_PEERS",
+    "APEXKV_LISTEN_PEER",
+    "APEXKV_LISTEN_CLIENT",
+    "APEXKV_LISTEN_ADMIN",
+    "APEXKV_ADVERTISE_CLIENT",
+    "APEXKV_DIAL",
+    "APEXKV_LISTEN_ETCD",
+    "APEXKV_ADVERTISE_ETCD",
+];
 /// How often to check whether a process has exited.
 const POLL: Duration = Duration::from_millis(10);
 
@@ -74,6 +82,11 @@ impl LocalCluster {
     /// Returns the client addresses of all nodes.
     pub(crate) fn endpoints(&self) -> Vec<String> {
         self.members.iter().map(NodeConfig::client).collect()
+    }
+
+    /// Returns the addresses of the nodes' etcd ports, if they have any.
+    pub(crate) fn etcd_endpoints(&self) -> Vec<String> {
+        self.members.iter().filter_map(NodeConfig::etcd).collect()
     }
 
     /// Returns a shared handle to the process ids of the running nodes.

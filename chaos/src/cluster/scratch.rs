@@ -49,6 +49,7 @@ impl ScratchCluster {
         let folder = create_scratch_dir(arguments)?;
         let keep = arguments.keep.is_some();
         let mut members = members("127.0.0.1", &ports, &folder);
+        members.iter_mut().for_each(|member| member.serves_etcd = arguments.etcd);
         if arguments.tls {
             let certs = generate_certificates(&server, &mut members, &folder)?;
             tls::enable(&certs)?;
@@ -79,6 +80,11 @@ impl ScratchCluster {
     /// Returns the client addresses of all nodes.
     pub(crate) fn endpoints(&self) -> Vec<String> {
         self.cluster.endpoints()
+    }
+
+    /// Returns the addresses of the nodes' etcd ports, if they have any.
+    pub(crate) fn etcd_endpoints(&self) -> Vec<String> {
+        self.cluster.etcd_endpoints()
     }
 
     /// Returns the admin addresses of all nodes.

@@ -1,7 +1,7 @@
 //! The `cluster` command: runs nodes on fixed ports in one terminal, with prefixed output, until Ctrl-C. It reports nodes that exit but
 //! never restarts them; the user does that.
 
-use crate::arguments::ClusterArguments;
+use crate::arguments::{ClusterArguments, ETCD_PORT_OFFSET};
 use crate::cluster::status::{self, NodeStatus};
 use crate::cluster::{LocalCluster, NodeExit, check_free, describe, members, quote, server_binary};
 use crate::error::{EXIT_OK, EXIT_VIOLATION, Error};
@@ -27,7 +27,11 @@ pub(crate) fn run(arguments: &ClusterArguments) -> Result<u8, Error> {
     // The printed commands must also work from another working directory.
     let data_dir = std::path::absolute(&arguments.data_dir);
     let data_dir = data_dir.map_err(|error| Error::local(format!("find {}", arguments.data_dir.display()), error))?;
-    let members = members("localhost", &ports, &data_dir);
+    if arguments.etcd && (arguments.base_port + arguments.nodes - 1).checked_add(ETCD_PORT_OFFSET).is_none() {
+        return Err(Error::Usage(format!("--etcd needs each peer port + {ETCD_PORT_OFFSET}, which exceeds 65535; lower --base-port")));
+    }
+    let mut members = members("localhost", &ports, &data_dir);
+    members.iter_mut().for_each(|member| member.serves_etcd = arguments.etcd);
     let other = if arguments.base_port < 50_000 { arguments.base_port + 10_000 } else { 8_001 };
     check_free(&members, &format!("choose other ports, for example with --base-port {other}"))?;
     let stop = Stop::install()?;
@@ -161,6 +165,10 @@ impl Launcher {
         self.say("ready; Ctrl-C stops all nodes. In another terminal:");
         self.say(format_args!("    {}{endpoints} set greeting hello", client.display()));
         self.say(format_args!("    {}{endpoints} get greeting", client.display()));
+        let etcd = self.cluster.etcd_endpoints().join(",");
+        if !etcd.is_empty() {
+            self.say(format_args!("    etcdctl --endpoints {etcd} get greeting"));
+        }
         self.say(format_args!("In a browser: http://{}", self.cluster.members()[0].admin()));
     }
 

@@ -33,7 +33,8 @@ fn run_command(arguments: &WithClusterArguments, scratch: &mut ScratchCluster) -
     let certs = scratch.folder().join("certs");
     let tls = [("APEXKV_SECRET_FILE", certs.join("root.secret")), ("APEXKV_USER", "root".into()), ("APEXKV_TLS_DIR", certs)];
     let tls = tls.into_iter().filter(|_| arguments.scratch.tls);
-    let spawned = Command::new(program).args(rest).env("APEXKV_ENDPOINTS", endpoints).envs(tls).spawn();
+    let etcd = arguments.scratch.etcd.then(|| ("ETCDCTL_ENDPOINTS", scratch.etcd_endpoints().join(",")));
+    let spawned = Command::new(program).args(rest).env("APEXKV_ENDPOINTS", endpoints).envs(tls).envs(etcd).spawn();
     let mut child = spawned.map_err(|error| Error::local(&doing, error))?;
     wait(&mut child, scratch, &doing)
 }

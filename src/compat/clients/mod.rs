@@ -73,8 +73,19 @@ impl ClientPort {
         let (shared, memory) = (limits.shared(), limits.memory());
         let ClientLimits { sentinel, users, members, .. } = limits;
         let protocols = Protocols::new(sentinel, false);
-        Frontend::start(FrontendConfig { listeners, protocols, tls, users, members, shared, memory, metrics, cluster: view })
-            .map(ClientPort)
+        Frontend::start(FrontendConfig {
+            listeners,
+            etcd_listeners: Vec::new(),
+            protocols,
+            tls,
+            users,
+            members,
+            shared,
+            memory,
+            metrics,
+            cluster: view,
+        })
+        .map(ClientPort)
     }
 
     /// Connects the port to the Raft thread and the store. `reads` notifies the Raft thread of reads in `gate`, the ReadIndex queue. It may

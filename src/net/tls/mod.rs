@@ -64,6 +64,14 @@ pub enum Callers {
     Admins,
 }
 
+/// The protocols that a port offers in the handshake.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Alpn {
+    None,
+    /// `h2` and `http/1.1`. gRPC clients refuse a server that does not select the first.
+    Http,
+}
+
 /// A node's TLS configuration.
 pub struct Tls {
     directory: PathBuf,
@@ -91,6 +99,8 @@ struct TlsConfigs {
     verifier: Arc<dyn ClientCertVerifier>,
     /// For connections from clients and admins, where a client certificate is optional.
     from_clients: Arc<ServerConfig>,
+    /// The same with [`Alpn::Http`].
+    from_http_clients: Arc<ServerConfig>,
     /// For connections from other nodes, which must present a certificate.
     from_peers: Arc<ServerConfig>,
     to_peers: Arc<ClientConfig>,
@@ -190,8 +200,16 @@ impl Tls {
 
     /// Does the server side of a TLS handshake. Only peers must present a certificate.
     pub fn shake_hands(&self, callers: Callers, socket: &mut (impl Read + Write)) -> io::Result<TlsSession> {
+        self.shake_hands_with(callers, Alpn::None, socket)
+    }
+
+    pub(crate) fn shake_hands_with(&self, callers: Callers, alpn: Alpn, socket: &mut (impl Read + Write)) -> io::Result<TlsSession> {
         let configs = self.configs();
-        let config = if callers == Callers::Peers { &configs.from_peers } else { &configs.from_clients };
+        let config = match (callers, alpn) {
+            (Callers::Peers, _) => &configs.from_peers,
+            (_, Alpn::None) => &configs.from_clients,
+            (_, Alpn::Http) => &configs.from_http_clients,
+        };
         let session = ServerConnection::new(Arc::clone(config)).expect("the settings suit the provider");
         let process = |session: &mut Connection| {
             let _guard = self.handshake_locks[callers as usize].lock();
@@ -234,8 +252,12 @@ impl TlsConfigs {
         let verifier = verifier.map_err(|error| format!("{}: {error}", directory.display()))?;
         let users = WebPkiClientVerifier::builder_with_provider(authorities.roots()?, provider()).allow_unauthenticated().build();
         let users = users.map_err(|error| format!("{}: {error}", directory.display()))?;
+        let from_clients = server_config(&own, users, &[&TLS13, &TLS12])?;
+        let mut from_http_clients = from_clients.clone();
+        from_http_clients.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
         Ok(TlsConfigs {
-            from_clients: Arc::new(server_config(&own, users, &[&TLS13, &TLS12])?),
+            from_clients: Arc::new(from_clients),
+            from_http_clients: Arc::new(from_http_clients),
             from_peers: Arc::new(server_config(&own, Arc::clone(&verifier), &[&TLS13])?),
             to_peers: Arc::new(client_config(&authorities, Some(&own))?),
             authorities,

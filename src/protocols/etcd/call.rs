@@ -3,6 +3,7 @@
 
 use super::status::Status;
 use crate::runtime::wake::Wake;
+use crate::service::users::caller::Caller;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
@@ -27,6 +28,35 @@ pub(crate) enum Method {
     Authenticate,
 }
 
+impl Method {
+    /// In the order of their declaration.
+    pub(crate) const ALL: [Method; 15] = {
+        use Method::*;
+        [
+            Range,
+            Put,
+            DeleteRange,
+            Txn,
+            Compact,
+            Watch,
+            LeaseGrant,
+            LeaseRevoke,
+            LeaseKeepAlive,
+            LeaseTimeToLive,
+            LeaseLeases,
+            MemberList,
+            Status,
+            Alarm,
+            Authenticate,
+        ]
+    };
+
+    /// Whether it has any number of requests and replies. All other methods are unary: they have one of each.
+    pub(crate) fn is_streaming(self) -> bool {
+        matches!(self, Method::Watch | Method::LeaseKeepAlive)
+    }
+}
+
 /// What a connection tells about its client.
 pub(crate) struct Client {
     pub(crate) address: SocketAddr,
@@ -34,6 +64,9 @@ pub(crate) struct Client {
     pub(crate) certified: Option<String>,
     /// Whether secrets may travel over this connection.
     pub(crate) may_send_secrets: bool,
+    /// The connection's login. The service logs it in when a call has a valid token, because an unauthenticated connection gets little
+    /// memory and is evicted first. It says nothing about who makes a call.
+    pub(crate) caller: Arc<Caller>,
     /// Makes the connection's thread poll its calls.
     pub(crate) wake: Arc<Wake>,
 }
@@ -54,9 +87,8 @@ pub(crate) trait Service {
     /// Starts a call. Its requests follow.
     fn open(&mut self, head: Head) -> Result<Box<dyn Call>, Status>;
 
-    /// Sends on what the calls have queued since the last time. The transport calls it before it sleeps, so that calls which arrived
-    /// together travel together.
-    fn flush(&mut self);
+    /// Whether the connection must be closed once its calls are answered.
+    fn must_close(&self) -> bool;
 
     /// The body of `GET /version`.
     fn version(&self) -> String;
@@ -67,7 +99,7 @@ pub(crate) trait Service {
 
 /// One call, unary or streaming. Dropping it abandons the replies.
 pub(crate) trait Call {
-    /// Whether it can take another request. If not, the client gets no window.
+    /// Whether a stream can take another request. If not, the client gets no window.
     fn wants_request(&self) -> bool;
 
     /// Takes a request, as protobuf.
@@ -76,13 +108,19 @@ pub(crate) trait Call {
     /// The client has sent its last request.
     fn end_requests(&mut self);
 
-    /// Returns what to send next. It is called only while the stream has no unsent reply, after each request and each wake-up, until it
-    /// returns something else than a message.
+    /// Returns what to send next. It is called only while the stream has no unsent reply, after requests and after each wake-up of the
+    /// connection, so it must be cheap if nothing has changed. A unary call is polled only once it has its request, and ends with its
+    /// message.
     fn poll(&mut self, now: Instant) -> Step;
 
     /// The client has gone. Returns whether work for this call is still under way: then the call counts against the connection's limit, and
     /// is asked again after each wake-up.
     fn cancel(&mut self) -> bool;
+
+    /// Whether the stream must be reset, because others need the memory of its unsent reply. Asked after each wake-up while it has one.
+    fn is_evicted(&self) -> bool {
+        false
+    }
 }
 
 /// The result of [`Call::poll`].

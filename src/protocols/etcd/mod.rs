@@ -8,4 +8,10 @@
 mod call;
 mod kv;
 mod messages;
+mod metrics;
 mod status;
+mod transport;
+pub(crate) mod unserved;
+
+pub(crate) use metrics::EtcdMetrics;
+pub(crate) use transport::{refusal, serve};

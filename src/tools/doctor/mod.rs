@@ -16,6 +16,7 @@ mod node;
 mod peers;
 
 use super::{EarlyExit, ToolOutput};
+use crate::config::added_flags::EtcdAddresses;
 use crate::config::sources::{Settings, misspelt_variables};
 use crate::config::{Config, preflight};
 use crate::error::Result;
@@ -31,11 +32,12 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Prints one line per finding, then a summary. `arguments` are the server's arguments.
 pub(super) fn run(arguments: Vec<OsString>, output: &mut ToolOutput) -> std::result::Result<(), EarlyExit> {
-    let read = move || Settings::read(arguments).and_then(|settings| Ok((settings.own()?, preflight::warnings(&settings))));
+    let read = move || Settings::read(arguments).and_then(|settings| Ok((settings.own()?, preflight::warnings(&settings), settings)));
     let findings = match RunningCheck::start("the settings", read)?.wait(Instant::now() + TIMEOUT) {
-        Ok(Ok((config, warnings))) => {
+        Ok(Ok((config, warnings, settings))) => {
+            let etcd = settings.etcd(&config);
             let warnings = misspelt_variables().into_iter().chain(warnings).map(|text| DoctorFinding::warning(format!("settings: {text}")));
-            warnings.chain(run_checks(&Arc::new(config))?).collect()
+            warnings.chain(run_checks(&Arc::new(config), etcd.as_ref())?).collect()
         }
         Ok(Err(error)) => vec![DoctorFinding::bad(format!("settings: {error}"))],
         Err(late) => vec![late],
@@ -51,15 +53,19 @@ pub(super) fn run(arguments: Vec<OsString>, output: &mut ToolOutput) -> std::res
 }
 
 /// Runs all checks in parallel.
-fn run_checks(config: &Arc<Config>) -> Result<Vec<DoctorFinding>> {
+fn run_checks(config: &Arc<Config>, etcd: Option<&EtcdAddresses>) -> Result<Vec<DoctorFinding>> {
     let check = |what: &str, run: fn(&Config) -> Vec<DoctorFinding>| {
         let config = Arc::clone(config);
         RunningCheck::start(what, move || run(&config))
     };
+    let check_ports = |what: &str, run: fn(&Config, Option<&EtcdAddresses>) -> Vec<DoctorFinding>| {
+        let (config, etcd) = (Arc::clone(config), etcd.cloned());
+        RunningCheck::start(what, move || run(&config, etcd.as_ref()))
+    };
     let mut checks = vec![
         check("the name of this node", node::name)?,
-        check("the ports", node::ports)?,
-        check("the certificates", node::certificates)?,
+        check_ports("the ports", node::ports)?,
+        check_ports("the certificates", node::certificates)?,
         check("the forwarding link", node::forwarding)?,
         check("the data directory", disk::directory)?,
         check("the owner of the data directory", node::owner)?,

@@ -2,6 +2,7 @@
 
 use super::finding::DoctorFinding;
 use super::peers::get;
+use crate::config::added_flags::{EtcdAddresses, listen_addresses};
 use crate::config::{Config, own_id, preflight, protection};
 use crate::net::accept::{all_families, is_foreign, try_address};
 use crate::net::tls::Tls;
@@ -39,26 +40,27 @@ pub(super) fn owner(config: &Config) -> Vec<DoctorFinding> {
 }
 
 /// Checks that this node can listen on its ports.
-pub(super) fn ports(config: &Config) -> Vec<DoctorFinding> {
+pub(super) fn ports(config: &Config, etcd: Option<&EtcdAddresses>) -> Vec<DoctorFinding> {
     let process = running_process(config);
-    let ports = preflight::listen_addresses(config);
+    let ports = listen_addresses(config, etcd);
     let mut findings: Vec<DoctorFinding> = ports.iter().flat_map(|(flag, name)| port(flag, name, process.is_some())).collect();
-    findings.extend(preflight::distinct_sockets(config).err().map(|error| DoctorFinding::bad(format!("ports: {error}"))));
+    findings.extend(preflight::distinct_sockets(config, etcd).err().map(|error| DoctorFinding::bad(format!("ports: {error}"))));
     if !findings.is_empty() {
         return findings;
     }
     vec![DoctorFinding::good(match process {
         Some(process) => format!("ports: this node is already running, as process {process}"),
         None => {
-            let [peer, client, admin] = [0, 1, 2].map(|at| ports[at].1.rsplit(':').next().unwrap_or_default());
-            format!("ports: {peer}, {client} and {admin} are free")
+            let mut numbers: Vec<&str> = ports.iter().filter_map(|(_, name)| name.rsplit(':').next()).collect();
+            let last = numbers.pop().unwrap_or_default();
+            format!("ports: {} and {last} are free", numbers.join(", "))
         }
     })]
 }
 
 /// Checks the node's TLS files and its root secret.
-pub(super) fn certificates(config: &Config) -> Vec<DoctorFinding> {
-    let open = protection::open_address(config).map(|open| match protection::check(config) {
+pub(super) fn certificates(config: &Config, etcd: Option<&EtcdAddresses>) -> Vec<DoctorFinding> {
+    let open = protection::open_port(config, etcd).map(|open| match protection::check_ports(config, etcd) {
         Ok(()) => DoctorFinding::warning(format!(
             "protection: other machines can reach {open} without TLS or without authentication (--insecure)"
         )),

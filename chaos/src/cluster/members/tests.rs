@@ -5,7 +5,10 @@ fn members_list_each_other_but_not_themselves() {
     let members = members("localhost", &[8001, 8002, 8003], Path::new("data"));
     assert_eq!(members[1].id(), "localhost:8002");
     assert_eq!(members[1].client(), "localhost:9002");
-    assert_eq!(members[1].ports().map(|(port, _)| port), [8002, 9002, 10002]);
+    assert_eq!(members[1].ports(), [(8002, "peer"), (9002, "client"), (10002, "admin")]);
+    let with_etcd = NodeConfig { serves_etcd: true, ..members[1].clone() };
+    assert_eq!(with_etcd.ports()[3..], [(11002, "etcd")]);
+    assert!(with_etcd.command_line(Path::new("apexkv")).ends_with(" --listen-etcd localhost:11002"));
     let line = members[1].command_line(Path::new("/bin/apexkv"));
     assert_eq!(line, "/bin/apexkv --id localhost:8002 --peers localhost:8001,localhost:8003 --data-dir data/localhost-8002");
 }

@@ -1,4 +1,4 @@
-//! Memory maps of real files. This module and its submodules hold all `unsafe` code.
+//! Memory maps of real files. This module and its submodules hold all `unsafe` code of the storage.
 //!
 //! | module | contents |
 //! |---|---|

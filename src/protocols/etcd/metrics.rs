@@ -1,0 +1,66 @@
+//! The metrics of the etcd port. A call is counted on the node to which its client is connected.
+
+use super::call::Method;
+use super::status::Code;
+use crate::runtime::metrics::{Counter, Gauge, Histogram, MetricValue};
+use std::time::Duration;
+
+/// The names of gRPC's codes by number, as in etcd's metrics.
+const CODES: [&str; 17] = [
+    "OK",
+    "Canceled",
+    "Unknown",
+    "InvalidArgument",
+    "DeadlineExceeded",
+    "NotFound",
+    "AlreadyExists",
+    "PermissionDenied",
+    "ResourceExhausted",
+    "FailedPrecondition",
+    "Aborted",
+    "OutOfRange",
+    "Unimplemented",
+    "Internal",
+    "Unavailable",
+    "DataLoss",
+    "Unauthenticated",
+];
+
+#[derive(Debug, Default)]
+pub(crate) struct EtcdMetrics {
+    pub(crate) connections: Gauge,
+    /// Open calls of Watch and LeaseKeepAlive.
+    pub(super) streams: Gauge,
+    /// By method and code. The last row is for all methods that are not served.
+    calls: [[Counter; CODES.len()]; Method::ALL.len() + 1],
+    durations: [Histogram; Method::ALL.len()],
+}
+
+impl EtcdMetrics {
+    pub(super) fn count(&self, method: Option<Method>, code: Code) {
+        self.calls[method.map_or(Method::ALL.len(), |method| method as usize)][code as usize].increment();
+    }
+
+    pub(super) fn observe(&self, method: Method, took: Duration) {
+        self.durations[method as usize].observe(took);
+    }
+
+    /// Passes the name with labels, the help text and the value of each metric to `visit`. Omits errors that have not occurred, and the
+    /// durations of methods that were not called.
+    pub(crate) fn each(&self, visit: &mut dyn FnMut(&str, &'static str, MetricValue)) {
+        visit("etcd_connections", "Open connections to the etcd port.", MetricValue::Level(self.connections.get()));
+        visit("etcd_streams", "Open streams of watches and keep-alives on the etcd port.", MetricValue::Level(self.streams.get()));
+        let names = Method::ALL.iter().map(|method| format!("{method:?}")).chain(["other".to_owned()]);
+        for (row, method) in names.enumerate() {
+            let counts = CODES.iter().zip(&self.calls[row]).filter(|(code, count)| **code == "OK" || count.get() > 0);
+            for (code, count) in counts {
+                let name = format!("etcd_calls_total{{method=\"{method}\",code=\"{code}\"}}");
+                visit(&name, "Calls of the etcd API that have ended, by method and gRPC code.", MetricValue::Total(count.get()));
+            }
+            if let Some(durations) = self.durations.get(row).map(Histogram::get).filter(|durations| durations.count() > 0) {
+                let name = format!("etcd_call_duration_seconds{{method=\"{method}\"}}");
+                visit(&name, "Time from the headers of a call to its reply, excluding streams.", MetricValue::Times(durations));
+            }
+        }
+    }
+}

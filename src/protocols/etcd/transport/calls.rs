@@ -1,0 +1,121 @@
+//! The calls of one connection: opens them within its limit, and keeps those that were cancelled until their work has ended.
+
+use super::memory::{Charge, ConnectionMemory};
+use crate::protocols::etcd::call::{Call, Head, Method, Service};
+use crate::protocols::etcd::metrics::EtcdMetrics;
+use crate::protocols::etcd::status::{Code, Status};
+use crate::service::limits::{ETCD_CALLS_MAX, Limits};
+use crate::service::memory::{ClientMemory, Share};
+use crate::service::users::caller::Caller;
+use std::cell::Cell;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Instant;
+
+/// What all exchanges of a connection share.
+pub(super) struct Calls {
+    cancelled: Vec<OpenCall>,
+    pub(super) service: Box<dyn Service>,
+    pub(super) limits: Limits,
+    pub(super) output: Share,
+    memory: Rc<ConnectionMemory>,
+    counts: Rc<Counts>,
+    /// No more input will be read. Calls that have their request are still answered, and all others end.
+    pub(super) is_stopping: bool,
+    /// When an exchange was last at work.
+    pub(super) last_active: Instant,
+}
+
+struct Counts {
+    /// Includes the cancelled calls that are still at work. Otherwise a client could start any amount of work by resetting its streams.
+    open: Cell<usize>,
+    metrics: Arc<EtcdMetrics>,
+}
+
+/// A call of the service, with its memory. It is counted in the metrics when it is dropped.
+pub(super) struct OpenCall {
+    pub(super) call: Box<dyn Call>,
+    pub(super) method: Method,
+    pub(super) charge: Charge,
+    began: Instant,
+    outcome: Code,
+    counts: Rc<Counts>,
+}
+
+impl Calls {
+    pub(super) fn new(
+        service: Box<dyn Service>,
+        caller: Arc<Caller>,
+        limits: &Limits,
+        memory: &ClientMemory,
+        metrics: Arc<EtcdMetrics>,
+    ) -> Calls {
+        Calls {
+            cancelled: Vec::new(),
+            service,
+            limits: limits.clone(),
+            output: memory.output.clone(),
+            memory: ConnectionMemory::new(caller, memory, limits),
+            counts: Rc::new(Counts { open: Cell::new(0), metrics }),
+            is_stopping: false,
+            last_active: Instant::now(),
+        }
+    }
+
+    pub(super) fn is_unauthenticated(&self) -> bool {
+        self.memory.caller.is_unauthenticated()
+    }
+
+    pub(super) fn open(&mut self, head: Head, now: Instant) -> Result<OpenCall, Status> {
+        if self.counts.open.get() >= ETCD_CALLS_MAX {
+            return Err(Status::TOO_MANY_REQUESTS);
+        }
+        let (method, call) = (head.method, self.service.open(head)?);
+        self.counts.open.update(|open| open + 1);
+        if method.is_streaming() {
+            self.counts.metrics.streams.raise();
+        }
+        let (charge, counts) = (Charge::new(&self.memory), Rc::clone(&self.counts));
+        Ok(OpenCall { call, method, charge, began: now, outcome: Code::Cancelled, counts })
+    }
+
+    /// Counts a call that was never opened. `method` is `None` if it is not served.
+    pub(super) fn count_refused(&self, method: Option<Method>, code: Code) {
+        self.counts.metrics.count(method, code);
+    }
+
+    /// Takes a call whose replies nobody will read. It ends in [`Calls::drop_cancelled`].
+    pub(super) fn cancel(&mut self, mut call: OpenCall, outcome: Code) {
+        call.outcome = outcome;
+        self.cancelled.push(call);
+    }
+
+    /// Drops the cancelled calls whose work has ended.
+    pub(super) fn drop_cancelled(&mut self) {
+        self.cancelled.retain_mut(|open| open.call.cancel());
+    }
+
+    pub(super) fn has_cancelled(&self) -> bool {
+        !self.cancelled.is_empty()
+    }
+}
+
+impl OpenCall {
+    /// Drops a call that the service has ended.
+    pub(super) fn finish(mut self, outcome: Code, now: Instant) {
+        self.outcome = outcome;
+        if !self.method.is_streaming() {
+            self.counts.metrics.observe(self.method, now - self.began);
+        }
+    }
+}
+
+impl Drop for OpenCall {
+    fn drop(&mut self) {
+        self.counts.open.update(|open| open - 1);
+        self.counts.metrics.count(Some(self.method), self.outcome);
+        if self.method.is_streaming() {
+            self.counts.metrics.streams.lower();
+        }
+    }
+}

@@ -1,0 +1,34 @@
+//! What the two versions of HTTP have in common.
+
+use super::calls::Calls;
+use std::time::Instant;
+
+/// Output is produced up to about this many unsent bytes: enough for one system call to carry hundreds of replies.
+pub(super) const OUTPUT_BYTES: usize = 64 << 10;
+
+/// What a connection needs next.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Turn {
+    /// Input, a wake-up, or this time.
+    Wait(Option<Instant>),
+    /// The same, or space for more output.
+    Full(Option<Instant>),
+    /// To be closed, once the output is sent.
+    Close,
+}
+
+/// Carries the exchanges of a connection. All methods append their output to `out`.
+pub(super) trait Carrier {
+    fn wants_input(&self) -> bool;
+
+    fn receive(&mut self, bytes: &[u8], calls: &mut Calls, out: &mut Vec<u8>);
+
+    /// Advances the exchanges that have input, or all of them after a wake-up and when a time has come.
+    fn advance(&mut self, calls: &mut Calls, is_woken: bool, now: Instant, out: &mut Vec<u8>) -> Turn;
+
+    /// Whether it has no exchange.
+    fn is_idle(&self) -> bool;
+
+    /// Frees what can be recreated.
+    fn shrink(&mut self);
+}

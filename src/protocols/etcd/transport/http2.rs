@@ -1,0 +1,238 @@
+//! HTTP/2: one exchange for each stream. Input advances only the streams that it concerns.
+
+use super::calls::Calls;
+use super::carrier::{Carrier, OUTPUT_BYTES, Turn};
+use super::exchange::{Exchange, Progress, earliest};
+use super::head::RequestHead;
+use super::nghttp2::{ErrorCode, Handler, Session, StreamId};
+use super::response::{ResponseHead, grpc_message};
+use crate::protocols::etcd::status::Status;
+use crate::service::limits::HTTP2_UNAUTHENTICATED_STREAMS_MAX;
+use smallvec::SmallVec;
+use std::collections::HashMap;
+use std::time::Instant;
+
+/// The start of the client's preface. No method of HTTP/1.1 begins with it.
+pub(super) const PREFACE_START: &[u8] = b"PRI";
+
+pub(super) struct Http2 {
+    session: Session,
+    streams: Streams,
+    /// No stream is due before this time. Streams that have ended may have left it too early.
+    due: Option<Instant>,
+    has_gone_away: bool,
+}
+
+#[derive(Default)]
+struct Streams {
+    open: HashMap<StreamId, Box<Stream>, ahash::RandomState>,
+    /// The streams that have input, or whose body was sent, in that order.
+    ready: Vec<StreamId>,
+    /// The headers that are arriving.
+    head: RequestHead,
+}
+
+struct Stream {
+    exchange: Exchange,
+    is_ready: bool,
+    /// Bytes that have arrived, and that the client may not replace yet.
+    withheld_bytes: usize,
+    has_wide_window: bool,
+    /// When the response was complete.
+    answered: Option<Instant>,
+}
+
+impl Http2 {
+    pub(super) fn new() -> Http2 {
+        Http2 { session: Session::new(), streams: Streams::default(), due: None, has_gone_away: false }
+    }
+}
+
+impl Carrier for Http2 {
+    /// The windows bound what is buffered, and a stream that waits must not hold up the others.
+    fn wants_input(&self) -> bool {
+        true
+    }
+
+    fn receive(&mut self, bytes: &[u8], calls: &mut Calls, out: &mut Vec<u8>) {
+        self.session.receive(bytes, &mut Events { streams: &mut self.streams, calls }, out);
+    }
+
+    fn advance(&mut self, calls: &mut Calls, is_woken: bool, now: Instant, out: &mut Vec<u8>) -> Turn {
+        let Http2 { session, streams, due, has_gone_away } = self;
+        if session.is_finished() {
+            return Turn::Close;
+        }
+        let begins_to_stop = calls.is_stopping && !std::mem::replace(has_gone_away, true);
+        if begins_to_stop {
+            session.go_away();
+        }
+        if is_woken || begins_to_stop || due.is_some_and(|due| due <= now) {
+            let others = streams.open.iter_mut().filter(|(_, stream)| !stream.is_ready);
+            *due = others.filter_map(|(id, stream)| stream.advance(*id, session, calls, now)).min();
+        }
+        loop {
+            for id in streams.ready.drain(..) {
+                if let Some(stream) = streams.open.get_mut(&id) {
+                    stream.is_ready = false;
+                    *due = earliest(*due, stream.advance(id, session, calls, now));
+                }
+            }
+            session.send(&mut Events { streams, calls }, out, OUTPUT_BYTES);
+            if streams.ready.is_empty() {
+                break;
+            }
+        }
+        // Streams that were refused are not charged, so this bounds them.
+        if out.len() < OUTPUT_BYTES && streams.open.len() > HTTP2_UNAUTHENTICATED_STREAMS_MAX && calls.is_unauthenticated() {
+            session.terminate(ErrorCode::EnhanceYourCalm);
+        }
+        match () {
+            () if session.wants_to_send() => Turn::Full(*due),
+            () if session.is_finished() || (calls.is_stopping && streams.open.values().all(|stream| stream.answered.is_some())) => {
+                Turn::Close
+            }
+            () => Turn::Wait(*due),
+        }
+    }
+
+    fn is_idle(&self) -> bool {
+        self.streams.open.is_empty()
+    }
+
+    fn shrink(&mut self) {
+        self.streams.open.shrink_to_fit();
+        self.streams.ready.shrink_to_fit();
+    }
+}
+
+impl Stream {
+    /// Submits what the exchange has to send, and returns when it is due again.
+    fn advance(&mut self, id: StreamId, session: &mut Session, calls: &mut Calls, now: Instant) -> Option<Instant> {
+        let due = loop {
+            match self.exchange.advance(calls, now) {
+                Progress::Wait(due) => break due,
+                Progress::Body { head, bytes, is_last } => {
+                    if head.is_some() {
+                        submit_headers(session, id, head, None);
+                    }
+                    session.submit_body(id, bytes, is_last);
+                }
+                Progress::Trailers { head, status } => submit_headers(session, id, head, Some(&status)),
+                Progress::Done => break self.linger(id, session, calls, now),
+                // Never REFUSED_STREAM, after which clients resend a write. After this code, etcd's client resumes its watches.
+                Progress::Abort => session.reset(id, ErrorCode::Internal),
+            }
+        };
+        if !self.exchange.has_all_input() && !self.exchange.is_held() {
+            if self.withheld_bytes > 0 {
+                session.reopen_window(id, std::mem::take(&mut self.withheld_bytes));
+            }
+            if let Some(bytes) = self.exchange.reserved_input().filter(|_| !self.has_wide_window) {
+                self.has_wide_window = true;
+                session.set_window(id, bytes);
+            }
+        }
+        due
+    }
+
+    /// Gives the client some time to end its request after the response, and then resets the stream. Doing so at once would make the
+    /// library count the frames that are under way as useless ones, and close the connection of a client that is often refused.
+    fn linger(&mut self, id: StreamId, session: &mut Session, calls: &Calls, now: Instant) -> Option<Instant> {
+        let limit = *self.answered.get_or_insert(now) + calls.limits.linger_time;
+        if self.exchange.has_all_input() {
+            return None;
+        }
+        if limit <= now && session.has_responded(id) {
+            session.reset(id, ErrorCode::None);
+        }
+        Some(if limit <= now { now + calls.limits.linger_time } else { limit })
+    }
+}
+
+/// Submits the head of a response, its trailers, or both as one frame.
+fn submit_headers(session: &mut Session, id: StreamId, head: Option<ResponseHead>, status: Option<&Status>) {
+    let (mut http_digits, mut grpc_digits, text) = (itoa::Buffer::new(), itoa::Buffer::new(), status.map(grpc_message));
+    let mut fields = SmallVec::<[(&str, &str); 4]>::new();
+    if let Some(head) = head {
+        fields.extend([(":status", http_digits.format(head.status)), ("content-type", head.content_type)]);
+        fields.extend(head.allow.map(|verbs| ("allow", verbs)));
+    }
+    if let Some(status) = status {
+        fields.push(("grpc-status", grpc_digits.format(status.code as u8)));
+        fields.extend(text.as_deref().filter(|text| !text.is_empty()).map(|text| ("grpc-message", text)));
+    }
+    session.submit_headers(id, &fields, status.is_some());
+}
+
+/// Takes the library's events. They reach the service only in [`Carrier::advance`], so a stream that is reset at once costs it nothing.
+struct Events<'a> {
+    streams: &'a mut Streams,
+    calls: &'a mut Calls,
+}
+
+impl Events<'_> {
+    /// Returns the stream, and has it advanced soon.
+    fn touch(&mut self, id: StreamId) -> Option<&mut Stream> {
+        let stream = self.streams.open.get_mut(&id)?;
+        if !std::mem::replace(&mut stream.is_ready, true) {
+            self.streams.ready.push(id);
+        }
+        Some(stream)
+    }
+}
+
+impl Handler for Events<'_> {
+    fn begin_head(&mut self) {
+        self.streams.head = RequestHead::default();
+    }
+
+    fn header(&mut self, name: &[u8], value: &[u8]) {
+        self.streams.head.add(name, value);
+    }
+
+    fn end_head(&mut self, id: StreamId) {
+        let exchange = Exchange::new(std::mem::take(&mut self.streams.head));
+        let stream = Stream { exchange, is_ready: true, withheld_bytes: 0, has_wide_window: false, answered: None };
+        self.streams.open.insert(id, Box::new(stream));
+        self.streams.ready.push(id);
+    }
+
+    fn data(&mut self, id: StreamId, bytes: &[u8]) {
+        if let Some(stream) = self.touch(id) {
+            stream.withheld_bytes += bytes.len();
+            stream.exchange.receive(bytes);
+        }
+    }
+
+    fn end_request(&mut self, id: StreamId) {
+        if let Some(stream) = self.touch(id) {
+            stream.exchange.end_input(Ok(()));
+        }
+    }
+
+    fn closed(&mut self, id: StreamId) {
+        if let Some(mut stream) = self.streams.open.remove(&id) {
+            stream.exchange.cancel(self.calls);
+        }
+    }
+
+    fn body(&mut self, id: StreamId, max: usize) -> Option<(&[u8], bool)> {
+        let Stream { exchange, is_ready, .. } = &mut **self.streams.open.get_mut(&id)?;
+        let (bytes, is_last) = exchange.take_body(max)?;
+        if is_last && !std::mem::replace(is_ready, true) {
+            self.streams.ready.push(id);
+        }
+        Some((bytes, is_last))
+    }
+}
+
+/// Returns all that a refused client gets: empty SETTINGS, and a GOAWAY with `text`, which says that no stream was processed.
+#[expect(clippy::big_endian_bytes, reason = "HTTP/2's frames")]
+pub(super) fn refusal(text: &str) -> Vec<u8> {
+    const SETTINGS: u8 = 4;
+    const GOAWAY: u8 = 7;
+    const REFUSED_STREAM: u32 = 7;
+    let frame = |kind: u8, payload: &[u8]| [&(payload.len() as u32).to_be_bytes()[1..], &[kind, 0, 0, 0, 0, 0], payload].concat();
+    [frame(SETTINGS, &[]), frame(GOAWAY, &[&[0; 4], &REFUSED_STREAM.to_be_bytes(), text.as_bytes()].concat())].concat()
+}

@@ -1,0 +1,97 @@
+//! What the path of a request means.
+
+use crate::protocols::etcd::call::Method;
+
+/// The prefixes of the gateway's paths. Clients of etcd 3.3 use the second, and etcd still serves it.
+const GATEWAY_PREFIXES: [&[u8]; 2] = [b"/v3/", b"/v3beta/"];
+const GRPC_PREFIX: &[u8] = b"/etcdserverpb.";
+
+/// Each method with its gRPC path and its paths in the gateway, after the prefixes.
+const SERVED: [(Method, &str, &[&str]); Method::ALL.len()] = [
+    (Method::Range, "KV/Range", &["kv/range"]),
+    (Method::Put, "KV/Put", &["kv/put"]),
+    (Method::Txn, "KV/Txn", &["kv/txn"]),
+    (Method::DeleteRange, "KV/DeleteRange", &["kv/deleterange"]),
+    (Method::Compact, "KV/Compact", &["kv/compaction"]),
+    (Method::Watch, "Watch/Watch", &["watch"]),
+    (Method::LeaseGrant, "Lease/LeaseGrant", &["lease/grant"]),
+    (Method::LeaseRevoke, "Lease/LeaseRevoke", &["lease/revoke", "kv/lease/revoke"]),
+    (Method::LeaseKeepAlive, "Lease/LeaseKeepAlive", &["lease/keepalive"]),
+    (Method::LeaseTimeToLive, "Lease/LeaseTimeToLive", &["lease/timetolive", "kv/lease/timetolive"]),
+    (Method::LeaseLeases, "Lease/LeaseLeases", &["lease/leases", "kv/lease/leases"]),
+    (Method::MemberList, "Cluster/MemberList", &["cluster/member/list"]),
+    (Method::Status, "Maintenance/Status", &["maintenance/status"]),
+    (Method::Alarm, "Maintenance/Alarm", &["maintenance/alarm"]),
+    (Method::Authenticate, "Auth/Authenticate", &["auth/authenticate"]),
+];
+
+/// The other methods of etcd: the start of the gRPC path, the start of the path in the gateway after its prefix, and what to do instead.
+const UNSERVED: [(&str, &str, &str); 9] = [
+    ("/etcdserverpb.Cluster/", "cluster/member/", "change the members with `apexkv-client member`"),
+    ("/etcdserverpb.Auth/", "auth/", "manage users and their permissions with `apexkv-client user`"),
+    ("/etcdserverpb.Maintenance/Snapshot", "maintenance/snapshot", "use `apexkv-client backup`"),
+    ("/etcdserverpb.Maintenance/MoveLeader", "maintenance/transfer-leadership", "use `apexkv-client transfer`"),
+    ("/etcdserverpb.Maintenance/Defragment", "maintenance/defragment", "nodes free space by themselves; see `apexkv-client status`"),
+    ("/etcdserverpb.Maintenance/Hash", "maintenance/hash", "nodes compare their data by themselves; see `apexkv-client status`"),
+    ("/etcdserverpb.Maintenance/Downgrade", "maintenance/downgrade", "see `apexkv-client upgrade --help` for feature levels"),
+    ("/v3lockpb.Lock/", "lock/", "use `etcdctl lock`, the concurrency package of etcd's client, or `apexkv-client lock`"),
+    ("/v3electionpb.Election/", "election/", "use `etcdctl elect`, the concurrency package of etcd's client, or `apexkv-client elect`"),
+];
+
+/// How the messages of a call are written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Encoding {
+    Grpc,
+    Json,
+}
+
+/// What a `GET` returns.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Page {
+    Version,
+    Health,
+    /// The probes of etcd 3.5.11 and later, which kubeadm configures.
+    Live,
+    Ready,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Route {
+    Call(Method, Encoding),
+    /// A method that is not served, and what to do instead.
+    Unserved(&'static str, Encoding),
+    /// For load balancers and probes. Clients that get UNIMPLEMENTED for `Watch` of the same service take the server for healthy.
+    GrpcHealthCheck,
+    Page(Page),
+    #[default]
+    Unknown,
+}
+
+/// `target` may have a query, which is ignored.
+pub(super) fn route(target: &[u8]) -> Route {
+    let path = &target[..memchr::memchr(b'?', target).unwrap_or(target.len())];
+    if let Some(rest) = GATEWAY_PREFIXES.iter().find_map(|prefix| path.strip_prefix(*prefix)) {
+        let served = SERVED.iter().find(|(.., paths)| paths.iter().any(|known| known.as_bytes() == rest));
+        let unserved = || UNSERVED.iter().find(|(_, start, _)| rest.starts_with(start.as_bytes()));
+        return match served {
+            Some((method, ..)) => Route::Call(*method, Encoding::Json),
+            None => unserved().map_or(Route::Unknown, |(.., remedy)| Route::Unserved(remedy, Encoding::Json)),
+        };
+    }
+    if let Some(rest) = path.strip_prefix(GRPC_PREFIX)
+        && let Some((method, ..)) = SERVED.iter().find(|(_, known, _)| known.as_bytes() == rest)
+    {
+        return Route::Call(*method, Encoding::Grpc);
+    }
+    match path {
+        b"/version" => Route::Page(Page::Version),
+        b"/health" => Route::Page(Page::Health),
+        b"/livez" => Route::Page(Page::Live),
+        b"/readyz" => Route::Page(Page::Ready),
+        b"/grpc.health.v1.Health/Check" => Route::GrpcHealthCheck,
+        _ => {
+            let unserved = UNSERVED.iter().find(|(start, ..)| path.starts_with(start.as_bytes()));
+            unserved.map_or(Route::Unknown, |(.., remedy)| Route::Unserved(remedy, Encoding::Grpc))
+        }
+    }
+}

@@ -1,0 +1,209 @@
+//! The thread of one connection. It sleeps in poll(2) on the socket and on a [`Wake`], and blocks nowhere else after the TLS handshake.
+//! Each turn receives what has arrived, advances the calls, and sends all their output with one system call.
+
+use super::calls::Calls;
+use super::carrier::{OUTPUT_BYTES, Turn};
+use super::exchange::{earliest, stall_round};
+use super::server::{HttpServer, refusal};
+use crate::connection::handle::Connection;
+use crate::connection::input::{IDLE_BYTES, ReceiveBuffer};
+use crate::connection::tls::{self, Opening};
+use crate::dispatch::node::NodeContext;
+use crate::net::tls::{Alpn, TLS_ONLY};
+use crate::protocols::etcd::call::{Client, Service};
+use crate::protocols::etcd::metrics::EtcdMetrics;
+use crate::runtime::wake::Wake;
+use crate::service::flusher::timespec;
+use crate::service::reply_queue::ReplySink;
+use rustix::event::{PollFd, PollFlags, poll};
+use rustix::io::Errno;
+use std::io::{self, ErrorKind};
+use std::sync::Arc;
+use std::sync::atomic::Ordering::SeqCst;
+use std::time::Instant;
+
+/// Receives in one turn, if each fills the buffer. More would delay the replies.
+const RECEIVES_MAX: usize = 8;
+/// Nothing is received while this much is unsent. It is more than a long reply takes, so that calls still arrive while one is sent.
+const UNSENT_BYTES_MAX: usize = 2 * OUTPUT_BYTES;
+
+/// Serves a connection to the etcd port until it ends. `connect` creates its service.
+pub(crate) fn serve(
+    connection: &Arc<Connection>,
+    node: &NodeContext,
+    metrics: &Arc<EtcdMetrics>,
+    connect: impl FnOnce(Client) -> Box<dyn Service>,
+) {
+    let input = ReceiveBuffer::new(Arc::clone(&connection.transport), Arc::clone(&node.outlet.memory.input));
+    let mut socket = Socket { connection, node, input, output: Vec::new(), blocked_since: None, is_idle: false };
+    metrics.connections.raise();
+    if let Err(error) = socket.serve(metrics, connect) {
+        log::debug!("{:?}: {error}", connection.replies);
+    }
+    metrics.connections.lower();
+    connection.replies.close();
+}
+
+struct Socket<'a> {
+    connection: &'a Arc<Connection>,
+    node: &'a NodeContext,
+    input: ReceiveBuffer,
+    output: Vec<u8>,
+    /// Since when the socket has taken none of the output.
+    blocked_since: Option<Instant>,
+    is_idle: bool,
+}
+
+impl Socket<'_> {
+    fn serve(&mut self, metrics: &Arc<EtcdMetrics>, connect: impl FnOnce(Client) -> Box<dyn Service>) -> io::Result<()> {
+        let opening = tls::open(self.connection, self.node, Alpn::Http);
+        self.connection.socket().stream().set_nonblocking(true)?;
+        let wake = Arc::new(Wake::new().map_err(io::Error::other)?);
+        match opening {
+            Opening::Plain => {}
+            Opening::Encrypted(decryptor) => self.input.decrypt_with(decryptor)?,
+            Opening::Refused => {
+                self.input.receive()?;
+                self.output = refusal(self.input.bytes(), TLS_ONLY).unwrap_or_default();
+                return self.close_gracefully();
+            }
+            Opening::Closed => return Ok(()),
+        }
+        let caller = Arc::clone(&self.connection.transport.caller);
+        let service = connect(Client {
+            address: self.connection.socket().addresses()?.client,
+            certified: caller.principal().identity.name().map(str::to_owned),
+            may_send_secrets: !caller.is_exposed(),
+            caller: Arc::clone(&caller),
+            wake: Arc::clone(&wake),
+        });
+        let calls = Calls::new(service, caller, &self.node.shared.limits, &self.node.outlet.memory, Arc::clone(metrics));
+        self.run(HttpServer::new(calls), &wake)?;
+        self.close_gracefully()
+    }
+
+    fn run(&mut self, mut server: HttpServer, wake: &Wake) -> io::Result<()> {
+        // The first request may have arrived with the end of the handshake.
+        self.pass_input(&mut server);
+        let mut is_woken = false;
+        loop {
+            let now = Instant::now();
+            let turn = server.advance(is_woken, now, &mut self.output);
+            let retry = self.send(now)?;
+            let due = match turn {
+                Turn::Close => return Ok(()),
+                Turn::Full(_) if retry.is_none() => Some(now),
+                Turn::Full(due) | Turn::Wait(due) => earliest(earliest(due, retry), self.note_idleness(&mut server, now)),
+            };
+            let reading = match () {
+                () if server.is_stopping() => PollFlags::empty(),
+                () if server.wants_input() && self.output.len() < UNSENT_BYTES_MAX => PollFlags::IN,
+                () => PollFlags::RDHUP,
+            };
+            let events;
+            (events, is_woken) = self.sleep(reading, Some(wake), due)?;
+            let has_ended = if events.contains(PollFlags::IN) { !self.receive(&mut server)? } else { events.contains(PollFlags::RDHUP) };
+            if has_ended || self.node.is_stopping.load(SeqCst) {
+                server.stop();
+            }
+        }
+    }
+
+    /// Sleeps until the socket has one of the events `reading` or takes blocked output, until a wake-up, or until `due`. Returns the
+    /// socket's events, and whether there was a wake-up.
+    fn sleep(&self, reading: PollFlags, wake: Option<&Wake>, due: Option<Instant>) -> io::Result<(PollFlags, bool)> {
+        let writing = if self.blocked_since.is_some() { PollFlags::OUT } else { PollFlags::empty() };
+        let socket = PollFd::new(self.connection.socket(), reading | writing);
+        let bell = wake.map_or(socket.clone(), |wake| PollFd::from_borrowed_fd(wake.descriptor(), PollFlags::IN));
+        let (mut sources, timeout) = ([socket, bell], due.map(|due| timespec(due.saturating_duration_since(Instant::now()))));
+        match poll(&mut sources, timeout.as_ref()) {
+            Ok(_) | Err(Errno::INTR) => {}
+            Err(error) => return Err(error.into()),
+        }
+        if sources[0].revents().intersects(PollFlags::HUP | PollFlags::ERR) {
+            return Err(ErrorKind::ConnectionAborted.into());
+        }
+        let woken = wake.filter(|_| !sources[1].revents().is_empty());
+        woken.into_iter().for_each(Wake::clear);
+        Ok((sources[0].revents(), woken.is_some()))
+    }
+
+    /// Passes what has arrived to the server. Returns false at the end of the input.
+    fn receive(&mut self, server: &mut HttpServer) -> io::Result<bool> {
+        for _ in 0..RECEIVES_MAX {
+            let bytes = match self.input.receive() {
+                Ok(0) => return Ok(false),
+                Ok(bytes) => bytes,
+                Err(Errno::AGAIN | Errno::INTR) => break,
+                Err(error) => return Err(error.into()),
+            };
+            self.pass_input(server);
+            if bytes < IDLE_BYTES || !server.wants_input() || self.output.len() >= UNSENT_BYTES_MAX {
+                break;
+            }
+        }
+        Ok(true)
+    }
+
+    fn pass_input(&mut self, server: &mut HttpServer) {
+        let bytes = self.input.bytes().len();
+        self.node.outlet.metrics.client_bytes_in.add(bytes as u64);
+        server.receive(self.input.bytes(), &mut self.output);
+        self.input.consume(bytes);
+    }
+
+    /// Sends as much as the socket takes. If anything is left, returns when to try again even if poll does not say so: it reports a socket
+    /// only when much of its buffer is free, but a client that reads any byte is making progress.
+    fn send(&mut self, now: Instant) -> io::Result<Option<Instant>> {
+        if self.output.is_empty() && self.blocked_since.is_none() {
+            return Ok(None);
+        }
+        let (transport, limits) = (&self.connection.transport, &self.node.shared.limits);
+        let (taken, has_progressed) = transport.offer(&self.output)?;
+        self.output.drain(..taken);
+        let is_blocked = !self.output.is_empty() || transport.buffered() > 0;
+        self.blocked_since = is_blocked.then(|| self.blocked_since.filter(|_| !has_progressed).unwrap_or(now));
+        if self.blocked_since.is_some_and(|since| now - since >= limits.stall_time) {
+            self.connection.replies.evict(format_args!("it has read none of its replies for {:?}", limits.stall_time));
+            return Err(ErrorKind::TimedOut.into());
+        }
+        Ok(is_blocked.then(|| now + stall_round(limits)))
+    }
+
+    /// Frees the memory of a connection that has had no call for a while, and lets it be evicted for another client. Returns when that is.
+    fn note_idleness(&mut self, server: &mut HttpServer, now: Instant) -> Option<Instant> {
+        let since = server.idle_since().filter(|_| self.blocked_since.is_none());
+        let idle_from = since.map(|since| since + self.node.shared.limits.idle_time);
+        let is_idle = idle_from.is_some_and(|from| from <= now);
+        if std::mem::replace(&mut self.is_idle, is_idle) != is_idle {
+            self.connection.set_idle_since(since.filter(|_| is_idle));
+            if is_idle {
+                server.shrink();
+                self.input.shrink();
+                self.output = Vec::new();
+            }
+        }
+        idle_from.filter(|_| !is_idle)
+    }
+
+    /// Sends all output, shuts down the sending side, and discards input for a bounded time. Closing a socket with unread input would reset
+    /// the connection and destroy the replies in transit.
+    fn close_gracefully(&mut self) -> io::Result<()> {
+        while let Some(retry) = self.send(Instant::now())? {
+            self.sleep(PollFlags::empty(), None, Some(retry))?;
+        }
+        self.connection.stop_sending()?;
+        let (socket, mut discarded) = (self.connection.socket(), Vec::with_capacity(IDLE_BYTES));
+        let deadline = Instant::now() + self.node.shared.limits.linger_time;
+        while let Some(left) = deadline.checked_duration_since(Instant::now()) {
+            discarded.clear();
+            match socket.receive_now(&mut discarded) {
+                Ok(1..) => {}
+                // Ignore errors: the next receive tells.
+                Err(Errno::AGAIN) => _ = poll(&mut [PollFd::new(socket, PollFlags::IN)], Some(&timespec(left))),
+                Ok(0) | Err(_) => break,
+            }
+        }
+        Ok(())
+    }
+}
