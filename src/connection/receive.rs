@@ -12,7 +12,7 @@ use crate::net::tls::{Alpn, TLS_ONLY};
 use crate::service::fault::Fault;
 use crate::service::format::{Encoded, ReplyFormat};
 use crate::service::input_budget::FREE_BYTES;
-use crate::service::limits::{BULK_BYTES, timeout_ms};
+use crate::service::limits::{BULK_BYTES, BULK_REQUEST_BYTES, timeout_ms};
 use crate::service::reply::Reply;
 use crate::service::reply_queue::Closed;
 use crate::service::session::ClientSession;
@@ -172,7 +172,9 @@ impl ReceiveLoop<'_> {
             return Ok(pause);
         }
         let after_first = input.len().saturating_sub(requests.first().and_then(Request::call).map_or(used, |call| call.args.wire().len()));
-        if client.pipeline.scope == Scope::Forwardable && after_first.max(client.backlog()) >= BULK_BYTES {
+        // An EXEC is short, but carries the commands that were queued before it.
+        let is_large = || used.max(requests.last().map_or(0, Request::memory)) >= BULK_REQUEST_BYTES;
+        if client.pipeline.scope == Scope::Forwardable && (after_first.max(client.backlog()) >= BULK_BYTES || is_large()) {
             let bulk_ms = timeout_ms(node.shared.limits.request_timeout);
             requests.iter_mut().for_each(|request| request.timeout_ms = request.timeout_ms.max(bulk_ms));
         }

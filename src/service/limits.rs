@@ -170,6 +170,8 @@ pub(crate) const NEW_SESSIONS_BELOW: usize = 900_000;
 /// A Redis client with this many bytes of pending requests is treated as a bulk loader. Its commands get `--request-timeout` instead of
 /// `--redis-timeout`, because it waits for the whole pipeline and does not retry single commands.
 pub(crate) const BULK_BYTES: usize = 64 << 10;
+/// So is a client with a single command or transaction of this size, which can take a healthy cluster most of `--redis-timeout`.
+pub(crate) const BULK_REQUEST_BYTES: usize = 512 << 10;
 /// Bytes of replies that are buffered for a client that sends its whole pipeline before it reads.
 pub(crate) const PIPELINE_REPLIES_BYTES_MAX: usize = 64 << 20;
 /// Failed logins after which a connection is closed.
