@@ -18,6 +18,8 @@ pub(super) fn render(status: &StatusView, board: &StatsBoard) -> String {
     status.metrics.each(&mut |figure| text.metric(&figure));
     let lost = log_output::lines_lost() as f64;
     text.counter("log_lines_lost_total", "Log lines dropped because standard error was too slow.", lost);
+    let help = "Log segments that were started without fill, under bulk load.";
+    text.counter("log_segments_without_fill_total", help, status.segments_without_fill.get() as f64);
     add_position(&mut text, &position);
     let help = "Whether the forwarding link to the leader is broken, so that this node cannot serve Redis clients.";
     text.gauge("forward_link_broken", help, f64::from(status.forward_failure().is_some()));

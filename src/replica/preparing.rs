@@ -3,15 +3,22 @@
 //! A regular segment is requested whenever none is ready, so that the log never waits for its next segment. A record that is too large for
 //! a regular segment gets an oversized one, which is requested as long as such records arrive. If there is no space for it, it must not
 //! block requests for regular segments.
+//!
+//! Under a bulk load, regular segments have no fill. After it, a filled one is requested although one without fill is ready, which then
+//! stays in reserve. The disk does not count as full if that request fails.
 
+use crate::replica::bulk_load::BulkLoad;
 use crate::replica::outcome::{Busy, Cause, Text};
 use crate::storage::log::LogSpace;
-use crate::storage::log::preparer::SPARE;
+use crate::storage::log::preparer::{SPARE, WITHOUT_FILL};
 use crate::storage::log::spare::SPARES_READY;
 use std::sync::Arc;
 
 /// A failure to create an oversized segment is forgotten if that segment is not requested again for this long.
 const FORGOTTEN_MS: u64 = 10_000;
+
+/// Stands for a filled segment that is requested while one without fill is ready. The preparer is asked for a regular one.
+const FILLED: u64 = WITHOUT_FILL - 1;
 
 /// A disk that writes fewer bytes per millisecond counts as stalled.
 const SLOWEST_PER_MS: u64 = 10_000;
@@ -38,6 +45,11 @@ pub(crate) struct SegmentRequests {
     requested_at: u64,
     /// Clients have been refused since `requested_at`, because no regular segment is ready.
     clients_refused: bool,
+    /// Records are waiting for the requested segment.
+    is_awaited: bool,
+    pub(crate) bulk_load: BulkLoad,
+    /// When a [`FILLED`] segment may be requested again.
+    filled_retry_at: u64,
     regular: PrepareAttempt,
     oversized: PrepareAttempt,
     spare: PrepareAttempt,
@@ -78,6 +90,28 @@ impl SegmentRequests {
         self.wanted = self.wanted.max(record_bytes);
     }
 
+    /// Records what the log has said to records that are to be appended.
+    pub(crate) fn note_space(&mut self, space: LogSpace) {
+        self.is_awaited |= space != LogSpace::Yes;
+        if let LogSpace::Oversized(record_bytes) = space {
+            self.want(record_bytes);
+        }
+    }
+
+    /// Whether records have found no space since the preparer last responded.
+    pub(crate) fn is_awaited(&self) -> bool {
+        self.is_awaited
+    }
+
+    /// Returns the request for a filled segment besides the prepared one without fill, if the preparer is idle.
+    pub(crate) fn request_filled(&mut self, now: u64) -> Option<u64> {
+        if self.requested.is_some() || now < self.filled_retry_at {
+            return None;
+        }
+        (self.requested, self.requested_at) = (Some(FILLED), now);
+        Some(0)
+    }
+
     /// Returns the next request to the preparer, if one is due: the record size that the segment must hold, 0 for a regular segment, or
     /// [`SPARE`]. `prepared` and `spares` are the numbers of regular and spare segments that are ready.
     pub(crate) fn next_request(&mut self, now: u64, prepared: usize, spares: usize) -> Option<u64> {
@@ -103,7 +137,8 @@ impl SegmentRequests {
 
     /// Records that the requested segment is ready.
     pub(crate) fn succeeded(&mut self) {
-        let requested = self.requested.take().unwrap_or(0);
+        let requested = self.requested.take().filter(|requested| *requested != FILLED).unwrap_or(0);
+        self.is_awaited = false;
         if requested == SPARE {
             return self.spare = PrepareAttempt::default();
         }
@@ -118,7 +153,9 @@ impl SegmentRequests {
 
     /// Records that the requested segment could not be created. It is requested again after `retry_ms` if it is still needed.
     pub(crate) fn failed(&mut self, reason: String, now: u64, retry_ms: u64) {
+        self.is_awaited = false;
         match self.requested.take().unwrap_or(0) {
+            FILLED => self.filled_retry_at = now + retry_ms,
             0 => self.regular.fail(reason, now, retry_ms),
             SPARE => self.spare.fail(reason, now, retry_ms),
             _ => {

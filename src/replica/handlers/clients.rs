@@ -165,9 +165,7 @@ impl<C: Clone> Replica<C> {
         self.check_cluster_space(records, &removes)
             .map_err(|busy| WriteRefusal::new(RefusalReason::Persistent, busy).counted(|all| &all.busy_nodes))?;
         let space = self.log.room(bytes);
-        if let LogSpace::Oversized(min_bytes) = space {
-            self.preparing.want(min_bytes);
-        }
+        self.preparing.note_space(space);
         let may_remove = self.preparing.is_disk_full() && removes();
         let fits = if may_remove { self.log.spare_takes(bytes, Purpose::Remove, false) } else { space == LogSpace::Yes };
         if fits {

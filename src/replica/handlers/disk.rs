@@ -1,7 +1,8 @@
 //! Issues the log writer's jobs, handles their completions, and reports the disk's health to the core.
 
 use crate::replica::Replica;
-use crate::storage::log::jobs::Completion;
+use crate::storage::log::jobs::{Completion, Job};
+use crate::storage::log::preparer::WITHOUT_FILL;
 
 /// A node may lead only if its log has space for this many bytes of records: its no-op and a few more.
 const SPACE_TO_LEAD: usize = 4096;
@@ -14,6 +15,9 @@ impl<C: Clone> Replica<C> {
         if let Some((job, last)) = self.log.next_job(self.node.commit()) {
             self.disk.sequence = (last > 0).then(|| self.node.issue_write(last));
             self.disk.write_since = Some(self.now);
+            if let Job::Batch(batch) = &job {
+                self.preparing.bulk_load.note_batch(batch.bytes());
+            }
             self.actions.jobs.push(job);
         }
     }
@@ -44,7 +48,25 @@ impl<C: Clone> Replica<C> {
     }
 
     pub(crate) fn request_segment(&mut self) {
-        self.actions.prepare = self.preparing.next_request(self.now, self.log.prepared(), self.log.spares());
+        let skips_fill = self.preparing.bulk_load.is_on() && self.level() >= 2;
+        self.actions.prepare = match self.preparing.next_request(self.now, self.log.prepared(), self.log.spares()) {
+            Some(0) if skips_fill => Some(WITHOUT_FILL),
+            None if !skips_fill => self.return_to_fill(),
+            request => request,
+        };
+        self.log.publish_demand(self.preparing.is_awaited());
+    }
+
+    /// After a bulk load, requests a filled segment, and moves the log there as soon as it is ready. Small batches would otherwise pay for
+    /// a second sync until the segments without fill are used up.
+    fn return_to_fill(&mut self) -> Option<u64> {
+        if self.log.prepared() > 0 && !self.log.has_filled_ready() {
+            return self.preparing.request_filled(self.now);
+        }
+        if self.log.is_without_fill() && self.log.has_filled_ready() && !self.snapshots.is_installing() {
+            self.log.end_early();
+        }
+        None
     }
 
     pub(crate) fn on_not_prepared(&mut self, reason: String) {

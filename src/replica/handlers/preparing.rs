@@ -51,9 +51,7 @@ impl<C: Clone> Replica<C> {
         let (staged, bytes) = (self.log.staged_bytes(), records.len());
         let continues = first > self.node.last().index;
         let space = if continues { self.log.room(bytes) } else { self.log.room_after_truncation(bytes) };
-        if let LogSpace::Oversized(min_bytes) = space {
-            self.preparing.want(min_bytes);
-        }
+        self.preparing.note_space(space);
         let fits = space == LogSpace::Yes && !self.preparing.is_disk_full() || {
             let purpose = Purpose::of(records);
             // Deletes leave some space for the records of new leaders.

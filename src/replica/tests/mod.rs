@@ -1,6 +1,7 @@
 //! Tests of a replica that is the sole voter, on a simulated disk.
 
 mod admission;
+mod bulk_load;
 mod collections;
 mod history;
 mod quiet;

@@ -56,7 +56,7 @@ impl Log {
         let need = whole + if purpose == Purpose::Lead { 0 } else { self.half_spare() };
         let active = self.segments.back().filter(|_| self.active && !after_truncation);
         let is_spare = active.is_some_and(|active| self.is_usable_spare(&active.segment));
-        let fits_active = active.is_some_and(|active| batch::align(active.end) + need <= active.segment.length());
+        let fits_active = active.is_some_and(|active| batch::align(active.end) + need <= active.segment.limit());
         let next_takes = |need| self.spares.front().is_some_and(|spare| need <= spare.capacity());
         match purpose {
             Purpose::Lead => fits_active || next_takes(need),

@@ -245,6 +245,7 @@ impl UnopenedLog {
             durable: last.index,
             in_flight: 0,
             prepared: VecDeque::new(),
+            demand: Arc::default(),
             spares: VecDeque::new(),
             spare_length: spare_length(options.segment_bytes),
             stage: Stage::default(),
@@ -258,7 +259,7 @@ impl UnopenedLog {
             hinter: Hinter { disk: Arc::clone(&disk), reserve: Arc::clone(&reserve) },
             merger: Merger { owner, store: Arc::clone(&store), reserve: Arc::clone(&reserve) },
             scrubber: Scrubber { disk: Arc::clone(&disk) },
-            preparer: Preparer { disk: Arc::clone(&disk), cluster, node, segment_bytes, numbers, reserve },
+            preparer: Preparer { disk: Arc::clone(&disk), cluster, node, segment_bytes, numbers, reserve, demand: Arc::clone(&log.demand) },
             writer,
         };
         Ok(OpenedStorage {

@@ -112,9 +112,16 @@ impl Walk<'_> {
         let (start, end) = (at + HEADER_BYTES, at + HEADER_BYTES + u64::from(header.body));
         // If the seal falls inside the batch, its CRC also covers discarded records, so a mismatch is not corruption by itself.
         let inner_seal = self.seal.filter(|seal| seal.end < end);
-        let matches = crc32fast::hash(window.get(start, u64::from(header.body))?) == header.body_crc;
+        let next = batch::align(end).min(self.seal.map_or(u64::MAX, |seal| seal.end));
+        let (body, padding) = window.get(start, next.max(end) - start)?.split_at(header.body as usize);
+        let matches = crc32fast::hash(body) == header.body_crc;
+        let is_padded = batch::padding(self.segment.seed(), end).0.starts_with(padding);
         let corrupt = inner_seal.is_none() && !matches;
-        if corrupt && let Some(tail) = self.classify(at, Some(header), visitor)? {
+        // Without fill, records that end in zeros match their CRC even if their last sector was never written.
+        let may_be_torn = !is_padded && self.segment.has_marker() && self.seal.is_none();
+        if (corrupt || may_be_torn)
+            && let Some(tail) = self.classify(at, Some(header), visitor)?
+        {
             return Ok(Break(Some(tail)));
         }
         let (last, stop) = inner_seal.map_or((header.last_index, end), |seal| (seal.last, seal.end));
@@ -128,9 +135,7 @@ impl Walk<'_> {
             visitor.corruption(corruption)?;
         }
         self.report_lost(last + 1, reached, visitor)?;
-        let next = if inner_seal.is_some() { stop } else { batch::align(end).min(self.seal.map_or(u64::MAX, |seal| seal.end)) };
-        let (padding, length) = batch::padding(self.segment.seed(), end);
-        if inner_seal.is_none() && *window.get(end, next - end)? != padding[..length.min((next - end) as usize)] {
+        if !is_padded {
             visitor.corruption(self.corrupt(end, "the padding after this batch has changed"))?;
         }
         self.last.term = self.last.term.max(if inner_seal.is_none() { header.last_term } else { 0 });
@@ -234,8 +239,12 @@ impl Walk<'_> {
         let (stop, last) = match (self.find(window, at + ALIGNMENT)?, self.seal) {
             (Some((next, header)), _) => (next, header.first_index - 1),
             (None, Some(seal)) => (seal.end, seal.last),
+            (None, None) if self.segment.has_marker() => match tail::marker_of(self.segment)? {
+                Some(marker) if marker.end > at => (marker.end, marker.last.index),
+                _ => return Ok(Break(None)),
+            },
             // Records never equal the fill. If only fill follows, the corrupt header therefore belonged to an empty closing batch.
-            (None, None) => return Ok(Break(self.segment.is_fill_from(at + HEADER_BYTES)?.then_some(Tail::Untouched))),
+            (None, None) => return Ok(Break(self.segment.is_blank_from(at + HEADER_BYTES)?.then_some(Tail::Untouched))),
         };
         if last.saturating_sub(self.last.index) > (stop - at) / record::HEADER_BYTES as u64 {
             return Err(self.corrupt(at, format!("the entries up to {last} do not fit between here and {stop}")));

@@ -5,6 +5,7 @@ use super::*;
 use crate::runtime::fixture;
 use crate::storage::disk::simulated::{CrashPolicy, DiskImage, Effect, Fault, OperationKind};
 use crate::storage::files::segment::HEADER_BLOCK;
+use crate::storage::log::preparer::WITHOUT_FILL;
 use crate::storage::repair::{CorruptLog, EntryRequest, EntryResponse, MissingReason, OpenOutcome};
 use crate::storage::tests::corruption::is_worth_flipping;
 use rand::{RngExt, SeedableRng};
@@ -45,9 +46,14 @@ pub(super) fn bootstrap_as_one_of_three(device: &SimulatedDisk) {
 }
 
 fn member(closed: bool, hints: Hints) -> SampleMember {
+    member_with(0, closed, hints)
+}
+
+fn member_with(regular_request: u64, closed: bool, hints: Hints) -> SampleMember {
     let device = SimulatedDisk::new(1);
     bootstrap_as_one_of_three(&device);
     let mut engine = Engine::open_with(device.boot(), SMALL).expect("opened");
+    engine.regular_request = regular_request;
     engine.set_term(1).expect("stored");
     if hints == Hints::Needed {
         // These entries leave the log and are merged.
@@ -167,6 +173,27 @@ fn try_repair(member: &SampleMember, device: &SimulatedDisk, what: &str) -> bool
     match corrupt.repair().unwrap_or_else(|error| panic!("{what}: {error}")) {
         OpenOutcome::Opened(_) => true,
         OpenOutcome::Damaged(corrupt) => panic!("{what}: repaired, but corrupt again: {}, {:?}", corrupt.cause(), corrupt.wanted()),
+    }
+}
+
+/// The marker shows where the tail ends, so even the header of its last batch can be repaired.
+#[test]
+fn any_flipped_bit_in_the_batches_of_segments_without_fill_is_repaired() {
+    let seed = fixture::seed();
+    for (closed, hints) in [(false, Hints::None), (true, Hints::Made)] {
+        let member = member_with(WITHOUT_FILL, closed, hints);
+        for (name, end) in &member.ends {
+            let offsets = (HEADER_BLOCK..*end).filter(|offset| is_worth_flipping(*offset, *end));
+            let content = member.device().durable(name).expect("there");
+            let headers = (HEADER_BLOCK..*end).step_by(16).filter(|at| content[*at as usize..].starts_with(b"AKVB"));
+            // Offset 8 is the version, which says that there is no fill.
+            for offset in fixture::one_in(40, seed, offsets).into_iter().chain(headers).chain([8]) {
+                let (device, what) = (member.device(), format!("closed {closed}, {name} at {offset} of {end}"));
+                device.rot(name, offset, 1 << (offset % 8)).expect("rotted");
+                assert!(try_repair(&member, &device, &what), "{what}: an obstacle");
+                member.check(&device, &what);
+            }
+        }
     }
 }
 
@@ -517,7 +544,7 @@ fn a_segment_of_a_newer_version_is_not_corruption() {
         let device = member.device();
         let mut block = device.durable(name).expect("there");
         block.truncate(HEADER_BLOCK as usize);
-        block[8..12].copy_from_slice(&2_u32.to_le_bytes());
+        block[8..12].copy_from_slice(&3_u32.to_le_bytes());
         let crc = crc32fast::hash(&[&block[..12], &block[16..]].concat());
         block[12..16].copy_from_slice(&crc.to_le_bytes());
         device.overwrite(name, 0, &block).expect("overwritten");

@@ -25,6 +25,21 @@ fn a_bulk_load_and_a_value_larger_than_a_segment_get_no_error() {
     }
 }
 
+#[test]
+fn values_in_segments_without_fill_survive_a_kill_of_all_nodes() {
+    let mut cluster = Cluster::for_redis(3, &[]);
+    let value = "v".repeat(256 << 10);
+    let mut redis = cluster.nodes[cluster.wait_leader().0].redis();
+    (0..56).for_each(|number| assert_eq!(redis.run(&format!("SET k:{number} {value}")), Reply::ok()));
+    let (_, metrics) = cluster.nodes[cluster.wait_leader().0].http_get("/metrics");
+    let started = metrics.lines().find_map(|line| line.strip_prefix("apexkv_log_segments_without_fill_total "));
+    assert!(started.is_some_and(|count| count != "0"), "{started:?}");
+    cluster.nodes.iter_mut().for_each(|node| node.kill());
+    cluster.start_all();
+    let mut redis = cluster.nodes[cluster.wait_leader().0].redis();
+    assert!((0..56).all(|number| redis.run(&format!("GET k:{number}")) == Reply::text(&value)));
+}
+
 fn keys(prefix: &str, count: usize) -> String {
     each(count, &format!("{prefix}:#")).join(" ")
 }

@@ -144,6 +144,10 @@ pub(crate) struct Counts {
     pub(crate) upgrades: u64,
     /// Of these, clusters that had committed commands before.
     pub(crate) upgrades_with_data: u64,
+    /// Segments that were started without fill.
+    pub(crate) segments_without_fill: u64,
+    /// Deaths while a batch was written to such a segment.
+    pub(crate) marked_batches_interrupted: u64,
     pub(crate) watch_events: u64,
     /// States that were sent because the history had left a watch behind.
     pub(crate) watch_resyncs: u64,
@@ -178,7 +182,7 @@ pub(crate) struct Counts {
 type CounterField = fn(&mut Counts) -> &mut u64;
 
 /// All counters, with their labels.
-pub(crate) const COUNTERS: [(&str, CounterField); 95] = [
+pub(crate) const COUNTERS: [(&str, CounterField); 97] = [
     ("core events", |all| &mut all.events),
     ("messages sent", |all| &mut all.messages),
     ("messages lost unnoticed", |all| &mut all.lost),
@@ -258,6 +262,8 @@ pub(crate) const COUNTERS: [(&str, CounterField); 95] = [
     ("ages of states", |all| &mut all.peeks),
     ("upgrades to level 2", |all| &mut all.upgrades),
     ("of these with data", |all| &mut all.upgrades_with_data),
+    ("segments without fill", |all| &mut all.segments_without_fill),
+    ("their batches interrupted", |all| &mut all.marked_batches_interrupted),
     ("events of watches", |all| &mut all.watch_events),
     ("watches resynchronized", |all| &mut all.watch_resyncs),
     ("pages of earlier states", |all| &mut all.watch_pages_undone),
@@ -278,7 +284,7 @@ pub(crate) const COUNTERS: [(&str, CounterField); 95] = [
 
 impl Counts {
     /// Returns the counters that a thorough run must cover: each of them must be nonzero.
-    pub(crate) fn coverage(&self) -> [(&'static str, u64); 43] {
+    pub(crate) fn coverage(&self) -> [(&'static str, u64); 45] {
         [
             ("hints", self.hints),
             ("retirements", self.retirements),
@@ -313,6 +319,8 @@ impl Counts {
             ("handovers after a complete drain", self.handovers),
             ("followers that knew the age of their state", self.peeks),
             ("upgrades of clusters with data", self.upgrades_with_data),
+            ("segments without fill", self.segments_without_fill),
+            ("interrupted batches in segments without fill", self.marked_batches_interrupted),
             ("events of watches", self.watch_events),
             ("resynchronized watches", self.watch_resyncs),
             ("pages of earlier states", self.watch_pages_undone),

@@ -3,7 +3,7 @@
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::simulation::plan::{Fault, Plan};
+use crate::simulation::plan::{Fault, Plan, Release};
 use crate::simulation::runs::report::SwarmProgress;
 use crate::simulation::runs::{Violation, kept, run, shrink};
 
@@ -136,4 +136,11 @@ fn the_same_seed_gives_the_same_run() {
         let trace = || run(&Plan::of(seed)).map(|report| (report.trace, report.committed)).map_err(|failure| failure.message);
         assert_eq!(trace(), trace(), "seed {seed}");
     }
+}
+
+#[test]
+fn plans_at_level_2_write_to_segments_without_fill() {
+    let is_bulk = |plan: &Plan| matches!(plan.coordination.release, Release::New) && plan.value_bytes.1 > 4 * plan.bulk_batch_bytes;
+    let report = |plan: Plan| run(&plan).unwrap_or_else(|failure| panic!("seed {}: {}", plan.seed, failure.message));
+    assert!((0..).map(Plan::of).filter(is_bulk).take(5).any(|plan| report(plan).counts.segments_without_fill > 0));
 }

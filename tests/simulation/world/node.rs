@@ -16,6 +16,7 @@ use apexkv::peers::wire::handshake::{Hello, LinkClass, SUPPORTS_LEVEL_2, bare_he
 use apexkv::raft::{EntryId, HardState, Node, NodeId};
 use apexkv::replica::Replica;
 use apexkv::replica::age::NO_STATE;
+use apexkv::replica::bulk_load::BulkLoad;
 use apexkv::replica::event::Event;
 use apexkv::replica::position::{Position, PublishedPosition};
 use apexkv::replica::reads::ReadIndexQueue;
@@ -361,6 +362,7 @@ pub(crate) fn assemble(
     if let Some(corruption) = opened.damage {
         replica.begin_damaged(&corruption, opened.has_state);
     }
+    replica.preparing.bulk_load = BulkLoad::new(plan.bulk_batch_bytes);
     let oversized = if plan.admission_control { replica.enable_admission_control() } else { usize::MAX };
     let registry = Registry::new(Box::new(inbox.first.clone()));
     if member.has_new_release {

@@ -164,7 +164,10 @@ impl World {
         if partly && let Some(WriterJob::Before(job)) = process.running.take() {
             self.counts.jobs_interrupted += 1;
             member.disk.clear_faults();
-            member.disk.power_off_at(operations);
+            // A marker takes two more writes and a sync.
+            let has_marker = matches!(&job, Job::Batch(batch) if batch.has_marker());
+            self.counts.marked_batches_interrupted += u64::from(has_marker);
+            member.disk.power_off_at(if has_marker { operations + prepared % 3 } else { operations });
             let effect = DiskEffect::of(&job);
             if process.writer.run(job).is_ok() && member.rolled_back.is_none() {
                 effect.report(node, &mut self.oracle);
@@ -384,6 +387,10 @@ impl World {
         for installation in jobs.iter().filter_map(|job| if let Job::Install(installation) = job { Some(installation) } else { None }) {
             assert!(intact, "{node} installs a snapshot, although it was rolled back");
             self.oracle.installs(node, installation.last);
+        }
+        if jobs.iter().any(|job| matches!(job, Job::Batch(batch) if batch.starts_segment_without_fill())) {
+            assert!(self.oracle.levels.raised_at.is_some(), "{node} writes to a segment without fill at level 1");
+            self.counts.segments_without_fill += 1;
         }
         process.jobs.extend(jobs);
         process.requests.extend(prepare);

@@ -6,6 +6,7 @@
 //! | `sigbus` | the handler that reports an unreadable page and restarts the process |
 //! | `restart` | re-executes the binary |
 //! | `fiemap` | asks the file system whether a file shares blocks with another |
+//! | `write_back` | writes a range of a file to the device, without a sync |
 //!
 //! Safety contract for the maps: they are read-only and shared; ApexKV never truncates a mapped file or overwrites its data; callers of
 //! [`Mapping::with`] pass only ranges that are already written and never change again; and no reference into a map outlives that call. If
@@ -17,11 +18,13 @@
 mod fiemap;
 mod restart;
 mod sigbus;
+mod write_back;
 
 pub(super) use fiemap::shares_blocks;
 pub use restart::{begin_anew, forbid_new_start, keep_arguments};
 pub(in crate::storage) use sigbus::NOTE;
 pub use sigbus::install_sigbus_handler;
+pub(super) use write_back::write_back;
 
 use crate::storage::disk::Mapping;
 use memmap2::{MmapOptions, MmapRaw};

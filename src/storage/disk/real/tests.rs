@@ -19,6 +19,7 @@ fn a_sync_reaches_the_device() {
     let path = PathBuf::from("/dev/null");
     let file = RealFile { file: File::open(&path).expect("/dev/null exists"), path, stall: None };
     assert!(file.sync().is_err(), "a device without storage cannot sync");
+    assert!(file.write_back(0, 4096).is_err(), "a later sync would not report this error");
 }
 
 #[test]
@@ -28,6 +29,7 @@ fn what_is_written_is_read_and_mapped() {
     file.allocate(10_000).expect("allocated");
     assert_eq!(file.length().expect("length"), 10_000);
     file.write_at(&[b"hello", b"", b", ", b"disk"], 100).expect("written");
+    file.write_back(0, 4096).expect("written back");
     file.sync().expect("synced");
     file.drop_cache(0).expect("dropped");
     let mut read = [0; 11];

@@ -5,7 +5,7 @@ use crate::storage::files::record::Operation;
 use crate::storage::files::segment::Segment;
 
 fn header(id: u32) -> SegmentHeader {
-    SegmentHeader { cluster: 1, node: 2, id, length: 1 << 20, seed: 3, data: false }
+    SegmentHeader { cluster: 1, node: 2, id, length: 1 << 20, seed: 3, data: false, has_marker: false }
 }
 
 fn key(key: &'static [u8], version: u64, value_bytes: Option<u32>) -> HintKey<'static> {
