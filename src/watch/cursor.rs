@@ -204,9 +204,12 @@ impl Cursor {
             Ok::<_, Fault>(bytes)
         };
         let item = |Found { key, revision, value, previous }| {
+            let counters =
+                value.as_ref().map(|value| watches.values.counters(&key, value)).transpose().map_err(|error| unreadable(&error))?;
+            let created = counters.map_or(revision, |counters| counters.created);
             let value = value.map(|value| read(&key, &value)).transpose()?;
             let previous = previous.map(|old| read(&key, &old).map(|bytes| Value { version: old.version, bytes })).transpose()?;
-            Ok(Item { key, revision, value, previous })
+            Ok(Item { key, revision, created, value, previous })
         };
         found.into_iter().map(item).collect()
     }

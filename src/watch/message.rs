@@ -73,6 +73,8 @@ pub(crate) struct Item {
     pub(crate) key: Box<[u8]>,
     /// The revision that wrote or deleted the key.
     pub(crate) revision: u64,
+    /// The revision that created the key, if an etcd client has overwritten it since; otherwise `revision`.
+    pub(crate) created: u64,
     /// `None` if the key was deleted.
     pub(crate) value: Option<Vec<u8>>,
     /// See [`WatchRequest::with_previous`]. `None` if the key was created.

@@ -127,7 +127,7 @@ fn prefix(prefix: &[u8]) -> WatchRequest {
 }
 
 fn put(key: &[u8], revision: u64, value: &[u8]) -> Item {
-    Item { key: key.into(), revision, value: Some(value.to_vec()), previous: None }
+    Item { key: key.into(), revision, created: revision, value: Some(value.to_vec()), previous: None }
 }
 
 fn state(items: Vec<Item>) -> Body {
@@ -169,7 +169,13 @@ impl Mirror {
                         let [before, after] = [revision - 1, revision].map(|revision| states[revision as usize].get(key).cloned());
                         if before != after {
                             let previous = before.map(|(version, bytes)| Value { version, bytes });
-                            expected.push(Item { key: key.clone(), revision, value: after.map(|(_, value)| value), previous });
+                            expected.push(Item {
+                                key: key.clone(),
+                                revision,
+                                created: revision,
+                                value: after.map(|(_, value)| value),
+                                previous,
+                            });
                         }
                     }
                 }

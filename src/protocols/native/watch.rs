@@ -264,12 +264,11 @@ impl WatchConnection {
         put_head(out, kind, self.watches.cluster, message.revision);
         out.extend_from_slice(flags);
         items.into_iter().for_each(|items| out.put_u32(items.len() as u32));
-        for Item { key, revision, value, .. } in items.unwrap_or_default() {
+        for Item { key, revision, created, value, .. } in items.unwrap_or_default() {
             out.push(value.is_none().into());
             let value = value.as_deref().unwrap_or_default();
             [key.len(), value.len()].into_iter().for_each(|length| out.put_u32(length as u32));
-            // The version, and the revision that created the key.
-            [revision; 2].into_iter().for_each(|revision| out.put_u64(*revision));
+            [revision, created].into_iter().for_each(|revision| out.put_u64(*revision));
             out.extend_from_slice(key);
             out.extend_from_slice(value);
         }

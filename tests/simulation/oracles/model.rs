@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-use apexkv::storage::files::record::{self, Change, Op, Operation};
-use apexkv::storage::files::reserved::{LEASES, SESSIONS};
-use apexkv::storage::files::value_type::ValueKind;
+use apexkv::storage::files::record::{self, Change, Op, Operation, TypedPut};
+use apexkv::storage::files::reserved::{LEASES, SESSIONS, is_reserved};
+use apexkv::storage::files::value_type::{Counters, ValueKind, ValueType};
 use apexkv::storage::index::applier::Effect;
 use apexkv::storage::index::store::Store;
 
@@ -28,9 +28,14 @@ pub(crate) struct Model {
 
 /// Returns the operations of an already verified record.
 pub(crate) fn operations(record: &[u8]) -> Vec<Operation<'_>> {
+    ops(record).map(|op| op.untyped()).collect()
+}
+
+/// Like [`operations`], with typed puts and range counts.
+pub(crate) fn ops(record: &[u8]) -> impl Iterator<Item = Op<'_>> {
     let (record, _) = record::view(record);
     let command = record.kind == record::Kind::Command;
-    record::operations(if command { record.payload } else { &[] }).flatten().collect()
+    record::ops(if command { record.payload } else { &[] }).flatten()
 }
 
 impl Model {
@@ -38,7 +43,13 @@ impl Model {
     pub(crate) fn apply(&mut self, record: Vec<u8>) -> Vec<(Vec<u8>, u64)> {
         let index = self.entries.len() as u64 + 1;
         let operations = operations(&record);
-        let fails = |(number, operation): (usize, &Operation<'_>)| {
+        let fails = |(number, op): (usize, Op<'_>)| {
+            if let Op::RangeCount { start, end, count } = op {
+                let is_inside = |key: &[u8]| key >= start && (end.is_empty() || key < end) && !is_reserved(key);
+                let current = self.state(b"", index - 1).filter(|(key, _)| is_inside(key)).count() as u64;
+                return (current != count).then_some(Effect::Refused { operation: number as u16, current });
+            }
+            let operation = &op.untyped();
             let current = self.version_at(operation.key(), index - 1);
             let holds = match operation {
                 Operation::Delete { .. } | Operation::Present { .. } => current > 0,
@@ -50,7 +61,7 @@ impl Model {
             (!holds).then_some(Effect::Refused { operation: number as u16, current })
         };
         let done = if operations.is_empty() { Effect::None } else { Effect::Written };
-        let effect = operations.iter().enumerate().find_map(fails).unwrap_or(done);
+        let effect = ops(&record).enumerate().find_map(fails).unwrap_or(done);
         let (mut changed, mut expired) = (Vec::new(), Vec::new());
         for operation in operations.iter().filter(|_| effect == Effect::Written) {
             let Some(change) = operation.change() else { continue };
@@ -105,10 +116,20 @@ impl Model {
         (value, expires_at)
     }
 
-    /// Returns the type of a key at a version.
+    fn typed_put(&self, key: &[u8], version: u64) -> Option<TypedPut<'_>> {
+        ops(&self.entries[version as usize - 1].record)
+            .find_map(|op| if let Op::Typed(put) = op { (put.key == key).then_some(put) } else { None })
+    }
+
+    /// Returns the type of a key at a version, as commands see it.
     pub(crate) fn kind(&self, key: &[u8], version: u64) -> ValueKind {
-        let mut ops = record::ops(record::view(&self.entries[version as usize - 1].record).0.payload).flatten();
-        ops.find_map(|op| if let Op::Typed(put) = op { (put.key == key).then_some(put.kind) } else { None }).unwrap_or_default()
+        self.typed_put(key, version).map(|put| put.kind).filter(|kind| kind.is_head()).unwrap_or_default()
+    }
+
+    /// Returns the counters of a key at a version.
+    pub(crate) fn counters(&self, key: &[u8], version: u64) -> Counters {
+        let put = self.typed_put(key, version).filter(|put| put.kind.value_type == ValueType::EtcdString);
+        put.and_then(|put| Counters::split(put.value)).map_or(Counters::first(version), |(counters, _)| counters)
     }
 
     /// Compares a node's changes since the entry `before` with the model.
@@ -139,6 +160,8 @@ impl Model {
             assert!(located.life == expires_at, "{node} holds version {version} with the expiry time {}, not {expires_at}", located.life);
             let kind = self.kind(key, version);
             assert!(located.kind() == kind, "{node} holds version {version} as {:?}, not {kind:?}", located.kind());
+            let counters = store.counters(key, located).ok();
+            assert!(counters.is_none_or(|found| found == self.counters(key, version)), "{node} holds version {version} with {counters:?}");
             bytes.clear();
             match if kind.is_head() { store.read_head(key, located, &mut bytes) } else { store.read(key, located, &mut bytes) } {
                 Ok(()) => assert!(value == bytes, "{node} holds {} bytes as version {version}, which were not written", bytes.len()),

@@ -26,7 +26,8 @@ impl Oracle {
         let event = |(index, key, version): (u64, &[u8], u64)| {
             let before = if watch.with_previous { self.model.version_at(key, index - 1) } else { 0 };
             let previous = self.watched_value(watch, key, before).map(|bytes| Value { version: before, bytes });
-            Item { key: key.into(), revision: index, value: self.watched_value(watch, key, version), previous }
+            let created = if version == 0 { index } else { self.model.counters(key, version).created };
+            Item { key: key.into(), revision: index, created, value: self.watched_value(watch, key, version), previous }
         };
         let mut expected: Vec<Item> = self.unseen(watch, revision).map(event).collect();
         // The keys of one revision have no order.
@@ -41,6 +42,7 @@ impl Oracle {
         let item = |(key, version): (&[u8], u64)| Item {
             key: key.into(),
             revision: version,
+            created: self.model.counters(key, version).created,
             value: self.watched_value(watch, key, version),
             previous: None,
         };
@@ -56,7 +58,7 @@ impl Oracle {
 
 /// Lists items with the lengths of their values, which are too long to print.
 fn describe(items: &[Item]) -> String {
-    let describe = |Item { key, revision, value, previous }: &Item| {
+    let describe = |Item { key, revision, value, previous, .. }: &Item| {
         let (bytes, previous) = (value.as_ref().map(Vec::len), previous.as_ref().map(|previous| previous.version));
         format!("{} at {revision} with {bytes:?} bytes after {previous:?}", key.escape_ascii())
     };

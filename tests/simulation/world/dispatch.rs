@@ -1,11 +1,13 @@
 //! The records that a node's dispatcher creates itself: expiry on access, and WATCH transactions that are bound to an index and a term.
+//! Also entries like those of etcd's writes, with range counts and etcd strings.
 
 use std::collections::BTreeMap;
 
 use apexkv::replica::event::{ClientBatch, Event, Request, Slot};
 use apexkv::replica::outcome::Outcome;
 use apexkv::replica::permissions::Permissions;
-use apexkv::storage::files::record::{Operation, bind_index, bind_term, encode_operation};
+use apexkv::storage::files::record::{Op, Operation, TypedPut, bind_index, bind_term, encode_operation, encode_ops};
+use apexkv::storage::files::value_type::{Counters, ValueKind, ValueType};
 
 use crate::simulation::world::World;
 use crate::simulation::world::operations::key_bytes;
@@ -73,6 +75,20 @@ impl World {
             bind_term(&mut records, term);
         }
         self.dispatch(node, records, count, 0);
+        self.send_counted(node);
+    }
+
+    /// Stores or removes one of a few keys, provided that their number is still what this node sees.
+    fn send_counted(&mut self, node: usize) {
+        let Some(process) = self.members[node].process.as_ref().filter(|process| process.read_queue.level() >= 2) else { return };
+        let count = process.store.scan(b"e", b"", usize::MAX, usize::MAX, true).entries.len() as u64;
+        let (key, mut records) = (&[b'e', self.random.below(3) as u8], Vec::new());
+        let value = &Counters { created: process.store.applied(), writes: self.dispatch.last }.before(b"3");
+        let kind = ValueKind { value_type: ValueType::EtcdString, collection: 0 };
+        let put = Op::Typed(TypedPut { key, value, expires_at: 0, kind, shrinks: false });
+        let change = if self.random.per_mille(600) { put } else { Operation::Remove { key }.into() };
+        encode_ops(&mut records, &[Op::RangeCount { start: b"e", end: b"f", count }, change]);
+        self.dispatch(node, records, 1, 0);
     }
 
     fn dispatch(&mut self, node: usize, records: Vec<u8>, count: u64, timed: u64) {

@@ -4,6 +4,7 @@
 mod cases;
 mod model;
 mod random;
+mod redis;
 
 use super::*;
 use crate::executor::inbox;
@@ -15,6 +16,7 @@ use crate::protocols::etcd::messages::*;
 use crate::replica::event::Slot;
 use crate::replica::outcome::Outcome;
 use crate::runtime::mailbox;
+use crate::service::reply::Reply;
 use crate::service::session::SharedState;
 use crate::service::users::Users;
 use crate::service::users::identity::ClientIdentity;
@@ -46,6 +48,7 @@ struct Node {
     scheduler: Scheduler<ExecutorJob>,
     /// The proposed records, and `None` for each group that waits for ReadIndex.
     in_flight: VecDeque<(Slot, Option<Vec<u8>>)>,
+    redis_replies: Vec<Reply<'static>>,
 }
 
 impl Node {
@@ -55,7 +58,8 @@ impl Node {
         let values = Values::new(Arc::clone(&storage.store), Arc::default(), Arc::new(|error| panic!("{error}")));
         let (output, principal) = (Share::new(64 << 20, Arc::default()), Principal::new(&users, ClientIdentity::Anonymous));
         let (shared, scheduler, in_flight) = (SharedState::default(), Scheduler::new(), VecDeque::new());
-        let mut node = Node { storage, values, output, users, principal, level: 2, shared, scheduler, in_flight };
+        let mut node =
+            Node { storage, values, output, users, principal, level: 2, shared, scheduler, in_flight, redis_replies: Vec::new() };
         for lease in [1, 2] {
             node.direct(&[Operation::SetWithLife { key: &lease_key(lease), value: b"", life: 1 << 40 }]);
         }
@@ -103,7 +107,7 @@ impl Node {
         let (mut source, mut finished) =
             (StoreSource { values: &self.values, began: Instant::now() + Duration::from_secs(600) }, Vec::new());
         let entries = self.scheduler.run(&mut source, start, &self.shared, &mut finished);
-        finish(finished);
+        self.finish(finished);
         let Some(entries) = entries else { return false };
         let records = record::split(&entries.records).map(|bytes| Some(bytes.to_vec()));
         self.in_flight.extend(entries.requests.iter().map(|request| request.slot()).zip(records));
@@ -120,8 +124,18 @@ impl Node {
             Some(_) => Outcome::Written { version: self.applied() },
         };
         self.scheduler.answered(slot, &outcome, &mut finished);
-        finish(finished);
+        self.finish(finished);
         Some(outcome)
+    }
+
+    fn finish(&mut self, finished: Finished<ExecutorJob>) {
+        for (job, outcome) in finished {
+            let JobOutcome::Done { output, version, .. } = outcome else { panic!("{job:?} ends with {outcome:?}") };
+            match job {
+                ExecutorJob::Solo(job) => job.finish(Ok(version)),
+                ExecutorJob::Client(_) => self.redis_replies.push(output),
+            }
+        }
     }
 
     fn settle(&mut self) {
@@ -154,13 +168,6 @@ impl Node {
                 self.response(request, &pending)
             }
         }
-    }
-}
-
-fn finish(finished: Finished<ExecutorJob>) {
-    for (job, outcome) in finished {
-        let (ExecutorJob::Solo(job), JobOutcome::Done { version, .. }) = (job, &outcome) else { panic!("a job ends with {outcome:?}") };
-        job.finish(Ok(*version));
     }
 }
 
