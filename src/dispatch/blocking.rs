@@ -17,7 +17,7 @@ use crate::service::reply::StoredValue;
 use crate::service::reply_queue::Closed;
 use crate::service::slots::{REQUEST_OVERHEAD, ReplySlot, Wait, fault};
 use crate::service::users::caller::Principal;
-use crate::storage::files::record::{Operation, encode_operations};
+use crate::storage::files::record::{Operation, bind_index, encode_operations};
 use apexkv_client::user::{Need, User};
 use std::time::{Duration, Instant};
 
@@ -112,6 +112,21 @@ impl<'a> Blocking<'a> {
         self.commit(&operations, Some(now), permissions)
     }
 
+    /// Stores a key with a TTL if it has been absent ever since the entry `since`. Returns its version, or `None` if it may have existed.
+    pub(super) fn create(
+        &mut self,
+        (key, since): (&[u8], u64),
+        value: &[u8],
+        ttl_ms: u64,
+        permissions: Permissions,
+    ) -> Result<Option<u64>, Failure> {
+        let (now, mut records) = (self.node.shared.time.moment(), Vec::new());
+        let operations = [Operation::Check { key, version: 0 }, Operation::SetWithLife { key, value, life: now.deadline(ttl_ms) }];
+        encode_operations(&mut records, &operations);
+        bind_index(&mut records, since);
+        self.commit_record(records, Some(now), permissions)
+    }
+
     /// Commits an entry. Returns its index, or `None` if a condition failed. `now` is the time from which its TTLs were computed.
     pub(super) fn commit(
         &mut self,
@@ -121,6 +136,10 @@ impl<'a> Blocking<'a> {
     ) -> Result<Option<u64>, Failure> {
         let mut records = Vec::new();
         encode_operations(&mut records, operations);
+        self.commit_record(records, now, rights)
+    }
+
+    fn commit_record(&mut self, records: Vec<u8>, now: Option<LeaderTimeSample>, rights: Permissions) -> Result<Option<u64>, Failure> {
         let (cost, timed) = (REQUEST_OVERHEAD + records.len(), now.map_or(0, |now| now.timed()));
         let submit = |pipeline: &Pipeline, attached: &Attached, slot, ticket: &Ticket| {
             let (client, requests) = (pipeline.reply_to(), vec![event::Request::Write { slot }]);

@@ -1,21 +1,29 @@
-//! Granting, renewing and revoking leases.
+//! Granting, renewing, revoking and inspecting leases.
 //!
 //! A lease is a reserved key with an expiry time. Its value is the TTL (8 bytes) and the name of its owner, if any. It exists, even if it is
 //! due, until an entry removes it. The leader then deletes its keys in a second entry (`replica/handlers/time.rs`).
 
 use crate::dispatch::blocking::{Blocking, Failure};
+use crate::replica::outcome::Cause;
 use crate::replica::permissions::Permissions;
 use crate::service::fault::{Fault, FaultKind};
 use crate::service::limits::LEASES_AND_SESSIONS_MAX;
+use crate::service::memory::Reservation;
 use crate::storage::files::record::Operation;
-use crate::storage::files::reserved::{LEASED, USERS, lease_key};
+use crate::storage::files::reserved::{LEASED, LEASES, USERS, is_reserved, lease_key, lease_of_key};
 use apexkv_client::user::{Need, ROOT};
 use std::time::Duration;
 
 /// The pauses between two checks whether the keys of a revoked lease are gone. That normally takes one commit.
 const POLL_MIN: Duration = Duration::from_micros(200);
 const POLL_MAX: Duration = Duration::from_millis(20);
+/// Keys or leases that are listed while the index lock is held once.
+const PAGE_KEYS: usize = 256;
+/// Approximate memory use of an item of a list, without the bytes of its key.
+const ITEM_BYTES: usize = 48;
 
+const MALFORMED: &str = "the record of this lease is malformed; let it expire";
+const NO_MEMORY: &str = "the list does not fit into the memory that this node has free for replies; try again later";
 const NOT_OWNER: &str = "this lease belongs to another user; only its owner or an admin may renew or revoke it";
 const KEYS_REMAIN: &str = "the lease is gone, but its keys are not deleted yet; revoke it again to wait for them";
 
@@ -28,13 +36,34 @@ struct Lease {
 /// Grants a lease, and returns its id.
 pub(crate) fn grant(request: &mut Blocking<'_>, ttl_ms: u64) -> Result<u64, Failure> {
     loop {
-        let ((), permissions) =
-            request.check(|request, permissions| request.may_create(permissions, LEASES_AND_SESSIONS_MAX, Fault::overload))?;
+        let ((), permissions) = request.check(may_grant)?;
         let (id, value) = (rand::random_range(1..LEASED), [&ttl_ms.to_le_bytes(), user_name(&permissions)].concat());
         if request.put((&lease_key(id), 0), &value, ttl_ms, permissions)?.is_some() {
             return Ok(id);
         }
     }
+}
+
+/// Grants a lease with this id. Returns false if the lease exists, or a key of an earlier one, which it would otherwise inherit.
+pub(crate) fn grant_with_id(request: &mut Blocking<'_>, id: u64, ttl_ms: u64) -> Result<bool, Failure> {
+    let (key, store) = (lease_key(id), &request.attached.values.store);
+    let is_taken = || store.lookup(&key).is_some() || store.has_leased_keys(id);
+    loop {
+        // Only an existing lease gains keys, so it still has none if it stays absent from here to the entry.
+        let since = store.applied();
+        let ((), permissions) = request.check(may_grant)?;
+        let value = [&ttl_ms.to_le_bytes(), user_name(&permissions)].concat();
+        if !is_taken() && request.create((&key, since), &value, ttl_ms, permissions)?.is_some() {
+            return Ok(true);
+        }
+        if request.read(|_, _| Ok(is_taken()))?.0 {
+            return Ok(false);
+        }
+    }
+}
+
+fn may_grant(request: &Blocking<'_>, permissions: &Permissions) -> Result<(), Fault> {
+    request.may_create(permissions, LEASES_AND_SESSIONS_MAX, |text| Fault::new(FaultKind::Busy(Cause::Index), text))
 }
 
 /// Restarts the TTL of a lease, and returns it.
@@ -74,11 +103,79 @@ fn remove(request: &mut Blocking<'_>, id: u64) -> Result<(), Failure> {
 /// Looks up a lease that the client may renew or revoke.
 fn find(request: &Blocking<'_>, id: u64, permissions: &Permissions) -> Result<Lease, Fault> {
     let (version, value) = request.get(&lease_key(id))?.ok_or(Fault::LEASE_GONE)?;
-    let (ttl_ms, owner) = value.split_first_chunk().ok_or(Fault::failed("the record of this lease is malformed; let it expire"))?;
+    let (ttl_ms, owner) = split(&value)?;
     if !owner.is_empty() && owner != user_name(permissions) && !permissions.include(Need::Admin) {
         return Err(Fault::new(FaultKind::Forbidden, NOT_OWNER));
     }
-    Ok(Lease { version, ttl_ms: u64::from_le_bytes(*ttl_ms), value })
+    Ok(Lease { version, ttl_ms, value })
+}
+
+/// Returns the TTL and the owner in the value of a lease.
+fn split(value: &[u8]) -> Result<(u64, &[u8]), Fault> {
+    value.split_first_chunk().map(|(ttl_ms, owner)| (u64::from_le_bytes(*ttl_ms), owner)).ok_or(Fault::failed(MALFORMED))
+}
+
+/// The times of a lease, in milliseconds.
+pub(crate) struct LeaseTimes {
+    pub(crate) granted: u64,
+    pub(crate) left: u64,
+}
+
+/// Reads the times of a lease, linearizably.
+pub(crate) fn times(request: &mut Blocking<'_>, id: u64) -> Result<LeaseTimes, Failure> {
+    let key = lease_key(id);
+    let read = |request: &Blocking<'_>, _: &Permissions| {
+        let expires_at = request.attached.values.store.lookup(&key).ok_or(Fault::LEASE_GONE)?.life;
+        let (granted, _) = split(&request.get(&key)?.ok_or(Fault::LEASE_GONE)?.1)?;
+        Ok(LeaseTimes { granted, left: request.node.shared.time.moment().left(expires_at).min(granted) })
+    };
+    Ok(request.read(read)?.0)
+}
+
+/// Lists the keys of a lease in byte order, and charges them to `memory`. The client must be allowed to read each. It follows [`times`],
+/// which confirms the leader.
+pub(crate) fn keys(request: &mut Blocking<'_>, id: u64, memory: &mut Reservation) -> Result<Vec<Vec<u8>>, Failure> {
+    let (mut keys, mut cursor) = (Vec::new(), Some(0));
+    while let Some(from) = cursor {
+        let listed = keys.len();
+        cursor = request.attached.values.store.page_of_leased_keys(id, from, PAGE_KEYS, &mut keys);
+        // Each key is copied once more, into the reply.
+        if !memory.try_grow(keys[listed..].iter().map(|key| ITEM_BYTES + 2 * key.len()).sum()) {
+            return Err(Fault::overload(NO_MEMORY).into());
+        }
+    }
+    // The keys of Redis databases other than 0 are reserved keys.
+    keys.retain(|key| !is_reserved(key));
+    keys.sort_unstable();
+    keys.dedup();
+    let may_read = |permissions: &Permissions| keys.iter().all(|key| permissions.include(Need::Read(key)));
+    request.check(|_, permissions| if may_read(permissions) { Ok(()) } else { Err(Fault::FORBIDDEN) })?;
+    Ok(keys)
+}
+
+/// Lists the ids of the client's leases, or of all leases for an admin, and charges them to `memory`.
+pub(crate) fn list(request: &mut Blocking<'_>, memory: &mut Reservation) -> Result<Vec<u64>, Failure> {
+    let ((), permissions) = request.read(|_, _| Ok(()))?;
+    let (mut ids, mut from) = (Vec::new(), LEASES.to_vec());
+    loop {
+        let index = request.attached.values.store.index();
+        let first = index.rank(&from);
+        let page: Vec<u64> = index.range(first..first + PAGE_KEYS as u64).map_while(|entry| lease_of_key(entry.key())).collect();
+        drop(index);
+        let Some(last) = page.last() else { break };
+        from = [&lease_key(*last)[..], &[0]].concat();
+        if !memory.try_grow(page.len() * ITEM_BYTES) {
+            return Err(Fault::overload(NO_MEMORY).into());
+        }
+        for id in page {
+            let is_own = |(_, value): (u64, Vec<u8>)| split(&value).is_ok_and(|(_, owner)| owner == user_name(&permissions));
+            if permissions.include(Need::Admin) || request.get(&lease_key(id))?.is_some_and(is_own) {
+                ids.push(id);
+            }
+        }
+    }
+    ids.sort_unstable();
+    Ok(ids)
 }
 
 /// Returns the name of the client's user; empty in a cluster without users.

@@ -15,6 +15,7 @@
 //! | `read`, `write`, `execute` | the three paths; `emit` passes large replies to the client in chunks |
 //! | `expire` | removes the overdue keys of requests before they run |
 //! | `lease`, `session` | the requests for leases and sessions, in the steps of `blocking` |
+//! | `nonblocking` | single requests of a thread that serves many, and so must not wait |
 //! | `admin` | membership requests, and pinning the state for a backup |
 
 pub(crate) mod admin;
@@ -24,6 +25,7 @@ mod execute;
 mod expire;
 pub(crate) mod lease;
 pub(crate) mod node;
+pub(crate) mod nonblocking;
 pub(crate) mod pipeline;
 mod read;
 pub(crate) mod request;

@@ -24,7 +24,7 @@ const BATCH_BYTES: usize = 256 << 10;
 /// The leader's timeout is this much shorter than the local one, so that this node rarely has to report an unknown outcome.
 const MARGIN: Duration = Duration::from_millis(100);
 /// How long the old leader may stay silent once another node leads.
-const DEPOSED_TIMEOUT: Duration = Duration::from_millis(200);
+pub(super) const DEPOSED_TIMEOUT: Duration = Duration::from_millis(200);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// This much of a write's reply is buffered before the client gets its first byte. If the reply breaks off after that, the connection must
 /// be closed, and many libraries then resend the write.
@@ -32,6 +32,11 @@ const COLLECTED_BYTES: usize = 4 << 20;
 
 /// Appends a request in the form that the leader decodes. The flag says whether to include the source of its scripts.
 pub(crate) type EncodeRequest<'a> = &'a dyn Fn(&Request<'_>, bool, &mut Vec<u8>);
+
+/// Returns the timeout at the leader for requests that have this much time left here.
+pub(super) fn leader_timeout_ms(left: Duration) -> u32 {
+    (left.saturating_sub(MARGIN).max(left / 2).as_millis() as u32).max(1)
+}
 
 /// What a client's next batch needs to know about its earlier ones.
 #[derive(Clone, Copy, Debug, Default)]
@@ -70,10 +75,11 @@ impl ForwardedBatch {
         let header = BatchHeader {
             client: pipeline.replies.id(),
             term,
-            timeout_ms: (left.saturating_sub(MARGIN).max(left / 2).as_millis() as u32).max(1),
+            timeout_ms: leader_timeout_ms(left),
             context,
             has_scripts: history.is_resend,
             follows_gap: history.has_gap,
+            is_call: false,
         };
         let (mut payload, mut taken) = (Vec::with_capacity(128 + requests[0].memory()), Vec::new());
         header.write(&principal.identity, &mut payload);
@@ -90,7 +96,7 @@ impl ForwardedBatch {
         let replies =
             Arc::new(BatchReplies { requests: taken, slot: queue.reserve_slot(), queue, unsent_bytes, term, state: Mutex::default() });
         pipeline.note_output();
-        let Some(id) = link.send(&payload, Arc::clone(&replies) as Arc<dyn Recipient>) else {
+        let Some(id) = link.send(&[&payload], Arc::clone(&replies) as Arc<dyn Recipient>) else {
             replies.queue.with(|slots| slots.fill(replies.slot, Encoded::default()));
             return None;
         };

@@ -1,6 +1,7 @@
 //! All forwarding links of a node, and the route to the leader.
 
 use crate::dispatch::node::NodeContext;
+use crate::forward::call::ServeCalls;
 use crate::forward::inbound::{DecodeBatch, ForwardServer};
 use crate::forward::outbound::Outbound;
 use crate::net::stream::Stream;
@@ -47,8 +48,9 @@ impl Forwarder {
         peers: &Arc<Peers>,
         position: Arc<PublishedPosition>,
         decode: DecodeBatch,
+        serve_calls: ServeCalls,
     ) -> Arc<Forwarder> {
-        let (server, (links, last_link)) = (ForwardServer::new(Arc::clone(&node), decode), Default::default());
+        let (server, (links, last_link)) = (ForwardServer::new(Arc::clone(&node), decode, serve_calls), Default::default());
         let forwarder = Arc::new(Forwarder { node, position, peers: Arc::downgrade(peers), links, last_link, server });
         peers.serve_forwarding(Arc::clone(&forwarder) as Arc<dyn LinkService>);
         forwarder

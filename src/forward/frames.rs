@@ -1,7 +1,7 @@
 //! The wire format of a forwarding link. All integers are little-endian.
 //!
 //! A frame is sent in chunks of at most 64 KiB. Frames of one *lane* keep their order, and chunks of different lanes are interleaved. Each
-//! batch has its own lane, numbered with its id; lane 0 carries all pub/sub traffic.
+//! batch has its own lane, numbered with its id; lane 0 carries all pub/sub traffic, and the URLs.
 //!
 //! ```text
 //! offset size field
@@ -57,6 +57,8 @@ pub(super) enum FrameKind {
     Lost,
     /// From a leader that has drained and stepped down: its term, and the last batch that it had read (u64 each).
     EndMarker,
+    /// Either side, once: the URL of its etcd API, or nothing if it has none.
+    EtcdUrl,
 }
 
 /// The header of a chunk.
@@ -83,7 +85,9 @@ impl ChunkHeader {
 
     /// Parses the chunk at the start of `bytes`. Returns `None` if it is incomplete.
     pub(super) fn read(bytes: &[u8]) -> Result<Option<(ChunkHeader, &[u8])>, Malformed> {
-        use FrameKind::{Batch, Cancel, Credit, EndMarker, Evicted, Interest, Lost, Message, Ping, Rejected, Replies, Sync, Synced};
+        use FrameKind::{
+            Batch, Cancel, Credit, EndMarker, EtcdUrl, Evicted, Interest, Lost, Message, Ping, Rejected, Replies, Sync, Synced,
+        };
         let Some(header) = bytes.get(..HEADER_BYTES) else { return Ok(None) };
         let (frame_bytes, length) = (LE::read_u32(&header[9..]) as usize, LE::read_u32(&header[13..]) as usize);
         if length > CHUNK_BYTES.min(frame_bytes) || frame_bytes > FRAME_BYTES_MAX {
@@ -93,7 +97,7 @@ impl ChunkHeader {
         if crc(chunk) != LE::read_u32(&header[HEADER_BYTES - 4..]) {
             return Err(Malformed("the CRC of a chunk does not match its bytes".to_owned()));
         }
-        let kinds = [Ping, Batch, Credit, Cancel, Interest, Sync, Replies, Rejected, Evicted, Synced, Message, Lost, EndMarker];
+        let kinds = [Ping, Batch, Credit, Cancel, Interest, Sync, Replies, Rejected, Evicted, Synced, Message, Lost, EndMarker, EtcdUrl];
         let kind = *kinds.get(usize::from(header[0])).ok_or_else(|| Malformed(format!("a frame of kind {}", header[0])))?;
         Ok(Some((ChunkHeader { kind, lane: LE::read_u64(&header[1..]), frame_bytes }, &chunk[HEADER_BYTES..])))
     }
@@ -119,13 +123,15 @@ pub(super) struct BatchHeader {
     pub(super) has_scripts: bool,
     /// The sending node has given up on an earlier batch of this client, which may still run.
     pub(super) follows_gap: bool,
+    /// The batch is a single call; see `call.rs`.
+    pub(super) is_call: bool,
 }
 
 impl BatchHeader {
     pub(super) fn write(self, identity: &ClientIdentity, out: &mut Vec<u8>) {
         [self.client, self.term, self.context].into_iter().for_each(|number| out.put_u64(number));
         out.put_u32(self.timeout_ms);
-        out.extend([u8::from(self.has_scripts), u8::from(self.follows_gap)]);
+        out.extend([u8::from(self.has_scripts), u8::from(self.follows_gap), u8::from(self.is_call)]);
         match identity {
             ClientIdentity::Anonymous => out.push(0),
             ClientIdentity::Certified(name) => {
@@ -143,7 +149,8 @@ impl BatchHeader {
     /// Parses the header and the client's identity. Only the leader derives permissions from the identity.
     pub(super) fn read(fields: &mut Fields<'_>) -> Result<(BatchHeader, ClientIdentity), Malformed> {
         let (client, term, context, timeout_ms) = (fields.u64()?, fields.u64()?, fields.u64()?, fields.u32()?);
-        let header = BatchHeader { client, term, timeout_ms, context, has_scripts: fields.flag()?, follows_gap: fields.flag()? };
+        let (has_scripts, follows_gap, is_call) = (fields.flag()?, fields.flag()?, fields.flag()?);
+        let header = BatchHeader { client, term, timeout_ms, context, has_scripts, follows_gap, is_call };
         let identity = match fields.u8()? {
             0 => ClientIdentity::Anonymous,
             1 => Some(fields.text(CHUNK_BYTES)?)

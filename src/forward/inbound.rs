@@ -4,12 +4,13 @@ use crate::dispatch::node::NodeContext;
 use crate::dispatch::pipeline::{Interrupt, Pipeline, Scope};
 use crate::dispatch::request::Request;
 use crate::dispatch::route::dispatch;
+use crate::forward::call::{InboundCall, ReturnPath, ServeCalls};
 use crate::forward::frames::{BatchHeader, CHUNK_BYTES, CREDIT_BYTES, FrameKind, SUBSCRIPTIONS_LANE};
 use crate::forward::link::{self, Frame, FrameHandler, Reserved};
 use crate::forward::outbox::Outbox;
-use crate::forward::workers::{WorkerPool, WorkerTask};
 use crate::net::stream::Stream;
 use crate::raft::NodeId;
+use crate::runtime::workers::{WorkerPool, WorkerTask};
 use crate::service::fault::Fault;
 use crate::service::pubsub::{self, ChannelMessage, RemoteNode};
 use crate::service::reply_queue::{Closed, ReplyQueue, ReplySink};
@@ -42,6 +43,7 @@ type RunningBatches = Mutex<HashMap<(u64, u64), (Arc<ReplyQueue>, Arc<BatchSink>
 pub(super) struct ForwardServer {
     node: Arc<NodeContext>,
     decode: DecodeBatch,
+    serve_calls: ServeCalls,
     workers: Arc<WorkerPool<BatchTask>>,
     running: Arc<RunningBatches>,
     links: Mutex<HashMap<u64, Arc<Inbound>>>,
@@ -69,17 +71,18 @@ impl RemoteNode for Inbound {
 }
 
 impl ForwardServer {
-    pub(super) fn new(node: Arc<NodeContext>, decode: DecodeBatch) -> ForwardServer {
-        let workers = WorkerPool::new(node.shared.limits.connections_max);
-        ForwardServer { node, decode, workers, running: Arc::default(), links: Mutex::default() }
+    pub(super) fn new(node: Arc<NodeContext>, decode: DecodeBatch, serve_calls: ServeCalls) -> ForwardServer {
+        let workers = WorkerPool::new("forward-worker", node.shared.limits.connections_max);
+        ForwardServer { node, decode, serve_calls, workers, running: Arc::default(), links: Mutex::default() }
     }
 
     /// Serves a link until it closes, and returns the cause. `id` must be unique among all links.
     pub(super) fn serve(&self, id: u64, peer: NodeId, stream: &Arc<Stream>) -> io::Error {
         let outbox = Arc::new(Outbox::counted_in(self.node.outlet.memory.output.clone()));
+        outbox.send(FrameKind::EtcdUrl, SUBSCRIPTIONS_LANE, &[self.node.shared.etcd_urls.own().unwrap_or_default().as_bytes()]);
         let link = Arc::new(Inbound { id, peer, node: Arc::clone(&self.node), outbox, last_batch: AtomicU64::new(0) });
         self.links.lock().insert(id, Arc::clone(&link));
-        let mut reader = InboundReader { server: self, link: &link, principals: Vec::new(), tasks: Vec::new() };
+        let mut reader = InboundReader { server: self, link: &link, principals: Vec::new(), tasks: Vec::new(), calls: Vec::new() };
         let cause = link::run(stream, &link.outbox, &self.node.outlet.memory.input, &mut reader);
         self.links.lock().remove(&id);
         self.node.shared.channels.remove_remote(id);
@@ -113,6 +116,7 @@ struct InboundReader<'a> {
     principals: Vec<Arc<Principal>>,
     /// Batches that go to the workers together.
     tasks: Vec<BatchTask>,
+    calls: Vec<InboundCall>,
 }
 
 impl InboundReader<'_> {
@@ -124,7 +128,7 @@ impl InboundReader<'_> {
         principal
     }
 
-    fn batch(&mut self, id: u64, payload: Vec<u8>, reserved: Option<Reserved>) -> Result<(), Malformed> {
+    fn batch(&mut self, id: u64, mut payload: Vec<u8>, reserved: Option<Reserved>) -> Result<(), Malformed> {
         let (ForwardServer { node, decode, running, .. }, link) = (self.server, self.link);
         let mut fields = Fields::new(&payload);
         let (header, identity) = BatchHeader::read(&mut fields)?;
@@ -141,6 +145,13 @@ impl InboundReader<'_> {
             .then(|| running.values().filter(|(_, other)| is_earlier(other)).map(|(_, other)| Arc::clone(other)).collect());
         running.insert((link.id, id), (Arc::clone(&replies), sink));
         drop(running);
+        if header.is_call {
+            payload.drain(..start);
+            let (principal, deadline) = (self.principal(identity), Instant::now() + Duration::from_millis(header.timeout_ms.into()));
+            let (peer, term, context, path) = (link.peer, header.term, header.context, ReturnPath { replies, _reserved: reserved });
+            self.calls.push(InboundCall { peer, term, context, deadline, principal, request: payload, path });
+            return Ok(());
+        }
         let (principal, pipeline) = (self.principal(identity), Pipeline::new(Arc::clone(node), replies, Scope::Forwarded(header.term)));
         let (earlier, arrived, decode) = (earlier.unwrap_or_default(), Instant::now(), *decode);
         self.tasks.push(BatchTask { header, payload, start, _reserved: reserved, principal, pipeline, earlier, arrived, decode });
@@ -176,6 +187,7 @@ impl FrameHandler for InboundReader<'_> {
                 let (kind, count) = (if fields.flag()? { pubsub::TopicKind::Pattern } else { pubsub::TopicKind::Channel }, fields.u32()?);
                 node.shared.channels.set_remote((link.id, Arc::clone(link) as Arc<dyn RemoteNode>), kind, fields.rest(), count as usize);
             }
+            FrameKind::EtcdUrl => node.shared.etcd_urls.learn(link.peer, &payload),
             FrameKind::Sync => {
                 let numbers = [fields.u64()?, node.serving(), node.users.last_change()].map(u64::to_le_bytes);
                 link.outbox.send(FrameKind::Synced, SUBSCRIPTIONS_LANE, &[numbers.as_flattened(), &[node.users.require_login().into()]]);
@@ -188,6 +200,9 @@ impl FrameHandler for InboundReader<'_> {
     fn caught_up(&mut self) {
         if !self.tasks.is_empty() {
             self.server.workers.submit(self.tasks.drain(..));
+        }
+        if !self.calls.is_empty() {
+            (self.server.serve_calls)(&mut self.calls);
         }
     }
 }

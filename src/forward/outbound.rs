@@ -85,6 +85,7 @@ impl Outbound {
     /// Runs the link until it closes, and returns the cause. `id` must be unique among all links.
     pub(super) fn run(self: &Arc<Self>, id: u64, stream: &Arc<Stream>) -> io::Error {
         let (channels, mut reader) = (&self.node.shared.channels, OutboundReader { link: self, marker: None });
+        self.outbox.send(FrameKind::EtcdUrl, SUBSCRIPTIONS_LANE, &[self.node.shared.etcd_urls.own().unwrap_or_default().as_bytes()]);
         channels.add_voter(id, Arc::clone(self) as Arc<dyn Voter>);
         let cause = link::run(stream, &self.outbox, &self.node.outlet.memory.input, &mut reader);
         channels.remove_voter(id);
@@ -96,11 +97,11 @@ impl Outbound {
         cause
     }
 
-    /// Sends a batch, and returns its id. Returns `None`, with nothing sent, if the link is closed.
-    pub(super) fn send(&self, payload: &[u8], recipient: Arc<dyn Recipient>) -> Option<u64> {
+    /// Sends a batch that consists of these parts, and returns its id. Returns `None`, with nothing sent, if the link is closed.
+    pub(super) fn send(&self, payload: &[&[u8]], recipient: Arc<dyn Recipient>) -> Option<u64> {
         let id = self.last_batch.fetch_add(1, Relaxed) + 1;
         self.batches.lock().insert(id, recipient);
-        let is_sent = self.outbox.send(FrameKind::Batch, id, &[payload]);
+        let is_sent = self.outbox.send(FrameKind::Batch, id, payload);
         if !is_sent {
             self.batches.lock().remove(&id);
         }
@@ -203,6 +204,7 @@ impl FrameHandler for OutboundReader<'_> {
                 link.acknowledged.notify_all();
             }
             FrameKind::Message => self.message(fields)?,
+            FrameKind::EtcdUrl => link.node.shared.etcd_urls.learn(link.peer, &payload),
             FrameKind::Lost => channels.interrupt(link.peer),
             FrameKind::EndMarker => {
                 let (term, _) = *self.marker.insert((fields.u64()?, fields.u64()?));

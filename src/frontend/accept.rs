@@ -22,6 +22,7 @@ const EVICTION_TIMEOUT: Duration = Duration::from_millis(200);
 /// What the threads of the client port share.
 pub(super) struct Port {
     pub(super) host: Arc<Host>,
+    pub(super) etcd: Arc<etcd::Services>,
     pub(super) protocols: Protocols,
     pub(super) members: Arc<Mutex<Vec<IpAddr>>>,
     /// The file descriptors that clients may use. A connection with watches takes two, and so does one to the etcd port.
@@ -51,7 +52,7 @@ impl Port {
         let started = spawn_with_stack(CONNECTION_STACK, &format!("client-{}", connection.replies.id()), move || {
             match listener {
                 Listener::Client => serve(&connection, &port.host, &|first, session| port.protocols.choose(first, session)),
-                Listener::Etcd => etcd::serve(&connection, &port.host.node, &port.etcd_metrics, |_| Box::new(etcd::unserved::Unserved)),
+                Listener::Etcd => etcd::serve(&connection, &port.host.node, &port.etcd_metrics, |client| port.etcd.connect(client)),
             }
             connection.end(|| port.host.node.outlet.metrics.connections_open.lower());
         });

@@ -22,6 +22,7 @@ use crate::frontend::protocols::Listener;
 use crate::net::accept::{Acceptor, Connections};
 use crate::net::tls::Tls;
 use crate::peers::Peers;
+use crate::protocols::etcd;
 use crate::replica::position::PublishedPosition;
 use crate::runtime::mailbox::unbounded;
 use crate::runtime::metrics::Metrics;
@@ -66,6 +67,7 @@ pub(crate) struct Frontend {
     port: Arc<Port>,
     acceptors: Vec<Acceptor>,
     redelivery: Option<protocols::Redelivery>,
+    forwarded_calls: Option<etcd::ForwardedCalls>,
     threads: Vec<JoinHandle<()>>,
 }
 
@@ -79,8 +81,10 @@ impl Frontend {
         let node =
             Arc::new(NodeContext { shared: Arc::new(shared), outlet: Arc::clone(&outlet), users, tls, attached, backups, is_stopping });
         let (host, descriptors) = (Arc::new(Host { node, forwarder, watches }), system::client_files().max(limits.connections_max));
-        let port = Arc::new(Port { host, protocols, members, descriptors, etcd_metrics: Arc::default(), connections: Connections::new() });
-        let mut frontend = Frontend { port: Arc::clone(&port), acceptors: Vec::new(), redelivery: None, threads: Vec::new() };
+        let (etcd, etcd_metrics) = (etcd::Services::new(Arc::clone(&host)), Arc::default());
+        let port = Arc::new(Port { host, etcd, protocols, members, descriptors, etcd_metrics, connections: Connections::new() });
+        let (acceptors, redelivery, forwarded_calls, threads) = Default::default();
+        let mut frontend = Frontend { port: Arc::clone(&port), acceptors, redelivery, forwarded_calls, threads };
         let stall_time = limits.stall_time;
         frontend.threads.push(spawn("client-flusher", move || outlet.flusher.run(stall_time, || outlet.memory.output.is_exhausted()))?);
         let (overflow, arrivals) = crossbeam_channel::bounded(overflow::HANDLED_MAX);
@@ -96,6 +100,10 @@ impl Frontend {
 
     pub(crate) fn node(&self) -> &Arc<NodeContext> {
         &self.port.host.node
+    }
+
+    pub(crate) fn etcd(&self) -> &Arc<etcd::Services> {
+        &self.port.etcd
     }
 
     pub(crate) fn etcd_metrics(&self) -> Arc<EtcdMetrics> {
@@ -114,10 +122,14 @@ impl Frontend {
         Ok(())
     }
 
-    /// Starts forwarding requests to other nodes, and serving theirs.
-    pub(crate) fn forward(&self, peers: &Arc<Peers>, position: Arc<PublishedPosition>) -> Arc<Forwarder> {
-        let start = || Forwarder::start(Arc::clone(self.node()), peers, position, protocols::DECODE_FORWARDED);
-        Arc::clone(self.port.host.forwarder.get_or_init(start))
+    /// Starts forwarding requests to other nodes, and serving theirs. It must follow [`Frontend::attach`].
+    pub(crate) fn forward(&mut self, peers: &Arc<Peers>, position: Arc<PublishedPosition>, cluster: u128) -> Result<Arc<Forwarder>> {
+        let store = Arc::clone(&self.node().attached.get().expect("the port is attached").values.store);
+        self.etcd().attach(etcd::Headers::new(cluster, peers.own(), Arc::clone(&position), store));
+        let (calls, serve_calls) = etcd::ForwardedCalls::start(Arc::clone(self.etcd()))?;
+        self.forwarded_calls = Some(calls);
+        let start = || Forwarder::start(Arc::clone(self.node()), peers, position, protocols::DECODE_FORWARDED, serve_calls);
+        Ok(Arc::clone(self.port.host.forwarder.get_or_init(start)))
     }
 
     /// Enables backups, which are refused until then.
@@ -155,7 +167,7 @@ impl Frontend {
             }
         }
         host.forwarder.get().filter(|_| !self.threads.is_empty()).into_iter().for_each(|forwarder| forwarder.flush(timeout));
-        self.redelivery = None;
+        (self.redelivery, self.forwarded_calls) = (None, None);
         node.outlet.flusher.stop();
         // Ignore errors: the executor has stopped already.
         let _ = node.attached.get().map(|attached| attached.executor.send(Message::Stop));

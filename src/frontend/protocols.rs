@@ -14,7 +14,7 @@ use crate::service::session::ClientSession;
 use crate::service::values::Values;
 use std::sync::Arc;
 
-/// Only Redis clients are forwarded.
+/// Only the requests of Redis clients are forwarded in batches.
 pub(super) const DECODE_FORWARDED: DecodeBatch = resp::decode_forwarded;
 /// The maximum number of bytes that [`refusal`] needs.
 pub(super) const HEAD_BYTES: usize = native::HEADER_WITH_ID;

@@ -67,7 +67,7 @@ impl ReplyEnvelope {
     /// Status (1), length (4), index (8).
     pub(crate) const BYTES: usize = 13;
 
-    fn write(self, out: &mut [u8]) {
+    pub(crate) fn write(self, out: &mut [u8]) {
         out[0] = self.summary.status as u8;
         LE::write_u32(&mut out[1..], u32::try_from(self.length).expect("the limits keep replies below 4 GiB"));
         LE::write_u64(&mut out[5..], self.summary.index);

@@ -165,6 +165,18 @@ pub(crate) const LEASES_AND_SESSIONS_MAX: usize = 1_000_000;
 /// New sessions are refused earlier. A client can write without one, so short-lived clients must not crowd out the leases of locks.
 pub(crate) const NEW_SESSIONS_BELOW: usize = 900_000;
 
+// The services of the etcd API.
+
+/// The memory that a unary call is charged besides its request. With it, the share of the sessions also bounds the number of calls.
+pub(crate) const ETCD_CALL_OVERHEAD: usize = 1 << 10;
+/// Keep-alives of one stream that run at once. The Go client renews all its leases on one stream.
+pub(crate) const ETCD_KEEP_ALIVES_MAX: usize = 64;
+/// Calls for leases that a node runs at once. Each has a thread while it waits for its entry; further ones queue.
+pub(crate) const ETCD_LEASE_THREADS_MAX: usize = 256;
+/// The bounds of a lease's TTL, in seconds: those of etcd with its default flags. A shorter TTL is raised, a longer one refused.
+pub(crate) const ETCD_LEASE_TTL_MIN: i64 = 2;
+pub(crate) const ETCD_LEASE_TTL_MAX: i64 = 9_000_000_000;
+
 // Connections.
 
 /// A Redis client with this many bytes of pending requests is treated as a bulk loader. Its commands get `--request-timeout` instead of

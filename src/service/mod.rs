@@ -7,12 +7,13 @@
 //! | `reply_queue`, `slots`, `flusher` | a client's replies in request order, and sending them |
 //! | `session`, `users/` | a client, and its permissions |
 //! | `limits`, `memory`, `input_budget` | every limit that a client can hit; the node's memory for clients |
-//! | `values`, `clock`, `cluster`, `topology` | the store, the leader time and the cluster, as requests see them |
+//! | `values`, `clock`, `cluster`, `topology`, `etcd_urls` | the store, the leader time and the cluster, as requests see them |
 //! | `pubsub/`, `script_cache`, `cursors`, `glob`, `lookups` | state that is not in the log: subscriptions, scripts, SCAN cursors, hits |
 
 pub(crate) mod clock;
 pub(crate) mod cluster;
 pub(crate) mod cursors;
+pub(crate) mod etcd_urls;
 pub(crate) mod fault;
 pub(crate) mod flusher;
 pub(crate) mod format;

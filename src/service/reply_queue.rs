@@ -62,6 +62,17 @@ pub(crate) trait ReplySink: Send + Sync {
     fn finished(&self) {}
 }
 
+/// The sink of [`ReplyQueue::detached`].
+struct NoClient;
+
+impl ReplySink for NoClient {
+    fn offer(&self, bytes: &[u8]) -> io::Result<(usize, bool)> {
+        Ok((bytes.len(), true))
+    }
+
+    fn close(&self) {}
+}
+
 /// The services that all reply queues of a node share.
 pub(crate) struct Outlet {
     pub(crate) metrics: Arc<Metrics>,
@@ -115,6 +126,11 @@ impl ReplyQueue {
     pub(crate) fn new(id: u64, sink: Arc<dyn ReplySink>, outlet: Arc<Outlet>) -> ReplyQueue {
         let (state, backlog, has_backlog, next_slot, processor) = Default::default();
         ReplyQueue { id, sink, outlet, state, backlog, has_backlog, next_slot, processor }
+    }
+
+    /// Creates a queue that discards its replies, for requests whose sender needs only their outcomes.
+    pub(crate) fn detached(outlet: &Arc<Outlet>) -> Arc<ReplyQueue> {
+        Arc::new(ReplyQueue::new(0, Arc::new(NoClient), Arc::clone(outlet)))
     }
 
     pub(crate) fn id(&self) -> u64 {

@@ -2,6 +2,7 @@
 
 use crate::service::clock::PublishedTime;
 use crate::service::cursors::Cursors;
+use crate::service::etcd_urls::EtcdUrls;
 use crate::service::limits::Limits;
 use crate::service::lookups::LookupCounts;
 use crate::service::pubsub::Channels;
@@ -38,6 +39,7 @@ pub(crate) struct SharedState {
     pub(crate) cursors: Cursors,
     pub(crate) lookups: LookupCounts,
     pub(crate) collection_ids: CollectionIds,
+    pub(crate) etcd_urls: EtcdUrls,
     /// The number of clients that wait in a blocking command, like BLPOP.
     pub(crate) blocked_clients: AtomicUsize,
 }

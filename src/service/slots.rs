@@ -4,6 +4,7 @@
 use crate::replica::event::Slot as SlotId;
 use crate::replica::outcome::Outcome;
 use crate::runtime::metrics::Metrics;
+use crate::runtime::promise::Promise;
 use crate::runtime::slow::{self, KeyPrefix, SlowRequestKind};
 use crate::service::cluster::NodeView;
 use crate::service::fault::{Fault, FaultKind};
@@ -12,6 +13,7 @@ use crate::service::limits::{PIPELINE_REPLIES_BYTES_MAX, UNSENT_MESSAGES_BYTES_M
 use crate::service::reply::{Guards, Reply, WriteReply, WriteResult};
 use smallvec::SmallVec;
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::time::Instant;
 
 /// A larger buffer is freed once it has been sent.
@@ -53,6 +55,8 @@ pub(crate) enum ReplySlot {
     Awaited {
         cost: u32,
     },
+    /// A read whose thread polls for the confirmation, and sends the reply by other means.
+    Polled(PendingRequest, Arc<Promise<Result<(), Fault>>>),
     /// Waits for [`ReplySlots::fill`].
     Reserved,
     Ready(Box<Encoded>),
@@ -113,6 +117,7 @@ impl ReplySlots {
                     self.held += reads.replies.bytes.len();
                     self.cost += pending.cost as usize;
                 }
+                ReplySlot::Polled(pending, _) => self.cost += pending.cost as usize,
                 ReplySlot::Ready(replies) => self.held += replies.bytes.len(),
                 ReplySlot::Reserved => {}
             }
@@ -163,6 +168,12 @@ impl ReplySlots {
                 }
                 self.outcomes.push((id, outcome));
                 cost
+            }
+            ReplySlot::Polled(pending, promise) => {
+                pending.record_reads(now, 1, outcome.failure(), metrics);
+                self.fill(id, Encoded::default());
+                promise.fulfil(if matches!(outcome, Outcome::Proceed) { Ok(()) } else { Err(fault(&outcome, false, cluster)) });
+                pending.cost
             }
             slot => panic!("slot {id} is answered with {outcome:?} and expects no outcome: {slot:?}"),
         } as usize;

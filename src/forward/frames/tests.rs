@@ -18,7 +18,7 @@ fn a_chunk_is_read_whole_or_not_yet_and_no_flipped_bit_passes() {
 
 #[test]
 fn an_identity_travels_without_its_secret_and_no_certificate_makes_root() {
-    let header = BatchHeader { client: 1, term: 2, timeout_ms: 3, context: 4, has_scripts: true, follows_gap: false };
+    let header = BatchHeader { client: 1, term: 2, timeout_ms: 3, context: 4, has_scripts: true, follows_gap: false, is_call: true };
     let user = |secret: &[u8]| ClientIdentity::LoggedIn { name: "ann".to_owned(), secret: secret.to_vec(), hash: Hash::of(b"secret") };
     let certified = |name: &str| ClientIdentity::Certified(name.to_owned());
     for (sent, expected) in
@@ -34,7 +34,7 @@ fn an_identity_travels_without_its_secret_and_no_certificate_makes_root() {
 #[test]
 fn changed_and_truncated_chunks_are_read_or_refused() {
     let (mut random, mut counts) = (ChaCha8Rng::seed_from_u64(fixture::seed()), [0; 2]);
-    let batch = BatchHeader { client: 1, term: 2, timeout_ms: 3, context: 4, has_scripts: false, follows_gap: true };
+    let batch = BatchHeader { client: 1, term: 2, timeout_ms: 3, context: 4, has_scripts: false, follows_gap: true, is_call: false };
     let user = ClientIdentity::LoggedIn { name: "ann".to_owned(), secret: Vec::new(), hash: Hash::of(b"secret") };
     let identities = [ClientIdentity::Anonymous, ClientIdentity::Certified("ann".to_owned()), user];
     for identity in identities.iter().cycle().take(fixture::rounds(20_000, 200_000) as usize) {

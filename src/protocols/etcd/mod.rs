@@ -6,12 +6,15 @@
 #![allow(dead_code)]
 
 mod call;
+mod header;
 mod kv;
 mod messages;
 mod metrics;
+mod service;
 mod status;
 mod transport;
-pub(crate) mod unserved;
 
+pub(crate) use header::Headers;
 pub(crate) use metrics::EtcdMetrics;
+pub(crate) use service::{ForwardedCalls, Services};
 pub(crate) use transport::{refusal, serve};

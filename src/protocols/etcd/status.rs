@@ -1,5 +1,8 @@
 //! The outcome of a call. Clients compare the texts, so those that etcd has are etcd's.
 
+use crate::service::users::caller::Principal;
+use crate::service::users::identity::ClientIdentity;
+use apexkv_client::user::Need;
 use std::borrow::Cow;
 
 /// A gRPC status code.
@@ -61,5 +64,14 @@ impl Status {
 
     pub(crate) fn new(code: Code, message: impl Into<Cow<'static, str>>) -> Status {
         Status { code, message: message.into() }
+    }
+}
+
+/// Returns the error for a client that lacks a permission. Clients that have a secret log in again after the first two.
+pub(crate) fn denial(principal: &Principal) -> Status {
+    match principal.identity {
+        ClientIdentity::Anonymous => Status::USER_EMPTY,
+        ClientIdentity::LoggedIn { .. } if !principal.permissions().include(Need::User) => Status::INVALID_TOKEN,
+        _ => Status::PERMISSION_DENIED,
     }
 }

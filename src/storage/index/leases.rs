@@ -41,7 +41,12 @@ impl Leases {
 
     /// The keydir slots of a lease's keys.
     pub(super) fn slots_of(&self, id: u64) -> impl Iterator<Item = u32> {
-        self.keys.range((id, 0)..=(id, u32::MAX)).map(|(_, slot)| *slot)
+        self.slots_from(id, 0)
+    }
+
+    /// The keydir slots of a lease's keys, from the slot `from` on.
+    pub(super) fn slots_from(&self, id: u64, from: u32) -> impl Iterator<Item = u32> {
+        self.keys.range((id, from)..=(id, u32::MAX)).map(|(_, slot)| *slot)
     }
 
     /// The ids that have keys but no lease.

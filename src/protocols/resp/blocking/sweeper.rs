@@ -14,7 +14,7 @@ use crate::runtime::threads::{join_thread, spawn};
 use crate::service::format::{ReplyFormat, ReplyWriter};
 use crate::service::limits::{NAMES_BYTES_MAX, READ_KEYS_MAX, timeout_ms};
 use crate::service::reply::Reply;
-use crate::service::reply_queue::{ReplyQueue, ReplySink};
+use crate::service::reply_queue::ReplyQueue;
 use crate::service::users::caller::Principal;
 use crate::storage::files::reserved::RECEIPTS;
 use crate::storage::index::store::Store;
@@ -22,7 +22,6 @@ use apexkv_client::protocol::Status;
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, TryRecvError};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
-use std::io;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
@@ -75,7 +74,7 @@ fn receipt_keys(store: &Store) -> BTreeSet<Box<[u8]>> {
 
 /// Redelivers one item, and returns the status of [`report`]. Returns `None` if this node no longer leads.
 fn redeliver(node: &Arc<NodeContext>, term: u64, receipt_key: &[u8]) -> Option<Status> {
-    let replies = Arc::new(ReplyQueue::new(0, Arc::new(NoClient), Arc::clone(&node.outlet)));
+    let replies = ReplyQueue::detached(&node.outlet);
     let mut pipeline = Pipeline::new(Arc::clone(node), Arc::clone(&replies), Scope::Forwarded(term));
     let call = Call { command: &REDELIVER, args: Args::from_parts(&[REDELIVER.name.as_bytes(), &receipt_key[RECEIPTS.len()..]]) };
     let (format, timeout_ms) = (ReplyFormat::new(report, 0), timeout_ms(node.shared.limits.request_timeout));
@@ -97,14 +96,4 @@ fn report(_: &mut ReplyWriter<'_>, _: u64, reply: &Reply<'_>) -> Status {
         _ => {}
     }
     Status::Error
-}
-
-struct NoClient;
-
-impl ReplySink for NoClient {
-    fn offer(&self, bytes: &[u8]) -> io::Result<(usize, bool)> {
-        Ok((bytes.len(), true))
-    }
-
-    fn close(&self) {}
 }

@@ -1,5 +1,5 @@
-//! The thread pool that runs forwarded batches. A worker that takes a task and leaves others in the queue wakes one more worker, unless one
-//! is already waking. A burst of quick tasks therefore costs few wake-ups, and a blocking task delays no other, because the pool grows.
+//! A thread pool that grows on demand. A worker that takes a task and leaves others in the queue wakes one more worker, unless one is
+//! already waking. A burst of quick tasks therefore costs few wake-ups, and below the maximum of threads a blocking task delays no other.
 
 use crate::runtime::threads::{CONNECTION_STACK, spawn_with_stack};
 use parking_lot::{Condvar, Mutex, MutexGuard};
@@ -10,11 +10,21 @@ use std::time::Duration;
 /// A worker exits after being idle for this long.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
-pub(super) trait WorkerTask: Send + 'static {
+pub(crate) trait WorkerTask: Send + 'static {
     fn run(self);
 }
 
-pub(super) struct WorkerPool<T> {
+/// A task of any kind.
+pub(crate) type BoxedTask = Box<dyn FnOnce() + Send>;
+
+impl WorkerTask for BoxedTask {
+    fn run(self) {
+        self();
+    }
+}
+
+pub(crate) struct WorkerPool<T> {
+    name: &'static str,
     threads_max: usize,
     state: Mutex<PoolState<T>>,
     wake: Condvar,
@@ -28,8 +38,10 @@ struct PoolState<T> {
 }
 
 impl<T: WorkerTask> WorkerPool<T> {
-    pub(super) fn new(threads_max: usize) -> Arc<WorkerPool<T>> {
+    /// `name` is the name of its threads.
+    pub(crate) fn new(name: &'static str, threads_max: usize) -> Arc<WorkerPool<T>> {
         Arc::new(WorkerPool {
+            name,
             threads_max,
             state: Mutex::new(PoolState { tasks: VecDeque::new(), threads: 0, is_waking: false }),
             wake: Condvar::new(),
@@ -37,7 +49,7 @@ impl<T: WorkerTask> WorkerPool<T> {
     }
 
     /// Queues tasks, without waiting for a worker.
-    pub(super) fn submit(self: &Arc<Self>, tasks: impl IntoIterator<Item = T>) {
+    pub(crate) fn submit(self: &Arc<Self>, tasks: impl IntoIterator<Item = T>) {
         let mut state = self.state.lock();
         state.tasks.extend(tasks);
         self.wake_one(&mut state);
@@ -51,7 +63,7 @@ impl<T: WorkerTask> WorkerPool<T> {
         if !state.is_waking && state.threads < self.threads_max {
             let workers = Arc::clone(self);
             // If no thread can be started, the tasks wait for a busy worker or for the next submission.
-            state.is_waking = spawn_with_stack(CONNECTION_STACK, "forward-worker", move || workers.work()).is_ok();
+            state.is_waking = spawn_with_stack(CONNECTION_STACK, self.name, move || workers.work()).is_ok();
             state.threads += usize::from(state.is_waking);
         }
     }

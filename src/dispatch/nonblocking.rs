@@ -1,0 +1,57 @@
+//! Single requests of a thread that serves many, and so must not wait. Where a pipeline would wait, these fail without effect, and their
+//! sender tries again.
+
+use crate::dispatch::node::{Attached, NodeContext};
+use crate::executor::inbox::ReplyTo;
+use crate::replica::admission::Blocked;
+use crate::replica::reads::EarlyRead;
+use crate::runtime::promise::{Promise, Waker};
+use crate::runtime::slow::KeyPrefix;
+use crate::service::clock::machine_time;
+use crate::service::fault::Fault;
+use crate::service::limits::timeout_ms;
+use crate::service::reply_queue::ReplyQueue;
+use crate::service::slots::{PendingRequest, REQUEST_OVERHEAD, ReplySlot};
+use std::sync::Arc;
+use std::time::Instant;
+
+/// Reserves `cost` bytes of the in-flight share for a request that may run only in `term`. The caller must release them.
+pub(crate) fn admit(node: &NodeContext, term: u64, cost: usize, writes: bool) -> Result<(), Fault> {
+    let admission = &node.outlet.memory.in_flight;
+    admission.try_enter(cost, writes).map_err(|blocked| match blocked {
+        Blocked::Backpressure => Fault::overload("too many requests are waiting on this node"),
+        Blocked::Draining => Fault::NO_LEADER,
+    })?;
+    // Read the term after admission: only then does it last until the request is answered, unless the leader fails.
+    if node.serving() != term {
+        admission.release(cost);
+        return Err(Fault::NO_LEADER);
+    }
+    Ok(())
+}
+
+/// Whether a read that has arrived needs no ReadIndex round, because this node holds a read lease in `term`. If so, the read is counted.
+pub(crate) fn confirm_by_lease(attached: &Attached, term: u64) -> bool {
+    let queue = &attached.raft.read_index;
+    let has_lease = queue.has_lease(term, machine_time);
+    if has_lease {
+        queue.lease.reads.increment();
+    }
+    has_lease
+}
+
+/// Asks ReadIndex to confirm that this node leads `term`. A lookup after the confirmation is linearizable.
+pub(crate) fn confirm(
+    (node, attached): (&NodeContext, &Attached),
+    term: u64,
+    deadline: Instant,
+    wake: &Waker,
+) -> Result<Arc<Promise<Result<(), Fault>>>, Fault> {
+    admit(node, term, REQUEST_OVERHEAD, false)?;
+    let (replies, promise, arrived) = (ReplyQueue::detached(&node.outlet), Promise::new(wake), Instant::now());
+    let (slot, pending) = (replies.next_slot(), PendingRequest { cost: REQUEST_OVERHEAD as u32, arrived, key: KeyPrefix::of(&[]) });
+    replies.push([ReplySlot::Polled(pending, Arc::clone(&promise))], |_| ());
+    let deadline_ms = timeout_ms(deadline.saturating_duration_since(arrived));
+    attached.raft.confirm(EarlyRead { client: ReplyTo::Client(replies), slot, term, deadline_ms });
+    Ok(promise)
+}

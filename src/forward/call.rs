@@ -1,0 +1,239 @@
+//! Single calls over the forwarding link, for a protocol whose threads serve many calls and never wait.
+//!
+//! A call travels as a batch, with the same lanes, credit and cancellation. Its reply is one [`ReplyEnvelope`] and the bytes that it
+//! announces. The client's node collects them, and renews the credit once it has memory for all of them.
+
+use crate::forward::batch::{DEPOSED_TIMEOUT, leader_timeout_ms};
+use crate::forward::frames::{BatchHeader, CREDIT_BYTES};
+use crate::forward::link::Reserved;
+use crate::forward::outbound::{BatchEnd, Outbound, Recipient};
+use crate::raft::NodeId;
+use crate::runtime::promise::Waker;
+use crate::service::format::{Encoded, ReplyEnvelope, ReplySummary};
+use crate::service::memory::Reservation;
+use crate::service::reply_queue::ReplyQueue;
+use crate::service::slots::ReplySlot;
+use crate::service::users::caller::Principal;
+use crate::storage::files::fields::Malformed;
+use parking_lot::Mutex;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// Calls are not ordered with each other, so they belong to no client.
+const NO_CLIENT: u64 = u64::MAX;
+
+/// Takes the calls that have arrived together, and leaves the list empty. It runs on a link's reader thread, and must not block.
+pub(crate) type ServeCalls = Box<dyn Fn(&mut Vec<InboundCall>) + Send + Sync>;
+
+/// A call of another node's client.
+pub(crate) struct InboundCall {
+    pub(crate) peer: NodeId,
+    /// It may run only in this term.
+    pub(crate) term: u64,
+    /// What the protocol needs to decode the request.
+    pub(crate) context: u64,
+    pub(crate) deadline: Instant,
+    pub(crate) principal: Arc<Principal>,
+    pub(crate) request: Vec<u8>,
+    pub(crate) path: ReturnPath,
+}
+
+/// The way back to the client's node.
+pub(crate) struct ReturnPath {
+    pub(super) replies: Arc<ReplyQueue>,
+    pub(super) _reserved: Option<Reserved>,
+}
+
+impl ReturnPath {
+    /// Sends the reply, as fast as the other node grants credit. Never blocks.
+    pub(crate) fn reply(&self, summary: ReplySummary, mut bytes: Vec<u8>) {
+        let mut envelope = [0; ReplyEnvelope::BYTES];
+        ReplyEnvelope { summary, length: bytes.len() }.write(&mut envelope);
+        bytes.reserve_exact(envelope.len());
+        bytes.splice(..0, envelope);
+        self.replies.push([ReplySlot::Ready(Box::new(Encoded { bytes, ..Encoded::default() }))], |_| ());
+    }
+}
+
+impl Drop for ReturnPath {
+    fn drop(&mut self) {
+        self.replies.finish();
+    }
+}
+
+/// How a forwarded call has ended.
+pub(crate) enum CallEnd {
+    Replied(ReplySummary, Vec<u8>, Reservation),
+    /// It had no effect.
+    NotExecuted,
+    /// It had no effect, because the leader had no memory for it.
+    Congested,
+    /// It may have run, and its reply will not come.
+    Lost,
+}
+
+/// A call in flight, at the client's node. Dropping it tells the leader to send no more of the reply.
+pub(crate) struct ForwardedCall {
+    id: u64,
+    link: Arc<Outbound>,
+    reply: Arc<CallReply>,
+    /// When a leader of a later term was first known.
+    deposed_since: Option<Instant>,
+}
+
+impl ForwardedCall {
+    /// Sends a call to the leader of `term`. Its reply is charged to `memory`. Returns `None`, with nothing sent, if the link is closed.
+    pub(crate) fn send(
+        (link, term): (Arc<Outbound>, u64),
+        (context, request): (u64, &[u8]),
+        principal: &Principal,
+        time_left: Duration,
+        memory: Reservation,
+        wake: &Waker,
+    ) -> Option<ForwardedCall> {
+        let (timeout_ms, mut head) = (leader_timeout_ms(time_left), Vec::with_capacity(128));
+        let header = BatchHeader { client: NO_CLIENT, term, timeout_ms, context, has_scripts: false, follows_gap: false, is_call: true };
+        header.write(&principal.identity, &mut head);
+        let reply = Arc::new(CallReply::new(term, memory, wake));
+        let id = link.send(&[&head, request], Arc::clone(&reply) as Arc<dyn Recipient>)?;
+        Some(ForwardedCall { id, link, reply, deposed_since: None })
+    }
+
+    pub(crate) fn term(&self) -> u64 {
+        self.reply.term
+    }
+
+    /// Returns how the call has ended, once. While a large reply waits for memory, only polling resumes it.
+    pub(crate) fn poll(&self) -> Option<CallEnd> {
+        let (end, credit) = self.reply.poll();
+        self.link.grant(self.id, credit);
+        end
+    }
+
+    /// Returns when a part of the reply last arrived.
+    pub(crate) fn progress(&self) -> Option<Instant> {
+        self.reply.state.lock().progress
+    }
+
+    /// Whether the leader may still be working on it.
+    pub(crate) fn is_running(&self) -> bool {
+        let state = self.reply.state.lock();
+        state.progress.is_none() && state.end.is_none()
+    }
+
+    /// Notes that a leader of a later term is known. Returns whether the old one has been silent for too long since.
+    pub(crate) fn note_deposed(&mut self, now: Instant) -> bool {
+        let since = *self.deposed_since.get_or_insert(now);
+        now.saturating_duration_since(self.progress().unwrap_or(since).max(since)) > DEPOSED_TIMEOUT
+    }
+
+    /// Stops waiting for the reply.
+    pub(crate) fn give_up(&self) -> CallEnd {
+        if self.link.outbox.withdraw(self.id) { CallEnd::NotExecuted } else { CallEnd::Lost }
+    }
+}
+
+impl Drop for ForwardedCall {
+    fn drop(&mut self) {
+        if !self.reply.state.lock().is_complete {
+            self.link.cancel(self.id);
+        }
+    }
+}
+
+/// Collects a reply on the link's reader thread.
+struct CallReply {
+    term: u64,
+    wake: Waker,
+    state: Mutex<Collected>,
+}
+
+struct Collected {
+    envelope: Option<ReplyEnvelope>,
+    /// The start of the envelope until that is complete, then the start of the reply.
+    bytes: Vec<u8>,
+    /// `None` once the reply has been taken.
+    memory: Option<Reservation>,
+    /// Bytes received since the leader was last granted credit.
+    consumed: usize,
+    progress: Option<Instant>,
+    is_complete: bool,
+    end: Option<BatchEnd>,
+}
+
+impl Collected {
+    /// Returns the credit to grant. **There is none until the whole reply is reserved**: replies that each had a part of their memory would
+    /// wait for each other.
+    fn credit(&mut self) -> usize {
+        let (Some(envelope), Some(memory)) = (self.envelope, &mut self.memory) else { return 0 };
+        if self.is_complete || self.consumed < CREDIT_BYTES / 2 || memory.bytes() == 0 && !memory.grow_unless_exhausted(envelope.length) {
+            return 0;
+        }
+        self.bytes.reserve_exact(envelope.length - self.bytes.len());
+        std::mem::take(&mut self.consumed)
+    }
+}
+
+impl CallReply {
+    fn new(term: u64, memory: Reservation, wake: &Waker) -> CallReply {
+        let (envelope, bytes, consumed, progress, is_complete, end) = Default::default();
+        let state = Mutex::new(Collected { envelope, bytes, memory: Some(memory), consumed, progress, is_complete, end });
+        CallReply { term, wake: Arc::clone(wake), state }
+    }
+
+    /// Returns the end if it has come, and the credit to grant.
+    fn poll(&self) -> (Option<CallEnd>, usize) {
+        let state = &mut *self.state.lock();
+        if let Some(envelope) = state.envelope.filter(|_| state.is_complete)
+            && let Some(mut memory) = state.memory.take()
+        {
+            memory.resize(envelope.length);
+            return (Some(CallEnd::Replied(envelope.summary, std::mem::take(&mut state.bytes), memory)), 0);
+        }
+        match state.end {
+            Some(BatchEnd::NotExecuted) => (Some(CallEnd::NotExecuted), 0),
+            Some(BatchEnd::Congested) => (Some(CallEnd::Congested), 0),
+            Some(BatchEnd::Broken | BatchEnd::Evicted) => (Some(CallEnd::Lost), 0),
+            None => (None, state.credit()),
+        }
+    }
+}
+
+impl Recipient for CallReply {
+    fn receive(&self, mut bytes: &[u8]) -> Result<(bool, usize), Malformed> {
+        let mut state = self.state.lock();
+        (state.consumed, state.progress) = (state.consumed + bytes.len(), Some(Instant::now()));
+        if state.envelope.is_none() {
+            let (head, rest) = bytes.split_at(bytes.len().min(ReplyEnvelope::BYTES - state.bytes.len()));
+            state.bytes.reserve(bytes.len());
+            state.bytes.extend_from_slice(head);
+            let Some(envelope) = state.bytes.first_chunk().map(ReplyEnvelope::read) else { return Ok((false, 0)) };
+            state.bytes.clear();
+            (state.envelope, bytes) = (Some(envelope), rest);
+        }
+        let missing = state.envelope.map_or(0, |envelope| envelope.length) - state.bytes.len();
+        if bytes.len() > missing {
+            return Err(Malformed("a reply is longer than its envelope says".to_owned()));
+        }
+        state.bytes.extend_from_slice(bytes);
+        state.is_complete = bytes.len() == missing;
+        let (is_complete, credit) = (state.is_complete, state.credit());
+        drop(state);
+        if is_complete {
+            (self.wake)();
+        }
+        Ok((is_complete, credit))
+    }
+
+    fn end(&self, end: BatchEnd) {
+        self.state.lock().end.get_or_insert(end);
+        (self.wake)();
+    }
+
+    fn term(&self) -> u64 {
+        self.term
+    }
+}
+
+#[cfg(test)]
+mod tests;

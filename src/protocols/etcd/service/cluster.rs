@@ -1,0 +1,99 @@
+//! What a node says about itself and its cluster: Status, MemberList, Alarm, `/version` and `/health`.
+//!
+//! Clients ask for these before they log in. As with the native STATUS, a stranger learns what it needs to find a node, and no more.
+
+use crate::forward::forwarder::Route;
+use crate::protocols::etcd::call::Message;
+use crate::protocols::etcd::header::Headers;
+use crate::protocols::etcd::messages::{AlarmResponse, Member, MemberListResponse, ResponseHeader, StatusResponse};
+use crate::protocols::etcd::service::Services;
+use crate::protocols::etcd::service::attempt::{Job, NEEDS_UPGRADE, message};
+use crate::protocols::etcd::status::{Code, Status, denial};
+use crate::raft::RoleName;
+use crate::service::users::caller::Principal;
+use crate::storage::files::membership::{self, Role};
+use apexkv_client::user::Need;
+use std::sync::atomic::Ordering::SeqCst;
+
+/// The release of etcd whose API is served. Kubernetes sends progress requests only to 3.5.13 and later.
+const VERSION: &str = "3.6.11";
+const CLUSTER_VERSION: &str = "3.6.0";
+/// A node is healthy while its state is at most this old. After that it ends its watches.
+const AGE_MAX_MS: u64 = 5_000;
+
+const STOPPING: Status = Status::constant(Code::Unavailable, "this node is stopping");
+const BEHIND: Status = Status::constant(Code::Unavailable, "this node has not caught up with the leader");
+
+pub(super) fn version() -> String {
+    serde_json::json!({ "etcdserver": VERSION, "etcdcluster": CLUSTER_VERSION, "storage": CLUSTER_VERSION }).to_string()
+}
+
+/// Checks that this node can serve all calls.
+pub(super) fn health(services: &Services) -> Result<(), Status> {
+    let (node, (attached, _)) = (services.node(), services.member().ok_or(Status::NO_LEADER)?);
+    match services.route() {
+        _ if node.is_stopping.load(SeqCst) => Err(STOPPING),
+        Route::None => Err(Status::NO_LEADER),
+        Route::Relay => Err(NEEDS_UPGRADE),
+        _ if attached.values.time.age().is_none_or(|age| age > AGE_MAX_MS) => Err(BEHIND),
+        _ if node.level() < 2 => Err(NEEDS_UPGRADE),
+        _ => Ok(()),
+    }
+}
+
+/// Whether the client is a user. Fails if it claims to be one and is not.
+fn is_user(principal: &Principal) -> Result<bool, Status> {
+    let is_user = principal.permissions().include(Need::User);
+    if is_user || principal.identity.name().is_none() { Ok(is_user) } else { Err(denial(principal)) }
+}
+
+pub(super) fn status(job: &Job, headers: &Headers) -> Result<Message, Status> {
+    let (services, position) = (&job.services, headers.position.latest());
+    // A learner remembers its leader even when that is gone.
+    let leader = position.leader.filter(|_| !matches!(services.route(), Route::None));
+    let public = StatusResponse {
+        header: Some(headers.of(headers.member, position.term, headers.revision())),
+        version: VERSION.to_owned(),
+        leader: leader.map_or(0, |leader| leader.0.into()),
+        raft_term: position.term,
+        errors: health(services).err().map(|status| status.message.into_owned()).into_iter().collect(),
+        is_learner: position.role == Some(RoleName::Learner),
+        storage_version: CLUSTER_VERSION.to_owned(),
+        downgrade_info: Some(Default::default()),
+        ..StatusResponse::default()
+    };
+    if !is_user(&job.principal)? {
+        return Ok(message(&public));
+    }
+    let troubles = [&position.no_room, &position.damage, &position.state_hash_alarm].into_iter().flatten().map(|text| text.to_string());
+    let garbage = position.file_bytes.saturating_sub(position.live_bytes);
+    Ok(message(&StatusResponse {
+        db_size: position.disk_bytes as i64,
+        db_size_in_use: position.disk_bytes.saturating_sub(garbage) as i64,
+        db_size_quota: position.disk_bytes.saturating_add(services.node().outlet.metrics.disk_free_bytes.get()) as i64,
+        raft_index: position.commit,
+        raft_applied_index: position.applied,
+        errors: public.errors.iter().cloned().chain(troubles).collect(),
+        ..public
+    }))
+}
+
+pub(super) fn members(job: &Job, headers: &Headers, header: ResponseHeader) -> Result<Message, Status> {
+    let (urls, position, is_user) = (&job.services.node().shared.etcd_urls, headers.position.latest(), is_user(&job.principal)?);
+    let describe = |member: &membership::Member| Member {
+        id: member.number.0.into(),
+        name: member.id.clone(),
+        peer_urls: is_user.then(|| format!("tcp://{}", member.address)).into_iter().collect(),
+        client_urls: if member.number == headers.member { urls.own().map(str::to_owned) } else { urls.of(member.number) }
+            .into_iter()
+            .collect(),
+        is_learner: member.role == Role::Learner,
+    };
+    let committed = position.committed_members.as_ref().map_or(position.members(), |entry| &entry.membership.members);
+    let header = Some(ResponseHeader { revision: headers.revision() as i64, ..header });
+    Ok(message(&MemberListResponse { header, members: committed.iter().map(describe).collect() }))
+}
+
+pub(super) fn alarms(headers: &Headers) -> Message {
+    message(&AlarmResponse { header: Some(headers.at(headers.revision())), alarms: Vec::new() })
+}

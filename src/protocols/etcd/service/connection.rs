@@ -1,0 +1,129 @@
+//! The calls of one connection.
+
+use crate::protocols::etcd::call::{Call, Client, Head, Method, Service, Step};
+use crate::protocols::etcd::service::keep_alive::KeepAlives;
+use crate::protocols::etcd::service::login::Logins;
+use crate::protocols::etcd::service::unary::{Origin, Progress, Sender, Unary};
+use crate::protocols::etcd::service::{Services, cluster};
+use crate::protocols::etcd::status::{Code, Status};
+use crate::runtime::promise::Waker;
+use crate::runtime::wake::Wake;
+use crate::service::users::caller::Principal;
+use std::sync::Arc;
+use std::time::Instant;
+
+const NO_REQUEST: Status = Status::constant(Code::Internal, "the call has ended without a request");
+
+pub(super) struct Connection {
+    services: Arc<Services>,
+    logins: Arc<Logins>,
+    wake: Arc<Wake>,
+    waker: Waker,
+}
+
+impl Connection {
+    pub(super) fn new(services: Arc<Services>, client: Client) -> Connection {
+        let wake = Arc::clone(&client.wake);
+        Connection { services, logins: Arc::new(Logins::new(client.caller)), wake: client.wake, waker: Arc::new(move || wake.signal()) }
+    }
+
+    fn watch(&self, principal: Arc<Principal>, requires_leader: bool) -> Result<Box<dyn Call>, Status> {
+        // The Go client resumes its watches after any error of this code but "no leader".
+        let unavailable = if requires_leader { Status::NO_LEADER } else { Status::TIMED_OUT };
+        let (watches, headers) = self.services.host.watches.get().zip(self.services.headers.get()).ok_or(unavailable)?;
+        let _ = (Arc::clone(watches), principal, Arc::clone(headers), Arc::clone(&self.wake), requires_leader);
+        Err(Status::constant(Code::Unimplemented, "Watch is not served"))
+    }
+}
+
+impl Service for Connection {
+    fn open(&mut self, Head { method, deadline, token, requires_leader }: Head) -> Result<Box<dyn Call>, Status> {
+        // A client that logs in again may still send its old token.
+        let principal = self.logins.principal(token.filter(|_| method != Method::Authenticate))?;
+        if method == Method::Watch {
+            return self.watch(principal, requires_leader);
+        }
+        let origin = Origin::Client { deadline, requires_leader };
+        let sender = Sender { services: Arc::clone(&self.services), principal, origin, wake: Arc::clone(&self.waker) };
+        if method == Method::LeaseKeepAlive {
+            return Ok(Box::new(KeepAlives::new(sender)));
+        }
+        let login = (method == Method::Authenticate).then(|| (Arc::clone(&self.logins), Arc::clone(&sender.principal)));
+        Ok(Box::new(UnaryCall { method, stage: Stage::Open(sender), login }))
+    }
+
+    fn must_close(&self) -> bool {
+        self.logins.has_failed_too_often()
+    }
+
+    fn version(&self) -> String {
+        cluster::version()
+    }
+
+    fn health(&self) -> Result<(), String> {
+        cluster::health(&self.services).map_err(|status| status.message.into_owned())
+    }
+}
+
+/// A call with one request and one reply.
+struct UnaryCall {
+    method: Method,
+    stage: Stage,
+    /// For Authenticate: the logins of the connection, and the principal to check.
+    login: Option<(Arc<Logins>, Arc<Principal>)>,
+}
+
+enum Stage {
+    Open(Sender),
+    Running(Unary),
+    Ended(Status),
+}
+
+impl UnaryCall {
+    fn start(&mut self, sender: Sender, message: Vec<u8>) -> Result<Unary, Status> {
+        let Some((logins, principal)) = &mut self.login else { return Unary::new(sender, self.method, message) };
+        *principal = logins.requested(&message)?;
+        // The request has the secret, and other nodes get only its hash.
+        Unary::new(Sender { principal: Arc::clone(principal), ..sender }, self.method, Vec::new())
+    }
+}
+
+impl Call for UnaryCall {
+    fn wants_request(&self) -> bool {
+        matches!(self.stage, Stage::Open(_))
+    }
+
+    fn receive(&mut self, message: Vec<u8>) {
+        self.stage = match std::mem::replace(&mut self.stage, Stage::Ended(Status::OK)) {
+            Stage::Open(sender) => self.start(sender, message).map_or_else(Stage::Ended, Stage::Running),
+            other => other,
+        };
+    }
+
+    fn end_requests(&mut self) {
+        if self.wants_request() {
+            self.stage = Stage::Ended(NO_REQUEST);
+        }
+    }
+
+    fn poll(&mut self, now: Instant) -> Step {
+        let result = match &mut self.stage {
+            Stage::Open(_) => return Step::Pending(None),
+            Stage::Ended(status) => return Step::End(status.clone()),
+            Stage::Running(call) => match call.poll(now) {
+                Progress::Pending(time) => return Step::Pending(Some(time)),
+                Progress::Done(result) => result,
+            },
+        };
+        self.stage = Stage::Ended(Status::OK);
+        match &self.login {
+            Some((logins, principal)) => logins.finish(principal, result),
+            None => result,
+        }
+        .map_or_else(Step::End, Step::Message)
+    }
+
+    fn cancel(&mut self) -> bool {
+        matches!(&self.stage, Stage::Running(call) if call.cancel())
+    }
+}

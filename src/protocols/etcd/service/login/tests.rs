@@ -1,0 +1,41 @@
+use super::*;
+use apexkv_client::user::Hash;
+
+const SECRET: &str = "a secret: it may contain a colon";
+
+/// Returns the logins of an unencrypted connection from `address`, on a node with a root secret.
+fn logins(address: &str) -> Logins {
+    let users = Arc::new(Users::new(Some(Hash::of(SECRET.as_bytes())), false));
+    Logins::new(Arc::new(Caller::new(users, address.parse().expect("an address"))))
+}
+
+fn request() -> Vec<u8> {
+    AuthenticateRequest { name: "root".to_owned(), password: SECRET.to_owned() }.encode_to_vec()
+}
+
+fn token() -> Vec<u8> {
+    let logins = logins("127.0.0.1");
+    let principal = logins.requested(&request()).expect("a local client may send a secret");
+    let reply = logins.finish(&principal, Ok(message(&AuthenticateResponse::default()))).expect("the leader has accepted it");
+    AuthenticateResponse::decode(&reply.bytes[..]).expect("a valid reply").token.into_bytes()
+}
+
+#[test]
+fn a_secret_or_token_that_crossed_the_network_unencrypted_is_refused() {
+    assert!(logins("127.0.0.1").principal(Some(token())).is_ok_and(|principal| principal.permissions().include(Need::Admin)));
+    let remote = logins("192.0.2.1");
+    for refused in [remote.requested(&request()), remote.principal(Some(token()))] {
+        assert!(refused.is_err_and(|status| status.message.contains("unencrypted") && !status.message.contains(SECRET)));
+    }
+    assert!(remote.principal(None).is_ok_and(|principal| principal.identity.name().is_none()));
+}
+
+#[test]
+fn each_wrong_token_counts_once_and_after_three_no_other_is_tried() {
+    let logins = logins("127.0.0.1");
+    for wrong in ["first", "first", "first", "second", "third"] {
+        assert!(!logins.has_failed_too_often());
+        assert!(logins.principal(Some(wrong.into())).is_ok_and(|principal| !principal.permissions().include(Need::User)));
+    }
+    assert!(logins.has_failed_too_often() && logins.principal(Some(token())).is_err());
+}

@@ -1,0 +1,72 @@
+//! A unary call, decoded and checked as far as any node can.
+
+use crate::protocols::etcd::call::Method;
+use crate::protocols::etcd::kv;
+use crate::protocols::etcd::messages::{AlarmAction, AlarmRequest, MemberListRequest, StatusRequest, decode};
+use crate::protocols::etcd::service::lease::LeaseOperation;
+use crate::protocols::etcd::status::{Code, Status};
+use crate::service::limits::Limits;
+
+const NO_ALARMS: Status = Status::constant(
+    Code::Unimplemented,
+    "ApexKV has no alarms to raise: a node with a full disk resumes by itself, and `apexkv-client status` shows any trouble",
+);
+
+pub(super) enum Operation {
+    Read(kv::Read),
+    Write(kv::Write),
+    Lease(LeaseOperation),
+    /// Checks the identity of the call. The secret stays on the client's node.
+    Authenticate,
+    MemberList {
+        is_linearizable: bool,
+    },
+    Status,
+    Alarm,
+}
+
+/// Where an operation runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Placement {
+    /// On the client's node, which it describes.
+    Local,
+    /// On the client's node if its state is good enough, otherwise at the leader.
+    Anywhere,
+    Leader,
+}
+
+impl Operation {
+    /// Decodes a request. For a keep-alive stream, that is one of its requests.
+    pub(super) fn decode(method: Method, message: &[u8], limits: &Limits) -> Result<Operation, Status> {
+        Ok(match method {
+            Method::Range | Method::Put | Method::DeleteRange | Method::Txn | Method::Compact => match kv::plan(method, message, limits)? {
+                kv::Plan::Read(read) => Operation::Read(read),
+                kv::Plan::Write(write) => Operation::Write(write),
+            },
+            Method::LeaseGrant => Operation::Lease(LeaseOperation::grant(decode(message)?)?),
+            Method::LeaseRevoke => Operation::Lease(LeaseOperation::Revoke(decode(message)?)),
+            Method::LeaseKeepAlive => Operation::Lease(LeaseOperation::KeepAlive(decode(message)?)),
+            Method::LeaseTimeToLive => Operation::Lease(LeaseOperation::TimeToLive(decode(message)?)),
+            Method::LeaseLeases => Operation::Lease(LeaseOperation::List(decode(message)?)),
+            Method::Authenticate => Operation::Authenticate,
+            Method::MemberList => Operation::MemberList { is_linearizable: decode::<MemberListRequest>(message)?.linearizable },
+            Method::Status => decode::<StatusRequest>(message).map(|_| Operation::Status)?,
+            Method::Alarm if decode::<AlarmRequest>(message)?.action == AlarmAction::Activate as i32 => return Err(NO_ALARMS),
+            Method::Alarm => Operation::Alarm,
+            Method::Watch => return Err(Status::constant(Code::Internal, "a watch is not a unary call")),
+        })
+    }
+
+    pub(super) fn placement(&self) -> Placement {
+        match self {
+            Operation::Status | Operation::Alarm | Operation::MemberList { is_linearizable: false } => Placement::Local,
+            Operation::Read(read) if read.is_serializable() => Placement::Anywhere,
+            _ => Placement::Leader,
+        }
+    }
+
+    /// Whether it must not run twice. A second keep-alive only makes a lease last as long as a later first one would.
+    pub(super) fn writes(&self) -> bool {
+        matches!(self, Operation::Write(_) | Operation::Lease(LeaseOperation::Grant { .. } | LeaseOperation::Revoke(_)))
+    }
+}
