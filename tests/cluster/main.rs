@@ -8,6 +8,7 @@
 //! | `members` | bootstrap, membership changes, and impostors |
 //! | `disks` | corrupt and full disks, snapshots, backups |
 //! | `clients` | large values, many connections, users, hostile clients |
+//! | `etcd` | the etcd API on any node: forwarding, failover, leases, users |
 //! | `differential` | the same commands against a real Redis |
 //! | `operators` | settings, signals, tools, health and metrics |
 //! | `releases` | compatibility with the interface of 0.1.0 |
@@ -15,6 +16,7 @@
 mod clients;
 mod differential;
 mod disks;
+mod etcd;
 mod harness;
 mod leaders;
 mod members;

@@ -1,0 +1,228 @@
+//! Tokens, certificates and permissions. The calls go to a follower, so the leader decides with the identity from the link.
+
+use super::{Etcd, attempt, below, call, exchange, named, pair, refusal, revision, value, with};
+use crate::harness::node::TIMEOUT;
+use crate::harness::tool::tool;
+use crate::harness::wait_for;
+use apexkv_chaos::etcd::{Client, encode, list};
+use apexkv_client::tls::client_config;
+use apexkv_client::tls::files::{CaBundle, CertificateAndKey};
+use apexkv_client::user::{Grant, Hash, User};
+use rustls::{ClientConnection, StreamOwned};
+use serde_json::{Value, json};
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::path::Path;
+use std::sync::Arc;
+
+const ROOT: &str = "the secret of root, of more than 32 bytes";
+const SECRET: &str = "the secret of all other users of these tests";
+const WRONG_LOGIN: &str = "authentication failed, invalid user ID or password";
+
+fn user(grants: &[(&str, &str)]) -> User {
+    let grants = grants.iter().filter_map(|(may, prefix)| Grant::named(may, prefix.as_bytes())).collect();
+    User { secrets: vec![Hash::of(SECRET.as_bytes())], grants, ..User::default() }
+}
+
+/// Starts nodes with a root secret and these users. Also returns a follower.
+fn protected(users: &[(&str, User)]) -> (Etcd, usize) {
+    let mut etcd = Etcd::new(3);
+    let file = etcd.cluster.scratch().join("root.secret");
+    std::fs::write(&file, ROOT).expect("the scratch directory is writable");
+    for node in &mut etcd.cluster.nodes {
+        node.flags.extend(["--root-secret-file".to_owned(), file.display().to_string()]);
+        node.root = Some(ROOT.into());
+    }
+    let etcd = etcd.start();
+    users.iter().for_each(|(name, user)| _ = etcd.cluster.client(TIMEOUT).put_user(name, 0, user).expect("root may"));
+    let [leader, follower, _] = etcd.roles();
+    etcd.cluster.wait_caught_up(leader);
+    (etcd, follower)
+}
+
+fn login(name: &str, secret: &str) -> Value {
+    json!({"name": name, "password": secret})
+}
+
+fn token(etcd: &Etcd, node: usize, name: &str) -> String {
+    let reply = call(&mut etcd.gateway(node), "auth/authenticate", &login(name, if name == "root" { ROOT } else { SECRET }));
+    assert!(revision(&reply) > 0, "{reply}");
+    reply["token"].as_str().expect("a token").to_owned()
+}
+
+fn logged_in(etcd: &Etcd, node: usize, name: &str) -> Client {
+    etcd.gateway(node).with_header("Authorization", &token(etcd, node, name))
+}
+
+#[test]
+fn a_cluster_without_users_refuses_logins_and_ignores_tokens() {
+    let etcd = Etcd::started(3);
+    for node in 0..3 {
+        let mut client = etcd.gateway(node).with_header("Authorization", "left.over");
+        assert_eq!(attempt(&mut client, "auth/authenticate", &login("ann", SECRET)), refusal(9, "authentication is not enabled"));
+        call(&mut client, "kv/put", &pair("a", "1"));
+    }
+}
+
+#[test]
+fn a_token_works_on_every_node_until_its_secret_is_replaced() {
+    let (etcd, follower) = protected(&[("ann", user(&[("read-write", "")]))]);
+    let token = token(&etcd, follower, "ann");
+    let calls = [
+        ("kv/put", pair("a", "1")),
+        ("kv/range", named("a")),
+        ("kv/range", with(named("a"), "serializable", true)),
+        ("lease/grant", json!({"TTL": 600})),
+        ("lease/keepalive", json!({"ID": 1})),
+        ("lease/timetolive", json!({"ID": 1})),
+        ("lease/leases", json!({})),
+    ];
+    for (node, (path, request)) in (0..3).flat_map(|node| calls.iter().map(move |call| (node, call))) {
+        call(&mut etcd.gateway(node).with_header("Authorization", &token), path, request);
+        assert_eq!(attempt(&mut etcd.gateway(node), path, request), refusal(3, "user name is empty"), "{path}");
+        assert_eq!(
+            attempt(&mut etcd.gateway(node).with_header("Authorization", "left.over"), path, request),
+            refusal(16, "invalid auth token")
+        );
+    }
+
+    let (mut open, mut admin) = (etcd.gateway(follower).with_header("Authorization", &token), etcd.cluster.client(TIMEOUT));
+    call(&mut open, "kv/range", &named("a"));
+    let version = admin.users().expect("root may")[0].version;
+    admin.put_user("ann", version, &User { secrets: vec![Hash::of(b"another secret")], ..user(&[("read-write", "")]) }).expect("root may");
+    for (path, request) in &calls {
+        assert_eq!(attempt(&mut open, path, request), refusal(16, "invalid auth token"), "{path}");
+    }
+    for node in &etcd.cluster.nodes {
+        assert!(![SECRET, ROOT, &token].iter().any(|secret| node.all_output().contains(secret)));
+    }
+}
+
+#[test]
+fn three_wrong_secrets_close_the_connection() {
+    let (etcd, follower) = protected(&[("ann", user(&[]))]);
+    for wrong in [login("ann", "wrong"), login("bob", SECRET), login("root", SECRET), login("", "")] {
+        assert_eq!(attempt(&mut etcd.gateway(follower), "auth/authenticate", &wrong), refusal(3, WRONG_LOGIN));
+    }
+    let post = |path: &str, header: String, body: Value| {
+        format!("POST /v3/{path} HTTP/1.1\r\nHost: localhost\r\n{header}Content-Length: {}\r\n\r\n{body}", body.to_string().len())
+    };
+    let logins: String = (0..3).map(|guess| post("auth/authenticate", String::new(), login("ann", &guess.to_string()))).collect();
+    let tokens: String = (0..3).map(|guess| post("kv/range", format!("Authorization: {guess}\r\n"), named("a"))).collect();
+    for (guesses, error) in [(logins, WRONG_LOGIN), (tokens, "invalid auth token")] {
+        let (mut stream, mut responses) = (TcpStream::connect(&etcd.addresses[follower]).expect("the port is open"), String::new());
+        stream.set_read_timeout(Some(TIMEOUT)).and_then(|()| stream.write_all(guesses.as_bytes())).expect("the connection is open");
+        stream.read_to_string(&mut responses).expect("the node closes the connection");
+        assert!(responses.split("HTTP/1.1 ").filter(|response| response.contains(error)).count() >= 2, "{responses}");
+    }
+}
+
+#[test]
+fn a_stranger_learns_only_how_to_find_the_nodes() {
+    let (etcd, follower) = protected(&[("ann", user(&[]))]);
+    for (mut client, is_user) in [(etcd.gateway(follower), false), (logged_in(&etcd, follower, "ann"), true)] {
+        let (status, members) = (call(&mut client, "maintenance/status", &json!({})), call(&mut client, "cluster/member/list", &json!({})));
+        assert!(status["leader"].is_string() && status["dbSize"].is_string() == is_user, "{status}");
+        let own = list(&members["members"]).iter().find(|member| member["ID"] == status["header"]["member_id"]).expect("it is a member");
+        assert!(own["clientURLs"].is_array() && own["peerURLs"].is_array() == is_user, "{members}");
+    }
+}
+
+#[test]
+fn each_kv_call_needs_its_permissions() {
+    let (etcd, follower) = protected(&[("ann", user(&[("read", "r/"), ("write", "w/"), ("read-write", "rw/")]))]);
+    let (mut root, mut ann) = (logged_in(&etcd, follower, "root"), logged_in(&etcd, follower, "ann"));
+    let compare = |key: &str| json!({"compare": [{"key": encode(key), "target": "VERSION", "version": 1}]});
+    let other_branch = |key: &str| json!({"failure": [{"request_put": pair(key, "2")}]});
+    // Each row has a call, and the folders in which it is allowed.
+    type Row<'a> = (&'a str, &'a dyn Fn(&str) -> Value, &'a [&'a str]);
+    let rows: [Row<'_>; 10] = [
+        ("kv/range", &|folder| named(&format!("{folder}/a")), &["r", "rw"]),
+        ("kv/range", &|folder| with(named(&format!("{folder}/a")), "serializable", true), &["r", "rw"]),
+        ("kv/range", &below, &["r", "rw"]),
+        ("kv/range", &|folder| with(below(folder), "range_end", encode("z")), &[]),
+        ("kv/put", &|folder| pair(&format!("{folder}/a"), "2"), &["w", "rw"]),
+        ("kv/put", &|folder| with(pair(&format!("{folder}/a"), "2"), "prev_kv", true), &["rw"]),
+        ("kv/deleterange", &|folder| with(named(&format!("{folder}/a")), "prev_kv", true), &["rw"]),
+        ("kv/deleterange", &below, &["rw"]),
+        ("kv/txn", &|folder| compare(&format!("{folder}/a")), &["r", "rw"]),
+        ("kv/txn", &|folder| other_branch(&format!("{folder}/a")), &["w", "rw"]),
+    ];
+    for (path, request, allowed) in rows {
+        for folder in ["r", "w", "rw", "none"] {
+            let (key, request) = (format!("{folder}/a"), request(folder));
+            call(&mut root, "kv/put", &pair(&key, "1"));
+            let (outcome, is_allowed) = (attempt(&mut ann, path, &request).map(drop), allowed.contains(&folder));
+            assert_eq!(outcome, if is_allowed { Ok(()) } else { refusal(7, "permission denied") }, "{path} in {folder}: {request}");
+            assert!(is_allowed || value(&call(&mut root, "kv/range", &named(&key))) == "1");
+        }
+    }
+}
+
+#[test]
+fn a_watch_needs_the_permission_to_read_its_range() {
+    let (etcd, follower) = protected(&[("ann", user(&[("read", "r/")]))]);
+    let ann = logged_in(&etcd, follower, "ann");
+    let open =
+        |client: &Client, folder| client.stream("watch", &[json!({"create_request": below(folder)})]).and_then(|mut watch| watch.receive());
+    assert!(open(&ann, "r").expect("a reply")["canceled"].is_null());
+    for (client, folder, reason) in [(&ann, "x", "permission denied"), (&etcd.gateway(follower), "r", "user name is empty")] {
+        let reply = open(client, folder).expect("a reply");
+        assert!(reply["canceled"] == true && reply["cancel_reason"].as_str().is_some_and(|text| text.ends_with(reason)), "{reply}");
+    }
+}
+
+#[test]
+fn a_lease_belongs_to_its_user() {
+    let users = [("ann", user(&[("read-write", "ann/")])), ("bob", user(&[("write", "bob/")])), ("eve", user(&[("read", "")]))];
+    let (etcd, follower) = protected(&users);
+    let [mut root, mut ann, mut bob, mut eve] = ["root", "ann", "bob", "eve"].map(|name| logged_in(&etcd, follower, name));
+    let denied = refusal(7, "permission denied");
+    for id in [0, 3] {
+        assert_eq!(attempt(&mut eve, "lease/grant", &json!({"TTL": 600, "ID": id})), denied);
+    }
+    call(&mut ann, "lease/grant", &json!({"TTL": 600, "ID": 1}));
+    call(&mut bob, "lease/grant", &json!({"TTL": 600, "ID": 2}));
+    call(&mut ann, "kv/put", &with(pair("ann/a", "1"), "lease", 1));
+    let listed = [&mut root, &mut ann, &mut eve].map(|client| call(client, "lease/leases", &json!({}))["leases"].take());
+    assert_eq!(listed, [json!([{"ID": "1"}, {"ID": "2"}]), json!([{"ID": "1"}]), Value::Null]);
+
+    let with_keys = json!({"ID": 1, "keys": true});
+    assert_eq!(call(&mut bob, "lease/timetolive", &json!({"ID": 1}))["grantedTTL"], "600");
+    assert_eq!(attempt(&mut bob, "lease/timetolive", &with_keys), denied);
+    assert_eq!(call(&mut eve, "lease/timetolive", &with_keys)["keys"], json!([encode("ann/a")]));
+    for path in ["lease/keepalive", "lease/revoke"] {
+        assert_eq!(attempt(&mut bob, path, &json!({"ID": 1})), denied);
+        call(&mut ann, path, &json!({"ID": 1}));
+        call(&mut root, path, &json!({"ID": 2}));
+    }
+}
+
+#[test]
+fn over_tls_a_certificate_names_the_user_unless_a_token_does() {
+    let mut etcd = Etcd::new(3);
+    etcd.cluster.certify(Path::new(env!("CARGO_BIN_EXE_apexkv")));
+    let (etcd, folder) = (etcd.start(), |etcd: &Etcd| etcd.cluster.scratch().join("certs"));
+    let made = tool(&["certs", "user", "ann", "--dir"], &folder(&etcd));
+    assert_eq!(made.code, Some(0), "{}", made.err);
+    let users = [("ann", User { secrets: Vec::new(), ..user(&[("read-write", "ann/")]) }), ("bob", user(&[("read-write", "bob/")]))];
+    users.iter().for_each(|(name, user)| _ = etcd.cluster.client(TIMEOUT).put_user(name, 0, user).expect("root may"));
+    let (anonymous, ann, follower) = (folder(&etcd), folder(&etcd).join("ann"), etcd.roles()[1]);
+    let post = |folder: &Path, headers: &str, path: &str, request: Value| {
+        let own = CertificateAndKey::read_user(folder).expect("it is readable");
+        let config = client_config(&CaBundle::read(folder).expect("the CA is there"), own.as_ref()).expect("the files fit together");
+        let session = ClientConnection::new(Arc::new(config), "localhost".try_into().expect("a host name")).expect("a valid configuration");
+        let socket = TcpStream::connect(&etcd.addresses[follower]).expect("the port is open");
+        exchange(StreamOwned::new(session, socket), &format!("POST /v3/{path}"), headers, &request.to_string())
+    };
+    let codes =
+        |folder: &Path, headers: &str| ["ann/a", "bob/a"].map(|key| post(folder, headers, "kv/put", pair(key, "1"))["code"].as_i64());
+    assert_eq!(codes(&anonymous, ""), [Some(3), Some(3)]);
+    assert_eq!(codes(&ann, ""), [None, Some(7)]);
+    let reply = post(&anonymous, "", "auth/authenticate", login("bob", SECRET));
+    let token = format!("Authorization: {}\r\n", reply["token"].as_str().expect("a token"));
+    assert_eq!([codes(&anonymous, &token), codes(&ann, &token)], [[Some(7), None]; 2]);
+    let is_secure = |member: &Value| member["clientURLs"][0].as_str().is_some_and(|url| url.starts_with("https://127.0.0.1:"));
+    let members = || post(&ann, "", "cluster/member/list", json!({}))["members"].take();
+    wait_for("all URLs", TIMEOUT, || (list(&members()).iter().filter(|member| is_secure(member)).count() == 3).then_some(()));
+}
