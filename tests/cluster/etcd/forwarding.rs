@@ -18,6 +18,7 @@ fn a_follower_serves_every_kv_call_even_if_the_leader_has_no_etcd_port() {
     node.stop();
     node.flags.truncate(node.flags.len() - 2);
     node.start();
+    node.wait_ready();
     etcd.cluster.transfer_to(other);
     assert_ne!(etcd.roles()[0], leader);
 
@@ -105,6 +106,7 @@ fn each_node_describes_itself_and_knows_the_urls_of_the_others() {
             let mut members = || call(&mut client, "cluster/member/list", &json!({"linearizable": linearizable}));
             wait_for("all URLs", TIMEOUT, || (list(&members()["members"]) == expected).then_some(()));
         }
+        etcd.cluster.nodes[node].wait_status("has measured its files", |status| status.number("disk_bytes") > 0);
         wait_for("health", TIMEOUT, || (etcd.get(node, "/health")["health"] == "true").then_some(()));
         let (status, native) =
             (call(&mut client, "maintenance/status", &json!({})), etcd.cluster.nodes[node].wait_status("answers", |_| true));

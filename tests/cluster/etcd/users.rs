@@ -122,7 +122,7 @@ fn a_stranger_learns_only_how_to_find_the_nodes() {
     let (etcd, follower) = protected(&[("ann", user(&[]))]);
     for (mut client, is_user) in [(etcd.gateway(follower), false), (logged_in(&etcd, follower, "ann"), true)] {
         let (status, members) = (call(&mut client, "maintenance/status", &json!({})), call(&mut client, "cluster/member/list", &json!({})));
-        assert!(status["leader"].is_string() && status["dbSize"].is_string() == is_user, "{status}");
+        assert!(status["leader"].is_string() && status["raftIndex"].is_string() == is_user, "{status}");
         let own = list(&members["members"]).iter().find(|member| member["ID"] == status["header"]["member_id"]).expect("it is a member");
         assert!(own["clientURLs"].is_array() && own["peerURLs"].is_array() == is_user, "{members}");
     }
