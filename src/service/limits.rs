@@ -87,6 +87,8 @@ pub(crate) const CURSORS_BYTES_MAX: usize = 16 << 20;
 
 /// They take turns on the connection's thread.
 pub(crate) const WATCHES_PER_CONNECTION_MAX: usize = 1_000;
+/// In one stream of the etcd API. Without its cache, Kubernetes passes all watches of a resource on through one stream.
+pub(crate) const ETCD_WATCHES_PER_STREAM_MAX: usize = 10_000;
 /// Each gets a message every 5 s, even if nothing changes.
 pub(crate) const WATCHES_MAX: usize = 100_000;
 /// Keys for which one blocking command waits. Each change of one of them makes it look at all, on its client's thread.

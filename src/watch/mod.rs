@@ -27,4 +27,6 @@ pub(crate) mod wait_queues;
 pub(crate) mod waiters;
 
 #[cfg(test)]
+pub(crate) mod fixture;
+#[cfg(test)]
 mod tests;

@@ -56,10 +56,10 @@ struct Registered {
 
 /// The watches of a node.
 pub(crate) struct Watches {
-    pub(super) values: Values,
+    pub(crate) values: Values,
     pub(crate) cluster: u128,
-    pub(super) memory: Share,
-    pub(super) limits: WatchLimits,
+    pub(crate) memory: Share,
+    pub(crate) limits: WatchLimits,
     pub(crate) metrics: WatchMetrics,
     registered: Mutex<Registered>,
     /// Copies of the registry's length and position, for threads that must not wait for its lock.
@@ -127,7 +127,7 @@ impl Watches {
     }
 
     /// Whether the node may serve watches.
-    pub(super) fn may_serve(&self, now: u64) -> bool {
+    pub(crate) fn may_serve(&self, now: u64) -> bool {
         self.is_fresh_at(now.saturating_sub(AGE_MAX_MS))
     }
 
@@ -148,19 +148,19 @@ impl Watches {
     }
 
     /// Adds a connection, and returns its number.
-    pub(super) fn connect(&self, watcher: Arc<dyn Watcher>) -> u64 {
+    pub(crate) fn connect(&self, watcher: Arc<dyn Watcher>) -> u64 {
         let mut watchers = self.watchers.lock();
         let number = watchers.last_key_value().map_or(0, |(last, _)| last + 1);
         watchers.insert(number, watcher);
         number
     }
 
-    pub(super) fn disconnect(&self, number: u64) {
+    pub(crate) fn disconnect(&self, number: u64) {
         self.watchers.lock().remove(&number);
     }
 
     /// Registers a watch that has everything up to `seen`.
-    pub(super) fn register(&self, range: &KeyRange, seen: u64, mailbox: &Arc<Mailbox>, id: u64) -> Result<SlotId, Fault> {
+    pub(crate) fn register(&self, range: &KeyRange, seen: u64, mailbox: &Arc<Mailbox>, id: u64) -> Result<SlotId, Fault> {
         let Registered { registry, memory } = &mut *self.registered.lock();
         let (bytes, limit) = (memory.bytes() + bytes_of(range), self.limits.per_node);
         if registry.len() >= limit {
@@ -180,7 +180,7 @@ impl Watches {
         Ok(registry.add(range, seen.saturating_add(1), Arc::clone(mailbox), id))
     }
 
-    pub(super) fn unregister(&self, range: &KeyRange, slot: SlotId) {
+    pub(crate) fn unregister(&self, range: &KeyRange, slot: SlotId) {
         let Registered { registry, memory } = &mut *self.registered.lock();
         registry.remove(range, slot);
         memory.resize(memory.bytes() - bytes_of(range));
@@ -188,7 +188,7 @@ impl Watches {
     }
 
     /// See [`Registry::take`].
-    pub(super) fn take_backlog(&self, range: &KeyRange, slot: SlotId) -> Backlog {
+    pub(crate) fn take_backlog(&self, range: &KeyRange, slot: SlotId) -> Backlog {
         self.registered.lock().registry.take(range, slot)
     }
 }

@@ -31,7 +31,7 @@ pub(crate) trait Watcher: Send + Sync {
 }
 
 /// What other threads have to tell the thread of a connection.
-pub(super) struct Mailbox {
+pub(crate) struct Mailbox {
     pub(super) watcher: Arc<dyn Watcher>,
     /// The ids of the watches that have become pending.
     pending: Mutex<Vec<u64>>,
@@ -40,7 +40,7 @@ pub(super) struct Mailbox {
 }
 
 impl Mailbox {
-    pub(super) fn new(watcher: Arc<dyn Watcher>) -> Mailbox {
+    pub(crate) fn new(watcher: Arc<dyn Watcher>) -> Mailbox {
         Mailbox { watcher, pending: Mutex::default(), has_pending: AtomicBool::new(false) }
     }
 
@@ -51,7 +51,7 @@ impl Mailbox {
         !self.has_pending.swap(true, SeqCst)
     }
 
-    pub(super) fn take(&self) -> Vec<u64> {
+    pub(crate) fn take(&self) -> Vec<u64> {
         if !self.has_pending.load(SeqCst) {
             return Vec::new();
         }
@@ -63,7 +63,7 @@ impl Mailbox {
 
 /// A watch's place in the registry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct SlotId(usize);
+pub(crate) struct SlotId(usize);
 
 struct Slot {
     mailbox: Arc<Mailbox>,
@@ -116,10 +116,10 @@ impl Group {
 
 /// What a watch has yet to read: up to `position`, its events can only be in the revisions `first ..= last`. These may be none.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Backlog {
-    pub(super) first: u64,
-    pub(super) last: u64,
-    pub(super) position: u64,
+pub(crate) struct Backlog {
+    pub(crate) first: u64,
+    pub(crate) last: u64,
+    pub(crate) position: u64,
 }
 
 /// The result of [`Registry::advance`].

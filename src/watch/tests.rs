@@ -1,22 +1,16 @@
 //! Tests of watches on a real store, without threads.
 
-use crate::raft::{EntryId, HardState};
 use crate::runtime::fixture::{rounds, seed};
 use crate::service::fault::FaultKind;
-use crate::service::memory::{Reservation, Share};
-use crate::service::values::Values;
-use crate::storage::Options;
-use crate::storage::disk::simulated::SimulatedDisk;
-use crate::storage::files::record::{self, Operation};
+use crate::service::memory::Reservation;
+use crate::storage::files::record::Operation;
 use crate::storage::files::reserved::user_key;
 use crate::storage::files::value_type::ValueType;
 use crate::storage::index::history_range::KeyRange;
-use crate::storage::log::jobs::{Completion, Job};
 use crate::storage::recovery::OpenedStorage;
-use crate::storage::recovery::directory::{BootstrapRecord, Directory, InitialMember};
-use crate::storage::repair::OpenOutcome;
+use crate::watch::fixture::{CLUSTER, MEMORY, NOW, Node};
 use crate::watch::message::{Body, Failure, Item, Message, Value, WatchRequest};
-use crate::watch::node::{WatchLimits, Watches};
+use crate::watch::node::WatchLimits;
 use crate::watch::registry::Watcher;
 use crate::watch::stream::WatchStream;
 use crate::watch::waiters::{Ticket, Waiter};
@@ -26,18 +20,6 @@ use rand_chacha::ChaCha8Rng;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
-
-const CLUSTER: u128 = 7;
-const MEMORY: usize = 1 << 20;
-const NOW: u64 = 100_000;
-
-/// A node that applies each write immediately. Its state is up to date at [`NOW`].
-struct Node {
-    disk: Arc<SimulatedDisk>,
-    storage: OpenedStorage,
-    memory: Share,
-    watches: Arc<Watches>,
-}
 
 #[derive(Default)]
 struct Client {
@@ -61,53 +43,6 @@ impl Watcher for Client {
 }
 
 impl Node {
-    fn new() -> Node {
-        Node::with(WatchLimits::default())
-    }
-
-    fn with(limits: WatchLimits) -> Node {
-        let disk = SimulatedDisk::new(1);
-        let mut directory = Directory::open(disk.boot(), "n:1").expect("the disk works");
-        let members = vec![InitialMember { id: "n:1".to_owned(), uuid: directory.identity().uuid }];
-        directory.found(&BootstrapRecord { cluster: CLUSTER, members }).expect("the disk works");
-        let opened = directory.open_log(&Options { segment_bytes: 1 << 20, reserve_bytes: 0 }).and_then(OpenOutcome::or_quarantine);
-        let mut storage = opened.expect("the disk works");
-        let (segment, writer) = (storage.workers.preparer.prepare(0).expect("space on the disk"), &mut storage.workers.writer);
-        writer.run(Job::HardState { ticket: 1, state: HardState { term: 1, vote: None } }).expect("the disk works");
-        let Ok(Completion::Listed(segment)) = writer.run(Job::List(segment)) else { panic!("the segment is not listed") };
-        storage.log.add_prepared(segment);
-        let (values, memory) =
-            (Values::new(Arc::clone(&storage.store), Arc::default(), Arc::new(|_| {})), Share::new(MEMORY, Arc::default()));
-        let watches = Arc::new(Watches::new(values, CLUSTER, memory.clone(), limits));
-        watches.note_age(NOW, Some(0));
-        Node { disk, storage, memory, watches }
-    }
-
-    /// Applies an entry without running the notifier, and returns its revision.
-    fn apply(&mut self, operations: &[Operation<'_>]) -> u64 {
-        let (OpenedStorage { log, applier, store, .. }, mut records) = (&mut self.storage, Vec::new());
-        record::encode_operations(&mut records, operations);
-        record::seal(&mut records, EntryId { term: 1, index: store.applied() + 1 });
-        applier.stage(&records);
-        applier.place(&log.append(records));
-        log.freeze();
-        applier.slice().apply_next();
-        store.history().trim();
-        store.applied()
-    }
-
-    fn set(&mut self, key: &[u8], value: &[u8]) -> u64 {
-        let revision = self.apply(&[Operation::Set { key, value }]);
-        self.notify();
-        revision
-    }
-
-    fn notify(&self) {
-        while self.watches.has_unread() {
-            self.watches.notify();
-        }
-    }
-
     fn connect(&self) -> (WatchStream, Arc<Client>) {
         let client = Arc::new(Client::default());
         (WatchStream::new(Arc::clone(&self.watches), client.clone()), client)

@@ -13,6 +13,7 @@ mod metrics;
 mod service;
 mod status;
 mod transport;
+mod watch;
 
 pub(crate) use header::Headers;
 pub(crate) use metrics::EtcdMetrics;

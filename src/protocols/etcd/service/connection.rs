@@ -6,6 +6,7 @@ use crate::protocols::etcd::service::login::Logins;
 use crate::protocols::etcd::service::unary::{Origin, Progress, Sender, Unary};
 use crate::protocols::etcd::service::{Services, cluster};
 use crate::protocols::etcd::status::{Code, Status};
+use crate::protocols::etcd::watch::WatchCall;
 use crate::runtime::promise::Waker;
 use crate::runtime::wake::Wake;
 use crate::service::users::caller::Principal;
@@ -31,8 +32,7 @@ impl Connection {
         // The Go client resumes its watches after any error of this code but "no leader".
         let unavailable = if requires_leader { Status::NO_LEADER } else { Status::TIMED_OUT };
         let (watches, headers) = self.services.host.watches.get().zip(self.services.headers.get()).ok_or(unavailable)?;
-        let _ = (Arc::clone(watches), principal, Arc::clone(headers), Arc::clone(&self.wake), requires_leader);
-        Err(Status::constant(Code::Unimplemented, "Watch is not served"))
+        Ok(Box::new(WatchCall::new(Arc::clone(watches), principal, Arc::clone(headers), Arc::clone(&self.wake), requires_leader)))
     }
 }
 
