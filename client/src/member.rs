@@ -1,12 +1,15 @@
-//! Membership changes, leadership transfer and upgrades. [`crate::protocol`] specifies the wire format.
+//! Membership changes, leadership transfer, upgrades and read leases. [`crate::protocol`] specifies the wire format.
 
 use crate::attempt::DecodeResponse;
 use crate::client::Client;
 use crate::error::Error;
 use crate::protocol::{Command, Status};
+use std::time::Duration;
 
 /// The value of the MEMBER request that raises the feature level.
 const UPGRADE: [u8; 6] = [6, 0, 0, 0, 0, 0];
+/// The action of the MEMBER request that turns read leases on or off.
+const READ_LEASES: u8 = 7;
 
 /// A membership change or leadership transfer. Members are identified by their number in STATUS, because an id can be reused by another
 /// machine.
@@ -83,10 +86,35 @@ impl Client {
     /// # Errors
     /// [`Error::Refused`], which names the nodes, if any of them runs an older release.
     pub fn upgrade(&mut self) -> Result<MemberProgress, Error> {
-        match self.perform(Command::Member, &[], &[&UPGRADE], decode()) {
+        self.member_since_level_2(&[&UPGRADE], "an upgrade of the feature level")
+    }
+
+    /// Turns read leases on for the whole cluster: the leader then answers reads without asking the other nodes. **Reads then depend on
+    /// clocks**, whose rates must differ by at most 10 %, and after a crash of the leader the others wait for the `promise` time before
+    /// they elect a new one. `None` stands for the leader's election timeout.
+    ///
+    /// Repeat the call until it returns [`MemberProgress::Done`]. It needs an admin.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] if the cluster is at feature level 1, or if `promise` is not between 30 ms and 10 s.
+    pub fn enable_read_leases(&mut self, promise: Option<Duration>) -> Result<MemberProgress, Error> {
+        let promise_ms = promise.map_or(0, |promise| u32::try_from(promise.as_millis()).unwrap_or(u32::MAX).max(1));
+        self.member_since_level_2(&[&[READ_LEASES, 1], &promise_ms.to_le_bytes()], "read leases")
+    }
+
+    /// Turns read leases off, which is the default. Repeat the call until it returns [`MemberProgress::Done`]. It needs an admin.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] if the leader runs a release without read leases.
+    pub fn disable_read_leases(&mut self) -> Result<MemberProgress, Error> {
+        self.member_since_level_2(&[&[READ_LEASES, 0, 0, 0, 0, 0]], "read leases")
+    }
+
+    /// Sends a MEMBER request that release 0.1.0 rejects as malformed.
+    fn member_since_level_2(&mut self, value: &[&[u8]], feature: &str) -> Result<MemberProgress, Error> {
+        match self.perform(Command::Member, &[], value, decode()) {
             Err(Error::Refused { status: Status::BadRequest, endpoint, .. }) => {
-                let message =
-                    format!("{endpoint} is too old for an upgrade of the feature level: restart every node with the new release first");
+                let message = format!("{endpoint} is too old for {feature}: restart every node with the new release first");
                 Err(Error::Refused { status: Status::Error, endpoint, message })
             }
             result => result,

@@ -7,6 +7,7 @@ use crate::admin::status::{ClusterHandles, StatusView};
 use crate::raft::{RoleName, quorum};
 use crate::replica::position::Position;
 use crate::runtime::log_output;
+use crate::service::clock::machine_time;
 use crate::watch::node::Watches;
 use rustix::process::{Resource, getrlimit};
 use rustix::time::{ClockId, clock_gettime};
@@ -28,6 +29,11 @@ pub(super) fn render(status: &StatusView, board: &StatsBoard) -> String {
     }
     status.watches.get().into_iter().for_each(|watches| add_watches(&mut text, watches));
     status.etcd.get().into_iter().for_each(|etcd| etcd.each(&mut |metric, help, value| text.value(metric, help, &value)));
+    if let Some(lease) = status.read_lease.get() {
+        let help = "Whether this node holds a read lease, so that it answers reads without a ReadIndex round.";
+        text.gauge("read_lease_held", help, f64::from(lease.is_held(machine_time)));
+        text.counter("reads_by_lease_total", "Reads that a read lease has confirmed.", lease.reads.get() as f64);
+    }
     let blocked = status.shared.get().map_or(0, |shared| shared.blocked_clients.load(Ordering::Relaxed));
     text.gauge("blocked_clients", "Clients that wait in a blocking command, like BLPOP.", blocked as f64);
     let (version, revision) = (env!("CARGO_PKG_VERSION"), option_env!("APEXKV_REVISION").unwrap_or("unknown"));

@@ -6,6 +6,7 @@ use crate::dispatch::pipeline::Pipeline;
 use crate::replica::controller::commands::{CommandVerdict, MembershipCommand};
 use crate::replica::event::{BackupRequest, Event, MembershipRequest};
 use crate::replica::outcome::Outcome;
+use crate::replica::read_lease::shared::{ReadLeaseCommand, ReadLeaseInput};
 use crate::runtime::mailbox::bounded;
 use crate::service::fault::Fault;
 use crate::service::format::Encoded;
@@ -24,6 +25,7 @@ pub(crate) enum MemberAction {
     Change(MembershipCommand),
     /// Raise the feature level.
     Upgrade,
+    ReadLeases(ReadLeaseCommand),
 }
 
 /// Submits a membership request, and returns the leader's verdict. These requests are idempotent, so one that timed out can be repeated.
@@ -34,6 +36,10 @@ pub(crate) fn request_membership_change(node: &NodeContext, action: MemberAction
         MemberAction::Change(order) => Event::Order(MembershipRequest { order, answer: reply_to }),
         MemberAction::Upgrade => {
             attached.raft.read_index.request_upgrade(reply_to);
+            Event::Reads(Arc::clone(&attached.raft.read_index))
+        }
+        MemberAction::ReadLeases(command) => {
+            attached.raft.read_index.lease.deliver(ReadLeaseInput::Command(command, reply_to));
             Event::Reads(Arc::clone(&attached.raft.read_index))
         }
     };

@@ -10,6 +10,7 @@ use crate::peers::wire::node_stats::NodeStats;
 use crate::raft::NodeId;
 use crate::replica::actions::Outgoing;
 use crate::replica::event::ReplicaMessage;
+use crate::replica::read_lease::shared::ReadLeaseMessage;
 use crate::runtime::mailbox::Sender;
 use crate::storage::files::membership::MembershipEntry;
 use crate::storage::log::LogSlice;
@@ -27,6 +28,7 @@ const DIRECT_BYTES: u64 = 32 << 10;
 pub(crate) enum LinkWork {
     Send(Outgoing),
     Note(ReplicaMessage),
+    ReadLease(ReadLeaseMessage),
     Stats(Box<NodeStats>),
     Members(MembershipEntry),
     /// Send the tail of a partially written message.

@@ -7,9 +7,16 @@ use crate::raft::node::{Node, Role};
 const YIELD_TICKS: u32 = 20;
 
 impl Node {
+    /// Reports whether a leader may hold a read lease that relies on this node. A bound node grants no pre-vote or vote, and does not
+    /// campaign. Neither a broken link nor a new term ends that. A leadership transfer overrides it, because the leader that orders one has
+    /// given up its lease.
+    pub(crate) fn set_bound(&mut self, is_bound: bool) {
+        self.is_bound = is_bound;
+    }
+
     /// Whether this node is the leader, or has a leader that counts as alive.
     fn has_live_leader(&self) -> bool {
-        self.is_leader() || self.leader_alive_ticks > 0
+        self.is_leader() || self.leader_alive_ticks > 0 || self.is_bound
     }
 
     /// The election restriction (paper, section 5.4.1): whether a log that ends at `last` is at least as up to date as this node's log and

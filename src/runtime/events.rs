@@ -77,6 +77,7 @@ const ADDED: &[(&str, &str)] = &[
     ("handshake_failed", "a TLS handshake on the client or admin port failed"),
     ("migrated", "a data directory of an older format was migrated"),
     ("notifications_lost", "the leader could not publish keyspace notifications as fast as keys changed"),
+    ("read_leases", "read leases were turned on or off"),
     ("redelivered", "popped items were pushed back, because their replies may have been lost"),
     ("redelivery_dropped", "a popped item was not pushed back, because its list has expired or has another type"),
     ("redelivery_failed", "a popped item could not be pushed back yet"),

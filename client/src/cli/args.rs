@@ -168,6 +168,14 @@ pub(crate) enum Command {
     /// Raises the cluster's feature level, which collections, leases, locks and exactly-once writes need. A new cluster does not need it.
     /// Safe to repeat.
     Upgrade,
+    /// Show whether read leases are on, or turn them on or off for the whole cluster
+    ///
+    /// With a read lease, the leader answers reads without asking the other nodes. Reads then depend on clocks, and a failover after a
+    /// crash takes about the promise time. Read leases are off by default, and unrelated to the leases of keys.
+    ReadLeases {
+        #[command(subcommand)]
+        switch: Option<ReadLeaseSwitch>,
+    },
     /// Measure the round-trip time to the first endpoint that responds
     Ping,
     /// Run commands interactively, with history and completion, or read a script from standard input
@@ -233,6 +241,18 @@ pub(crate) enum MemberCommand {
         /// The --id of the new node [default: the same id, to replace a dead machine]
         new: Option<String>,
     },
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum ReadLeaseSwitch {
+    /// Turn read leases on; the rates of the nodes' clocks must differ by at most 10 %
+    On {
+        /// How long the voters promise to elect no other leader, from 30ms to 10s [default: the leader's --election-timeout]
+        #[arg(long, value_name = "DURATION", value_parser = duration)]
+        promise: Option<Duration>,
+    },
+    /// Turn read leases off
+    Off,
 }
 
 #[derive(Debug, Subcommand)]
@@ -460,7 +480,7 @@ impl Command {
             | Command::Incr { key, .. }
             | Command::Append { key, .. } => Some(bytes(key)),
             Command::Check | Command::Scan(_) | Command::Status(_) | Command::Ping | Command::Bench(_) | Command::Backup(_) => None,
-            Command::Member(_) | Command::Transfer { .. } | Command::Upgrade => None,
+            Command::Member(_) | Command::Transfer { .. } | Command::Upgrade | Command::ReadLeases { .. } => None,
             Command::Watch(_) | Command::Lock(_) | Command::Elect(_) | Command::Leader { .. } | Command::Lease(_) => None,
             Command::Txn { .. } | Command::User(_) | Command::Shell | Command::Man { .. } | Command::Completions { .. } => None,
         }

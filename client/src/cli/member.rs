@@ -1,10 +1,10 @@
-//! The `member`, `transfer` and `upgrade` commands. They repeat a request until it is complete, and print its progress.
+//! The `member`, `transfer`, `upgrade` and `read-leases` commands. They repeat a request until it is complete, and print its progress.
 
-use super::args::MemberCommand;
+use super::args::{MemberCommand, ReadLeaseSwitch};
 use super::exit::{CliError, Exit, busy};
 use super::json;
 use super::output::Output;
-use super::status::{EndpointStatus, fetch_statuses};
+use super::status::{EndpointStatus, describe_read_leases, fetch_statuses};
 use apexkv_client::{Client, Error, MemberProgress, MemberRequest, input};
 use serde_json::{Value, json};
 use std::io::{self, IsTerminal, Write};
@@ -54,6 +54,33 @@ pub(crate) fn transfer(client: &mut Client, output: &mut Output, id: Option<&str
 /// Runs `upgrade`.
 pub(crate) fn upgrade(client: &mut Client, output: &mut Output, timeout: Duration) -> Result<Exit, CliError> {
     run_until_done(output, vec![()], timeout, |()| client.upgrade(), |(), text| Err(CliError::WrongResult(text.to_owned())))
+}
+
+/// Runs `read-leases on` or `read-leases off`.
+pub(crate) fn switch_read_leases(
+    client: &mut Client,
+    output: &mut Output,
+    switch: &ReadLeaseSwitch,
+    timeout: Duration,
+) -> Result<Exit, CliError> {
+    let send = |(): &()| match switch {
+        ReadLeaseSwitch::On { promise } => client.enable_read_leases(*promise),
+        ReadLeaseSwitch::Off => client.disable_read_leases(),
+    };
+    run_until_done(output, vec![()], timeout, send, |(), text| Err(CliError::WrongResult(text.to_owned())))
+}
+
+/// Runs `read-leases`.
+pub(crate) fn show_read_leases(client: &mut Client, output: &mut Output) -> Result<Exit, CliError> {
+    let status = leader_status(client)?;
+    if output.is_json() {
+        let mut object = json::object(true, "OK");
+        object.insert("read_leases".to_owned(), status["read_leases"].clone());
+        output.object(object)?;
+    } else {
+        output.line(&describe_read_leases(&status).unwrap_or_else(|| "read leases are off".to_owned()))?;
+    }
+    Ok(Exit::Success)
 }
 
 /// Repeats all requests until all are complete in the same round, because two new members may be waiting for each other.

@@ -124,6 +124,10 @@ fn execute(arguments: &Arguments, command: &Command, client: &mut Client, output
         Command::Member(command) => member::run(client, output, command, arguments.cluster.timeout.max(MEMBER_CHANGE_TIMEOUT)),
         Command::Transfer { id } => member::transfer(client, output, id.as_deref(), arguments.cluster.timeout.max(MEMBER_CHANGE_TIMEOUT)),
         Command::Upgrade => member::upgrade(client, output, arguments.cluster.timeout.max(MEMBER_CHANGE_TIMEOUT)),
+        Command::ReadLeases { switch: None } => member::show_read_leases(client, output),
+        Command::ReadLeases { switch: Some(switch) } => {
+            member::switch_read_leases(client, output, switch, arguments.cluster.timeout.max(MEMBER_CHANGE_TIMEOUT))
+        }
         Command::Backup(options) if command.streams_to_stdout() => backup::run_to_stdout(client, output, options),
         Command::Backup(options) => backup::run(client, output, options),
         Command::User(options) => users::run(client, output, options),

@@ -121,12 +121,24 @@ fn print_table(output: &mut Output, nodes: &[(String, Result<Value, Error>)]) ->
     if let Some(quorum) = informed.and_then(|node| node["quorum"]["text"].as_str()) {
         output.line(&escape(quorum.as_bytes()))?;
     }
+    if let Some(read_leases) = informed.and_then(describe_read_leases) {
+        output.line(&read_leases)?;
+    }
     for (endpoint, status) in nodes {
         if let Some(problem) = status.as_ref().ok().and_then(|node| node["trouble"].as_str()) {
             output.styled_line(AnsiColor::Red.on_default(), &format!("{endpoint}: {}", escape(problem.as_bytes())))?;
         }
     }
     Ok(())
+}
+
+/// Describes the read leases in a node's STATUS. Returns `None` if they are off.
+pub(super) fn describe_read_leases(node: &Value) -> Option<String> {
+    let leases = &node["read_leases"];
+    let (promise_ms, reads) = (leases["promise_ms"].as_u64().filter(|ms| *ms > 0)?, leases["reads"].as_u64().unwrap_or(0));
+    let setting = format!("read leases are on, with a promise time of {promise_ms} ms");
+    let holds = if leases["held"] == true { "holds one" } else { "holds none now" };
+    Some(if node["role"] == "leader" { format!("{setting}; the leader {holds}, and has served {reads} reads by lease") } else { setting })
 }
 
 /// A line of the table. `role` is `None` if the node did not respond.

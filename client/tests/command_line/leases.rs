@@ -1,4 +1,4 @@
-//! The commands `lease`, `register` and `upgrade`.
+//! The commands `lease`, `register`, `upgrade` and `read-leases`.
 
 use crate::fake::{Act, FakeNode, response};
 use crate::program::{code, objects, run};
@@ -58,4 +58,17 @@ fn upgrade_asks_until_it_is_done() {
     assert_eq!((code(&output), &*output.stdout), (0, &b"waiting\nlevel 2\n"[..]));
     assert_eq!(node.frames(), [b"\x12\0\0\0\0\x06\0\0\0\x06\0\0\0\0\0"; 2]);
     assert_eq!(code(&run(&cluster().0.endpoint(), &["upgrade"])), 0);
+}
+
+#[test]
+fn read_leases_are_switched_with_an_optional_promise_time() {
+    let cases: [(&[&str], &[u8]); 3] =
+        [(&["on"], b"\x01\0\0\0\0"), (&["on", "--promise", "300ms"], b"\x01\x2c\x01\0\0"), (&["off"], b"\0\0\0\0\0")];
+    for (arguments, fields) in cases {
+        let node = FakeNode::start(|_, before| Act::Send(response(Status::Ok, if before == 0 { b"\x01waiting" } else { b"\x00done" })));
+        let output = run(&node.endpoint, &[&["read-leases"], arguments].concat());
+        assert_eq!((code(&output), &*output.stdout), (0, &b"waiting\ndone\n"[..]));
+        assert_eq!(node.frames(), vec![[b"\x12\0\0\0\0\x06\0\0\0\x07", fields].concat(); 2]);
+    }
+    assert_eq!(code(&run(&cluster().0.endpoint(), &["read-leases", "on", "--promise", "300"])), 2);
 }

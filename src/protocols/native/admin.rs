@@ -13,6 +13,7 @@ use crate::protocols::native::commands::{KEY, VALUE, in_session, page, version_o
 use crate::raft::NodeId;
 use crate::replica::PERMISSIONS_CHANGED;
 use crate::replica::controller::commands::{CommandVerdict, MembershipCommand};
+use crate::replica::read_lease::shared::ReadLeaseCommand;
 use crate::service::fault::Fault;
 use crate::service::reply::Reply;
 use crate::service::reply_queue::Closed;
@@ -101,6 +102,9 @@ pub(super) fn parse_member_request(value: &[u8]) -> Result<MemberAction, Fault> 
         (5, 0) => MembershipCommand::Transfer(member),
         (6, 0) if member.0 == 0 && id.is_empty() => return Ok(MemberAction::Upgrade),
         (6, 0) => return Err("an upgrade applies to the whole cluster: send MEMBER without a number and a name".into()),
+        (7, 0) if member.0 == 0 && id.is_empty() => return Ok(MemberAction::ReadLeases(ReadLeaseCommand::Off)),
+        (7, 1) if id.is_empty() => return Ok(MemberAction::ReadLeases(ReadLeaseCommand::On(Some(member.0).filter(|ms| *ms > 0)))),
+        (7, 0 | 1) => return Err("a MEMBER for read leases takes no name, and a promise time only with flag 1, which turns them on".into()),
         _ => return Err(format!("a MEMBER with action {action} and flags {flags:#04x} is not known to this server").into()),
     };
     if !matches!(order, MembershipCommand::Add { .. }) && member.0 == 0 {

@@ -7,6 +7,7 @@ impl<C: Clone> Replica<C> {
     /// Sets this machine's clock, in milliseconds since boot. The clock must keep running while the machine is suspended.
     pub fn set_clock(&mut self, now: u64) {
         self.age.now = now;
+        self.set_lease_clock(now);
     }
 
     /// Returns the time, by the clock of [`Replica::set_clock`], at which the applied state was up to date: it contains everything that was

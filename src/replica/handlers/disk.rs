@@ -3,6 +3,7 @@
 use crate::replica::Replica;
 use crate::storage::log::jobs::{Completion, Job};
 use crate::storage::log::preparer::WITHOUT_FILL;
+use crate::storage::log::promise_note;
 
 /// A node may lead only if its log has space for this many bytes of records: its no-op and a few more.
 const SPACE_TO_LEAD: usize = 4096;
@@ -25,6 +26,9 @@ impl<C: Clone> Replica<C> {
     pub(crate) fn on_disk(&mut self, completion: Completion) {
         self.log.completed(&completion);
         match completion {
+            Completion::HardState { ticket } if let Some(promise_ms) = promise_note::of_ticket(ticket) => {
+                self.read_leases.promise.stored(promise_ms);
+            }
             Completion::HardState { ticket } => {
                 self.disk.hard_state_since = None;
                 self.node.hard_state_stored(ticket);

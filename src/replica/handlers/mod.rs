@@ -4,7 +4,7 @@
 //! | file | what |
 //! |---|---|
 //! | `clients.rs`, `reads.rs` | writes enter the log or the hold queue; reads are confirmed |
-//! | `read_lease.rs` | the read lease |
+//! | `read_lease.rs` | asks, grants and the setting of read leases |
 //! | `peers.rs` | messages and links of other nodes |
 //! | `disk.rs`, `preparing.rs` | log writer jobs; whether the log has space |
 //! | `apply.rs` | applying committed entries, and replying |

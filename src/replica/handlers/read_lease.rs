@@ -1,11 +1,165 @@
-//! Maintains the read lease.
+//! Asks for and grants read leases, keeps the promise note up to date, and changes the setting on an operator's command.
 
+use crate::raft::NodeId;
 use crate::replica::Replica;
-use crate::replica::read_lease::shared::ENDLESS;
+use crate::replica::controller::commands::CommandVerdict;
+use crate::replica::read_lease::PROMISE_MS;
+use crate::replica::read_lease::grants::Grants;
+use crate::replica::read_lease::promise::Promise;
+use crate::replica::read_lease::shared::{Ask, ENDLESS, ReadLeaseCommand, ReadLeaseInput, ReadLeaseMessage, SharedReadLease};
+use crate::storage::files::record::{Operation, encode_operation};
+use crate::storage::files::reserved::READ_LEASES;
+use crate::storage::log::promise_note;
+
+const NEEDS_UPGRADE: &str = "read leases need feature level 2, and this cluster is at level 1. When all nodes run this release, run \
+                             `apexkv-client upgrade`; after that, 0.1.0 cannot open the data";
 
 impl<C: Clone> Replica<C> {
+    /// Lets this node take part in read leases. Must be called before the first event. `noted_ms` is the recovered promise note, and `now`
+    /// the machine's clock. The host must send [`Replica::take_read_lease_messages`] after each flush.
+    pub(crate) fn support_read_leases(&mut self, noted_ms: u32, now: u64) {
+        self.read_leases.is_supported = true;
+        self.read_leases.promise = Promise::recovered(noted_ms, now);
+        self.set_lease_clock(now);
+    }
+
+    /// Sets the clock of stamps and promises. It may lag behind the machine's clock, which only shortens leases and prolongs promises.
+    pub(crate) fn set_lease_clock(&mut self, now: u64) {
+        self.read_leases.clock = now;
+        self.node.set_bound(self.read_leases.promise.binds_at(now));
+    }
+
     /// Returns when the read lease ends, or 0 if there is none. The host publishes it after each flush, before it sends any message.
     pub(crate) fn read_lease_end(&self) -> u64 {
-        if self.node.config().voters == [self.node.id()] && self.serving() > 0 { ENDLESS } else { 0 }
+        let (voters, own) = (&self.node.config().voters, self.node.id());
+        match () {
+            () if *voters == [own] && self.serving() > 0 => ENDLESS,
+            () if self.wants_read_lease() => self.read_leases.grants.end(voters, own),
+            () => 0,
+        }
+    }
+
+    /// Returns the asks and grants for the control links. Each may be lost.
+    pub(crate) fn take_read_lease_messages(&mut self) -> Vec<(NodeId, ReadLeaseMessage)> {
+        std::mem::take(&mut self.read_leases.outbox)
+    }
+
+    /// Returns the milliseconds until the next ask is due.
+    pub(crate) fn ms_to_ask(&self) -> u64 {
+        if self.wants_read_lease() { self.read_leases.grants.ms_to_ask(self.now) } else { u64::MAX }
+    }
+
+    fn wants_read_lease(&self) -> bool {
+        self.read_leases.promise_ms > 0 && self.serving() > self.read_leases.given_up_term
+    }
+
+    /// Called when this node wins or loses leadership. Its promise stays.
+    pub(crate) fn forget_grants(&mut self) {
+        (self.read_leases.grants, self.read_leases.proposed) = (Grants::default(), 0);
+    }
+
+    /// Follows the setting in the applied state, first in memory and then in the promise note.
+    pub(crate) fn follow_read_lease_setting(&mut self) {
+        let (leases, applied) = (&mut self.read_leases, self.applier.applied());
+        if leases.is_supported && std::mem::replace(&mut leases.looked_up_at, applied) != applied {
+            let promise_ms = u32::try_from(self.applier.expires_at(READ_LEASES)).unwrap_or(0);
+            if std::mem::replace(&mut leases.promise_ms, promise_ms) != promise_ms {
+                log::info!(target: "read_leases", "{}", describe(promise_ms));
+            }
+        }
+        // The job also writes term and vote, so it must not replace newer ones.
+        if let Some(state) = self.node.settled_hard_state()
+            && leases.promise.begin_storing(leases.promise_ms, leases.clock)
+        {
+            self.actions.jobs.push(promise_note::job(state, leases.promise_ms));
+        }
+    }
+
+    /// On the leader: asks the voters to renew their promises, if that is due.
+    pub(crate) fn ask_for_promises(&mut self) {
+        if !self.wants_read_lease() || !self.read_leases.grants.take_ask(self.now, self.read_leases.promise_ms) {
+            return;
+        }
+        let ask = Ask { term: self.node.term(), stamp: self.read_leases.clock, promise_ms: self.read_leases.promise_ms };
+        let others = self.node.config().voters.iter().filter(|voter| **voter != self.node.id());
+        self.read_leases.outbox.extend(others.map(|voter| (*voter, ReadLeaseMessage::Ask(ask))));
+    }
+
+    /// May propose an entry, so it must not run during a flush, after the staged records are frozen.
+    pub(crate) fn on_read_lease_inputs(&mut self, shared: &SharedReadLease) {
+        for input in shared.take_inputs() {
+            match input {
+                ReadLeaseInput::Message { from, message: ReadLeaseMessage::Ask(ask), arrived } => self.on_ask(from, ask, arrived),
+                ReadLeaseInput::Message { from, message: ReadLeaseMessage::Grant(ask), .. } => self.on_grant(from, ask),
+                // Ignore errors: the client has disconnected.
+                ReadLeaseInput::Command(command, answer) => drop(answer.try_send(self.execute_read_lease_command(command))),
+            }
+        }
+    }
+
+    fn on_ask(&mut self, from: NodeId, ask: Ask, arrived: u64) {
+        let follows = self.node.leader() == Some(from) && ask.term == self.node.term() && self.node.may_write();
+        let leases = &mut self.read_leases;
+        // Promises beyond the setting would keep the note from ever getting shorter.
+        if follows && ask.promise_ms <= leases.promise_ms && leases.promise.extend(arrived, ask.promise_ms) {
+            self.node.set_bound(true);
+            leases.outbox.push((from, ReadLeaseMessage::Grant(ask)));
+        }
+    }
+
+    fn on_grant(&mut self, from: NodeId, ask: Ask) {
+        let may_be_own = ask.stamp <= self.read_leases.clock && PROMISE_MS.contains(&ask.promise_ms);
+        if self.node.is_leader() && ask.term == self.node.term() && may_be_own {
+            self.read_leases.grants.record(from, ask.stamp, ask.promise_ms);
+        }
+    }
+
+    /// Evaluates an operator's command, and starts to execute it. The error is the leader, if this node knows it.
+    fn execute_read_lease_command(&mut self, command: ReadLeaseCommand) -> Result<CommandVerdict, Option<NodeId>> {
+        let (shortest, longest) = (*PROMISE_MS.start(), *PROMISE_MS.end());
+        let wanted_ms = match command {
+            _ if !self.node.is_leader() => return Err(self.node.leader()),
+            ReadLeaseCommand::Off => 0,
+            ReadLeaseCommand::On(None) => self.node.patience().clamp(shortest.into(), longest.into()) as u32,
+            ReadLeaseCommand::On(Some(promise_ms)) if PROMISE_MS.contains(&promise_ms) => promise_ms,
+            ReadLeaseCommand::On(Some(promise_ms)) => {
+                return Ok(CommandVerdict::Refused(format!(
+                    "a promise time of {promise_ms} ms is out of range: give {shortest} to {longest} ms, or none for the election timeout"
+                )));
+            }
+        };
+        if self.serving() == 0 {
+            return Ok(CommandVerdict::Busy("the leader does not serve clients yet".to_owned()));
+        }
+        self.follow_read_lease_setting();
+        if self.read_leases.proposed <= self.applier.applied() {
+            if self.read_leases.promise_ms == wanted_ms {
+                return Ok(CommandVerdict::Done(describe(wanted_ms)));
+            }
+            if self.level() < 2 {
+                return Ok(CommandVerdict::Refused(NEEDS_UPGRADE.to_owned()));
+            }
+            match self.propose_own(setting_record(wanted_ms), 1) {
+                Ok(entry) => self.read_leases.proposed = entry.index,
+                Err(busy) => return Ok(CommandVerdict::Busy(busy.to_string())),
+            }
+        }
+        Ok(CommandVerdict::Waits("changing the setting".to_owned()))
+    }
+}
+
+fn setting_record(promise_ms: u32) -> Vec<u8> {
+    let (key, mut record) = (READ_LEASES, Vec::new());
+    match promise_ms {
+        0 => encode_operation(&mut record, &Operation::Remove { key }),
+        _ => encode_operation(&mut record, &Operation::SetWithLife { key, value: b"", life: promise_ms.into() }),
+    }
+    record
+}
+
+fn describe(promise_ms: u32) -> String {
+    match promise_ms {
+        0 => "read leases are off".to_owned(),
+        _ => format!("read leases are on, with a promise time of {promise_ms} ms"),
     }
 }

@@ -5,6 +5,7 @@ mod bulk_load;
 mod collections;
 mod history;
 mod quiet;
+mod read_leases;
 
 use super::*;
 use crate::raft::{NodeId, Settings};

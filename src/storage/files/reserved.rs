@@ -33,6 +33,10 @@ pub(crate) const RECEIPTS: &[u8] = b"\xffapexkv\0\x07";
 /// The prefix of the keys of cluster settings; the name follows.
 pub(crate) const SETTINGS: &[u8] = b"\xffapexkv\0\x09";
 
+/// The key of the setting for read leases, present while they are on. The Raft thread reads no values, so the expiry field holds the
+/// promise time in milliseconds. It never expires.
+pub(crate) const READ_LEASES: &[u8] = b"\xffapexkv\0\x09read-leases";
+
 /// The key of a lease or a session, or the prefix of the elements of a collection.
 pub(crate) type IdKey = [u8; LEASES.len() + 8];
 

@@ -1,7 +1,7 @@
 //! The expiry fields of values, by keydir slot, in order of expiry, and by lease. Plain data that decides nothing: a value expires only
 //! when a log entry removes it.
 
-use crate::storage::files::reserved::{CLOCK, DATABASE_COUNT, SESSIONS, is_reserved, lease_in, lease_of_key, split_database};
+use crate::storage::files::reserved::{CLOCK, DATABASE_COUNT, READ_LEASES, SESSIONS, is_reserved, lease_in, lease_of_key, split_database};
 use crate::storage::index::leases::Leases;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,7 +26,7 @@ impl Expiry {
     /// Sets the expiry field of `key`, whose value is in `slot`; 0 clears it. Returns the previous one.
     pub(in crate::storage) fn set(&mut self, slot: u32, key: &[u8], expires_at: u64) -> u64 {
         let before = if expires_at > 0 { self.by_slot.insert(slot, expires_at) } else { self.by_slot.remove(&slot) };
-        if key == CLOCK || before == Some(expires_at) {
+        if key == CLOCK || key == READ_LEASES || before == Some(expires_at) {
             return before.unwrap_or(0);
         }
         if let Some(before) = before {

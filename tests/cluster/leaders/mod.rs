@@ -4,6 +4,7 @@
 //! | file | covers |
 //! |---|---|
 //! | `failover` | leaders that are killed or paused |
+//! | `read_leases` | reads without a ReadIndex round, across a pause, a transfer and a restart |
 //! | `partitions` | network partitions |
 //! | `slow_links` | links that take seconds to carry a value |
 //! | `stalls` | disks that hang for seconds |
@@ -16,6 +17,7 @@ mod failover;
 mod handover;
 mod partitions;
 mod quiet;
+mod read_leases;
 mod redis;
 mod slow_links;
 mod stalls;

@@ -45,6 +45,14 @@ impl World {
                 self.ask_to_stop(node, down);
             }
             Fault::Upgrade => self.order_upgrade(),
+            Fault::ReadLeases { promise_ms } => self.want_read_leases(promise_ms),
+            Fault::Sever { node, time } => self.inject_network_fault(Fault::Reject { mask: 1 << node, time }),
+            Fault::LateTransfer { node, extra } => {
+                if let Some(leader) = self.leader() {
+                    self.network.slow_down(leader, node, self.now + 100 * MILLISECOND, extra);
+                }
+                self.order_transfer(node);
+            }
             _ => {
                 self.inject_network_fault(fault);
                 self.inject_disk_fault(fault);

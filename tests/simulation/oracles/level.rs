@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use apexkv::storage::files::membership::Membership;
 use apexkv::storage::files::record::{self, Change, Kind};
-use apexkv::storage::files::reserved::{DATABASES, ELEMENTS, LEASED, LEASES, SESSIONS};
+use apexkv::storage::files::reserved::{DATABASES, ELEMENTS, LEASED, LEASES, SESSIONS, SETTINGS};
 
 use crate::simulation::oracles::Oracle;
 use crate::simulation::oracles::model::operations;
@@ -41,7 +41,8 @@ impl Oracle {
             levels.has_old_commands = true;
             for operation in operations(record) {
                 let is_leased = matches!(operation.change(), Some(Change::Stored { life: LEASED.., .. }));
-                let is_new = is_leased || [LEASES, SESSIONS, ELEMENTS, DATABASES].iter().any(|kind| operation.key().starts_with(kind));
+                let is_new =
+                    is_leased || [LEASES, SESSIONS, ELEMENTS, DATABASES, SETTINGS].iter().any(|kind| operation.key().starts_with(kind));
                 assert!(!is_new, "entry {index} has {operation:?} at level 1");
             }
         }

@@ -9,6 +9,7 @@
 //! | `replies` | replies to clients must follow from the committed commands |
 //! | `time` | expiry and staleness |
 //! | `level` | the feature level |
+//! | `read_leases` | no read lease outlasts the election of another leader |
 //! | `watches`, `leases`, `sessions`, `queues` | the guarantees of each |
 //! | `history` | the clients' history, for the linearizability checker |
 
@@ -18,6 +19,7 @@ pub(crate) mod leases;
 mod level;
 pub(crate) mod model;
 pub(crate) mod queues;
+mod read_leases;
 mod replies;
 pub(crate) mod sessions;
 pub(crate) mod time;

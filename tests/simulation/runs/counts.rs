@@ -118,6 +118,9 @@ pub(crate) struct Counts {
     pub(crate) reads: u64,
     /// Of these, reads that were looked up before ReadIndex confirmed them.
     pub(crate) early_reads: u64,
+    /// Batches of reads that a read lease confirmed, in clusters of several voters and of one.
+    pub(crate) lease_reads: u64,
+    pub(crate) sole_voter_reads: u64,
     pub(crate) scans: u64,
     /// Transactions whose reply included the states of keys.
     pub(crate) transactions: u64,
@@ -182,7 +185,7 @@ pub(crate) struct Counts {
 type CounterField = fn(&mut Counts) -> &mut u64;
 
 /// All counters, with their labels.
-pub(crate) const COUNTERS: [(&str, CounterField); 97] = [
+pub(crate) const COUNTERS: [(&str, CounterField); 99] = [
     ("core events", |all| &mut all.events),
     ("messages sent", |all| &mut all.messages),
     ("messages lost unnoticed", |all| &mut all.lost),
@@ -248,6 +251,8 @@ pub(crate) const COUNTERS: [(&str, CounterField); 97] = [
     ("outcomes unknown", |all| &mut all.unknown),
     ("reads", |all| &mut all.reads),
     ("of these looked up early", |all| &mut all.early_reads),
+    ("confirmed by a read lease", |all| &mut all.lease_reads),
+    ("confirmed by a sole voter", |all| &mut all.sole_voter_reads),
     ("pages", |all| &mut all.scans),
     ("transactions", |all| &mut all.transactions),
     ("additions", |all| &mut all.additions),
@@ -284,7 +289,7 @@ pub(crate) const COUNTERS: [(&str, CounterField); 97] = [
 
 impl Counts {
     /// Returns the counters that a thorough run must cover: each of them must be nonzero.
-    pub(crate) fn coverage(&self) -> [(&'static str, u64); 45] {
+    pub(crate) fn coverage(&self) -> [(&'static str, u64); 46] {
         [
             ("hints", self.hints),
             ("retirements", self.retirements),
@@ -309,6 +314,7 @@ impl Counts {
             ("restarts for a repair", self.restarts_for_repair),
             ("notes about states", self.notes),
             ("reads from full disks", self.full_disks_served),
+            ("reads of a sole voter", self.sole_voter_reads),
             ("appends", self.appended),
             ("lists of all keys", self.lists),
             ("expired values", self.expired),

@@ -21,6 +21,7 @@ use crate::simulation::plan::{Death, Fault, Healed, MILLISECOND, Plan, Time};
 use crate::simulation::runs::counts::Counts;
 use crate::simulation::world::members::membership_is_settled;
 use crate::simulation::world::node::number_of;
+use crate::simulation::world::read_leases::holds_due_read_lease;
 use crate::simulation::world::upgrade::upgrade_is_due;
 use crate::simulation::world::watchers::watches_are_complete;
 use crate::simulation::world::{SimEvent, World};
@@ -108,6 +109,9 @@ fn play(world: &mut World) -> RunReport {
         wait_for(world, world.now, "keeps orphaned elements", |world| world.oracle.has_no_orphans());
         wait_for(world, world.now, "withholds events from a watch", watches_are_complete);
         wait_for(world, world.now, "does not upgrade", |world| agree(world, isolated) && !upgrade_is_due(world, isolated));
+    }
+    if world.plan.read_leases {
+        wait_for(world, world.now, "holds no read lease", holds_due_read_lease);
     }
     if world.plan.changes {
         wait_for(world, world.now, "does not admit all machines", |world| agree(world, isolated) && membership_is_settled(world));

@@ -97,6 +97,11 @@ impl SwarmProgress {
         kinds.into_iter().filter(|(_, count)| *count == 0).map(|(what, _)| what).collect()
     }
 
+    /// Returns what a run with read leases must not lack.
+    pub(crate) fn missing_read_leases(&self) -> Vec<&'static str> {
+        if self.counts.lease_reads == 0 { vec!["reads confirmed by a read lease"] } else { Vec::new() }
+    }
+
     /// Prints the statistics, and the verdict as the last line.
     pub(crate) fn end(mut self, violations: usize) {
         if let Some(bar) = &self.bar {

@@ -4,7 +4,7 @@ use apexkv::raft::EntryId;
 
 use crate::simulation::faults::full::{fill, interrupt_writes, replace_leader, serves_reads};
 use crate::simulation::oracles::leases::COUNTERS;
-use crate::simulation::plan::{Coordination, Death, Healed, MILLISECOND, Plan, Release, SECOND};
+use crate::simulation::plan::{Coordination, Death, Fault, Healed, LEASE_CLOCKS, MILLISECOND, Plan, Release, SECOND};
 use crate::simulation::runs::{agree, wait_for};
 use crate::simulation::world::{SimEvent, World};
 
@@ -238,4 +238,69 @@ fn a_new_leader_deletes_the_keys_of_a_lease_that_is_gone() {
     let began = world.now;
     wait_for(&mut world, began, "keeps the keys", |world| keys(world) == 0);
     assert_eq!((world.oracle.leases.deletions, world.oracle.leases.resumed), (1, 1));
+}
+
+/// Returns three nodes whose clients mostly read, and their leader, which holds a read lease. The promise time is longer than any election
+/// timeout, and the clocks are the worst that read leases allow.
+fn three_nodes_with_a_read_lease() -> (World, usize) {
+    let mut world = three_nodes(|plan| {
+        (plan.coordination.release, plan.think, plan.batch) = (Release::New, (5_000, 40_000), 2);
+        (plan.mix.set, plan.mix.get, plan.mix.set_with_ttl, plan.mix.commands) = (5, 40, 0, 0);
+        plan.faults.push((0, Fault::ReadLeases { promise_ms: 600 }));
+    });
+    let leader = world.leader().expect("a leader");
+    for node in 0..3 {
+        world.inject(Fault::Clock { node, per_mille: if node == leader { LEASE_CLOCKS.0 } else { LEASE_CLOCKS.1 } });
+    }
+    world.quiet = false;
+    world.run_until(world.now + SECOND);
+    assert!(world.leased_term(leader).is_some() && world.counts.lease_reads > 0, "{:?}", world.counts);
+    (world, leader)
+}
+
+/// Runs until another node than `old` holds a read lease, and has the history judged.
+fn await_successor(mut world: World, old: usize) {
+    let began = world.now;
+    wait_for(&mut world, began, "moves no read lease", |world| (0..3).any(|node| node != old && world.leased_term(node).is_some()));
+    world.run_until(world.now + SECOND / 2);
+    world.check_history();
+}
+
+/// The leader's Raft thread does not run, so only its clock ends the lease. The voters see its links reset.
+#[test]
+fn a_paused_leader_has_lost_its_read_lease_before_another_one_is_elected() {
+    let (mut world, leader) = three_nodes_with_a_read_lease();
+    world.inject(Fault::Pause { node: leader, time: SECOND });
+    world.inject(Fault::Sever { node: leader, time: SECOND });
+    await_successor(world, leader);
+}
+
+#[test]
+fn voters_that_restart_elect_no_leader_during_a_read_lease() {
+    let (mut world, leader) = three_nodes_with_a_read_lease();
+    world.inject(Fault::Pause { node: leader, time: SECOND });
+    (0..3).filter(|node| *node != leader).for_each(|node| world.die(node, Death::LoseAll, Some(MILLISECOND)));
+    await_successor(world, leader);
+}
+
+/// The order to campaign arrives after the transfer has timed out, and the old leader does not hear of the election.
+#[test]
+fn a_late_transfer_finds_the_read_lease_given_up() {
+    let (mut world, leader) = three_nodes_with_a_read_lease();
+    let (successor, term) = (follower(&world), world.leased_term(leader));
+    world.inject(Fault::LateTransfer { node: successor, extra: 300 * MILLISECOND });
+    world.run_until(world.now + 250 * MILLISECOND);
+    assert_eq!(world.members[leader].process.as_ref().map(|process| process.read_queue.serving()), term, "it still leads");
+    world.inject(Fault::Pause { node: leader, time: SECOND });
+    await_successor(world, leader);
+}
+
+/// What read leases cannot survive: a hypervisor suspends the leader together with its clock. The oracle must notice that.
+#[test]
+#[should_panic(expected = "holds a read lease in term")]
+fn a_frozen_clock_keeps_a_read_lease_too_long() {
+    let (mut world, leader) = three_nodes_with_a_read_lease();
+    world.inject(Fault::Pause { node: leader, time: 10 * SECOND });
+    world.inject(Fault::Clock { node: leader, per_mille: 0 });
+    world.run_until(world.now + 2 * SECOND);
 }

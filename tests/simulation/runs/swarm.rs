@@ -11,6 +11,8 @@ use crate::simulation::runs::{Violation, kept, run, shrink};
 const SEEDS: u64 = 80;
 /// The number of seeds that covers all kinds of membership changes. `APEXKV_THOROUGH=1` runs them.
 const SEEDS_WITH_CHANGES: u64 = 200;
+/// The number of seeds with read leases, usually and with `APEXKV_THOROUGH=1`.
+const SEEDS_WITH_READ_LEASES: (u64, u64) = (30, 200);
 /// The maximum number of runs spent on shrinking a failing schedule.
 const SHRINKING_RUNS: usize = 300;
 /// The test stops after this many failing seeds, because the others would likely fail for the same reason.
@@ -25,7 +27,11 @@ fn setting(name: &str) -> Option<u64> {
 }
 
 fn explain(seed: u64, plan: &Plan, failure: &Violation) -> String {
-    let test = if plan.changes { "no_change" } else { "no_seed" };
+    let test = match plan {
+        Plan { read_leases: true, .. } => "no_read_lease",
+        Plan { changes: true, .. } => "no_change",
+        _ => "no_seed",
+    };
     let command = format!("APEXKV_SEED={seed} cargo test --lib swarm::{test} -- --nocapture");
     let small = shrink(plan, SHRINKING_RUNS);
     let message = run(&small).err().map_or_else(|| failure.message.clone(), |failure| failure.message);
@@ -75,6 +81,15 @@ fn no_seed_violates_anything() {
 fn no_change_of_the_members_violates_anything() {
     try_seeds(if setting("APEXKV_THOROUGH") == Some(1) { SEEDS_WITH_CHANGES } else { SEEDS }, Plan::changing, |progress, seeds| {
         if seeds >= SEEDS_WITH_CHANGES { progress.missing_changes() } else { Vec::new() }
+    });
+}
+
+/// Read leases are on, and the clocks keep within the bounds that they assume.
+#[test]
+fn no_read_lease_violates_anything() {
+    let (usual, thorough) = SEEDS_WITH_READ_LEASES;
+    try_seeds(if setting("APEXKV_THOROUGH") == Some(1) { thorough } else { usual }, Plan::with_read_leases, |progress, seeds| {
+        if seeds >= SEEDS_WITH_READ_LEASES.0 { progress.missing_read_leases() } else { Vec::new() }
     });
 }
 

@@ -246,7 +246,7 @@ impl World {
         if let Some(process) = &mut self.members[node].process {
             process.traffic.hold(permit, batch.client, batch.requests.iter().map(Request::slot).chain(batch.barrier));
         }
-        if !(batch.requests.is_empty() && self.look_up_early(number, &batch)) {
+        if !(batch.requests.is_empty() && (self.read_by_lease(number, &batch) || self.look_up_early(number, &batch))) {
             self.deliver_batch(number, batch);
         }
     }
@@ -287,6 +287,17 @@ impl World {
         }
     }
 
+    /// Confirms reads with a read lease, if the node holds one. They are looked up a little later, or after a pause of the node. Some reads
+    /// are left to be looked up first, as the executor does.
+    fn read_by_lease(&mut self, number: usize, batch: &ClientBatch<u64>) -> bool {
+        let client = &self.clients[number];
+        let (Some((node, incarnation)), Some(slot), true) = (client.server, batch.barrier, client.pending.is_empty()) else { return false };
+        let Some(term) = self.leased_term(node).filter(|_| self.random.per_mille(600)) else { return false };
+        self.confirm_by_lease(node, term);
+        self.answer_by_lease(node, incarnation, batch.client, slot);
+        true
+    }
+
     /// Looks reads up before they are confirmed, if the connection thread may do so. They enter the ReadIndex queue a little later.
     fn look_up_early(&mut self, number: usize, batch: &ClientBatch<u64>) -> bool {
         let client = &mut self.clients[number];
@@ -311,8 +322,11 @@ impl World {
         true
     }
 
-    /// Adds an early read to the ReadIndex queue, as the connection thread does.
+    /// Confirms an early read with a read lease or adds it to the ReadIndex queue, as the connection thread does.
     pub(crate) fn enqueue_read(&mut self, node: usize, incarnation: u64, read: EarlyRead<u64>) {
+        if self.alive(node, incarnation) && self.confirm_by_lease(node, read.term) {
+            return self.schedule(self.now + 1, SimEvent::AnswerByLease { node, incarnation, client: read.client, slot: read.slot });
+        }
         let Some(process) = self.members[node].process.as_ref().filter(|process| process.incarnation == incarnation) else { return };
         if process.read_queue.enter(read) {
             process.inbox.push(Event::Reads(process.read_queue.clone()));

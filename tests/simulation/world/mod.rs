@@ -17,6 +17,7 @@
 //! | `admission` | the hold queue, and the drain before a leadership transfer |
 //! | `dispatch` | expiry on access, and records that are bound to an index or a term |
 //! | `upgrade` | raising the feature level |
+//! | `read_leases` | reads without a ReadIndex round, and the operator who turns read leases on and off |
 //! | `watchers` | clients that watch keys, and the threads that serve them |
 //! | `leases`, `sessions`, `queues` | clients that use these; `requests` and `blocking` are their path through a node |
 
@@ -34,6 +35,7 @@ pub(crate) mod node;
 pub(crate) mod operations;
 pub(crate) mod process;
 pub(crate) mod queues;
+pub(crate) mod read_leases;
 pub(crate) mod repair;
 pub(crate) mod requests;
 pub(crate) mod sessions;
@@ -96,6 +98,13 @@ pub(crate) enum SimEvent {
         node: usize,
         incarnation: u64,
         read: Box<EarlyRead<u64>>,
+    },
+    /// A connection thread answers a read that a read lease has confirmed.
+    AnswerByLease {
+        node: usize,
+        incarnation: u64,
+        client: u64,
+        slot: u64,
     },
     /// The scrubber has read a file.
     Scrubbed {
@@ -191,6 +200,8 @@ pub(crate) enum SimEvent {
     },
     /// The operator repeats the upgrade command.
     Upgrade,
+    /// The operator repeats the command for read leases.
+    OrderReadLeases,
     Fault(Fault),
     /// The second part of [`Fault::KillThenPowerCut`].
     CutPower {
@@ -263,6 +274,8 @@ pub(crate) struct World {
     pub(crate) watchers: Watchers,
     /// Whether an operator has sent the upgrade command.
     pub(crate) wants_upgrade: bool,
+    /// The promise time of read leases that an operator is trying to set.
+    pub(crate) wanted_promise_ms: Option<u32>,
     pub(crate) oracle: Oracle,
     /// The newest version that any client has learned, for each key.
     pub(crate) known: Vec<u64>,
@@ -323,6 +336,7 @@ impl World {
             frontend: Frontend::new(),
             watchers: Watchers::new(plan.watches.as_ref(), plan.seed),
             wants_upgrade: false,
+            wanted_promise_ms: None,
             oracle: Oracle::new(plan.nodes, Expiries::new(&plan)),
             known: vec![0; plan.keys as usize],
             interrupted: HashMap::new(),
@@ -382,6 +396,7 @@ impl World {
             | SimEvent::Hinted { node, .. }
             | SimEvent::MergerJobDone { node, .. }
             | SimEvent::EnqueueRead { node, .. }
+            | SimEvent::AnswerByLease { node, .. }
             | SimEvent::Scrubbed { node, .. }
             | SimEvent::AskPeers { node, .. }
             | SimEvent::Repair { node, .. }
@@ -422,6 +437,7 @@ impl World {
             SimEvent::Hinted { node, incarnation } => self.hinted(node, incarnation),
             SimEvent::MergerJobDone { node, incarnation } => self.merger_job_done(node, incarnation),
             SimEvent::EnqueueRead { node, incarnation, read } => self.enqueue_read(node, incarnation, *read),
+            SimEvent::AnswerByLease { node, incarnation, client, slot } => self.answer_by_lease(node, incarnation, client, slot),
             SimEvent::Scrubbed { node, incarnation } => self.scrubbed(node, incarnation),
             SimEvent::AskPeers { node, incarnation } => self.ask_all(node, incarnation),
             SimEvent::ExitOnCorruption { node, incarnation } => self.exit_on_corruption(node, incarnation),
@@ -454,6 +470,7 @@ impl World {
             SimEvent::Notify { node, incarnation } => self.notify(node, incarnation),
             SimEvent::WatchRead { node, incarnation, watcher } => self.read_watches(node, incarnation, watcher),
             SimEvent::Upgrade => self.order_upgrade(),
+            SimEvent::OrderReadLeases => self.order_read_leases(),
             SimEvent::Fault(fault) => self.inject(fault),
             SimEvent::CutPower { node, death, down } => self.cut_power(node, death, down),
             SimEvent::FreeSpace(node) => self.free_space(node),

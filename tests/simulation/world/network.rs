@@ -12,10 +12,11 @@ use apexkv::peers::members::identity::{Watermark, judge};
 use apexkv::peers::registry::{LinkGeneration, Severable};
 use apexkv::peers::wire::handshake::{Hello, LinkClass};
 use apexkv::peers::wire::messages::LinkFrame;
-use apexkv::peers::wire::{frame, messages};
+use apexkv::peers::wire::{frame, messages, read_lease};
 use apexkv::raft::{Message, NodeId};
 use apexkv::replica::actions::Outgoing;
 use apexkv::replica::event::{Incoming, LinkChange, ReplicaMessage};
+use apexkv::replica::read_lease::shared::ReadLeaseMessage;
 
 use crate::simulation::plan::{Death, MILLISECOND, SECOND, Time};
 use crate::simulation::world::node::{CLASSES, number_of, position_of, this_node};
@@ -375,6 +376,23 @@ impl World {
         }
     }
 
+    /// Sends an ask or a grant on the control link. Like a Raft message, it may be lost, or arrive a second time much later.
+    pub(crate) fn send_read_lease_message(&mut self, from: usize, peer: NodeId, message: &ReadLeaseMessage) {
+        let (to, Some(process)) = (position_of(peer), &self.members[from].process) else { return };
+        assert!(self.oracle.levels.raised_at.is_some(), "{from} sends {message:?} at feature level 1");
+        let link = process.links.get(&(to, LinkClass::Control)).and_then(|link| link.connection);
+        let Some(number) = link.filter(|number| self.network.connections[*number].queue.len() < QUEUE_MAX) else { return };
+        let (incarnation, mut bytes) = (process.incarnation, Vec::new());
+        read_lease::encode(&mut bytes, message).unwrap_or_else(|error| panic!("{from} cannot send {message:?}: {error}"));
+        if self.random.per_mille(self.plan.duplication) {
+            let at = self.now + self.random.spread((MILLISECOND, 2 * SECOND));
+            self.schedule(at, SimEvent::Duplicate { from, to, incarnation, bytes: bytes.clone() });
+        }
+        if !self.random.per_mille(self.plan.silent_loss) {
+            self.enqueue(number, Packet::Bytes(bytes));
+        }
+    }
+
     fn dropped(&mut self, from: usize, to: usize, class: LinkClass) {
         self.counts.dropped += 1;
         if class == LinkClass::Bulk
@@ -434,7 +452,11 @@ impl World {
             Packet::Late(_) => return,
             Packet::End => return self.receiver_ends(number),
         };
-        let (envelope, records) = match decode(&bytes) {
+        let frame = read_frame(&bytes);
+        if let Some(message) = decode_read_lease(&frame) {
+            return self.read_lease_message_arrives(number_of(from), to, message);
+        }
+        let (envelope, records) = match decode(frame) {
             LinkFrame::Message { envelope, records } => (envelope, records),
             LinkFrame::Note(note) => return self.note_arrives(number, note),
             LinkFrame::Keepalive | LinkFrame::Vitals(_) | LinkFrame::Members(_) => return,
@@ -476,7 +498,11 @@ impl World {
         if self.is_blocked(from, to) || self.members[to].process.is_none() || outdated {
             return;
         }
-        let LinkFrame::Message { envelope, records } = decode(bytes) else { return };
+        let frame = read_frame(bytes);
+        if let Some(message) = decode_read_lease(&frame) {
+            return self.read_lease_message_arrives(number_of(from), to, message);
+        }
+        let LinkFrame::Message { envelope, records } = decode(frame) else { return };
         if let Some(process) = &self.members[to].process {
             self.counts.repeated += 1;
             process.registry.inbox().message(Incoming { envelope, records });
@@ -578,8 +604,15 @@ impl World {
     }
 }
 
-fn decode(bytes: &[u8]) -> LinkFrame {
+fn read_frame(bytes: &[u8]) -> frame::Frame {
     let frame = frame::read(&mut &*bytes).unwrap_or_else(|error| panic!("a frame of ours is refused: {error}"));
-    let frame = frame.unwrap_or_else(|| panic!("a frame of ours is empty"));
+    frame.unwrap_or_else(|| panic!("a frame of ours is empty"))
+}
+
+fn decode_read_lease(frame: &frame::Frame) -> Option<ReadLeaseMessage> {
+    read_lease::decode(frame).unwrap_or_else(|error| panic!("a message of ours is refused: {error}"))
+}
+
+fn decode(frame: frame::Frame) -> LinkFrame {
     messages::decode(frame).unwrap_or_else(|error| panic!("a message of ours is refused: {error}"))
 }

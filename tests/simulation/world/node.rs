@@ -367,6 +367,7 @@ pub(crate) fn assemble(
     let registry = Registry::new(Box::new(inbox.first.clone()));
     if member.has_new_release {
         replica.enable_upgrades(Arc::clone(&registry.levels));
+        replica.support_read_leases(writer.promise_ms, 0);
     }
     let watches = plan.watches.as_ref().map(|plan| NodeWatches::new(plan, &opened.store, bootstrap.cluster));
     let process = NodeProcess {

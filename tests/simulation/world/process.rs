@@ -242,6 +242,8 @@ impl World {
 
     /// Runs the work of a Raft thread between two waits.
     pub(crate) fn round(&mut self, node: usize) {
+        let clock = self.lease_clock(node);
+        self.members[node].process.iter_mut().for_each(|process| process.replica.set_lease_clock(clock));
         for _ in 0..EVENTS_PER_ROUND {
             let Some(event) = self.members[node].process.as_ref().and_then(|process| process.inbox.take()) else { break };
             self.feed(node, event);
@@ -253,6 +255,7 @@ impl World {
         self.counts.events += 1;
         self.note_proposals(node, before);
         self.publish(node);
+        self.check_read_leases();
         self.follow_members(node);
         self.show_records(node);
         let Some(process) = &self.members[node].process else { return };
@@ -338,6 +341,8 @@ impl World {
             process.ticked = local;
             // This clock keeps running across restarts.
             process.replica.set_clock(self.now / MILLISECOND);
+            // Read leases must cope with the speed of the node's own clock.
+            process.replica.set_lease_clock(local);
             process.replica.tick(elapsed);
             self.counts.events += 1;
             self.note_leadership(node);
@@ -356,6 +361,7 @@ impl World {
                 assert!(floor.term == 0, "{node} leads although it lacks entries up to {floor}");
                 self.counts.elections += 1;
                 self.oracle.leads(node, process.replica.node());
+                self.check_read_leases();
             } else {
                 self.oracle.follows(node);
             }
@@ -368,6 +374,7 @@ impl World {
         process.read_queue.set_level(process.replica.level());
         process.read_queue.set_serving(process.replica.serving());
         process.read_queue.set_overdue(process.replica.overdue());
+        process.read_queue.lease.set_end(process.replica.read_lease_end());
         process.position.publish(Arc::new(process.replica.position()));
         process.fresh_at = process.replica.fresh_at();
         if let Some((term, time)) = process.replica.leader_time() {
@@ -383,7 +390,7 @@ impl World {
         }
         let intact = self.members[node].rolled_back.is_none();
         let Some(process) = &mut self.members[node].process else { return };
-        let incarnation = process.incarnation;
+        let (incarnation, lease_messages) = (process.incarnation, process.replica.take_read_lease_messages());
         for installation in jobs.iter().filter_map(|job| if let Job::Install(installation) = job { Some(installation) } else { None }) {
             assert!(intact, "{node} installs a snapshot, although it was rolled back");
             self.oracle.installs(node, installation.last);
@@ -411,6 +418,9 @@ impl World {
         }
         for (peer, note) in notes {
             self.send_note(node, peer, &note);
+        }
+        for (peer, message) in lease_messages {
+            self.send_read_lease_message(node, peer, &message);
         }
         for snapshot in snapshots {
             self.send_snapshot(node, snapshot);
