@@ -210,6 +210,9 @@ pub(crate) struct ScratchArguments {
     /// Also serve the etcd API at every node. with-cluster passes the addresses in ETCDCTL_ENDPOINTS
     #[arg(long)]
     pub(crate) etcd: bool,
+    /// Turn read leases on once the cluster is up
+    #[arg(long)]
+    pub(crate) read_leases: bool,
 }
 
 #[derive(Debug, Args)]
@@ -229,7 +232,7 @@ pub(crate) struct RunArguments {
     pub(crate) faults: Vec<FaultChoice>,
     /// Load and check this running cluster instead of a scratch cluster, without faults
     #[arg(long, value_name = "HOST:PORT,...", value_delimiter = ',', value_parser = endpoint)]
-    #[arg(conflicts_with_all = ["nodes", "keep", "scratch_in", "faults", "tls"])]
+    #[arg(conflicts_with_all = ["nodes", "keep", "scratch_in", "faults", "tls", "read_leases"])]
     pub(crate) endpoints: Vec<String>,
     /// Connect to that cluster with TLS, using the files in this directory
     #[arg(long, value_name = "DIR", requires = "endpoints")]
@@ -290,6 +293,9 @@ pub(crate) struct ClusterArguments {
     /// Parent of the nodes' data directories; existing data is reused
     #[arg(long, value_name = "DIR", default_value = "data")]
     pub(crate) data_dir: PathBuf,
+    /// Turn read leases on once the cluster is up; the setting stays in its data
+    #[arg(long)]
+    pub(crate) read_leases: bool,
     /// Path of the server binary [default: apexkv in the directory of apexkv-chaos]
     #[arg(long, env = "APEXKV_SERVER", value_name = "PATH")]
     pub(crate) server: Option<PathBuf>,

@@ -3,7 +3,7 @@
 
 use super::members::NodeConfig;
 use super::network::{Direction, LinkFault, Network};
-use super::{LocalCluster, NodeExit, describe, generate_certificates, members, ports, server_binary, status};
+use super::{LocalCluster, NodeExit, describe, generate_certificates, members, ports, read_leases, server_binary, status};
 use crate::arguments::ScratchArguments;
 use crate::error::Error;
 use crate::stop::Stop;
@@ -30,6 +30,8 @@ pub(crate) struct ScratchCluster {
     keep: bool,
     /// The node that is allowed to exit because it is being removed from the cluster.
     leaving: Option<usize>,
+    /// Whether read leases are still to be turned on.
+    needs_read_leases: bool,
 }
 
 impl ScratchCluster {
@@ -58,7 +60,14 @@ impl ScratchCluster {
         // Replace a node that lost its disk much sooner than a production cluster would.
         members.iter_mut().for_each(|member| member.flags.extend(["--replace-after", "1s"].map(str::to_owned)));
         let network = if with_network { Some(connect_through_network(&mut members)?) } else { None };
-        let mut scratch = ScratchCluster { cluster: LocalCluster::new(server, members), network, folder, keep, leaving: None };
+        let mut scratch = ScratchCluster {
+            cluster: LocalCluster::new(server, members),
+            network,
+            folder,
+            keep,
+            leaving: None,
+            needs_read_leases: arguments.read_leases,
+        };
         let (running, folder) = (scratch.cluster.running(), scratch.folder.clone());
         stop.at_abort(move || {
             running.kill_all();
@@ -200,7 +209,8 @@ impl ScratchCluster {
         ))
     }
 
-    /// Waits until all nodes respond, agree on a leader and have caught up with it. Returns false if a stop is requested first.
+    /// Waits until all nodes respond, agree on a leader and have caught up with it. The first time, also turns read leases on if
+    /// they were requested. Returns false if a stop is requested first.
     pub(crate) fn wait_ready(&mut self, stop: &Stop) -> Result<bool, Error> {
         let (deadline, mut applied) = (Instant::now() + READY_TIMEOUT, None);
         while !self.is_ready(&mut applied) {
@@ -214,6 +224,9 @@ impl ScratchCluster {
             if stop.wait(POLL) {
                 return Ok(false);
             }
+        }
+        if std::mem::take(&mut self.needs_read_leases) {
+            read_leases::enable(&self.endpoints())?;
         }
         Ok(true)
     }

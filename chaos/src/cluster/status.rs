@@ -19,6 +19,8 @@ pub(crate) struct NodeStatus {
     pub(crate) applied_index: u64,
     /// Process id on the node's machine, if the server reports it.
     pub(crate) pid: Option<u32>,
+    /// The reads that this process has served under a read lease.
+    pub(crate) lease_reads: u64,
     /// The members that the node knows.
     pub(crate) members: Vec<MemberStatus>,
 }
@@ -62,6 +64,7 @@ impl NodeStatus {
             leader: value.get("leader").and_then(Value::as_str).map(str::to_owned),
             applied_index: value.get("applied_index").and_then(Value::as_u64).unwrap_or(0),
             pid: value.get("pid").and_then(Value::as_u64).and_then(|pid| u32::try_from(pid).ok()),
+            lease_reads: value["read_leases"]["reads"].as_u64().unwrap_or(0),
             members: value
                 .get("members")
                 .and_then(Value::as_array)

@@ -3,7 +3,7 @@
 
 use crate::arguments::{ClusterArguments, ETCD_PORT_OFFSET};
 use crate::cluster::status::{self, NodeStatus};
-use crate::cluster::{LocalCluster, NodeExit, check_free, describe, members, quote, server_binary};
+use crate::cluster::{LocalCluster, NodeExit, check_free, describe, members, quote, read_leases, server_binary};
 use crate::error::{EXIT_OK, EXIT_VIOLATION, Error};
 use crate::screen::{Colour, Screen};
 use crate::stop::Stop;
@@ -39,8 +39,14 @@ pub(crate) fn run(arguments: &ClusterArguments) -> Result<u8, Error> {
     let cluster = LocalCluster::new(server, members);
     let running = cluster.running();
     stop.at_abort(move || running.kill_all());
-    let mut launcher =
-        Launcher { watched: vec![ObservedNode::default(); cluster.members().len()], cluster, screen, leader: None, greeted: false };
+    let mut launcher = Launcher {
+        watched: vec![ObservedNode::default(); cluster.members().len()],
+        cluster,
+        screen,
+        leader: None,
+        greeted: false,
+        read_leases: arguments.read_leases,
+    };
     launcher.start_all(&data_dir)?;
     let outcome = launcher.watch(&stop);
     launcher.stop_all(&data_dir);
@@ -63,6 +69,8 @@ struct Launcher {
     /// Index and term of the most recent leader.
     leader: Option<(usize, u64)>,
     greeted: bool,
+    /// Whether read leases are turned on once all nodes are up.
+    read_leases: bool,
 }
 
 impl Launcher {
@@ -157,6 +165,11 @@ impl Launcher {
             return;
         }
         self.greeted = true;
+        match self.read_leases.then(|| read_leases::enable(&self.cluster.endpoints())) {
+            Some(Ok(())) => self.say("read leases are on"),
+            Some(Err(error)) => self.say(self.screen.paint(Colour::Red, error)),
+            None => {}
+        }
         let client = self.cluster.server().with_file_name("apexkv-client");
         let mut endpoints = String::new();
         if self.cluster.members()[0].port != 8001 {

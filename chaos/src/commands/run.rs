@@ -4,6 +4,7 @@
 use super::attach;
 use super::conclude::{self, command_line};
 use crate::arguments::{AttachArguments, EndpointArguments, LoadArguments, RunArguments};
+use crate::cluster::read_leases;
 use crate::cluster::scratch::ScratchCluster;
 use crate::error::{EXIT_INTERRUPTED, EXIT_OK, Error};
 use crate::faults::nemesis::Nemesis;
@@ -84,9 +85,13 @@ fn inject_and_verify(plan: &RunPlan<'_>, scratch: &mut ScratchCluster, stop: &St
     }
     let settings = LoadSettings { scratch_admin_ports: scratch.admin_ports(), ..plan.load.settings(scratch.endpoints(), plan.seed) };
     let mut load = Load::start(settings.clone(), screen)?;
-    let (injected, outcome) = Nemesis::new(scratch, &mut load, stop, screen).execute(&plan.faults, plan.arguments.duration);
+    let has_read_leases = plan.arguments.scratch.read_leases;
+    let counted = if has_read_leases { scratch.endpoints() } else { Vec::new() };
+    let inject = || Nemesis::new(scratch, &mut load, stop, screen).execute(&plan.faults, plan.arguments.duration);
+    let ((injected, outcome), lease_reads) = read_leases::count_during(&counted, inject);
     let mut evidence = load.finish();
     evidence.faults = Some(injected.len());
+    evidence.lease_reads = has_read_leases.then_some(lease_reads);
     let heading = plan.heading(injected.len());
     // A node that exited unexpectedly fails the run. Reading back still shows how much was lost.
     let settled = outcome.and_then(|()| scratch.wait_ready(stop).map(drop));

@@ -23,6 +23,7 @@ pub(crate) fn render(report: &RunReport, evidence: &Evidence) -> Value {
         "details": report.details,
         "rows": rows,
         "faults": evidence.faults,
+        "reads_by_lease": evidence.lease_reads,
         "failovers": evidence.failovers,
         "writes": { "acknowledged": writers.latencies.len(), "unknown": writers.unknown, "refused": writers.refused },
         "watches": coordination.and_then(|all| all.watches.as_ref()).map(|found| json!({

@@ -98,6 +98,7 @@ fn idle(settings: &LoadSettings, evidence: &Evidence) -> Option<&'static str> {
         (mixed && ledger.transfers == 0, "no transfer of the bank was acknowledged"),
         (settings.has_bank() && ledger.added == 0, "no increment of the bank's counter was acknowledged"),
         (evidence.faults == Some(0), "no fault was injected"),
+        (mixed && evidence.lease_reads == Some(0), "no read was served under a read lease"),
     ];
     let idle = idle.into_iter().find(|(is_idle, _)| *is_idle).map(|(_, what)| what);
     let idle = idle.or_else(|| evidence.redis.as_ref()?.idle()).or_else(|| evidence.coordination.as_ref()?.idle());
@@ -137,6 +138,9 @@ pub(crate) fn compose(settings: &LoadSettings, evidence: &Evidence, read_back: &
     let late = if late > 0 { format!("; {late} unknown writes took effect late") } else { String::new() };
     rows.push(ReportRow::new("Read back", format!("{} keys in {}{late}", grouped(read_back.read), short_time(read_back.took))));
     rows.extend(mixed_row(settings, &evidence.mixed, &mixed));
+    rows.extend(
+        evidence.lease_reads.map(|reads| ReportRow::new("Reads", format!("at least {} served under a read lease", grouped(reads)))),
+    );
     if settings.has_bank() {
         rows.push(bank_row(&evidence.ledger));
     }

@@ -37,6 +37,8 @@ pub(crate) struct Evidence {
     pub(crate) queues: Option<QueueFindings>,
     /// How many faults were injected; `None` if the command injects none.
     pub(crate) faults: Option<usize>,
+    /// A lower bound for the reads that were served under a read lease; `None` if read leases were not requested.
+    pub(crate) lease_reads: Option<u64>,
     pub(crate) outages: Vec<Outage>,
     pub(crate) failovers: u64,
     /// Each leader, with the time of its first acknowledgement.
@@ -192,6 +194,7 @@ impl Load {
             coordination,
             queues,
             faults: None,
+            lease_reads: None,
             outages: tracker.outages().to_vec(),
             failovers: tracker.failovers(),
             leaders: tracker.leaders().to_vec(),

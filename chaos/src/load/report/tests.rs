@@ -31,6 +31,7 @@ fn evidence(ledger: BankLedger, writes: u64, unread: u64, wrong_keys: &[u64]) ->
     let history = linearizability::History::default();
     let now = Instant::now();
     let evidence = Evidence {
+        lease_reads: None,
         findings,
         history,
         mixed: MixedCounts::default(),
