@@ -126,9 +126,8 @@ impl Encoder<'_> {
     fn key_values(&mut self, tag: u32, Selection { keys, .. }: Selection, keys_only: bool) -> Result<(), Halt> {
         let (mut bytes, mut verified, mut longest) = (0, 0, 0);
         for selected in &keys {
-            let stored = selected.found.value_bytes as usize;
-            let size = KEY_VALUE_OVERHEAD + selected.key.len() + if keys_only { 0 } else { stored };
-            verified += if keys_only && !selected.found.has_counters() { 0 } else { stored };
+            let size = KEY_VALUE_OVERHEAD + selected.key.len() + if keys_only { 0 } else { selected.found.value_bytes as usize };
+            verified += if keys_only && !selected.found.has_counters() { 0 } else { selected.found.verified_bytes() };
             (bytes, longest) = (bytes + size, longest.max(size));
         }
         self.scanner.spend(0, verified)?;

@@ -128,13 +128,13 @@ impl<'a> Scanner<'a> {
 
     pub(super) fn counters(&mut self, key: &[u8], found: &Located) -> Result<Counters, Halt> {
         // Reading the counters verifies the CRC of the value.
-        self.spend(0, if found.has_counters() { found.value_bytes as usize } else { 0 })?;
+        self.spend(0, if found.has_counters() { found.verified_bytes() } else { 0 })?;
         Ok(self.values.counters(key, found).map_err(data_loss)?)
     }
 
     /// Returns a copy of a value. The caller releases its bytes.
     pub(super) fn value(&mut self, key: &[u8], found: &Located) -> Result<Vec<u8>, Halt> {
-        self.spend(0, found.value_bytes as usize)?;
+        self.spend(0, found.verified_bytes())?;
         self.hold(found.value_bytes as usize)?;
         let mut value = Vec::new();
         self.values.read(key, found, 0..found.value_bytes, &mut value).map_err(data_loss)?;

@@ -60,7 +60,7 @@ impl Node {
     /// Sets the keys `k00000` and so on.
     fn fill(&mut self, count: usize, value: &[u8]) {
         let keys: Vec<_> = (0..count).map(|number| format!("k{number:05}").into_bytes()).collect();
-        keys.chunks(4_000).for_each(|keys| _ = self.direct(&keys.iter().map(|key| Operation::Set { key, value }).collect::<Vec<_>>()));
+        keys.chunks(50).for_each(|keys| _ = self.direct(&keys.iter().map(|key| Operation::Set { key, value }).collect::<Vec<_>>()));
     }
 
     fn store_user(&mut self, user: &User) {

@@ -207,8 +207,8 @@ fn concurrent_calls_match_a_model_that_runs_them_one_by_one() {
 fn ranges_of_many_pages_match_the_model_at_earlier_revisions() {
     let keys = (0..2_500).map(|number| format!("{number:04}").into_bytes()).collect();
     let mut pair = Pair::new(ChaCha8Rng::seed_from_u64(seed()), keys);
-    (0..8).for_each(|_| pair.write_directly(700));
-    for _ in 0..rounds(60, 2_000) {
+    (0..60).for_each(|_| pair.write_directly(80));
+    for _ in 0..rounds(100, 2_000) {
         let range = RangeRequest { key: b"0".into(), range_end: b"24".into(), ..pair.generator.range() };
         pair.check_read(&Request::RequestRange(range));
     }
