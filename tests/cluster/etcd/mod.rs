@@ -4,11 +4,13 @@
 //! |---|---|
 //! | `forwarding` | calls at a follower: headers, large messages, reading one's own writes; members, status and health |
 //! | `failover` | leaders that crash, freeze or hand over, and links that break |
+//! | `kv` | deletes that race with inserts; keys that other protocols share |
 //! | `leases` | the Lease service |
 //! | `users` | tokens, certificates and each permission |
 
 mod failover;
 mod forwarding;
+mod kv;
 mod leases;
 mod users;
 

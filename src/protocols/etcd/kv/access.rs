@@ -2,10 +2,7 @@
 
 use super::{key_range, shape};
 use crate::protocols::etcd::messages::Request;
-use crate::protocols::etcd::status::Status;
 use crate::replica::permissions::Permissions;
-use crate::service::users::caller::Principal;
-use crate::service::users::identity::ClientIdentity;
 use crate::storage::index::history_range::KeyRange;
 use apexkv_client::user::Need;
 
@@ -34,13 +31,4 @@ pub(super) fn allows(permissions: &Permissions, request: &Request) -> bool {
         Request::RequestTxn(txn) => txn.compare.iter().all(|compare| reads(&compare.key, &compare.range_end)),
     };
     permissions.include(Need::Admin) || permissions.include(Need::User) && shape::all(request, &is_allowed)
-}
-
-/// Returns the error for a missing permission. A client logs in again if its token is invalid.
-pub(super) fn denial(principal: &Principal, permissions: &Permissions) -> Status {
-    match principal.identity {
-        ClientIdentity::Anonymous => Status::USER_EMPTY,
-        ClientIdentity::LoggedIn { .. } if !permissions.include(Need::User) => Status::INVALID_TOKEN,
-        _ => Status::PERMISSION_DENIED,
-    }
 }

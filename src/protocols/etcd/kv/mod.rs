@@ -35,7 +35,7 @@ use self::scan::{Halt, Scanner};
 use self::write::WriteRequest;
 use super::call::{Message, Method};
 use super::messages::{Request, ResponseHeader, decode};
-use super::status::{Code, Status};
+use super::status::{Code, Status, denial};
 use crate::service::limits::Limits;
 use crate::service::memory::Share;
 use crate::service::users::caller::Principal;
@@ -117,7 +117,7 @@ impl Read {
     pub(super) fn answer(&self, principal: &Principal, context: &Context<'_>) -> Result<Message, Failure> {
         let permissions = principal.permissions();
         if !access::allows(&permissions, &self.0) {
-            return Err(Failure::Status(access::denial(principal, &permissions)));
+            return Err(Failure::Status(denial(principal)));
         }
         let mut scanner = Scanner::for_reply(context);
         let decision = decide::read(&mut scanner, &self.0)?;

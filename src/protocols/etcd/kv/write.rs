@@ -11,7 +11,7 @@ use crate::executor::solo::{SoloJob, SoloProcedure};
 use crate::keyspace::txn::{Stop, Txn};
 use crate::protocols::etcd::call::Message;
 use crate::protocols::etcd::messages::{CompactionRequest, CompactionResponse, Request, ResponseHeader};
-use crate::protocols::etcd::status::{Code, Status};
+use crate::protocols::etcd::status::{Code, Status, denial};
 use crate::runtime::mailbox::Sender;
 use crate::service::fault::Fault;
 use crate::service::limits::{BULK_OPERATIONS_MAX, WORKING_BYTES_MAX};
@@ -85,7 +85,7 @@ impl<F> WriteProcedure<F> {
             WriteRequest::Compact(_) => access::may_compact(permissions),
         };
         match &*self.request {
-            _ if !is_allowed => Ok(Err(access::denial(&self.principal, permissions))),
+            _ if !is_allowed => Ok(Err(denial(&self.principal))),
             _ if !has_level_2 => Ok(Err(NEEDS_UPGRADE)),
             WriteRequest::Keys(request) => {
                 let decided = decide::write(&mut Scanner::for_executor(values), request);
