@@ -105,7 +105,7 @@ upgrade-test: cargo
 
 bless: cargo
 	APEXKV_BLESS=1 $(CARGO) test --test raft scripts
-	APEXKV_BLESS=1 $(CARGO) test --test fuzz valid_inputs
+	APEXKV_BLESS=1 $(CARGO) test --lib --test fuzz valid_inputs
 
 sim: cargo
 	@APEXKV_PROGRESS=1 APEXKV_SEEDS=$(SEEDS) APEXKV_FIRST=$(FIRST) $(CARGO) test --release -p apexkv --lib \
@@ -193,7 +193,8 @@ model: cargo
 # In the target `commands`, the server outlives each input; what its threads hold may look like a leak.
 TARGET ?= all
 FUZZ_DIR := $(abspath $(or $(CARGO_TARGET_DIR),target))/fuzz
-FUZZ_TARGETS := commands client_frames redis_requests sealed_requests peer_frames handshake segments slots state_files core_messages
+FUZZ_TARGETS := commands client_frames redis_requests sealed_requests peer_frames handshake segments slots state_files core_messages \
+	etcd_frames etcd_gateway etcd_messages
 fuzz: cargo
 	@$(CARGO) +nightly fuzz --version >/dev/null || { echo 'make: fuzzing needs a nightly compiler and cargo-fuzz:' \
 	'rustup toolchain install nightly && cargo install cargo-fuzz' >&2; exit 1; }

@@ -16,6 +16,8 @@
 #     -e APEXKV_TLS_DIR=/tls -e APEXKV_PEERS=n1:8001,n2:8001,n3:8001 apexkv
 #   and the same for n2 and n3
 #
+# For the etcd API, add -e APEXKV_LISTEN_ETCD=[::]:2379.
+#
 # Set the TLS directory in the environment, not in a config file: the health check needs it too.
 
 # Both stages are Debian 12, so they have the same C library. Binaries built on a newer system may need a newer image.

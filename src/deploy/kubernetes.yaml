@@ -5,7 +5,8 @@
 #   kubectl create secret generic apexkv --from-file=certs/ca.pem --from-file=certs/root.secret \
 #     $(for n in 0 1 2; do for f in node.pem node.key; do echo --from-file=$n.$f=certs/apexkv-$n.apexkv-8001/$f; done; done)
 #
-# Clients in the namespace connect to apexkv-0.apexkv:9001, with certs/ca.pem and a user: see `apexkv-client user --help`.
+# Clients in the namespace connect to apexkv-0.apexkv:9001, with certs/ca.pem and a user: see `apexkv-client user --help`. For the etcd
+# API at https://apexkv-0.apexkv:2379, enable the line with APEXKV_LISTEN_ETCD.
 #
 # To renew the certificates, repeat both commands, the second one with `--dry-run=client -o yaml | kubectl apply -f -` at its end. The nodes
 # load the new files within a few minutes, without a restart.
@@ -82,6 +83,7 @@ spec:
             - {name: APEXKV_PEERS, value: "apexkv-0.apexkv:8001,apexkv-1.apexkv:8001,apexkv-2.apexkv:8001"}
             # Every address that the pod has, IPv4 and IPv6.
             - {name: APEXKV_LISTEN, value: "::"}
+            #- {name: APEXKV_LISTEN_ETCD, value: "[::]:2379"}
             - {name: APEXKV_TLS_DIR, value: "/tls/$(POD)"}
           ports:
             - {name: peers, containerPort: 8001}

@@ -12,10 +12,15 @@ use crate::storage::repair::OpenOutcome;
 
 /// Opens an empty storage in term 1. It has space for 16 MiB of entries.
 pub(crate) fn open() -> OpenedStorage {
+    open_with(16 << 20)
+}
+
+/// Like [`open`], with space for `segment_bytes`.
+pub(crate) fn open_with(segment_bytes: u64) -> OpenedStorage {
     let mut directory = Directory::open(SimulatedDisk::new(1).boot(), "n:1").expect("the disk works");
     let members = vec![InitialMember { id: "n:1".to_owned(), uuid: directory.identity().uuid }];
     directory.found(&BootstrapRecord { cluster: 1, members }).expect("the disk works");
-    let opened = directory.open_log(&Options { segment_bytes: 16 << 20, reserve_bytes: 0 }).and_then(OpenOutcome::or_quarantine);
+    let opened = directory.open_log(&Options { segment_bytes, reserve_bytes: 0 }).and_then(OpenOutcome::or_quarantine);
     let mut storage = opened.expect("the disk works");
     let (segment, writer) = (storage.workers.preparer.prepare(0).expect("space on the disk"), &mut storage.workers.writer);
     writer.run(Job::HardState { ticket: 1, state: HardState { term: 1, vote: None } }).expect("the disk works");

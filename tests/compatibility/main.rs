@@ -37,6 +37,8 @@ fn declarations(folder: &Path) -> Vec<String> {
             found.extend(declarations(&path));
         } else if path.extension().is_some_and(|extension| extension == "rs") {
             let text = std::fs::read_to_string(&path).expect("sources are UTF-8");
+            // No release has these.
+            let text = text.replace("#[cfg(fuzzing)]\npub ", "");
             for rest in text.lines().filter_map(|line| line.trim_start().strip_prefix("pub ")) {
                 let name = match rest.strip_prefix("use ") {
                     Some(path) => format!("use {}", path.rsplit("::").next().unwrap_or(path).trim_end_matches(';')),

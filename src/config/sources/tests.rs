@@ -50,6 +50,31 @@ fn the_redis_role_comes_from_flag_or_file_also_for_a_command_of_the_public_flags
 }
 
 #[test]
+fn the_etcd_port_is_checked_like_the_others_and_advertises_a_reachable_address() {
+    let read = |args: &str| Settings::read(format!("apexkv --id {args}").split(' ').map(OsString::from).collect()).expect("valid");
+    let url = |args: &str| read(args).own().map(|config| read(args).etcd(&config).map(|etcd| etcd.url(&config))).expect(args);
+    assert_eq!(url("a:1"), None);
+    for (args, expected) in [
+        ("a:1 --listen-etcd 0.0.0.0:2379", "http://a:2379"),
+        ("a:1 --listen-etcd [::]:2379 --advertise-client b:5 --tls-dir x", "https://b:2379"),
+        ("a:1 --listen-etcd [::1]:2379", "http://[::1]:2379"),
+        ("a:1 --listen-etcd a:2379 --advertise-etcd c:80", "http://c:80"),
+    ] {
+        assert_eq!(url(args).as_deref(), Some(expected));
+    }
+    for (args, expected) in [
+        ("a:1 --advertise-etcd a:2", "--advertise-etcd needs --listen-etcd"),
+        ("a:1 --listen-etcd a:0", "--listen-etcd a:0: port 0"),
+        ("a:1 --listen-etcd a:1001", "--listen-client and --listen-etcd are both a:1001"),
+        ("127.0.0.1:1 --listen-etcd 0.0.0.0:2379", "other machines can reach 0.0.0.0:2379, so this node needs TLS and users"),
+        ("127.0.0.1:1 --listen-etcd 0.0.0.0:1001 --insecure", "both need 127.0.0.1:1001"),
+    ] {
+        let error = crate::config::preflight::check(&read(args)).expect_err(args).to_string();
+        assert!(error.contains(expected), "{args}: {error}");
+    }
+}
+
+#[test]
 fn the_history_takes_its_size_from_the_flag_unless_the_unit_seems_to_be_missing() {
     let read =
         |size: &str| Settings::read(["apexkv", "--id", "a:1", "--history-bytes", size].map(OsString::from).to_vec()).expect("a size");

@@ -4,7 +4,6 @@
 use super::status::Status;
 use crate::runtime::wake::Wake;
 use crate::service::users::caller::Caller;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -59,13 +58,8 @@ impl Method {
 
 /// What a connection tells about its client.
 pub(crate) struct Client {
-    pub(crate) address: SocketAddr,
-    /// The user that its certificate names.
-    pub(crate) certified: Option<String>,
-    /// Whether secrets may travel over this connection.
-    pub(crate) may_send_secrets: bool,
-    /// The connection's login. The service logs it in when a call has a valid token, because an unauthenticated connection gets little
-    /// memory and is evicted first. It says nothing about who makes a call.
+    /// The connection's login, at first the user of its certificate. The service logs it in when a call has a valid token, because an
+    /// unauthenticated connection gets little memory and is evicted first.
     pub(crate) caller: Arc<Caller>,
     /// Makes the connection's thread poll its calls.
     pub(crate) wake: Arc<Wake>,

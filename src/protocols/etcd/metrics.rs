@@ -46,7 +46,7 @@ impl EtcdMetrics {
     }
 
     /// Passes the name with labels, the help text and the value of each metric to `visit`. Omits errors that have not occurred, and the
-    /// durations of methods that were not called.
+    /// durations of methods other than Range that were not called.
     pub(crate) fn each(&self, visit: &mut dyn FnMut(&str, &'static str, MetricValue)) {
         visit("etcd_connections", "Open connections to the etcd port.", MetricValue::Level(self.connections.get()));
         visit("etcd_streams", "Open streams of watches and keep-alives on the etcd port.", MetricValue::Level(self.streams.get()));
@@ -57,7 +57,7 @@ impl EtcdMetrics {
                 let name = format!("etcd_calls_total{{method=\"{method}\",code=\"{code}\"}}");
                 visit(&name, "Calls of the etcd API that have ended, by method and gRPC code.", MetricValue::Total(count.get()));
             }
-            if let Some(durations) = self.durations.get(row).map(Histogram::get).filter(|durations| durations.count() > 0) {
+            if let Some(durations) = self.durations.get(row).map(Histogram::get).filter(|durations| durations.count() > 0 || row == 0) {
                 let name = format!("etcd_call_duration_seconds{{method=\"{method}\"}}");
                 visit(&name, "Time from the headers of a call to its reply, excluding streams.", MetricValue::Times(durations));
             }

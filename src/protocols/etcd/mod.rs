@@ -6,6 +6,8 @@
 #![allow(dead_code)]
 
 mod call;
+#[cfg(any(test, fuzzing))]
+pub(crate) mod fuzzing;
 mod header;
 mod kv;
 mod messages;

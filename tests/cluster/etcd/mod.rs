@@ -6,12 +6,14 @@
 //! | `failover` | leaders that crash, freeze or hand over, and links that break |
 //! | `kv` | deletes that race with inserts; keys that other protocols share |
 //! | `leases` | the Lease service |
+//! | `port` | sockets, TLS, the connection limit, stopping |
 //! | `users` | tokens, certificates and each permission |
 
 mod failover;
 mod forwarding;
 mod kv;
 mod leases;
+mod port;
 mod users;
 
 use crate::harness::node::{Node, TIMEOUT};

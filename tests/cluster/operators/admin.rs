@@ -103,7 +103,12 @@ fn families(text: &str) -> BTreeMap<&str, Vec<&str>> {
 
 #[test]
 fn metrics_follow_the_format_and_count_what_clients_do() {
-    let cluster = Cluster::started(3);
+    let mut cluster = Cluster::new(3);
+    for number in 0..3 {
+        let etcd = format!("127.0.0.1:{}", cluster.spare_port(number));
+        cluster.nodes[number].flags.extend(["--listen-etcd".to_owned(), etcd]);
+    }
+    cluster.start_all();
     let (mut client, (leader, _)) = (cluster.client(TIMEOUT), cluster.wait_leader());
     (0..20).for_each(|_| assert!(client.set(b"key", b"value").is_ok()));
     (0..30).for_each(|_| assert!(client.get(b"key").is_ok()));

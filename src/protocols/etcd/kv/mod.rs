@@ -20,6 +20,8 @@
 mod access;
 mod compact;
 mod decide;
+#[cfg(any(test, fuzzing))]
+pub(super) mod fixture;
 mod reply;
 mod scan;
 mod select;

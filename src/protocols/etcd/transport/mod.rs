@@ -14,6 +14,8 @@
 mod calls;
 mod carrier;
 mod exchange;
+#[cfg(any(test, fuzzing))]
+pub(super) mod fixture;
 mod head;
 mod http1;
 mod http2;
@@ -27,3 +29,6 @@ mod thread;
 
 pub(crate) use server::refusal;
 pub(crate) use thread::serve;
+
+#[cfg(test)]
+mod tests;

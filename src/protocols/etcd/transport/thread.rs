@@ -70,13 +70,7 @@ impl Socket<'_> {
             Opening::Closed => return Ok(()),
         }
         let caller = Arc::clone(&self.connection.transport.caller);
-        let service = connect(Client {
-            address: self.connection.socket().addresses()?.client,
-            certified: caller.principal().identity.name().map(str::to_owned),
-            may_send_secrets: !caller.is_exposed(),
-            caller: Arc::clone(&caller),
-            wake: Arc::clone(&wake),
-        });
+        let service = connect(Client { caller: Arc::clone(&caller), wake: Arc::clone(&wake) });
         let calls = Calls::new(service, caller, &self.node.shared.limits, &self.node.outlet.memory, Arc::clone(metrics));
         self.run(HttpServer::new(calls), &wake)?;
         self.close_gracefully()

@@ -3,8 +3,12 @@
 use super::*;
 use crate::commands;
 use crate::executor::inbox::{ClientJob, ClientWork, JobOrigin};
+use crate::executor::job::ScheduledJob;
+use crate::executor::solo::ExecutorJob;
 use crate::keyspace::args::Args;
 use crate::keyspace::command::Call;
+use crate::protocols::etcd::kv::fixture::TERM;
+use crate::service::reply::Reply;
 use crate::service::reply_queue::fixture::queue;
 
 fn put(value: &str) -> Request {
