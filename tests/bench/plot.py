@@ -16,7 +16,7 @@ LEFT, TOP, BOTTOM, RIGHT = 50, 66, 264, 16
 # Between the edge of a panel and the first and last marker.
 MARGIN = 16
 BAR_COLOURS = ("#d97706", "#eab308", "#9ca3af", "#3b82f6", "#8b5cf6", "#10b981")
-BAR_COLUMNS, BAR_PITCH, BAR_LABEL_WIDTH, BAR_VALUE_WIDTH = 3, 17, 142, 46
+BAR_COLUMNS, BAR_PITCH, BAR_LABEL_WIDTH, BAR_VALUE_WIDTH = 3, 17, 150, 46
 
 Point = tuple[float, float, float, float]
 
