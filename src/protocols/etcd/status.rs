@@ -57,6 +57,11 @@ impl Status {
     pub(crate) const PERMISSION_DENIED: Status = Status::constant(Code::PermissionDenied, "etcdserver: permission denied");
     pub(crate) const USER_EMPTY: Status = Status::constant(Code::InvalidArgument, "etcdserver: user name is empty");
     pub(crate) const INVALID_TOKEN: Status = Status::constant(Code::Unauthenticated, "etcdserver: invalid auth token");
+    pub(crate) const NEEDS_UPGRADE: Status = Status::constant(
+        Code::FailedPrecondition,
+        "the etcd API needs feature level 2, and this cluster is at level 1. When all nodes run this release, run `apexkv-client upgrade`; \
+         after that, 0.1.0 cannot open the data",
+    );
 
     pub(crate) const fn constant(code: Code, message: &'static str) -> Status {
         Status { code, message: Cow::Borrowed(message) }

@@ -24,11 +24,6 @@ use prost::Message as _;
 use std::sync::Arc;
 use std::time::Instant;
 
-const NEEDS_UPGRADE: Status = Status::constant(
-    Code::FailedPrecondition,
-    "the etcd API needs feature level 2, and this cluster is at level 1. When all nodes run this release, run `apexkv-client upgrade`",
-);
-
 pub(super) enum WriteRequest {
     /// A Put, a DeleteRange, or a Txn that has one of them.
     Keys(Request),
@@ -86,7 +81,7 @@ impl<F> WriteProcedure<F> {
         };
         match &*self.request {
             _ if !is_allowed => Ok(Err(denial(&self.principal))),
-            _ if !has_level_2 => Ok(Err(NEEDS_UPGRADE)),
+            _ if !has_level_2 => Ok(Err(Status::NEEDS_UPGRADE)),
             WriteRequest::Keys(request) => {
                 let decided = decide::write(&mut Scanner::for_executor(values), request);
                 propose(txn, decided)

@@ -23,12 +23,6 @@ use std::time::{Duration, Instant};
 /// How often a reply that waits for memory is tried again.
 const MEMORY_POLL_INTERVAL: Duration = Duration::from_millis(2);
 
-pub(super) const NEEDS_UPGRADE: Status = Status::constant(
-    Code::FailedPrecondition,
-    "the etcd API needs feature level 2, and this cluster is at level 1. When all nodes run this release, run `apexkv-client upgrade`; \
-     after that, 0.1.0 cannot open the data",
-);
-
 /// What all attempts of a call have in common.
 pub(super) struct Job {
     pub(super) services: Arc<Services>,
@@ -77,7 +71,7 @@ impl Attempt {
     fn try_start(job: &Arc<Job>, term: u64) -> Result<Attempt, Setback> {
         let (node, (attached, _)) = (job.services.node(), job.services.member().ok_or(Setback::Passing(Status::NO_LEADER))?);
         if term > 0 && node.level() < 2 {
-            return Err(NEEDS_UPGRADE.into());
+            return Err(Status::NEEDS_UPGRADE.into());
         }
         let is_user = || job.principal.permissions().include(Need::User);
         Ok(match &job.operation {

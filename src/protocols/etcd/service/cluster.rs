@@ -7,7 +7,7 @@ use crate::protocols::etcd::call::Message;
 use crate::protocols::etcd::header::Headers;
 use crate::protocols::etcd::messages::{AlarmResponse, Member, MemberListResponse, ResponseHeader, StatusResponse};
 use crate::protocols::etcd::service::Services;
-use crate::protocols::etcd::service::attempt::{Job, NEEDS_UPGRADE, message};
+use crate::protocols::etcd::service::attempt::{Job, message};
 use crate::protocols::etcd::status::{Code, Status, denial};
 use crate::raft::RoleName;
 use crate::service::users::caller::Principal;
@@ -34,9 +34,9 @@ pub(super) fn health(services: &Services) -> Result<(), Status> {
     match services.route() {
         _ if node.is_stopping.load(SeqCst) => Err(STOPPING),
         Route::None => Err(Status::NO_LEADER),
-        Route::Relay => Err(NEEDS_UPGRADE),
+        Route::Relay => Err(Status::NEEDS_UPGRADE),
         _ if attached.values.time.age().is_none_or(|age| age > AGE_MAX_MS) => Err(BEHIND),
-        _ if node.level() < 2 => Err(NEEDS_UPGRADE),
+        _ if node.level() < 2 => Err(Status::NEEDS_UPGRADE),
         _ => Ok(()),
     }
 }

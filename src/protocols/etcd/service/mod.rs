@@ -88,3 +88,6 @@ impl Services {
         if self.host.forwarder.get().is_some() { self.host.route() } else { Route::None }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -4,7 +4,7 @@
 use crate::forward::call::{CallEnd, ForwardedCall};
 use crate::forward::forwarder::Route;
 use crate::protocols::etcd::call::{Message, Method};
-use crate::protocols::etcd::service::attempt::{Attempt, Job, NEEDS_UPGRADE, Outcome, Setback};
+use crate::protocols::etcd::service::attempt::{Attempt, Job, Outcome, Setback};
 use crate::protocols::etcd::service::operation::{Operation, Placement};
 use crate::protocols::etcd::service::{Services, forwarded};
 use crate::protocols::etcd::status::Status;
@@ -174,8 +174,8 @@ impl Unary {
         match route {
             Route::Local(term) => here(term),
             _ if placement == Placement::Anywhere && job.peer.is_none() && self.may_read_here(&route) => here(0),
-            // The reply to a read may be large.
-            Route::Link(..) if !job.operation.writes() && services.node().outlet.memory.output.is_exhausted() => {
+            // The reply to a read may be large. A keep-alive must not wait for clients that are slow to take theirs.
+            Route::Link(..) if matches!(job.operation, Operation::Read(_)) && services.node().outlet.memory.output.is_exhausted() => {
                 Err(Setback::Passing(Status::TIMED_OUT))
             }
             Route::Link(link, term) => {
@@ -184,7 +184,7 @@ impl Unary {
                 let call = ForwardedCall::send((link, term), request, &job.principal, job.deadline - now, memory, &job.wake);
                 Ok(UnaryState::Forwarded(call.ok_or(Setback::Passing(Status::NO_LEADER))?, now + CHECK_INTERVAL))
             }
-            Route::Relay => Err(NEEDS_UPGRADE.into()),
+            Route::Relay => Err(Status::NEEDS_UPGRADE.into()),
             Route::None => Err(Setback::Passing(Status::NO_LEADER)),
         }
     }
