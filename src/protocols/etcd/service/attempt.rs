@@ -1,57 +1,20 @@
 //! One try to run a unary call on this node.
 
-use crate::dispatch::node::Attached;
 use crate::dispatch::nonblocking;
-use crate::protocols::etcd::call::Message;
-use crate::protocols::etcd::header::Headers;
 use crate::protocols::etcd::kv;
-use crate::protocols::etcd::messages::ResponseHeader;
+use crate::protocols::etcd::service::job::{Job, Outcome, Setback};
 use crate::protocols::etcd::service::operation::{Operation, Placement};
-use crate::protocols::etcd::service::{Services, cluster, login};
-use crate::protocols::etcd::status::{Code, Status, denial};
-use crate::raft::NodeId;
-use crate::replica::outcome::Cause;
-use crate::runtime::promise::{Promise, Waker};
+use crate::protocols::etcd::service::{cluster, lease, login};
+use crate::protocols::etcd::status::{Status, denial};
+use crate::runtime::promise::Promise;
 use crate::runtime::workers::{BoxedTask, WorkerPool};
-use crate::service::fault::{Fault, FaultKind};
-use crate::service::users::caller::Principal;
+use crate::service::fault::Fault;
 use apexkv_client::user::Need;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// How often a reply that waits for memory is tried again.
 const MEMORY_POLL_INTERVAL: Duration = Duration::from_millis(2);
-
-/// What all attempts of a call have in common.
-pub(super) struct Job {
-    pub(super) services: Arc<Services>,
-    pub(super) operation: Operation,
-    pub(super) principal: Arc<Principal>,
-    /// The client's node, if that is another one.
-    pub(super) peer: Option<NodeId>,
-    pub(super) began: Instant,
-    pub(super) deadline: Instant,
-    pub(super) wake: Waker,
-    /// Nobody waits for the reply, so work that has not begun is skipped.
-    pub(super) is_abandoned: AtomicBool,
-}
-
-/// Why an attempt has no reply.
-#[derive(Debug)]
-pub(super) enum Setback {
-    Final(Status),
-    /// It had no effect, and a later one may succeed. The status is the call's if none does.
-    Passing(Status),
-}
-
-impl From<Status> for Setback {
-    fn from(status: Status) -> Setback {
-        Setback::Final(status)
-    }
-}
-
-pub(super) type Outcome = Result<Message, Setback>;
 
 /// What an attempt waits for.
 pub(super) enum Attempt {
@@ -89,9 +52,9 @@ impl Attempt {
                 });
                 Attempt::Executor(term, promise)
             }
-            Operation::Lease(lease) if is_user() => {
-                let lease = lease.clone();
-                Attempt::on(&job.services.lease_workers, job, move |job| lease.run(job, term))
+            Operation::Lease(operation) if is_user() => {
+                let operation = operation.clone();
+                Attempt::on(&job.services.lease_workers, job, move |job| lease::run(&operation, job, term))
             }
             // A stranger's write gets here too: its denial is confirmed like a read.
             operation if operation.placement() == Placement::Anywhere || nonblocking::confirm_by_lease(attached, term) => {
@@ -131,12 +94,12 @@ impl Attempt {
 
     /// Builds the reply to a read that may be served, or to a write that was `executed`: at once if it is small, otherwise on the pool.
     fn answer(job: &Arc<Job>, term: u64, executed: Option<kv::Executed>) -> Attempt {
-        if let Some(outcome) = job.answer(term, executed.as_ref(), true) {
+        if let Some(outcome) = build_reply(job, term, executed.as_ref(), true) {
             return Attempt::Nothing(Some(outcome));
         }
         Attempt::on(&job.services.readers, job, move |job| {
             loop {
-                match job.answer(term, executed.as_ref(), false) {
+                match build_reply(job, term, executed.as_ref(), false) {
                     Some(outcome) => return outcome,
                     None if job.is_over() => return Err(Status::TIMED_OUT.into()),
                     None => std::thread::sleep(MEMORY_POLL_INTERVAL),
@@ -155,70 +118,27 @@ impl Attempt {
     }
 }
 
-impl Job {
-    fn is_over(&self) -> bool {
-        self.is_abandoned.load(Relaxed) || Instant::now() >= self.deadline
-    }
-
-    fn member(&self) -> (&Attached, &Arc<Headers>) {
-        self.services.member().expect("an attempt starts only on a member")
-    }
-
-    /// Returns the header of a reply at the applied index. It names the client's node, as if that had run the call.
-    pub(super) fn header(&self, term: u64) -> ResponseHeader {
-        let (attached, headers) = self.member();
-        match (term, attached.values.store.applied()) {
-            (0, applied) => headers.at(applied),
-            (term, applied) => headers.of(self.peer.unwrap_or(headers.member), term, applied),
+/// Builds a reply. Returns `None` if there is no memory for it, or if it `is_brief` and the reply is large.
+fn build_reply(job: &Job, term: u64, executed: Option<&kv::Executed>, is_brief: bool) -> Option<Outcome> {
+    let ((attached, headers), node, header) = (job.member(), job.services.node(), job.header(term));
+    let context =
+        |header| kv::Context { values: &attached.values, output: &node.outlet.memory.output, header, deadline: job.deadline, is_brief };
+    let answer = match (&job.operation, executed) {
+        (_, Some(executed)) => executed.answer(&context(header)),
+        (Operation::Read(read), _) => read.answer(&job.principal, &context(header)),
+        // The client has become a user since the attempt began.
+        (Operation::Write(_) | Operation::Lease(_), _) if job.principal.permissions().include(Need::User) => {
+            return Some(Err(Setback::Passing(Status::TIMED_OUT)));
         }
+        (Operation::Write(_) | Operation::Lease(_), _) => Err(kv::Failure::Status(denial(&job.principal))),
+        (Operation::Authenticate, _) => login::verify(&node.users, &job.principal, header).map_err(kv::Failure::Status),
+        (Operation::MemberList { .. }, _) => cluster::members(job, headers, header).map_err(kv::Failure::Status),
+        (Operation::Status, _) => cluster::status(job, headers).map_err(kv::Failure::Status),
+        (Operation::Alarm, _) => Ok(cluster::alarms(headers)),
+    };
+    match answer {
+        Ok(message) => Some(Ok(message)),
+        Err(kv::Failure::Status(status)) => Some(Err(status.into())),
+        Err(kv::Failure::TooLong | kv::Failure::Later) => None,
     }
-
-    /// Builds a reply. Returns `None` if there is no memory for it, or if it `is_brief` and the reply is large.
-    fn answer(&self, term: u64, executed: Option<&kv::Executed>, is_brief: bool) -> Option<Outcome> {
-        let ((attached, headers), node, header) = (self.member(), self.services.node(), self.header(term));
-        let context = |header| kv::Context {
-            values: &attached.values,
-            output: &node.outlet.memory.output,
-            header,
-            deadline: self.deadline,
-            is_brief,
-        };
-        let answer = match (&self.operation, executed) {
-            (_, Some(executed)) => executed.answer(&context(header)),
-            (Operation::Read(read), _) => read.answer(&self.principal, &context(header)),
-            // The client has become a user since the attempt began.
-            (Operation::Write(_) | Operation::Lease(_), _) if self.principal.permissions().include(Need::User) => {
-                return Some(Err(Setback::Passing(Status::TIMED_OUT)));
-            }
-            (Operation::Write(_) | Operation::Lease(_), _) => Err(kv::Failure::Status(denial(&self.principal))),
-            (Operation::Authenticate, _) => login::verify(&node.users, &self.principal, header).map_err(kv::Failure::Status),
-            (Operation::MemberList { .. }, _) => cluster::members(self, headers, header).map_err(kv::Failure::Status),
-            (Operation::Status, _) => cluster::status(self, headers).map_err(kv::Failure::Status),
-            (Operation::Alarm, _) => Ok(cluster::alarms(headers)),
-        };
-        match answer {
-            Ok(message) => Some(Ok(message)),
-            Err(kv::Failure::Status(status)) => Some(Err(status.into())),
-            Err(kv::Failure::TooLong | kv::Failure::Later) => None,
-        }
-    }
-
-    /// Translates a fault. **Only one that rules out an effect is passing, or has another status than "request timed out".**
-    pub(super) fn setback(&self, fault: Fault) -> Setback {
-        match fault.kind {
-            FaultKind::NotLeader | FaultKind::Busy(Cause::Leader) => Setback::Passing(Status::NO_LEADER),
-            FaultKind::Busy(Cause::Load) => Setback::Passing(Status::TIMED_OUT),
-            FaultKind::Busy(Cause::Disk | Cause::Index | Cause::Majority) => Status::NO_SPACE.into(),
-            FaultKind::Unknown => Status::TIMED_OUT.into(),
-            FaultKind::LeaseGone => Status::LEASE_NOT_FOUND.into(),
-            FaultKind::Unauthenticated | FaultKind::Forbidden | FaultKind::WrongSecret => denial(&self.principal).into(),
-            FaultKind::Invalid => Status::new(Code::InvalidArgument, fault.text).into(),
-            FaultKind::Failed | FaultKind::Coded | FaultKind::Repeated(_) => Status::new(Code::Internal, fault.text).into(),
-        }
-    }
-}
-
-/// Encodes a small reply.
-pub(super) fn message(reply: &impl prost::Message) -> Message {
-    Message { bytes: reply.encode_to_vec(), reservation: None }
 }

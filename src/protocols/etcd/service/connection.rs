@@ -1,10 +1,11 @@
 //! The calls of one connection.
 
 use crate::protocols::etcd::call::{Call, Client, Head, Method, Service, Step};
+use crate::protocols::etcd::service::cluster;
 use crate::protocols::etcd::service::keep_alive::KeepAlives;
 use crate::protocols::etcd::service::login::Logins;
+use crate::protocols::etcd::service::node::Services;
 use crate::protocols::etcd::service::unary::{Origin, Progress, Sender, Unary};
-use crate::protocols::etcd::service::{Services, cluster};
 use crate::protocols::etcd::status::{Code, Status};
 use crate::protocols::etcd::watch::WatchCall;
 use crate::runtime::promise::Waker;
@@ -15,7 +16,14 @@ use std::time::Instant;
 
 const NO_REQUEST: Status = Status::constant(Code::Internal, "the call has ended without a request");
 
-pub(super) struct Connection {
+impl Services {
+    /// Returns the service for a new connection.
+    pub(crate) fn connect(self: &Arc<Self>, client: Client) -> Box<dyn Service> {
+        Box::new(Connection::new(Arc::clone(self), client))
+    }
+}
+
+struct Connection {
     services: Arc<Services>,
     logins: Arc<Logins>,
     wake: Arc<Wake>,
@@ -23,7 +31,7 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    pub(super) fn new(services: Arc<Services>, client: Client) -> Connection {
+    fn new(services: Arc<Services>, client: Client) -> Connection {
         let wake = Arc::clone(&client.wake);
         Connection { services, logins: Arc::new(Logins::new(client.caller)), wake: client.wake, waker: Arc::new(move || wake.signal()) }
     }

@@ -5,87 +5,63 @@ use crate::dispatch::lease;
 use crate::dispatch::pipeline::{Pipeline, Scope};
 use crate::protocols::etcd::call::Message;
 use crate::protocols::etcd::messages::{
-    LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseLeasesRequest, LeaseLeasesResponse,
-    LeaseRevokeRequest, LeaseRevokeResponse, LeaseStatus, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
+    LeaseGrantResponse, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseLeasesRequest, LeaseLeasesResponse, LeaseRevokeRequest,
+    LeaseRevokeResponse, LeaseStatus, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
 };
-use crate::protocols::etcd::service::attempt::{Job, Outcome, message};
-use crate::protocols::etcd::status::{Code, Status};
+use crate::protocols::etcd::service::job::{Job, Outcome, message};
+use crate::protocols::etcd::service::operation::LeaseOperation;
+use crate::protocols::etcd::status::Status;
 use crate::service::fault::{Fault, FaultKind};
-use crate::service::limits::{ETCD_LEASE_TTL_MAX, ETCD_LEASE_TTL_MIN, timeout_ms};
+use crate::service::limits::timeout_ms;
 use crate::service::reply_queue::ReplyQueue;
 use std::sync::Arc;
 use std::time::Instant;
 
-const NEGATIVE_ID: Status =
-    Status::constant(Code::InvalidArgument, "ApexKV has no negative lease ids; name a positive one, or 0 to let the server choose");
-
-/// A request of the Lease service. A negative id names a lease that cannot exist.
-#[derive(Clone)]
-pub(super) enum LeaseOperation {
-    /// The id is 0 if the server chooses it. The TTL is in seconds.
-    Grant {
-        id: u64,
-        ttl: i64,
-    },
-    Revoke(LeaseRevokeRequest),
-    KeepAlive(LeaseKeepAliveRequest),
-    TimeToLive(LeaseTimeToLiveRequest),
-    List(LeaseLeasesRequest),
+/// Runs an operation, provided that this node serves in `term`.
+pub(super) fn run(operation: &LeaseOperation, job: &Job, term: u64) -> Outcome {
+    let node = job.services.node();
+    let mut pipeline = Pipeline::new(Arc::clone(node), ReplyQueue::detached(&node.outlet), Scope::Forwarded(term));
+    let timeout_ms = timeout_ms(job.deadline.saturating_duration_since(Instant::now()));
+    match Blocking::begin(&mut pipeline, node, &job.principal, timeout_ms).and_then(|mut request| reply(operation, &mut request, job, term))
+    {
+        Ok(reply) => Ok(reply?),
+        Err(Failure::Fault(fault)) => Err(job.setback(fault)),
+        Err(Failure::Closed) => Err(Status::TIMED_OUT.into()),
+    }
 }
 
-impl LeaseOperation {
-    pub(super) fn grant(request: LeaseGrantRequest) -> Result<LeaseOperation, Status> {
-        if request.ttl > ETCD_LEASE_TTL_MAX {
-            return Err(Status::LEASE_TTL_TOO_LARGE);
+fn reply(operation: &LeaseOperation, request: &mut Blocking<'_>, job: &Job, term: u64) -> Result<Result<Message, Status>, Failure> {
+    let (header, mut memory) = (|| Some(job.header(term)), job.services.node().outlet.memory.output.reservation());
+    let reply = match *operation {
+        LeaseOperation::Grant { id, ttl } => {
+            let id = match (id, ttl as u64 * 1000) {
+                (0, ttl_ms) => lease::grant(request, ttl_ms)?,
+                (id, ttl_ms) if lease::grant_with_id(request, id, ttl_ms)? => id,
+                _ => return Ok(Err(Status::LEASE_EXISTS)),
+            };
+            message(&LeaseGrantResponse { header: header(), id: id as i64, ttl, error: String::new() })
         }
-        Ok(LeaseOperation::Grant { id: u64::try_from(request.id).map_err(|_| NEGATIVE_ID)?, ttl: request.ttl.max(ETCD_LEASE_TTL_MIN) })
-    }
-
-    /// Runs the operation, provided that this node serves in `term`.
-    pub(super) fn run(&self, job: &Job, term: u64) -> Outcome {
-        let node = job.services.node();
-        let mut pipeline = Pipeline::new(Arc::clone(node), ReplyQueue::detached(&node.outlet), Scope::Forwarded(term));
-        let timeout_ms = timeout_ms(job.deadline.saturating_duration_since(Instant::now()));
-        match Blocking::begin(&mut pipeline, node, &job.principal, timeout_ms).and_then(|mut request| self.reply(&mut request, job, term)) {
-            Ok(reply) => Ok(reply?),
-            Err(Failure::Fault(fault)) => Err(job.setback(fault)),
-            Err(Failure::Closed) => Err(Status::TIMED_OUT.into()),
+        LeaseOperation::Revoke(LeaseRevokeRequest { id }) => {
+            lease::revoke(request, id as u64)?;
+            message(&LeaseRevokeResponse { header: header() })
         }
-    }
-
-    fn reply(&self, request: &mut Blocking<'_>, job: &Job, term: u64) -> Result<Result<Message, Status>, Failure> {
-        let (header, mut memory) = (|| Some(job.header(term)), job.services.node().outlet.memory.output.reservation());
-        let reply = match *self {
-            LeaseOperation::Grant { id, ttl } => {
-                let id = match (id, ttl as u64 * 1000) {
-                    (0, ttl_ms) => lease::grant(request, ttl_ms)?,
-                    (id, ttl_ms) if lease::grant_with_id(request, id, ttl_ms)? => id,
-                    _ => return Ok(Err(Status::LEASE_EXISTS)),
-                };
-                message(&LeaseGrantResponse { header: header(), id: id as i64, ttl, error: String::new() })
-            }
-            LeaseOperation::Revoke(LeaseRevokeRequest { id }) => {
-                lease::revoke(request, id as u64)?;
-                message(&LeaseRevokeResponse { header: header() })
-            }
-            LeaseOperation::KeepAlive(LeaseKeepAliveRequest { id }) => {
-                let ttl = unless_gone(lease::renew(request, id as u64))?.map_or(0, seconds);
-                message(&LeaseKeepAliveResponse { header: header(), id, ttl })
-            }
-            LeaseOperation::TimeToLive(LeaseTimeToLiveRequest { id, keys }) => {
-                let times = unless_gone(lease::times(request, id as u64))?;
-                let keys = if keys && times.is_some() { lease::keys(request, id as u64, &mut memory)? } else { Vec::new() };
-                let (ttl, granted_ttl) = times.map_or((-1, 0), |times| (seconds(times.left), seconds(times.granted)));
-                message(&LeaseTimeToLiveResponse { header: header(), id, ttl, granted_ttl, keys })
-            }
-            LeaseOperation::List(LeaseLeasesRequest {}) => {
-                let leases = lease::list(request, &mut memory)?.into_iter().map(|id| LeaseStatus { id: id as i64 }).collect();
-                message(&LeaseLeasesResponse { header: header(), leases })
-            }
-        };
-        memory.resize(reply.bytes.len());
-        Ok(Ok(Message { reservation: Some(Box::new(memory)), ..reply }))
-    }
+        LeaseOperation::KeepAlive(LeaseKeepAliveRequest { id }) => {
+            let ttl = unless_gone(lease::renew(request, id as u64))?.map_or(0, seconds);
+            message(&LeaseKeepAliveResponse { header: header(), id, ttl })
+        }
+        LeaseOperation::TimeToLive(LeaseTimeToLiveRequest { id, keys }) => {
+            let times = unless_gone(lease::times(request, id as u64))?;
+            let keys = if keys && times.is_some() { lease::keys(request, id as u64, &mut memory)? } else { Vec::new() };
+            let (ttl, granted_ttl) = times.map_or((-1, 0), |times| (seconds(times.left), seconds(times.granted)));
+            message(&LeaseTimeToLiveResponse { header: header(), id, ttl, granted_ttl, keys })
+        }
+        LeaseOperation::List(LeaseLeasesRequest {}) => {
+            let leases = lease::list(request, &mut memory)?.into_iter().map(|id| LeaseStatus { id: id as i64 }).collect();
+            message(&LeaseLeasesResponse { header: header(), leases })
+        }
+    };
+    memory.resize(reply.bytes.len());
+    Ok(Ok(Message { reservation: Some(Box::new(memory)), ..reply }))
 }
 
 /// Rounds up, because a TTL of 0 makes a client give up its lease.

@@ -4,7 +4,7 @@
 
 use crate::protocols::etcd::call::Message;
 use crate::protocols::etcd::messages::{AuthenticateRequest, AuthenticateResponse, ResponseHeader, decode};
-use crate::protocols::etcd::service::attempt::message;
+use crate::protocols::etcd::service::job::message;
 use crate::protocols::etcd::status::{Code, Status};
 use crate::service::users::Users;
 use crate::service::users::caller::{Caller, Principal};

@@ -2,15 +2,19 @@
 
 use crate::protocols::etcd::call::Method;
 use crate::protocols::etcd::kv;
-use crate::protocols::etcd::messages::{AlarmAction, AlarmRequest, MemberListRequest, StatusRequest, decode};
-use crate::protocols::etcd::service::lease::LeaseOperation;
+use crate::protocols::etcd::messages::{
+    AlarmAction, AlarmRequest, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseLeasesRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest,
+    MemberListRequest, StatusRequest, decode,
+};
 use crate::protocols::etcd::status::{Code, Status};
-use crate::service::limits::Limits;
+use crate::service::limits::{ETCD_LEASE_TTL_MAX, ETCD_LEASE_TTL_MIN, Limits};
 
 const NO_ALARMS: Status = Status::constant(
     Code::Unimplemented,
     "ApexKV has no alarms to raise: a node with a full disk resumes by itself, and `apexkv-client status` shows any trouble",
 );
+const NEGATIVE_ID: Status =
+    Status::constant(Code::InvalidArgument, "ApexKV has no negative lease ids; name a positive one, or 0 to let the server choose");
 
 pub(super) enum Operation {
     Read(kv::Read),
@@ -68,5 +72,28 @@ impl Operation {
     /// Whether it must not run twice. A second keep-alive only makes a lease last as long as a later first one would.
     pub(super) fn writes(&self) -> bool {
         matches!(self, Operation::Write(_) | Operation::Lease(LeaseOperation::Grant { .. } | LeaseOperation::Revoke(_)))
+    }
+}
+
+/// A request of the Lease service. A negative id names a lease that cannot exist.
+#[derive(Clone)]
+pub(super) enum LeaseOperation {
+    /// The id is 0 if the server chooses it. The TTL is in seconds.
+    Grant {
+        id: u64,
+        ttl: i64,
+    },
+    Revoke(LeaseRevokeRequest),
+    KeepAlive(LeaseKeepAliveRequest),
+    TimeToLive(LeaseTimeToLiveRequest),
+    List(LeaseLeasesRequest),
+}
+
+impl LeaseOperation {
+    fn grant(request: LeaseGrantRequest) -> Result<LeaseOperation, Status> {
+        if request.ttl > ETCD_LEASE_TTL_MAX {
+            return Err(Status::LEASE_TTL_TOO_LARGE);
+        }
+        Ok(LeaseOperation::Grant { id: u64::try_from(request.id).map_err(|_| NEGATIVE_ID)?, ttl: request.ttl.max(ETCD_LEASE_TTL_MIN) })
     }
 }

@@ -1,7 +1,9 @@
 //! Calls on a node that has no leader. `tests/cluster/etcd` has those that get one.
 
+use super::Services;
 use super::unary::{Origin, Progress, Sender, Unary};
-use super::*;
+use crate::connection::client::Host;
+use crate::dispatch::node::NodeContext;
 use crate::protocols::etcd::call::Method;
 use crate::protocols::etcd::messages::PutRequest;
 use crate::protocols::etcd::status::Status;
@@ -12,6 +14,7 @@ use crate::service::reply_queue::Outlet;
 use crate::service::reply_queue::fixture::NoCluster;
 use crate::service::users::caller::Principal;
 use prost::Message as _;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 const CLIENT: Origin = Origin::Client { deadline: None, requires_leader: false };

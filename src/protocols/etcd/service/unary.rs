@@ -4,9 +4,11 @@
 use crate::forward::call::{CallEnd, ForwardedCall};
 use crate::forward::forwarder::Route;
 use crate::protocols::etcd::call::{Message, Method};
-use crate::protocols::etcd::service::attempt::{Attempt, Job, Outcome, Setback};
+use crate::protocols::etcd::service::attempt::Attempt;
+use crate::protocols::etcd::service::job::{Job, Outcome, Setback};
+use crate::protocols::etcd::service::node::Services;
 use crate::protocols::etcd::service::operation::{Operation, Placement};
-use crate::protocols::etcd::service::{Services, forwarded};
+use crate::protocols::etcd::service::wire;
 use crate::protocols::etcd::status::Status;
 use crate::raft::NodeId;
 use crate::runtime::promise::Waker;
@@ -180,7 +182,7 @@ impl Unary {
             }
             Route::Link(link, term) => {
                 let (request, memory) =
-                    ((forwarded::context_of(self.method), &self.message[..]), services.node().outlet.memory.output.reservation());
+                    ((wire::context_of(self.method), &self.message[..]), services.node().outlet.memory.output.reservation());
                 let call = ForwardedCall::send((link, term), request, &job.principal, job.deadline - now, memory, &job.wake);
                 Ok(UnaryState::Forwarded(call.ok_or(Setback::Passing(Status::NO_LEADER))?, now + CHECK_INTERVAL))
             }
@@ -215,7 +217,7 @@ impl Unary {
         match end {
             CallEnd::Replied(summary, bytes, memory) => {
                 self.job.services.headers.get().into_iter().for_each(|headers| headers.note_forwarded(summary.index));
-                match forwarded::read_error(summary, &bytes) {
+                match wire::read_error(summary, &bytes) {
                     None => Ok(Message { bytes, reservation: Some(Box::new(memory)) }),
                     Some(status) if status == Status::NO_LEADER => Err(Setback::Passing(status)),
                     Some(status) => Err(status.into()),

@@ -1,0 +1,85 @@
+//! What all attempts of a unary call have in common, and why an attempt fails.
+
+use crate::dispatch::node::Attached;
+use crate::protocols::etcd::call::Message;
+use crate::protocols::etcd::header::Headers;
+use crate::protocols::etcd::messages::ResponseHeader;
+use crate::protocols::etcd::service::node::Services;
+use crate::protocols::etcd::service::operation::Operation;
+use crate::protocols::etcd::status::{Code, Status, denial};
+use crate::raft::NodeId;
+use crate::replica::outcome::Cause;
+use crate::runtime::promise::Waker;
+use crate::service::fault::{Fault, FaultKind};
+use crate::service::users::caller::Principal;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Instant;
+
+/// A call, as the threads that work for it see it.
+pub(super) struct Job {
+    pub(super) services: Arc<Services>,
+    pub(super) operation: Operation,
+    pub(super) principal: Arc<Principal>,
+    /// The client's node, if that is another one.
+    pub(super) peer: Option<NodeId>,
+    pub(super) began: Instant,
+    pub(super) deadline: Instant,
+    pub(super) wake: Waker,
+    /// Nobody waits for the reply, so work that has not begun is skipped.
+    pub(super) is_abandoned: AtomicBool,
+}
+
+/// Why an attempt has no reply.
+#[derive(Debug)]
+pub(super) enum Setback {
+    Final(Status),
+    /// It had no effect, and a later one may succeed. The status is the call's if none does.
+    Passing(Status),
+}
+
+impl From<Status> for Setback {
+    fn from(status: Status) -> Setback {
+        Setback::Final(status)
+    }
+}
+
+pub(super) type Outcome = Result<Message, Setback>;
+
+impl Job {
+    pub(super) fn is_over(&self) -> bool {
+        self.is_abandoned.load(Relaxed) || Instant::now() >= self.deadline
+    }
+
+    pub(super) fn member(&self) -> (&Attached, &Arc<Headers>) {
+        self.services.member().expect("an attempt starts only on a member")
+    }
+
+    /// Returns the header of a reply at the applied index. It names the client's node, as if that had run the call.
+    pub(super) fn header(&self, term: u64) -> ResponseHeader {
+        let (attached, headers) = self.member();
+        match (term, attached.values.store.applied()) {
+            (0, applied) => headers.at(applied),
+            (term, applied) => headers.of(self.peer.unwrap_or(headers.member), term, applied),
+        }
+    }
+
+    /// Translates a fault. **Only one that rules out an effect is passing, or has another status than "request timed out".**
+    pub(super) fn setback(&self, fault: Fault) -> Setback {
+        match fault.kind {
+            FaultKind::NotLeader | FaultKind::Busy(Cause::Leader) => Setback::Passing(Status::NO_LEADER),
+            FaultKind::Busy(Cause::Load) => Setback::Passing(Status::TIMED_OUT),
+            FaultKind::Busy(Cause::Disk | Cause::Index | Cause::Majority) => Status::NO_SPACE.into(),
+            FaultKind::Unknown => Status::TIMED_OUT.into(),
+            FaultKind::LeaseGone => Status::LEASE_NOT_FOUND.into(),
+            FaultKind::Unauthenticated | FaultKind::Forbidden | FaultKind::WrongSecret => denial(&self.principal).into(),
+            FaultKind::Invalid => Status::new(Code::InvalidArgument, fault.text).into(),
+            FaultKind::Failed | FaultKind::Coded | FaultKind::Repeated(_) => Status::new(Code::Internal, fault.text).into(),
+        }
+    }
+}
+
+/// Encodes a small reply.
+pub(super) fn message(reply: &impl prost::Message) -> Message {
+    Message { bytes: reply.encode_to_vec(), reservation: None }
+}

@@ -1,0 +1,54 @@
+//! What the etcd calls of a node share.
+
+use crate::connection::client::Host;
+use crate::dispatch::node::{Attached, NodeContext};
+use crate::forward::forwarder::Route;
+use crate::protocols::etcd::header::Headers;
+use crate::runtime::workers::{BoxedTask, WorkerPool};
+use crate::service::limits::ETCD_LEASE_THREADS_MAX;
+use std::sync::{Arc, OnceLock};
+
+/// The bounds of the number of threads that build large replies; between them, one for each CPU.
+const READERS_MIN: usize = 2;
+const READERS_MAX: usize = 8;
+
+/// Every node has the services, because any node may become the leader and get the calls of the others.
+pub(crate) struct Services {
+    pub(super) host: Arc<Host>,
+    /// Empty until this node is a member, and has recovered its log.
+    pub(super) headers: OnceLock<Arc<Headers>>,
+    pub(super) readers: Arc<WorkerPool<BoxedTask>>,
+    pub(super) lease_workers: Arc<WorkerPool<BoxedTask>>,
+}
+
+impl Services {
+    pub(crate) fn new(host: Arc<Host>) -> Arc<Services> {
+        let readers = std::thread::available_parallelism().map_or(1, usize::from).clamp(READERS_MIN, READERS_MAX);
+        let (readers, lease_workers) = (WorkerPool::new("etcd-reader", readers), WorkerPool::new("etcd-lease", ETCD_LEASE_THREADS_MAX));
+        Arc::new(Services { host, headers: OnceLock::new(), readers, lease_workers })
+    }
+
+    /// Sets the URL that MemberList shows for this node. It must be called before the forwarding links open.
+    pub(crate) fn advertise(&self, url: String) {
+        self.node().shared.etcd_urls.advertise(url);
+    }
+
+    /// Starts to answer calls. Until then they wait, as for a leader.
+    pub(crate) fn attach(&self, headers: Headers) {
+        assert!(self.headers.set(Arc::new(headers)).is_ok(), "a server joins its cluster once");
+    }
+
+    pub(super) fn node(&self) -> &Arc<NodeContext> {
+        &self.host.node
+    }
+
+    /// Returns the state of this node and its headers, once it has them.
+    pub(super) fn member(&self) -> Option<(&Attached, &Arc<Headers>)> {
+        self.node().attached.get().zip(self.headers.get())
+    }
+
+    /// Returns the route to the leader. [`Route::Relay`] means that the leader runs release 0.1.0.
+    pub(super) fn route(&self) -> Route {
+        if self.host.forwarder.get().is_some() { self.host.route() } else { Route::None }
+    }
+}
