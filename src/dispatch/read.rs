@@ -35,6 +35,8 @@ use std::time::Instant;
 /// The maximum number of reads, and bytes of their replies, that are looked up before the confirmation.
 const EARLY_READS_MAX: usize = 64;
 const EARLY_BYTES_MAX: usize = 32 << 10;
+/// The keys of this many reads are prefetched.
+const PREFETCH_MIN: usize = 3;
 /// How often a read of collections is tried on the client's thread.
 const ATTEMPTS: usize = 2;
 
@@ -203,6 +205,9 @@ fn look_up_early(reader: ReadContext<'_>, reads: &[Request<'_>]) -> Option<Uncon
     // Without a term, this node's state may lack writes that were acknowledged.
     if reader.term == 0 || reads.len() > EARLY_READS_MAX || !reads.iter().all(names_keys) {
         return None;
+    }
+    if reads.len() >= PREFETCH_MIN {
+        reader.values.store.prefetch(reads.iter().map(Request::subject));
     }
     let mut early = Unconfirmed::default();
     for read in reads {

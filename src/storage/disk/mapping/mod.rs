@@ -55,6 +55,16 @@ impl Mapping for FileMapping {
         let bytes = unsafe { std::slice::from_raw_parts(self.map.as_ptr().add(offset as usize), length) };
         visit(bytes);
     }
+
+    #[cfg(target_arch = "x86_64")]
+    fn prefetch(&self, offset: u64, length: usize) {
+        use std::arch::x86_64::{_MM_HINT_T0, _mm_prefetch};
+        const CACHE_LINE: usize = 64;
+        for at in (offset as usize / CACHE_LINE * CACHE_LINE..offset as usize + length).step_by(CACHE_LINE) {
+            // SAFETY: every x86-64 CPU has this instruction. It accepts any address, and neither reads nor faults.
+            unsafe { _mm_prefetch::<_MM_HINT_T0>(self.map.as_ptr().wrapping_add(at).cast()) };
+        }
+    }
 }
 
 impl Drop for FileMapping {
