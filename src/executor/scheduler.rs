@@ -163,6 +163,11 @@ impl<J: Job> Scheduler<J> {
         self.queues.is_empty()
     }
 
+    /// Returns the number of the last group, and of the last one up to which all are answered.
+    pub(crate) fn progress(&self) -> (u64, u64) {
+        (self.last_slot, self.open.first_key_value().map_or(self.last_slot, |(slot, _)| slot - 1))
+    }
+
     /// Whether any client is parked. No message wakes those, so the caller must call [`Scheduler::unpark`] periodically.
     pub(crate) fn has_parked(&self) -> bool {
         !self.parked.is_empty()

@@ -13,6 +13,7 @@ use crate::keyspace::snapshot::load;
 use crate::keyspace::txn::{KeyEntry, Stop};
 use crate::replica::event::ClientBatch;
 use crate::replica::reads::EarlyRead;
+use crate::runtime::gather::{Gatherer, Turn};
 use crate::runtime::mailbox::{Receiver, RecvTimeoutError, Sender};
 use crate::service::fault::{Fault, FaultKind};
 use crate::service::pubsub;
@@ -38,6 +39,7 @@ const NAMES_BYTES: usize = 1 << 20;
 const IDLE: Duration = Duration::from_secs(3600);
 
 pub(crate) struct Executor {
+    /// The Raft thread answers through this sender. Commands arrive in the second lane.
     pub(crate) inbox: (Sender<Message>, Receiver<Message>),
     pub(crate) raft: RaftInbox,
     pub(crate) values: Values,
@@ -52,6 +54,7 @@ impl Executor {
         let (mut scheduler, started) = (Scheduler::<ExecutorJob>::new(), Instant::now());
         let clock = |time: Instant| time.saturating_duration_since(started).as_millis() as u64;
         let (mut next_check, mut has_more, mut owed) = (0, false, 0);
+        let (mut gatherer, mut gather) = (Gatherer::default(), None);
         loop {
             let wait = match () {
                 () if has_more => Duration::ZERO,
@@ -59,16 +62,17 @@ impl Executor {
                 () if scheduler.is_idle() => IDLE,
                 () => CHECK_EVERY,
             };
-            let first = match self.inbox.1.recv_timeout(wait) {
-                Ok(message) => Some(message),
+            let messages = match self.inbox.1.recv_batch(wait, gather) {
+                Ok(messages) => Some(messages),
                 Err(RecvTimeoutError::Timeout) => None,
                 Err(RecvTimeoutError::Disconnected) => return,
             };
-            let (now, mut finished) = (clock(Instant::now()), Vec::new());
+            let (now, mut finished, mut taken) = (clock(Instant::now()), Vec::new(), 0);
             scheduler.set_now(now);
-            for message in first.into_iter().chain(self.inbox.1.try_iter()) {
+            for message in messages.into_iter().flatten() {
                 match message {
                     Message::Commands(Commands { jobs, deadline, timeout_ms }) => {
+                        taken += 1;
                         for job in jobs {
                             scheduler.add(job.client(), ScheduledJob::new(job, clock(deadline), timeout_ms.into()));
                         }
@@ -95,6 +99,8 @@ impl Executor {
                 Ordering::Less => admission.release(1),
                 Ordering::Equal => {}
             }
+            let (submitted, answered) = scheduler.progress();
+            gather = gatherer.after(Turn { taken, queued: self.inbox.1.second_len(), submitted, answered }, Instant::now());
             self.answer(finished);
         }
     }

@@ -9,6 +9,7 @@ use crate::frontend::protocols::{Listener, Protocols};
 use crate::net::accept::Connections;
 use crate::net::connection_limit::{OccupiedSlot, SlotDecision, SlotPolicy};
 use crate::protocols::etcd;
+use crate::runtime::scheduling::set_batch_policy;
 use crate::runtime::threads::{CONNECTION_STACK, spawn_with_stack};
 use crossbeam_channel::Sender;
 use parking_lot::Mutex;
@@ -50,6 +51,7 @@ impl Port {
         metrics.connections_accepted.increment();
         metrics.connections_open.raise();
         let started = spawn_with_stack(CONNECTION_STACK, &format!("client-{}", connection.replies.id()), move || {
+            set_batch_policy();
             match listener {
                 Listener::Client => serve(&connection, &port.host, &|first, session| port.protocols.choose(first, session)),
                 Listener::Etcd => etcd::serve(&connection, &port.host.node, &port.etcd_metrics, |client| port.etcd.connect(client)),

@@ -24,7 +24,7 @@ use crate::net::tls::Tls;
 use crate::peers::Peers;
 use crate::protocols::etcd;
 use crate::replica::position::PublishedPosition;
-use crate::runtime::mailbox::unbounded;
+use crate::runtime::mailbox::two_lanes;
 use crate::runtime::metrics::Metrics;
 use crate::runtime::system;
 use crate::runtime::threads::{join_thread, spawn};
@@ -112,12 +112,18 @@ impl Frontend {
 
     /// Connects the port to the Raft thread and the store, and starts the executor.
     pub(crate) fn attach(&mut self, raft: RaftInbox, values: Values) -> Result<()> {
-        let (node, inbox, contested) = (self.node(), unbounded(), Arc::default());
+        let (node, (answers, commands, inbox), contested) = (self.node(), two_lanes(), Arc::default());
         node.users.attach(Arc::clone(&values.store));
-        let attached =
-            Attached { raft: raft.clone(), executor: inbox.0.clone(), contested: Arc::clone(&contested), values: values.clone() };
+        let attached = Attached { raft: raft.clone(), executor: commands, contested: Arc::clone(&contested), values: values.clone() };
         assert!(node.attached.set(attached).is_ok(), "the client port is attached to a Raft thread already");
-        let executor = Executor { inbox, raft, values, contested, shared: Arc::clone(&node.shared), outlet: Arc::clone(&node.outlet) };
+        let executor = Executor {
+            inbox: (answers, inbox),
+            raft,
+            values,
+            contested,
+            shared: Arc::clone(&node.shared),
+            outlet: Arc::clone(&node.outlet),
+        };
         self.threads.push(spawn("executor", move || executor.run())?);
         Ok(())
     }

@@ -3,17 +3,20 @@
 //! A `crossbeam-channel` carries the messages, but its own receivers spin and yield several times before they park. With more threads than
 //! cores that costs more than it saves, because the scheduler runs a thread that yielded last and a thread that was woken first.
 //!
-//! A receiver may have two queues, called lanes. The first has priority.
+//! A receiver may have two queues, called lanes. The first has priority. The receiver may leave messages in the second until
+//! there are enough for a batch; their senders do not wake it meanwhile.
 
 use std::cell::Cell;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering, fence};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering, fence};
 use std::thread::{self, Thread, ThreadId};
 use std::time::{Duration, Instant};
 
 use crossbeam_channel::{RecvError, SendError, TryRecvError};
 pub use crossbeam_channel::{RecvTimeoutError, TrySendError};
 use parking_lot::Mutex;
+
+use crate::runtime::gather::Gather;
 
 /// Maximum number of consecutive first-lane messages that may overtake a message in the second lane.
 const OVERTAKING_MAX: u32 = 16;
@@ -25,14 +28,19 @@ struct Wakeup {
     sleeping: AtomicBool,
     /// The thread that parked last. Set before `sleeping`.
     receiver: Mutex<Option<Thread>>,
+    /// The receiver sleeps until the second lane has this many messages. Set before `sleeping`.
+    second_min: AtomicUsize,
 }
 
 impl Wakeup {
-    /// Called after a message was sent, and after a sender was dropped.
-    fn notify(&self) {
+    /// Called after a message was sent, and after a sender was dropped. `is_enough` gets [`Wakeup::second_min`].
+    fn notify(&self, is_enough: impl FnOnce(usize) -> bool) {
         // Pairs with the fence in `Receiver::sleep`: either this thread sees that the receiver sleeps, or the receiver sees the message.
         fence(Ordering::SeqCst);
-        if self.sleeping.load(Ordering::Relaxed) && self.sleeping.swap(false, Ordering::Acquire) {
+        if self.sleeping.load(Ordering::Acquire)
+            && is_enough(self.second_min.load(Ordering::Relaxed))
+            && self.sleeping.swap(false, Ordering::Acquire)
+        {
             // Unpark outside the lock, because the woken thread may run immediately and take it.
             let receiver = self.receiver.lock().clone();
             if let Some(receiver) = receiver {
@@ -48,7 +56,7 @@ struct NotifyOnDrop(Arc<Wakeup>);
 
 impl Drop for NotifyOnDrop {
     fn drop(&mut self) {
-        self.0.notify();
+        self.0.notify(|_| true);
     }
 }
 
@@ -58,11 +66,12 @@ pub struct Sender<T> {
     // Field order matters: the channel must disconnect before the receiver is woken.
     channel: crossbeam_channel::Sender<T>,
     notifier: NotifyOnDrop,
+    is_second: bool,
 }
 
 impl<T> Clone for Sender<T> {
     fn clone(&self) -> Sender<T> {
-        Sender { channel: self.channel.clone(), notifier: NotifyOnDrop(Arc::clone(&self.notifier.0)) }
+        Sender { channel: self.channel.clone(), notifier: NotifyOnDrop(Arc::clone(&self.notifier.0)), is_second: self.is_second }
     }
 }
 
@@ -70,15 +79,19 @@ impl<T> Sender<T> {
     /// Queues a message. Fails if the receiver was dropped. Waits only if the queue is bounded and full.
     pub fn send(&self, message: T) -> Result<(), SendError<T>> {
         self.channel.send(message)?;
-        self.notifier.0.notify();
+        self.notify();
         Ok(())
     }
 
     /// Queues a message. Fails if the queue is full or the receiver was dropped.
     pub fn try_send(&self, message: T) -> Result<(), TrySendError<T>> {
         self.channel.try_send(message)?;
-        self.notifier.0.notify();
+        self.notify();
         Ok(())
+    }
+
+    fn notify(&self) {
+        self.notifier.0.notify(|second_min| !self.is_second || second_min <= 1 || self.channel.len() >= second_min);
     }
 }
 
@@ -99,12 +112,34 @@ pub struct Receiver<T> {
 impl<T> Receiver<T> {
     /// Waits for a message. Fails if the queue is empty and all senders were dropped.
     pub fn recv(&self) -> Result<T, RecvError> {
-        self.receive(None).map_err(|_| RecvError)
+        self.receive(None, 0).map_err(|_| RecvError)
     }
 
     /// Waits up to `timeout` for a message.
     pub fn recv_timeout(&self, timeout: Duration) -> Result<T, RecvTimeoutError> {
-        self.receive(Instant::now().checked_add(timeout))
+        self.receive(Instant::now().checked_add(timeout), 0)
+    }
+
+    /// Like [`Receiver::recv_timeout`], but ignores the second lane while `gather` says so. Also returns the messages that are queued
+    /// after the first one, under the same rule.
+    pub(crate) fn recv_batch(&self, timeout: Duration, gather: Option<Gather>) -> Result<impl Iterator<Item = T>, RecvTimeoutError> {
+        let deadline = Instant::now().checked_add(timeout);
+        let (first, second_min) = match gather {
+            None => (self.receive(deadline, 0)?, 0),
+            Some(Gather { count, until }) => match self.receive(Some(deadline.map_or(until, |deadline| deadline.min(until))), count) {
+                Err(RecvTimeoutError::Timeout) if Instant::now() >= until => (self.receive(Some(until), 0)?, 0),
+                first => (first?, count),
+            },
+        };
+        // The first message may have been one of `count`.
+        let is_open = second_min == 0 || self.second_len() + 1 >= second_min || gather.is_some_and(|gather| Instant::now() >= gather.until);
+        let rest = std::iter::from_fn(move || if is_open { self.try_recv() } else { self.channel.try_recv() }.ok());
+        Ok(std::iter::once(first).chain(rest))
+    }
+
+    /// Returns the number of messages in the second lane.
+    pub(crate) fn second_len(&self) -> usize {
+        self.second.as_ref().map_or(0, crossbeam_channel::Receiver::len)
     }
 
     /// Takes a message if the queue has one.
@@ -138,7 +173,7 @@ impl<T> Receiver<T> {
 
     /// Returns the number of queued messages.
     pub fn len(&self) -> usize {
-        self.channel.len() + self.second.as_ref().map_or(0, crossbeam_channel::Receiver::len)
+        self.channel.len() + self.second_len()
     }
 
     /// Whether no message is queued.
@@ -146,9 +181,17 @@ impl<T> Receiver<T> {
         self.len() == 0
     }
 
-    fn receive(&self, deadline: Option<Instant>) -> Result<T, RecvTimeoutError> {
+    /// Like [`Receiver::try_recv`], but ignores a second lane with fewer than `second_min` messages, unless the first is disconnected.
+    fn try_receive(&self, second_min: usize) -> Result<T, TryRecvError> {
+        if second_min <= 1 || self.second_len() >= second_min {
+            return self.try_recv();
+        }
+        self.channel.try_recv().or_else(|error| if error.is_disconnected() { self.try_recv() } else { Err(error) })
+    }
+
+    fn receive(&self, deadline: Option<Instant>, second_min: usize) -> Result<T, RecvTimeoutError> {
         loop {
-            match self.try_recv() {
+            match self.try_receive(second_min) {
                 Ok(message) => return Ok(message),
                 Err(TryRecvError::Disconnected) => return Err(RecvTimeoutError::Disconnected),
                 Err(TryRecvError::Empty) => {}
@@ -156,7 +199,7 @@ impl<T> Receiver<T> {
             if deadline.is_some_and(|deadline| Instant::now() >= deadline) {
                 return Err(RecvTimeoutError::Timeout);
             }
-            if let Some(found) = self.sleep(deadline) {
+            if let Some(found) = self.sleep(deadline, second_min) {
                 return found.map_err(|_| RecvTimeoutError::Disconnected);
             }
         }
@@ -164,15 +207,16 @@ impl<T> Receiver<T> {
 
     /// Parks until a sender wakes this thread or the deadline passes. Returns immediately if a message arrived before the senders could see
     /// the `sleeping` flag.
-    fn sleep(&self, deadline: Option<Instant>) -> Option<Result<T, RecvError>> {
+    fn sleep(&self, deadline: Option<Instant>, second_min: usize) -> Option<Result<T, RecvError>> {
         let own = thread::current();
         if self.sleeper.get() != Some(own.id()) {
             self.sleeper.set(Some(own.id()));
             *self.wakeup.receiver.lock() = Some(own);
         }
+        self.wakeup.second_min.store(second_min, Ordering::Relaxed);
         self.wakeup.sleeping.store(true, Ordering::Release);
         fence(Ordering::SeqCst);
-        let found = match self.try_recv() {
+        let found = match self.try_receive(second_min) {
             Ok(message) => Some(Ok(message)),
             Err(TryRecvError::Disconnected) => Some(Err(RecvError)),
             Err(TryRecvError::Empty) => None,
@@ -199,7 +243,7 @@ pub fn two_lanes<T>() -> (Sender<T>, Sender<T>, Receiver<T>) {
     let (first, mut receiver) = unbounded();
     let (channel, second) = crossbeam_channel::unbounded();
     receiver.second = Some(second);
-    let second = Sender { channel, notifier: NotifyOnDrop(Arc::clone(&receiver.wakeup)) };
+    let second = Sender { channel, notifier: NotifyOnDrop(Arc::clone(&receiver.wakeup)), is_second: true };
     (first, second, receiver)
 }
 
@@ -213,7 +257,7 @@ pub fn bounded<T>(capacity: usize) -> (Sender<T>, Receiver<T>) {
 fn wrap<T>((sender, receiver): (crossbeam_channel::Sender<T>, crossbeam_channel::Receiver<T>)) -> (Sender<T>, Receiver<T>) {
     let wakeup = Arc::new(Wakeup::default());
     (
-        Sender { channel: sender, notifier: NotifyOnDrop(Arc::clone(&wakeup)) },
+        Sender { channel: sender, notifier: NotifyOnDrop(Arc::clone(&wakeup)), is_second: false },
         Receiver { channel: receiver, second: None, overtaking: Cell::new(0), wakeup, sleeper: Cell::new(None) },
     )
 }

@@ -89,3 +89,34 @@ fn a_deadline_and_a_bound_hold() {
     drop(receiver);
     assert!(sender.send(3).is_err(), "the receiver was dropped");
 }
+
+#[test]
+fn gathering_leaves_the_second_lane_alone_until_it_has_enough_or_time_is_up() {
+    let (first, second, receiver) = two_lanes();
+    let take = |count, until| receiver.recv_batch(Duration::ZERO, Some(Gather { count, until })).map(Vec::from_iter);
+    let later = Instant::now() + TIMEOUT;
+    (1..=2).for_each(|number| second.send(number).expect("there is a receiver"));
+    assert_eq!(take(4, later), Err(RecvTimeoutError::Timeout));
+    first.send(0).expect("there is a receiver");
+    assert_eq!(take(4, later), Ok(vec![0]));
+    (3..=4).for_each(|number| second.send(number).expect("there is a receiver"));
+    assert_eq!(take(4, later), Ok(vec![1, 2, 3, 4]));
+    (5..=6).for_each(|number| second.send(number).expect("there is a receiver"));
+    assert_eq!(take(4, Instant::now()), Ok(vec![5, 6]));
+}
+
+#[test]
+fn the_message_that_completes_a_batch_wakes_the_receiver() {
+    let ((_first, second, receiver), (answers, answered)) = (two_lanes(), unbounded());
+    let gatherer = thread::spawn(move || {
+        for _ in 0..2_000 {
+            let gather = Some(Gather { count: 3, until: Instant::now() + 2 * TIMEOUT });
+            answers.send(receiver.recv_batch(2 * TIMEOUT, gather).map(Iterator::count)).expect("there is a receiver");
+        }
+    });
+    for _ in 0..2_000 {
+        (0..3).for_each(|_| second.send(()).expect("there is a receiver"));
+        assert_eq!(answered.recv_timeout(TIMEOUT), Ok(Ok(3)));
+    }
+    gatherer.join().expect("the thread ends");
+}

@@ -1,0 +1,149 @@
+//! Adaptive batching for a thread that commits its clients' requests in groups.
+//!
+//! Clients that wait for each reply answer a commit with a burst of new requests. Taken as they come, the first few start a commit of their
+//! own, and all others wait for it. So under load the thread leaves requests in its inbox while a commit is in flight, and afterwards until
+//! most of the answered clients are back. That takes a fraction of the syncs, messages and wake-ups.
+//!
+//! Nothing is delayed while few requests are in flight. Nor does the thread keep waiting for requests that arrive at their own pace: it
+//! notices that no burst follows its replies, and stops gathering for a while.
+
+use std::collections::VecDeque;
+use std::time::{Duration, Instant};
+
+/// Gathering starts when this many requests are in flight.
+const CROWD: usize = 8;
+/// How long requests wait for a commit in flight. Slower commits gain nothing from larger groups, and are better overlapped.
+const COMMIT_WAIT_MAX: Duration = Duration::from_millis(4);
+/// How long requests wait for the answered clients.
+const RETURN_WAIT_MAX: Duration = Duration::from_millis(2);
+/// The share of the answered clients that is waited for.
+const RETURN_PERCENT: usize = 90;
+/// The score of [`Gatherer::doubt`] at which gathering pauses. A wait that ends with a burst takes one away, and any other adds one.
+const DOUBT_MAX: u32 = 4;
+/// The first pause. Each further one is twice as long, until a wait pays again.
+const PAUSE_MIN: Duration = Duration::from_millis(20);
+const PAUSE_MAX: Duration = Duration::from_millis(640);
+
+/// Leave the requests in the inbox until there are `count` of them, or until the deadline.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Gather {
+    pub(crate) count: usize,
+    pub(crate) until: Instant,
+}
+
+/// What happened in one turn of the thread, up to the moment before it sends its replies.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Turn {
+    /// The requests that it took from the inbox, and those that are still there.
+    pub(crate) taken: usize,
+    pub(crate) queued: usize,
+    /// The number of the last entry that it has submitted, and of the last up to which all are answered.
+    pub(crate) submitted: u64,
+    pub(crate) answered: u64,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Phase {
+    /// Requests are taken as they come.
+    Open,
+    Committing {
+        since: Instant,
+        requests: usize,
+    },
+    /// The commit took `commit_time`, during which `queued` requests arrived.
+    Returning {
+        since: Instant,
+        commit_time: Duration,
+        queued: usize,
+        count: usize,
+    },
+}
+
+/// Decides when requests stay in the inbox. It reads no clock.
+#[derive(Debug)]
+pub(crate) struct Gatherer {
+    phase: Phase,
+    /// For each turn whose requests are not answered: the last entry of that turn, and the number of requests.
+    turns: VecDeque<(u64, usize)>,
+    in_flight: usize,
+    doubt: u32,
+    pause: Duration,
+    paused_until: Option<Instant>,
+}
+
+impl Default for Gatherer {
+    fn default() -> Gatherer {
+        Gatherer { phase: Phase::Open, turns: VecDeque::new(), in_flight: 0, doubt: 0, pause: PAUSE_MIN, paused_until: None }
+    }
+}
+
+impl Gatherer {
+    /// Records a turn, and returns what the next one waits for.
+    pub(crate) fn after(&mut self, turn: Turn, now: Instant) -> Option<Gather> {
+        self.count_in_flight(turn);
+        self.phase = match self.phase {
+            Phase::Committing { since, requests } if self.in_flight == 0 && turn.taken == 0 => {
+                let count = turn.queued + requests * RETURN_PERCENT / 100;
+                Phase::Returning { since: now, commit_time: now - since, queued: turn.queued, count }
+            }
+            Phase::Committing { since, .. } | Phase::Returning { since, .. } if turn.taken == 0 && now < since + self.wait_max() => {
+                self.phase
+            }
+            Phase::Returning { since, commit_time, queued, .. } => {
+                // Requests that do not depend on replies arrive at the same rate before and after them.
+                let returned = (turn.taken + turn.queued).saturating_sub(queued) as u128;
+                let is_burst = 2 * returned * commit_time.as_nanos() >= 3 * queued.max(1) as u128 * (now - since).as_nanos();
+                self.note_wait(is_burst, now);
+                self.begin(now)
+            }
+            Phase::Committing { .. } => {
+                self.note_wait(false, now);
+                Phase::Open
+            }
+            Phase::Open if turn.taken == 0 => Phase::Open,
+            Phase::Open => self.begin(now),
+        };
+        match self.phase {
+            Phase::Open => None,
+            Phase::Committing { since, .. } => Some(Gather { count: usize::MAX, until: since + self.wait_max() }),
+            Phase::Returning { since, count, .. } => Some(Gather { count, until: since + self.wait_max() }),
+        }
+    }
+
+    fn count_in_flight(&mut self, Turn { taken, submitted, answered, .. }: Turn) {
+        if taken > 0 {
+            self.turns.push_back((submitted, taken));
+            self.in_flight += taken;
+        }
+        // Entries that a new leader has replaced are never answered.
+        while let Some((_, requests)) = self.turns.pop_front_if(|(last, _)| *last <= answered || *last > submitted) {
+            self.in_flight -= requests;
+        }
+    }
+
+    fn wait_max(&self) -> Duration {
+        if matches!(self.phase, Phase::Returning { .. }) { RETURN_WAIT_MAX } else { COMMIT_WAIT_MAX }
+    }
+
+    fn begin(&mut self, now: Instant) -> Phase {
+        self.paused_until.take_if(|until| *until <= now);
+        if self.in_flight >= CROWD && self.paused_until.is_none() {
+            Phase::Committing { since: now, requests: self.in_flight }
+        } else {
+            Phase::Open
+        }
+    }
+
+    fn note_wait(&mut self, has_paid: bool, now: Instant) {
+        self.doubt = if has_paid { self.doubt.saturating_sub(1) } else { self.doubt + 1 };
+        if self.doubt == 0 {
+            self.pause = PAUSE_MIN;
+        } else if self.doubt == DOUBT_MAX {
+            self.paused_until = Some(now + self.pause);
+            (self.doubt, self.pause) = (DOUBT_MAX / 2, PAUSE_MAX.min(2 * self.pause));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;
