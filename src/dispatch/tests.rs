@@ -64,7 +64,7 @@ fn store_with(operation: &Operation<'_>) -> Arc<Store> {
 fn leader() -> (Pipeline, Receiver<Event<ReplyTo>>, Receiver<Message>) {
     let store = store_with(&Operation::SetWithLife { key: b"overdue", value: b"", life: 900 });
     let ((events, raft_inbox), (executor, executor_inbox)) = (unbounded(), unbounded());
-    let raft = RaftInbox { reads: events.clone(), events, read_index: Arc::default() };
+    let raft = RaftInbox { reads: events.clone(), events, read_index: Arc::default(), direct: None };
     raft.read_index.set_serving(1);
     raft.read_index.set_overdue(1_000);
     let values = Values::new(store, Arc::default(), Arc::new(|error| panic!("{error}")));

@@ -148,6 +148,9 @@ pub fn respond(mut replies: Vec<outcome::Reply<ReplyTo>>) {
     }
 }
 
+/// Has a read confirmed without the Raft thread, or returns it.
+pub(crate) type TryConfirm = Arc<dyn Fn(EarlyRead<ReplyTo>) -> Result<(), EarlyRead<ReplyTo>> + Send + Sync>;
+
 /// The queues to the Raft thread. After that thread has exited, every request is answered with `NotLeader`.
 #[derive(Clone)]
 pub(crate) struct RaftInbox {
@@ -155,6 +158,7 @@ pub(crate) struct RaftInbox {
     /// Notifies the Raft thread of reads in the ReadIndex queue. It has priority over `events`.
     pub(crate) reads: Sender<Event<ReplyTo>>,
     pub(crate) read_index: Arc<ReadIndexQueue<ReplyTo>>,
+    pub(crate) direct: Option<TryConfirm>,
 }
 
 impl RaftInbox {
@@ -173,6 +177,7 @@ impl RaftInbox {
             self.read_index.lease.reads.increment();
             return read.client.complete([(read.slot, Outcome::Proceed)]);
         }
+        let Err(read) = (if let Some(direct) = &self.direct { direct(read) } else { Err(read) }) else { return };
         if self.read_index.enter(read) && self.reads.send(Event::Reads(Arc::clone(&self.read_index))).is_err() {
             for read in self.read_index.take() {
                 read.client.complete([(read.slot, Outcome::NotLeader { leader: None })]);

@@ -11,6 +11,7 @@ use crate::raft::message::{Message, NodeId};
 use crate::raft::node::Node;
 use crate::raft::quorum;
 use crate::raft::ready::ReadTicket;
+use std::ops::Range;
 
 /// An unconfirmed round is broadcast after this fraction of the heartbeat interval, or after [`BROADCAST_DELAY_TICKS_MAX`] if that is
 /// sooner.
@@ -72,6 +73,26 @@ impl Node {
     /// Whether a ReadIndex round is in progress. Reads that arrive now wait for the next one.
     pub fn is_confirming(&self) -> bool {
         self.leadership().is_some_and(|leadership| leadership.rounds.latest > self.confirmed_round)
+    }
+
+    /// The latest confirmed round.
+    pub(crate) fn confirmed_round(&self) -> u64 {
+        self.confirmed_round
+    }
+
+    /// Sets `count` round numbers aside, for rounds that the host runs itself, and returns them with the followers to ask. Returns `None`
+    /// while a read waits, and if no follower is needed or none is known to reply.
+    ///
+    /// The core continues above these numbers, so their echoes confirm none of its rounds. Its own heartbeats repeat its latest number,
+    /// which is why that is not among them.
+    pub(crate) fn reserve_rounds(&mut self, count: u64) -> Option<(Range<u64>, Vec<NodeId>)> {
+        let is_voter = self.config().voters.contains(&self.id);
+        let followers = self.followers_to_ask().filter(|followers| is_voter && !followers.is_empty() && !self.is_confirming())?;
+        let rounds = &mut self.leadership_mut().filter(|leadership| leadership.rounds.waiting == 0)?.rounds;
+        let reserved = rounds.latest + 1..rounds.latest + 1 + count;
+        rounds.latest = reserved.end;
+        self.confirmed_round = reserved.end;
+        Some((reserved, followers))
     }
 
     /// Starts a ReadIndex round if reads are waiting and none is in progress.

@@ -4,6 +4,7 @@
 //! | file | what |
 //! |---|---|
 //! | `clients.rs`, `reads.rs` | writes enter the log or the hold queue; reads are confirmed |
+//! | `direct_rounds.rs` | ReadIndex rounds that bypass the Raft thread |
 //! | `read_lease.rs` | asks, grants and the setting of read leases |
 //! | `peers.rs` | messages and links of other nodes |
 //! | `disk.rs`, `preparing.rs` | log writer jobs; whether the log has space |
@@ -20,6 +21,7 @@ mod apply;
 mod clients;
 mod comparison;
 mod controller;
+mod direct_rounds;
 mod disk;
 mod handover;
 mod maintenance;

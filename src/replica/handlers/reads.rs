@@ -23,6 +23,12 @@ impl<C: Clone> Replica<C> {
         }
     }
 
+    /// Takes over the reads of direct rounds that have ended, and starts new ones if it can.
+    pub(crate) fn supervise_direct_rounds(&mut self) {
+        let reads = self.check_direct_rounds();
+        if reads.is_empty() { self.grant_direct_rounds() } else { self.on_reads(reads) }
+    }
+
     /// May propose an entry, so it must not run during a flush, after the staged records are frozen.
     pub(crate) fn answer_upgrade_requests(&mut self) {
         for answer in self.read_queue.as_ref().map_or(Vec::new(), |queue| queue.take_upgrade_requests()) {
@@ -42,6 +48,7 @@ impl<C: Clone> Replica<C> {
         if let Some(outcome) = self.refusal() {
             return self.refuse_reads(reads, &outcome);
         }
+        self.note_own_round();
         let term = self.node.term();
         let (current, stale): (Vec<_>, Vec<_>) = reads.into_iter().partition(|read| read.term == term);
         for EarlyRead { client, slot, deadline_ms, .. } in current {

@@ -3,6 +3,7 @@
 mod admission;
 mod bulk_load;
 mod collections;
+mod direct_rounds;
 mod history;
 mod quiet;
 mod read_leases;

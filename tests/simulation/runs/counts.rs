@@ -118,6 +118,8 @@ pub(crate) struct Counts {
     pub(crate) reads: u64,
     /// Of these, reads that were looked up before ReadIndex confirmed them.
     pub(crate) early_reads: u64,
+    /// Confirmations by ReadIndex rounds that bypassed the Raft thread.
+    pub(crate) direct_reads: u64,
     /// Batches of reads that a read lease confirmed, in clusters of several voters and of one.
     pub(crate) lease_reads: u64,
     pub(crate) sole_voter_reads: u64,
@@ -185,7 +187,7 @@ pub(crate) struct Counts {
 type CounterField = fn(&mut Counts) -> &mut u64;
 
 /// All counters, with their labels.
-pub(crate) const COUNTERS: [(&str, CounterField); 99] = [
+pub(crate) const COUNTERS: [(&str, CounterField); 100] = [
     ("core events", |all| &mut all.events),
     ("messages sent", |all| &mut all.messages),
     ("messages lost unnoticed", |all| &mut all.lost),
@@ -251,6 +253,7 @@ pub(crate) const COUNTERS: [(&str, CounterField); 99] = [
     ("outcomes unknown", |all| &mut all.unknown),
     ("reads", |all| &mut all.reads),
     ("of these looked up early", |all| &mut all.early_reads),
+    ("confirmations without the Raft thread", |all| &mut all.direct_reads),
     ("confirmed by a read lease", |all| &mut all.lease_reads),
     ("confirmed by a sole voter", |all| &mut all.sole_voter_reads),
     ("pages", |all| &mut all.scans),

@@ -328,6 +328,10 @@ impl World {
             return self.schedule(self.now + 1, SimEvent::AnswerByLease { node, incarnation, client: read.client, slot: read.slot });
         }
         let Some(process) = self.members[node].process.as_ref().filter(|process| process.incarnation == incarnation) else { return };
+        let read = match process.direct_rounds.enter(read) {
+            Ok(heartbeats) => return self.send_heartbeats(node, heartbeats),
+            Err(read) => read,
+        };
         if process.read_queue.enter(read) {
             process.inbox.push(Event::Reads(process.read_queue.clone()));
             self.wake_soon(node);

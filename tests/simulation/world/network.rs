@@ -15,7 +15,9 @@ use apexkv::peers::wire::messages::LinkFrame;
 use apexkv::peers::wire::{frame, messages, read_lease};
 use apexkv::raft::{Message, NodeId};
 use apexkv::replica::actions::Outgoing;
+use apexkv::replica::direct_rounds::Heartbeats;
 use apexkv::replica::event::{Incoming, LinkChange, ReplicaMessage};
+use apexkv::replica::outcome::Reply;
 use apexkv::replica::read_lease::shared::ReadLeaseMessage;
 
 use crate::simulation::plan::{Death, MILLISECOND, SECOND, Time};
@@ -478,9 +480,29 @@ impl World {
             }
             connection.passed_on = self.now;
         }
+        if self.members[to].paused_until <= self.now
+            && process.registry.deliver(number_of(from), connection.class, connection.age, |_| ())
+            && let Some((heartbeats, replies)) = process.direct_rounds.on_message(&envelope)
+        {
+            return self.end_direct_round(to, heartbeats, replies);
+        }
         let incoming = Incoming { envelope, records };
         process.registry.deliver(number_of(from), connection.class, connection.age, |inbox| inbox.message(incoming));
         self.wake_soon(to);
+    }
+
+    /// Sends the heartbeats of a direct ReadIndex round.
+    pub(crate) fn send_heartbeats(&mut self, node: usize, heartbeats: Heartbeats) {
+        heartbeats.into_iter().for_each(|envelope| self.send(node, Outgoing { envelope, records: Vec::new() }));
+    }
+
+    fn end_direct_round(&mut self, node: usize, next: Heartbeats, replies: Vec<Reply<u64>>) {
+        self.send_heartbeats(node, next);
+        for reply in replies {
+            self.counts.direct_reads += 1;
+            self.members[node].process.iter_mut().for_each(|process| process.traffic.release(reply.client, reply.slot));
+            self.answer(node, reply);
+        }
     }
 
     fn note_arrives(&mut self, number: usize, note: ReplicaMessage) {

@@ -17,6 +17,7 @@ use apexkv::raft::{EntryId, HardState, Node, NodeId};
 use apexkv::replica::Replica;
 use apexkv::replica::age::NO_STATE;
 use apexkv::replica::bulk_load::BulkLoad;
+use apexkv::replica::direct_rounds::DirectRounds;
 use apexkv::replica::event::Event;
 use apexkv::replica::position::{Position, PublishedPosition};
 use apexkv::replica::reads::ReadIndexQueue;
@@ -142,6 +143,7 @@ pub(crate) struct NodeProcess {
     pub(crate) snapshots: SnapshotMaker,
     pub(crate) store: Arc<Store>,
     pub(crate) read_queue: Arc<ReadIndexQueue<u64>>,
+    pub(crate) direct_rounds: Arc<DirectRounds<u64>>,
     pub(crate) traffic: Traffic,
     pub(crate) watermarks: Watermarks,
     /// The newest membership that another node has reported.
@@ -365,7 +367,9 @@ pub(crate) fn assemble(
     replica.preparing.bulk_load = BulkLoad::new(plan.bulk_batch_bytes);
     let oversized = if plan.admission_control { replica.enable_admission_control() } else { usize::MAX };
     let registry = Registry::new(Box::new(inbox.first.clone()));
+    let direct_rounds = Arc::default();
     if member.has_new_release {
+        replica.enable_direct_rounds(Arc::clone(&direct_rounds));
         replica.enable_upgrades(Arc::clone(&registry.levels));
         replica.support_read_leases(writer.promise_ms, 0);
     }
@@ -381,6 +385,7 @@ pub(crate) fn assemble(
         snapshots: opened.snapshots,
         store: opened.store,
         read_queue: Arc::default(),
+        direct_rounds,
         traffic: Traffic::new(oversized),
         watermarks: Watermarks::open(watermarks, &payload, &known_members, number_of(node), hard_state.term)?,
         reported_membership: seen,

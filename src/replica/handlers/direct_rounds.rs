@@ -1,0 +1,80 @@
+//! Opens and closes the ReadIndex rounds that bypass the Raft thread.
+
+use crate::replica::Replica;
+use crate::replica::direct_rounds::{DirectRounds, OpenGrant, RoundGrant, Supervision};
+use crate::replica::reads::EarlyRead;
+use std::sync::Arc;
+
+/// How many rounds a grant has. Afterwards a round of the replica finds out again which followers are the quickest.
+const GRANT_ROUNDS: u64 = 4096;
+/// A grant ends when no round was confirmed in this time. A follower that stops answering delays reads by twice as much at most.
+const CHECK_INTERVAL_MS: u64 = 4;
+/// Behind slower links, two thread switches make no difference, and the checks would interrupt healthy rounds.
+const ROUND_TIME_MAX_MS: u64 = 1;
+
+impl<C: Clone> Replica<C> {
+    /// Enables direct rounds. The host must offer them its early reads and the messages of its peers.
+    pub(crate) fn enable_direct_rounds(&mut self, shared: Arc<DirectRounds<C>>) {
+        self.direct = Some(Supervision { shared, open: None, own_round_since: None, reserved: 0, confirmed: 0 });
+    }
+
+    /// Ends a grant whose conditions no longer hold, or which is not used, and returns the reads that waited for it. Runs in each flush,
+    /// before a vote or a new membership can leave this node.
+    pub(crate) fn check_direct_rounds(&mut self) -> Vec<EarlyRead<C>> {
+        let serving = self.serving();
+        let Some(Supervision { shared, open: grant @ Some(_), confirmed, .. }) = &mut self.direct else { return Vec::new() };
+        let is_over = |open: &mut OpenGrant| {
+            let is_due = self.now >= open.check_at;
+            if is_due {
+                open.check_at = self.now + CHECK_INTERVAL_MS;
+            }
+            let is_stalled = is_due && std::mem::replace(confirmed, shared.confirmed()) == *confirmed;
+            is_stalled || open.term != serving || open.voters != self.node.config().voters
+        };
+        if grant.take_if(is_over).is_none() {
+            return Vec::new();
+        }
+        let reads = shared.close();
+        *confirmed = shared.confirmed();
+        reads
+    }
+
+    /// Records that early reads wait for a round of the replica.
+    pub(crate) fn note_own_round(&mut self) {
+        if let Some(direct) = &mut self.direct {
+            direct.own_round_since.get_or_insert(self.now);
+        }
+    }
+
+    /// Makes a grant once a round of the replica has been confirmed quickly.
+    pub(crate) fn grant_direct_rounds(&mut self) {
+        let (term, applied) = (self.serving(), self.applier.applied());
+        let Some(direct) = self.direct.as_mut().filter(|_| !self.node.is_confirming()) else { return };
+        let is_quick = direct.own_round_since.take().is_some_and(|since| self.now <= since + ROUND_TIME_MAX_MS);
+        if !is_quick || term == 0 || direct.open.is_some() {
+            return;
+        }
+        let Some((rounds, followers)) = self.node.reserve_rounds(GRANT_ROUNDS) else { return };
+        let commit = |follower| applied.min(self.node.matched(follower).unwrap_or(0));
+        let followers = followers.into_iter().map(|follower| (follower, commit(follower))).collect();
+        direct.reserved += rounds.end + 1 - rounds.start;
+        direct.shared.open(RoundGrant { leader: self.node.id(), term, rounds, followers });
+        direct.open = Some(OpenGrant { term, voters: self.node.config().voters.clone(), check_at: self.now + CHECK_INTERVAL_MS });
+    }
+
+    /// Ends the grant, and returns the reads that waited for it.
+    pub(crate) fn close_direct_rounds(&mut self) -> Vec<EarlyRead<C>> {
+        self.direct.take().map_or(Vec::new(), |direct| direct.shared.close())
+    }
+
+    pub(crate) fn ms_to_direct_check(&self) -> u64 {
+        let open = self.direct.as_ref().and_then(|direct| direct.open.as_ref());
+        open.map_or(u64::MAX, |open| open.check_at.saturating_sub(self.now))
+    }
+
+    /// The ReadIndex rounds of both kinds that were confirmed since startup.
+    pub(crate) fn read_rounds(&self) -> u64 {
+        let (reserved, direct) = self.direct.as_ref().map_or((0, 0), |direct| (direct.reserved, direct.confirmed));
+        self.node.confirmed_round() - reserved + direct
+    }
+}

@@ -1,0 +1,34 @@
+//! Connects the threads of clients and peers to the replica's [`DirectRounds`].
+
+use crate::executor::inbox::{ReplyTo, TryConfirm, respond};
+use crate::peers::Peers;
+use crate::replica::Replica;
+use crate::replica::actions::Outgoing;
+use crate::replica::direct_rounds::{DirectRounds, Heartbeats};
+use crate::server::responders::Responders;
+use std::sync::{Arc, Weak};
+
+/// Enables direct rounds, and returns the function through which reads enter them.
+pub(super) fn connect(replica: &mut Replica<ReplyTo>, peers: &Arc<Peers>, responders: &Arc<Responders>) -> TryConfirm {
+    let rounds = Arc::new(DirectRounds::default());
+    replica.enable_direct_rounds(Arc::clone(&rounds));
+    // The peers own the first closure, and the responders must end with the Raft thread.
+    let (shared, links, responders) = (Arc::clone(&rounds), Arc::downgrade(peers), Arc::downgrade(responders));
+    peers.intercept_heartbeat_replies(Box::new(move |envelope| {
+        let Some((heartbeats, replies)) = shared.on_message(envelope) else { return false };
+        send(&links, heartbeats);
+        match responders.upgrade() {
+            Some(responders) => responders.send(replies),
+            None => respond(replies),
+        }
+        true
+    }));
+    let links = Arc::downgrade(peers);
+    Arc::new(move |read| rounds.enter(read).map(|heartbeats| send(&links, heartbeats)))
+}
+
+fn send(peers: &Weak<Peers>, heartbeats: Heartbeats) {
+    for envelope in heartbeats {
+        peers.upgrade().inspect(|peers| peers.send(Outgoing { envelope, records: Vec::new() }));
+    }
+}
