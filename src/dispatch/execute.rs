@@ -4,8 +4,7 @@
 use crate::dispatch::node::Attached;
 use crate::dispatch::pipeline::{EXECUTOR_WINDOW_BYTES, Interrupt, Piggybacked, Pipeline, Requester, Scope, WritePath, push_done};
 use crate::dispatch::request::Request;
-use crate::executor::inbox::{ClientJob, Commands, JobOrigin, Message};
-use crate::executor::solo::ExecutorJob;
+use crate::executor::inbox::{ClientJob, Commands, ExecutorJob, JobOrigin, Message};
 use crate::keyspace::command::flags::{BLIND, DIRECT, READ};
 use crate::runtime::slow::KeyPrefix;
 use crate::service::fault::Fault;

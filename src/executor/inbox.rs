@@ -1,7 +1,7 @@
 //! The messages to the executor thread, and the recipients of the Raft thread's outcomes.
 
 use crate::executor::job::Job;
-use crate::executor::solo::ExecutorJob;
+use crate::executor::solo::SoloJob;
 use crate::keyspace::command::{Call, KeySpec};
 use crate::keyspace::multi::Multi;
 use crate::keyspace::txn::{Stop, Txn};
@@ -79,6 +79,68 @@ impl Job for ClientJob {
 
     fn may_run(&self) -> bool {
         self.origin.replies.with(|slots| slots.satisfies(Wait::UnsentBelow(UNSENT_BYTES_MAX)))
+    }
+}
+
+/// What the executor thread runs.
+#[derive(Debug)]
+pub(crate) enum ExecutorJob {
+    Client(ClientJob),
+    Solo(SoloJob),
+}
+
+impl ExecutorJob {
+    /// Returns the number of its client. The jobs of one client keep their order.
+    pub(crate) fn client(&self) -> u64 {
+        match self {
+            ExecutorJob::Client(job) => Arc::as_ptr(&job.origin.replies) as u64,
+            ExecutorJob::Solo(job) => job.client,
+        }
+    }
+}
+
+impl Job for ExecutorJob {
+    type Output = Reply<'static>;
+
+    fn run(&self, txn: &mut Txn<'_>, term: u64) -> Result<Reply<'static>, Stop> {
+        match self {
+            ExecutorJob::Client(job) => job.run(txn, term),
+            // Without a term, the applied state may lack writes that were acknowledged.
+            ExecutorJob::Solo(job) if term == 0 || term != job.term => Err(Stop::Abort(Fault::NO_LEADER)),
+            ExecutorJob::Solo(job) => job.procedure.run(txn).map(|()| Reply::Silent),
+        }
+    }
+
+    fn permissions(&self) -> Permissions {
+        match self {
+            ExecutorJob::Client(job) => job.permissions(),
+            ExecutorJob::Solo(job) => job.principal.permissions(),
+        }
+    }
+
+    fn likely_key(&self) -> Option<&[u8]> {
+        match self {
+            ExecutorJob::Client(job) => job.likely_key(),
+            ExecutorJob::Solo(job) => job.procedure.likely_key(),
+        }
+    }
+
+    fn memory(reply: &Reply<'static>) -> usize {
+        ClientJob::memory(reply)
+    }
+
+    fn may_run(&self) -> bool {
+        if let ExecutorJob::Client(job) = self { job.may_run() } else { true }
+    }
+}
+
+/// Sends a solo job to the executor, or finishes it if that has stopped.
+pub(crate) fn submit_solo(executor: &Sender<Message>, job: SoloJob, deadline: Instant) {
+    if let Err(unsent) = executor.send(Message::Commands(Commands { jobs: vec![ExecutorJob::Solo(job)], deadline, timeout_ms: 0 }))
+        && let Message::Commands(Commands { mut jobs, .. }) = unsent.0
+        && let Some(ExecutorJob::Solo(job)) = jobs.pop()
+    {
+        job.finish(Err(Fault::NO_LEADER));
     }
 }
 

@@ -3,10 +3,9 @@
 
 use crate::executor::contested::Contested;
 use crate::executor::entries::BatchEntries;
-use crate::executor::inbox::{Commands, Message, RaftInbox, ReplyTo};
+use crate::executor::inbox::{Commands, ExecutorJob, Message, RaftInbox, ReplyTo};
 use crate::executor::job::{Finished, JobOutcome, ScheduledJob};
 use crate::executor::scheduler::{BatchSource, BatchStart, LateMessages, Scheduler};
-use crate::executor::solo::ExecutorJob;
 use crate::keyspace::database::stored_keys;
 use crate::keyspace::overlay::{KeySource, OwnedMessage};
 use crate::keyspace::snapshot::load;

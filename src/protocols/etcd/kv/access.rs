@@ -1,6 +1,6 @@
 //! The permissions that a request needs. They depend on neither the state nor the branch that it takes.
 
-use super::{key_range, shape};
+use super::shape::{self, key_range};
 use crate::protocols::etcd::messages::Request;
 use crate::replica::permissions::Permissions;
 use crate::storage::index::history_range::KeyRange;

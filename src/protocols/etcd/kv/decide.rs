@@ -1,9 +1,8 @@
 //! Decides a request at the applied revision. All compares, nested ones too, see the state before the request.
 
 use super::compact::{self, COMPACT_KEY};
-use super::reply::lease_of;
-use super::scan::{Halt, Moment, Scanner};
-use super::{key_range, shape};
+use super::scan::{Halt, Moment, Scanner, lease_of};
+use super::shape::{self, key_range};
 use crate::protocols::etcd::messages::{Compare, CompareResult, CompareTarget, DeleteRangeRequest, PutRequest, Request, TargetUnion};
 use crate::protocols::etcd::status::Status;
 use crate::storage::files::record::{Op, Operation, TypedPut};

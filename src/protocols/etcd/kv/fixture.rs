@@ -1,18 +1,20 @@
 //! A node for tests and fuzzing: a real store and the real scheduler, without threads.
 
 use super::*;
-use crate::executor::inbox;
+use crate::executor::inbox::{self, ExecutorJob};
 use crate::executor::job::{Finished, JobOutcome, ScheduledJob};
 use crate::executor::scheduler::{BatchStart, Scheduler};
-use crate::executor::solo::ExecutorJob;
 use crate::executor::thread::StoreSource;
+use crate::protocols::etcd::messages::ResponseHeader;
 use crate::replica::event::Slot;
 use crate::replica::outcome::Outcome;
 use crate::runtime::mailbox;
+use crate::service::memory::Share;
 use crate::service::reply::Reply;
 use crate::service::session::SharedState;
 use crate::service::users::Users;
 use crate::service::users::identity::ClientIdentity;
+use crate::service::values::Values;
 use crate::storage::files::record::{self, Operation};
 use crate::storage::files::reserved::lease_key;
 use crate::storage::fixture;
@@ -20,7 +22,7 @@ use crate::storage::index::applier::Effect;
 use crate::storage::recovery::OpenedStorage;
 use parking_lot::Mutex;
 use std::collections::VecDeque;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 pub(super) const TERM: u64 = 1;
 pub(super) const CLUSTER: u64 = 7;

@@ -8,6 +8,7 @@
 //!
 //! | file | contents |
 //! |---|---|
+//! | `context` | what the caller supplies for a reply |
 //! | `shape` | the checks that need no state |
 //! | `access` | permissions |
 //! | `scan` | reads keys at a revision, within a budget of work and memory |
@@ -19,6 +20,7 @@
 
 mod access;
 mod compact;
+mod context;
 mod decide;
 #[cfg(any(test, fuzzing))]
 pub(super) mod fixture;
@@ -30,59 +32,25 @@ mod write;
 
 pub(super) use self::access::may_read;
 pub(super) use self::compact::compact_revision;
+pub(super) use self::context::{Context, Failure};
 pub(super) use self::reply::key_value;
+pub(super) use self::shape::key_range;
 pub(super) use self::write::{Executed, Write};
 
-use self::scan::{Halt, Scanner};
+use self::scan::Scanner;
 use self::write::WriteRequest;
 use super::call::{Message, Method};
-use super::messages::{Request, ResponseHeader, decode};
+use super::messages::{Request, decode};
 use super::status::{Code, Status, denial};
 use crate::service::limits::Limits;
-use crate::service::memory::Share;
 use crate::service::users::caller::Principal;
-use crate::service::values::Values;
-use crate::storage::index::history_range::KeyRange;
 use std::sync::Arc;
-use std::time::Instant;
 
 /// A request whose shape is valid.
 #[derive(Clone)]
 pub(super) enum Plan {
     Read(Read),
     Write(Write),
-}
-
-/// What a reply is built with.
-pub(super) struct Context<'a> {
-    pub(super) values: &'a Values,
-    /// The share in which the reply is reserved.
-    pub(super) output: &'a Share,
-    /// Its revision is ignored.
-    pub(super) header: ResponseHeader,
-    pub(super) deadline: Instant,
-    /// Whether the thread has other calls to serve, and so can spend only little work on this one.
-    pub(super) is_brief: bool,
-}
-
-/// Why there is no reply.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) enum Failure {
-    Status(Status),
-    /// It needs a thread that is not [brief](Context::is_brief).
-    TooLong,
-    /// Another attempt may succeed: memory is short, or the history or the permissions have changed during this one.
-    Later,
-}
-
-impl From<Halt> for Failure {
-    fn from(halt: Halt) -> Failure {
-        match halt {
-            Halt::Status(status) => Failure::Status(status),
-            Halt::OverBudget => Failure::TooLong,
-            Halt::NoMemory | Halt::Overtaken => Failure::Later,
-        }
-    }
 }
 
 /// Decodes a request of the KV service, and checks its shape.
@@ -126,15 +94,6 @@ impl Read {
         let message = reply::encode(scanner, &self.0, &decision, None, &context.header)?;
         // A value may have been written after the client lost its permission.
         if permissions.hold_in(&context.values.store) { Ok(message) } else { Err(Failure::Later) }
-    }
-}
-
-/// Returns the keys that a request names. An empty end means one key, and a zero byte means no end.
-pub(super) fn key_range(key: &[u8], range_end: &[u8]) -> KeyRange {
-    match range_end {
-        [] => KeyRange::Key(key.into()),
-        [0] => KeyRange::Span { start: key.into(), end: None },
-        end => KeyRange::Span { start: key.into(), end: Some(end.into()) },
     }
 }
 

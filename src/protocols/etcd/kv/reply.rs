@@ -1,16 +1,15 @@
 //! Encodes the reply to a decided request. Values are appended one by one to their final buffer, after its size is reserved.
 
 use super::decide::Decision;
-use super::scan::{Halt, Moment, Scanner, data_loss};
+use super::scan::{Halt, Moment, Scanner, data_loss, lease_of};
 use super::select::{Selection, select};
-use super::{key_range, shape};
+use super::shape::{self, key_range};
 use crate::protocols::etcd::call::Message;
 use crate::protocols::etcd::messages::{
     DeleteRangeResponse, KeyValue, PutResponse, RangeRequest, RangeResponse, Request, ResponseHeader, TxnResponse,
 };
 use crate::protocols::etcd::status::Status;
 use crate::service::values::Values;
-use crate::storage::files::reserved::lease_in;
 use crate::storage::index::state::Located;
 use prost::Message as _;
 use prost::encoding::{WireType, encode_key, encode_varint, message};
@@ -23,11 +22,6 @@ const DELETE_PREV_KVS: u32 = 3;
 const TXN_RESPONSES: u32 = 3;
 /// The most that an encoded `KeyValue` adds to its key and value: seven tags, three lengths and four numbers.
 const KEY_VALUE_OVERHEAD: usize = 7 + 3 * 4 + 4 * 10;
-
-/// Returns the id of a key's lease, or 0.
-pub(super) fn lease_of(found: &Located) -> i64 {
-    lease_in(found.life).unwrap_or(0) as i64
-}
 
 /// Reads a key with all fields.
 pub(in crate::protocols::etcd) fn key_value(values: &Values, key: &[u8], found: &Located) -> Result<KeyValue, Status> {

@@ -1,12 +1,13 @@
 //! Reads keys at a revision, within a budget of work and memory. It holds the index lock for one page at a time.
 
-use super::Context;
+use super::context::{Context, Failure};
 use crate::error::Error;
 use crate::protocols::etcd::status::{Code, Status};
 use crate::service::format::unreadable;
 use crate::service::limits::{ETCD_REPLY_BYTES_MAX, ETCD_VISITED_KEYS_MAX, WORKING_BYTES_MAX};
 use crate::service::memory::Reservation;
 use crate::service::values::Values;
+use crate::storage::files::reserved::lease_in;
 use crate::storage::files::value_type::Counters;
 use crate::storage::index::history::Compacted;
 use crate::storage::index::history_range::{KeyRange, RangeAt};
@@ -43,6 +44,21 @@ impl From<Compacted> for Halt {
     fn from(_: Compacted) -> Halt {
         Halt::Overtaken
     }
+}
+
+impl From<Halt> for Failure {
+    fn from(halt: Halt) -> Failure {
+        match halt {
+            Halt::Status(status) => Failure::Status(status),
+            Halt::OverBudget => Failure::TooLong,
+            Halt::NoMemory | Halt::Overtaken => Failure::Later,
+        }
+    }
+}
+
+/// Returns the id of a key's lease, or 0.
+pub(super) fn lease_of(found: &Located) -> i64 {
+    lease_in(found.life).unwrap_or(0) as i64
 }
 
 pub(super) fn data_loss(error: Error) -> Status {

@@ -1,8 +1,8 @@
 //! Chooses the keys of a Range: filters, then order, then limit. It keeps the locations of the best keys only, and copies no value unless
 //! it sorts by them.
 
-use super::key_range;
 use super::scan::{Halt, Moment, Scanner};
+use super::shape::key_range;
 use crate::protocols::etcd::messages::{RangeRequest, SortOrder, SortTarget};
 use crate::storage::index::history_range::KeyRange;
 use crate::storage::index::state::Located;

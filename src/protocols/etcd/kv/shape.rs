@@ -1,12 +1,20 @@
 //! The checks of a request that need no state.
 
-use super::key_range;
 use crate::keyspace::txn::RESERVED;
 use crate::protocols::etcd::messages::{CompareResult, CompareTarget, Request, RequestOp, SortOrder, SortTarget, TxnRequest};
 use crate::protocols::etcd::status::{Code, Status};
 use crate::service::limits::{ETCD_TXN_ITEMS_MAX, Limits};
 use crate::storage::files::reserved::is_reserved;
 use crate::storage::index::history_range::KeyRange;
+
+/// Returns the keys that a request names. An empty end means one key, and a zero byte means no end.
+pub(in crate::protocols::etcd) fn key_range(key: &[u8], range_end: &[u8]) -> KeyRange {
+    match range_end {
+        [] => KeyRange::Key(key.into()),
+        [0] => KeyRange::Span { start: key.into(), end: None },
+        end => KeyRange::Span { start: key.into(), end: Some(end.into()) },
+    }
+}
 
 /// Returns the requests of a branch. [`check`] has made sure that no operation is empty.
 pub(super) fn requests(branch: &[RequestOp]) -> impl Iterator<Item = &Request> {

@@ -3,9 +3,10 @@
 //! **Once an entry may have taken effect, the only error is *request timed out*.** Clients take all others to mean that it has not.
 
 use super::compact::{self, COMPACT_KEY};
+use super::context::{Context, Failure};
 use super::decide::{self, Changes, Decision};
 use super::scan::{Halt, Scanner};
-use super::{Context, Failure, access, reply};
+use super::{access, reply};
 use crate::executor::inbox;
 use crate::executor::solo::{SoloJob, SoloProcedure};
 use crate::keyspace::txn::{Stop, Txn};
@@ -58,7 +59,7 @@ impl Write {
     ) {
         let (request, decision) = (Arc::clone(&self.request), Mutex::new(Err(Status::TIMED_OUT)));
         let procedure = WriteProcedure { request, principal: Arc::clone(&principal), decision, done };
-        SoloJob::new(Box::new(procedure), principal, term).submit(executor, deadline);
+        inbox::submit_solo(executor, SoloJob::new(Box::new(procedure), principal, term), deadline);
     }
 }
 

@@ -3,6 +3,7 @@
 use super::*;
 use crate::replica::permissions::{Permissions, UserRecord};
 use crate::service::limits::{BULK_OPERATIONS_MAX, ETCD_TXN_ITEMS_MAX};
+use crate::service::memory::Share;
 use crate::storage::files::reserved::user_key;
 use apexkv_client::user::{Grant, User};
 

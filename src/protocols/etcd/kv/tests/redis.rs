@@ -2,9 +2,8 @@
 
 use super::*;
 use crate::commands;
-use crate::executor::inbox::{ClientJob, ClientWork, JobOrigin};
+use crate::executor::inbox::{ClientJob, ClientWork, ExecutorJob, JobOrigin};
 use crate::executor::job::ScheduledJob;
-use crate::executor::solo::ExecutorJob;
 use crate::keyspace::args::Args;
 use crate::keyspace::command::Call;
 use crate::protocols::etcd::kv::fixture::TERM;
