@@ -154,6 +154,10 @@ $(BUILD)/etcd-load: $(wildcard tests/bench/etcd-load/*.go)
 
 # NEW=DIR measures the programs in that folder, and builds none.
 COMPARISON = --new $(or $(NEW),$(BIN)) --etcd $(ETCD) --etcd-load $(BUILD)/etcd-load --scratch-in $(SCRATCH) --out $(BUILD)
+# Its names in release 0.1.0.
+.PHONY: bench-peers bench-redis
+bench-peers bench-redis: bench-compare
+
 bench-compare: $(if $(NEW),,build) $(if $(findstring --without etcd,$(ARGS)),,$(BUILD)/etcd-load)
 	@python3 -B tests/bench/compare.py $(COMPARISON) $(if $(OLD),--old $(OLD)) $(ARGS)
 
