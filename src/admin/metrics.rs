@@ -22,7 +22,7 @@ pub(super) fn render(status: &StatusView, board: &StatsBoard) -> String {
     let help = "Log segments that were started without fill, under bulk load.";
     text.counter("log_segments_without_fill_total", help, status.segments_without_fill.get() as f64);
     add_position(&mut text, &position);
-    let help = "Whether the forwarding link to the leader is broken, so that this node cannot serve Redis clients.";
+    let help = "Whether the forwarding link to the leader is broken, so that this node cannot serve Redis or etcd clients.";
     text.gauge("forward_link_broken", help, f64::from(status.forward_failure().is_some()));
     if let Some(member) = status.member.get() {
         add_cluster(&mut text, &position, member, board);

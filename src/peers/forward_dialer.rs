@@ -104,7 +104,7 @@ impl ForwardDialer {
             && self.logged.as_ref() != Some(&cause)
             && self.throttle.allow().is_some()
         {
-            let effect = "Redis clients of this node are not served until it is open again";
+            let effect = "Redis and etcd clients of this node are not served until it is open again";
             log::warn!(target: "forward_lost", "no forwarding link to the leader {}: {cause}; {effect}", self.to.id);
             self.logged = Some(cause);
         }

@@ -72,7 +72,7 @@ pub const EVENTS: [(&str, &str); 62] = [
 const ADDED: &[(&str, &str)] = &[
     ("copy_on_write", "files are copy-on-write, so a full disk can make this node exit"),
     ("feature_level", "the cluster's feature level was raised, or a new cluster could not raise it"),
-    ("forward_lost", "there is no forwarding link to the leader, so this node cannot serve Redis clients"),
+    ("forward_lost", "there is no forwarding link to the leader, so this node cannot serve Redis or etcd clients"),
     ("forward_restored", "the forwarding link is open again"),
     ("handshake_failed", "a TLS handshake on the client or admin port failed"),
     ("migrated", "a data directory of an older format was migrated"),

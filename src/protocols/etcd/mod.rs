@@ -3,8 +3,6 @@
 //! The transport turns a connection into calls, whose messages are protobuf whichever way they arrived. The services answer them. The two
 //! meet in [`call`].
 
-#![allow(dead_code)]
-
 mod call;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzzing;
