@@ -408,3 +408,13 @@ fn every_reply_is_a_bookmark() {
         assert!(answers > 0 && requested.is_empty() && positions.values().all(is_complete));
     }
 }
+
+#[test]
+fn both_bounds_of_a_range_count_against_the_memory_for_watches() {
+    let (node, mut client) = start();
+    let wide = range(&"a".repeat(MEMORY / 5), &"z".repeat(MEMORY / 5), 0);
+    assert_eq!(client.create(wide.clone()).replies(), ["0@2 created"]);
+    assert!(matches!(&client.create(wide).replies()[..], [only] if only.starts_with("-1@2 created canceled this node has no memory")));
+    drop(client);
+    assert!(!node.memory.is_above(usize::MAX));
+}
