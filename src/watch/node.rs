@@ -67,6 +67,7 @@ pub(crate) struct Watches {
     position: AtomicU64,
     /// The connections, by number.
     watchers: Mutex<BTreeMap<u64, Arc<dyn Watcher>>>,
+    descriptors: AtomicUsize,
     /// The latest time at which the state is known to have been up to date, plus one; 0 if there is none.
     fresh_before: AtomicU64,
     /// The last change of a user that the connections were woken for.
@@ -78,8 +79,22 @@ impl Watches {
     /// `memory` holds the watches and their messages. The host charges it with those that are unsent.
     pub(crate) fn new(values: Values, cluster: u128, memory: Share, limits: WatchLimits) -> Watches {
         let registered = Mutex::new(Registered { registry: Registry::default(), memory: memory.reservation() });
-        let (metrics, count, position, watchers, fresh_before, users, wait_queues) = Default::default();
-        Watches { values, cluster, memory, limits, metrics, registered, count, position, watchers, fresh_before, users, wait_queues }
+        let (metrics, count, position, watchers, descriptors, fresh_before, users, wait_queues) = Default::default();
+        Watches {
+            values,
+            cluster,
+            memory,
+            limits,
+            metrics,
+            registered,
+            count,
+            position,
+            watchers,
+            descriptors,
+            fresh_before,
+            users,
+            wait_queues,
+        }
     }
 
     /// The number of watches.
@@ -88,8 +103,14 @@ impl Watches {
     }
 
     /// The number of connections that have, or had, watches or a blocking command.
+    #[cfg(test)]
     pub(crate) fn connections(&self) -> usize {
         self.watchers.lock().len()
+    }
+
+    /// The number of file descriptors that watchers hold for their wake-ups.
+    pub(crate) fn descriptors(&self) -> usize {
+        self.descriptors.load(SeqCst)
     }
 
     /// Whether [`Watches::notify`] has work. Takes no lock, so the Raft thread may call it.
@@ -151,12 +172,14 @@ impl Watches {
     pub(crate) fn connect(&self, watcher: Arc<dyn Watcher>) -> u64 {
         let mut watchers = self.watchers.lock();
         let number = watchers.last_key_value().map_or(0, |(last, _)| last + 1);
+        self.descriptors.fetch_add(watcher.has_descriptor().into(), SeqCst);
         watchers.insert(number, watcher);
         number
     }
 
     pub(crate) fn disconnect(&self, number: u64) {
-        self.watchers.lock().remove(&number);
+        let watcher = self.watchers.lock().remove(&number);
+        self.descriptors.fetch_sub(watcher.is_some_and(|watcher| watcher.has_descriptor()).into(), SeqCst);
     }
 
     /// Registers a watch that has everything up to `seen`.

@@ -28,6 +28,11 @@ pub(crate) trait Watcher: Send + Sync {
 
     /// Closes the connection, which frees its unsent messages.
     fn evict(&self) {}
+
+    /// Whether it has a file descriptor of its own for its wake-ups.
+    fn has_descriptor(&self) -> bool {
+        true
+    }
 }
 
 /// What other threads have to tell the thread of a connection.

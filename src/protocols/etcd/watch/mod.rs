@@ -52,6 +52,11 @@ impl Watcher for Signals {
         self.is_evicted.store(true, SeqCst);
         self.wake.signal();
     }
+
+    /// All streams of a connection share its descriptor.
+    fn has_descriptor(&self) -> bool {
+        false
+    }
 }
 
 /// Accompanies a message with events until it is sent.

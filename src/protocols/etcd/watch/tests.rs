@@ -418,3 +418,13 @@ fn both_bounds_of_a_range_count_against_the_memory_for_watches() {
     drop(client);
     assert!(!node.memory.is_above(usize::MAX));
 }
+
+/// Each descriptor that is counted takes a connection slot away.
+#[test]
+fn a_stream_does_not_count_as_a_file_descriptor() {
+    let (node, _client) = start();
+    let redis_client = node.watches.connect(Arc::new(Wake::new().expect("a descriptor")));
+    assert_eq!((node.watches.connections(), node.watches.descriptors()), (2, 1));
+    node.watches.disconnect(redis_client);
+    assert_eq!(node.watches.descriptors(), 0);
+}
