@@ -81,6 +81,8 @@ struct Running {
     denial: Status,
     /// Since when the next message is awaited.
     awaited_since: Option<Instant>,
+    /// The length of a stream's last message. It stays charged until the call wants another one.
+    delivered_bytes: usize,
     has_all_requests: bool,
 }
 
@@ -351,13 +353,20 @@ impl Running {
         let deadline = head.timeout.map(|timeout| now + timeout);
         let denial = if head.token.is_some() { Status::INVALID_TOKEN } else { Status::USER_EMPTY };
         let open = calls.open(Head { method, deadline, token: head.token, requires_leader: head.requires_leader }, now)?;
-        Ok(Running { open, encoding, deadline, length_max, denial, awaited_since: None, has_all_requests: false })
+        Ok(Running { open, encoding, deadline, length_max, denial, awaited_since: None, delivered_bytes: 0, has_all_requests: false })
     }
 
     /// Returns whether the input must pause, and when to look again.
     fn deliver(&mut self, requests: &mut Requests, limits: &Limits, now: Instant) -> Result<(bool, Option<Instant>), Status> {
         let is_streaming = self.open.method.is_streaming();
         loop {
+            if self.delivered_bytes > 0 {
+                if !self.open.call.wants_request() {
+                    return self.charge(self.delivered_bytes + requests.len()).map(|()| (true, None));
+                }
+                self.delivered_bytes = 0;
+                self.open.charge.release();
+            }
             let next = requests.peek(self.encoding)?;
             let length = match next {
                 Next::Complete(length) | Next::Partial(Some(length)) => length,
@@ -367,8 +376,7 @@ impl Running {
                 return Err(Status::TOO_LARGE);
             }
             let lacks_memory = matches!(next, Next::Partial(length) if !self.reserve(length, requests, now)?);
-            let unreserved = requests.len().saturating_sub(self.open.charge.reserved());
-            self.open.charge.resize(CALL_BYTES + unreserved).map_err(|shortage| self.status_of(shortage))?;
+            self.charge(requests.len())?;
             match next {
                 Next::Nothing if is_streaming => return Ok((false, None)),
                 Next::Nothing | Next::Partial(_) => {
@@ -394,7 +402,7 @@ impl Running {
                         // The message stays charged while the service works on it.
                         break;
                     }
-                    self.open.charge.release();
+                    self.delivered_bytes = length;
                 }
             }
         }
@@ -402,6 +410,12 @@ impl Running {
         self.has_all_requests = true;
         requests.discard();
         Ok((false, None))
+    }
+
+    /// Charges the call for itself and for `bytes` of messages, as far as those have no reservation.
+    fn charge(&mut self, bytes: usize) -> Result<(), Status> {
+        let unreserved = bytes.saturating_sub(self.open.charge.reserved());
+        self.open.charge.resize(CALL_BYTES + unreserved).map_err(|shortage| self.status_of(shortage))
     }
 
     /// Reserves memory for the partial message if that has become large. Returns false if the message must wait for it.

@@ -25,6 +25,8 @@ pub(crate) struct Script {
     pub(crate) calls: Vec<ScriptedCall>,
     /// Whether calls send their requests back, and streams end with their requests.
     pub(crate) echoes: bool,
+    /// Whether a request makes its call full.
+    pub(crate) fills: bool,
     pub(crate) refusal: Option<Status>,
     pub(crate) sickness: Option<String>,
     pub(crate) must_close: bool,
@@ -102,12 +104,14 @@ impl Call for CallHandle {
 
     fn receive(&mut self, message: Vec<u8>) {
         let (echoes, is_streaming) = (self.0.borrow().echoes, self.0.borrow().calls[self.1].head.method.is_streaming());
+        let fills = self.0.borrow().fills;
         let mut call = self.state();
         assert!(!call.is_full && !call.has_all_requests && !call.has_ended && (is_streaming || call.requests.is_empty()));
         if echoes {
             call.reply(message.clone());
         }
         call.requests.push(message);
+        call.is_full = fills;
     }
 
     fn end_requests(&mut self) {

@@ -154,6 +154,24 @@ fn large_messages_take_turns_when_memory_is_short_and_small_ones_pass() {
     assert!(is_released(&memory));
 }
 
+/// A watch stream keeps a request for as long as its client does not read.
+#[test]
+fn the_request_of_a_stream_stays_charged_until_the_call_has_dealt_with_it() {
+    for (streams, bytes) in [(1, 600_000), (4, 30_000)] {
+        let memory = plenty();
+        let mut client = Http2Client::with(&memory, Arc::default());
+        client.script().fills = true;
+        for _ in 0..streams {
+            let id = client.open(WATCH, &[]);
+            assert!(client.upload(id, &prefixed(&vec![7; bytes])));
+        }
+        assert!(client.requests().len() == streams && !is_released(&memory), "{streams} of {bytes} bytes");
+        (0..streams).for_each(|number| client.call(number).is_full = false);
+        client.wake();
+        assert!(is_released(&memory));
+    }
+}
+
 #[test]
 fn one_connection_cannot_reserve_the_whole_input_share() {
     let (mut client, start) = (Http2Client::new(), prefixed(&vec![0; 12 << 20])[..200_000].to_vec());
