@@ -84,6 +84,9 @@ pub(crate) trait Service {
     /// Whether the connection must be closed once its calls are answered.
     fn must_close(&self) -> bool;
 
+    /// Whether a reply, for any client of this node, waits for output memory.
+    fn lacks_memory(&self) -> bool;
+
     /// The body of `GET /version`.
     fn version(&self) -> String;
 

@@ -11,6 +11,7 @@ use crate::runtime::workers::{BoxedTask, WorkerPool};
 use crate::service::fault::Fault;
 use apexkv_client::user::Need;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 /// How often a reply that waits for memory is tried again.
@@ -98,13 +99,17 @@ impl Attempt {
             return Attempt::Nothing(Some(outcome));
         }
         Attempt::on(&job.services.readers, job, move |job| {
-            loop {
-                match build_reply(job, term, executed.as_ref(), false) {
-                    Some(outcome) => return outcome,
-                    None if job.is_over() => return Err(Status::TIMED_OUT.into()),
-                    None => std::thread::sleep(MEMORY_POLL_INTERVAL),
+            let build = || build_reply(job, term, executed.as_ref(), false);
+            let mut outcome = build();
+            if outcome.is_none() {
+                job.services.waiting_readers.fetch_add(1, Relaxed);
+                while outcome.is_none() && !job.is_over() {
+                    std::thread::sleep(MEMORY_POLL_INTERVAL);
+                    outcome = build();
                 }
+                job.services.waiting_readers.fetch_sub(1, Relaxed);
             }
+            outcome.unwrap_or_else(|| Err(Status::TIMED_OUT.into()))
         })
     }
 

@@ -12,6 +12,7 @@ use crate::runtime::promise::Waker;
 use crate::runtime::wake::Wake;
 use crate::service::users::caller::Principal;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
 const NO_REQUEST: Status = Status::constant(Code::Internal, "the call has ended without a request");
@@ -62,6 +63,10 @@ impl Service for Connection {
 
     fn must_close(&self) -> bool {
         self.logins.has_failed_too_often()
+    }
+
+    fn lacks_memory(&self) -> bool {
+        self.services.waiting_readers.load(Relaxed) > 0
     }
 
     fn version(&self) -> String {

@@ -6,6 +6,7 @@ use crate::forward::forwarder::Route;
 use crate::protocols::etcd::header::Headers;
 use crate::runtime::workers::{BoxedTask, WorkerPool};
 use crate::service::limits::ETCD_LEASE_THREADS_MAX;
+use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, OnceLock};
 
 /// The bounds of the number of threads that build large replies; between them, one for each CPU.
@@ -18,6 +19,8 @@ pub(crate) struct Services {
     /// Empty until this node is a member, and has recovered its log.
     pub(super) headers: OnceLock<Arc<Headers>>,
     pub(super) readers: Arc<WorkerPool<BoxedTask>>,
+    /// How many readers wait for output memory. A reply that does not fit takes none, so the share itself does not show that.
+    pub(super) waiting_readers: AtomicUsize,
     pub(super) lease_workers: Arc<WorkerPool<BoxedTask>>,
 }
 
@@ -25,7 +28,7 @@ impl Services {
     pub(crate) fn new(host: Arc<Host>) -> Arc<Services> {
         let readers = std::thread::available_parallelism().map_or(1, usize::from).clamp(READERS_MIN, READERS_MAX);
         let (readers, lease_workers) = (WorkerPool::new("etcd-reader", readers), WorkerPool::new("etcd-lease", ETCD_LEASE_THREADS_MAX));
-        Arc::new(Services { host, headers: OnceLock::new(), readers, lease_workers })
+        Arc::new(Services { host, headers: OnceLock::new(), readers, waiting_readers: AtomicUsize::new(0), lease_workers })
     }
 
     /// Sets the URL that MemberList shows for this node. It must be called before the forwarding links open.

@@ -450,6 +450,6 @@ impl Sending {
             self.progress = (now, self.body.taken());
         }
         let is_late = |since: Instant| now - since >= calls.limits.stall_time;
-        is_late(self.began) && (is_late(self.progress.0) || calls.output.is_exhausted())
+        is_late(self.began) && (is_late(self.progress.0) || calls.output.is_exhausted() || calls.service.lacks_memory())
     }
 }

@@ -30,6 +30,7 @@ pub(crate) struct Script {
     pub(crate) refusal: Option<Status>,
     pub(crate) sickness: Option<String>,
     pub(crate) must_close: bool,
+    pub(crate) lacks_memory: bool,
     open: usize,
 }
 
@@ -78,6 +79,10 @@ impl Service for ScriptedService {
 
     fn must_close(&self) -> bool {
         self.0.borrow().must_close
+    }
+
+    fn lacks_memory(&self) -> bool {
+        self.0.borrow().lacks_memory
     }
 
     fn version(&self) -> String {

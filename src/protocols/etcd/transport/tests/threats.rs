@@ -230,6 +230,21 @@ fn a_closed_window_resets_its_stream_unless_the_client_takes_something() {
 }
 
 #[test]
+fn a_slow_client_gives_way_to_a_reply_that_waits_for_memory() {
+    let (mut client, stall_time) = (Http2Client::new(), Limits::default().stall_time);
+    let slow = client.unary(PUT, b"");
+    client.call(0).reply(vec![0; 1 << 20]);
+    client.wake();
+    for (lacks_memory, reset) in [(true, None), (false, None), (false, None), (true, Some(INTERNAL_ERROR))] {
+        client.script().lacks_memory = lacks_memory;
+        client.listen();
+        client.send(&window_update(slow, 1));
+        client.pass(stall_time / 2);
+        assert_eq!(client.seen(slow).reset, reset);
+    }
+}
+
+#[test]
 fn an_evicted_watcher_is_reset() {
     let mut client = Http2Client::new();
     let id = client.open(WATCH, &[]);
