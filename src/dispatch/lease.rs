@@ -158,6 +158,7 @@ pub(crate) fn list(request: &mut Blocking<'_>, memory: &mut Reservation) -> Resu
     let ((), permissions) = request.read(|_, _| Ok(()))?;
     let (mut ids, mut from) = (Vec::new(), LEASES.to_vec());
     loop {
+        request.time_left().ok_or(Fault::overload("listing the leases has timed out; try again"))?;
         let index = request.attached.values.store.index();
         let first = index.rank(&from);
         let page: Vec<u64> = index.range(first..first + PAGE_KEYS as u64).map_while(|entry| lease_of_key(entry.key())).collect();

@@ -3,11 +3,11 @@
 use crate::dispatch::nonblocking;
 use crate::protocols::etcd::kv;
 use crate::protocols::etcd::service::job::{Job, Outcome, Setback};
-use crate::protocols::etcd::service::operation::{Operation, Placement};
+use crate::protocols::etcd::service::operation::{LeaseOperation, Operation, Placement};
 use crate::protocols::etcd::service::{cluster, lease, login};
 use crate::protocols::etcd::status::{Status, denial};
 use crate::runtime::promise::Promise;
-use crate::runtime::workers::{BoxedTask, WorkerPool};
+use crate::runtime::workers::BoxedTask;
 use crate::service::fault::Fault;
 use apexkv_client::user::Need;
 use std::sync::Arc;
@@ -53,10 +53,7 @@ impl Attempt {
                 });
                 Attempt::Executor(term, promise)
             }
-            Operation::Lease(operation) if is_user() => {
-                let operation = operation.clone();
-                Attempt::on(&job.services.lease_workers, job, move |job| lease::run(&operation, job, term))
-            }
+            Operation::Lease(operation) if is_user() => Attempt::on_lease_worker(job, term, operation.clone()),
             // A stranger's write gets here too: its denial is confirmed like a read.
             operation if operation.placement() == Placement::Anywhere || nonblocking::confirm_by_lease(attached, term) => {
                 let attempt = Attempt::answer(job, term, None);
@@ -98,28 +95,48 @@ impl Attempt {
         if let Some(outcome) = build_reply(job, term, executed.as_ref(), true) {
             return Attempt::Nothing(Some(outcome));
         }
-        Attempt::on(&job.services.readers, job, move |job| {
-            let build = || build_reply(job, term, executed.as_ref(), false);
-            let mut outcome = build();
-            if outcome.is_none() {
-                job.services.waiting_readers.fetch_add(1, Relaxed);
-                while outcome.is_none() && !job.is_over() {
-                    std::thread::sleep(MEMORY_POLL_INTERVAL);
-                    outcome = build();
-                }
-                job.services.waiting_readers.fetch_sub(1, Relaxed);
-            }
-            outcome.unwrap_or_else(|| Err(Status::TIMED_OUT.into()))
-        })
+        let promise = Promise::new(&job.wake);
+        LargeReply { job: Arc::clone(job), term, executed, outcome: Arc::clone(&promise), is_waiting: false }.submit();
+        Attempt::Worker(promise)
     }
 
-    fn on(pool: &Arc<WorkerPool<BoxedTask>>, job: &Arc<Job>, work: impl FnOnce(&Job) -> Outcome + Send + 'static) -> Attempt {
-        let promise = Promise::new(&job.wake);
+    fn on_lease_worker(job: &Arc<Job>, term: u64, operation: LeaseOperation) -> Attempt {
+        let (services, promise) = (&job.services, Promise::new(&job.wake));
         let (job, outcome) = (Arc::clone(job), Arc::clone(&promise));
-        pool.submit(
-            [Box::new(move || outcome.fulfil(if job.is_over() { Err(Status::TIMED_OUT.into()) } else { work(&job) })) as BoxedTask],
-        );
+        let run = move || outcome.fulfil(if job.is_over() { Err(Status::TIMED_OUT.into()) } else { lease::run(&operation, &job, term) });
+        services.lease_workers.submit([Box::new(run) as BoxedTask]);
         Attempt::Worker(promise)
+    }
+}
+
+/// A reply for the readers to build. While it lacks memory it goes to the end of their queue, so that it holds up none that fits.
+struct LargeReply {
+    job: Arc<Job>,
+    term: u64,
+    executed: Option<kv::Executed>,
+    outcome: Arc<Promise<Outcome>>,
+    is_waiting: bool,
+}
+
+impl LargeReply {
+    fn submit(self) {
+        Arc::clone(&self.job.services.readers).submit([Box::new(move || self.build()) as BoxedTask]);
+    }
+
+    fn build(mut self) {
+        let (job, waiting) = (&self.job, &self.job.services.waiting_readers);
+        let outcome =
+            if job.is_over() { Some(Err(Status::TIMED_OUT.into())) } else { build_reply(job, self.term, self.executed.as_ref(), false) };
+        match (std::mem::replace(&mut self.is_waiting, outcome.is_none()), outcome.is_none()) {
+            (false, true) => _ = waiting.fetch_add(1, Relaxed),
+            (true, false) => _ = waiting.fetch_sub(1, Relaxed),
+            _ => {}
+        }
+        let Some(outcome) = outcome else {
+            std::thread::sleep(MEMORY_POLL_INTERVAL);
+            return self.submit();
+        };
+        self.outcome.fulfil(outcome);
     }
 }
 

@@ -19,7 +19,7 @@ pub(crate) struct Services {
     /// Empty until this node is a member, and has recovered its log.
     pub(super) headers: OnceLock<Arc<Headers>>,
     pub(super) readers: Arc<WorkerPool<BoxedTask>>,
-    /// How many readers wait for output memory. A reply that does not fit takes none, so the share itself does not show that.
+    /// How many large replies wait for output memory. A reply that does not fit takes none, so the share itself does not show that.
     pub(super) waiting_readers: AtomicUsize,
     pub(super) lease_workers: Arc<WorkerPool<BoxedTask>>,
 }
