@@ -112,7 +112,9 @@ impl Gatherer {
 
     fn count_in_flight(&mut self, Turn { taken, submitted, answered, .. }: Turn) {
         if taken > 0 {
-            self.turns.push_back((submitted, taken));
+            // Turns that add no entry share an element. A node that is cut off may refuse requests for days with an entry unanswered.
+            let earlier = self.turns.pop_back_if(|(last, _)| *last == submitted).map_or(0, |(_, requests)| requests);
+            self.turns.push_back((submitted, earlier + taken));
             self.in_flight += taken;
         }
         // Entries that a new leader has replaced are never answered.

@@ -90,3 +90,15 @@ fn a_commit_that_never_ends_holds_no_request_for_long() {
     // A new leader replaces the entries.
     assert_eq!(gatherer.after(Turn { submitted: 50, ..stuck }, start + 2 * COMMIT_WAIT_MAX), None);
 }
+
+#[test]
+fn refused_requests_take_no_memory_while_an_entry_stays_unanswered() {
+    let (mut gatherer, start) = (Gatherer::default(), Instant::now());
+    let cut_off = Turn { taken: 1, queued: 0, submitted: 100, answered: 99 };
+    for ms in 0..1_000 {
+        gatherer.after(cut_off, start + Duration::from_millis(ms));
+    }
+    assert_eq!(gatherer.turns.len(), 1);
+    gatherer.after(Turn { answered: 100, ..cut_off }, start + Duration::from_secs(1));
+    assert_eq!((gatherer.turns.len(), gatherer.in_flight), (0, 0));
+}
