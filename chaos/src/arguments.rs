@@ -177,6 +177,7 @@ impl LoadArguments {
             coordination: self.coordination.unwrap_or(false),
             queues: self.queues.unwrap_or(false),
             scratch_admin_ports: Vec::new(),
+            etcd_endpoints: Vec::new(),
             keys: self.keys.max(u64::from(self.writers)),
             rate: self.rate,
             depth: usize::from(self.depth),
@@ -207,7 +208,7 @@ pub(crate) struct ScratchArguments {
     /// Use TLS between nodes and with clients, and make clients log in; certificates are generated in the scratch directory
     #[arg(long)]
     pub(crate) tls: bool,
-    /// Also serve the etcd API at every node. with-cluster passes the addresses in ETCDCTL_ENDPOINTS
+    /// Also serve the etcd API at every node. run checks its guarantees, and with-cluster passes the addresses in ETCDCTL_ENDPOINTS
     #[arg(long)]
     pub(crate) etcd: bool,
     /// Turn read leases on once the cluster is up

@@ -35,6 +35,9 @@ pub(crate) fn run(arguments: &RunArguments) -> Result<u8, Error> {
         };
         return attach::run(&AttachArguments { endpoints, duration: Some(arguments.duration), keep: false, load }, seed);
     }
+    if arguments.scratch.etcd && arguments.scratch.tls {
+        return Err(Error::Usage("--etcd: its clients support neither TLS nor login; omit --etcd or --tls".to_owned()));
+    }
     let kinds = arguments.kinds()?;
     conclude::preflight(&load, arguments.scratch.tls)?;
     let stop = Stop::install()?;
@@ -83,7 +86,8 @@ fn inject_and_verify(plan: &RunPlan<'_>, scratch: &mut ScratchCluster, stop: &St
     if !scratch.wait_ready(stop)? {
         return Ok(EXIT_INTERRUPTED);
     }
-    let settings = LoadSettings { scratch_admin_ports: scratch.admin_ports(), ..plan.load.settings(scratch.endpoints(), plan.seed) };
+    let settings = plan.load.settings(scratch.endpoints(), plan.seed);
+    let settings = LoadSettings { scratch_admin_ports: scratch.admin_ports(), etcd_endpoints: scratch.etcd_endpoints(), ..settings };
     let mut load = Load::start(settings.clone(), screen)?;
     let has_read_leases = plan.arguments.scratch.read_leases;
     let counted = if has_read_leases { scratch.endpoints() } else { Vec::new() };

@@ -5,7 +5,7 @@ use super::report::RunReport;
 use super::threads::Evidence;
 use serde_json::{Value, json};
 
-/// Returns the verdict, the rows of the text report, and the counts of the writers, the coordination workloads and the queues.
+/// Returns the verdict, the rows of the text report, and the counts of the writers and the other workloads.
 pub(crate) fn render(report: &RunReport, evidence: &Evidence) -> Value {
     let verdict = if report.verdict.is_good() {
         "passed"
@@ -57,6 +57,18 @@ pub(crate) fn render(report: &RunReport, evidence: &Evidence) -> Value {
             "violations": found.violations.list(),
         })),
         "queues": evidence.queues.as_ref().and_then(queues),
+        "etcd": evidence.etcd.as_ref().map(|found| json!({
+            "writes": found.writes,
+            "unknown": found.unknown,
+            "reads": found.reads,
+            "events": found.events,
+            "nodes": found.nodes.len(),
+            "bookmarks": found.bookmarks,
+            "streams": found.streams,
+            "compactions": found.compactions,
+            "behind": found.behind,
+            "violations": found.violations.list(),
+        })),
         "skipped": evidence.skipped(),
     })
 }

@@ -9,6 +9,7 @@
 //! | `bank` | transfers money between accounts, increments a counter and sets keys with a TTL |
 //! | `redis` | Redis clients at every node: commands, transactions, scripts, subscriptions and job queues, with their checks |
 //! | `coordination` | watchers, locks, leases and an exactly-once counter, with their checks |
+//! | `etcd` | transactions, ranges and watches through the etcd API, with their checks |
 //! | `session` | state shared by these threads; `outage` derives outages, `throughput` counts responses |
 //! | `threads` | starts and stops the threads, and collects what they recorded as `Evidence` |
 //! | `verify` | reads all keys back |
@@ -18,6 +19,7 @@
 pub(crate) mod bank;
 pub(crate) mod coordination;
 mod direct;
+mod etcd;
 pub(crate) mod history;
 pub(crate) mod json;
 pub(crate) mod mixed;

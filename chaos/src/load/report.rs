@@ -3,6 +3,7 @@
 
 use super::bank::BankLedger;
 use super::coordination::findings::{CoordinationFindings, Violations};
+use super::etcd::rounds::EtcdFindings;
 use super::record::MixedCounts;
 use super::redis;
 use super::redis::queues::findings::{JobCounts, QueueFindings};
@@ -35,6 +36,8 @@ pub(crate) enum RunVerdict {
     CoordinationViolated { what: &'static str },
     /// A job was lost, invented, repeated or reordered, or collections were inconsistent or left something behind.
     QueuesViolated,
+    /// A call or a watch of the etcd API broke one of etcd's guarantees.
+    EtcdViolated,
     /// This many keys could not be read; all others match.
     Unproved { unread: u64 },
     /// The linearizability check of a shared key's history hit its limit.
@@ -56,6 +59,7 @@ impl RunVerdict {
             (0, _) if !evidence.ledger.violations.is_empty() => RunVerdict::BankViolated,
             (0, _) if redis.is_some_and(|redis| !redis.violations.is_empty()) => RunVerdict::RedisViolated,
             (0, _) if evidence.queues.as_ref().is_some_and(|queues| !queues.violations.list().is_empty()) => RunVerdict::QueuesViolated,
+            (0, _) if evidence.etcd.as_ref().is_some_and(|etcd| !etcd.violations.list().is_empty()) => RunVerdict::EtcdViolated,
             (0, 0) if redis.is_some_and(|redis| redis.undecided > 0) => RunVerdict::Undecided,
             (0, 0) if matches!(mixed, linearizability::Verdict::Undecided { .. }) => RunVerdict::Undecided,
             (0, 0) => idle(settings, evidence).map_or(RunVerdict::Passed, |what| RunVerdict::Idle { what }),
@@ -83,6 +87,7 @@ impl RunVerdict {
             | RunVerdict::BankViolated
             | RunVerdict::RedisViolated
             | RunVerdict::QueuesViolated
+            | RunVerdict::EtcdViolated
             | RunVerdict::CoordinationViolated { .. } => EXIT_VIOLATION,
             RunVerdict::Unproved { .. } | RunVerdict::Undecided | RunVerdict::Idle { .. } => EXIT_UNREACHABLE,
         }
@@ -102,7 +107,7 @@ fn idle(settings: &LoadSettings, evidence: &Evidence) -> Option<&'static str> {
     ];
     let idle = idle.into_iter().find(|(is_idle, _)| *is_idle).map(|(_, what)| what);
     let idle = idle.or_else(|| evidence.redis.as_ref()?.idle()).or_else(|| evidence.coordination.as_ref()?.idle());
-    idle.or_else(|| evidence.queues.as_ref()?.idle())
+    idle.or_else(|| evidence.queues.as_ref()?.idle()).or_else(|| evidence.etcd.as_ref()?.idle())
 }
 
 /// A labelled row of the report.
@@ -147,6 +152,7 @@ pub(crate) fn compose(settings: &LoadSettings, evidence: &Evidence, read_back: &
     rows.extend(evidence.redis.as_ref().map(redis_row));
     rows.extend(evidence.coordination.iter().flat_map(coordination_rows));
     rows.extend(evidence.queues.as_ref().and_then(queues_row));
+    rows.extend(evidence.etcd.as_ref().map(etcd_row));
     rows.extend(Some(evidence.skipped()).filter(|lines| !lines.is_empty()).map(|lines| ReportRow {
         label: "Skipped",
         lines,
@@ -160,6 +166,7 @@ pub(crate) fn compose(settings: &LoadSettings, evidence: &Evidence, read_back: &
         RunVerdict::BankViolated => "VIOLATED: a transaction, an increment or a TTL went wrong: see Bank".to_owned(),
         RunVerdict::RedisViolated => "VIOLATED: a Redis client got a wrong result: see Redis".to_owned(),
         RunVerdict::QueuesViolated => "VIOLATED: a job or a collection went wrong: see Queues".to_owned(),
+        RunVerdict::EtcdViolated => "VIOLATED: an etcd client got a wrong result: see etcd".to_owned(),
         RunVerdict::CoordinationViolated { what } => format!("VIOLATED: {what}"),
         RunVerdict::Undecided => "UNPROVED: a shared key's history could not be decided".to_owned(),
         RunVerdict::Idle { what } => format!("UNPROVED: {what}"),
@@ -170,7 +177,8 @@ pub(crate) fn compose(settings: &LoadSettings, evidence: &Evidence, read_back: &
     let refusal = evidence.findings.last_refusal.as_ref().filter(|_| evidence.findings.latencies.is_empty());
     let start_failure = evidence.coordination.as_ref().and_then(|findings| findings.start_failure.as_ref());
     let queue_failure = evidence.queues.as_ref().and_then(|findings| findings.failure.as_ref());
-    details.extend(reason.or(refusal).or(start_failure).or(queue_failure).map(|reason| format!("last failure: {reason}")));
+    let etcd_failure = evidence.etcd.as_ref().and_then(|findings| findings.failure.as_ref());
+    details.extend(reason.or(refusal).or(start_failure).or(queue_failure).or(etcd_failure).map(|reason| format!("last failure: {reason}")));
     RunReport { verdict, headline, details, rows }
 }
 
@@ -306,6 +314,19 @@ fn queues_row(findings: &QueueFindings) -> Option<ReportRow> {
     let violations = findings.violations.list();
     let lines = lines.into_iter().flatten().chain(violations.iter().cloned()).collect();
     Some(ReportRow { label: "Queues", lines, is_bad: !violations.is_empty() })
+}
+
+fn etcd_row(found: &EtcdFindings) -> ReportRow {
+    let [writes, unknown, reads, events, bookmarks, streams, compactions] =
+        [found.writes, found.unknown, found.reads, found.events, found.bookmarks, found.streams, found.compactions].map(grouped);
+    let behind = if found.behind > 0 { format!(", {} watchers behind", found.behind) } else { String::new() };
+    let lines = [
+        format!("{writes} writing transactions, {unknown} unknown, {reads} reads"),
+        format!("{events} events from {} nodes, {bookmarks} bookmarks", found.nodes.len()),
+        format!("{streams} watch streams, {compactions} compacted{behind}"),
+    ];
+    let violations = found.violations.list();
+    ReportRow { label: "etcd", lines: [&lines, violations].concat(), is_bad: !violations.is_empty() }
 }
 
 fn numbers(evidence: &Evidence) -> Vec<ReportRow> {

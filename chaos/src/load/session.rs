@@ -37,6 +37,8 @@ pub(crate) struct LoadSettings {
     pub(crate) queues: bool,
     /// Admin addresses of the nodes of a scratch cluster. Empty for any other cluster, whose settings and leftovers are not the run's own.
     pub(crate) scratch_admin_ports: Vec<String>,
+    /// Addresses of the etcd API of the nodes. Empty if that is not checked.
+    pub(crate) etcd_endpoints: Vec<String>,
     /// Total number of the writers' keys; at least one per writer.
     pub(crate) keys: u64,
     /// Maximum writes per second, summed over all writers.

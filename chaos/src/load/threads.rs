@@ -2,13 +2,14 @@
 
 use super::bank::{self, BankLedger};
 use super::coordination::findings::CoordinationFindings;
+use super::etcd::rounds::EtcdFindings;
 use super::outage::Outage;
 use super::record::MixedCounts;
 use super::redis::queues::findings::QueueFindings;
 use super::session::{LoadSession, LoadSettings};
 use super::throughput::Throughput;
 use super::writer::{self, WriterFindings};
-use super::{coordination, mixed, redis};
+use super::{coordination, etcd, mixed, redis};
 use crate::error::Error;
 use crate::screen::{Screen, grouped, short_endpoint, short_time};
 use apexkv_chaos::linearizability;
@@ -35,6 +36,8 @@ pub(crate) struct Evidence {
     pub(crate) coordination: Option<CoordinationFindings>,
     /// What the queue workloads have found; `None` if they were not requested.
     pub(crate) queues: Option<QueueFindings>,
+    /// What the clients of the etcd API have found; `None` if there were none.
+    pub(crate) etcd: Option<EtcdFindings>,
     /// How many faults were injected; `None` if the command injects none.
     pub(crate) faults: Option<usize>,
     /// A lower bound for the reads that were served under a read lease; `None` if read leases were not requested.
@@ -78,6 +81,7 @@ pub(crate) struct Load {
     redis: Option<redis::clients::RedisClients>,
     coordination: Option<JoinHandle<CoordinationFindings>>,
     queues: Option<JoinHandle<QueueFindings>>,
+    etcd: Option<JoinHandle<EtcdFindings>>,
     rate: WriteRate,
 }
 
@@ -102,6 +106,7 @@ impl Load {
             redis: None,
             coordination: None,
             queues: None,
+            etcd: None,
             rate,
         };
         for number in 0..load.session.settings.writers {
@@ -131,6 +136,11 @@ impl Load {
             let session = Arc::clone(&load.session);
             let spawned = thread::Builder::new().name("queues".to_owned()).spawn(move || redis::queues::clients::run(&session));
             load.queues = Some(spawned.map_err(|error| Error::local("start a client thread", error))?);
+        }
+        if !load.session.settings.etcd_endpoints.is_empty() {
+            let session = Arc::clone(&load.session);
+            let spawned = thread::Builder::new().name("etcd".to_owned()).spawn(move || etcd::rounds::run(&session));
+            load.etcd = Some(spawned.map_err(|error| Error::local("start a client thread", error))?);
         }
         Ok(load)
     }
@@ -181,6 +191,7 @@ impl Load {
             self.session.screen.line("Draining the queues; a job whose pop was interrupted returns within 20 s");
         }
         let queues = self.queues.map(|thread| thread.join().expect("a panic aborts the process, so every client returns"));
+        let etcd = self.etcd.map(|thread| thread.join().expect("a panic aborts the process, so every client returns"));
         let (history, mixed) = std::mem::take(&mut *self.session.record.lock()).finish();
         self.session.screen.end_progress();
         findings.histories.sort_by_key(|(key, _)| *key);
@@ -193,6 +204,7 @@ impl Load {
             redis,
             coordination,
             queues,
+            etcd,
             faults: None,
             lease_reads: None,
             outages: tracker.outages().to_vec(),

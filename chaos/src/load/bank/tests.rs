@@ -10,6 +10,7 @@ fn settings(node: &MemoryNode) -> LoadSettings {
         redis: false,
         coordination: false,
         queues: false,
+        etcd_endpoints: Vec::new(),
         scratch_admin_ports: Vec::new(),
         keys: 1,
         rate: None,

@@ -39,6 +39,7 @@ fn evidence(ledger: BankLedger, writes: u64, unread: u64, wrong_keys: &[u64]) ->
         redis: None,
         coordination: None,
         queues: None,
+        etcd: None,
         faults: None,
         outages: Vec::new(),
         failovers: 0,
@@ -164,6 +165,21 @@ fn the_findings_of_the_queues_decide_the_exit_code() {
     assert!(code == 1 && json["queues"]["violations"][0].to_string().contains("twice"), "{json}");
     let (code, json) = outcome(|found| *found = QueueFindings { skipped: vec!["queues: too old".to_owned()], ..QueueFindings::default() });
     assert!(code == 0 && json["queues"].is_null() && json["skipped"][0] == "queues: too old", "{json}");
+}
+
+#[test]
+fn the_findings_of_the_etcd_clients_decide_the_exit_code() {
+    let outcome = |change: fn(&mut EtcdFindings)| {
+        let (mut evidence, read_back) = evidence(BankLedger::default(), 5, 0, &[]);
+        change(evidence.etcd.insert(EtcdFindings { writes: 1, reads: 1, events: 1, bookmarks: 1, ..EtcdFindings::default() }));
+        compose(&settings(0), &evidence, &read_back).verdict.exit_code()
+    };
+    assert_eq!(outcome(|_| ()), 0);
+    assert_eq!(outcome(|found| found.violations.record(Err("a gap".to_owned()))), 1);
+    let idle = [outcome(|found| found.writes = 0), outcome(|found| found.reads = 0), outcome(|found| found.events = 0)];
+    let incomplete =
+        [outcome(|found| found.bookmarks = 0), outcome(|found| found.behind = 1), outcome(|found| found.failure = Some(String::new()))];
+    assert_eq!([idle, incomplete], [[4; 3]; 2]);
 }
 
 #[test]

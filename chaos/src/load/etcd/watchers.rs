@@ -1,0 +1,106 @@
+//! The watchers. Each has two watches in one stream, and keeps moving it to another node, where it resumes from the revisions that it was
+//! sent. A progress request follows the two creations, so it often meets watches that are still catching up.
+
+use super::calls::random_keys;
+use super::history::{Delivery, Event, KEYS};
+use super::rounds::Round;
+use apexkv_chaos::etcd::{Client, Error, list, number};
+use rand::RngExt;
+use rand_chacha::ChaCha8Rng;
+use serde_json::{Value, json};
+use std::ops::Range;
+use std::time::{Duration, Instant};
+
+/// How often a quiet stream looks whether the round has ended, and the pause after an error.
+const POLL: Duration = Duration::from_millis(50);
+
+struct Watch {
+    keys: Range<u8>,
+    /// It has everything up to this revision.
+    position: i64,
+    /// The nodes in a row that have lacked its history.
+    compactions: usize,
+}
+
+/// Watches until it has everything up to the end of the round, or the patience is exhausted.
+pub(super) fn run(round: &Round<'_>, mut node: usize, mut rng: ChaCha8Rng) {
+    let mut watches = [0..KEYS, random_keys(&mut rng)].map(|keys| Watch { keys, position: round.start, compactions: 0 });
+    while !watches.iter().all(|watch| round.has_ended_at(watch.position)) {
+        if round.is_overdue() {
+            round.findings.lock().behind += 1;
+            return;
+        }
+        if let Err(error) = watch_at(round, node, &mut watches, &mut rng) {
+            round.expect_unavailable(node, &error);
+            std::thread::sleep(POLL);
+        }
+        // Fall behind.
+        std::thread::sleep(Duration::from_millis(if round.is_calling() { rng.random_range(0..150) } else { 0 }));
+        node = (node + 1) % round.session.settings.etcd_endpoints.len();
+    }
+}
+
+/// Uses one stream for a while.
+fn watch_at(round: &Round<'_>, node: usize, watches: &mut [Watch; 2], rng: &mut ChaCha8Rng) -> Result<(), Error> {
+    let settings = &round.session.settings;
+    // The second watch sometimes starts wherever the node is.
+    let starts = [watches[0].position + 1, if rng.random_bool(0.2) && round.is_calling() { 0 } else { watches[1].position + 1 }];
+    let create = |at: usize| {
+        let fields = json!({"watch_id": at + 1, "start_revision": starts[at], "prev_kv": true, "progress_notify": true});
+        json!({"create_request": round.range(&watches[at].keys, fields)})
+    };
+    let requests = [create(0), create(1), json!({"progress_request": {}})];
+    let mut stream = Client::new(&settings.etcd_endpoints[node], settings.attempt_timeout).stream("watch", &requests)?;
+    round.findings.lock().streams += 1;
+    let (was_calling, until) = (round.is_calling(), Instant::now() + Duration::from_millis(rng.random_range(200..1_500)));
+    let mut is_open = [false; 2];
+    while Instant::now() < until && was_calling == round.is_calling() && !watches.iter().all(|watch| round.has_ended_at(watch.position)) {
+        let Some(reply) = stream.receive_within(POLL)? else { continue };
+        let (id, revision) = (number(&reply["watch_id"]), number(&reply["header"]["revision"]));
+        let compacted = number(&reply["compact_revision"]);
+        if ![-1, 1, 2].contains(&id) || reply["canceled"] == true && compacted == 0 {
+            round.violated(format!("node {} sent an unexpected reply to a watch: {reply}", node + 1));
+            return Ok(());
+        }
+        for (at, watch) in watches.iter_mut().enumerate() {
+            if id != at as i64 + 1 && !(id == -1 && is_open[at]) {
+                continue;
+            }
+            if reply["created"] == true {
+                (is_open[at], watch.position) = (true, if starts[at] == 0 { revision } else { watch.position });
+            } else if compacted > 0 {
+                skip_if_compacted_everywhere(round, node, watch, compacted);
+                return Ok(());
+            } else {
+                deliver(round, node, watch, revision, list(&reply["events"]));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// A restart shortens the history of a node. Another node may still have it.
+fn skip_if_compacted_everywhere(round: &Round<'_>, node: usize, watch: &mut Watch, compacted: i64) {
+    if compacted <= watch.position + 1 {
+        round.violated(format!("node {} canceled a watch at revision {} as compacted up to {compacted}", node + 1, watch.position));
+    }
+    watch.compactions += 1;
+    if watch.compactions >= round.session.settings.etcd_endpoints.len() {
+        (watch.position, watch.compactions) = (compacted - 1, 0);
+        round.findings.lock().compactions += 1;
+    }
+}
+
+fn deliver(round: &Round<'_>, node: usize, watch: &mut Watch, reached: i64, events: &[Value]) {
+    let event = |event: &Value| {
+        let (pair, previous) = (round.parse_pair(&event["kv"]), event.get("prev_kv").map(|pair| round.parse_pair(pair)));
+        if (event["type"] == "DELETE") != (pair.version == 0) {
+            round.violated(format!("node {} sent an event of the wrong type: {event}", node + 1));
+        }
+        Event { pair, previous }
+    };
+    let (from, received) = (std::mem::replace(&mut watch.position, reached), round.session.microseconds());
+    watch.compactions = 0;
+    let delivery = Delivery { node, keys: watch.keys.clone(), from, reached, events: events.iter().map(event).collect(), received };
+    round.history.lock().deliveries.push(delivery);
+}
