@@ -9,10 +9,12 @@
 //! | `contents` | compares all keys |
 //! | `generators` | random cases, one file for each family of commands |
 //! | `edges` | chosen cases |
+//! | `etcd` | the same kind of test for the etcd API, against a real `etcd` |
 
 mod case;
 mod contents;
 mod edges;
+mod etcd;
 mod generators;
 mod pair;
 mod reference;
