@@ -226,3 +226,17 @@ fn over_tls_a_certificate_names_the_user_unless_a_token_does() {
     let members = || post(&ann, "", "cluster/member/list", json!({}))["members"].take();
     wait_for("all URLs", TIMEOUT, || (list(&members()).iter().filter(|member| is_secure(member)).count() == 3).then_some(()));
 }
+
+#[test]
+fn a_revoked_permission_cancels_a_quiet_watch() {
+    let (etcd, follower) = protected(&[("ann", user(&[("read-write", "a/")]))]);
+    let mut watch = logged_in(&etcd, follower, "ann").stream("watch", &[json!({"create_request": below("a")})]).expect("a stream");
+    assert_eq!(watch.receive().expect("a reply")["canceled"], Value::Null);
+    let mut admin = etcd.cluster.client(TIMEOUT);
+    let version = admin.users().expect("root may")[0].version;
+    admin.put_user("ann", version, &user(&[("read-write", "b/")])).expect("root may");
+    assert_eq!(
+        watch.receive().expect("a reply")["cancel_reason"],
+        "rpc error: code = PermissionDenied desc = etcdserver: permission denied"
+    );
+}
