@@ -9,6 +9,8 @@ use serde_json::{Value, json};
 pub(super) const KEYS: [&[u8]; 9] = [b"\0", b"a", b"a\0", b"a/1", b"a/2", b"a0", b"b", b"c\xff", b"\xff\xff"];
 /// Requests name the leases from 1 to this.
 pub(super) const LEASES: i64 = 4;
+/// The levels of transactions inside a transaction.
+const DEPTH: usize = 2;
 
 pub(super) struct Generator {
     random: ChaCha8Rng,
@@ -75,7 +77,7 @@ impl Generator {
             0..22 => ("kv/range", self.get(current)),
             22..42 => ("kv/put", self.put()),
             42..46 => ("kv/deleterange", self.delete()),
-            46..84 => ("kv/txn", self.txn(current, 2)),
+            46..84 => ("kv/txn", self.txn(current, DEPTH)),
             84..90 => {
                 // Long enough for none to expire. Without an id, each side chooses one.
                 let (id, ttl) =
@@ -146,7 +148,8 @@ impl Generator {
     fn txn(&mut self, current: i64, depth: usize) -> Value {
         let compares: Value = (0..self.below(3)).map(|_| self.compare(current)).collect();
         let [success, failure] = [(); 2].map(|()| (0..self.below(2 + depth)).map(|_| self.operation(current, depth)).collect::<Value>());
-        match self.below(200) {
+        // Only at the top: the sides count the operations of nested transactions differently.
+        match if depth == DEPTH { self.below(100) } else { 2 } {
             0 => json!({"compare": vec![self.compare(current); self.pick(&[128, 129])]}),
             1 => json!({"failure": vec![json!({"request_range": self.key()}); 129]}),
             _ => json!({"compare": compares, "success": success, "failure": failure}),
