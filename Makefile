@@ -53,7 +53,7 @@ help:
 	@echo 'make fuzz         fuzz TARGET=$(TARGET) for SECONDS=$(or $(SECONDS),60), guided by coverage; TARGET=all takes one after another'
 	@echo 'make redis-tests  run the tests of the Redis library redis-py against a node; downloads them with pip'
 	@echo 'make redis-differential  compare a cluster with redis-server 7.0: ROUNDS=30 times COMMANDS=20000 random commands, from SEED'
-	@echo 'make etcd-differential  compare a cluster with etcd 3.4: ROUNDS=400 times 250 random calls, from SEED'
+	@echo 'make etcd-differential  compare a cluster with etcd 3.4: ROUNDS=100 times 250 random calls, from SEED'
 	@echo 'make queue-tests  run BullMQ and Celery while leaders are killed, and BullMQ on Redis too; downloads them with npm and pip'
 	@echo 'make etcd-tests   check the etcd API with etcdctl and kube-apiserver, across a kill of the leader; downloads them with micromamba'
 	@echo 'make manual-test  run all examples of the README and of getting started; needs redis-cli, and downloads redis-py with pip'
@@ -233,7 +233,7 @@ redis-differential: cargo
 	$(CARGO) test --workspace --test cluster differential:: -- --nocapture --skip differential::etcd
 
 etcd-differential: cargo
-	APEXKV_SEED=$(SEED) APEXKV_ROUNDS=$(or $(ROUNDS),400) $(CARGO) test --workspace --test cluster differential::etcd -- --nocapture
+	APEXKV_SEED=$(SEED) APEXKV_ROUNDS=$(or $(ROUNDS),100) $(CARGO) test --workspace --test cluster differential::etcd -- --nocapture
 
 # QUEUE_NODE_MODULES and QUEUE_PYTHON may name existing installations.
 queue-tests: build

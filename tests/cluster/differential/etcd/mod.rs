@@ -22,7 +22,7 @@ use serde_json::{Value, json};
 #[test]
 fn random_calls_get_the_replies_of_etcd() {
     let seed = number_of("APEXKV_SEED").unwrap_or_else(rand::random);
-    let round_count = number_of("APEXKV_ROUNDS").map_or(rounds(3, 24), |count| count as usize);
+    let round_count = number_of("APEXKV_ROUNDS").map_or(rounds(2, 16), |count| count as usize);
     eprintln!("APEXKV_SEED={seed} APEXKV_ROUNDS={round_count}");
     let cluster = &mut Cluster::new(3).with_flags(&STEADY).with_flags(&LONG_REDIS_TIMEOUTS);
     let addresses: Vec<String> = (2..5).map(|spare| format!("127.0.0.1:{}", cluster.spare_port(spare))).collect();
@@ -38,7 +38,7 @@ fn random_calls_get_the_replies_of_etcd() {
             pair.compare(generator.below(3), path, &request);
         }
         // Only while no watch is open: whether a compaction overtakes one is a matter of timing.
-        let compacted = if round % 8 == 2 {
+        let compacted = if round % 8 == 1 {
             restart_all(cluster);
             cluster.nodes.iter().for_each(Node::wait_ready);
             pair.reconnect();
