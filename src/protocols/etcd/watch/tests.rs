@@ -355,7 +355,7 @@ fn a_node_that_is_not_up_to_date_ends_the_stream() {
     }
 }
 
-/// Writes, the notifier, requests and the client's reads interleave at random. Every revision that a reply names must be safe to resume from.
+/// Writes, the notifier, requests and the client's reads interleave at random. A client may resume from any reply.
 #[test]
 fn every_reply_is_a_bookmark() {
     let mut random = ChaCha8Rng::seed_from_u64(seed());
