@@ -90,8 +90,8 @@ pub(super) fn forwarding(config: &Config) -> Vec<DoctorFinding> {
         "up" => DoctorFinding::good(format!("forwarding: the link to the leader {leader} is open")),
         "unsupported" => DoctorFinding::good(format!("forwarding: the leader {leader} runs 0.1.0, so requests go to its client port")),
         "down" => DoctorFinding::bad(format!(
-            "forwarding: no link to the leader {leader} ({cause}), so this node cannot serve Redis or etcd clients: let each proxy and firewall \
-             on the way to the leader's peer port pass several long-lived connections from this node, and read the leader's log"
+            "forwarding: no link to the leader {leader} ({cause}), so this node cannot serve Redis or etcd clients: let each proxy and \
+             firewall on the way to the leader's peer port pass several long-lived connections from this node, and read the leader's log"
         )),
         _ => return Vec::new(),
     }]
