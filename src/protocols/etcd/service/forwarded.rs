@@ -50,7 +50,10 @@ impl ForwardedCalls {
 impl Drop for ForwardedCalls {
     fn drop(&mut self) {
         self.inbox.is_closed.store(true, SeqCst);
-        self.thread.take().into_iter().inspect(|handle| handle.thread().unpark()).for_each(join_thread);
+        if let Some(handle) = self.thread.take() {
+            handle.thread().unpark();
+            join_thread(handle);
+        }
     }
 }
 

@@ -68,7 +68,10 @@ impl Logins {
 
     /// Completes Authenticate with the leader's verdict on `principal`: adds the token to the reply, or counts the failure.
     pub(super) fn finish(&self, principal: &Arc<Principal>, verdict: Result<Message, Status>) -> Result<Message, Status> {
-        let mut reply = verdict.inspect_err(|status| (*status == FAILED).then(|| self.fail()).unwrap_or_default())?;
+        if verdict.as_ref().is_err_and(|status| *status == FAILED) {
+            self.fail();
+        }
+        let mut reply = verdict?;
         self.caller.log_in(Arc::clone(principal));
         if let ClientIdentity::LoggedIn { name, secret, .. } = &principal.identity {
             let token = base64(&[name.as_bytes(), b":", secret].concat());
