@@ -54,7 +54,7 @@ impl Port {
             set_batch_policy();
             match listener {
                 Listener::Client => serve(&connection, &port.host, &|first, session| port.protocols.choose(first, session)),
-                Listener::Etcd => etcd::serve(&connection, &port.host.node, &port.etcd_metrics, |client| port.etcd.connect(client)),
+                Listener::Etcd => etcd::serve(&connection, &port.host.node, &port.etcd_metrics, |caller| port.etcd.connect(caller)),
             }
             connection.end(|| port.host.node.outlet.metrics.connections_open.lower());
         });

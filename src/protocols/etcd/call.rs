@@ -2,9 +2,7 @@
 //! connection, so nothing here may block.
 
 use super::status::Status;
-use crate::runtime::wake::Wake;
-use crate::service::users::caller::Caller;
-use std::sync::Arc;
+use crate::runtime::promise::Waker;
 use std::time::Instant;
 
 /// The methods that are served.
@@ -56,16 +54,7 @@ impl Method {
     }
 }
 
-/// What a connection tells about its client.
-pub(crate) struct Client {
-    /// The connection's login, at first the user of its certificate. The service logs it in when a call has a valid token, because an
-    /// unauthenticated connection gets little memory and is evicted first.
-    pub(crate) caller: Arc<Caller>,
-    /// Makes the connection's thread poll its calls.
-    pub(crate) wake: Arc<Wake>,
-}
-
-/// The headers of a call.
+/// What a call starts with.
 pub(crate) struct Head {
     pub(crate) method: Method,
     /// From `grpc-timeout`.
@@ -74,6 +63,8 @@ pub(crate) struct Head {
     pub(crate) token: Option<Vec<u8>>,
     /// From `hasleader`: the client prefers an error to waiting for a leader.
     pub(crate) requires_leader: bool,
+    /// Makes the connection's thread poll this call, and none of its others.
+    pub(crate) wake: Waker,
 }
 
 /// Answers the calls of one connection.
@@ -105,9 +96,8 @@ pub(crate) trait Call {
     /// The client has sent its last request.
     fn end_requests(&mut self);
 
-    /// Returns what to send next. It is called only while the stream has no unsent reply, after requests and after each wake-up of the
-    /// connection, so it must be cheap if nothing has changed. A unary call is polled only once it has its request, and ends with its
-    /// message.
+    /// Returns what to send next. It is called only while the stream has no unsent reply, after requests and after each wake-up, until it
+    /// returns something other than a message. A unary call is polled only once it has its request, and ends with its message.
     fn poll(&mut self, now: Instant) -> Step;
 
     /// The client has gone. Returns whether work for this call is still under way: then the call counts against the connection's limit, and

@@ -1,6 +1,6 @@
 //! The calls of one connection.
 
-use crate::protocols::etcd::call::{Call, Client, Head, Method, Service, Step};
+use crate::protocols::etcd::call::{Call, Head, Method, Service, Step};
 use crate::protocols::etcd::service::cluster;
 use crate::protocols::etcd::service::keep_alive::KeepAlives;
 use crate::protocols::etcd::service::login::Logins;
@@ -9,8 +9,7 @@ use crate::protocols::etcd::service::unary::{Origin, Progress, Sender, Unary};
 use crate::protocols::etcd::status::{Code, Status};
 use crate::protocols::etcd::watch::WatchCall;
 use crate::runtime::promise::Waker;
-use crate::runtime::wake::Wake;
-use crate::service::users::caller::Principal;
+use crate::service::users::caller::{Caller, Principal};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
@@ -18,42 +17,40 @@ use std::time::Instant;
 const NO_REQUEST: Status = Status::constant(Code::Internal, "the call has ended without a request");
 
 impl Services {
-    /// Returns the service for a new connection.
-    pub(crate) fn connect(self: &Arc<Self>, client: Client) -> Box<dyn Service> {
-        Box::new(Connection::new(Arc::clone(self), client))
+    /// Returns the service for a new connection, whose `caller` is the user of its certificate. The service logs it in when a call has a
+    /// valid token, because an unauthenticated connection gets little memory and is evicted first.
+    pub(crate) fn connect(self: &Arc<Self>, caller: Arc<Caller>) -> Box<dyn Service> {
+        Box::new(Connection::new(Arc::clone(self), caller))
     }
 }
 
 struct Connection {
     services: Arc<Services>,
     logins: Arc<Logins>,
-    wake: Arc<Wake>,
-    waker: Waker,
 }
 
 impl Connection {
-    fn new(services: Arc<Services>, client: Client) -> Connection {
-        let wake = Arc::clone(&client.wake);
-        Connection { services, logins: Arc::new(Logins::new(client.caller)), wake: client.wake, waker: Arc::new(move || wake.signal()) }
+    fn new(services: Arc<Services>, caller: Arc<Caller>) -> Connection {
+        Connection { services, logins: Arc::new(Logins::new(caller)) }
     }
 
-    fn watch(&self, principal: Arc<Principal>, requires_leader: bool) -> Result<Box<dyn Call>, Status> {
+    fn watch(&self, principal: Arc<Principal>, wake: Waker, requires_leader: bool) -> Result<Box<dyn Call>, Status> {
         // The Go client resumes its watches after any error of this code but "no leader".
         let unavailable = if requires_leader { Status::NO_LEADER } else { Status::TIMED_OUT };
         let (watches, headers) = self.services.host.watches.get().zip(self.services.headers.get()).ok_or(unavailable)?;
-        Ok(Box::new(WatchCall::new(Arc::clone(watches), principal, Arc::clone(headers), Arc::clone(&self.wake), requires_leader)))
+        Ok(Box::new(WatchCall::new(Arc::clone(watches), principal, Arc::clone(headers), wake, requires_leader)))
     }
 }
 
 impl Service for Connection {
-    fn open(&mut self, Head { method, deadline, token, requires_leader }: Head) -> Result<Box<dyn Call>, Status> {
+    fn open(&mut self, Head { method, deadline, token, requires_leader, wake }: Head) -> Result<Box<dyn Call>, Status> {
         // A client that logs in again may still send its old token.
         let principal = self.logins.principal(token.filter(|_| method != Method::Authenticate))?;
         if method == Method::Watch {
-            return self.watch(principal, requires_leader);
+            return self.watch(principal, wake, requires_leader);
         }
         let origin = Origin::Client { deadline, requires_leader };
-        let sender = Sender { services: Arc::clone(&self.services), principal, origin, wake: Arc::clone(&self.waker) };
+        let sender = Sender { services: Arc::clone(&self.services), principal, origin, wake };
         if method == Method::LeaseKeepAlive {
             return Ok(Box::new(KeepAlives::new(sender)));
         }

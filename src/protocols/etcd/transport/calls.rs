@@ -1,6 +1,7 @@
 //! The calls of one connection: opens them within its limit, and keeps those that were cancelled until their work has ended.
 
 use super::memory::{Charge, ConnectionMemory};
+use super::wakeups::Wakeups;
 use crate::protocols::etcd::call::{Call, Head, Method, Service};
 use crate::protocols::etcd::metrics::EtcdMetrics;
 use crate::protocols::etcd::status::{Code, Status};
@@ -16,6 +17,7 @@ use std::time::Instant;
 pub(super) struct Calls {
     cancelled: Vec<OpenCall>,
     pub(super) service: Box<dyn Service>,
+    pub(super) wakeups: Arc<Wakeups>,
     pub(super) limits: Limits,
     pub(super) output: Share,
     memory: Rc<ConnectionMemory>,
@@ -46,6 +48,7 @@ impl Calls {
     pub(super) fn new(
         service: Box<dyn Service>,
         caller: Arc<Caller>,
+        wakeups: Arc<Wakeups>,
         limits: &Limits,
         memory: &ClientMemory,
         metrics: Arc<EtcdMetrics>,
@@ -53,6 +56,7 @@ impl Calls {
         Calls {
             cancelled: Vec::new(),
             service,
+            wakeups,
             limits: limits.clone(),
             output: memory.output.clone(),
             memory: ConnectionMemory::new(caller, memory, limits),

@@ -1,6 +1,7 @@
 //! What the two versions of HTTP have in common.
 
 use super::calls::Calls;
+use super::wakeups::ExchangeId;
 use std::time::Instant;
 
 /// Output is produced up to about this many unsent bytes: enough for one system call to carry hundreds of replies.
@@ -23,8 +24,8 @@ pub(super) trait Carrier {
 
     fn receive(&mut self, bytes: &[u8], calls: &mut Calls, out: &mut Vec<u8>);
 
-    /// Advances the exchanges that have input, or all of them after a wake-up and when a time has come.
-    fn advance(&mut self, calls: &mut Calls, is_woken: bool, now: Instant, out: &mut Vec<u8>) -> Turn;
+    /// Advances the exchanges that have input, that are `woken`, or whose time has come.
+    fn advance(&mut self, calls: &mut Calls, woken: &[ExchangeId], now: Instant, out: &mut Vec<u8>) -> Turn;
 
     /// Whether it has no exchange.
     fn is_idle(&self) -> bool;

@@ -9,6 +9,7 @@ use super::memory::Shortage;
 use super::requests::{Next, Requests};
 use super::response::{Body, ResponseHead, http_status};
 use super::routes::{Encoding, Page, Route};
+use super::wakeups::ExchangeId;
 use crate::protocols::etcd::call::{Head, Message, Method, Step};
 use crate::protocols::etcd::messages::reply_to_json;
 use crate::protocols::etcd::status::{Code, Status};
@@ -46,6 +47,7 @@ pub(super) enum Progress {
 }
 
 pub(super) struct Exchange {
+    id: ExchangeId,
     stage: Stage,
     requests: Requests,
     /// Whether the input should pause, because the call or the memory for the next message is not ready.
@@ -107,14 +109,14 @@ pub(super) fn stall_round(limits: &Limits) -> Duration {
 }
 
 impl Exchange {
-    pub(super) fn new(head: RequestHead) -> Exchange {
+    pub(super) fn new(id: ExchangeId, head: RequestHead) -> Exchange {
         let form = match head.route {
             Route::Call(method, Encoding::Json) if method.is_streaming() => Form::JsonStream,
             Route::Call(_, Encoding::Json) | Route::Unserved(_, Encoding::Json) => Form::Json,
             _ if head.is_grpc => Form::Grpc,
             _ => Form::Json,
         };
-        Exchange { stage: Stage::Received(head), requests: Requests::default(), is_held: false, form, has_head: false, sending: None }
+        Exchange { id, stage: Stage::Received(head), requests: Requests::default(), is_held: false, form, has_head: false, sending: None }
     }
 
     /// Takes bytes of the request's body. The carrier bounds how many arrive while [`Exchange::is_held`].
@@ -228,7 +230,7 @@ impl Exchange {
         let method = if let Route::Call(method, _) = head.route { Some(method) } else { None };
         let opened = match (head.refusal.take(), head.route) {
             (Some(refusal), _) => Err(refusal),
-            (None, Route::Call(method, encoding)) => Running::open(method, encoding, head, calls, now),
+            (None, Route::Call(method, encoding)) => Running::open(self.id, method, encoding, head, calls, now),
             (None, Route::GrpcHealthCheck) => {
                 // The only field of a HealthCheckResponse is SERVING (1) or NOT_SERVING (2).
                 let bytes = vec![8, if calls.service.health().is_ok() { 1 } else { 2 }];
@@ -343,7 +345,14 @@ fn page(head: &RequestHead, calls: &Calls) -> Option<(ResponseHead, String)> {
 }
 
 impl Running {
-    fn open(method: Method, encoding: Encoding, head: RequestHead, calls: &mut Calls, now: Instant) -> Result<Running, Status> {
+    fn open(
+        id: ExchangeId,
+        method: Method,
+        encoding: Encoding,
+        head: RequestHead,
+        calls: &mut Calls,
+        now: Instant,
+    ) -> Result<Running, Status> {
         let protobuf_max = calls.limits.value_bytes_max as usize + REQUEST_EXTRA_BYTES;
         let length_max = match (encoding, head.content_length, protobuf_max / 3 * 4) {
             (Encoding::Grpc, ..) => protobuf_max,
@@ -352,7 +361,8 @@ impl Running {
         };
         let deadline = head.timeout.map(|timeout| now + timeout);
         let denial = if head.token.is_some() { Status::INVALID_TOKEN } else { Status::USER_EMPTY };
-        let open = calls.open(Head { method, deadline, token: head.token, requires_leader: head.requires_leader }, now)?;
+        let wake = calls.wakeups.waker(id);
+        let open = calls.open(Head { method, deadline, token: head.token, requires_leader: head.requires_leader, wake }, now)?;
         Ok(Running { open, encoding, deadline, length_max, denial, awaited_since: None, delivered_bytes: 0, has_all_requests: false })
     }
 

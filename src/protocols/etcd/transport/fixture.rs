@@ -3,9 +3,11 @@
 use super::calls::Calls;
 use super::carrier::Turn;
 use super::server::HttpServer;
+use super::wakeups::Wakeups;
 use crate::protocols::etcd::call::{Call, Head, Message, Method, Service, Step};
 use crate::protocols::etcd::metrics::EtcdMetrics;
 use crate::protocols::etcd::status::Status;
+use crate::runtime::wake::Wake;
 use crate::service::limits::{ETCD_CALLS_MAX, Limits};
 use crate::service::memory::ClientMemory;
 use crate::service::users::caller::Caller;
@@ -166,7 +168,8 @@ pub(crate) struct MemoryConnection {
 impl MemoryConnection {
     pub(crate) fn new(memory: &ClientMemory, caller: Arc<Caller>) -> MemoryConnection {
         let (script, metrics) = (Rc::<RefCell<Script>>::default(), Arc::<EtcdMetrics>::default());
-        let calls = Calls::new(Box::new(ScriptedService(Rc::clone(&script))), caller, &Limits::default(), memory, Arc::clone(&metrics));
+        let (service, wakeups) = (Box::new(ScriptedService(Rc::clone(&script))), Wakeups::new(Wake::new().expect("a descriptor")));
+        let calls = Calls::new(service, caller, wakeups, &Limits::default(), memory, Arc::clone(&metrics));
         MemoryConnection {
             server: HttpServer::new(calls),
             script,
@@ -214,7 +217,14 @@ impl MemoryConnection {
         sent
     }
 
+    /// Wakes all calls.
     pub(crate) fn wake(&mut self) {
+        self.script().calls.iter().for_each(|call| (call.head.wake)());
+        self.advance(true);
+    }
+
+    pub(crate) fn wake_one(&mut self, number: usize) {
+        (self.call(number).head.wake)();
         self.advance(true);
     }
 

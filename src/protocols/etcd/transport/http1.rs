@@ -5,6 +5,7 @@ use super::carrier::{Carrier, OUTPUT_BYTES, Turn};
 use super::exchange::{Exchange, Progress, TOO_SLOW};
 use super::head::{RequestHead, decimal, head_too_large};
 use super::response::{Body, ResponseHead, http_status, reason};
+use super::wakeups::ExchangeId;
 use crate::protocols::etcd::status::{Code, Status};
 use crate::service::limits::HTTP_HEAD_BYTES_MAX;
 use std::io::Write;
@@ -62,7 +63,7 @@ impl Carrier for Http1 {
         self.input.extend_from_slice(bytes);
     }
 
-    fn advance(&mut self, calls: &mut Calls, _is_woken: bool, now: Instant, out: &mut Vec<u8>) -> Turn {
+    fn advance(&mut self, calls: &mut Calls, _woken: &[ExchangeId], now: Instant, out: &mut Vec<u8>) -> Turn {
         while !self.is_closed {
             if let Some(current) = &mut self.current {
                 match current.advance(&mut self.input, calls, now, out) {
@@ -137,7 +138,7 @@ fn parse_head(bytes: &[u8]) -> Result<Option<(Current, usize)>, Status> {
         head.add(&name, value);
     }
     head.is_grpc = false;
-    let (exchange, incoming) = (Exchange::new(head), incoming.unwrap_or(Incoming::Rest(0)));
+    let (exchange, incoming) = (Exchange::new(0, head), incoming.unwrap_or(Incoming::Rest(0)));
     let current =
         Current { exchange, incoming, knows_chunks, keeps_alive, awaits_continue, is_chunked: false, suffix: b"", answered: None };
     Ok(Some((current, length)))

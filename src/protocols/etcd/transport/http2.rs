@@ -1,4 +1,4 @@
-//! HTTP/2: one exchange for each stream. Input advances only the streams that it concerns.
+//! HTTP/2: one exchange for each stream. Input and wake-ups advance only the streams that they concern.
 
 use super::calls::Calls;
 use super::carrier::{Carrier, OUTPUT_BYTES, Turn};
@@ -26,7 +26,7 @@ pub(super) struct Http2 {
 #[derive(Default)]
 struct Streams {
     open: HashMap<StreamId, Box<Stream>, ahash::RandomState>,
-    /// The streams that have input, or whose body was sent, in that order.
+    /// The streams to advance.
     ready: Vec<StreamId>,
     /// The headers that are arriving.
     head: RequestHead,
@@ -35,6 +35,7 @@ struct Streams {
 struct Stream {
     exchange: Exchange,
     is_ready: bool,
+    due: Option<Instant>,
     /// Bytes that have arrived, and that the client may not replace yet.
     withheld_bytes: usize,
     has_wide_window: bool,
@@ -58,7 +59,7 @@ impl Carrier for Http2 {
         self.session.receive(bytes, &mut Events { streams: &mut self.streams, calls }, out);
     }
 
-    fn advance(&mut self, calls: &mut Calls, is_woken: bool, now: Instant, out: &mut Vec<u8>) -> Turn {
+    fn advance(&mut self, calls: &mut Calls, woken: &[StreamId], now: Instant, out: &mut Vec<u8>) -> Turn {
         let Http2 { session, streams, due, has_gone_away } = self;
         if session.is_finished() {
             return Turn::Close;
@@ -67,15 +68,21 @@ impl Carrier for Http2 {
         if begins_to_stop {
             session.go_away();
         }
-        if is_woken || begins_to_stop || due.is_some_and(|due| due <= now) {
-            let others = streams.open.iter_mut().filter(|(_, stream)| !stream.is_ready);
-            *due = others.filter_map(|(id, stream)| stream.advance(*id, session, calls, now)).min();
+        woken.iter().for_each(|id| _ = streams.touch(*id));
+        if due.take_if(|due| *due <= now).is_some() || begins_to_stop {
+            for (id, stream) in &mut streams.open {
+                if begins_to_stop || stream.due.is_some_and(|due| due <= now) {
+                    stream.mark_ready(*id, &mut streams.ready);
+                } else {
+                    *due = earliest(*due, stream.due);
+                }
+            }
         }
         loop {
             for id in streams.ready.drain(..) {
                 if let Some(stream) = streams.open.get_mut(&id) {
-                    stream.is_ready = false;
-                    *due = earliest(*due, stream.advance(id, session, calls, now));
+                    (stream.is_ready, stream.due) = (false, stream.advance(id, session, calls, now));
+                    *due = earliest(*due, stream.due);
                 }
             }
             session.send(&mut Events { streams, calls }, out, OUTPUT_BYTES);
@@ -106,7 +113,22 @@ impl Carrier for Http2 {
     }
 }
 
+impl Streams {
+    /// Returns the stream, and has it advanced soon.
+    fn touch(&mut self, id: StreamId) -> Option<&mut Stream> {
+        let stream = self.open.get_mut(&id)?;
+        stream.mark_ready(id, &mut self.ready);
+        Some(stream)
+    }
+}
+
 impl Stream {
+    fn mark_ready(&mut self, id: StreamId, ready: &mut Vec<StreamId>) {
+        if !std::mem::replace(&mut self.is_ready, true) {
+            ready.push(id);
+        }
+    }
+
     /// Submits what the exchange has to send, and returns when it is due again.
     fn advance(&mut self, id: StreamId, session: &mut Session, calls: &mut Calls, now: Instant) -> Option<Instant> {
         let due = loop {
@@ -114,11 +136,11 @@ impl Stream {
                 Progress::Wait(due) => break due,
                 Progress::Body { head, bytes, is_last } => {
                     if head.is_some() {
-                        submit_headers(session, id, head, None);
+                        submit_headers(session, id, head, is_last.then_some(bytes), None);
                     }
                     session.submit_body(id, bytes, is_last);
                 }
-                Progress::Trailers { head, status } => submit_headers(session, id, head, Some(&status)),
+                Progress::Trailers { head, status } => submit_headers(session, id, head, None, Some(&status)),
                 Progress::Done => break self.linger(id, session, calls, now),
                 // Never REFUSED_STREAM, after which clients resend a write. After this code, etcd's client resumes its watches.
                 Progress::Abort => session.reset(id, ErrorCode::Internal),
@@ -151,11 +173,14 @@ impl Stream {
 }
 
 /// Submits the head of a response, its trailers, or both as one frame.
-fn submit_headers(session: &mut Session, id: StreamId, head: Option<ResponseHead>, status: Option<&Status>) {
+fn submit_headers(session: &mut Session, id: StreamId, head: Option<ResponseHead>, length: Option<usize>, status: Option<&Status>) {
     let (mut http_digits, mut grpc_digits, text) = (itoa::Buffer::new(), itoa::Buffer::new(), status.map(grpc_message));
+    let mut length_digits = itoa::Buffer::new();
     let mut fields = SmallVec::<[(&str, &str); 4]>::new();
     if let Some(head) = head {
         fields.extend([(":status", http_digits.format(head.status)), ("content-type", head.content_type)]);
+        // Without the length, curl 7.88 hangs after an error that arrives during its upload.
+        fields.extend(length.map(|length| ("content-length", length_digits.format(length))));
         fields.extend(head.allow.map(|verbs| ("allow", verbs)));
     }
     if let Some(status) = status {
@@ -171,17 +196,6 @@ struct Events<'a> {
     calls: &'a mut Calls,
 }
 
-impl Events<'_> {
-    /// Returns the stream, and has it advanced soon.
-    fn touch(&mut self, id: StreamId) -> Option<&mut Stream> {
-        let stream = self.streams.open.get_mut(&id)?;
-        if !std::mem::replace(&mut stream.is_ready, true) {
-            self.streams.ready.push(id);
-        }
-        Some(stream)
-    }
-}
-
 impl Handler for Events<'_> {
     fn begin_head(&mut self) {
         self.streams.head = RequestHead::default();
@@ -192,21 +206,21 @@ impl Handler for Events<'_> {
     }
 
     fn end_head(&mut self, id: StreamId) {
-        let exchange = Exchange::new(std::mem::take(&mut self.streams.head));
-        let stream = Stream { exchange, is_ready: true, withheld_bytes: 0, has_wide_window: false, answered: None };
+        let exchange = Exchange::new(id, std::mem::take(&mut self.streams.head));
+        let stream = Stream { exchange, is_ready: true, due: None, withheld_bytes: 0, has_wide_window: false, answered: None };
         self.streams.open.insert(id, Box::new(stream));
         self.streams.ready.push(id);
     }
 
     fn data(&mut self, id: StreamId, bytes: &[u8]) {
-        if let Some(stream) = self.touch(id) {
+        if let Some(stream) = self.streams.touch(id) {
             stream.withheld_bytes += bytes.len();
             stream.exchange.receive(bytes);
         }
     }
 
     fn end_request(&mut self, id: StreamId) {
-        if let Some(stream) = self.touch(id) {
+        if let Some(stream) = self.streams.touch(id) {
             stream.exchange.end_input(Ok(()));
         }
     }

@@ -9,7 +9,7 @@
 //! | `exchange` | one HTTP request and its response, whichever version carries them |
 //! | `head`, `routes` | the request's headers, and what its path means |
 //! | `requests`, `response` | the messages in the request's body, and the forms of the response |
-//! | `calls`, `memory` | the open calls of a connection, and what they hold of the node's memory |
+//! | `calls`, `memory`, `wakeups` | the open calls of a connection, what they hold of the node's memory, and which of them have news |
 
 mod calls;
 mod carrier;
@@ -26,6 +26,7 @@ mod response;
 mod routes;
 mod server;
 mod thread;
+mod wakeups;
 
 pub(crate) use server::refusal;
 pub(crate) use thread::serve;

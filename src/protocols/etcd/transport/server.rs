@@ -58,12 +58,13 @@ impl HttpServer {
     /// Does what can be done, and appends the output to `out`, which has the bytes that are not sent yet.
     pub(super) fn advance(&mut self, is_woken: bool, now: Instant, out: &mut Vec<u8>) -> Turn {
         let calls = &mut self.calls;
+        let woken = if is_woken { calls.wakeups.take() } else { Vec::new() };
         let Some(carrier) = &mut self.carrier else { return if calls.is_stopping { Turn::Close } else { Turn::Wait(None) } };
         calls.drop_cancelled();
-        let mut turn = carrier.advance(calls, is_woken, now, out);
+        let mut turn = carrier.advance(calls, &woken, now, out);
         if !calls.is_stopping && calls.service.must_close() {
             calls.is_stopping = true;
-            turn = carrier.advance(calls, false, now, out);
+            turn = carrier.advance(calls, &[], now, out);
         }
         calls.drop_cancelled();
         // A cancelled call may end by its timeout, without a wake-up.

@@ -5,16 +5,18 @@ use super::calls::Calls;
 use super::carrier::{OUTPUT_BYTES, Turn};
 use super::exchange::{earliest, stall_round};
 use super::server::{HttpServer, refusal};
+use super::wakeups::Wakeups;
 use crate::connection::handle::Connection;
 use crate::connection::input::{IDLE_BYTES, ReceiveBuffer};
 use crate::connection::tls::{self, Opening};
 use crate::dispatch::node::NodeContext;
 use crate::net::tls::{Alpn, TLS_ONLY};
-use crate::protocols::etcd::call::{Client, Service};
+use crate::protocols::etcd::call::Service;
 use crate::protocols::etcd::metrics::EtcdMetrics;
 use crate::runtime::wake::Wake;
 use crate::service::flusher::timespec;
 use crate::service::reply_queue::ReplySink;
+use crate::service::users::caller::Caller;
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::Errno;
 use std::io::{self, ErrorKind};
@@ -32,7 +34,7 @@ pub(crate) fn serve(
     connection: &Arc<Connection>,
     node: &NodeContext,
     metrics: &Arc<EtcdMetrics>,
-    connect: impl FnOnce(Client) -> Box<dyn Service>,
+    connect: impl FnOnce(Arc<Caller>) -> Box<dyn Service>,
 ) {
     let input = ReceiveBuffer::new(Arc::clone(&connection.transport), Arc::clone(&node.outlet.memory.input));
     let mut socket = Socket { connection, node, input, output: Vec::new(), blocked_since: None, is_idle: false };
@@ -55,10 +57,10 @@ struct Socket<'a> {
 }
 
 impl Socket<'_> {
-    fn serve(&mut self, metrics: &Arc<EtcdMetrics>, connect: impl FnOnce(Client) -> Box<dyn Service>) -> io::Result<()> {
+    fn serve(&mut self, metrics: &Arc<EtcdMetrics>, connect: impl FnOnce(Arc<Caller>) -> Box<dyn Service>) -> io::Result<()> {
         let opening = tls::open(self.connection, self.node, Alpn::Http);
         self.connection.socket().stream().set_nonblocking(true)?;
-        let wake = Arc::new(Wake::new().map_err(io::Error::other)?);
+        let wakeups = Wakeups::new(Wake::new().map_err(io::Error::other)?);
         match opening {
             Opening::Plain => {}
             Opening::Encrypted(decryptor) => self.input.decrypt_with(decryptor)?,
@@ -70,9 +72,10 @@ impl Socket<'_> {
             Opening::Closed => return Ok(()),
         }
         let caller = Arc::clone(&self.connection.transport.caller);
-        let service = connect(Client { caller: Arc::clone(&caller), wake: Arc::clone(&wake) });
-        let calls = Calls::new(service, caller, &self.node.shared.limits, &self.node.outlet.memory, Arc::clone(metrics));
-        self.run(HttpServer::new(calls), &wake)?;
+        let service = connect(Arc::clone(&caller));
+        let calls =
+            Calls::new(service, caller, Arc::clone(&wakeups), &self.node.shared.limits, &self.node.outlet.memory, Arc::clone(metrics));
+        self.run(HttpServer::new(calls), &wakeups.wake)?;
         self.close_gracefully()
     }
 
@@ -117,9 +120,7 @@ impl Socket<'_> {
         if sources[0].revents().intersects(PollFlags::HUP | PollFlags::ERR) {
             return Err(ErrorKind::ConnectionAborted.into());
         }
-        let woken = wake.filter(|_| !sources[1].revents().is_empty());
-        woken.into_iter().for_each(Wake::clear);
-        Ok((sources[0].revents(), woken.is_some()))
+        Ok((sources[0].revents(), wake.is_some() && !sources[1].revents().is_empty()))
     }
 
     /// Passes what has arrived to the server. Returns false at the end of the input.

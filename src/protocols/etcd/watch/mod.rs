@@ -15,7 +15,7 @@ use super::header::Headers;
 use super::kv::may_read;
 use super::messages::ResponseHeader;
 use super::status::{Status, denial};
-use crate::runtime::wake::Wake;
+use crate::runtime::promise::Waker;
 use crate::service::clock::machine_time;
 use crate::service::memory::Reservation;
 use crate::service::users::caller::Principal;
@@ -33,7 +33,7 @@ const READING_MS_MAX: u64 = 3_000;
 
 /// A stream, as the notifier sees it.
 struct Signals {
-    wake: Arc<Wake>,
+    wake: Waker,
     /// When the transport got the message that it has not sent yet; 0 if there is none.
     queued_at: AtomicU64,
     is_evicted: AtomicBool,
@@ -41,7 +41,7 @@ struct Signals {
 
 impl Watcher for Signals {
     fn wake(&self) {
-        self.wake.signal();
+        (self.wake)();
     }
 
     fn blocked_since(&self) -> Option<u64> {
@@ -50,7 +50,7 @@ impl Watcher for Signals {
 
     fn evict(&self) {
         self.is_evicted.store(true, SeqCst);
-        self.wake.signal();
+        (self.wake)();
     }
 
     /// All streams of a connection share its descriptor.
@@ -103,7 +103,7 @@ impl WatchCall {
         watches: Arc<Watches>,
         principal: Arc<Principal>,
         headers: Arc<Headers>,
-        wake: Arc<Wake>,
+        wake: Waker,
         requires_leader: bool,
     ) -> WatchCall {
         let signals = Arc::new(Signals { wake, queued_at: AtomicU64::new(0), is_evicted: AtomicBool::new(false) });

@@ -48,6 +48,7 @@ struct Client {
     stream: WatchStream<Rc<TestViewer>>,
     viewer: Rc<TestViewer>,
     signals: Arc<Signals>,
+    wake: Arc<Wake>,
     now: u64,
     poll_at: Option<u64>,
 }
@@ -56,9 +57,10 @@ impl Client {
     fn new(node: &Node, requires_leader: bool) -> Client {
         let viewer = Rc::new(TestViewer { store: Arc::clone(&node.storage.store), heard: Cell::new(0), is_denied: Cell::new(false) });
         let wake = Arc::new(Wake::new().expect("a descriptor"));
-        let signals = Arc::new(Signals { wake, queued_at: 0.into(), is_evicted: false.into() });
+        let signalled = Arc::clone(&wake);
+        let signals = Arc::new(Signals { wake: Arc::new(move || signalled.signal()), queued_at: 0.into(), is_evicted: false.into() });
         let stream = WatchStream::new(Arc::clone(&node.watches), signals.clone(), Rc::clone(&viewer), requires_leader);
-        Client { stream, viewer, signals, now: NOW, poll_at: None }
+        Client { stream, viewer, signals, wake, now: NOW, poll_at: None }
     }
 
     fn send(&mut self, request: RequestUnion) -> &mut Client {
@@ -87,8 +89,8 @@ impl Client {
     }
 
     fn next(&mut self) -> Option<WatchResponse> {
-        while self.signals.wake.is_signalled() || self.poll_at.is_some_and(|at| at <= self.now) {
-            self.signals.wake.clear();
+        while self.wake.is_signalled() || self.poll_at.is_some_and(|at| at <= self.now) {
+            self.wake.clear();
             self.poll_at = Some(self.now);
             match self.stream.next(self.now) {
                 Next::Send(bytes, _) => return Some(WatchResponse::decode(bytes.as_slice()).expect("a reply")),
@@ -317,7 +319,7 @@ fn events_wait_for_memory_and_the_client_that_holds_it_is_evicted() {
     node.watches.supervise(NOW + READING_MS_MAX);
     assert!(!slow.signals.is_evicted.load(SeqCst));
     node.watches.supervise(NOW + READING_MS_MAX + 1_000);
-    assert!(slow.signals.is_evicted.load(SeqCst) && slow.signals.wake.is_signalled() && !client.signals.is_evicted.load(SeqCst));
+    assert!(slow.signals.is_evicted.load(SeqCst) && slow.wake.is_signalled() && !client.signals.is_evicted.load(SeqCst));
     drop(unsent);
     assert_eq!(slow.signals.queued_at.load(SeqCst), 0);
     assert_eq!(client.after(&node, 50).replies(), ["0@3 +a=3@3", "-1@3"]);
@@ -350,7 +352,7 @@ fn a_node_that_is_not_up_to_date_ends_the_stream() {
         client.create(range("a", "", 0)).replies();
         assert!(matches!(client.stream.next(NOW + 5_000), Next::Wait(None)));
         node.watches.supervise(NOW + 5_001);
-        assert!(client.signals.wake.is_signalled());
+        assert!(client.wake.is_signalled());
         assert!(matches!(client.stream.next(NOW + 5_001), Next::End(status) if status == expected));
     }
 }

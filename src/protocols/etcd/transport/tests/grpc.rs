@@ -132,16 +132,20 @@ fn a_stream_carries_messages_both_ways_until_its_deadline() {
 }
 
 #[test]
-fn a_call_is_polled_at_the_time_that_it_asks_for_and_not_for_the_input_of_others() {
+fn a_call_is_polled_at_the_time_that_it_asks_for_and_not_for_the_sake_of_others() {
     let mut client = Http2Client::new();
     let id = client.open(WATCH, &[]);
     client.call(0).steps.push_back(Step::Pending(Some(client.now + INSTANT)));
     client.call(0).reply("late");
     client.wake();
     let polls = client.call(0).polls;
-    client.unary(PUT, b"put");
-    assert_eq!(client.call(0).polls, polls);
-    client.pass(INSTANT);
+    let other = client.unary(PUT, b"put");
+    client.call(1).steps.push_back(Step::Pending(Some(client.now + INSTANT / 2)));
+    client.wake_one(1);
+    client.call(1).reply("done");
+    client.pass(INSTANT / 2);
+    assert_eq!((client.code(other), client.call(0).polls), (Some(0), polls));
+    client.pass(INSTANT / 2);
     assert_eq!(client.seen(id).body, prefixed(b"late"));
 }
 
@@ -237,6 +241,7 @@ fn the_gateway_is_also_served_over_http2() {
     client.wake();
     let seen = client.seen(id);
     assert!(seen.has_ended && seen.fields[":status"] == "200" && seen.body == br#"{"header":{"revision":"7"}}"#, "{seen:?}");
+    assert_eq!(seen.fields["content-length"], seen.body.len().to_string());
 }
 
 #[test]
