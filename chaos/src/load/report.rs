@@ -3,7 +3,7 @@
 
 use super::bank::BankLedger;
 use super::coordination::findings::{CoordinationFindings, Violations};
-use super::etcd::rounds::EtcdFindings;
+use super::etcd::findings::EtcdFindings;
 use super::record::MixedCounts;
 use super::redis;
 use super::redis::queues::findings::{JobCounts, QueueFindings};

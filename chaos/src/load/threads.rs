@@ -2,7 +2,7 @@
 
 use super::bank::{self, BankLedger};
 use super::coordination::findings::CoordinationFindings;
-use super::etcd::rounds::EtcdFindings;
+use super::etcd::findings::EtcdFindings;
 use super::outage::Outage;
 use super::record::MixedCounts;
 use super::redis::queues::findings::QueueFindings;

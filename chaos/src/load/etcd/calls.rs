@@ -1,7 +1,7 @@
 //! The clients that send random transactions and ranges, each to one node, and record them.
 
 use super::history::{Call, Compare, KEYS, Mode, Operation, Outcome, Pair, Reply, Request};
-use super::rounds::Round;
+use super::round::Round;
 use apexkv_chaos::etcd::{Client, Error, encode, list, number};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;

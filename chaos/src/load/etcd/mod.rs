@@ -9,10 +9,13 @@
 //! | `checker` | replays a history against a model; does no I/O |
 //! | `calls` | the clients that send transactions and ranges |
 //! | `watchers` | the clients that watch, and resume at other nodes |
-//! | `rounds` | runs and checks the rounds, and sums up the findings |
+//! | `round`, `findings` | what the clients of a round share; the counts and violations |
+//! | `rounds` | runs and checks the rounds |
 
 mod calls;
 mod checker;
+pub(crate) mod findings;
 mod history;
+mod round;
 pub(crate) mod rounds;
 mod watchers;

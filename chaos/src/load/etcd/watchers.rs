@@ -3,7 +3,7 @@
 
 use super::calls::random_keys;
 use super::history::{Delivery, Event, KEYS};
-use super::rounds::Round;
+use super::round::Round;
 use apexkv_chaos::etcd::{Client, Error, list, number};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
