@@ -54,7 +54,7 @@ impl Attempt {
                 Attempt::Executor(term, promise)
             }
             Operation::Lease(operation) if is_user() => Attempt::on_lease_worker(job, term, operation.clone()),
-            // A stranger's write gets here too: its denial is confirmed like a read.
+            // The write of an unauthenticated client gets here too: its denial is confirmed like a read.
             operation if operation.placement() == Placement::Anywhere || nonblocking::confirm_by_lease(attached, term) => {
                 let attempt = Attempt::answer(job, term, None);
                 node.outlet.metrics.read_duration.observe(job.began.elapsed());

@@ -1,6 +1,6 @@
 //! What a node says about itself and its cluster: Status, MemberList, Alarm, `/version` and `/health`.
 //!
-//! Clients ask for these before they log in. As with the native STATUS, a stranger learns what it needs to find a node, and no more.
+//! Clients ask for these before they log in. As with the native STATUS, they learn what they need to find a node, and no more.
 
 use crate::forward::forwarder::Route;
 use crate::protocols::etcd::call::Message;

@@ -17,6 +17,9 @@ use prost::Message;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
+/// How long a new stream waits for a node that has just started, or lacks a leader, and how often it checks meanwhile.
+const FIRST_WAIT_MS: u64 = 1_000;
+const FIRST_POLL_MS: u64 = 10;
 /// The interval of `progress_notify`. It is also how long a progress request waits for a start revision in the future; etcd drops it.
 const PROGRESS_MS: u64 = 5_000;
 /// The maximum pause before something is tried again whose end nothing signals.
@@ -60,6 +63,8 @@ pub(super) struct WatchStream<V> {
     watches: Arc<Watches>,
     viewer: V,
     requires_leader: bool,
+    /// Until then a node that is not up to date does not end the stream. `None` before the first poll.
+    waits_until: Option<u64>,
     number: u64,
     mailbox: Arc<Mailbox>,
     /// The unanswered requests, each with the time of its arrival.
@@ -91,6 +96,7 @@ impl<V: Viewer> WatchStream<V> {
             watches,
             viewer,
             requires_leader,
+            waits_until: None,
             requests: VecDeque::new(),
             open: BTreeMap::new(),
             next_id: 0,
@@ -120,9 +126,13 @@ impl<V: Viewer> WatchStream<V> {
             return Next::Send(bytes, Some(memory));
         }
         if !self.watches.may_serve(now) {
+            if now < *self.waits_until.get_or_insert(now + FIRST_WAIT_MS) {
+                return Next::Wait(Some(now + FIRST_POLL_MS));
+            }
             // The Go client gives up after the first, as it has asked to, and resumes by itself after the second.
             return Next::End(if self.requires_leader { Status::NO_LEADER } else { Status::TIMED_OUT });
         }
+        self.waits_until = Some(0);
         self.fill_queue(now);
         let next = self.answer_request(now).or_else(|| self.take_turns(now)).or_else(|| self.lift_barrier());
         if next.is_some() {

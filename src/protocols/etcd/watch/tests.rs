@@ -345,6 +345,23 @@ fn a_denial_waits_until_the_node_is_up_to_date_and_a_revocation_cancels() {
 }
 
 #[test]
+fn a_new_stream_waits_briefly_for_the_node_to_be_up_to_date() {
+    for catches_up in [true, false] {
+        let node = Node::new();
+        let mut client = Client::new(&node, true);
+        client.now = NOW + 10_000;
+        client.create(range("a", "", 0));
+        assert!(matches!(client.stream.next(client.now), Next::Wait(Some(at)) if at < client.now + 1_000));
+        if catches_up {
+            node.watches.note_age(client.now, Some(0));
+            assert_eq!(client.replies(), ["0@2 created"]);
+        } else {
+            assert!(matches!(client.stream.next(client.now + 1_000), Next::End(status) if status == Status::NO_LEADER));
+        }
+    }
+}
+
+#[test]
 fn a_node_that_is_not_up_to_date_ends_the_stream() {
     for (requires_leader, expected) in [(true, Status::NO_LEADER), (false, Status::TIMED_OUT)] {
         let node = Node::new();
