@@ -3,12 +3,19 @@
 //! Under load the next append carries the index, so the leader waits for one. When writes are far apart, that wait only delays events.
 //! So after waiting in vain a few times in a row, the leader announces immediately for a while, and then tries waiting again. That
 //! while starts short and grows with each further vain wait, so that the pause of a busy client causes few heartbeats after it.
+//!
+//! A client that keeps writing earns a longer wait. Otherwise each of its hiccups would cost heartbeats, and each write a short timer.
 
 use crate::raft::NodeId;
 use std::collections::BTreeMap;
 
 /// How long a new commit index waits for a message that carries it, in milliseconds.
 const WAIT_MS: u64 = 2;
+/// The wait after [`STREAK`] waits that each ended within [`WAIT_MS`].
+const LONG_WAIT_MS: u64 = 10;
+const STREAK: u32 = 32;
+/// A streak counts up to twice its length, and a wait that ends later than [`WAIT_MS`] takes this much away.
+const LATE_PENALTY: u32 = 8;
 /// After this many vain waits in a row, a burst of announcements is sent without one.
 const VAIN_WAITS_MAX: u32 = 2;
 /// A burst is this many times as long as the one before. A successful wait shortens the next burst by the same factor.
@@ -21,12 +28,15 @@ struct Follower {
     announced: u64,
     /// When it gets a heartbeat, unless another message reaches it first.
     due_at: Option<u64>,
+    /// When that wait began.
+    since: u64,
 }
 
 /// What the leader has announced to each follower. Lost messages are made up for by the regular heartbeats.
 #[derive(Debug, Default)]
 pub(crate) struct CommitAnnouncer {
     followers: BTreeMap<NodeId, Follower>,
+    streak: u32,
     vain_waits: u32,
     /// When the last vain wait ended. Followers that have waited together count once.
     vain_at: u64,
@@ -37,11 +47,13 @@ pub(crate) struct CommitAnnouncer {
 
 impl CommitAnnouncer {
     /// Records a message that lets `peer` apply the entries up to `index`.
-    pub(crate) fn note_sent(&mut self, peer: NodeId, index: u64) {
+    pub(crate) fn note_sent(&mut self, peer: NodeId, index: u64, now: u64) {
         let follower = self.followers.entry(peer).or_default();
         if index > follower.announced {
             follower.announced = index;
             if follower.due_at.take().is_some() {
+                let is_quick = now <= follower.since + WAIT_MS;
+                self.streak = if is_quick { (self.streak + 1).min(2 * STREAK) } else { self.streak.saturating_sub(LATE_PENALTY) };
                 (self.vain_waits, self.burst, self.immediate_left) = (0, self.burst / BURST_GROWTH, 0);
             }
         }
@@ -54,18 +66,22 @@ impl CommitAnnouncer {
             follower.due_at = None;
             return false;
         }
+        if follower.due_at.is_none() {
+            follower.since = now;
+        }
+        let wait = if self.streak >= STREAK { LONG_WAIT_MS } else { WAIT_MS };
         if is_idle && self.immediate_left > 0 {
             self.immediate_left -= 1;
-        } else if now < *follower.due_at.get_or_insert(now + WAIT_MS) {
+        } else if now < *follower.due_at.get_or_insert(now + wait) {
             return false;
         } else if now >= self.vain_at + WAIT_MS {
-            (self.vain_waits, self.vain_at) = (VAIN_WAITS_MAX.min(self.vain_waits + 1), now);
+            (self.streak, self.vain_waits, self.vain_at) = (0, VAIN_WAITS_MAX.min(self.vain_waits + 1), now);
             if self.vain_waits == VAIN_WAITS_MAX {
                 self.burst = BURST_MAX.min(self.burst.max(1) * BURST_GROWTH);
                 self.immediate_left = self.burst;
             }
         }
-        *follower = Follower { announced: index, due_at: None };
+        *follower = Follower { announced: index, due_at: None, since: now };
         true
     }
 

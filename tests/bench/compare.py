@@ -86,7 +86,7 @@ def all_rows(options: argparse.Namespace) -> Iterator[tuple[str, Row]]:
 
     def bulk(store: Store) -> Sample:
         assert isinstance(store, ApexKV)
-        return loads.bulk(store, client(options, store), value_bytes=256 << 10, keys=256, warmup=2, seconds=4)
+        return loads.bulk(store, client(options, store), value_bytes=256 << 10, keys=16, warmup=2, seconds=4)
 
     for command, connections, pipeline in (
         ("GET", 1, 1), ("GET", 64, 1), ("GET", 64, 16), ("SET", 1, 1), ("SET", 64, 1), ("SET", 64, 16), ("INCR", 1, 1), ("INCR", 64, 1),

@@ -48,7 +48,7 @@ impl<C: Clone> Replica<C> {
         };
         for Outgoing { envelope, .. } in &mut self.actions.send {
             if let Some(index) = limit(&mut envelope.message) {
-                announcer.note_sent(envelope.to, index);
+                announcer.note_sent(envelope.to, index, self.now);
             }
         }
         announcer.retain(|peer| node.matched(peer).is_some());
