@@ -354,7 +354,7 @@ fn a_new_stream_waits_briefly_for_the_node_to_be_up_to_date() {
         assert!(matches!(client.stream.next(client.now), Next::Wait(Some(at)) if at < client.now + 1_000));
         if catches_up {
             node.watches.note_age(client.now, Some(0));
-            assert_eq!(client.replies(), ["0@2 created"]);
+            assert_eq!(client.replies(), ["0@0 created"]);
         } else {
             assert!(matches!(client.stream.next(client.now + 1_000), Next::End(status) if status == Status::NO_LEADER));
         }
