@@ -13,7 +13,7 @@ mod nodes;
 mod pubsub;
 
 use harness::ledger::{self, Load};
-use harness::node::{Node, TIMEOUT};
+use harness::node::TIMEOUT;
 use harness::tool::run;
 use harness::{Cluster, STEADY};
 use load::NodeClients;
