@@ -58,7 +58,7 @@ fn run_round(session: &LoadSession, findings: &Mutex<EtcdFindings>, round_number
     insist(session, "kv/deleterange", &under(&round.prefix)).map(drop)
 }
 
-/// Tries the nodes in turn until one answers a call that may be repeated, or the patience is exhausted.
+/// Tries the nodes in turn until one answers a call that may be repeated, or the timeout has passed.
 fn insist(session: &LoadSession, path: &str, request: &Value) -> Result<Value, String> {
     let (deadline, mut endpoints) = (Instant::now() + session.settings.patience, session.settings.etcd_endpoints.iter().cycle());
     loop {

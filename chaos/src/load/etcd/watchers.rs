@@ -22,7 +22,7 @@ struct Watch {
     compactions: usize,
 }
 
-/// Watches until it has everything up to the end of the round, or the patience is exhausted.
+/// Watches until it has everything up to the end of the round, or the timeout has passed.
 pub(super) fn run(round: &Round<'_>, mut node: usize, mut rng: ChaCha8Rng) {
     let mut watches = [0..KEYS, random_keys(&mut rng)].map(|keys| Watch { keys, position: round.start, compactions: 0 });
     while !watches.iter().all(|watch| round.has_ended_at(watch.position)) {
