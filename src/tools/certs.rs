@@ -17,6 +17,7 @@ use rustls::server::WebPkiClientVerifier;
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::ErrorKind;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
@@ -188,7 +189,7 @@ fn load_or_create_ca(dir: &Path) -> Result<(CertificateAuthority, String, bool)>
         Ok(key) => key,
         Err(error) if error.kind() == ErrorKind::NotFound && !certificate_path.exists() => {
             let (ca, signed) = CertificateAuthority::create()?;
-            write(&certificate_path, &signed.certificate)?;
+            write_ca_certificate(&certificate_path, &signed.certificate)?;
             write(&key_path, &signed.key)?;
             return Ok((ca, signed.certificate, true));
         }
@@ -221,11 +222,18 @@ fn check_trusted(ca: &CertificateAuthority, dir: &Path) -> Result<()> {
 /// Writes the directory of a node or user. The last argument holds the file names of the key and the certificate.
 fn store(folder: &Path, ca_certificate: &str, signed: &Signed, [key, certificate]: [&str; 2]) -> Result<()> {
     fs::create_dir_all(folder).map_err(Error::io(format!("create {}", folder.display())))?;
-    write(&folder.join("ca.pem"), ca_certificate)?;
+    write_ca_certificate(&folder.join("ca.pem"), ca_certificate)?;
     write(&folder.join(key), &signed.key)?;
     write(&folder.join(certificate), &signed.certificate)
 }
 
+/// Everybody may read the CA's certificate: it is no secret, and the clients that need it often run as other users.
+fn write_ca_certificate(path: &Path, text: &str) -> Result<()> {
+    write(path, text)?;
+    fs::set_permissions(path, fs::Permissions::from_mode(0o644)).map_err(Error::io(format!("make {} readable", path.display())))
+}
+
+/// Writes a file that only its owner may read.
 fn write(path: &Path, text: &str) -> Result<()> {
     replace_file(path, text).map_err(Error::io(format!("write {}", path.display())))
 }

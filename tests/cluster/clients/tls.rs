@@ -215,8 +215,9 @@ fn the_same_command_renews_certificates_and_keeps_the_ca() {
     let after = state();
     assert_eq!(before[..3], after[..3]);
     assert!(before[3] != after[3] && before[4] != after[4]);
-    let mode = scratch.path().join("a.example-8001/node.key").metadata().expect("the key is there").permissions().mode();
-    assert_eq!(mode & 0o777, 0o600);
+    let mode = |name: &str| scratch.path().join(name).metadata().expect("the file is there").permissions().mode() & 0o777;
+    assert_eq!(["ca.key", "root.secret", "a.example-8001/node.key", "a.example-8001/root.secret"].map(mode), [0o600; 4]);
+    assert_eq!(["ca.pem", "a.example-8001/ca.pem"].map(mode), [0o644; 2]);
     for wrong in [&["nodes", "a.example"][..], &["nodes"], &["nodes", "a.example:8001", "--also", "balancer:9001"]] {
         assert_eq!(certs(wrong).code, Some(2), "{wrong:?}");
     }
