@@ -230,7 +230,9 @@ impl Connection {
             [] if error.kind() == io::ErrorKind::InvalidData => format!("{error}; if this is a node's peer port, {}", hint(-1000)),
             [] => format!("{error}; if this is a node's peer port, {}; Redis and HTTP servers may not respond either", hint(-1000)),
             [0x15, 3, ..] => "this port speaks TLS only: see --tls-dir".to_owned(),
-            _ if line.starts_with("HTTP/") => format!("this port speaks HTTP; if it is a node's admin port, {}", hint(1000)),
+            _ if line.starts_with("HTTP/") => {
+                format!("this port speaks HTTP; if it is a node's admin port, {}; an etcd port serves only etcd clients", hint(1000))
+            }
             [b'-' | b'+', ..] if line.len() > 3 => format!("this port speaks only the Redis protocol, and is not an ApexKV node: {line:?}"),
             _ if line.len() > 4 => format!("this port speaks another protocol, and is not an ApexKV node: {line:?}"),
             _ => return error,

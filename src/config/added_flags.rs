@@ -34,7 +34,7 @@ pub(crate) struct AddedFlags {
     pub(super) redis_role: RedisRole,
     /// Memory for the history of changes that watches read [default: 64MiB, at most 1/16 of the memory]
     ///
-    /// A change takes about 80 bytes plus its key. A watcher that falls further behind is sent all its keys again.
+    /// A change takes 30 to 180 bytes plus its key. A watcher that falls further behind is sent all its keys again.
     #[arg(long, value_name = "SIZE", value_parser = parse_size, env = "APEXKV_HISTORY_BYTES", display_order = 29)]
     history_bytes: Option<u64>,
 }
