@@ -49,7 +49,7 @@ pub(crate) struct Blocking<'a> {
     pipeline: &'a mut Pipeline,
     pub(super) node: &'a NodeContext,
     pub(super) attached: &'a Attached,
-    principal: &'a Principal,
+    pub(super) principal: &'a Principal,
     deadline: Instant,
 }
 

@@ -1,7 +1,7 @@
 //! Granting, renewing, revoking and inspecting leases.
 //!
-//! A lease is a reserved key with an expiry time. Its value is the TTL (8 bytes) and the name of its owner, if any. It exists, even if it is
-//! due, until an entry removes it. The leader then deletes its keys in a second entry (`replica/handlers/time.rs`).
+//! A lease is a reserved key with an expiry time. Its value is the TTL (8 bytes) and the name of its owner. It exists, even if it is due,
+//! until an entry removes it. The leader then deletes its keys in a second entry (`replica/handlers/time.rs`).
 
 use crate::dispatch::blocking::{Blocking, Failure};
 use crate::replica::outcome::Cause;
@@ -9,9 +9,10 @@ use crate::replica::permissions::Permissions;
 use crate::service::fault::{Fault, FaultKind};
 use crate::service::limits::LEASES_AND_SESSIONS_MAX;
 use crate::service::memory::Reservation;
+use crate::service::users::identity::DEFAULT;
 use crate::storage::files::record::Operation;
-use crate::storage::files::reserved::{LEASED, LEASES, USERS, is_reserved, lease_key, lease_of_key};
-use apexkv_client::user::{Need, ROOT};
+use crate::storage::files::reserved::{LEASED, LEASES, is_reserved, lease_key, lease_of_key};
+use apexkv_client::user::Need;
 use std::time::Duration;
 
 /// The pauses between two checks whether the keys of a revoked lease are gone. That normally takes one commit.
@@ -37,7 +38,7 @@ struct Lease {
 pub(crate) fn grant(request: &mut Blocking<'_>, ttl_ms: u64) -> Result<u64, Failure> {
     loop {
         let ((), permissions) = request.check(may_grant)?;
-        let (id, value) = (rand::random_range(1..LEASED), [&ttl_ms.to_le_bytes(), user_name(&permissions)].concat());
+        let (id, value) = (rand::random_range(1..LEASED), [&ttl_ms.to_le_bytes(), owner_name(request)].concat());
         if request.put((&lease_key(id), 0), &value, ttl_ms, permissions)?.is_some() {
             return Ok(id);
         }
@@ -52,7 +53,7 @@ pub(crate) fn grant_with_id(request: &mut Blocking<'_>, id: u64, ttl_ms: u64) ->
         // Only an existing lease gains keys, so it still has none if it stays absent from here to the entry.
         let since = store.applied();
         let ((), permissions) = request.check(may_grant)?;
-        let value = [&ttl_ms.to_le_bytes(), user_name(&permissions)].concat();
+        let value = [&ttl_ms.to_le_bytes(), owner_name(request)].concat();
         if !is_taken() && request.create((&key, since), &value, ttl_ms, permissions)?.is_some() {
             return Ok(true);
         }
@@ -104,7 +105,7 @@ fn remove(request: &mut Blocking<'_>, id: u64) -> Result<(), Failure> {
 fn find(request: &Blocking<'_>, id: u64, permissions: &Permissions) -> Result<Lease, Fault> {
     let (version, value) = request.get(&lease_key(id))?.ok_or(Fault::LEASE_GONE)?;
     let (ttl_ms, owner) = split(&value)?;
-    if !owner.is_empty() && owner != user_name(permissions) && !permissions.include(Need::Admin) {
+    if owner != owner_name(request) && !permissions.include(Need::Admin) {
         return Err(Fault::new(FaultKind::Forbidden, NOT_OWNER));
     }
     Ok(Lease { version, ttl_ms, value })
@@ -169,7 +170,7 @@ pub(crate) fn list(request: &mut Blocking<'_>, memory: &mut Reservation) -> Resu
             return Err(Fault::overload(NO_MEMORY).into());
         }
         for id in page {
-            let is_own = |(_, value): (u64, Vec<u8>)| split(&value).is_ok_and(|(_, owner)| owner == user_name(&permissions));
+            let is_own = |(_, value): (u64, Vec<u8>)| split(&value).is_ok_and(|(_, owner)| owner == owner_name(request));
             if permissions.include(Need::Admin) || request.get(&lease_key(id))?.is_some_and(is_own) {
                 ids.push(id);
             }
@@ -179,11 +180,8 @@ pub(crate) fn list(request: &mut Blocking<'_>, memory: &mut Reservation) -> Resu
     Ok(ids)
 }
 
-/// Returns the name of the client's user; empty in a cluster without users.
-fn user_name(permissions: &Permissions) -> &[u8] {
-    match permissions {
-        Permissions::User(record) => record.key.strip_prefix(USERS).unwrap_or_default(),
-        Permissions::Root => ROOT.as_bytes(),
-        Permissions::Open | Permissions::Stranger => &[],
-    }
+/// Returns the name under which the client owns leases; empty for `default`. In a cluster without users it is the name that the client has
+/// logged in with, so that the lease has the right owner once there are users.
+fn owner_name<'a>(request: &Blocking<'a>) -> &'a [u8] {
+    request.principal.identity.name().filter(|name| *name != DEFAULT).unwrap_or_default().as_bytes()
 }

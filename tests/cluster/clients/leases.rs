@@ -179,6 +179,33 @@ fn only_the_owner_or_an_admin_renews_and_revokes() {
 }
 
 #[test]
+fn a_lease_from_before_the_first_user_has_an_owner_too() {
+    const SECRET: &[u8] = b"the secret of all users of this test";
+    let cluster = Cluster::steady(1);
+    let mut anonymous = RawClient::connect(&cluster.nodes[0]);
+    let [mut shop, mut reader] = ["shop", "reader"].map(|name| {
+        let mut client = RawClient::connect(&cluster.nodes[0]);
+        client.call(Command::Auth as u8, name.as_bytes(), &[&[AUTH_LOGIN], SECRET]).numbers(OK);
+        client
+    });
+    let [of_default, of_shop] = [&mut anonymous, &mut shop].map(|client| grant(client, HOUR_MS));
+
+    let user = |may| User { secrets: vec![Hash::of(SECRET)], grants: Grant::named(may, b"").into_iter().collect(), ..User::default() };
+    cluster.client(TIMEOUT).put_user("boss", 0, &User { admin: true, ..user("read") }).expect("the first user is an admin");
+    let mut admin = cluster.client(TIMEOUT).settings().login("boss", SECRET).build().expect("valid settings");
+    for (name, user) in [("shop", user("write")), ("reader", user("read")), ("default", User { secrets: Vec::new(), ..user("write") })] {
+        admin.put_user(name, 0, &user).expect("an admin may");
+    }
+
+    let denied = Status::Denied as u8;
+    for action in [LEASE_RENEW, LEASE_REVOKE] {
+        assert_eq!([of_default, of_shop].map(|id| lease(&mut reader, action, id).0), [denied; 2]);
+        assert_eq!([lease(&mut shop, action, of_default).0, lease(&mut anonymous, action, of_shop).0], [denied; 2]);
+        assert_eq!([lease(&mut shop, action, of_shop).0, lease(&mut anonymous, action, of_default).0], [OK; 2]);
+    }
+}
+
+#[test]
 fn malformed_requests_name_the_cause_and_leave_the_connection_open() {
     let cluster = Cluster::steady(1);
     let mut client = RawClient::connect(&cluster.nodes[0]);
