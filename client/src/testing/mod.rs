@@ -8,6 +8,7 @@ mod reply;
 mod sessions;
 mod watches;
 
+use crate::LeaseId;
 use node::Node;
 use std::io;
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
@@ -61,13 +62,13 @@ impl MemoryNode {
     }
 
     /// Returns the ids of all leases, in ascending order.
-    pub fn leases(&self) -> Vec<u64> {
-        self.node.with(|state| state.store.lease_ids())
+    pub fn leases(&self) -> Vec<LeaseId> {
+        self.node.with(|state| state.store.lease_ids()).into_iter().filter_map(LeaseId::new).collect()
     }
 
     /// Expires a lease now and deletes its keys, as if its holder had been paused for the whole TTL. Returns whether the lease existed.
-    pub fn expire_lease(&self, id: u64) -> bool {
-        self.node.with(|state| state.store.end_lease(id))
+    pub fn expire_lease(&self, lease: LeaseId) -> bool {
+        self.node.with(|state| state.store.end_lease(lease.get()))
     }
 
     /// Expires all sessions of exactly-once writes, as if their clients had been idle for the whole TTL.

@@ -15,7 +15,7 @@ fn the_keys_of_a_lease_end_with_it() {
         (code(&output), String::from_utf8_lossy(&output.stdout).trim().to_owned())
     };
     let (_, id) = text(&["lease", "grant", "1h"]);
-    assert_eq!(id, format!("{:x}", node.leases()[0]));
+    assert_eq!(id, node.leases()[0].to_string());
     assert_eq!(text(&["set", "k", "v", "--lease", &id]), (0, "2".to_owned()));
     assert_eq!(text(&["set", "k", "w", "--lease", &id, "--if-absent"]).0, 1);
     assert_eq!(text(&["lease", "renew", &id]), (0, "3600s".to_owned()));

@@ -240,7 +240,11 @@ fn every_kind_of_write_gets_its_result_from_the_session() {
 #[test]
 fn a_missing_lease_is_a_refusal() {
     let (node, lease) = (scripted(&[OPENED, Close, Gone, Reply::Ok(&[11])]), LeaseId::new(7).expect("a valid id"));
-    assert_eq!(build(patient(&node)).set_leased(b"k", b"v", lease), Err(Error::LeaseLost { lease, reason: "no such lease".to_owned() }));
+    let result = build(patient(&node)).set_leased(b"k", b"v", lease);
+    assert!(
+        matches!(&result, Err(Error::LeaseLost { lease: lost, reason, .. }) if *lost == lease && reason == "no such lease"),
+        "{result:?}"
+    );
     assert_eq!(requests(&node), "open, write 1@10, write 1@10, fence 1@10");
 }
 

@@ -112,7 +112,7 @@ fn a_wait_that_times_out_leaves_the_queue_and_keeps_the_lease() {
     let (held, lease) = (client.lock(b"l", LONG).expect("it is free"), client.lease(LONG).expect("a leader"));
     for timeout in [Duration::ZERO, Duration::from_millis(80)] {
         let result = lease.acquire(&LockOptions::new(b"l").timeout(timeout));
-        assert!(matches!(result, Err(Error::NotAcquired { waited }) if waited >= timeout), "{result:?}");
+        assert!(matches!(result, Err(Error::NotAcquired { waited, .. }) if waited >= timeout), "{result:?}");
         assert_eq!(queue_length(&mut client), 1);
     }
     let token = held.token();
@@ -162,7 +162,7 @@ fn a_renewal_extends_the_deadline_or_finds_the_loss() {
     let leases = [(); 3].map(|()| client.lease(SHORT).expect("a leader"));
     let [kept, deleted, expired] = [0, 1, 2].map(|number| leases[number].lock(&[b'a' + number as u8]).expect("it is free"));
     client.delete(deleted.key()).expect("a leader");
-    assert!(node.expire_lease(leases[2].id().get()));
+    assert!(node.expire_lease(leases[2].id()));
     assert!(is_lost(deleted.monitor().wait_lost(LONG).map_or(Ok(()), Err), "was deleted"));
     assert!(expired.monitor().wait_until(Duration::ZERO, LONG) && is_lost(expired.release(), ""));
     assert_eq!((kept.monitor().wait_lost(SHORT * 2 / 3), kept.release()), (None, Ok(())));
