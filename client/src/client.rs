@@ -5,7 +5,7 @@ use crate::attempt::{AttemptOutcome, DecodeResponse, Effect, EncodedRequest, Kin
 use crate::backup::{self, Backup};
 use crate::builder::Builder;
 use crate::error::{Error, FailedAttempt, Failure};
-use crate::protocol::{AUTH_PUT, BACKUP_OPEN, Command, LARGEST_KEY, LARGEST_VALUE, MAX_PING, encode_request};
+use crate::protocol::{AUTH_PUT, BACKUP_OPEN, BACKUP_RECORD, Command, LARGEST_KEY, LARGEST_VALUE, MAX_PING, encode_request};
 use crate::session::SessionWriter;
 use crate::transaction::{Transacted, Transaction, decode_transacted};
 use crate::transport::{Request, Transport};
@@ -100,6 +100,14 @@ impl Client {
         let opened = self.perform(Command::Backup, &[], &[&[BACKUP_OPEN]], backup::decode_opened)?;
         let connection = self.transport.connection.take().expect("a successful operation keeps its connection");
         Ok(Backup::new(connection, opened, self.transport.settings.timeout))
+    }
+
+    /// Tells the cluster that a backup is safely stored, for the metric `apexkv_last_backup_timestamp_seconds`. `age` is the time since the
+    /// call of [`Client::backup`]. Needs an admin and feature level 2.
+    pub fn record_backup(&mut self, age: Duration) -> Result<(), Error> {
+        let kind = Kind { effect: Effect::Harmless, ..Kind::read(Command::Backup) };
+        let age_ms = u64::try_from(age.as_millis()).unwrap_or(u64::MAX);
+        self.send(&Request { kind, key: &[], value: &[&[BACKUP_RECORD], &age_ms.to_le_bytes()] }, |_, _: &[u8]| Ok(()))
     }
 
     /// Returns the STATUS of one node as JSON. The node need not be the leader. Does not retry.

@@ -34,6 +34,9 @@
 //! The SCAN options are: limit u32 (0 means 1,000), flags u8 (1: keys only), cursor (the last key of the previous page, or empty). A page
 //! is: more u8 (1: there are further keys), then for each pair: key length u32, value length u32, version u64, key, value.
 //!
+//! With the flags 4 and no cursor, a SCAN returns the number of keys with the prefix (u64) instead of a page, and ignores the limit. A node
+//! of release 0.1.0 returns `BAD_REQUEST`.
+//!
 //! # Transactions
 //!
 //! A TXN checks, writes and reads several keys atomically. If a condition fails, nothing takes effect. The value starts with four u16
@@ -181,10 +184,14 @@ pub const SCAN_MAX_LIMIT: u32 = 10_000;
 pub const SCAN_PAGE_BYTES: usize = 4 << 20;
 /// Flag of a SCAN: keys without values.
 pub const SCAN_KEYS_ONLY: u8 = 1;
+/// Flag of a SCAN: the number of keys instead of a page.
+pub const SCAN_COUNT: u8 = 4;
 /// First byte of a BACKUP's value: open a backup of the current state.
 pub const BACKUP_OPEN: u8 = 0;
 /// First byte of a BACKUP's value: send the next chunk.
 pub const BACKUP_NEXT: u8 = 1;
+/// First byte of a BACKUP's value: record that a backup has been stored.
+pub const BACKUP_RECORD: u8 = 2;
 /// The approximate size of a backup chunk. A single record may be larger.
 pub const BACKUP_PART_BYTES: usize = 1 << 20;
 
@@ -239,6 +246,9 @@ pub enum Command {
     /// The value `1`, id u64, position u64 (17 bytes) reads the next chunk. The payload is: more u8 (1 if further chunks follow), next
     /// position u64, record count u32, the records. Positions number the chunks from 0, and each chunk is sent only once. Returns
     /// `BAD_REQUEST` for any other id or position, and `ERROR` if a stored record is corrupt. [`crate::backup`] describes the records.
+    ///
+    /// The value `2`, age u64 (ms) records, for monitoring, that the client has stored a backup that it opened so long ago. The payload is
+    /// empty. It needs no open backup, and is safe to repeat. Returns `ERROR` below feature level 2.
     Backup = 0x09,
     /// Check, write and read several keys atomically.
     Txn = 0x0b,

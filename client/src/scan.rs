@@ -1,8 +1,9 @@
 //! Prefix scans: one page, and an iterator over all pages. Every page is validated, so a bad response cannot make the caller loop forever.
 
+use crate::attempt::decode_u64;
 use crate::client::Client;
 use crate::error::Error;
-use crate::protocol::{Command, SCAN_KEYS_ONLY};
+use crate::protocol::{Command, SCAN_COUNT, SCAN_KEYS_ONLY, SCAN_MAX_LIMIT, Status};
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -79,6 +80,20 @@ impl Client {
     /// ```
     pub fn scan(&mut self, prefix: &[u8], options: ScanOptions) -> Scan<'_> {
         Scan { client: self, prefix: prefix.to_vec(), options, page: VecDeque::new(), after: Vec::new(), more: true }
+    }
+
+    /// Returns the number of keys that start with `prefix`, from one snapshot, in a time that hardly depends on that number. A node of
+    /// release 0.1.0 cannot count, so there the client scans the keys.
+    pub fn count(&mut self, prefix: &[u8]) -> Result<u64, Error> {
+        let decode = |_, payload: &[u8]| decode_u64(payload).ok_or_else(|| format!("a count of {} bytes instead of 8", payload.len()));
+        match self.perform(Command::Scan, prefix, &[&[0; 4], &[SCAN_COUNT]], decode) {
+            // If the node has rejected the prefix rather than the flag, the scan fails for the same reason.
+            Err(Error::Refused { status: Status::BadRequest, .. }) => {
+                let options = ScanOptions { page_limit: SCAN_MAX_LIMIT, keys_only: true, max_age: None };
+                self.scan(prefix, options).try_fold(0, |count, pair| pair.map(|_| count + 1))
+            }
+            result => result,
+        }
     }
 }
 

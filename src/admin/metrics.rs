@@ -8,6 +8,8 @@ use crate::raft::{RoleName, quorum};
 use crate::replica::position::Position;
 use crate::runtime::log_output;
 use crate::service::clock::machine_time;
+use crate::storage::files::reserved::LAST_BACKUP;
+use crate::storage::index::store::Store;
 use crate::watch::node::Watches;
 use rustix::process::{Resource, getrlimit};
 use rustix::time::{ClockId, clock_gettime};
@@ -90,6 +92,11 @@ fn add_cluster(text: &mut MetricsText, position: &Position, member: &ClusterHand
     text.gauge("history_oldest_revision", "The first revision whose changes are still in the history.", history.oldest() as f64);
     if let Some(committed) = &position.committed_members {
         text.gauge("feature_level", "The feature level of the cluster.", f64::from(committed.membership.level));
+        // A cluster at level 1 records no backups, and must not look like one that has never had any.
+        if let Some(began_ms) = last_backup_ms(&member.store).filter(|_| committed.membership.level >= 2) {
+            let help = "When the last stored backup began, in seconds since the Unix epoch; 0 if none is recorded.";
+            text.gauge("last_backup_timestamp_seconds", help, (began_ms / 1000) as f64);
+        }
     }
     if position.role != Some(RoleName::Leader) {
         return;
@@ -107,6 +114,14 @@ fn add_cluster(text: &mut MetricsText, position: &Position, member: &ClusterHand
         let up = u8::from(member.peers.alive(*node));
         text.gauge(&format!("raft_peer_up{{peer=\"{}\"}}", id(*node)), "Whether the link from a peer is open.", f64::from(up));
     }
+}
+
+/// Returns the Unix time at which the last stored backup began, 0 if none is recorded, or `None` if the record is corrupt.
+fn last_backup_ms(store: &Store) -> Option<u64> {
+    let Some(located) = store.lookup(LAST_BACKUP) else { return Some(0) };
+    let mut value = Vec::new();
+    store.read(LAST_BACKUP, &located, &mut value).ok()?;
+    value.first_chunk().copied().map(u64::from_le_bytes)
 }
 
 fn add_watches(text: &mut MetricsText, watches: &Watches) {

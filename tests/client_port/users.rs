@@ -89,7 +89,7 @@ fn each_command_needs_its_permissions() {
     let scan = [0, 0, 0, 0, 0];
     let peek = [&u32::MAX.to_le_bytes()[..], &[0; 8]].concat();
     let record = grants(&[]).encode();
-    let table: [(Command, &[u8], Vec<u8>, &str); 26] = [
+    let table: [(Command, &[u8], Vec<u8>, &str); 29] = [
         (Set, b"a/k", b"v".to_vec(), "w"),
         (Get, b"a/k", vec![], "r"),
         (Getv, b"a/k", vec![], "r"),
@@ -99,6 +99,8 @@ fn each_command_needs_its_permissions() {
         (Update, b"a/k", vec![4, 1], "rw"),
         (Scan, b"a/", scan.to_vec(), "l"),
         (Scan, b"", scan.to_vec(), "a"),
+        (Scan, b"a/", vec![0, 0, 0, 0, 4], "l"),
+        (Scan, b"", vec![0, 0, 0, 0, 4], "a"),
         (Peek, b"a/k", peek.clone(), "r"),
         (Peek, b"a/", [&peek[..], &scan].concat(), "l"),
         (Txn, b"", transaction().set(b"a/k", b"v").encode(), "w"),
@@ -113,6 +115,7 @@ fn each_command_needs_its_permissions() {
         (Ping, b"", vec![], ""),
         (Command::Status, b"", vec![], ""),
         (Backup, b"", vec![1; 17], "!"),
+        (Backup, b"", vec![2; 9], "!"),
         (Auth, b"", vec![AUTH_LIST, 1, 0, 0, 0], "!"),
         (Auth, b"new", [&[AUTH_PUT, 9][..], &[0; 7], &record].concat(), "!"),
         (Member, b"", b"\x01\0\0\0\0\0n4:8001".to_vec(), "!"),

@@ -102,11 +102,22 @@ pub(crate) enum Command {
         #[arg(value_name = "PART")]
         parts: Vec<OsString>,
     },
-    /// Delete a key; prints the version of the deletion
+    /// Delete keys; prints the version of each deletion, or with --prefix the number of keys
+    ///
+    /// Several keys are deleted one after the other; if one of them is absent, the exit code is 3. To delete keys atomically, use `txn`.
+    ///
+    /// --prefix shows the number of keys and asks first. It deletes them in batches, and can be repeated after an interruption.
     #[command(aliases = ["delete", "remove"])]
     Del {
-        /// The key
-        key: OsString,
+        /// The keys, or the prefix
+        #[arg(required = true, value_name = "KEY")]
+        keys: Vec<OsString>,
+        /// Delete all keys that start with KEY, which must not be empty
+        #[arg(long)]
+        prefix: bool,
+        /// Do not ask; needed for --prefix without a terminal
+        #[arg(long, short)]
+        yes: bool,
     },
     /// Compare-and-set: store a value if the key has VERSION (0: if it is absent); prints the new version
     Cas {
@@ -120,6 +131,12 @@ pub(crate) enum Command {
     },
     /// List keys in byte order: KEY, TAB, VERSION, TAB, VALUE per line, escaped with backslashes
     Scan(ScanArguments),
+    /// Print the number of keys
+    Count {
+        /// Only count keys with this prefix
+        #[arg(default_value = "")]
+        prefix: OsString,
+    },
     /// Print every change of the keys with a prefix, until Ctrl-C
     ///
     /// Prints put, KEY, VERSION, VALUE or delete, KEY, VERSION, separated by TABs and escaped with backslashes. Changes come in order, once
@@ -198,6 +215,9 @@ pub(crate) enum Command {
     ///
     /// With - as FILE, the backup goes to standard output and the summary to standard error. It cannot restart once bytes have been
     /// written, so check the exit code (set -o pipefail), or verify the result with `apexkv check FILE`.
+    ///
+    /// With --keep, FILE is a directory, and the backup gets a name of its own there. Once it is durable, the oldest backups that --keep has
+    /// made of the same cluster are deleted. Other files stay.
     Backup(BackupArguments),
     /// Manage users and their permissions
     ///
@@ -386,11 +406,18 @@ pub(crate) struct StatusArguments {
 
 #[derive(Debug, Args)]
 pub(crate) struct BackupArguments {
-    /// The file to write, which must not exist; - for standard output
-    pub(crate) file: PathBuf,
+    /// The file to write, which must not exist; - for standard output; with --keep, a directory
+    #[arg(required_unless_present = "record")]
+    pub(crate) file: Option<PathBuf>,
     /// Replace the file if it exists
     #[arg(long)]
     pub(crate) force: bool,
+    /// Add a backup to the directory FILE, and keep the newest N there
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..), conflicts_with = "force")]
+    pub(crate) keep: Option<u32>,
+    /// Make no backup; tell the cluster's monitoring that one from `backup -` has just been stored. A backup to a file does that itself
+    #[arg(long, conflicts_with_all = ["file", "force", "keep"])]
+    pub(crate) record: bool,
 }
 
 #[derive(Debug, Args)]
@@ -452,7 +479,7 @@ impl Command {
     /// Whether the command streams a backup to standard output.
     pub(crate) fn streams_to_stdout(&self) -> bool {
         let names = ["-", "/dev/stdout", "/dev/fd/1", "/proc/self/fd/1"].map(Path::new);
-        matches!(self, Command::Backup(BackupArguments { file, .. }) if names.contains(&file.as_path()))
+        matches!(self, Command::Backup(BackupArguments { file: Some(file), keep: None, .. }) if names.contains(&file.as_path()))
     }
 
     /// Whether the command runs another program.
@@ -473,12 +500,13 @@ impl Command {
             | Command::Register(RegisterArguments { key, .. })
             | Command::Get { key, .. }
             | Command::Getv { key, .. }
-            | Command::Del { key }
             | Command::Cas { key, .. }
             | Command::Ttl { key }
             | Command::Expire { key, .. }
             | Command::Incr { key, .. }
             | Command::Append { key, .. } => Some(bytes(key)),
+            Command::Del { keys, prefix: false, .. } if keys.len() == 1 => Some(bytes(&keys[0])),
+            Command::Del { .. } | Command::Count { .. } => None,
             Command::Check | Command::Scan(_) | Command::Status(_) | Command::Ping | Command::Bench(_) | Command::Backup(_) => None,
             Command::Member(_) | Command::Transfer { .. } | Command::Upgrade | Command::ReadLeases { .. } => None,
             Command::Watch(_) | Command::Lock(_) | Command::Elect(_) | Command::Leader { .. } | Command::Lease(_) => None,

@@ -1,30 +1,102 @@
 //! The `backup` command: streams a backup from the leader to a file or to standard output.
 
 use super::args::BackupArguments;
+use super::backup_dir::BackupDir;
 use super::exit::{CliError, Exit};
 use super::json;
-use super::output::Output;
-use apexkv_client::backup::{Header, Trailer};
+use super::output::{Output, warn};
+use apexkv_client::backup::{Header, Trailer, level_of};
 use apexkv_client::backup_file::{BackupFile, BackupSummary};
+use apexkv_client::protocol::Status;
 use apexkv_client::text::hex;
 use apexkv_client::{Client, Error};
 use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::json;
 use sha2::{Digest, Sha256};
 use std::fs::File;
-use std::io::{self, IsTerminal, Write};
+use std::io::{self, ErrorKind, IsTerminal, Write};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 /// How many times a backup is restarted after its node fails.
 const RESTARTS_MAX: u32 = 5;
 
-pub(crate) fn run(client: &mut Client, output: &mut Output, arguments: &BackupArguments) -> Result<Exit, CliError> {
-    BackupFile::check(&arguments.file, arguments.force).map_err(Error::Usage)?;
-    let (header, written) = with_restarts(output, |started| write_to_file(client, arguments, started))?;
-    print(output, arguments, &header, &written)
+/// A backup that is durable in a file.
+struct StoredBackup {
+    path: PathBuf,
+    header: Header,
+    summary: BackupSummary,
+    began: Instant,
+    /// Whether the cluster keeps a record of its backups, as it does from feature level 2 on.
+    is_recordable: bool,
 }
 
-/// Runs `backup -`. The caller has redirected `output` to standard error.
-pub(crate) fn run_to_stdout(client: &mut Client, output: &mut Output, arguments: &BackupArguments) -> Result<Exit, CliError> {
+pub(crate) fn run(client: &mut Client, output: &mut Output, arguments: &BackupArguments, to_stdout: bool) -> Result<Exit, CliError> {
+    match (&arguments.file, arguments.keep) {
+        (None, _) => record(client, output),
+        (Some(dir), Some(keep)) => run_in_dir(client, output, dir, keep as usize),
+        (Some(name), None) if to_stdout => run_to_stdout(client, output, name),
+        (Some(path), None) => {
+            BackupFile::check(path, arguments.force).map_err(Error::Usage)?;
+            let stored = store(client, output, |_| path.clone(), arguments.force)?;
+            print(output, &stored.path, &stored.header, &stored.summary)
+        }
+    }
+}
+
+/// Runs `backup --record`.
+fn record(client: &mut Client, output: &mut Output) -> Result<Exit, CliError> {
+    client.record_backup(Duration::ZERO).map_err(|error| match error {
+        Error::Refused { status: status @ Status::BadRequest, endpoint, .. } => {
+            let message = "release 0.1.0 records no backups; install this release on all nodes, and run `apexkv-client upgrade`".to_owned();
+            Error::Refused { status, endpoint, message }
+        }
+        other => other,
+    })?;
+    if output.is_json() {
+        output.object(json::object(true, "OK"))?;
+    }
+    Ok(Exit::Success)
+}
+
+/// Runs `backup --keep`.
+fn run_in_dir(client: &mut Client, output: &mut Output, path: &Path, keep: usize) -> Result<Exit, CliError> {
+    if !path.is_dir() {
+        return Err(Error::Usage(format!("--keep needs a directory, and {} is none; create it first", path.display())).into());
+    }
+    let dir = BackupDir::open(path).map_err(write_error)?;
+    let stored = store(client, output, |header| dir.next_path(header.cluster), false).map_err(|error| match error {
+        CliError::LocalIo(action, error) if matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) => {
+            let remedy = "no backup is deleted before the next one is complete, so enlarge the disk, or delete some and lower --keep";
+            CliError::LocalIo(action, io::Error::new(error.kind(), format!("{error}; {remedy}")))
+        }
+        other => other,
+    })?;
+    let cluster = stored.header.cluster;
+    dir.delete_oldest(cluster, keep - 1).map_err(|error| CliError::LocalIo("delete an old backup after storing the new one", error))?;
+    if let count @ 1.. = dir.count_of_others(cluster) {
+        warn(&format!("{} also has backups of other clusters ({count}), which --keep does not delete", path.display()));
+    }
+    if !output.is_json() {
+        output.line(&stored.path.display().to_string())?;
+    }
+    print(output, &stored.path, &stored.header, &stored.summary)
+}
+
+/// Writes a backup to the file that `path_for` names, and then tells the cluster that it is stored.
+fn store(client: &mut Client, output: &mut Output, path_for: impl Fn(&Header) -> PathBuf, replace: bool) -> Result<StoredBackup, CliError> {
+    let stored = with_restarts(output, |started| write_to_file(client, &path_for, replace, started))?;
+    // This is only a warning, because a backup matters most when the cluster is in trouble.
+    if stored.is_recordable
+        && let Err(error) = client.record_backup(stored.began.elapsed())
+    {
+        warn(&format!("the backup is complete, but the cluster has not recorded it for monitoring: {error}"));
+    }
+    Ok(stored)
+}
+
+/// Runs `backup -`. The caller has redirected `output` to standard error. The backup is not recorded: its reader may yet fail to store it.
+fn run_to_stdout(client: &mut Client, output: &mut Output, name: &Path) -> Result<Exit, CliError> {
     let file = output.file().map_err(write_error)?;
     if file.is_terminal() {
         let reason = "standard output is a terminal, and a backup is binary: pipe it to a program, or name a file";
@@ -35,7 +107,7 @@ pub(crate) fn run_to_stdout(client: &mut Client, output: &mut Output, arguments:
         write_to_stdout(client, &mut sink, started)
             .map_err(|failure| if sink.bytes == 0 { failure } else { incomplete(failure, sink.bytes) })
     })?;
-    print(output, arguments, &header, &written)
+    print(output, name, &header, &written)
 }
 
 /// Retries `attempt` whenever its node fails. `attempt` sets its argument to true once a node has opened a backup.
@@ -59,18 +131,26 @@ fn write_error(error: io::Error) -> CliError {
 }
 
 /// Writes one complete backup to the file.
-fn write_to_file(client: &mut Client, arguments: &BackupArguments, started: &mut bool) -> Result<(Header, BackupSummary), CliError> {
+fn write_to_file(
+    client: &mut Client,
+    path_for: impl Fn(&Header) -> PathBuf,
+    replace: bool,
+    started: &mut bool,
+) -> Result<StoredBackup, CliError> {
+    let began = Instant::now();
     let mut backup = client.backup()?;
     *started = true;
     let (bar, header) = (progress_bar(backup.bytes()), backup.header());
-    let mut file = BackupFile::create(&arguments.file, arguments.force, &header).map_err(write_error)?;
+    let (path, mut is_recordable) = (path_for(&header), false);
+    let mut file = BackupFile::create(&path, replace, &header).map_err(write_error)?;
     while let Some((count, records)) = backup.next_records()? {
+        is_recordable |= level_of(records).is_some();
         file.add(count, records).map_err(write_error)?;
         bar.set_position(file.record_bytes());
     }
-    let written = file.finish().map_err(write_error)?;
+    let summary = file.finish().map_err(write_error)?;
     bar.finish_and_clear();
-    Ok((header, written))
+    Ok(StoredBackup { path, header, summary, began, is_recordable })
 }
 
 /// Standard output, with the hash and the count of the bytes that may have been written.
@@ -128,11 +208,11 @@ fn progress_bar(bytes: u64) -> ProgressBar {
     bar.with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))
 }
 
-fn print(output: &mut Output, arguments: &BackupArguments, header: &Header, written: &BackupSummary) -> Result<Exit, CliError> {
+fn print(output: &mut Output, path: &Path, header: &Header, written: &BackupSummary) -> Result<Exit, CliError> {
     let BackupSummary { records, bytes, sha256 } = written;
     if output.is_json() {
         let mut object = json::object(true, "OK");
-        object.insert("file".to_owned(), json!(arguments.file.display().to_string()));
+        object.insert("file".to_owned(), json!(path.display().to_string()));
         object.insert("bytes".to_owned(), json!(bytes));
         object.insert("records".to_owned(), json!(records));
         object.insert("cluster_id".to_owned(), json!(format!("{:032x}", header.cluster)));

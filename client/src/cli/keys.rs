@@ -104,11 +104,6 @@ pub(crate) fn compare_and_set(
     print_version(client, output, key, version)
 }
 
-pub(crate) fn delete(client: &mut Client, output: &mut Output, key: &OsStr) -> Result<Exit, CliError> {
-    let version = client.delete(bytes(key))?.ok_or(CliError::NotFound)?;
-    print_version(client, output, key, version)
-}
-
 pub(crate) fn get(client: &mut Client, output: &mut Output, key: &OsStr, max_age: Option<Duration>) -> Result<Exit, CliError> {
     let value = match max_age {
         Some(max_age) => client.get_recent(bytes(key), max_age)?.map(|(_, value)| value),
@@ -154,7 +149,7 @@ pub(crate) fn get_versioned(client: &mut Client, output: &mut Output, key: &OsSt
     Ok(Exit::Success)
 }
 
-fn print_version(client: &Client, output: &mut Output, key: &OsStr, version: u64) -> Result<Exit, CliError> {
+pub(crate) fn print_version(client: &Client, output: &mut Output, key: &OsStr, version: u64) -> Result<Exit, CliError> {
     if output.is_json() {
         let mut object = key_object(client, key);
         object.insert("version".to_owned(), json!(version));

@@ -3,11 +3,10 @@
 use super::args::{MemberCommand, ReadLeaseSwitch};
 use super::exit::{CliError, Exit, busy};
 use super::json;
-use super::output::Output;
+use super::output::{self, Output};
 use super::status::{EndpointStatus, describe_read_leases, fetch_statuses};
 use apexkv_client::{Client, Error, MemberProgress, MemberRequest, input};
 use serde_json::{Value, json};
-use std::io::{self, IsTerminal, Write};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -137,18 +136,8 @@ fn run_until_done<R>(
 
 /// Asks the user on the terminal to confirm that the cluster will tolerate fewer failures.
 fn confirm(request: &mut MemberRequest, text: &str) -> Result<(), CliError> {
-    let refused = |why: &str| CliError::Client(Error::Usage(format!("{text}. {why}")));
-    if !io::stdin().is_terminal() || !io::stderr().is_terminal() {
-        return Err(refused("Use --yes to confirm"));
-    }
-    let mut line = String::new();
-    let asked = write!(io::stderr(), "{text}. Continue? [y/N] ").and_then(|()| io::stdin().read_line(&mut line));
-    asked.map_err(|error| CliError::LocalIo("ask on the terminal", error))?;
-    match request {
-        MemberRequest::Remove { consent, .. } if matches!(line.trim(), "y" | "Y" | "yes" | "Yes" | "YES") => *consent = true,
-        _ => return Err(refused("Nothing was changed")),
-    }
-    Ok(())
+    let MemberRequest::Remove { consent, .. } = request else { return Err(Error::Usage(format!("{text}. Nothing was changed")).into()) };
+    output::confirm(text).map(|()| *consent = true)
 }
 
 fn member_number(member: &Value) -> u32 {

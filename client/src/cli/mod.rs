@@ -4,6 +4,8 @@
 //! |---|---|
 //! | `args` | defines subcommands and flags, with `values` (parsers) and `cluster` (connection flags) |
 //! | `keys`, `transaction`, `scan`, `status`, `member`, `check`, `backup`, `users` | run these commands |
+//! | `delete` | runs `del` |
+//! | `backup_dir` | names and deletes the files of `backup --keep` |
 //! | `watch`, `lock`, `lease` | run `watch`; `lock`, `elect` and `leader`; `lease` and `register` |
 //! | `job` | runs their COMMAND |
 //! | `signals` | receives Ctrl-C and other signals |
@@ -17,9 +19,11 @@
 
 mod args;
 mod backup;
+mod backup_dir;
 mod bench;
 mod check;
 mod cluster;
+mod delete;
 mod exit;
 mod job;
 mod json;
@@ -110,9 +114,11 @@ fn execute(arguments: &Arguments, command: &Command, client: &mut Client, output
         Command::Incr { key, by } => keys::add(client, output, key, *by),
         Command::Append { key, value } => keys::append(client, output, key, value),
         Command::Txn { parts } => transaction::run(client, output, parts),
-        Command::Del { key } => keys::delete(client, output, key),
+        Command::Del { keys, prefix: false, .. } => delete::keys(client, output, keys),
+        Command::Del { keys, prefix: true, yes } => delete::prefix(client, output, keys, *yes),
         Command::Cas { key, version, value } => keys::compare_and_set(client, output, key, *version, value),
         Command::Scan(options) => scan::run(client, output, options),
+        Command::Count { prefix } => scan::count(client, output, prefix),
         Command::Watch(options) => watch::run(client, output, options, matches!(arguments.command, Command::Shell)),
         Command::Lock(options) => lock::lock(client, output, options),
         Command::Elect(options) => lock::elect(client, output, options),
@@ -128,8 +134,7 @@ fn execute(arguments: &Arguments, command: &Command, client: &mut Client, output
         Command::ReadLeases { switch: Some(switch) } => {
             member::switch_read_leases(client, output, switch, arguments.cluster.timeout.max(MEMBER_CHANGE_TIMEOUT))
         }
-        Command::Backup(options) if command.streams_to_stdout() => backup::run_to_stdout(client, output, options),
-        Command::Backup(options) => backup::run(client, output, options),
+        Command::Backup(options) => backup::run(client, output, options, command.streams_to_stdout()),
         Command::User(options) => users::run(client, output, options),
         Command::Bench(options) => bench::run(&arguments.cluster, output, options),
         Command::Man { dir } => manual::pages(dir),

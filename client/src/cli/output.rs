@@ -126,6 +126,23 @@ impl Output {
     }
 }
 
+/// Whether a user is there to answer [`confirm`].
+pub(crate) fn can_ask() -> bool {
+    io::stdin().is_terminal() && io::stderr().is_terminal()
+}
+
+/// Asks the user on the terminal whether to do what `text` describes. Fails unless the answer is yes.
+pub(crate) fn confirm(text: &str) -> Result<(), CliError> {
+    let refused = |why: &str| CliError::Client(Error::Usage(format!("{text}. {why}")));
+    if !can_ask() {
+        return Err(refused("Use --yes to confirm"));
+    }
+    let mut line = String::new();
+    let asked = write!(io::stderr(), "{text}. Continue? [y/N] ").and_then(|()| io::stdin().read_line(&mut line));
+    asked.map_err(|error| CliError::LocalIo("ask on the terminal", error))?;
+    if matches!(line.trim(), "y" | "Y" | "yes" | "Yes" | "YES") { Ok(()) } else { Err(refused("Nothing was changed")) }
+}
+
 /// Writes a warning to standard error, in all formats.
 pub(crate) fn warn(text: &str) {
     complain(&format!("warning: {text}"));

@@ -1,14 +1,36 @@
-//! The `scan` command: prints one line or JSON object per key, up to `--limit`.
+//! The `scan` command, which prints one line or JSON object per key, up to `--limit`, and the `count` command.
 
 use super::args::{ScanArguments, bytes};
 use super::exit::{CliError, Exit};
 use super::json;
-use super::output::Output;
+use super::output::{Output, warn};
 use super::values::Ttl;
 use apexkv_client::protocol::SCAN_DEFAULT_LIMIT;
 use apexkv_client::text::escape_into;
 use apexkv_client::{Client, Pair, ScanOptions, Transacted, Transaction};
 use serde_json::json;
+use std::ffi::OsStr;
+
+pub(crate) fn count(client: &mut Client, output: &mut Output, prefix: &OsStr) -> Result<Exit, CliError> {
+    let count = client.count(bytes(prefix))?;
+    print_count(output, bytes(prefix), "count", count)
+}
+
+/// Prints a number of keys with a prefix. `field` is its name in JSON.
+pub(crate) fn print_count(output: &mut Output, prefix: &[u8], field: &str, count: u64) -> Result<Exit, CliError> {
+    if count == 0 && prefix.ends_with(b"*") {
+        warn("a prefix is not a pattern, and no key has this one: leave out the *");
+    }
+    if output.is_json() {
+        let mut object = json::object(true, "OK");
+        json::put_bytes(&mut object, "prefix", prefix);
+        object.insert(field.to_owned(), json!(count));
+        output.object(object)?;
+    } else {
+        output.line(&count.to_string())?;
+    }
+    Ok(Exit::Success)
+}
 
 pub(crate) fn run(client: &mut Client, output: &mut Output, arguments: &ScanArguments) -> Result<Exit, CliError> {
     let limit = arguments.limit.unwrap_or(u64::MAX);

@@ -2,12 +2,14 @@
 
 use crate::fake::{Act, FakeNode, dead_endpoint, response};
 use crate::program::{code, command, objects, run, run_to_timeout};
-use apexkv_client::backup::Header;
+use apexkv_client::backup::{Header, level_record};
 use apexkv_client::backup_file::BackupFile;
-use apexkv_client::protocol::Status;
+use apexkv_client::protocol::{BACKUP_OPEN, BACKUP_RECORD, Status};
 use serde_json::json;
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
 
 /// The response that opens a backup of cluster 1, term 2, index 3.
 fn backup_opened(id: u64) -> Act {
@@ -164,4 +166,82 @@ fn a_backup_does_not_go_to_a_terminal() {
     let output = command(&node.endpoint).args(["backup", "-"]).stdout(terminal).output().expect("the binary starts");
     assert!(code(&output) == 2 && String::from_utf8_lossy(&output.stderr).contains("is a terminal"), "{output:?}");
     assert!(node.frames().is_empty());
+}
+
+/// A node of a cluster at level 2 whose id begins with this byte. `record` is its response when a backup is recorded.
+fn node_of_cluster(first_byte: u8, record: Status) -> FakeNode {
+    FakeNode::start(move |frame, _| match frame[9] {
+        BACKUP_OPEN => Act::Send(response(Status::Ok, &[7, 0, u64::from(first_byte) << 56, 2, 3, 100].map(u64::to_le_bytes).concat())),
+        BACKUP_RECORD => Act::Send(response(record, b"")),
+        _ if frame[18] == 0 => backup_part(1, &level_record(2)),
+        _ => backup_part(2, b""),
+    })
+}
+
+fn recorded(node: &FakeNode) -> usize {
+    node.frames().iter().filter(|frame| frame[9] == BACKUP_RECORD).count()
+}
+
+fn names_in(dir: &Path) -> Vec<String> {
+    let entries = std::fs::read_dir(dir).expect("ours").map(|entry| entry.expect("ours").file_name().display().to_string());
+    entries.collect::<BTreeSet<_>>().into_iter().collect()
+}
+
+#[test]
+fn only_a_backup_that_is_durable_in_a_file_is_recorded() {
+    let (dir, node) = (tempfile::tempdir().expect("a temporary directory"), node_of_cluster(1, Status::Ok));
+    let path = |name: &str| dir.path().join(name).display().to_string();
+    assert_eq!((code(&run(&node.endpoint, &["backup", "-"])), recorded(&node)), (0, 0));
+    assert_eq!((code(&run(&node.endpoint, &["backup", &path("missing/file")])), recorded(&node)), (7, 0));
+    assert_eq!((code(&run(&node.endpoint, &["backup", &path("file")])), recorded(&node)), (0, 1));
+    assert_eq!((code(&run(&node.endpoint, &["backup", "--record"])), recorded(&node)), (0, 2));
+
+    let refusing = node_of_cluster(1, Status::Error);
+    let output = run(&refusing.endpoint, &["backup", &path("second")]);
+    assert!(code(&output) == 0 && String::from_utf8_lossy(&output.stderr).contains("has not recorded it"), "{output:?}");
+    assert_eq!(code(&run(&refusing.endpoint, &["backup", "--record"])), 1);
+}
+
+#[test]
+fn keep_deletes_the_lowest_numbers_of_its_own_cluster_and_the_files_of_interrupted_runs() {
+    let (dir, node) = (tempfile::tempdir().expect("a temporary directory"), node_of_cluster(0xab, Status::Ok));
+    // The clock was far ahead during the first backups.
+    let deleted = [
+        "apexkv-ab000000-000001-20990101T000000Z.backup",
+        "apexkv-ab000000-999999-20990102T000000Z.backup",
+        "apexkv-ab000000-000007-20200101T000000Z.backup.tmp",
+    ];
+    let kept = [
+        "apexkv-ab000000-1000000-20200101T000000Z.backup",
+        "apexkv-cd000000-000001-20200101T000000Z.backup",
+        "apexkv-ab000000-000002-before_upgrade.backup",
+        "apexkv-ab000000-000003-20200101T000000Z.backup.gz",
+        "state.backup",
+        "state.backup.tmp",
+    ];
+    deleted.iter().chain(&kept).for_each(|name| std::fs::write(dir.path().join(name), "").expect("written"));
+    let output = run(&node.endpoint, &["-o", "json", "backup", "--keep", "2", dir.path().to_str().expect("a plain name")]);
+    assert!(code(&output) == 0 && String::from_utf8_lossy(&output.stderr).contains("other clusters (1)"), "{output:?}");
+    let (old, new): (Vec<_>, Vec<_>) = names_in(dir.path()).into_iter().partition(|name| kept.contains(&name.as_str()));
+    assert!(old.len() == kept.len() && new.len() == 1 && new[0].starts_with("apexkv-ab000000-1000001-"), "{old:?} {new:?}");
+    assert_eq!((&objects(&output)[0]["file"], recorded(&node)), (&json!(dir.path().join(&new[0])), 1));
+}
+
+#[test]
+fn keep_deletes_nothing_after_a_failure_or_beside_another_run() {
+    let (dir, node) = (tempfile::tempdir().expect("a temporary directory"), node_of_cluster(0, Status::Ok));
+    let path = dir.path().to_str().expect("a plain name");
+    let back_up = |node: &FakeNode| code(&run(&node.endpoint, &["backup", "--keep", "1", path]));
+    assert_eq!((back_up(&node), back_up(&node)), (0, 0));
+    let before = names_in(dir.path());
+    assert!(before.len() == 1 && before[0].contains("-000002-"), "{before:?}");
+    let corrupt = FakeNode::start(|_, before| if before == 0 { backup_opened(7) } else { Act::Send(response(Status::Error, b"corrupt")) });
+    assert_eq!(back_up(&corrupt), 1);
+    for wrong in [["--keep", "0", path], ["--keep", "1", "-"], ["--keep", "1", ""], ["--keep=1", "--force", path], ["--record", "--", path]]
+    {
+        assert_eq!(code(&run(&node.endpoint, &[&["backup"], &wrong[..]].concat())), 2, "{wrong:?}");
+    }
+    let other_run = File::open(dir.path()).expect("ours");
+    other_run.lock().expect("the file system has locks");
+    assert_eq!((back_up(&node), names_in(dir.path())), (7, before));
 }

@@ -7,6 +7,7 @@ mod running;
 
 mod backups;
 mod bench;
+mod deletes;
 mod exit_codes;
 mod keys;
 mod leases;

@@ -4,6 +4,11 @@ use crate::connection::client::ConnectedClient;
 use crate::dispatch::admin::pin_state;
 use crate::dispatch::node::NodeContext;
 use crate::error::{Error, OnCorruption};
+use crate::keyspace::args::Args;
+use crate::keyspace::command::flags::WRITE;
+use crate::keyspace::command::{Command, KeySpec};
+use crate::keyspace::txn::{CommandResult, Txn};
+use crate::protocols::native::commands::VALUE;
 use crate::replica::PERMISSIONS_CHANGED;
 use crate::replica::permissions::Permissions;
 use crate::service::fault::Fault;
@@ -13,12 +18,13 @@ use crate::service::reply_queue::Closed;
 use crate::storage::compaction::backup::StateReader;
 use crate::storage::files::fields::Put;
 use crate::storage::files::membership::LEVEL;
+use crate::storage::files::reserved::LAST_BACKUP;
 use apexkv_client::backup::level_record;
-use apexkv_client::protocol::BACKUP_PART_BYTES;
+use apexkv_client::protocol::{BACKUP_PART_BYTES, Command as Metric};
 use byteorder::{ByteOrder, LE};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// A backup that the client does not read for this long is abandoned.
 const IDLE_MAX: Duration = Duration::from_secs(60);
@@ -26,6 +32,11 @@ const IDLE_MAX: Duration = Duration::from_secs(60);
 const TIME_MIN: Duration = Duration::from_secs(3600);
 /// The minimum transfer rate, in bytes per second.
 const RATE_MIN: u64 = 1 << 20;
+
+const NEEDS_UPGRADE: &str = "recording a backup needs feature level 2, and this cluster is at level 1. When all nodes run this release, \
+                             run `apexkv-client upgrade`; after that, 0.1.0 cannot open the data";
+
+pub(super) static RECORD_BACKUP: Command = Command::new("BACKUP", 3, KeySpec::None, WRITE, record).counted_as(Metric::Backup);
 
 /// Counts as an open backup until it is dropped.
 struct BackupPermit(Arc<NodeContext>);
@@ -111,4 +122,15 @@ pub(super) fn part(current: &mut Option<OpenBackup>, id: u64, position: u64) -> 
     LE::write_u32(&mut reply[9..], count);
     *current = (count > 0).then_some(backup);
     Ok(Reply::Bytes(reply.into()))
+}
+
+/// Records that a backup is stored, which only its client can know. The request has an age, so that the client's clock does not matter.
+fn record<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
+    let admin = &mut txn.as_admin()?;
+    if !admin.has_level_2()? {
+        return Err(Fault::failed(NEEDS_UPGRADE).into());
+    }
+    let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64;
+    admin.put(LAST_BACKUP, now_ms.saturating_sub(LE::read_u64(&args[VALUE][1..])).to_le_bytes().to_vec(), 0)?;
+    Ok(Reply::bytes(""))
 }

@@ -13,7 +13,8 @@ use crate::storage::files::record::Operation;
 use crate::storage::files::reserved::is_reserved;
 use crate::storage::index::store::Page;
 use apexkv_client::protocol::{
-    Command as Metric, Extension, LARGEST_KEY, RequestHeader, SCAN_DEFAULT_LIMIT, SCAN_KEYS_ONLY, SCAN_MAX_LIMIT, SCAN_PAGE_BYTES, Status,
+    Command as Metric, Extension, LARGEST_KEY, RequestHeader, SCAN_COUNT, SCAN_DEFAULT_LIMIT, SCAN_KEYS_ONLY, SCAN_MAX_LIMIT,
+    SCAN_PAGE_BYTES, Status,
 };
 use apexkv_client::user::Need;
 use byteorder::{ByteOrder, LE};
@@ -85,6 +86,8 @@ pub(super) struct ScanRequest<'a> {
     cursor: &'a [u8],
     limit: usize,
     keys_only: bool,
+    /// Whether the reply is the number of keys instead of a page.
+    counts: bool,
 }
 
 impl<'a> ScanRequest<'a> {
@@ -94,8 +97,11 @@ impl<'a> ScanRequest<'a> {
                 format!("SCAN needs limit (4 bytes) and flags (1 byte) before the cursor, {} bytes were sent", options.len()).into()
             );
         };
-        if flags & !SCAN_KEYS_ONLY != 0 {
-            return Err(format!("SCAN flags {flags:#04x} are not known to this server; only bit 0 (keys only) is").into());
+        if !matches!(flags, 0 | SCAN_KEYS_ONLY | SCAN_COUNT) {
+            return Err(format!("SCAN flags {flags:#04x} are not known to this server; send 0, 1 (keys only) or 4 (count)").into());
+        }
+        if flags == SCAN_COUNT && !cursor.is_empty() {
+            return Err("a SCAN that counts takes no cursor".into());
         }
         if cursor.len() > LARGEST_KEY {
             return Err(format!("the SCAN cursor has {} bytes and cannot be a key; send the last key received", cursor.len()).into());
@@ -110,11 +116,15 @@ impl<'a> ScanRequest<'a> {
             0 => SCAN_DEFAULT_LIMIT,
             limit => limit.min(SCAN_MAX_LIMIT),
         };
-        Ok(ScanRequest { prefix, cursor, limit: limit as usize, keys_only: flags & SCAN_KEYS_ONLY != 0 })
+        Ok(ScanRequest { prefix, cursor, limit: limit as usize, keys_only: flags == SCAN_KEYS_ONLY, counts: flags == SCAN_COUNT })
     }
 
     /// The store's lock is held while locations are taken, not while values are copied.
-    fn run(self, values: &Values, head: Vec<u8>) -> Reply<'static> {
+    fn run(self, values: &Values, mut head: Vec<u8>) -> Reply<'static> {
+        if self.counts {
+            head.put_u64(values.store.count_prefix(self.prefix));
+            return Reply::Bytes(head.into());
+        }
         page(values.store.scan(self.prefix, self.cursor, self.limit, SCAN_PAGE_BYTES, self.keys_only), head, 0, self.keys_only)
     }
 }

@@ -8,6 +8,7 @@ use crate::keyspace::command::flags::WRITE;
 use crate::keyspace::command::{Call, Command as Row};
 use crate::keyspace::txn::RESERVED;
 use crate::protocols::native::admin::{self, LIST_USERS, PUT_USER};
+use crate::protocols::native::backup::RECORD_BACKUP;
 use crate::protocols::native::commands::{CAS, DEL, GET, GETV, PEEK, PEEK_BYTES, SCAN, SET, ScanRequest, session_of};
 use crate::protocols::native::coordination::{Coordination, FENCE};
 use crate::protocols::native::transaction;
@@ -20,8 +21,8 @@ use crate::service::users::caller::Principal;
 use crate::storage::files::reserved::is_reserved;
 use apexkv_client::protocol::coordination::{LEASE, SESSION, SESSION_FENCE, SESSION_QUERY, WATCH};
 use apexkv_client::protocol::{
-    AUTH_LIST, AUTH_LOGIN, AUTH_PUT, BACKUP_NEXT, BACKUP_OPEN, Command, EXTENDED, EXTENDED_REQUEST_HEADER, MAX_PING, REQUEST_HEADER,
-    RequestHeader, request_crc,
+    AUTH_LIST, AUTH_LOGIN, AUTH_PUT, BACKUP_NEXT, BACKUP_OPEN, BACKUP_RECORD, Command, EXTENDED, EXTENDED_REQUEST_HEADER, MAX_PING,
+    REQUEST_HEADER, RequestHeader, request_crc,
 };
 use apexkv_client::user::{Need, ROOT, SECRET_BYTES_MAX, User, check_name};
 use byteorder::{ByteOrder, LE};
@@ -170,6 +171,7 @@ fn parse_content<'a>(header: &RequestHeader, frame: &'a [u8], context: &Context<
             let (cluster, is_user) = (context.cluster, context.caller.permissions().include(Need::User));
             FrameContent::Action(Action::Done(Reply::bytes(if is_user { cluster.status_json() } else { cluster.status_for_strangers() })))
         }
+        Command::Backup if matches!(value, [BACKUP_RECORD, age @ ..] if age.len() == 8) => return Ok(call(&RECORD_BACKUP)),
         Command::Backup => FrameContent::Local(parse_backup(value)?),
         Command::Member => FrameContent::Local(LocalRequest::Member(admin::parse_member_request(value)?)),
     };
@@ -249,7 +251,7 @@ fn parse_backup(value: &[u8]) -> Result<LocalRequest, Fault> {
             Ok(LocalRequest::BackupPart { id: LE::read_u64(rest), position: LE::read_u64(&rest[8..]) })
         }
         _ => {
-            let shapes = "a 0 to open one, or a 1, its id and the position (8 bytes each)";
+            let shapes = "a 0 to open one, a 1, its id and the position (8 bytes each), or a 2 and an age (8 bytes)";
             Err(format!("BACKUP takes {shapes}, {} bytes in another format were sent", value.len()).into())
         }
     }

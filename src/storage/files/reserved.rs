@@ -37,6 +37,9 @@ pub(crate) const SETTINGS: &[u8] = b"\xffapexkv\0\x09";
 /// promise time in milliseconds. It never expires.
 pub(crate) const READ_LEASES: &[u8] = b"\xffapexkv\0\x09read-leases";
 
+/// The key whose value is the Unix time in milliseconds (u64) at which the last stored backup began.
+pub(crate) const LAST_BACKUP: &[u8] = b"\xffapexkv\0\x09last-backup";
+
 /// The key of a lease or a session, or the prefix of the elements of a collection.
 pub(crate) type IdKey = [u8; LEASES.len() + 8];
 

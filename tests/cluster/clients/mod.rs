@@ -24,11 +24,13 @@
 //! | `blocking`, `redelivery` | BLPOP, XREAD and the like: wake-ups, order, failovers; cluster settings, and items whose reply is lost |
 //! | `streams` | ids and idle times, approximate trimming, limits |
 //! | `role` | `--redis-role` |
+//! | `count` | the number of keys with a prefix |
 
 mod blocking;
 mod bulk;
 mod collections;
 mod coordination;
+mod count;
 mod databases;
 mod expiry;
 mod families;

@@ -13,7 +13,7 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::{Command, Output};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 fn restore(file: &Path, node: &Node, flags: &[&str]) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_apexkv"));
@@ -121,6 +121,32 @@ fn a_backup_under_load_becomes_a_new_cluster_that_holds_all_that_was_acknowledge
     nodes.iter_mut().for_each(Node::kill);
     nodes.iter_mut().for_each(Node::start);
     assert!(contents(&mut client_of(&nodes)) == state, "the same after a restart");
+}
+
+fn last_backup(node: &Node) -> Option<u64> {
+    node.http_get("/metrics").1.lines().find_map(|line| line.strip_prefix("apexkv_last_backup_timestamp_seconds ")?.parse().ok())
+}
+
+#[test]
+fn every_node_reports_the_last_recorded_backup_also_after_a_restart() {
+    let mut cluster = Cluster::started(2);
+    let (mut client, hour) = (cluster.client(TIMEOUT), Duration::from_secs(3600));
+    client.set(b"key", b"").expect("the cluster works");
+    back_up(&mut client, &cluster.scratch().join("backup"), || {}).expect("the cluster works");
+    client.set(b"key", b"").expect("the cluster works");
+    let leader = &cluster.nodes[cluster.wait_leader().0];
+    assert_eq!(wait_for("the metric", TIMEOUT, || last_backup(leader)), 0, "reading a backup, as an export does, does not count");
+
+    let an_hour_ago = || (SystemTime::now() - hour).duration_since(UNIX_EPOCH).expect("the clock is set").as_secs();
+    let earliest = an_hour_ago();
+    client.record_backup(hour).expect("the cluster works");
+    let expected = earliest..=an_hour_ago();
+    cluster.nodes.iter_mut().for_each(Node::kill);
+    cluster.start_all();
+    for node in &cluster.nodes {
+        let began = wait_for("the recorded time", TIMEOUT, || last_backup(node).filter(|began| *began > 0));
+        assert!(expected.contains(&began), "{began} is not in {expected:?}");
+    }
 }
 
 /// Runs `apexkv backup` on a stopped node and returns its result.
@@ -238,7 +264,7 @@ fn backups_are_few_belong_to_their_connection_and_are_served_by_the_leader() {
     }
     let (status, part) = request(&mut connections[0], &[&next(&id(0), 0)]);
     assert_eq!((status, part[0], u64::from_le_bytes(part[1..9].try_into().expect("8 bytes"))), (Status::Ok, 1, 1));
-    assert!(part[13..].ends_with(b"keyvalue"), "{part:?}");
+    assert!(part[13..].windows(8).any(|bytes| bytes == b"keyvalue"), "{part:?}");
     let (status, end) = request(&mut connections[0], &[&next(&id(0), 1)]);
     assert_eq!((status, end.len(), end[0]), (Status::Ok, 13, 0));
     assert_eq!(request(&mut connections[0], &[&next(&id(0), 2)]).0, Status::BadRequest, "it is over");

@@ -10,6 +10,7 @@ use apexkv_client::{Client, MemberProgress};
 use serde_json::Value;
 use std::path::Path;
 use std::process::Command;
+use std::time::Duration;
 
 fn restore(file: &Path, node: &Node) {
     let mut command = Command::new(&node.binary);
@@ -65,6 +66,8 @@ fn a_restored_cluster_has_the_level_of_its_backup_until_it_is_upgraded() {
     cluster.nodes.iter().for_each(|node| wait_level(node, 1));
     back_up(&mut client, &online);
     assert_format(&online, 2, 1);
+    assert!(client.record_backup(Duration::ZERO).is_err_and(|error| error.to_string().contains("apexkv-client upgrade")));
+    assert!(!cluster.nodes[0].http_get("/metrics").1.contains("last_backup"), "it must not look as if it never had a backup");
 
     wait_for("the upgrade", TIMEOUT, || matches!(client.upgrade().expect("the cluster serves"), MemberProgress::Done(_)).then_some(()));
     cluster.nodes.iter().for_each(|node| node.wait_logged("the cluster is at feature level 2"));
