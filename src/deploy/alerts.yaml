@@ -111,6 +111,18 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations: { summary: "{{ $labels.instance }} is at {{ $value | humanizePercentage }} of its connection limit" }
+      - alert: ApexKVBackupOld
+        # For daily backups: a day, and some hours in which the next one completes. A node that lags reports an earlier backup.
+        expr: time() - max by (cluster) (apexkv_last_backup_timestamp_seconds > 0) > 28 * 3600
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: "The last stored backup is {{ $value | humanizeDuration }} old: check the backup job" }
+      - alert: ApexKVNoBackup
+        # A job that has never worked looks the same as none. Silence this for a cluster that needs no backups.
+        expr: max by (cluster) (apexkv_last_backup_timestamp_seconds) == 0
+        for: 28h
+        labels: { severity: warning }
+        annotations: { summary: "No backup of the cluster is recorded: schedule apexkv-client backup" }
       - alert: ApexKVVersionsDiffer
         expr: count by (cluster) (count by (cluster, version) (apexkv_build_info)) > 1
         for: 1d

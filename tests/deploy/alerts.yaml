@@ -155,6 +155,25 @@ tests:
     promql_expr_test:
       - { expr: *firing, eval_time: 25h, exp_samples: [{ labels: '{alertname="ApexKVVersionsDiffer",cluster="b"}', value: 1 }] }
 
+  - name: a backup is missed, or there has never been one; a node that lags does not count
+    interval: 5m
+    input_series:
+      - { series: 'up{job="apexkv",cluster="a",instance="n1"}', values: 1x400 }
+      - { series: 'apexkv_cluster_quorum_margin{job="apexkv",cluster="a",instance="n1"}', values: 1x400 }
+      - { series: 'apexkv_last_backup_timestamp_seconds{cluster="a",instance="n1"}', values: 1x300 86400x100 }
+      - { series: 'apexkv_last_backup_timestamp_seconds{cluster="a",instance="n2"}', values: 1x400 }
+      - { series: 'apexkv_last_backup_timestamp_seconds{cluster="a",instance="n3"}', values: 0x400 }
+      - { series: 'apexkv_last_backup_timestamp_seconds{cluster="b",instance="n1"}', values: 1x360 108000x40 }
+      - { series: 'apexkv_last_backup_timestamp_seconds{cluster="c",instance="n1"}', values: 0x360 108000x40 }
+    promql_expr_test:
+      - { expr: *firing, eval_time: 27h, exp_samples: [] }
+      - expr: *firing
+        eval_time: 29h
+        exp_samples:
+          - { labels: '{alertname="ApexKVBackupOld",cluster="b"}', value: 1 }
+          - { labels: '{alertname="ApexKVNoBackup",cluster="c"}', value: 1 }
+      - { expr: *firing, eval_time: 31h, exp_samples: [] }
+
   - name: nothing is scraped
     interval: 1m
     input_series: [{ series: 'up{job="web",instance="w1"}', values: 1x60 }]
