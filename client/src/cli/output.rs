@@ -2,6 +2,7 @@
 
 use super::exit::CliError;
 use super::json::{self, Object};
+use super::signals::Interruptible;
 use anstream::stream::RawStream;
 use anstream::{AutoStream, ColorChoice};
 use anstyle::{AnsiColor, Style};
@@ -13,6 +14,9 @@ use serde_json::{Value, json};
 use std::fs::File;
 use std::io::{self, BufWriter, IsTerminal, StdoutLock, Write};
 use std::os::fd::AsFd;
+
+/// How often an unanswered question checks for Ctrl-C.
+const INTERRUPT_POLL_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 50_000_000 };
 
 /// How results are printed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -137,9 +141,16 @@ pub(crate) fn confirm(text: &str) -> Result<(), CliError> {
     if !can_ask() {
         return Err(refused("Use --yes to confirm"));
     }
-    let mut line = String::new();
-    let asked = write!(io::stderr(), "{text}. Continue? [y/N] ").and_then(|()| io::stdin().read_line(&mut line));
-    asked.map_err(|error| CliError::LocalIo("ask on the terminal", error))?;
+    let failed = |error| CliError::LocalIo("ask on the terminal", error);
+    let (interrupt, stdin, mut line) = (Interruptible::new(), io::stdin(), String::new());
+    write!(io::stderr(), "{text}. Continue? [y/N] ").map_err(failed)?;
+    // A read would not notice Ctrl-C, which must end the question without ending a shell.
+    while poll(&mut [PollFd::new(&stdin, PollFlags::IN)], Some(&INTERRUPT_POLL_INTERVAL)) == Ok(0) && !interrupt.0.is_cancelled() {}
+    if interrupt.0.is_cancelled() {
+        writeln!(io::stderr()).map_err(failed)?;
+        return Err(Error::Cancelled.into());
+    }
+    stdin.read_line(&mut line).map_err(failed)?;
     if matches!(line.trim(), "y" | "Y" | "yes" | "Yes" | "YES") { Ok(()) } else { Err(refused("Nothing was changed")) }
 }
 
