@@ -18,7 +18,7 @@ RELEASED := 5d66a8e
 .PHONY: help cargo build test check proof bless sim cluster kill-leader demo chaos faults bench bench-compare bench-etcd growth
 .PHONY: failover model bugbank fuzz fulldisk redis-tests redis-differential install uninstall deb clean
 .PHONY: doc package upgrade-test bench-build bench-pairs bench-coordination btrfs-test alerts-test lua-test manual-test
-.PHONY: bench-collections queue-tests etcd-tests etcd-differential
+.PHONY: sharding-test bench-collections queue-tests etcd-tests etcd-differential
 
 help:
 	@echo 'make build        build the server, the client and the chaos tool (release)'
@@ -59,6 +59,7 @@ help:
 	@echo 'make manual-test  run all examples of the README and of getting started; needs redis-cli, and downloads redis-py with pip'
 	@echo 'make fulldisk     fill the disks of three nodes, on small file systems of their own: as root, or where user namespaces are allowed'
 	@echo 'make lua-test     compare the recorded Lua replies with redis-server 7.0.15; ARGS=--write records them again'
+	@echo 'make sharding-test  shard over three clusters as docs/scaling.md describes; needs nutcracker and haproxy'
 	@echo 'make alerts-test  test the alert rules; needs promtool'
 	@echo 'make btrfs-test   fill a btrfs disk under a node; needs root and btrfs-progs'
 	@echo 'make bugbank      inject known bugs one by one and show which test catches each'
@@ -214,6 +215,9 @@ fuzz: cargo
 fulldisk: cargo
 	@APEXKV_SMALL_DISKS=mounted unshare $(if $(filter 0,$(shell id -u)),,--map-root-user) --mount \
 	$(CARGO) test -p apexkv --test cluster full_disk $(ARGS)
+
+sharding-test: $(if $(NEW),,build)
+	@PYTHONPATH=tests/bench python3 -B tests/sharding/check.py --bin $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
 
 alerts-test:
 	promtool check rules src/deploy/alerts.yaml
