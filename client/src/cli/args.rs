@@ -216,8 +216,8 @@ pub(crate) enum Command {
     /// With - as FILE, the backup goes to standard output and the summary to standard error. It cannot restart once bytes have been
     /// written, so check the exit code (set -o pipefail), or verify the result with `apexkv check FILE`.
     ///
-    /// With --keep, FILE is a directory, and the backup gets a name of its own there. Once it is durable, the oldest backups that --keep has
-    /// made of the same cluster are deleted. Other files stay.
+    /// With --keep, FILE is a directory, and the backup gets a name of its own there. Once it is durable, the oldest backups that --keep
+    /// has made of the same cluster are deleted. Other files stay.
     Backup(BackupArguments),
     /// Manage users and their permissions
     ///
