@@ -43,9 +43,26 @@ pub fn begin_anew() -> ! {
             let mut none = MaybeUninit::zeroed().assume_init();
             libc::sigemptyset(&mut none);
             libc::pthread_sigmask(libc::SIG_SETMASK, &none, std::ptr::null_mut());
+            schedule_like_main_thread();
             // This path refers to the running binary even after its file has been replaced.
             libc::execv(c"/proc/self/exe".as_ptr(), arguments.as_ptr().cast());
         }
         libc::_exit(EXIT_RESTART)
+    }
+}
+
+/// Gives the calling thread the scheduling policy and the CPUs of the main thread, which only the operator changes. The server changes
+/// them for some other threads, and all threads of the new process image would inherit that. Errors are ignored. Async-signal-safe.
+fn schedule_like_main_thread() {
+    // SAFETY: all zeros are valid parameters and a valid set of CPUs, and each call gets the size of its set. These are plain system calls.
+    // The process id names the main thread, and 0 the calling one.
+    unsafe {
+        let (main, mut parameters, mut cpus) = (libc::getpid(), std::mem::zeroed(), std::mem::zeroed());
+        if libc::sched_getparam(main, &mut parameters) == 0 {
+            libc::sched_setscheduler(0, libc::sched_getscheduler(main), &parameters);
+        }
+        if libc::sched_getaffinity(main, size_of::<libc::cpu_set_t>(), &mut cpus) == 0 {
+            libc::sched_setaffinity(0, size_of::<libc::cpu_set_t>(), &cpus);
+        }
     }
 }

@@ -1,6 +1,8 @@
 use super::restart::EXIT_RESTART;
 use super::sigbus::TABLE;
 use super::*;
+use crate::runtime::scheduling::set_batch_policy;
+use rustix::thread::{CpuSet, sched_getaffinity, sched_getcpu, sched_setaffinity};
 use std::sync::atomic::Ordering;
 use std::{os::unix::process::ExitStatusExt, process::Command};
 
@@ -63,6 +65,9 @@ fn sigbus_child() {
     let notes = std::env::var_os(NOTES).map(std::path::PathBuf::from).expect("a directory for the note");
     install_sigbus_handler(&notes).expect("a handler can be installed");
     if mode == "restart" {
+        // SAFETY: the call takes no pointer.
+        let policy = unsafe { libc::sched_getscheduler(0) };
+        eprintln!("scheduled with policy {policy} on {} CPUs", sched_getaffinity(None).expect("it is this thread").count());
         let (note, older) = (notes.join(NOTE), notes.join("older"));
         match (note.exists(), older.exists()) {
             (true, true) => return,
@@ -79,7 +84,14 @@ fn sigbus_child() {
     let map = map(&file, &path).expect("a file can be mapped");
     assert_eq!(read(&map, 9_000, 1), [9_000_usize as u8]);
     File::options().write(true).open(&path).and_then(|file| file.set_len(0)).expect("a file can be truncated");
-    read(&map, 9_000, 1);
+    let read_like_a_client = move || {
+        let mut cpus = CpuSet::new();
+        cpus.set(sched_getcpu());
+        sched_setaffinity(None, &cpus).expect("it runs there");
+        set_batch_policy();
+        read(&map, 9_000, 1);
+    };
+    std::thread::spawn(read_like_a_client).join().expect("the thread does not panic");
 }
 
 fn run_child(mode: &str, notes: &Path) -> std::process::Output {
@@ -110,6 +122,15 @@ fn a_process_that_saved_its_arguments_restarts_on_every_sigbus() {
     let text = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "stderr: {text}");
     assert_eq!(text.lines().filter(|line| line.starts_with("fatal: ")).count(), 2, "stderr: {text}");
+}
+
+#[test]
+fn a_restarted_process_is_not_scheduled_like_the_thread_that_got_the_sigbus() {
+    let notes = tempfile::tempdir().expect("a scratch directory can be made");
+    let output = run_child("restart", notes.path());
+    let text = String::from_utf8_lossy(&output.stderr);
+    let starts: Vec<&str> = text.lines().filter(|line| line.starts_with("scheduled ")).collect();
+    assert_eq!(starts, [starts[0]; 3]);
 }
 
 #[test]
