@@ -7,6 +7,8 @@
 const BREAK_EVEN_BYTES: u64 = 128 << 10;
 /// The bucket holds this many times the break-even size, so a bulk load ends after about as many small batches.
 const BUCKET_BATCHES: u64 = 64;
+/// A bulk load also ends this long after its last large batch, or an idle node would keep its segments without fill.
+const QUIET_MS: u64 = 10_000;
 
 /// Whether the recent batches are a bulk load.
 #[derive(Debug)]
@@ -14,6 +16,8 @@ pub(crate) struct BulkLoad {
     break_even_bytes: u64,
     bucket: u64,
     is_on: bool,
+    /// Milliseconds since the last large batch.
+    quiet_ms: u64,
 }
 
 impl Default for BulkLoad {
@@ -24,7 +28,7 @@ impl Default for BulkLoad {
 
 impl BulkLoad {
     pub(crate) fn new(break_even_bytes: u64) -> BulkLoad {
-        BulkLoad { break_even_bytes, bucket: 0, is_on: false }
+        BulkLoad { break_even_bytes, bucket: 0, is_on: false, quiet_ms: 0 }
     }
 
     /// Counts a batch. A bulk load begins when the bucket is half full, and ends when it is empty.
@@ -32,6 +36,17 @@ impl BulkLoad {
         let capacity = BUCKET_BATCHES * self.break_even_bytes;
         self.bucket = (self.bucket + bytes).saturating_sub(self.break_even_bytes).min(capacity);
         self.is_on = if self.is_on { self.bucket > 0 } else { self.bucket >= capacity / 2 };
+        if bytes > self.break_even_bytes {
+            self.quiet_ms = 0;
+        }
+    }
+
+    /// Advances time by `ms` milliseconds.
+    pub(crate) fn tick(&mut self, ms: u64) {
+        self.quiet_ms += ms;
+        if self.quiet_ms >= QUIET_MS {
+            (self.bucket, self.is_on) = (0, false);
+        }
     }
 
     pub(crate) fn is_on(&self) -> bool {

@@ -4,8 +4,8 @@
 //! a regular segment gets an oversized one, which is requested as long as such records arrive. If there is no space for it, it must not
 //! block requests for regular segments.
 //!
-//! Under a bulk load, regular segments have no fill. After it, a filled one is requested although one without fill is ready, which then
-//! stays in reserve. The disk does not count as full if that request fails.
+//! Under a bulk load, regular segments have no fill. After it, a filled one is requested although one without fill is ready, and then
+//! replaces it. The disk does not count as full if that request fails.
 
 use crate::replica::bulk_load::BulkLoad;
 use crate::replica::outcome::{Busy, Cause, Text};

@@ -61,14 +61,17 @@ impl<C: Clone> Replica<C> {
         self.log.publish_demand(self.preparing.is_awaited());
     }
 
-    /// After a bulk load, requests a filled segment, and moves the log there as soon as it is ready. Small batches would otherwise pay for
-    /// a second sync until the segments without fill are used up.
+    /// After a bulk load, requests a filled segment. As soon as that is ready, it replaces the segments without fill. Small batches would
+    /// otherwise pay for a second sync, and the disk could fill up before these segments are written.
     fn return_to_fill(&mut self) -> Option<u64> {
         if self.log.prepared() > 0 && !self.log.has_filled_ready() {
             return self.preparing.request_filled(self.now);
         }
-        if self.log.is_without_fill() && self.log.has_filled_ready() && !self.snapshots.is_installing() {
-            self.log.end_early();
+        if self.log.has_filled_ready() && !self.snapshots.is_installing() {
+            self.log.discard_ready_without_fill();
+            if self.log.is_without_fill() {
+                self.log.end_early();
+            }
         }
         None
     }

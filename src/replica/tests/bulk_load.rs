@@ -43,7 +43,24 @@ fn small_writes_after_a_bulk_load_return_to_a_filled_segment() {
     assert!(alone.replica.log.is_without_fill(), "a few small batches do not end a bulk load");
     write(&mut alone, 50, 10);
     let log = &alone.replica.log;
-    assert_eq!((log.is_without_fill(), log.has_filled_ready(), log.prepared()), (false, true, 2));
+    assert_eq!((log.is_without_fill(), log.has_filled_ready(), log.prepared()), (false, true, 1));
+}
+
+#[test]
+fn an_idle_node_gives_up_its_segments_without_fill() {
+    let mut alone = leader(true);
+    write(&mut alone, 8, 300 << 10);
+    let idle = |alone: &mut Alone, ms| {
+        alone.replica.tick(ms);
+        (0..8).for_each(|_| drop(alone.turn()));
+    };
+    idle(&mut alone, 9_000);
+    write(&mut alone, 1, 2 << 10);
+    idle(&mut alone, 9_000);
+    assert!(alone.replica.log.is_without_fill() && !alone.replica.log.has_filled_ready(), "a pause does not end a bulk load");
+    idle(&mut alone, 1_000);
+    let log = &alone.replica.log;
+    assert_eq!((log.is_without_fill(), log.has_filled_ready(), log.prepared()), (false, true, 1));
 }
 
 #[test]

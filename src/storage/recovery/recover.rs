@@ -488,8 +488,8 @@ pub(in crate::storage) const NEVER_WRITTEN: &str = "this node has never listed i
 
 /// Checks that an unlisted segment holds no batch, so that it can be removed.
 ///
-/// The inner error says why the segment cannot be opened. Such a file is kept, and no data is lost with it: a segment leaves the manifest
-/// only after its file is gone, so this node has never written to an unlisted one.
+/// The inner error says why the segment cannot be opened. Such a file is kept, and no data is lost with it: a segment with a batch leaves
+/// the manifest only after its file is gone, so this node has never written to an unlisted one.
 pub(in crate::storage) fn may_be_removed(disk: &dyn Disk, id: u32, cluster: u128) -> Result<std::result::Result<(), String>> {
     let name = file_name(id);
     if id > manifest::ID_MAX {

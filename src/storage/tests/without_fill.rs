@@ -93,6 +93,34 @@ fn a_restart_on_a_full_disk_continues_in_the_tail_and_keeps_a_prepared_segment()
 }
 
 #[test]
+fn a_power_cut_while_a_prepared_segment_is_discarded_loses_nothing() {
+    for nth in 1.. {
+        let device = SimulatedDisk::new(nth);
+        let mut engine = begin(&device);
+        engine.ensure_capacity(|log| log.room_after_truncation(1)).expect("prepared");
+        let name = engine.log.prepared[0].name().to_owned();
+        engine.log.discard_ready_without_fill();
+        device.power_off_at(nth);
+        let is_done = engine.flush().is_ok() && !device.is_off();
+        device.clear_faults();
+        assert!(!is_done || !engine.writer.disk.list().expect("listed").contains(&name));
+        let off = device.snapshot();
+        for policy in policies(&device.unsynced()) {
+            let what = format!("operation {nth}, {policy:?}");
+            device.restore(off.clone());
+            device.crash(&policy);
+            checked_report_of(&device, &what);
+            let engine = open(&device).unwrap_or_else(|error| panic!("{what}: {error}"));
+            let is_kept = engine.writer.disk.list().expect("listed").contains(&name);
+            assert_eq!((engine.last().index, engine.log.prepared()), (3, usize::from(is_kept && !is_done)), "{what}");
+        }
+        if is_done {
+            break;
+        }
+    }
+}
+
+#[test]
 fn batches_stop_short_of_the_marker() {
     let device = SimulatedDisk::new(1);
     let mut engine = begin(&device);
