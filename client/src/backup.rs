@@ -40,8 +40,8 @@
 //! of 2^63 + id names a lease. [`Header::encode_before`] gives it format version 3.
 //!
 //! It may also hold operation 9, which stores a value with its type: code u8, key length u32, value length u32, expiry time u64, type u8,
-//! a CRC u32 of the operation's other bytes, a collection id u64 (unless the type is 0), key, value. The server's `docs/storage-format.md`
-//! lists the types, and the system keys that hold the elements of collections and the other Redis databases.
+//! a CRC u32 of the operation's other bytes, a collection id u64 (unless the type is 0 or 1), key, value. The server's
+//! `docs/storage-format.md` lists the types, and the system keys that hold the elements of collections and the other Redis databases.
 //!
 //! A program that was written for release 0.1.0 stores the same records under version 2. That file restores just as well, because the level
 //! record decides. Release 0.1.0 refuses both: the first as too new, the second as corrupt.
