@@ -4,11 +4,16 @@ use crate::commands::errors::error_line;
 use crate::commands::lua::library::reply_table;
 use crate::commands::lua::watchdog::Watchdog;
 use crate::commands::numbers::double_text;
+use crate::keyspace::cpu_budget::CpuBudget;
 use crate::service::fault::Fault;
 use crate::service::limits::{REPLY_BYTES_MAX, SCRIPT_DEPTH_MAX, SCRIPT_VALUES_MAX};
 use crate::service::reply::Reply;
 use mlua::{Lua, Table, Value as LuaValue};
 use std::string::FromUtf8Error;
+use std::time::Duration;
+
+/// Reading a result may take this many times the script's own time limit, which is about what the largest honest one needs.
+const RESULT_TIME_FACTOR: u32 = 3;
 
 /// Converts the arguments of `redis.call` to bytes.
 pub(super) fn arguments(values: &[LuaValue]) -> Result<Vec<Vec<u8>>, &'static str> {
@@ -86,14 +91,16 @@ fn keyed_table<'a>(
 
 /// Converts the result of a script to a reply, within the limits on its size.
 pub(super) struct ResultReader {
+    /// The limits on size do not bound the time: a table without entries may still have a million slots.
+    budget: CpuBudget,
     resp3: bool,
     values: usize,
     bytes: usize,
 }
 
 impl ResultReader {
-    pub(super) fn read(value: &LuaValue, resp3: bool) -> Reply<'static> {
-        let mut reader = ResultReader { resp3, values: 0, bytes: 0 };
+    pub(super) fn read(value: &LuaValue, resp3: bool, limit: Duration) -> Reply<'static> {
+        let mut reader = ResultReader { budget: CpuBudget::new(RESULT_TIME_FACTOR * limit), resp3, values: 0, bytes: 0 };
         let reply = reader.value(value, 0);
         if reader.is_full(0) { Fault::from("the result of the script is too large").into() } else { reply }
     }
@@ -115,6 +122,10 @@ impl ResultReader {
             LuaValue::String(text) => self.text(text),
             LuaValue::Boolean(truth) if self.resp3 => Reply::Bool(*truth),
             LuaValue::Boolean(true) => Reply::Int(1),
+            LuaValue::Table(_) if self.budget.is_used_up() => {
+                self.values = SCRIPT_VALUES_MAX + 1;
+                Reply::Nil
+            }
             LuaValue::Table(table) => self.table(table, depth),
             _ => Reply::Nil,
         }
@@ -136,7 +147,7 @@ impl ResultReader {
     }
 
     /// Calls `read` for each entry of a table. A table may contain itself, so every level stops once the limit is reached.
-    fn entries<T>(&mut self, table: &Table, mut read: impl FnMut(&mut ResultReader, &LuaValue, &LuaValue) -> T) -> Vec<T> {
+    fn entries<T>(&mut self, table: &Table, mut read: impl FnMut(&mut Self, &LuaValue, &LuaValue) -> T) -> Vec<T> {
         let entries = table.pairs::<LuaValue, LuaValue>().filter_map(Result::ok);
         entries.map_while(|(key, value)| (self.values <= SCRIPT_VALUES_MAX).then(|| read(self, &key, &value))).collect()
     }

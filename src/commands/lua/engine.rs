@@ -214,7 +214,7 @@ impl LuaEngine {
             let (keys, arguments) = (list(call.keys)?, list(call.arguments)?);
             let inputs = (function, keys, arguments, raising, protected, setresp, &self.sha1hex, &self.explain);
             let (done, value): (bool, LuaValue) = self.run.call(inputs)?;
-            Ok((done, ResultReader::read(&value, resp3.get())))
+            Ok((done, ResultReader::read(&value, resp3.get(), call.limit)))
         })
     }
 }

@@ -79,6 +79,14 @@ fn an_exponential_table_is_stopped() {
 }
 
 #[test]
+fn a_result_that_repeats_a_table_of_empty_slots_is_stopped() {
+    let text = "local function times(value) local list = {} for at = 1, 500 do list[at] = value end return list end \
+                return times(times({map = {unpack({}, 1, 7000)}}))";
+    let stopped = run_for(Duration::from_millis(100), text);
+    assert!(matches!(&stopped, Ok(Reply::Error(fault)) if fault.text.contains("too large")));
+}
+
+#[test]
 fn a_reply_of_strings_with_equal_hashes_is_stopped() {
     // Of 40 bytes, Lua hashes every second, from the last one on. These differ only in the others.
     let member = |number: u32| Reply::bytes((0..20).flat_map(|bit| [b'0' + (number >> bit & 1) as u8, b'x']).collect::<Vec<_>>());
