@@ -10,6 +10,8 @@ use std::rc::Rc;
 /// The name of the registry slot that holds the value of an error while it passes through Rust, and the text of that error.
 const THROWN: &str = "thrown value";
 const WRONG_ARGUMENTS: &[u8] = b"ERR wrong number or type of arguments";
+/// This many moves within a list are quick enough even if each rebuilds the table.
+const FEW_MOVES: usize = 4;
 
 /// The generator of `math.random`: POSIX `lrand48`, as in Redis, so that the same seed gives the same numbers.
 #[derive(Debug, Default)]
@@ -53,6 +55,7 @@ pub(super) fn define(library: &Library<'_>, random: &Rc<Lrand48>) -> Result<()> 
     let (drawn, seeded) = (Rc::clone(random), Rc::clone(random));
     library.define("random", move |frame| frame.results(drawn.draw(frame)?))?;
     library.define("randomseed", move |frame| frame.int(1).map(|seed| seeded.seed(seed)).and_then(|()| frame.results(())))?;
+    library.define("position_among_holes", |frame| frame.results(position_among_holes(frame)?))?;
     library.define("register", |frame| {
         frame.results(frame.lua.set_named_registry_value(&frame.string(1)?.to_str()?, frame.optional(2).cloned())?)
     })?;
@@ -60,6 +63,23 @@ pub(super) fn define(library: &Library<'_>, random: &Rc<Lrand48>) -> Result<()> 
     unary.try_for_each(|(name, body)| {
         library.define(name, move |frame| frame.results(body(frame.lua, frame.optional(1).cloned().unwrap_or_default())?))
     })
+}
+
+/// Takes the list and the position of a `table.insert` or `table.remove`. Returns that position as Lua reads it, if the call has many
+/// elements to move and the list has holes.
+fn position_among_holes(frame: &Frame<'_>) -> Result<Option<usize>> {
+    let (Some(Value::Table(list)), Ok(Ok(position @ 1..))) = (frame.optional(1), frame.int(2).map(usize::try_from)) else {
+        return Ok(None);
+    };
+    let (length, mut before_hole) = (list.raw_len(), 0);
+    if length < position + FEW_MOVES {
+        return Ok(None);
+    }
+    list.for_each_value(|_: bool| {
+        before_hole += 1;
+        Ok(())
+    })?;
+    Ok((before_hole < length).then_some(position))
 }
 
 /// `redis.error_reply`. The first word is the error code; a text of one word gets the code `ERR`.

@@ -91,11 +91,24 @@ local function check_list(name, list)
   end
 end
 local insert, remove, sort, foreach, foreachi = table.insert, table.remove, table.sort, table.foreach, table.foreachi
+-- Moving a hole adds a key, which can rebuild the whole table. So such a list is shifted here, where the time limit is checked.
+local position_among_holes = native.position_among_holes
+local function shift(list, from, to, step, last)
+  for at = from, to - step, step do
+    rawset(list, at, rawget(list, at + step))
+  end
+  rawset(list, to, last)
+end
 function table.insert(list, ...)
   check_list('insert', list)
-  local position = select('#', ...) > 1 and tonumber((...)) or 1
+  local count = select('#', ...)
+  local position = count > 1 and tonumber((...)) or 1
   if not (position >= 1 and is_position(position)) then
     error("bad argument #2 to 'insert' (position out of bounds)", 2)
+  end
+  position = count == 2 and position_among_holes(list, (...))
+  if position then
+    return shift(list, #list + 1, position, -1, (select(2, ...)))
   end
   return insert(writable(list), ...)
 end
@@ -124,6 +137,12 @@ function table.foreachi(list, run)
 end
 function table.remove(list, ...)
   check_list('remove', list)
+  local position = (...) and position_among_holes(list, (...))
+  if position then
+    local removed = rawget(list, position)
+    shift(list, position, #list, 1, nil)
+    return removed
+  end
   return remove(list, ...)
 end
 getmetatable('').__metatable = false

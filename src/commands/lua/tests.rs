@@ -87,6 +87,26 @@ fn a_result_that_repeats_a_table_of_empty_slots_is_stopped() {
 }
 
 #[test]
+fn a_shift_that_rebuilds_the_table_for_each_hole_is_stopped() {
+    // The list has a length of two million, and its hash part has two free slots.
+    let list = "local t = {1, 1, 1, 1, 1, nil, nil, 1} for k = 0, 18 do t[9 * 2^k] = 1 end for i = 1, 2^12 - 21 do t[-i] = 1 end";
+    for call in ["insert(t, 1, 1)", "insert(t, '1.5', 1)", "remove(t, 1)", "remove(t, 2^32 + 1)"] {
+        assert_aborts(Duration::from_millis(100), &format!("{list} table.{call}"), "script stopped");
+    }
+}
+
+#[test]
+fn a_list_with_holes_is_shifted_like_any_other() {
+    let digits = "local n = 0 for at = 1, 10 do n = 10 * n + (t[at] or 0) end return n";
+    for (list, inserted, removed) in
+        [("1, 2, 3, 4, 5, 6, 7, 8", 1_923_456_780, 1_345_678_002), ("1, 2, 3, nil, 5, 6, 7, 8", 1_923_056_780, 1_305_678_002)]
+    {
+        assert_returns(&format!("local t = {{{list}}} table.insert(t, 2, 9) {digits}"), inserted);
+        assert_returns(&format!("local t = {{{list}}} t[10] = table.remove(t, 2) {digits}"), removed);
+    }
+}
+
+#[test]
 fn a_reply_of_strings_with_equal_hashes_is_stopped() {
     // Of 40 bytes, Lua hashes every second, from the last one on. These differ only in the others.
     let member = |number: u32| Reply::bytes((0..20).flat_map(|bit| [b'0' + (number >> bit & 1) as u8, b'x']).collect::<Vec<_>>());
