@@ -24,6 +24,9 @@ pub(super) static TABLE: &[Command] = &[
     Command::new("bitfield_ro", -2, KeySpec::First, READ, |txn, args| bitfield(txn, args, false)).counted_as(Metric::Get),
 ];
 
+/// A source of BITOP counts as this many accesses to elements. Reading even a short value may verify a record of several MiB.
+const READ_WORK: usize = 16;
+
 /// An integer at some offset in a string.
 #[derive(Clone, Copy)]
 struct Field {
@@ -211,6 +214,7 @@ fn bitop<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     }
     let mut result = vec![if args.is(1, "AND") || args.is(1, "NOT") { 0xff } else { 0 }; length];
     for (key, entry) in sources {
+        txn.charge(if entry.is_some() { READ_WORK } else { 0 }, 0)?;
         combine(&mut result, &entry.map(|entry| txn.value(key, &entry)).transpose()?.unwrap_or_default());
     }
     if length == 0 { txn.remove(&args[2]) } else { txn.put(&args[2], result, 0) }?;

@@ -185,6 +185,15 @@ fn bit_commands_refuse_more_than_a_value_holds_and_too_many_long_sources() {
     assert!(client.redis("BITOP OR \"\" k").starts_with("-ERR a key has 0 bytes"));
 }
 
+#[test]
+fn bitop_of_many_short_values_in_a_long_record_is_stopped() {
+    let server = server();
+    let mut client = server.connect();
+    assert_eq!(client.exchange(&array(&[b"MSET", b"short", b"1", b"long", &vec![0; 4_000_000]]), false), b"+OK\r\n");
+    let reply = client.redis(&format!("BITOP OR to{}", " short".repeat(100_000)));
+    assert!(reply.starts_with("-ERR the command takes more than 500 ms"), "{reply}");
+}
+
 /// The string is too large for the client's thread, so reads of all of it run in the executor.
 #[test]
 fn the_bits_of_a_large_string_are_read_whole_and_in_part() {
