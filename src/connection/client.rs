@@ -58,6 +58,18 @@ impl Host {
         }
     }
 
+    /// Whether the cluster may require a login even if this node's own state requires none.
+    pub(crate) fn may_require_login(&self) -> bool {
+        let known = match self.route() {
+            Route::Local(_) => Some(false),
+            Route::Link(link, _) => link.requires_login(),
+            Route::Relay | Route::None => None,
+        };
+        // An embedded node need not know the age of its state. It has no direct rounds.
+        let is_embedded = self.node.attached.get().is_some_and(|attached| attached.raft.direct.is_none());
+        known.unwrap_or_else(|| !is_embedded && self.node.shared.time.age().is_none_or(|age| age == u64::MAX))
+    }
+
     /// Returns the leader whose messages subscribers should receive now.
     pub(crate) fn leader(&self) -> Option<Leader> {
         match self.route() {

@@ -1,7 +1,7 @@
 //! The trait that a protocol implements. **A protocol only decodes and encodes**: it turns bytes into requests, each with the
 //! [`ReplyFormat`] of its reply, and keeps the state of its connection. It decides neither where a request runs nor when its reply is sent.
 
-use crate::connection::client::{ConnectedClient, Forwarding};
+use crate::connection::client::{ConnectedClient, Forwarding, Host};
 use crate::connection::input::ReceiveBuffer;
 use crate::connection::socket::ClientSocket;
 use crate::dispatch::pipeline::Scope;
@@ -48,6 +48,8 @@ pub(crate) struct Context<'a> {
     pub(crate) session_memory: &'a Share,
     /// Whether the client's requests will run on another node, which may know users that this one does not.
     pub(crate) is_remote: bool,
+    /// `None` without a socket.
+    pub(crate) host: Option<&'a Host>,
     /// The feature level as far as this node knows it.
     pub(crate) level: u32,
     /// This node's applied state; `None` until its log has been recovered.

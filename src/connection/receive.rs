@@ -165,8 +165,18 @@ impl ReceiveLoop<'_> {
         let (outlet, is_remote) = (&node.outlet, client.is_remote());
         let (cluster, metrics, session_memory) = (outlet.cluster.as_ref(), &*outlet.metrics, &outlet.memory.session);
         let (level, values) = (node.level(), node.attached.get().map(|attached| &attached.values));
-        let context =
-            Context { shared: &node.shared, cluster, metrics, users: &node.users, caller, session_memory, is_remote, level, values };
+        let context = Context {
+            shared: &node.shared,
+            cluster,
+            metrics,
+            users: &node.users,
+            caller,
+            session_memory,
+            is_remote,
+            host: Some(&client.host),
+            level,
+            values,
+        };
         let (mut requests, used, pause) = decode(self.protocol.as_mut(), input, &context);
         if used == 0 {
             return Ok(pause);

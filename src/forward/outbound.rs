@@ -51,7 +51,7 @@ struct Synced {
     term: u64,
     sequence_before_term: u64,
     users: u64,
-    demands_login: bool,
+    demands_login: Option<bool>,
 }
 
 /// A link to a voter.
@@ -125,8 +125,8 @@ impl Outbound {
         !self.outbox.is_closed()
     }
 
-    /// Whether the voter required authentication when it last acknowledged the subscriptions.
-    pub(crate) fn requires_login(&self) -> bool {
+    /// Whether the voter required authentication when it last acknowledged the subscriptions, which it first does when the link opens.
+    pub(crate) fn requires_login(&self) -> Option<bool> {
         self.synced.lock().demands_login
     }
 
@@ -200,7 +200,7 @@ impl FrameHandler for OutboundReader<'_> {
                 if serving > synced.term {
                     (synced.term, synced.sequence_before_term) = (serving, synced.sequence);
                 }
-                (synced.sequence, synced.users, synced.demands_login) = (sequence, users, demands_login);
+                (synced.sequence, synced.users, synced.demands_login) = (sequence, users, Some(demands_login));
                 link.acknowledged.notify_all();
             }
             FrameKind::Message => self.message(fields)?,

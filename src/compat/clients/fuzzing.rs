@@ -95,7 +95,18 @@ pub fn hear_redis(bytes: &[u8], step: usize, limits: &ClientLimits, view: &dyn N
 
 fn with_context<T>(limits: &ClientLimits, cluster: &dyn NodeView, act: impl FnOnce(&Context<'_>) -> T) -> T {
     let (shared, metrics, caller, session_memory) = (&limits.shared(), &Metrics::default(), &Caller::default(), &limits.memory().session);
-    act(&Context { shared, cluster, metrics, users: &limits.users, caller, session_memory, is_remote: false, level: 2, values: None })
+    act(&Context {
+        shared,
+        cluster,
+        metrics,
+        users: &limits.users,
+        caller,
+        session_memory,
+        is_remote: false,
+        host: None,
+        level: 2,
+        values: None,
+    })
 }
 
 /// Decodes the next requests, and encodes the writes among them that read nothing. Returns the number of requests, and of their bytes.

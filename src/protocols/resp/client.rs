@@ -7,7 +7,8 @@ use crate::connection::protocol::Context;
 use crate::keyspace::args::Args;
 use crate::keyspace::txn::CommandResult;
 use crate::protocols::resp::node::{ClientDetails, ClientRecord};
-use crate::protocols::resp::state::{LocalCommand, RespState, bad_subcommand, printable};
+use crate::protocols::resp::state::{LocalCommand, RespState, bad_subcommand, local_permissions, printable};
+use crate::replica::permissions::Permissions;
 use crate::service::fault::Fault;
 use crate::service::reply::Reply;
 use crate::service::session::SocketAddresses;
@@ -114,14 +115,15 @@ fn own(state: &RespState) -> Option<Client> {
 }
 
 /// Returns the connections that this one may see, by id.
-fn visible(state: &RespState, context: &Context<'_>) -> Vec<Client> {
-    let (own, permissions, user) = (own(state), context.caller.permissions(), user_of(context.caller));
+fn visible(state: &RespState, context: &Context<'_>) -> Result<Vec<Client>, Fault> {
+    let permissions = if state.sentinel.is_some() { Permissions::Stranger } else { local_permissions(context)? };
+    let (own, user) = (own(state), user_of(context.caller));
     // A follower also lets a client through whose user it does not know.
     if !permissions.include(Need::User) {
-        return own.into_iter().collect();
+        return Ok(own.into_iter().collect());
     }
     let is_admin = permissions.include(Need::Admin);
-    state.node.clients().into_iter().map(Client::of).filter(|client| is_admin || client.user == user).collect()
+    Ok(state.node.clients().into_iter().map(Client::of).filter(|client| is_admin || client.user == user).collect())
 }
 
 /// Parses the type of a connection into whether it is a subscriber. Other nodes are not clients, so no connection has their types.
@@ -135,7 +137,7 @@ fn parse_type(args: &Args<'_>, at: usize) -> Result<Option<bool>, Fault> {
 }
 
 fn list(state: &RespState, context: &Context<'_>, args: &Args<'_>) -> CommandResult<'static> {
-    let mut clients = visible(state, context);
+    let mut clients = visible(state, context)?;
     match (&*args.option(2), args.len()) {
         (_, 2) => {}
         ("TYPE", 4) => {
@@ -202,7 +204,7 @@ fn unblock(state: &RespState, context: &Context<'_>, args: &Args<'_>) -> Command
         _ => Reply::NilArray,
     };
     let id = u64::try_from(integer(&args[2])?).ok();
-    let client = visible(state, context).into_iter().find(|client| Some(client.id()) == id);
+    let client = visible(state, context)?.into_iter().find(|client| Some(client.id()) == id);
     Ok(Reply::Int(client.is_some_and(|client| client.record.unblocker.unblock(reply)).into()))
 }
 
@@ -215,7 +217,7 @@ fn kill(state: &mut RespState, context: &Context<'_>, args: &Args<'_>) -> Comman
         return Err("CLIENT KILL is not possible on the Sentinel port".into());
     }
     let (filter, own_id) = (Filter::parse(args)?, state.id);
-    let mut clients = visible(state, context);
+    let mut clients = visible(state, context)?;
     clients.retain(|client| filter.matches(client) && (filter.includes_own || client.id() != own_id));
     let reply = match args.len() {
         3 if clients.is_empty() => return Err("No such client".into()),

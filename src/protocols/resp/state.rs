@@ -1,6 +1,6 @@
 //! The state of one connection.
 
-use crate::connection::client::ConnectedClient;
+use crate::connection::client::{ConnectedClient, Host};
 use crate::connection::protocol::Context;
 use crate::dispatch::request::{Action, Request};
 use crate::keyspace::args::Args;
@@ -13,6 +13,7 @@ use crate::protocols::resp::encode;
 use crate::protocols::resp::legacy_relay::Remote;
 use crate::protocols::resp::node::{ClientDetails, Registration, RespNode};
 use crate::protocols::resp::sentinel::Sentinel;
+use crate::replica::permissions::Permissions;
 use crate::service::cluster::SentinelPort;
 use crate::service::fault::Fault;
 use crate::service::format::{ReplyFormat, ReplySummary};
@@ -299,7 +300,19 @@ pub(super) fn printable(name: &[u8], what: &str) -> Result<String, Fault> {
     name.map(str::to_owned).ok_or_else(|| format!("{what} cannot contain spaces, newlines or special characters.").into())
 }
 
+/// Returns the client's permissions for a command that no leader checks. Fails if this node knows no user, but the cluster may have some.
+pub(super) fn local_permissions(context: &Context<'_>) -> Result<Permissions, Fault> {
+    const UNCHECKED: &str = "NOAUTH this node cannot check logins: it has not caught up with a leader yet, or it lacks the \
+                             --root-secret-file that the leader has";
+    // In this order, because the users may arrive in between.
+    let may_require_login = context.host.is_some_and(Host::may_require_login);
+    match context.caller.permissions() {
+        Permissions::Open if may_require_login => Err(Fault::coded(UNCHECKED)),
+        permissions => Ok(permissions),
+    }
+}
+
 /// Fails unless the client is an admin according to this node's state. For commands that concern only this node.
 pub(super) fn require_admin(context: &Context<'_>) -> Result<(), Fault> {
-    if context.caller.permissions().include(Need::Admin) { Ok(()) } else { Err(Fault::coded("NOPERM only admins may run this command")) }
+    if local_permissions(context)?.include(Need::Admin) { Ok(()) } else { Err(Fault::coded("NOPERM only admins may run this command")) }
 }

@@ -85,7 +85,9 @@ pub(super) fn run(state: &mut RespState, client: &mut ConnectedClient, input: &m
         if !client.sync_subscriptions(None, timeout) {
             return Ok(close_without_leader(client, format));
         }
-        if !client.session.caller.must_log_in() && matches!(client.host.route(), Route::Link(link, _) if link.requires_login()) {
+        if !client.session.caller.must_log_in()
+            && matches!(client.host.route(), Route::Link(link, _) if link.requires_login() == Some(true))
+        {
             client.reply(format, Fault::coded(NO_ROOT_SECRET));
             return Ok(Flow::Continue);
         }

@@ -1,9 +1,33 @@
 //! A node started without the root secret must not let clients bypass the leader's authentication.
 
-use crate::harness::redis::Reply;
-use crate::harness::{Cluster, LONG_REDIS_TIMEOUTS, STEADY};
+use crate::harness::node::TIMEOUT;
+use crate::harness::redis::{Redis, Reply};
+use crate::harness::{Cluster, LONG_REDIS_TIMEOUTS, STEADY, wait_for};
 
 const ROOT: &str = "the-secret-of-root-of-more-than-32-bytes";
+/// The commands that no leader checks.
+const ABOUT_THE_NODE: [&str; 5] = ["CLIENT LIST", "CLIENT KILL ID 999999", "CLIENT UNBLOCK 999999", "SLOWLOG GET", "CONFIG RESETSTAT"];
+
+#[test]
+fn a_node_shows_no_clients_until_it_has_caught_up_once() {
+    let mut cluster = Cluster::for_redis(2, &[]);
+    cluster.stop_all();
+    cluster.nodes[0].start();
+    let mut redis = wait_for("the client port opens", TIMEOUT, || Redis::connect(&cluster.nodes[0].client_address).ok());
+    for command in ABOUT_THE_NODE {
+        assert!(redis.run(command).is_error("NOAUTH this node cannot check logins"), "{command}");
+    }
+    cluster.nodes[1].start();
+    let is_served = |redis: &mut Redis| ABOUT_THE_NODE.iter().all(|command| !matches!(redis.run(command), Reply::Error(_))).then_some(());
+    wait_for("the node learns that the cluster has no users", TIMEOUT, || is_served(&mut redis));
+
+    // A leader has caught up by definition. It still knows that after it has lost the majority.
+    cluster.transfer_to(0);
+    assert_eq!(redis.run("SET key value"), Reply::ok());
+    cluster.nodes[1].kill();
+    cluster.nodes[0].wait_status("steps down", |status| !status.leads());
+    wait_for("the node serves its operator without a leader", TIMEOUT, || is_served(&mut redis));
+}
 
 #[test]
 fn a_follower_without_the_root_secret_serves_no_subscriber_while_the_leader_has_one() {
@@ -25,7 +49,7 @@ fn a_follower_without_the_root_secret_serves_no_subscriber_while_the_leader_has_
     open.wait_ready();
 
     let mut redis = open.redis();
-    for command in ["SUBSCRIBE news", "PSUBSCRIBE *"] {
+    for command in ["SUBSCRIBE news", "PSUBSCRIBE *"].into_iter().chain(ABOUT_THE_NODE) {
         let reply = redis.run(command);
         let names_remedy = matches!(&reply, Reply::Error(text) if text.contains("--root-secret-file"));
         assert!(reply.is_error("NOAUTH") && names_remedy, "{command}: {reply:?}");

@@ -187,8 +187,18 @@ impl Frontend {
     /// Returns the call of a native frame, or `None` if the parser refuses it at this feature level.
     fn decode(&self, frame: &[u8], level: u32) -> Option<Call<'static>> {
         let (Frontend { shared, metrics, users, caller }, session_memory) = (self, &Share::new(0, Arc::default()));
-        let context =
-            Context { shared, cluster: &NoCluster, metrics, users, caller, session_memory, is_remote: false, level, values: None };
+        let context = Context {
+            shared,
+            cluster: &NoCluster,
+            metrics,
+            users,
+            caller,
+            session_memory,
+            is_remote: false,
+            host: None,
+            level,
+            values: None,
+        };
         match &Native::default().decode(frame, &context) {
             Decoded::Request(request, _) if let Action::Call(call) = &request.action => Some(call.to_static()),
             Decoded::Local(_) if level < 2 => None,
