@@ -270,6 +270,34 @@ fn a_large_reply_to_a_write_that_breaks_off_keeps_the_connection_open() {
     assert!(found.starts_with("-UNKNOWN ") && found.ends_with(r"\r\n$-1\r\n"), "{found}");
 }
 
+/// The leader's replies are those of release 0.1.0.
+#[test]
+fn a_command_that_the_leader_lacks_names_the_upgrade() {
+    let leader = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let follower = TestServer::start();
+    follower.follow(Some(leader.local_addr().expect("bound")));
+    let unknown = "-ERR unknown command 'SETBIT', with args beginning with: 'k' '1' '1' \r\n";
+    let aborted = format!("+OK\r\n{unknown}-EXECABORT Transaction discarded because of previous errors.\r\n");
+    let immutable = "-ERR CONFIG SET failed (possibly related to argument 'notify-keyspace-events') - can't set immutable config\r\n";
+    let cases: [(&[&str], &str, bool); 5] = [
+        (&["SETBIT k 1 1"], unknown, true),
+        (&["MULTI", "SETBIT k 1 1", "EXEC"], &aborted, true),
+        (&["CONFIG SET notify-keyspace-events AK"], immutable, true),
+        (&["CONFIG SET pop-redelivery yes"], "-ERR Unknown option or number of arguments for CONFIG SET - 'pop-redelivery'\r\n", true),
+        (&["EVAL script 0"], unknown, false),
+    ];
+    for (lines, answer, names_upgrade) in cases {
+        let (mut client, sent): (_, Vec<u8>) = (follower.connect(), lines.iter().flat_map(|line| command(line)).collect());
+        client.queue_bytes(&sent).flush();
+        let (mut upstream, _) = leader.accept().expect("the follower connects");
+        for (request, reply) in [(command("APEXKV RELAY 2"), "+OK\r\n"), (sent, answer)] {
+            upstream.read_exact(&mut vec![0; request.len()]).and_then(|()| upstream.write_all(reply.as_bytes())).expect("it is open");
+        }
+        let found = replies(&mut client, "PING");
+        assert_eq!(found.ends_with(r"run `apexkv-client upgrade`\r\n+PONG\r\n"), names_upgrade, "{lines:?}: {found}");
+    }
+}
+
 #[test]
 fn a_script_cannot_say_that_it_was_not_run() {
     let leader = server();

@@ -4,6 +4,7 @@ use crate::commands::connection::{CHECK_LOGIN, WATCH};
 use crate::commands::errors::NO_LEADER;
 use crate::dispatch::pipeline::Pipeline;
 use crate::dispatch::request::{Action, Request};
+use crate::keyspace::command::flags::SCRIPT;
 use crate::keyspace::command::{Call, Command};
 use crate::keyspace::multi::QueuedCommand;
 use crate::protocols::resp::encode::put_request;
@@ -29,9 +30,19 @@ pub(super) const GROUP_BYTES: usize = 16 << 10;
 /// client's library would resend the write.
 const COLLECTED_BYTES: usize = 4 << 20;
 const CHUNK_BYTES: usize = 64 << 10;
+/// How the errors for an unknown command or setting begin. This node has accepted the command, so they mean that the leader is older.
+const UNSUPPORTED: [&[u8]; 3] =
+    [b"-ERR unknown command ", b"-ERR Unknown option or number of arguments for CONFIG SET", b"-ERR CONFIG SET failed"];
+const NEEDS_UPGRADE: &str = "the leader runs release 0.1.0, which lacks this command or setting. When all nodes run this release, run \
+                             `apexkv-client upgrade`";
 
 pub(super) fn is_call_of(request: &Request<'_>, command: &'static Command) -> bool {
     request.call().is_some_and(|call| std::ptr::eq(call.command, command))
+}
+
+/// Whether the leader is too old for a request, or for a command that it was asked to queue. A script may return any error.
+fn is_unsupported(reply: &[u8], request: Option<&Request<'_>>) -> bool {
+    UNSUPPORTED.iter().any(|start| reply.starts_with(start)) && !request.is_some_and(|request| request.has(SCRIPT))
 }
 
 /// Appends a command. An EVALSHA becomes an EVAL if this node knows its script, and has not `sent` it yet.
@@ -107,6 +118,7 @@ impl<'a> Exchange<'a> {
 
     /// Receives the replies, after discarding `skipped` ones such as `+QUEUED`.
     fn receive(&mut self, upstream: &mut Upstream, skipped: usize) -> Result<(), Closed> {
+        let mut has_unsupported = false;
         for at in std::iter::repeat_n(None, skipped).chain((0..self.group.len()).map(Some)) {
             let Some(reply) = upstream.reply(self.leader_wait()) else {
                 self.give_up(upstream, at.unwrap_or(0));
@@ -115,6 +127,8 @@ impl<'a> Exchange<'a> {
             if reply.bytes == CLOSED_TRAILER {
                 break;
             }
+            let is_unsupported = is_unsupported(reply.bytes, at.map(|at| &self.group[at]));
+            has_unsupported |= is_unsupported;
             let Some(at) = at.filter(|_| !reply.bytes.strip_prefix(b"-").is_some_and(|text| text.starts_with(NO_LEADER.as_bytes()))) else {
                 continue;
             };
@@ -122,7 +136,11 @@ impl<'a> Exchange<'a> {
             self.answer_until(at, at);
             let (request, start) = (&self.group[at], self.out.bytes.len());
             let mut summary = ReplySummary { status: reply.status, index: PENDING_VERSION };
-            if !(is_call_of(request, &CHECK_LOGIN) && summary.status == Status::Ok) {
+            if is_unsupported {
+                self.out.bytes.extend_from_slice(format!("-ERR {NEEDS_UPGRADE}\r\n").as_bytes());
+            } else if has_unsupported && skipped > 0 && reply.bytes.starts_with(b"-EXECABORT ") {
+                self.out.bytes.extend_from_slice(format!("-EXECABORT Transaction discarded because of: {NEEDS_UPGRADE}\r\n").as_bytes());
+            } else if !(is_call_of(request, &CHECK_LOGIN) && summary.status == Status::Ok) {
                 self.out.bytes.extend_from_slice(reply.bytes);
             }
             if !reply.ends && !self.pass_rest(upstream, start, request.writes())? {
