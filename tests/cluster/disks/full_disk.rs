@@ -248,6 +248,62 @@ fn a_queue_can_be_drained_on_a_full_disk() {
 }
 
 #[test]
+fn deleting_a_large_hash_frees_space_on_a_full_disk() {
+    delete_a_hash_that_fills_the_disk(10, 2_000, false);
+}
+
+/// Removing such fields takes about as much space as they free, so it may come to a halt.
+#[test]
+fn a_deleted_hash_of_short_values_is_collected_once_a_full_disk_is_enlarged() {
+    delete_a_hash_that_fills_the_disk(250, 250, true);
+}
+
+fn delete_a_hash_that_fills_the_disk(name_bytes: usize, value_bytes: usize, enlarges: bool) {
+    const FIELDS_PER_COMMAND: usize = 100;
+    const COMMANDS_MIN: usize = 20;
+    let (mut cluster, disks) = start_on_disks(Cluster::new(1).with_flags(&STEADY).with_flags(&LONG_REDIS_TIMEOUTS), DISK);
+    cluster.nodes[0].wait_ready();
+    if enlarges {
+        disks[0].take(10 * MIB);
+    }
+    let add = |key: &str, number: usize| {
+        let field = |field: usize| format!(" {:0name_bytes$} {field:0value_bytes$}", number * FIELDS_PER_COMMAND + field);
+        format!("HSET {key}{}", (0..FIELDS_PER_COMMAND).map(field).collect::<String>())
+    };
+    let (mut redis, added, mut written) = (cluster.nodes[0].redis(), Reply::Number(FIELDS_PER_COMMAND as i64), 0);
+    assert_eq!(redis.run(&add("kept", 0)), added);
+    let refusal = loop {
+        match redis.run(&add("large", written)) {
+            reply if reply == added => written += 1,
+            refusal => break refusal,
+        }
+        if written == COMMANDS_MIN {
+            disks[0].fill_if_simulated();
+        }
+    };
+    assert!(written >= COMMANDS_MIN && refusal.is_error("MISCONF"), "after {written} commands: {refusal:?}");
+    assert_eq!(redis.run("DEL large"), Reply::Number(1));
+    let has_orphans = |count: usize| cluster.nodes[0].http_get("/metrics").1.contains(&format!("\napexkv_orphaned_elements {count}\n"));
+    if enlarges {
+        wait_for("the collection begins on the full disk", TIMEOUT, || (!has_orphans(written * FIELDS_PER_COMMAND)).then_some(()));
+        disks[0].free();
+    }
+    wait_for("the fields are gone", TIMEOUT, || has_orphans(0).then_some(()));
+
+    disks[0].free_if_simulated();
+    for number in 0..written / 2 {
+        let next = add("next", number);
+        let reply = wait_for("the space is free", TIMEOUT, || Some(redis.run(&next)).filter(|reply| !reply.is_error("MISCONF")));
+        assert_eq!(reply, added, "command {number} of {written}");
+    }
+    cluster.stop_all();
+    cluster.start_all();
+    cluster.nodes[0].wait_ready();
+    let lengths = [1, 0, written / 2].map(|commands| Reply::Number((commands * FIELDS_PER_COMMAND) as i64));
+    assert_eq!(cluster.nodes[0].redis().pipeline(&["HLEN kept", "HLEN large", "HLEN next"]), lengths);
+}
+
+#[test]
 fn a_cluster_on_small_disks_serves_with_default_flags_and_keeps_its_segment_size() {
     // A new 128 MiB file system has slightly less than that free.
     for (disk, segment) in [(64 * MIB, MIB), (129 * MIB, 2 * MIB)] {
