@@ -1,4 +1,7 @@
 //! Whole commands on the real request path: the client port, the executor, and a log with its store. Only the other nodes are missing.
+//!
+//! No public function sets the feature level. So the test binary `fuzz` runs this target at level 1, while cargo-fuzz and the library's
+//! unit tests (`../level_2.rs`) run it at level 2.
 
 use super::client::NoCluster;
 use super::engine::SingleNodeStore;
@@ -28,8 +31,8 @@ use std::time::{Duration, Instant};
 const INPUTS_MAX: u32 = 250;
 /// The timeout for all replies to an input, which may run many slow scripts.
 const TIMEOUT: Duration = Duration::from_secs(20);
-/// A script may use 64 MiB, and so may its result, which is copied into the reply.
-const MEMORY_MAX: usize = 384 << 20;
+/// A script may use 64 MiB, and so may its result, which is copied into the reply. A reply may also have two million elements.
+const MEMORY_MAX: usize = 768 << 20;
 /// The time for a request to reach the executor. If it takes longer, the connections run one after another, which is also valid.
 const EXECUTOR_DELAY: Duration = Duration::from_millis(2);
 /// The replies that end every exchange in the Redis protocol.
@@ -68,20 +71,13 @@ fn apply(engine: &Mutex<SingleNodeStore>, events: &Receiver<Event<ReplyTo>>) {
 
 impl FuzzServer {
     fn start() -> FuzzServer {
-        static HOOK: Once = Once::new();
-        HOOK.call_once(|| {
-            let before = panic::take_hook();
-            panic::set_hook(Box::new(move |info| {
-                PANICKED.store(true, SeqCst);
-                before(info);
-            }));
-        });
         let listener = listen("127.0.0.1:0".parse().expect("an address")).expect("a free port");
         let address = listener.local_addr().expect("bound");
         let limits = ClientLimits { key_bytes_max: KEY_MAX as u32, value_bytes_max: VALUE_MAX as u32, ..ClientLimits::default() };
         limits.time.publish(1, 1_000, Instant::now());
         let (engine, read_index, (inbox, events)) = (SingleNodeStore::new(), Arc::new(ReadIndexQueue::new()), unbounded());
         let values = Values::new(engine.store(), Arc::clone(&limits.time), Arc::new(|error| panic!("{error}")));
+        super::raise_level(&read_index);
         read_index.set_serving(1);
         let config = ClientPortConfig { listeners: vec![listener], limits, tls: None, metrics: Arc::default() };
         let mut port = ClientPort::start(config, Arc::new(NoCluster)).expect("the port starts");
@@ -186,9 +182,22 @@ fn tail(answers: &[u8]) -> String {
     answers[answers.len().saturating_sub(200)..].escape_ascii().to_string()
 }
 
+/// Like [`run`], but fails as soon as any thread of the process panics.
+pub(crate) fn commands(data: &[u8]) {
+    static HOOK: Once = Once::new();
+    HOOK.call_once(|| {
+        let before = panic::take_hook();
+        panic::set_hook(Box::new(move |info| {
+            PANICKED.store(true, SeqCst);
+            before(info);
+        }));
+    });
+    run(data);
+}
+
 /// The two lowest bits of the first byte choose the protocol: RESP2, RESP3, plain native frames or extended ones. Bit 2 says whether there
 /// are users. The remaining bytes choose commands and their arguments. Afterwards, a restart must recover the same state.
-pub(crate) fn commands(data: &[u8]) {
+pub(super) fn run(data: &[u8]) {
     let Some((mode, bytes)) = data.split_first() else { return };
     PANICKED.store(false, SeqCst);
     let users = mode & 4 > 0;

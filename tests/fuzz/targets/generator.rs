@@ -104,6 +104,36 @@ const ARGUMENTS: [&[&[u8]]; 4] = [
         b"default",
         USER.as_bytes(),
         SECRET,
+        b"LEFT",
+        b"RIGHT",
+        b"BEFORE",
+        b"MIN",
+        b"MAX",
+        b"WITHSCORES",
+        b"WITHVALUES",
+        b"BYSCORE",
+        b"BYLEX",
+        b"REV",
+        b"LIMIT",
+        b"INCR",
+        b"WEIGHTS",
+        b"AGGREGATE",
+        b"RANK",
+        b"ALPHA",
+        b"STORE",
+        b"MAXLEN",
+        b"MINID",
+        b"STREAMS",
+        b"GROUP",
+        b"BLOCK",
+        b"CREATE",
+        b"SETID",
+        b"DESTROY",
+        b"DELCONSUMER",
+        b"STREAM",
+        b"FULL",
+        b"FORCE",
+        b"IDLE",
     ],
     &[
         b"",
@@ -120,6 +150,22 @@ const ARGUMENTS: [&[&[u8]]; 4] = [
         &[b'x'; VALUE_MAX],
         b"return redis.call(unpack(ARGV))",
         b"#!lua flags=no-writes\nreturn redis.call(unpack(KEYS))",
+        // The shortest name that is shortened in the key of an element.
+        &[b'x'; 256],
+        b"-",
+        b"+",
+        b"(1",
+        b"[a",
+        b"~",
+        b"$",
+        b">",
+        b"1-1",
+        b"1-*",
+        b"(1-1",
+        b"18446744073709551615-18446744073709551615",
+        b"i64",
+        b"u63",
+        b"#1",
     ],
 ];
 
@@ -239,8 +285,8 @@ fn arguments(byte: u8) -> Vec<Vec<u8>> {
     numbers.map(|number: u32| number.to_string().into_bytes()).collect()
 }
 
-/// Returns the names and arities in the server's command tables, read from their source so that no command is forgotten. The server under
-/// test has feature level 1, and so no collections.
+/// Returns the names and arities in the server's command tables, read from their source so that no command is forgotten. Those of
+/// collections come last.
 fn table() -> &'static [(&'static str, isize)] {
     static TABLE: OnceLock<Vec<(&str, isize)>> = OnceLock::new();
     TABLE.get_or_init(|| {
@@ -250,7 +296,19 @@ fn table() -> &'static [(&'static str, isize)] {
             include_str!("../../../src/commands/hyperloglog.rs"),
         ];
         let session = include_str!("../../../src/protocols/resp/session.rs");
-        [families.map(|source| rows(source, " Command::new(")).concat(), rows(session, " row(")].concat()
+        let collections = [
+            include_str!("../../../src/commands/hashes.rs"),
+            include_str!("../../../src/commands/lists/mod.rs"),
+            include_str!("../../../src/commands/sets.rs"),
+            include_str!("../../../src/commands/sorted_sets/mod.rs"),
+            include_str!("../../../src/commands/sort.rs"),
+            include_str!("../../../src/commands/streams/mod.rs"),
+            include_str!("../../../src/commands/introspection.rs"),
+        ];
+        let commands = |sources: &[&'static str]| sources.iter().flat_map(|source| rows(source, " Command::new(")).collect();
+        let table = [commands(&families), rows(session, " row("), commands(&collections)].concat();
+        assert!(table.len() <= 256, "one byte chooses among {} commands", table.len());
+        table
     })
 }
 
@@ -259,7 +317,7 @@ fn rows(source: &'static str, row: &str) -> Vec<(&'static str, isize)> {
     let (table, _) = source.split_once("static TABLE:").and_then(|(_, rest)| rest.split_once("\n];")).expect("a table of commands");
     let fields = table.split(row).skip(1).map(|row| row.split(['"', ',']).collect::<Vec<_>>());
     let rows: Vec<_> = fields.map(|fields| (fields[1], fields[3].trim().parse().expect("an arity"))).collect();
-    assert!(rows.len() >= 3, "only {rows:?} were found");
+    assert!(rows.len() >= 2, "only {rows:?} were found");
     rows
 }
 
@@ -280,6 +338,8 @@ fn command(bytes: &mut impl Iterator<Item = u8>) -> Option<Vec<Vec<u8>>> {
             let line: Vec<u8> = bytes.take_while(|byte| *byte != b'\n').collect();
             Some(line.split(|byte| *byte == b'\t').map(|word| word[..word.len().min(VALUE_MAX)].to_vec()).collect())
         }
+        // The bytes below these do not reach the end of the table.
+        128..191 => named(bytes.next()?, bytes),
         191 => Some(vec![Vec::new()]),
         192..224 => {
             let (function, count) = (choose(FUNCTIONS, bytes.next()?), bytes.next()? % 4);

@@ -6,7 +6,7 @@
 //! |---|---|---|
 //! | `client_frames` | native requests and responses | 640 KiB + 64 per byte |
 //! | `redis_requests` | Redis requests | 640 KiB + 96 per byte |
-//! | `commands` | a choice of commands and arguments, which are executed | 384 MiB |
+//! | `commands` | a choice of commands and arguments, which are executed | 768 MiB |
 //! | `sealed_requests` | bytes on an established TLS session | 256 KiB + 16 per byte |
 //! | `peer_frames` | frames of a link, a snapshot transfer or a repair, including records | 192 KiB + 32 per byte |
 //! | `handshake` | the handshake of two peers | 192 KiB + 32 per byte |
@@ -57,3 +57,9 @@ pub(crate) const TARGETS: [Target; 10] = [
     ("state_files", storage::state_files),
     ("core_messages", core::core_messages),
 ];
+
+/// Sets feature level 2 where that is possible; see [`commands`].
+fn raise_level<C>(_queue: &apexkv::replica::reads::ReadIndexQueue<C>) {
+    #[cfg(fuzzing)]
+    apexkv::fuzz_at_level_2(_queue);
+}

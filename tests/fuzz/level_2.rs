@@ -1,0 +1,49 @@
+//! The target `commands` at feature level 2, as cargo-fuzz runs it. Only code in the library can set the level, so this is one of its unit
+//! tests. Other tests share the process, so it does not measure memory.
+#![allow(dead_code, reason = "the test binary `fuzz` uses the rest of these modules")]
+#![allow(clippy::duplicate_mod, reason = "the tests of the etcd port have their own copy of `random`")]
+
+use apexkv::replica::reads::ReadIndexQueue;
+
+#[path = "targets/commands.rs"]
+mod commands;
+#[path = "../client_port/engine.rs"]
+mod engine;
+#[path = "targets/generator.rs"]
+mod generator;
+#[path = "random.rs"]
+mod random;
+#[path = "targets/resp.rs"]
+mod resp;
+
+mod client {
+    pub(super) struct NoCluster;
+
+    impl apexkv::clients::limits::NodeView for NoCluster {
+        fn client_address(&self, _node: apexkv::raft::NodeId) -> Option<String> {
+            None
+        }
+
+        fn status_json(&self) -> String {
+            "{}".to_owned()
+        }
+    }
+}
+
+mod memory {
+    pub(super) fn bounded(_limit: usize, work: impl FnOnce()) {
+        work();
+    }
+}
+
+fn raise_level<C>(queue: &ReadIndexQueue<C>) {
+    queue.set_level(2);
+}
+
+#[test]
+fn each_command_is_answered_whatever_its_arguments_are() {
+    let inputs = random::inputs("commands");
+    let is_thorough = std::env::var_os("APEXKV_THOROUGH").is_some_and(|value| value == "1");
+    inputs.iter().for_each(|(_, input)| commands::run(input));
+    random::check("commands", if is_thorough { 1_000 } else { 30 }, &commands::run);
+}
