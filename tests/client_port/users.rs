@@ -444,6 +444,22 @@ fn a_waiting_script_keeps_the_permissions_of_its_client() {
     assert!(replies.starts_with(r"+OK\r\n-NOPERM") && replies.ends_with(r"+OK\r\n"), "{replies}");
 }
 
+#[test]
+fn a_transaction_does_not_run_without_a_command_that_was_refused_while_its_user_was_disabled() {
+    let (server, user) = (server(), grants(&["read-write:a/"]));
+    put(&server, "app", &user);
+    let mut client = server.connect();
+    assert_eq!(client.redis(&format!("AUTH app \"{}\"", String::from_utf8_lossy(SECRET))), r"+OK\r\n");
+    for refused in ["EVAL \"redis.call('incr', 'a/first')\" 0", "SELECT 0"] {
+        assert_eq!(client.redis("MULTI"), r"+OK\r\n");
+        put(&server, "app", &User { disabled: true, ..user.clone() });
+        assert!(client.redis(refused).starts_with("-NOAUTH "), "{refused}");
+        put(&server, "app", &user);
+        assert_eq!(client.redis("INCR a/second"), r"+QUEUED\r\n");
+        assert!(client.redis("EXEC").starts_with("-EXECABORT "), "after {refused}");
+    }
+}
+
 /// The denial of one command waits for the Raft thread, while the other command waits for the executor.
 #[test]
 fn a_denial_after_an_executor_command_blocks_nothing() {

@@ -157,7 +157,8 @@ impl Resp {
     fn check_login(&self, context: &Context<'_>) -> Result<(), Stop> {
         // A follower may not have applied the user's record yet.
         let lacks = if context.is_remote { context.caller.is_unauthenticated() } else { !context.caller.permissions().include(Need::User) };
-        if lacks { Err(Fault::UNAUTHENTICATED.into()) } else { Ok(()) }
+        // It aborts an open transaction, which would otherwise run without this command if the user is enabled again before EXEC.
+        if lacks { Err(Stop::Abort(Fault::UNAUTHENTICATED)) } else { Ok(()) }
     }
 }
 
