@@ -96,7 +96,7 @@ fn set<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     if changes.is_empty() {
         return Ok(Reply::OK);
     }
-    let admin = &mut txn.as_admin()?;
+    let admin = &mut txn.as_admin().map_err(|_| Fault::coded("NOPERM only admins may change this setting"))?;
     if !admin.has_level_2()? {
         return Err(Fault::failed(NEEDS_UPGRADE).into());
     }
