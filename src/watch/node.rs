@@ -218,9 +218,5 @@ impl Watches {
 
 /// The watch holds its range, and its group the prefix. The bounds of a span may be far longer than that.
 fn bytes_of(range: &KeyRange) -> usize {
-    let bounds = match range {
-        KeyRange::Key(bytes) | KeyRange::Prefix(bytes) => bytes.len(),
-        KeyRange::Span { start, end } => start.len() + end.as_ref().map_or(0, |end| end.len()),
-    };
-    WATCH_BYTES + bounds + range.prefix().len()
+    WATCH_BYTES + range.bytes() + range.prefix().len()
 }

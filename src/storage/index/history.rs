@@ -238,6 +238,18 @@ impl History {
         Ok(())
     }
 
+    /// Returns the bytes that a [`History::read`] from `first` on passes over. It stops counting once they exceed `enough`.
+    pub(crate) fn bytes_from(&self, first: u64, enough: usize) -> usize {
+        let (chunks, mut bytes) = (self.chunks.read(), 0);
+        for (_, chunk) in chunks.since(first).into_iter().flatten() {
+            bytes += chunk.changes.len();
+            if bytes > enough {
+                break;
+            }
+        }
+        bytes
+    }
+
     /// Returns [`Change::before`] of a change that was visited earlier.
     pub(super) fn before(&self, id: ChangeId) -> Result<Option<Located>, Compacted> {
         let chunks = self.chunks.read();

@@ -31,6 +31,14 @@ impl KeyRange {
         }
     }
 
+    /// The length of its key, prefix or bounds.
+    pub(crate) fn bytes(&self) -> usize {
+        match self {
+            KeyRange::Key(bytes) | KeyRange::Prefix(bytes) => bytes.len(),
+            KeyRange::Span { start, end } => start.len() + end.as_ref().map_or(0, |end| end.len()),
+        }
+    }
+
     /// The bytes with which all its keys start.
     pub(crate) fn prefix(&self) -> &[u8] {
         match self {

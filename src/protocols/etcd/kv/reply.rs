@@ -1,7 +1,7 @@
 //! Encodes the reply to a decided request. Values are appended one by one to their final buffer, after its size is reserved.
 
 use super::decide::Decision;
-use super::scan::{Halt, Moment, Scanner, data_loss, lease_of};
+use super::scan::{Halt, Moment, Scanner, data_loss, lease_of, verified_bytes};
 use super::select::{Selection, select};
 use super::shape::{self, key_range};
 use crate::protocols::etcd::call::Message;
@@ -121,7 +121,7 @@ impl Encoder<'_> {
         let (mut bytes, mut verified, mut longest) = (0, 0, 0);
         for selected in &keys {
             let size = KEY_VALUE_OVERHEAD + selected.key.len() + if keys_only { 0 } else { selected.found.value_bytes as usize };
-            verified += if keys_only && !selected.found.has_counters() { 0 } else { selected.found.verified_bytes() };
+            verified += verified_bytes(&selected.found, keys_only);
             (bytes, longest) = (bytes + size, longest.max(size));
         }
         self.scanner.spend(0, verified)?;
@@ -130,6 +130,7 @@ impl Encoder<'_> {
         self.out.reserve(bytes);
         let mut kv = KeyValue::default();
         for selected in keys {
+            self.scanner.pace(verified_bytes(&selected.found, keys_only))?;
             fill(&mut kv, self.scanner.values, &selected.key, &selected.found, keys_only)?;
             message::encode(tag, &kv, &mut self.out);
             selected.release(&mut self.scanner);

@@ -21,8 +21,10 @@ const PAGE_BYTES: usize = 256 << 10;
 /// What a thread with other calls spends on one: about 100 µs.
 const BRIEF_KEYS_MAX: usize = 256;
 const BRIEF_BYTES_MAX: usize = 64 << 10;
-/// Passing over this many revisions of the history costs about as much as one key.
-const REVISIONS_PER_KEY: u64 = 8;
+/// Passing over this many bytes of the history costs about as much as one key. Revisions are no measure: one may have 65,000 changes.
+const HISTORY_BYTES_PER_KEY: usize = 512;
+/// The deadline is checked whenever this many bytes of values have been read.
+const CLOCK_BYTES: usize = 256 << 10;
 
 /// Why reading has stopped.
 #[derive(Debug)]
@@ -61,6 +63,11 @@ pub(super) fn lease_of(found: &Located) -> i64 {
     lease_in(found.life).unwrap_or(0) as i64
 }
 
+/// Returns the bytes whose CRC a read of the key verifies. Its counters are a part of its stored value.
+pub(super) fn verified_bytes(found: &Located, keys_only: bool) -> usize {
+    if keys_only && !found.has_counters() { 0 } else { found.verified_bytes() }
+}
+
 pub(super) fn data_loss(error: Error) -> Status {
     Status::new(Code::DataLoss, unreadable(&error).text)
 }
@@ -87,7 +94,10 @@ pub(super) struct Scanner<'a> {
     pub(super) values: &'a Values,
     keys_left: usize,
     bytes_left: usize,
+    is_brief: bool,
     deadline: Option<Instant>,
+    /// The bytes of values that were read since the deadline was checked for them.
+    unclocked: usize,
     /// The reservation and its maximum. The executor has none: its budget bounds its memory.
     memory: Option<(Reservation, usize)>,
     /// The bytes in use. The reservation may be larger.
@@ -99,11 +109,12 @@ impl<'a> Scanner<'a> {
         let (keys_left, bytes_left) = if context.is_brief { (BRIEF_KEYS_MAX, BRIEF_BYTES_MAX) } else { (usize::MAX, usize::MAX) };
         let memory = Some((context.output.reservation(), context.output.limit().min(ETCD_REPLY_BYTES_MAX)));
         let deadline = (!context.is_brief).then_some(context.deadline);
-        Scanner { values: context.values, keys_left, bytes_left, deadline, memory, held: 0 }
+        Scanner { values: context.values, keys_left, bytes_left, is_brief: context.is_brief, deadline, unclocked: 0, memory, held: 0 }
     }
 
     pub(super) fn for_executor(values: &'a Values) -> Scanner<'a> {
-        Scanner { values, keys_left: ETCD_VISITED_KEYS_MAX, bytes_left: WORKING_BYTES_MAX, deadline: None, memory: None, held: 0 }
+        let (keys_left, bytes_left) = (ETCD_VISITED_KEYS_MAX, WORKING_BYTES_MAX);
+        Scanner { values, keys_left, bytes_left, is_brief: false, deadline: None, unclocked: 0, memory: None, held: 0 }
     }
 
     /// Counts work against the budget.
@@ -111,6 +122,20 @@ impl<'a> Scanner<'a> {
         (self.keys_left, self.bytes_left) =
             self.keys_left.checked_sub(keys).zip(self.bytes_left.checked_sub(bytes)).ok_or(Halt::OverBudget)?;
         Ok(())
+    }
+
+    fn check_deadline(&self) -> Result<(), Halt> {
+        if self.deadline.is_some_and(|deadline| Instant::now() > deadline) { Err(Status::TIMED_OUT.into()) } else { Ok(()) }
+    }
+
+    /// Announces that `bytes` of a value are about to be verified, and fails if the call has run out of time.
+    pub(super) fn pace(&mut self, bytes: usize) -> Result<(), Halt> {
+        self.unclocked += bytes;
+        if self.unclocked < CLOCK_BYTES {
+            return Ok(());
+        }
+        self.unclocked = 0;
+        self.check_deadline()
     }
 
     /// Reserves memory that is about to be used.
@@ -143,23 +168,31 @@ impl<'a> Scanner<'a> {
     }
 
     pub(super) fn counters(&mut self, key: &[u8], found: &Located) -> Result<Counters, Halt> {
-        // Reading the counters verifies the CRC of the value.
-        self.spend(0, if found.has_counters() { found.verified_bytes() } else { 0 })?;
+        let bytes = verified_bytes(found, true);
+        self.spend(0, bytes)?;
+        self.pace(bytes)?;
         Ok(self.values.counters(key, found).map_err(data_loss)?)
     }
 
     /// Returns a copy of a value. The caller releases its bytes.
     pub(super) fn value(&mut self, key: &[u8], found: &Located) -> Result<Vec<u8>, Halt> {
         self.spend(0, found.verified_bytes())?;
+        self.pace(found.verified_bytes())?;
         self.hold(found.value_bytes as usize)?;
         let mut value = Vec::new();
         self.values.read(key, found, 0..found.value_bytes, &mut value).map_err(data_loss)?;
         Ok(value)
     }
 
-    /// Counts a pass over the history since `moment`.
+    /// Counts a pass over the history since `moment`. The executor decides at the applied revision, so its passes are short.
     fn spend_on_history(&mut self, moment: &Moment) -> Result<(), Halt> {
-        self.spend(((self.values.store.applied() - moment.revision) / REVISIONS_PER_KEY) as usize, 0)
+        let store = &self.values.store;
+        if !self.is_brief || store.applied() == moment.revision {
+            return self.check_deadline();
+        }
+        let passed = store.history().bytes_from(moment.revision + 1, BRIEF_KEYS_MAX * HISTORY_BYTES_PER_KEY);
+        // Each pass copies the ranges that were written.
+        self.spend(passed.div_ceil(HISTORY_BYTES_PER_KEY), moment.written.iter().map(KeyRange::bytes).sum())
     }
 
     /// Returns the number of keys from `start` up to `end`.
@@ -196,9 +229,7 @@ impl<'a> Scanner<'a> {
         self.spend_on_history(moment)?;
         let (mut reader, mut page_keys) = (moment.reader().with_limit(wanted), wanted);
         loop {
-            if self.deadline.is_some_and(|deadline| Instant::now() > deadline) {
-                return Err(Status::TIMED_OUT.into());
-            }
+            self.check_deadline()?;
             page_keys = page_keys.min(PAGE_KEYS).min(self.keys_left).max(1);
             let (page, end) = reader.peek(&self.values.store, range, page_keys, PAGE_BYTES, true)?;
             let (keys, undo_bytes) = (if page.more { page_keys } else { page.entries.len() }, reader.bytes());

@@ -6,6 +6,7 @@ use crate::service::limits::{BULK_OPERATIONS_MAX, ETCD_TXN_ITEMS_MAX};
 use crate::service::memory::Share;
 use crate::storage::files::reserved::user_key;
 use apexkv_client::user::{Grant, User};
+use std::time::{Duration, Instant};
 
 fn range(key: &str, end: &str) -> RangeRequest {
     RangeRequest { key: key.into(), range_end: end.into(), ..Default::default() }
@@ -220,6 +221,49 @@ fn a_page_and_a_count_cost_their_own_size_and_replies_are_reserved() {
     assert_eq!(answer(&node, page(), false).err(), Some(Failure::Later));
     drop(unsent);
     assert!(answer(&node, page(), false).is_ok());
+}
+
+#[test]
+fn few_revisions_with_many_changes_are_not_brief() {
+    let mut node = Node::new();
+    let revision = node.applied() as i64;
+    let keys: Vec<_> = (0..1_000).map(|number| format!("k{number}").into_bytes()).collect();
+    node.direct(&keys.iter().map(|key| Operation::Set { key, value: b"" }).collect::<Vec<_>>());
+    let count = Request::RequestRange(RangeRequest { count_only: true, revision, ..range("k", "l") });
+    for (counts, failure) in [(1, None), (ETCD_TXN_ITEMS_MAX, Some(Failure::TooLong))] {
+        let Ok(Plan::Read(read)) = plan_of(&txn(Vec::new(), vec![count.clone(); counts], Vec::new())) else { unreachable!() };
+        assert_eq!(read.answer(&node.principal, &node.context(true)).err(), failure);
+    }
+}
+
+#[test]
+fn reads_after_a_write_with_long_bounds_are_not_brief() {
+    let mut node = Node::new();
+    for (length, failure) in [(1, None), (100_000, Some(Failure::TooLong))] {
+        node.set("a", "1");
+        let pending = node.start(&txn(Vec::new(), vec![delete("a", &"b".repeat(length)), get("x", "y")], Vec::new()));
+        node.settle();
+        assert_eq!(pending.lock().as_ref().expect("it is finished").answer(&node.context(true)).err(), failure);
+    }
+}
+
+#[test]
+fn every_kind_of_long_read_ends_at_its_deadline() {
+    let mut node = Node::new();
+    let revision = node.set("a", &"v".repeat(300_000)) as i64;
+    node.call(&put_with("a", PutRequest { ignore_value: true, ..Default::default() })).expect("it exists");
+    let compare =
+        |target: CompareTarget| txn(vec![Compare { key: "a".into(), target: target as i32, ..Default::default() }], Vec::new(), Vec::new());
+    for request in [
+        Request::RequestRange(RangeRequest { keys_only: true, ..range("a", "") }),
+        Request::RequestRange(RangeRequest { count_only: true, revision, ..range("a", "b") }),
+        compare(CompareTarget::Value),
+        compare(CompareTarget::Version),
+    ] {
+        let Ok(Plan::Read(read)) = plan_of(&request) else { unreachable!() };
+        let late = Context { deadline: Instant::now() - Duration::from_millis(1), ..node.context(false) };
+        assert_eq!(read.answer(&node.principal, &late).err(), Some(Failure::Status(Status::TIMED_OUT)), "{request:?}");
+    }
 }
 
 #[test]
