@@ -108,6 +108,8 @@ pub(crate) const ETCD_REPLY_BYTES_MAX: usize = i32::MAX as usize;
 /// transaction has 384 items and about 5,000 values.
 pub(crate) const ETCD_LIST_ITEMS_MAX: usize = 4 << 10;
 pub(crate) const ETCD_JSON_VALUES_MAX: usize = 16 << 10;
+/// Fields of a request in protobuf, including unknown and overwritten ones. Decoding millions of them takes a second.
+pub(crate) const ETCD_FIELDS_MAX: usize = ETCD_JSON_VALUES_MAX;
 
 // HTTP on the etcd port.
 

@@ -1,7 +1,7 @@
 use super::*;
 use crate::protocols::etcd::call::Method;
 use crate::protocols::etcd::status::{Code, Status};
-use crate::service::limits::{ETCD_JSON_VALUES_MAX, ETCD_LIST_ITEMS_MAX};
+use crate::service::limits::{ETCD_FIELDS_MAX, ETCD_JSON_VALUES_MAX, ETCD_LIST_ITEMS_MAX};
 use proptest::prelude::*;
 use prost::Message;
 
@@ -102,6 +102,16 @@ fn long_lists_are_refused_before_they_are_decoded() {
     let commas = "0,".repeat(ETCD_JSON_VALUES_MAX);
     assert_eq!(request_from_json(Method::Put, format!(r#"{{"a":"\\","b":[{commas}0]}}"#).as_bytes()), Err(Status::TOO_LARGE));
     assert_eq!(request_from_json(Method::Put, format!(r#"{{"a":"\"[{commas}0]"}}"#).as_bytes()), Ok(Vec::new()));
+}
+
+#[test]
+fn unknown_and_overwritten_fields_count_against_a_limit() {
+    for field in [b"\x0a\x00", b"\x78\x00"] {
+        assert!(decode::<RangeRequest>(&field.repeat(ETCD_FIELDS_MAX)).is_ok());
+        let mut nested = Vec::new();
+        prost::encoding::bytes::encode(1, &field.repeat(ETCD_FIELDS_MAX / 2), &mut nested);
+        assert_eq!(decode::<RequestOp>(&nested.repeat(2)), Err(Status::TOO_LARGE));
+    }
 }
 
 proptest! {

@@ -2,7 +2,7 @@
 
 use super::schema::{Described, Field, Kind};
 use crate::protocols::etcd::status::{Code, Status};
-use crate::service::limits::{ETCD_LIST_ITEMS_MAX, ETCD_NESTING_MAX};
+use crate::service::limits::{ETCD_FIELDS_MAX, ETCD_LIST_ITEMS_MAX, ETCD_NESTING_MAX};
 use prost::encoding::{WireType, decode_key, decode_varint};
 
 /// The value of a field, as far as the encoding tells.
@@ -31,18 +31,22 @@ pub(super) fn take_field<'a>(bytes: &mut &'a [u8]) -> Option<(u32, Encoded<'a>)>
     Some((tag, value))
 }
 
-/// Decodes a request. Its lists and its nesting are measured first, because an item of two bytes decodes to over a hundred.
+/// Decodes a request. Its fields, its lists and its nesting are measured first, because an item of two bytes decodes to over a hundred.
 pub(crate) fn decode<M: prost::Message + Default + Described>(bytes: &[u8]) -> Result<M, Status> {
-    measure(M::fields(), bytes, 1, &mut 0)?;
+    measure(M::fields(), bytes, 1, &mut 0, &mut 0)?;
     M::decode(bytes).map_err(|error| malformed(&error.to_string()))
 }
 
-fn measure(fields: &[Field], mut bytes: &[u8], depth: usize, items: &mut usize) -> Result<(), Status> {
+fn measure(fields: &[Field], mut bytes: &[u8], depth: usize, seen: &mut usize, items: &mut usize) -> Result<(), Status> {
     if depth > ETCD_NESTING_MAX {
         return Err(too_deep());
     }
     while !bytes.is_empty() {
         let (tag, value) = take_field(&mut bytes).ok_or_else(|| malformed("a field is incomplete or has an unknown wire type"))?;
+        *seen += 1;
+        if *seen > ETCD_FIELDS_MAX {
+            return Err(Status::TOO_LARGE);
+        }
         let Some(field) = fields.iter().find(|field| field.tag == tag) else { continue };
         *items += match (field.kind, value) {
             (Kind::Enum(_), Encoded::Delimited(packed)) => packed.len(),
@@ -52,7 +56,7 @@ fn measure(fields: &[Field], mut bytes: &[u8], depth: usize, items: &mut usize) 
             return Err(Status::TOO_MANY_OPERATIONS);
         }
         if let (Kind::Message(inner), Encoded::Delimited(message)) = (field.kind, value) {
-            measure(inner(), message, depth + 1, items)?;
+            measure(inner(), message, depth + 1, seen, items)?;
         }
     }
     Ok(())
