@@ -6,6 +6,7 @@ use crate::protocols::etcd::status::{Code, Status};
 use crate::service::limits::{ETCD_TXN_ITEMS_MAX, Limits};
 use crate::storage::files::reserved::is_reserved;
 use crate::storage::index::history_range::KeyRange;
+use std::ops::Range;
 
 /// Returns the keys that a request names. An empty end means one key, and a zero byte means no end.
 pub(in crate::protocols::etcd) fn key_range(key: &[u8], range_end: &[u8]) -> KeyRange {
@@ -34,7 +35,10 @@ pub(super) fn check(request: &Request, limits: &Limits) -> Result<(), Status> {
         return Err(Status::TOO_MANY_OPERATIONS);
     }
     check_fields(request, limits)?;
-    writes_of(request).map(drop)
+    let mut puts = Vec::new();
+    list_puts(request, &mut puts);
+    puts.sort_unstable();
+    writes_of(request, &puts).map(drop)
 }
 
 fn nested(branch: &[RequestOp]) -> impl Iterator<Item = &TxnRequest> {
@@ -91,37 +95,50 @@ fn check_key(key: &[u8], range_end: &[u8]) -> Result<(), Status> {
     }
 }
 
-/// What a request may write, whichever branches it takes.
-#[derive(Default)]
-struct Writes<'a> {
-    puts: Vec<&'a [u8]>,
-    deletes: Vec<KeyRange>,
+/// Appends the keys that a request puts in any of its branches.
+fn list_puts<'a>(request: &'a Request, keys: &mut Vec<&'a [u8]>) {
+    match request {
+        Request::RequestPut(put) => keys.push(&put.key),
+        Request::RequestTxn(txn) => requests(&txn.success).chain(requests(&txn.failure)).for_each(|nested| list_puts(nested, keys)),
+        Request::RequestRange(_) | Request::RequestDeleteRange(_) => {}
+    }
 }
 
-impl<'a> Writes<'a> {
-    fn covers(&self, key: &[u8]) -> bool {
-        self.puts.contains(&key) || self.deletes.iter().any(|range| range.contains(key))
+/// What a request may write, whichever branches it takes. Each write is compared with all others and keys may be long, so a key is
+/// represented by its rank among those that are put.
+#[derive(Default)]
+struct Writes {
+    puts: Vec<usize>,
+    deletes: Vec<Range<usize>>,
+}
+
+impl Writes {
+    fn covers(&self, rank: &usize) -> bool {
+        self.puts.contains(rank) || self.deletes.iter().any(|range| range.contains(rank))
     }
 
-    fn add(&mut self, other: Writes<'a>) {
+    fn add(&mut self, other: Writes) {
         self.puts.extend(other.puts);
         self.deletes.extend(other.deletes);
     }
 }
 
-/// Fails if a key that is put may be put again or deleted, because an entry writes no key twice. Deletes may overlap.
-fn writes_of(request: &Request) -> Result<Writes<'_>, Status> {
-    let mut all = Writes::default();
+/// Fails if a key that is put may be put again or deleted, because an entry writes no key twice. Deletes may overlap. `puts` is sorted.
+fn writes_of(request: &Request, puts: &[&[u8]]) -> Result<Writes, Status> {
+    let (mut all, rank) = (Writes::default(), |key: &[u8]| puts.partition_point(|put| *put < key));
     match request {
         Request::RequestRange(_) => {}
-        Request::RequestPut(put) => all.puts.push(&put.key),
-        Request::RequestDeleteRange(delete) => all.deletes.push(key_range(&delete.key, &delete.range_end)),
+        Request::RequestPut(put) => all.puts.push(rank(&put.key)),
+        Request::RequestDeleteRange(delete) => {
+            let (start, range) = (rank(&delete.key), key_range(&delete.key, &delete.range_end));
+            all.deletes.push(start..start + puts[start..].partition_point(|put| range.contains(put)));
+        }
         Request::RequestTxn(txn) => {
             for branch in [&txn.success, &txn.failure] {
                 let mut earlier = Writes::default();
                 for request in requests(branch) {
-                    let next = writes_of(request)?;
-                    if next.puts.iter().any(|key| earlier.covers(key)) || earlier.puts.iter().any(|key| next.covers(key)) {
+                    let next = writes_of(request, puts)?;
+                    if next.puts.iter().any(|rank| earlier.covers(rank)) || earlier.puts.iter().any(|rank| next.covers(rank)) {
                         return Err(Status::DUPLICATE_KEY);
                     }
                     earlier.add(next);

@@ -297,6 +297,8 @@ fn invalid_shapes_get_the_errors_of_etcd() {
         (all(vec![put("b"), all(vec![delete("a", "\0")])]), Some(Status::DUPLICATE_KEY)),
         (all(vec![delete("a", "c"), put("b")]), Some(Status::DUPLICATE_KEY)),
         (all(vec![delete("a", "c"), delete("b", ""), put("c")]), None),
+        (all(vec![put("a"), put("c"), delete("b", ""), delete("c", "a"), delete("d", "\0")]), None),
+        (txn(Vec::new(), vec![put("a"), put("b")], vec![put("c"), put("b"), delete("b", "")]), Some(Status::DUPLICATE_KEY)),
         (all(vec![txn(Vec::new(), vec![put("a")], vec![put("a")])]), None),
         (txn(Vec::new(), gets(ETCD_TXN_ITEMS_MAX), gets(ETCD_TXN_ITEMS_MAX)), None),
         (all(vec![all(gets(ETCD_TXN_ITEMS_MAX))]), Some(Status::TOO_MANY_OPERATIONS)),
