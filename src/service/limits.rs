@@ -1,7 +1,8 @@
 //! Every limit that a client can hit, each with its reason. `docs/guarantees.md` lists them for users. The limits of the native protocol
 //! are in `apexkv_client::protocol`, and the memory that all clients share is in `memory.rs`.
 
-use crate::storage::files::record::{MAX_BODY, MAX_OPERATIONS};
+use crate::storage::files::record::{MAX_BODY, MAX_OPERATIONS, MAX_VALUE};
+use crate::storage::files::value_type::Counters;
 use apexkv_client::protocol::{DEFAULT_MAX_KEY, DEFAULT_MAX_VALUE, SCAN_PAGE_BYTES, TXN_ANSWER_BYTES};
 use std::time::Duration;
 
@@ -102,6 +103,8 @@ pub(crate) const ETCD_NESTING_MAX: usize = 16;
 pub(crate) const ETCD_TXN_ITEMS_MAX: usize = 128;
 /// Keys that the compares and deletes of one writing call may visit in the executor. Their ranges may overlap.
 pub(crate) const ETCD_VISITED_KEYS_MAX: usize = 2 * BULK_OPERATIONS_MAX;
+/// Bytes of a value, whatever `--max-value-bytes` allows. A put over an existing key stores the key's counters before it.
+pub(crate) const ETCD_VALUE_BYTES_MAX: usize = MAX_VALUE - Counters::BYTES;
 /// Bytes of a reply. gRPC clients refuse longer ones.
 pub(crate) const ETCD_REPLY_BYTES_MAX: usize = i32::MAX as usize;
 /// Items in all lists of a request, and values in its JSON. Either takes a hundred times its length in memory. The largest valid

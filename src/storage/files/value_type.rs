@@ -80,7 +80,7 @@ pub(crate) struct Counters {
 }
 
 impl Counters {
-    const BYTES: usize = 16;
+    pub(crate) const BYTES: usize = 16;
 
     /// The counters of a key that was written at `revision` without them.
     pub(crate) fn first(revision: u64) -> Counters {

@@ -5,6 +5,7 @@ use super::scan::{Halt, Moment, Scanner, lease_of};
 use super::shape::{self, key_range};
 use crate::protocols::etcd::messages::{Compare, CompareResult, CompareTarget, DeleteRangeRequest, PutRequest, Request, TargetUnion};
 use crate::protocols::etcd::status::Status;
+use crate::service::limits::ETCD_VALUE_BYTES_MAX;
 use crate::storage::files::record::{Op, Operation, TypedPut};
 use crate::storage::files::reserved::{IdKey, LEASED, lease_key};
 use crate::storage::files::value_type::{Counters, ValueKind, ValueType};
@@ -157,6 +158,8 @@ impl<'r> Decider<'r> {
         let found = scanner.get(&put.key, &self.moment)?;
         let (stored, value_type, lease) = match &found {
             None if put.ignore_value || put.ignore_lease => return Err(Status::KEY_NOT_FOUND.into()),
+            // Another protocol has written it.
+            Some(found) if put.ignore_value && found.value_bytes as usize > ETCD_VALUE_BYTES_MAX => return Err(Status::TOO_LARGE.into()),
             None => (Cow::from(&put.value), ValueType::String, put.lease),
             Some(found) => {
                 let Counters { created, writes } = scanner.counters(&put.key, found)?;

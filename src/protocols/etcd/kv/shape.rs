@@ -3,7 +3,7 @@
 use crate::keyspace::txn::RESERVED;
 use crate::protocols::etcd::messages::{CompareResult, CompareTarget, Request, RequestOp, SortOrder, SortTarget, TxnRequest};
 use crate::protocols::etcd::status::{Code, Status};
-use crate::service::limits::{ETCD_TXN_ITEMS_MAX, Limits};
+use crate::service::limits::{ETCD_TXN_ITEMS_MAX, ETCD_VALUE_BYTES_MAX, Limits};
 use crate::storage::files::reserved::is_reserved;
 use crate::storage::index::history_range::KeyRange;
 use std::ops::Range;
@@ -62,12 +62,11 @@ fn check_fields(request: &Request, limits: &Limits) -> Result<(), Status> {
         }
         Request::RequestPut(put) => {
             check_key(&put.key, &[])?;
+            let value_bytes_max = ETCD_VALUE_BYTES_MAX.min(limits.value_bytes_max as usize);
             match () {
                 () if put.ignore_value && !put.value.is_empty() => Err(Status::VALUE_PROVIDED),
                 () if put.ignore_lease && put.lease != 0 => Err(Status::LEASE_PROVIDED),
-                () if put.key.len() > limits.key_bytes_max as usize || put.value.len() > limits.value_bytes_max as usize => {
-                    Err(Status::TOO_LARGE)
-                }
+                () if put.key.len() > limits.key_bytes_max as usize || put.value.len() > value_bytes_max => Err(Status::TOO_LARGE),
                 () => Ok(()),
             }
         }

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::replica::permissions::{Permissions, UserRecord};
-use crate::service::limits::{BULK_OPERATIONS_MAX, ETCD_TXN_ITEMS_MAX};
+use crate::service::limits::{BULK_OPERATIONS_MAX, ETCD_TXN_ITEMS_MAX, ETCD_VALUE_BYTES_MAX};
 use crate::service::memory::Share;
 use crate::storage::files::reserved::user_key;
 use apexkv_client::user::{Grant, User};
@@ -272,6 +272,18 @@ fn a_delete_of_too_many_keys_is_refused_and_not_split() {
     node.fill(BULK_OPERATIONS_MAX, b"");
     assert_eq!(node.call(&delete("k", "l")).map_err(|status| status.code), Err(Code::InvalidArgument));
     assert_eq!(node.values.store.keys(), BULK_OPERATIONS_MAX as u64);
+}
+
+#[test]
+fn the_longest_value_that_creates_a_key_also_overwrites_one() {
+    let (mut node, limits) = (Node::new(), Limits { value_bytes_max: 64 << 20, ..Limits::default() });
+    let put = |length| put_with("a", PutRequest { value: vec![0; length], ..Default::default() });
+    assert_eq!(shape::check(&put(ETCD_VALUE_BYTES_MAX + 1), &limits), Err(Status::TOO_LARGE));
+    assert_eq!(shape::check(&put(ETCD_VALUE_BYTES_MAX), &limits), Ok(()));
+    node.set("a", "1");
+    node.submit(Plan::Write(Write::new(WriteRequest::Keys(put(ETCD_VALUE_BYTES_MAX)), 0)));
+    node.batch();
+    assert!(matches!(node.in_flight.front(), Some((_, Some(_)))), "it has an entry");
 }
 
 #[test]
