@@ -26,13 +26,16 @@ pub(super) struct Logins {
     certified: Arc<Principal>,
     /// The token of the last call that had one, and its principal.
     last: Mutex<Option<(Vec<u8>, Arc<Principal>)>>,
+    /// The principal that the last Authenticate has asked for.
+    last_requested: Mutex<Option<Arc<Principal>>>,
     has_failed_too_often: AtomicBool,
 }
 
 impl Logins {
     /// `caller` has not logged in yet.
     pub(super) fn new(caller: Arc<Caller>) -> Logins {
-        Logins { certified: caller.principal(), caller, last: Mutex::default(), has_failed_too_often: AtomicBool::new(false) }
+        let (last, last_requested, has_failed_too_often) = Default::default();
+        Logins { certified: caller.principal(), caller, last, last_requested, has_failed_too_often }
     }
 
     pub(super) fn has_failed_too_often(&self) -> bool {
@@ -60,17 +63,20 @@ impl Logins {
         Ok(principal)
     }
 
-    /// Returns the principal that an Authenticate request asks for.
+    /// Returns the principal that an Authenticate request asks for. A wrong secret counts at once, like a wrong token: a client could send
+    /// many more before the leader's verdict. A repeated one is no further guess, and may be right although this node is behind.
     pub(super) fn requested(&self, request: &[u8]) -> Result<Arc<Principal>, Status> {
         let AuthenticateRequest { name, password } = decode(request)?;
-        self.candidate(name.as_bytes(), password.as_bytes())
-    }
-
-    /// Completes Authenticate with the leader's verdict on `principal`: adds the token to the reply, or counts the failure.
-    pub(super) fn finish(&self, principal: &Arc<Principal>, verdict: Result<Message, Status>) -> Result<Message, Status> {
-        if verdict.as_ref().is_err_and(|status| *status == FAILED) {
+        let principal = self.candidate(name.as_bytes(), password.as_bytes())?;
+        let last = self.last_requested.lock().replace(Arc::clone(&principal));
+        if last.is_none_or(|last| last.identity != principal.identity) && !principal.permissions().include(Need::User) {
             self.fail();
         }
+        Ok(principal)
+    }
+
+    /// Completes Authenticate with the leader's verdict on `principal`: logs in, and adds the token to the reply.
+    pub(super) fn finish(&self, principal: &Arc<Principal>, verdict: Result<Message, Status>) -> Result<Message, Status> {
         let mut reply = verdict?;
         self.caller.log_in(Arc::clone(principal));
         if let ClientIdentity::LoggedIn { name, secret, .. } = &principal.identity {

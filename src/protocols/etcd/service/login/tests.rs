@@ -39,3 +39,13 @@ fn each_wrong_token_counts_once_and_after_three_no_other_is_tried() {
     }
     assert!(logins.has_failed_too_often() && logins.principal(Some(token())).is_err());
 }
+
+#[test]
+fn wrong_secrets_count_before_the_leader_has_answered() {
+    let logins = logins("127.0.0.1");
+    for password in [SECRET, SECRET, SECRET, "first", "first", "first", "second", "third"] {
+        assert!(!logins.has_failed_too_often());
+        assert!(logins.requested(&AuthenticateRequest { name: "root".to_owned(), password: password.to_owned() }.encode_to_vec()).is_ok());
+    }
+    assert!(logins.has_failed_too_often() && logins.requested(&request()).is_err());
+}
