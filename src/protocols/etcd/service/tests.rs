@@ -1,23 +1,32 @@
-//! Calls on a node that has no leader. `tests/cluster/etcd` has those that get one.
+//! Calls on a node that has no leader, and reads that need no confirmation. `tests/cluster/etcd` has the others.
 
 use super::Services;
 use super::unary::{Origin, Progress, Sender, Unary};
 use crate::connection::client::Host;
-use crate::dispatch::node::NodeContext;
-use crate::protocols::etcd::call::Method;
-use crate::protocols::etcd::messages::PutRequest;
+use crate::dispatch::node::{Attached, NodeContext};
+use crate::executor::inbox::RaftInbox;
+use crate::protocols::etcd::call::{Message, Method};
+use crate::protocols::etcd::header::Headers;
+use crate::protocols::etcd::messages::{PutRequest, RangeRequest};
 use crate::protocols::etcd::status::Status;
 use crate::raft::NodeId;
+use crate::runtime::mailbox::unbounded;
 use crate::service::flusher::Flusher;
 use crate::service::memory::ClientMemory;
 use crate::service::reply_queue::Outlet;
 use crate::service::reply_queue::fixture::NoCluster;
 use crate::service::users::caller::Principal;
+use crate::service::values::Values;
+use crate::storage::files::record::{Operation, encode_operations};
+use crate::storage::fixture;
 use prost::Message as _;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 const CLIENT: Origin = Origin::Client { deadline: None, requires_leader: false };
+/// Longer than any test takes.
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn services() -> Arc<Services> {
     let flusher = Flusher::new().expect("a descriptor");
@@ -76,4 +85,62 @@ fn waiting_calls_are_bounded_by_their_number_and_their_bytes() {
         assert!(expected.contains(&waiting.len()), "{} calls with {value_bytes} bytes", waiting.len());
         assert_eq!(put(&services, CLIENT, 1).err(), Some(Status::TOO_MANY_REQUESTS));
     }
+}
+
+/// Returns the services of the leader of term 1, which has the keys `large` and `medium`. Its memory for replies has 1.5 MiB.
+fn leader() -> Arc<Services> {
+    let (services, mut storage, mut record) = (services(), fixture::open_with(1 << 20), Vec::new());
+    let value = vec![1; 600_000];
+    let operations = [Operation::Set { key: b"large", value: &value }, Operation::Set { key: b"medium", value: &value[..100_000] }];
+    encode_operations(&mut record, &operations);
+    fixture::apply(&mut storage, &record);
+    let raft = RaftInbox { events: unbounded().0, reads: unbounded().0, read_index: Arc::default(), direct: None };
+    raft.read_index.set_serving(1);
+    raft.read_index.set_level(2);
+    let values = Values::new(Arc::clone(&storage.store), Arc::default(), Arc::new(|error| panic!("{error}")));
+    services.node().attached.get_or_init(|| Attached { raft, executor: unbounded().0, contested: Arc::default(), values });
+    services.attach(Headers::new(1, NodeId(1), Arc::default(), storage.store));
+    services
+}
+
+/// Creates a serializable read that another node has forwarded.
+fn get(services: &Arc<Services>, key: &str) -> Unary {
+    let principal = Principal::new(&services.node().users, Default::default());
+    let origin = Origin::Peer { peer: NodeId(2), term: 1, deadline: Instant::now() + TIMEOUT };
+    let request = RangeRequest { key: key.into(), serializable: true, ..RangeRequest::default() }.encode_to_vec();
+    Unary::new(Sender { services: Arc::clone(services), principal, origin, wake: Arc::new(|| ()) }, Method::Range, request)
+        .expect("it fits")
+}
+
+fn wait_for<T>(what: &str, mut result: impl FnMut() -> Option<T>) -> T {
+    let deadline = Instant::now() + TIMEOUT;
+    loop {
+        if let Some(result) = result() {
+            return result;
+        }
+        assert!(Instant::now() < deadline, "{what} has not come");
+        std::thread::sleep(Duration::from_millis(1));
+    }
+}
+
+fn reply(call: &mut Unary) -> Option<Message> {
+    if let Progress::Done(result) = call.poll(Instant::now()) { Some(result.expect("a reply")) } else { None }
+}
+
+#[test]
+fn a_reply_waits_for_memory_and_holds_up_none_that_fits() {
+    let services = leader();
+    let [mut first, mut waiting, mut abandoned, mut medium] = ["large", "large", "large", "medium"].map(|key| get(&services, key));
+    let wait_for_waiters = |count| wait_for("the count", || (services.waiting_readers.load(Relaxed) == count).then_some(()));
+    let unsent = wait_for("the first reply", || reply(&mut first));
+    assert!(reply(&mut waiting).is_none() && reply(&mut abandoned).is_none());
+    wait_for_waiters(2);
+    assert!(wait_for("the reply that fits", || reply(&mut medium)).bytes.len() > 100_000);
+    drop(abandoned);
+    wait_for_waiters(1);
+    assert!(reply(&mut waiting).is_none());
+    let Message { bytes, reservation } = unsent;
+    drop(reservation);
+    assert_eq!(wait_for("the reply that has waited", || reply(&mut waiting)).bytes.len(), bytes.len());
+    assert_eq!(services.waiting_readers.load(Relaxed), 0);
 }
