@@ -75,6 +75,11 @@ pub(super) fn plan(method: Method, message: &[u8], limits: &Limits) -> Result<Pl
 pub(super) struct Read(Arc<Request>);
 
 impl Read {
+    /// See [`shape::list_bytes`].
+    pub(super) fn list_bytes(&self) -> usize {
+        shape::list_bytes(&self.0)
+    }
+
     /// Whether it has ranges, and all of them accept a stale state.
     pub(super) fn is_serializable(&self) -> bool {
         let has_no_range = |is_serializable| {

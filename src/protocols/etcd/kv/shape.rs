@@ -1,7 +1,7 @@
 //! The checks of a request that need no state.
 
 use crate::keyspace::txn::RESERVED;
-use crate::protocols::etcd::messages::{CompareResult, CompareTarget, Request, RequestOp, SortOrder, SortTarget, TxnRequest};
+use crate::protocols::etcd::messages::{Compare, CompareResult, CompareTarget, Request, RequestOp, SortOrder, SortTarget, TxnRequest};
 use crate::protocols::etcd::status::{Code, Status};
 use crate::service::limits::{ETCD_TXN_ITEMS_MAX, ETCD_VALUE_BYTES_MAX, Limits};
 use crate::storage::files::reserved::is_reserved;
@@ -26,6 +26,13 @@ pub(super) fn requests(branch: &[RequestOp]) -> impl Iterator<Item = &Request> {
 pub(super) fn all(request: &Request, holds: &impl Fn(&Request) -> bool) -> bool {
     let Request::RequestTxn(txn) = request else { return holds(request) };
     holds(request) && requests(&txn.success).chain(requests(&txn.failure)).all(|nested| all(nested, holds))
+}
+
+/// Returns the memory of the compares and operations of a request, without their keys and values.
+pub(super) fn list_bytes(request: &Request) -> usize {
+    let Request::RequestTxn(txn) = request else { return 0 };
+    let own = txn.compare.capacity() * size_of::<Compare>() + (txn.success.capacity() + txn.failure.capacity()) * size_of::<RequestOp>();
+    own + requests(&txn.success).chain(requests(&txn.failure)).map(list_bytes).sum::<usize>()
 }
 
 pub(super) fn check(request: &Request, limits: &Limits) -> Result<(), Status> {

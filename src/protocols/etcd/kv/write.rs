@@ -6,7 +6,7 @@ use super::compact::{self, COMPACT_KEY};
 use super::context::{Context, Failure};
 use super::decide::{self, Changes, Decision};
 use super::scan::{Halt, Scanner};
-use super::{access, reply};
+use super::{access, reply, shape};
 use crate::executor::inbox;
 use crate::executor::solo::{SoloJob, SoloProcedure};
 use crate::keyspace::txn::{Stop, Txn};
@@ -45,7 +45,12 @@ impl Write {
 
     /// Its bytes in the in-flight share: those of the request, and as many for its entry.
     pub(in crate::protocols::etcd) fn cost(&self) -> usize {
-        REQUEST_OVERHEAD + 2 * self.message_bytes
+        REQUEST_OVERHEAD + 2 * self.message_bytes + self.list_bytes()
+    }
+
+    /// See [`shape::list_bytes`].
+    pub(in crate::protocols::etcd) fn list_bytes(&self) -> usize {
+        if let WriteRequest::Keys(request) = &*self.request { shape::list_bytes(request) } else { 0 }
     }
 
     /// Runs it in `term`, and calls `done` on the executor's thread. A fault means that it had no effect, unless that is unknown.

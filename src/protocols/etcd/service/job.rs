@@ -11,6 +11,7 @@ use crate::raft::NodeId;
 use crate::replica::outcome::Cause;
 use crate::runtime::promise::Waker;
 use crate::service::fault::{Fault, FaultKind};
+use crate::service::memory::Reservation;
 use crate::service::users::caller::Principal;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -28,6 +29,8 @@ pub(super) struct Job {
     pub(super) wake: Waker,
     /// Nobody waits for the reply, so work that has not begun is skipped.
     pub(super) is_abandoned: AtomicBool,
+    /// Covers the request, which a queued task keeps after the call has ended.
+    pub(super) _memory: Reservation,
 }
 
 /// Why an attempt has no reply.

@@ -61,6 +61,15 @@ impl Operation {
         })
     }
 
+    /// The memory of its lists, which is many times their length in the request.
+    pub(super) fn list_bytes(&self) -> usize {
+        match self {
+            Operation::Read(read) => read.list_bytes(),
+            Operation::Write(write) => write.list_bytes(),
+            _ => 0,
+        }
+    }
+
     pub(super) fn placement(&self) -> Placement {
         match self {
             Operation::Status | Operation::Alarm | Operation::MemberList { is_linearizable: false } => Placement::Local,

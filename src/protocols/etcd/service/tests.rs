@@ -7,10 +7,11 @@ use crate::dispatch::node::{Attached, NodeContext};
 use crate::executor::inbox::RaftInbox;
 use crate::protocols::etcd::call::{Message, Method};
 use crate::protocols::etcd::header::Headers;
-use crate::protocols::etcd::messages::{PutRequest, RangeRequest};
+use crate::protocols::etcd::messages::{PutRequest, RangeRequest, Request, RequestOp, TxnRequest};
 use crate::protocols::etcd::status::Status;
 use crate::raft::NodeId;
 use crate::runtime::mailbox::unbounded;
+use crate::runtime::workers::BoxedTask;
 use crate::service::flusher::Flusher;
 use crate::service::memory::ClientMemory;
 use crate::service::reply_queue::Outlet;
@@ -19,6 +20,7 @@ use crate::service::users::caller::Principal;
 use crate::service::values::Values;
 use crate::storage::files::record::{Operation, encode_operations};
 use crate::storage::fixture;
+use parking_lot::RwLock;
 use prost::Message as _;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -143,4 +145,28 @@ fn a_reply_waits_for_memory_and_holds_up_none_that_fits() {
     drop(reservation);
     assert_eq!(wait_for("the reply that has waited", || reply(&mut waiting)).bytes.len(), bytes.len());
     assert_eq!(services.waiting_readers.load(Relaxed), 0);
+}
+
+#[test]
+fn a_request_stays_charged_while_the_queue_of_the_readers_has_it() {
+    let (services, gate) = (leader(), Arc::new(RwLock::new(())));
+    let (closed, session) = (gate.write(), &services.node().outlet.memory.session);
+    // More tasks than the pool has threads.
+    services.readers.submit((0..64).map(|_| Arc::clone(&gate)).map(|gate| Box::new(move || drop(gate.read())) as BoxedTask));
+    assert!(reply(&mut get(&services, "large")).is_none());
+    assert!(session.is_above(usize::MAX));
+    drop(closed);
+    wait_for("the release", || (!session.is_above(usize::MAX)).then_some(()));
+}
+
+#[test]
+fn a_txn_is_charged_for_its_decoded_operations() {
+    let services = services();
+    let range = RequestOp { request: Some(Request::RequestRange(RangeRequest { key: vec![1], ..RangeRequest::default() })) };
+    let request = TxnRequest { success: vec![range; 128], ..TxnRequest::default() }.encode_to_vec();
+    let principal = Principal::new(&services.node().users, Default::default());
+    let sender = Sender { services: Arc::clone(&services), principal, origin: CLIENT, wake: Arc::new(|| ()) };
+    let waiting: Vec<Unary> = (0..1_000).map_while(|_| Unary::new(sender.clone(), Method::Txn, request.clone()).ok()).collect();
+    let fitting = services.node().outlet.memory.session.limit() / (128 * size_of::<RequestOp>());
+    assert!((fitting / 2..=fitting + 1).contains(&waiting.len()), "{} calls", waiting.len());
 }

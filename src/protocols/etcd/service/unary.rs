@@ -13,7 +13,6 @@ use crate::protocols::etcd::status::Status;
 use crate::raft::NodeId;
 use crate::runtime::promise::Waker;
 use crate::service::limits::ETCD_CALL_OVERHEAD;
-use crate::service::memory::Reservation;
 use crate::service::users::caller::Principal;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -67,7 +66,6 @@ pub(super) struct Unary {
     state: UnaryState,
     /// A serializable read has failed on this node, whose state may be stale.
     has_failed_here: bool,
-    _memory: Reservation,
 }
 
 enum UnaryState {
@@ -92,12 +90,14 @@ impl Unary {
             return Err(Status::TOO_MANY_REQUESTS);
         }
         let (operation, latest) = (Operation::decode(method, &message, &node.shared.limits)?, began + node.shared.limits.request_timeout);
+        memory.resize(memory.bytes() + operation.list_bytes());
         let (peer, deadline) = match origin {
             Origin::Client { deadline, .. } => (None, deadline.map_or(latest, |deadline| deadline.min(latest))),
             Origin::Peer { peer, deadline, .. } => (Some(peer), deadline),
         };
-        let job = Arc::new(Job { services, operation, principal, peer, began, deadline, wake, is_abandoned: AtomicBool::new(false) });
-        Ok(Unary { job, origin, method, message, state: UnaryState::Paused(began, None), has_failed_here: false, _memory: memory })
+        let is_abandoned = AtomicBool::new(false);
+        let job = Arc::new(Job { services, operation, principal, peer, began, deadline, wake, is_abandoned, _memory: memory });
+        Ok(Unary { job, origin, method, message, state: UnaryState::Paused(began, None), has_failed_here: false })
     }
 
     /// Advances the call. It must not be polled again once it is done.
