@@ -176,6 +176,9 @@ pub(crate) const NEW_SESSIONS_BELOW: usize = 900_000;
 
 /// The memory that a unary call is charged besides its request. With it, the share of the sessions also bounds the number of calls.
 pub(crate) const ETCD_CALL_OVERHEAD: usize = 1 << 10;
+/// The calls of clients that are no users wait for the leader to deny them. They have this part of the session share as a budget of their
+/// own, so that they take no memory from users.
+pub(crate) const ETCD_UNAUTHENTICATED_PART: usize = 16;
 /// Keep-alives of one stream that run at once. The Go client renews all its leases on one stream.
 pub(crate) const ETCD_KEEP_ALIVES_MAX: usize = 64;
 /// Calls for leases that a node runs at once. Each has a thread while it waits for its entry; further ones queue.

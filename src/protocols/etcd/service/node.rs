@@ -5,7 +5,10 @@ use crate::dispatch::node::{Attached, NodeContext};
 use crate::forward::forwarder::Route;
 use crate::protocols::etcd::header::Headers;
 use crate::runtime::workers::{BoxedTask, WorkerPool};
-use crate::service::limits::ETCD_LEASE_THREADS_MAX;
+use crate::service::limits::{ETCD_LEASE_THREADS_MAX, ETCD_UNAUTHENTICATED_PART};
+use crate::service::memory::Share;
+use crate::service::users::caller::Principal;
+use apexkv_client::user::Need;
 use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, OnceLock};
 
@@ -22,13 +25,15 @@ pub(crate) struct Services {
     /// How many large replies wait for output memory. A reply that does not fit takes none, so the share itself does not show that.
     pub(super) waiting_readers: AtomicUsize,
     pub(super) lease_workers: Arc<WorkerPool<BoxedTask>>,
+    unauthenticated: Share,
 }
 
 impl Services {
     pub(crate) fn new(host: Arc<Host>) -> Arc<Services> {
         let readers = std::thread::available_parallelism().map_or(1, usize::from).clamp(READERS_MIN, READERS_MAX);
         let (readers, lease_workers) = (WorkerPool::new("etcd-reader", readers), WorkerPool::new("etcd-lease", ETCD_LEASE_THREADS_MAX));
-        Arc::new(Services { host, headers: OnceLock::new(), readers, waiting_readers: AtomicUsize::new(0), lease_workers })
+        let unauthenticated = Share::new(host.node.outlet.memory.session.limit() / ETCD_UNAUTHENTICATED_PART, Arc::default());
+        Arc::new(Services { host, headers: OnceLock::new(), readers, waiting_readers: AtomicUsize::new(0), lease_workers, unauthenticated })
     }
 
     /// Sets the URL that MemberList shows for this node. It must be called before the forwarding links open.
@@ -43,6 +48,11 @@ impl Services {
 
     pub(super) fn node(&self) -> &Arc<NodeContext> {
         &self.host.node
+    }
+
+    /// Returns the memory that holds the requests of `principal`.
+    pub(super) fn share_of(&self, principal: &Principal) -> &Share {
+        if principal.permissions().include(Need::User) { &self.node().outlet.memory.session } else { &self.unauthenticated }
     }
 
     /// Returns the state of this node and its headers, once it has them.

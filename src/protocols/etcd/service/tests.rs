@@ -16,10 +16,12 @@ use crate::service::flusher::Flusher;
 use crate::service::memory::ClientMemory;
 use crate::service::reply_queue::Outlet;
 use crate::service::reply_queue::fixture::NoCluster;
+use crate::service::users::Users;
 use crate::service::users::caller::Principal;
 use crate::service::values::Values;
 use crate::storage::files::record::{Operation, encode_operations};
 use crate::storage::fixture;
+use apexkv_client::user::Hash;
 use parking_lot::RwLock;
 use prost::Message as _;
 use std::sync::Arc;
@@ -31,9 +33,13 @@ const CLIENT: Origin = Origin::Client { deadline: None, requires_leader: false }
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn services() -> Arc<Services> {
+    services_with(Arc::default())
+}
+
+fn services_with(users: Arc<Users>) -> Arc<Services> {
     let flusher = Flusher::new().expect("a descriptor");
     let outlet = Arc::new(Outlet { metrics: Arc::default(), cluster: Arc::new(NoCluster), memory: ClientMemory::new(4 << 20), flusher });
-    let (shared, users, attached, backups, is_stopping, forwarder, watches) = Default::default();
+    let (shared, attached, backups, is_stopping, forwarder, watches) = Default::default();
     let node = Arc::new(NodeContext { shared, outlet, users, tls: None, attached, backups, is_stopping });
     Services::new(Arc::new(Host { node, forwarder, watches }))
 }
@@ -87,6 +93,16 @@ fn waiting_calls_are_bounded_by_their_number_and_their_bytes() {
         assert!(expected.contains(&waiting.len()), "{} calls with {value_bytes} bytes", waiting.len());
         assert_eq!(put(&services, CLIENT, 1).err(), Some(Status::TOO_MANY_REQUESTS));
     }
+}
+
+#[test]
+fn calls_without_a_login_take_no_memory_from_users() {
+    let services = services_with(Arc::new(Users::new(Some(Hash::of(b"secret")), false)));
+    let waiting: Vec<Unary> = (0..2_000).map_while(|_| put(&services, CLIENT, 1).ok()).collect();
+    assert!((50..70).contains(&waiting.len()), "{} calls", waiting.len());
+    assert!(!services.node().outlet.memory.session.is_above(usize::MAX));
+    let principal = Principal::system(&services.node().users);
+    assert!(Unary::new(Sender { services, principal, origin: CLIENT, wake: Arc::new(|| ()) }, Method::Status, Vec::new()).is_ok());
 }
 
 /// Returns the services of the leader of term 1, which has the keys `large` and `medium`. Its memory for replies has 1.5 MiB.

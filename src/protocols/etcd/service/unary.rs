@@ -84,7 +84,7 @@ impl Unary {
     pub(super) fn new(sender: Sender, method: Method, message: Vec<u8>) -> Result<Unary, Status> {
         let Sender { services, principal, origin, wake } = sender;
         let (node, began) = (services.node(), Instant::now());
-        let mut memory = node.outlet.memory.session.reservation();
+        let mut memory = services.share_of(&principal).reservation();
         // The request is held both encoded and decoded.
         if !memory.grow_unless_exhausted(ETCD_CALL_OVERHEAD + 2 * message.len()) {
             return Err(Status::TOO_MANY_REQUESTS);
