@@ -68,9 +68,17 @@ fn may_grant(request: &Blocking<'_>, permissions: &Permissions) -> Result<(), Fa
 }
 
 /// Restarts the TTL of a lease, and returns it.
+///
+/// Concurrent renewals do not each need an entry. If the lease changes twice within this term, the second writer has seen the first change.
+/// So it has read the clock after this request arrived, and its TTL lasts long enough for both.
 pub(crate) fn renew(request: &mut Blocking<'_>, id: u64) -> Result<u64, Failure> {
+    let (term, mut seen, mut changes) = (request.node.serving(), None, 0);
     loop {
         let (lease, permissions) = request.check(|request, permissions| find(request, id, permissions))?;
+        changes += u32::from(seen.replace(lease.version).is_some_and(|seen| seen != lease.version));
+        if changes >= 2 && term > 0 && term == request.node.serving() {
+            return Ok(lease.ttl_ms);
+        }
         if request.put((&lease_key(id), lease.version), &lease.value, lease.ttl_ms, permissions)?.is_some() {
             return Ok(lease.ttl_ms);
         }

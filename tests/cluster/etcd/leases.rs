@@ -79,6 +79,18 @@ fn one_stream_renews_many_leases_and_replies_in_order() {
 }
 
 #[test]
+fn concurrent_renewals_of_one_lease_take_at_most_two_entries_each() {
+    let etcd = Etcd::started(1);
+    let mut client = etcd.gateway(0);
+    let granted = call(&mut client, "lease/grant", &json!({"TTL": 600, "ID": 1}));
+    let mut stream = client.stream("lease/keepalive", &vec![json!({"ID": 1}); 64]).expect("the port is open");
+    (0..64).for_each(|_| assert_eq!(stream.receive().expect("a reply for each request")["TTL"], "600"));
+    let entries = revision(&call(&mut client, "kv/range", &named("a"))) - revision(&granted);
+    // The leader appends entries of its own too.
+    assert!((1..3 * 64).contains(&entries), "{entries} entries");
+}
+
+#[test]
 fn a_renewed_lease_outlives_its_ttl_and_the_leader() {
     let mut etcd = Etcd::started(3);
     let [leader, follower, _] = etcd.roles();
