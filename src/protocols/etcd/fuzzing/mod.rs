@@ -111,7 +111,8 @@ fn messages(mut input: &[u8]) {
         let Ok(request) = (if choice & 0x80 == 0 { Ok(bytes.to_vec()) } else { request_from_json(method, bytes) }) else { continue };
         check_decoding(method, &request);
         if let Ok(reply) = node.execute(method, &request) {
-            serde_json::from_slice::<serde_json::Value>(&reply_to_json(method, &reply)).expect("the reply is valid JSON");
+            let text: String = JsonReply::new(method, reply, ["", ""]).collect();
+            serde_json::from_str::<serde_json::Value>(&text).expect("the reply is valid JSON");
         }
     }
 }

@@ -11,6 +11,13 @@ use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD, URL_SAFE_NO_PAD};
 use prost::encoding::{WireType, encode_key, encode_varint};
 use serde_json::Value;
+use std::ops::Range;
+use std::rc::Rc;
+
+/// A piece of a reply ends once it has this many bytes. At most one more part of a value follows.
+const PIECE_BYTES: usize = 16 << 10;
+/// Bytes are encoded in such parts. A multiple of three needs no padding.
+const PART_BYTES: usize = 12 << 10;
 
 /// The fields of a method's request, and of its reply.
 fn fields_of(method: Method) -> (&'static [Field], &'static [Field]) {
@@ -137,31 +144,99 @@ fn mismatch(field: &Field, expected: &str) -> Status {
     Status::new(Code::InvalidArgument, format!("invalid value for the field \"{}\": expected {expected}", field.name))
 }
 
-/// Translates a reply that this server has encoded to one line of JSON.
-pub(crate) fn reply_to_json(method: Method, reply: &[u8]) -> Vec<u8> {
-    let mut out = String::with_capacity(reply.len() + reply.len() / 3 + 128);
-    write_message(fields_of(method).1, reply, &mut out);
-    out.into_bytes()
+/// Translates a reply that this server has encoded to one line of JSON. It comes in pieces, so a long reply is never in memory twice.
+#[derive(Clone)]
+pub(crate) struct JsonReply {
+    reply: Rc<Vec<u8>>,
+    /// The text before and after the reply, until it is written.
+    around: [&'static str; 2],
+    /// The messages that are being written, outermost first.
+    open: Vec<OpenMessage>,
+    /// The rest of the bytes that are being written.
+    bytes: Option<Range<usize>>,
 }
 
-/// Makes one pass for each field, so that the items of a list need not be adjacent.
-fn write_message(fields: &[Field], message: &[u8], out: &mut String) {
-    out.push('{');
-    for field in fields {
-        let mut rest = message;
-        let mut values = std::iter::from_fn(|| take_field(&mut rest)).filter(|(tag, _)| *tag == field.tag).map(|(_, value)| value);
-        let Some(first) = values.next() else { continue };
-        out.extend([if out.ends_with('{') { "\"" } else { ",\"" }, field.name, if field.is_repeated { "\":[" } else { "\":" }]);
-        write_value(field.kind, first, out);
-        if field.is_repeated {
-            for value in values {
-                out.push(',');
-                write_value(field.kind, value, out);
+/// A message in the reply. There is one pass over it for each field, so that the items of a list need not be adjacent.
+#[derive(Clone)]
+struct OpenMessage {
+    /// The current field, and those after it.
+    fields: &'static [Field],
+    whole: Range<usize>,
+    /// How far the current pass has come.
+    position: usize,
+    is_empty: bool,
+}
+
+impl OpenMessage {
+    fn new(fields: &'static [Field], whole: Range<usize>) -> OpenMessage {
+        OpenMessage { fields, position: whole.start, whole, is_empty: true }
+    }
+}
+
+impl JsonReply {
+    /// The memory of a piece.
+    pub(crate) const BYTES: usize = 2 * PIECE_BYTES;
+
+    pub(crate) fn new(method: Method, reply: Vec<u8>, around: [&'static str; 2]) -> JsonReply {
+        JsonReply { open: vec![OpenMessage::new(fields_of(method).1, 0..reply.len())], reply: Rc::new(reply), around, bytes: None }
+    }
+
+    pub(crate) fn is_done(&self) -> bool {
+        self.open.is_empty()
+    }
+
+    /// Writes the next value of the innermost message, or ends that.
+    fn step(&mut self, out: &mut String) {
+        let Some(message) = self.open.last_mut() else { return };
+        let Some((field, later)) = message.fields.split_first() else {
+            out.push_str(if message.is_empty { "{}" } else { "}" });
+            self.open.pop();
+            return;
+        };
+        let (mut rest, is_first) = (&self.reply[message.position..message.whole.end], message.position == message.whole.start);
+        let mut values = std::iter::from_fn(|| take_field(&mut rest)).filter(|(tag, _)| *tag == field.tag);
+        let Some((_, value)) = (is_first || field.is_repeated).then(|| values.next()).flatten() else {
+            out.push_str(if field.is_repeated && !is_first { "]" } else { "" });
+            (message.fields, message.position) = (later, message.whole.start);
+            return;
+        };
+        let end = message.whole.end - rest.len();
+        message.position = end;
+        out.push(if std::mem::take(&mut message.is_empty) { '{' } else { ',' });
+        if is_first {
+            out.extend(["\"", field.name, if field.is_repeated { "\":[" } else { "\":" }]);
+        }
+        match (field.kind, value) {
+            (Kind::Bytes, Encoded::Delimited(bytes)) => {
+                out.push('"');
+                self.bytes = Some(end - bytes.len()..end);
             }
-            out.push(']');
+            (Kind::Message(fields), Encoded::Delimited(inner)) => self.open.push(OpenMessage::new(fields(), end - inner.len()..end)),
+            (kind, value) => write_value(kind, value, out),
         }
     }
-    out.push('}');
+}
+
+impl Iterator for JsonReply {
+    type Item = String;
+
+    /// Returns the next piece, which is never empty.
+    fn next(&mut self) -> Option<String> {
+        self.open.first()?;
+        let mut out = String::with_capacity(JsonReply::BYTES.min(2 * self.reply.len() + 128));
+        out.push_str(std::mem::take(&mut self.around[0]));
+        while out.len() < PIECE_BYTES && !self.is_done() {
+            let Some(Range { start, end }) = self.bytes.take() else {
+                self.step(&mut out);
+                continue;
+            };
+            let middle = end.min(start + PART_BYTES);
+            STANDARD.encode_string(&self.reply[start..middle], &mut out);
+            if middle < end { self.bytes = Some(middle..end) } else { out.push('"') }
+        }
+        out.push_str(if self.is_done() { self.around[1] } else { "" });
+        Some(out)
+    }
 }
 
 fn write_value(kind: Kind, value: Encoded<'_>, out: &mut String) {
@@ -174,13 +249,7 @@ fn write_value(kind: Kind, value: Encoded<'_>, out: &mut String) {
             Some(name) => out.extend(["\"", name, "\""]),
             None => out.push_str(digits.format(number.cast_signed())),
         },
-        (Kind::Bytes, Encoded::Delimited(bytes)) => {
-            out.push('"');
-            STANDARD.encode_string(bytes, out);
-            out.push('"');
-        }
         (Kind::String, Encoded::Delimited(text)) => out.push_str(&Value::from(String::from_utf8_lossy(text)).to_string()),
-        (Kind::Message(fields), Encoded::Delimited(message)) => write_message(fields(), message, out),
         _ => out.push_str("null"),
     }
 }

@@ -12,7 +12,7 @@ mod schema;
 mod types;
 mod wire;
 
-pub(crate) use json::{reply_to_json, request_from_json};
+pub(crate) use json::{JsonReply, request_from_json};
 pub(crate) use types::*;
 pub(crate) use wire::decode;
 

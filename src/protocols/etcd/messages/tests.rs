@@ -10,7 +10,7 @@ fn parse<M: Message + Default + schema::Described>(method: Method, text: &str) -
 }
 
 fn printed(method: Method, reply: &impl Message) -> String {
-    String::from_utf8(reply_to_json(method, &reply.encode_to_vec())).expect("JSON is text")
+    JsonReply::new(method, reply.encode_to_vec(), ["", ""]).collect()
 }
 
 #[test]
@@ -75,6 +75,20 @@ fn replies_look_like_those_of_etcd() {
     assert_eq!(printed(Method::Txn, &TxnResponse { responses, ..TxnResponse::default() }), r#"{"responses":[{"response_put":{}}]}"#);
     let reply = LeaseTimeToLiveResponse { header: None, id: 1, ttl: -1, granted_ttl: 3, keys: vec![vec![], b"a".to_vec()] };
     assert_eq!(printed(Method::LeaseTimeToLive, &reply), r#"{"ID":"1","TTL":"-1","grantedTTL":"3","keys":["","YQ=="]}"#);
+}
+
+#[test]
+fn a_long_reply_is_translated_in_short_pieces() {
+    let lengths = [0, 1, 12 << 10, 100_001].into_iter().chain([2; 2_000]);
+    let kvs: Vec<_> = lengths.map(|length| KeyValue { key: b"a".to_vec(), value: vec![0xfb; length], ..KeyValue::default() }).collect();
+    let reply = RangeResponse { kvs: kvs.clone(), count: 3, ..RangeResponse::default() }.encode_to_vec();
+    let pieces: Vec<String> = JsonReply::new(Method::Range, reply, ["[", "]"]).collect();
+    assert!(pieces.iter().all(|piece| (1..=JsonReply::BYTES + 128).contains(&piece.len())));
+    let object = |kv: &KeyValue| match &kv.value[..] {
+        [] => r#"{"key":"YQ=="}"#.to_owned(),
+        value => format!(r#"{{"key":"YQ==","value":"{}"}}"#, apexkv_client::text::base64(value)),
+    };
+    assert!(pieces.concat() == format!(r#"[{{"kvs":[{}],"count":"3"}}]"#, kvs.iter().map(object).collect::<Vec<_>>().join(",")));
 }
 
 #[test]

@@ -11,7 +11,7 @@ use super::response::{Body, ResponseHead, http_status};
 use super::routes::{Encoding, Page, Route};
 use super::wakeups::ExchangeId;
 use crate::protocols::etcd::call::{Head, Message, Method, Step};
-use crate::protocols::etcd::messages::reply_to_json;
+use crate::protocols::etcd::messages::JsonReply;
 use crate::protocols::etcd::status::{Code, Status};
 use crate::service::input_budget::FREE_BYTES;
 use crate::service::limits::{Limits, REQUEST_EXTRA_BYTES};
@@ -273,8 +273,7 @@ impl Exchange {
     fn reply(&mut self, method: Method, Message { bytes, reservation }: Message, calls: &mut Calls, now: Instant) -> Progress {
         let (head, body) = match self.form {
             Form::Grpc => (ResponseHead::GRPC, Body::grpc(bytes)),
-            Form::Json => (ResponseHead::json(200), Some(Body::new(reply_to_json(method, &bytes)))),
-            Form::JsonStream => (ResponseHead::json(200), Some(Body::json_result(&reply_to_json(method, &bytes)))),
+            Form::Json | Form::JsonStream => (ResponseHead::json(200), Some(Body::json(method, bytes))),
         };
         let Some(body) = body else {
             self.cancel(calls);
@@ -311,10 +310,10 @@ impl Exchange {
         now: Instant,
     ) -> Progress {
         let bytes = body.len();
-        // The service's reservation is for protobuf, and JSON is longer.
+        // The service's reservation is for protobuf. JSON adds one piece at a time.
         let charge = (bytes > SHORT_REPLY_BYTES && (reserved.is_none() || self.form != Form::Grpc)).then(|| {
             let mut charge = calls.output.reservation();
-            charge.resize(bytes);
+            charge.resize(if reserved.is_none() { bytes } else { bytes.min(JsonReply::BYTES) });
             charge
         });
         self.sending = Some(Sending { body, is_sent: false, began: now, progress: (now, 0), _memory: (reserved, charge) });

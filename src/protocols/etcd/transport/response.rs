@@ -1,6 +1,8 @@
 //! The forms of responses, in gRPC and in the gateway. They are etcd's.
 
 use super::requests::PREFIX_BYTES;
+use crate::protocols::etcd::call::Method;
+use crate::protocols::etcd::messages::JsonReply;
 use crate::protocols::etcd::status::{Code, Status};
 use serde_json::json;
 use std::fmt::Write;
@@ -33,25 +35,34 @@ impl ResponseHead {
 pub(super) struct Body {
     /// Kept apart, so that a message need not be moved for it.
     prefix: Option<[u8; PREFIX_BYTES]>,
+    /// The current piece. Only a long reply in JSON has further ones.
     bytes: Vec<u8>,
+    pieces: Option<Box<JsonReply>>,
+    /// The offset of the current piece in the body.
+    start: usize,
+    length: usize,
     taken: usize,
 }
 
 impl Body {
     pub(super) fn new(bytes: impl Into<Vec<u8>>) -> Body {
-        Body { bytes: bytes.into(), ..Body::default() }
+        let bytes = bytes.into();
+        Body { length: bytes.len(), bytes, ..Body::default() }
     }
 
     /// Returns `None` if gRPC cannot express the length.
     #[expect(clippy::big_endian_bytes, reason = "gRPC's prefix")]
     pub(super) fn grpc(message: Vec<u8>) -> Option<Body> {
         let [a, b, c, d] = u32::try_from(message.len()).ok()?.to_be_bytes();
-        Some(Body { prefix: Some([0, a, b, c, d]), bytes: message, taken: 0 })
+        Some(Body { prefix: Some([0, a, b, c, d]), start: PREFIX_BYTES, length: PREFIX_BYTES + message.len(), ..Body::new(message) })
     }
 
-    /// One line of a stream in the gateway.
-    pub(super) fn json_result(reply: &[u8]) -> Body {
-        Body::new([b"{\"result\":", reply, b"}\n"].concat())
+    /// A reply in the gateway: the whole body, or one line of a stream. Its length is sent first, so a long one is translated twice.
+    pub(super) fn json(method: Method, reply: Vec<u8>) -> Body {
+        let mut pieces = JsonReply::new(method, reply, if method.is_streaming() { ["{\"result\":", "}\n"] } else { ["", ""] });
+        let first = Body::new(pieces.next().unwrap_or_default());
+        let length = first.length + pieces.clone().map(|piece| piece.len()).sum::<usize>();
+        Body { pieces: (!pieces.is_done()).then(|| Box::new(pieces)), length, ..first }
     }
 
     /// An error in the gateway, for a call with one reply.
@@ -67,7 +78,7 @@ impl Body {
     }
 
     pub(super) fn len(&self) -> usize {
-        self.prefix.map_or(0, |prefix| prefix.len()) + self.bytes.len()
+        self.length
     }
 
     pub(super) fn taken(&self) -> usize {
@@ -76,11 +87,16 @@ impl Body {
 
     /// Returns the next at most `max` bytes, and whether they are the last.
     pub(super) fn take(&mut self, max: usize) -> (&[u8], bool) {
-        let (length, prefix) = (self.len(), self.prefix.as_ref().map_or(&[][..], |prefix| prefix));
-        let rest = if self.taken < prefix.len() { &prefix[self.taken..] } else { &self.bytes[self.taken - prefix.len()..] };
+        if self.taken == self.start + self.bytes.len()
+            && let Some(piece) = self.pieces.as_mut().and_then(|pieces| pieces.next())
+        {
+            (self.start, self.bytes) = (self.taken, piece.into_bytes());
+        }
+        let prefix = self.prefix.as_ref().map_or(&[][..], |prefix| prefix);
+        let rest = if self.taken < prefix.len() { &prefix[self.taken..] } else { &self.bytes[self.taken - self.start..] };
         let part = &rest[..rest.len().min(max)];
         self.taken += part.len();
-        (part, self.taken == length)
+        (part, self.taken == self.length)
     }
 }
 
