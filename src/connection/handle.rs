@@ -4,6 +4,7 @@ use crate::connection::socket::ClientSocket;
 use crate::dispatch::node::NodeContext;
 use crate::net::sockets::NonBlocking;
 use crate::runtime::metrics::Metrics;
+use crate::runtime::promise::Waker;
 use crate::service::reply_queue::{ReplyQueue, ReplySink};
 use crate::service::users::caller::Caller;
 use apexkv_client::tls::session::TlsSession;
@@ -85,6 +86,8 @@ pub(crate) struct Connection {
     opened: Instant,
     /// `None` if the client is active, or has been idle only briefly.
     idle_since: Mutex<Option<Instant>>,
+    /// Wakes the connection's thread, if it must receive in order to send. That thread notices by itself that the node is stopping.
+    pub(crate) wake_to_stop: OnceLock<Waker>,
 }
 
 impl Connection {
@@ -93,7 +96,7 @@ impl Connection {
         let caller = Arc::new(Caller::new(Arc::clone(&node.users), socket.address()));
         let transport = Arc::new(Transport::new(socket, caller, Arc::clone(&node.outlet.metrics)));
         let replies = Arc::new(ReplyQueue::new(id, Arc::clone(&transport) as Arc<dyn ReplySink>, Arc::clone(&node.outlet)));
-        Connection { transport, replies, opened: Instant::now(), idle_since: Mutex::new(None) }
+        Connection { transport, replies, opened: Instant::now(), idle_since: Mutex::new(None), wake_to_stop: OnceLock::new() }
     }
 
     pub(crate) fn socket(&self) -> &ClientSocket {
@@ -117,8 +120,11 @@ impl Connection {
 
     /// Shuts down the receiving side, which wakes the connection's thread. Requests that have arrived are still answered.
     pub(crate) fn stop_receiving(&self) {
-        // Ignore errors: the client may have disconnected.
-        let _ = self.socket().shut_down(Shutdown::Read);
+        match self.wake_to_stop.get().filter(|_| self.idle_since.lock().is_none()) {
+            Some(wake) => wake(),
+            // Ignore errors: the client may have disconnected.
+            None => _ = self.socket().shut_down(Shutdown::Read),
+        }
     }
 
     /// Shuts down the sending side. All replies must have been sent.

@@ -6,6 +6,7 @@ use crate::harness::wait_for;
 use apexkv_chaos::etcd::Error;
 use apexkv_client::tls::client_config;
 use apexkv_client::tls::files::CaBundle;
+use rustix::process::Signal;
 use rustls::{ClientConnection, StreamOwned};
 use serde_json::json;
 use std::io::{Read, Write};
@@ -17,6 +18,7 @@ use std::sync::Arc;
 const OPENING: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
 const DATA: u8 = 0;
 const GOAWAY: u8 = 7;
+const WINDOW_UPDATE: u8 = 8;
 
 fn connect(etcd: &Etcd) -> TcpStream {
     let socket = TcpStream::connect(&etcd.addresses[0]).expect("the port is open");
@@ -78,6 +80,28 @@ fn grpc_and_json_share_the_port_and_a_stopping_node_tells_its_clients() {
     stream.read_to_string(&mut rest).expect("the connection is closed, not reset");
     assert!(rest.contains("\"grpc_code\":14") && rest.ends_with("\r\n0\r\n\r\n"), "{rest}");
     assert_eq!(etcd.cluster.nodes[0].count_logged("did not close in time"), 0);
+}
+
+#[test]
+fn a_stopping_node_completes_a_reply_that_waits_for_its_window() {
+    let mut etcd = Etcd::started(1);
+    call(&mut etcd.gateway(0), "kv/put", &pair("k", &"v".repeat(100_000)));
+    let mut socket = connect(&etcd);
+    send_grpc(&mut socket, "/etcdserverpb.KV/Range", b"\x0a\x01k");
+    let mut received = 0;
+    while received < 65_535 {
+        received += next_frame(&mut socket, DATA).len();
+    }
+    etcd.cluster.nodes[0].signal(Signal::TERM);
+    next_frame(&mut socket, GOAWAY);
+    // 1 MiB more for the connection, and for the stream.
+    let updates = [0, 1].map(|stream| [0, 0, 4, WINDOW_UPDATE, 0, 0, 0, 0, stream, 0, 0x10, 0, 0]);
+    socket.write_all(updates.as_flattened()).expect("the connection is open");
+    while received < 100_000 {
+        received += next_frame(&mut socket, DATA).len();
+    }
+    drop(socket);
+    assert!(etcd.cluster.nodes[0].wait_exit().success());
 }
 
 #[test]

@@ -22,7 +22,7 @@ pub(super) struct Calls {
     pub(super) output: Share,
     memory: Rc<ConnectionMemory>,
     counts: Rc<Counts>,
-    /// No more input will be read. Calls that have their request are still answered, and all others end.
+    /// No further call is accepted. Calls that have their request are still answered, and all others end.
     pub(super) is_stopping: bool,
     /// When an exchange was last at work.
     pub(super) last_active: Instant,

@@ -22,6 +22,9 @@ pub(super) enum Turn {
 pub(super) trait Carrier {
     fn wants_input(&self) -> bool;
 
+    /// Whether replies depend on input, which must therefore be received during a stop too.
+    fn has_flow_control(&self) -> bool;
+
     fn receive(&mut self, bytes: &[u8], calls: &mut Calls, out: &mut Vec<u8>);
 
     /// Advances the exchanges that have input, that are `woken`, or whose time has come.

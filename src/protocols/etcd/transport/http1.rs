@@ -59,6 +59,10 @@ impl Carrier for Http1 {
         self.input.len() < HTTP_HEAD_BYTES_MAX
     }
 
+    fn has_flow_control(&self) -> bool {
+        false
+    }
+
     fn receive(&mut self, bytes: &[u8], _: &mut Calls, _: &mut Vec<u8>) {
         self.input.extend_from_slice(bytes);
     }

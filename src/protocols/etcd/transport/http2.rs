@@ -55,6 +55,10 @@ impl Carrier for Http2 {
         true
     }
 
+    fn has_flow_control(&self) -> bool {
+        true
+    }
+
     fn receive(&mut self, bytes: &[u8], calls: &mut Calls, out: &mut Vec<u8>) {
         self.session.receive(bytes, &mut Events { streams: &mut self.streams, calls }, out);
     }
@@ -206,6 +210,10 @@ impl Handler for Events<'_> {
     }
 
     fn end_head(&mut self, id: StreamId) {
+        // The library accepts streams until its GOAWAY is sent. The client resends them elsewhere, so they must not be served.
+        if self.calls.is_stopping {
+            return;
+        }
         let exchange = Exchange::new(id, std::mem::take(&mut self.streams.head));
         let stream = Stream { exchange, is_ready: true, due: None, withheld_bytes: 0, has_wide_window: false, answered: None };
         self.streams.open.insert(id, Box::new(stream));

@@ -224,7 +224,7 @@ impl Session {
     }
 
     /// Tells the client to use another connection for further calls. The GOAWAY names the last stream that the handler has seen, because
-    /// clients resend the calls above it. Nothing may be received afterwards.
+    /// clients resend the calls above it. The handler must ignore later streams.
     pub(super) fn go_away(&mut self) {
         // SAFETY: the session is valid, and the frame has no data.
         self.call(|raw| unsafe { nghttp2_submit_goaway(raw, 0, nghttp2_session_get_last_proc_stream_id(raw), 0, ptr::null(), 0) });

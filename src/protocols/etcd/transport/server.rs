@@ -31,7 +31,12 @@ impl HttpServer {
     }
 
     pub(super) fn wants_input(&self) -> bool {
-        !self.calls.is_stopping && self.carrier.as_ref().is_none_or(|carrier| carrier.wants_input())
+        (!self.calls.is_stopping || self.has_flow_control()) && self.carrier.as_ref().is_none_or(|carrier| carrier.wants_input())
+    }
+
+    /// See [`Carrier::has_flow_control`].
+    pub(super) fn has_flow_control(&self) -> bool {
+        self.carrier.as_ref().is_some_and(|carrier| carrier.has_flow_control())
     }
 
     /// Takes bytes from the client. [`HttpServer::advance`] must follow before the next sleep.
@@ -46,7 +51,7 @@ impl HttpServer {
         }
     }
 
-    /// Takes no more input. The requests that have arrived are still answered.
+    /// Accepts no further call. The requests that have arrived are still answered.
     pub(super) fn stop(&mut self) {
         self.calls.is_stopping = true;
     }

@@ -75,15 +75,19 @@ impl Socket<'_> {
         let service = connect(Arc::clone(&caller));
         let calls =
             Calls::new(service, caller, Arc::clone(&wakeups), &self.node.shared.limits, &self.node.outlet.memory, Arc::clone(metrics));
-        self.run(HttpServer::new(calls), &wakeups.wake)?;
+        self.run(HttpServer::new(calls), &wakeups)?;
         self.close_gracefully()
     }
 
-    fn run(&mut self, mut server: HttpServer, wake: &Wake) -> io::Result<()> {
+    fn run(&mut self, mut server: HttpServer, wakeups: &Arc<Wakeups>) -> io::Result<()> {
         // The first request may have arrived with the end of the handshake.
         self.pass_input(&mut server);
-        let mut is_woken = false;
+        let (mut is_woken, mut has_ended) = (false, false);
         loop {
+            if server.has_flow_control() {
+                // No exchange has this id.
+                self.connection.wake_to_stop.get_or_init(|| wakeups.waker(0));
+            }
             let now = Instant::now();
             let turn = server.advance(is_woken, now, &mut self.output);
             let retry = self.send(now)?;
@@ -93,13 +97,13 @@ impl Socket<'_> {
                 Turn::Full(due) | Turn::Wait(due) => earliest(earliest(due, retry), self.note_idleness(&mut server, now)),
             };
             let reading = match () {
+                () if !has_ended && server.wants_input() && self.output.len() < UNSENT_BYTES_MAX => PollFlags::IN,
                 () if server.is_stopping() => PollFlags::empty(),
-                () if server.wants_input() && self.output.len() < UNSENT_BYTES_MAX => PollFlags::IN,
                 () => PollFlags::RDHUP,
             };
             let events;
-            (events, is_woken) = self.sleep(reading, Some(wake), due)?;
-            let has_ended = if events.contains(PollFlags::IN) { !self.receive(&mut server)? } else { events.contains(PollFlags::RDHUP) };
+            (events, is_woken) = self.sleep(reading, Some(&wakeups.wake), due)?;
+            has_ended |= if events.contains(PollFlags::IN) { !self.receive(&mut server)? } else { events.contains(PollFlags::RDHUP) };
             if has_ended || self.node.is_stopping.load(SeqCst) {
                 server.stop();
             }

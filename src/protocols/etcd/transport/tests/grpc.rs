@@ -232,6 +232,22 @@ fn a_stop_answers_the_submitted_calls_and_ends_all_others() {
     }
 }
 
+/// The GOAWAY waits behind the unread output, so the library still accepts the late stream.
+#[test]
+fn during_a_stop_a_reply_gets_its_window_and_no_further_call_is_served() {
+    let (mut client, reply) = (Http2Client::new(), vec![7; 400_000]);
+    let id = client.unary(PUT, b"");
+    client.send(&window_update(id, 100_000));
+    client.call(0).reply(reply.clone());
+    client.wake();
+    client.stop();
+    let late = client.unary(PUT, b"late");
+    assert_eq!((client.code(id), client.goaway, client.is_closed()), (None, Some((id, 0)), false));
+    client.send(&window_update(id, 1 << 20));
+    assert!(client.code(id) == Some(0) && client.seen(id).body == prefixed(&reply) && client.is_closed());
+    assert_eq!((client.code(late), client.requests().len()), (None, 1));
+}
+
 #[test]
 fn the_gateway_is_also_served_over_http2() {
     let mut client = Http2Client::new();
