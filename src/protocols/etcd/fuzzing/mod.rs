@@ -6,7 +6,7 @@
 //! |---|---|---|
 //! | `etcd_frames` | the frames of an HTTP/2 client | the contract of `call.rs`; the connection ends; all memory is released |
 //! | `etcd_gateway` | the bytes of an HTTP/1.1 client | the same; the requests do not depend on how the bytes arrive |
-//! | `etcd_messages` | protobuf or JSON; KV requests run at feature level 2 | requests survive encoding; replies are valid JSON |
+//! | `etcd_messages` | protobuf or JSON; KV and Watch requests run | requests survive encoding; replies are JSON; watches are ordered |
 
 use super::call::{Method, Step};
 use super::kv::fixture::Node;
@@ -14,6 +14,7 @@ use super::messages::*;
 use super::status::Status;
 use super::transport::fixture::frames::{PREFACE, take_frame};
 use super::transport::fixture::{MemoryConnection, is_released};
+use super::watch::fixture::CheckedStream;
 use crate::service::memory::ClientMemory;
 use crate::storage::fixture;
 use std::sync::Arc;
@@ -103,6 +104,7 @@ fn gateway(input: &[u8]) {
 /// Each request is a byte for its method, whose highest bit means JSON, its length in two bytes, and its bytes.
 fn messages(mut input: &[u8]) {
     let mut node = Node::on(fixture::open_with(1 << 20));
+    let mut stream = CheckedStream::new(&node.values);
     for _ in 0..REQUESTS_MAX {
         let [choice, low, high, rest @ ..] = input else { return };
         let method = Method::ALL[usize::from(choice & 0x7f) % Method::ALL.len()];
@@ -110,7 +112,9 @@ fn messages(mut input: &[u8]) {
         (bytes, input) = rest.split_at(usize::from(u16::from_le_bytes([*low, *high])).min(rest.len()));
         let Ok(request) = (if choice & 0x80 == 0 { Ok(bytes.to_vec()) } else { request_from_json(method, bytes) }) else { continue };
         check_decoding(method, &request);
-        if let Ok(reply) = node.execute(method, &request) {
+        let reply = node.execute(method, &request).ok().map(|reply| (method, reply));
+        let watched = stream.turn((method == Method::Watch).then_some(&request[..]));
+        for (method, reply) in reply.into_iter().chain(watched.into_iter().map(|reply| (Method::Watch, reply))) {
             let text: String = JsonReply::new(method, reply, ["", ""]).collect();
             serde_json::from_str::<serde_json::Value>(&text).expect("the reply is valid JSON");
         }

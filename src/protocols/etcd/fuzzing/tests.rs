@@ -124,5 +124,31 @@ fn any_message_is_executed_or_refused_and_the_valid_inputs_are_kept() {
             input.extend([&[choice][..], &(bytes.len() as u16).to_le_bytes(), bytes].concat());
         }
     }
-    check("etcd_messages", &[("sound-json", json), ("sound-protobuf", protobuf)], 200);
+    check("etcd_messages", &[("sound-json", json), ("sound-protobuf", protobuf), ("sound-watches", watches())], 200);
+}
+
+/// Returns an input of `etcd_messages` whose watches get old and new events, progress and a compaction.
+fn watches() -> Vec<u8> {
+    let requests = [
+        (Method::Put, r#"{"key":"YQ==","value":"MQ=="}"#),
+        (Method::Watch, r#"{"create_request":{"key":"AA==","range_end":"AA==","start_revision":1,"prev_kv":true,"fragment":true}}"#),
+        (Method::Watch, r#"{"create_request":{"key":"YQ==","start_revision":5,"progress_notify":true,"watch_id":7}}"#),
+        (Method::Put, r#"{"key":"Yg==","value":"Mg=="}"#),
+        (Method::Watch, r#"{"progress_request":{}}"#),
+        (Method::DeleteRange, r#"{"key":"YQ==","range_end":"eg=="}"#),
+        (Method::Compact, r#"{"revision":5}"#),
+        (Method::Watch, r#"{"create_request":{"key":"Yg==","start_revision":2,"filters":["NODELETE"]}}"#),
+        (Method::Watch, r#"{"cancel_request":{"watch_id":7}}"#),
+    ];
+    let mut node = Node::on(fixture::open_with(1 << 20));
+    let (mut stream, mut input, mut events) = (CheckedStream::new(&node.values), Vec::new(), 0);
+    for (method, text) in requests {
+        let encoded = request_from_json(method, text.as_bytes()).expect("valid JSON");
+        assert_eq!(node.execute(method, &encoded).is_ok(), method != Method::Watch);
+        let replies = stream.turn((method == Method::Watch).then_some(&encoded[..]));
+        events += replies.iter().map(|reply| decode::<WatchResponse>(reply).expect("a reply").events.len()).sum::<usize>();
+        input.extend([&[method as u8][..], &(encoded.len() as u16).to_le_bytes(), &encoded].concat());
+    }
+    assert_eq!(events, 5);
+    input
 }

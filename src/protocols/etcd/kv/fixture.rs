@@ -32,7 +32,7 @@ pub(super) type Pending = Arc<Mutex<Option<Executed>>>;
 
 pub(crate) struct Node {
     pub(super) storage: OpenedStorage,
-    pub(super) values: Values,
+    pub(crate) values: Values,
     pub(super) output: Share,
     pub(super) users: Arc<Users>,
     /// Who sends the next calls.

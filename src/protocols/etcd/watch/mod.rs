@@ -8,6 +8,8 @@
 //! | `cursor` | one watch: from its position to its next events |
 
 mod cursor;
+#[cfg(any(test, fuzzing))]
+pub(super) mod fixture;
 mod stream;
 
 use super::call::{Call, Message, Step};
