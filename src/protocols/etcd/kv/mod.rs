@@ -23,6 +23,7 @@ mod compact;
 mod context;
 mod decide;
 #[cfg(any(test, fuzzing))]
+#[cfg_attr(not(test), allow(dead_code, reason = "the fuzz targets use only a part of it"))]
 pub(super) mod fixture;
 mod reply;
 mod scan;

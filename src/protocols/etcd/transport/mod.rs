@@ -15,6 +15,7 @@ mod calls;
 mod carrier;
 mod exchange;
 #[cfg(any(test, fuzzing))]
+#[cfg_attr(not(test), allow(dead_code, reason = "the fuzz targets use only a part of it"))]
 pub(super) mod fixture;
 mod head;
 mod http1;
