@@ -18,7 +18,7 @@ RELEASED := 5d66a8e
 .PHONY: help cargo build test check proof bless sim cluster kill-leader demo chaos faults bench bench-compare bench-etcd growth
 .PHONY: failover model bugbank fuzz fulldisk redis-tests redis-differential install uninstall deb clean
 .PHONY: doc package upgrade-test bench-build bench-pairs bench-coordination btrfs-test alerts-test lua-test manual-test
-.PHONY: sharding-test bench-collections queue-tests etcd-tests etcd-differential
+.PHONY: sharding-test bench-collections queue-tests etcd-tests etcd-differential browser-test
 
 help:
 	@echo 'make build        build the server, the client and the chaos tool (release)'
@@ -56,6 +56,7 @@ help:
 	@echo 'make etcd-differential  compare a cluster with etcd 3.4: ROUNDS=100 times 250 random calls, from SEED'
 	@echo 'make queue-tests  run BullMQ and Celery while leaders are killed, and BullMQ on Redis too; downloads them with npm and pip'
 	@echo 'make etcd-tests   check the etcd API with etcdctl and kube-apiserver, across a kill of the leader; downloads them with micromamba'
+	@echo 'make browser-test check the data browser in Chromium, up to a million keys (ARGS="--keys N"); needs chromium and chromedriver'
 	@echo 'make manual-test  run all examples of the README and of getting started; needs redis-cli, and downloads redis-py with pip'
 	@echo 'make fulldisk     fill the disks of three nodes, on small file systems of their own: as root, or where user namespaces are allowed'
 	@echo 'make lua-test     compare the recorded Lua replies with redis-server 7.0.15; ARGS=--write records them again'
@@ -172,6 +173,9 @@ bench-etcd: $(if $(NEW),,build) $(BUILD)/etcd-load
 etcd-tests: $(if $(NEW),,build)
 	@$(FIND_APISERVER) && etcdctl=$(or $(ETCDCTL),$$($(LOCATE) etcdctl)) && PYTHONPATH=tests/bench python3 -B tests/etcd/check.py \
 	--bin $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) --etcdctl "$$etcdctl" --kube-apiserver "$$apiserver" $(ARGS)
+
+browser-test: $(if $(NEW),,build)
+	@PYTHONPATH=tests/bench python3 -B tests/browser/check.py --bin $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
 
 bench-coordination: $(BUILD)/etcd-load bench-build
 	@$(BIN)/pairs coordination --new $(BIN) --etcd $(ETCD) --etcd-load $(BUILD)/etcd-load --scratch-in $(SCRATCH) $(ARGS)

@@ -35,6 +35,8 @@ const HEAD_BYTES_MAX: usize = 16 << 10;
 const HEADERS_MAX: usize = 64;
 /// Up to this many bytes after the head are read and discarded, so that a client that is still sending receives the response.
 const DISCARDED_BYTES_MAX: u64 = 1 << 20;
+/// The status page sends this header. A page of another origin cannot, because this port refuses the preflight request.
+const PAGE_HEADER: &str = "x-apexkv-page";
 
 /// A parsed `GET` or `HEAD` request.
 #[derive(Debug, PartialEq, Eq)]
@@ -46,6 +48,8 @@ pub(super) struct HttpRequest {
     pub(super) host: Option<String>,
     /// User name and secret from Basic authentication, if present.
     pub(super) login: Option<(String, Vec<u8>)>,
+    /// Whether it has the header [`PAGE_HEADER`].
+    pub(super) is_from_page: bool,
     wants_body: bool,
 }
 
@@ -68,6 +72,13 @@ impl HttpResponse {
     /// A `200 OK` response with the given content type.
     pub(super) fn page(content_type: &'static str, body: String) -> HttpResponse {
         HttpResponse { status: "200 OK", content_type, headers: "", body }
+    }
+
+    /// Asks for a login.
+    pub(super) fn challenge() -> HttpResponse {
+        let refusal =
+            HttpResponse::text("401 Unauthorized", "authentication required: send a user name and secret, or a client certificate");
+        refusal.with_headers("WWW-Authenticate: Basic realm=\"apexkv\"\r\n")
     }
 
     /// Replaces the additional header lines. Each must end in CRLF.
@@ -217,7 +228,8 @@ fn parse(bytes: &[u8]) -> std::result::Result<Option<HttpRequest>, HttpResponse>
         let colon = login.iter().position(|byte| *byte == b':')?;
         Some((String::from_utf8_lossy(&login[..colon]).into_owned(), login[colon + 1..].to_vec()))
     });
-    Ok(Some(HttpRequest { path: path.to_owned(), query: Query::parse(query), host, login, wants_body }))
+    let is_from_page = head.headers.iter().any(|header| header.name.eq_ignore_ascii_case(PAGE_HEADER));
+    Ok(Some(HttpRequest { path: path.to_owned(), query: Query::parse(query), host, login, is_from_page, wants_body }))
 }
 
 #[cfg(test)]

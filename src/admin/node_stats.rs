@@ -49,6 +49,7 @@ pub(super) struct MemberStats {
     pub(super) is_up: bool,
     pub(super) is_voter: bool,
     pub(super) round_trip: Option<Duration>,
+    admin_url: Option<Arc<str>>,
 }
 
 /// The values of the counters at one instant.
@@ -83,7 +84,7 @@ impl StatsBoard {
     fn tick(&self, samples: &mut VecDeque<CounterSample>) {
         let own = Arc::new(self.sample(samples));
         if let Some(member) = self.status.member.get() {
-            member.peers.send_stats(&own);
+            member.peers.send_stats(&own, self.status.admin_url.as_ref());
         }
         self.latest.lock().own = own;
         let seen = self.member_stats();
@@ -177,12 +178,14 @@ impl StatsBoard {
                     is_up: true,
                     is_voter: votes,
                     round_trip: None,
+                    admin_url: self.status.admin_url.clone(),
                 };
             }
             let heard = member.peers.stats_of(node);
             let age = heard.as_ref().map_or(uptime, |heard| heard.at.elapsed());
             let (is_up, round_trip) = (heard.is_some() && age < DOWN_AFTER, heard.as_ref().and_then(|heard| heard.round_trip));
-            MemberStats { node, id, stats: heard.map(|heard| heard.stats).unwrap_or_default(), age, is_up, is_voter: votes, round_trip }
+            let (stats, admin_url) = heard.map(|heard| (heard.stats, heard.admin_url)).unwrap_or_default();
+            MemberStats { node, id, stats, age, is_up, is_voter: votes, round_trip, admin_url }
         };
         self.status.current().members().iter().map(see).collect()
     }
@@ -221,6 +224,7 @@ fn node(seen: &MemberStats, leader: Option<NodeId>) -> Value {
     json!({
         "number": node.0,
         "id": id,
+        "admin_url": seen.admin_url.as_deref(),
         "voter": seen.is_voter,
         "up": is_up,
         "away_ms": if *is_up { 0 } else { age.as_millis() as u64 },

@@ -28,6 +28,7 @@ mod expiry;
 mod hashes;
 mod hyperloglog;
 mod introspection;
+pub(crate) mod items;
 mod keys;
 pub(crate) mod lists;
 pub(crate) mod lua;

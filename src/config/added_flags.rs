@@ -7,6 +7,7 @@ use crate::runtime::system;
 use crate::storage::index::history::HISTORY_BYTES;
 use apexkv_client::input;
 use clap::{Args, Command, CommandFactory, ValueEnum};
+use std::net::IpAddr;
 
 /// A smaller value is more likely a size that lacks its unit.
 const HISTORY_BYTES_MIN: u64 = 1 << 10;
@@ -26,6 +27,17 @@ pub(crate) struct AddedFlags {
     /// Some clients, such as Patroni, connect to the addresses in that list. If --listen-etcd is a loopback address, that is the default.
     #[arg(long, value_name = "HOST:PORT", value_parser = input::address, env = "APEXKV_ADVERTISE_ETCD", display_order = 10)]
     advertise_etcd: Option<String>,
+    /// Address that the status pages of the other nodes link to [default: --listen-admin; for 0.0.0.0, the host of --advertise-client]
+    ///
+    /// Set it if browsers reach the admin port through NAT or a proxy. The port then also accepts this host name.
+    #[arg(long, value_name = "HOST:PORT", value_parser = input::address, env = "APEXKV_ADVERTISE_ADMIN", display_order = 10)]
+    advertise_admin: Option<String>,
+    /// Show keys, values, queues, locks and leases on the status page
+    ///
+    /// The browser is read-only, and obeys the permissions of the user who has logged in. Without users, everyone who reaches the admin
+    /// port can read all data.
+    #[arg(long, env = "APEXKV_BROWSE", value_parser = clap::builder::FalseyValueParser::new(), display_order = 10)]
+    pub(super) browse: bool,
     /// The role that HELLO and INFO report to Redis clients
     ///
     /// Every node serves writes, but StackExchange.Redis (.NET) never sends one to a node that reports itself as a replica: use master for
@@ -71,6 +83,21 @@ impl AddedFlags {
         Some(EtcdAddresses { advertise: self.advertise_etcd.clone().unwrap_or_else(derived), listen })
     }
 
+    /// Returns where browsers reach the admin port. Returns `None` if it is only local while the cluster is not: a link to it would lead to
+    /// the browser's own machine.
+    pub(super) fn admin_address(&self, config: &Config) -> Option<String> {
+        if self.advertise_admin.is_some() {
+            return self.advertise_admin.clone();
+        }
+        let host_of = |address: &str| Some(address.rsplit_once(':')?.0.to_owned());
+        let (host, port) = config.listen_admin.rsplit_once(':')?;
+        let is_wildcard = host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok_and(|address| address.is_unspecified());
+        if is_wildcard {
+            return Some(format!("{}:{port}", host_of(&config.advertise_client)?));
+        }
+        (!is_loopback(host) || is_loopback(&host_of(&config.id)?)).then(|| config.listen_admin.clone())
+    }
+
     pub(super) fn history_bytes(&self) -> u64 {
         self.history_bytes.unwrap_or_else(|| HISTORY_BYTES.min(system::memory() / HISTORY_MEMORY_DIVISOR))
     }
@@ -81,7 +108,12 @@ impl AddedFlags {
             let remedy = "sizes may have a unit, for instance 64MiB";
             return Err(Error::Config(format!("--history-bytes {bytes} is too small; use at least {HISTORY_BYTES_MIN}; {remedy}")));
         }
-        for (flag, address) in [("--listen-etcd", &self.listen_etcd), ("--advertise-etcd", &self.advertise_etcd)] {
+        let addresses = [
+            ("--listen-etcd", &self.listen_etcd),
+            ("--advertise-etcd", &self.advertise_etcd),
+            ("--advertise-admin", &self.advertise_admin),
+        ];
+        for (flag, address) in addresses {
             address.iter().try_for_each(|address| split_address(flag, address).map(drop))?;
         }
         if self.advertise_etcd.is_some() && self.listen_etcd.is_none() {

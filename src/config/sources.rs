@@ -99,6 +99,16 @@ impl Settings {
         self.added_flags().redis_role == RedisRole::Master
     }
 
+    /// Returns whether the status page shows the data.
+    pub(crate) fn is_browsable(&self) -> bool {
+        self.added_flags().browse
+    }
+
+    /// Returns where browsers reach the admin port, if they can wherever they reach the other nodes.
+    pub(crate) fn admin_address(&self, config: &Config) -> Option<String> {
+        self.added_flags().admin_address(config)
+    }
+
     /// Returns the memory limit of the history.
     pub(crate) fn history_bytes(&self) -> u64 {
         self.added_flags().history_bytes()

@@ -120,7 +120,7 @@ fn find(request: &Blocking<'_>, id: u64, permissions: &Permissions) -> Result<Le
 }
 
 /// Returns the TTL and the owner in the value of a lease.
-fn split(value: &[u8]) -> Result<(u64, &[u8]), Fault> {
+pub(crate) fn split(value: &[u8]) -> Result<(u64, &[u8]), Fault> {
     value.split_first_chunk().map(|(ttl_ms, owner)| (u64::from_le_bytes(*ttl_ms), owner)).ok_or(Fault::failed(MALFORMED))
 }
 

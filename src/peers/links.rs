@@ -29,7 +29,8 @@ pub(crate) enum LinkWork {
     Send(Outgoing),
     Note(ReplicaMessage),
     ReadLease(ReadLeaseMessage),
-    Stats(Box<NodeStats>),
+    /// With the URL of this node's admin port.
+    Stats(Box<NodeStats>, Option<Arc<str>>),
     Members(MembershipEntry),
     /// Send the tail of a partially written message.
     Finish,

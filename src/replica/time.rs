@@ -42,6 +42,11 @@ impl LeaderTime {
         self.now
     }
 
+    /// The current time on the leader, and elsewhere the last one that was broadcast; 0 while it is unknown.
+    pub(crate) fn known(&self) -> u64 {
+        self.now.max(self.heard.1)
+    }
+
     /// On the leader: advances the time by `ms`.
     pub fn tick(&mut self, ms: u64) {
         if self.now > 0 {

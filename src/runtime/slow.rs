@@ -48,6 +48,18 @@ pub fn json() -> String {
     SLOW.json()
 }
 
+/// Like [`json`], but hides each key for whose known start `may_show` returns false.
+pub(crate) fn list(may_show: impl Fn(&[u8]) -> bool) -> Value {
+    let shown = |entry: &SlowEntry| {
+        let (mut object, start) = (entry.json(), entry.request.key.known_start());
+        if !start.is_empty() && !may_show(start) {
+            object["key"] = json!("(hidden)");
+        }
+        object
+    };
+    SLOW.recent().iter().map(shown).collect()
+}
+
 /// Returns the most recent slow requests, newest first.
 pub(crate) fn recent() -> Vec<SlowEntry> {
     SLOW.recent()
@@ -69,6 +81,11 @@ impl KeyPrefix {
         let length = key.len().min(start.len());
         start[..length].copy_from_slice(&key[..length]);
         KeyPrefix(start)
+    }
+
+    /// Returns bytes with which the key certainly starts. Zeros at the end may be padding.
+    fn known_start(&self) -> &[u8] {
+        &self.0[..self.0.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1)]
     }
 }
 

@@ -14,6 +14,8 @@ pub struct PublishedTime {
     /// The latest leader time, and the instant at which it was current. Kept after leadership is lost.
     moment: Mutex<Option<(LeaderTimeSample, Instant)>>,
     fresh_at: AtomicU64,
+    /// See [`PublishedTime::known`]; 0 if there is none.
+    known: AtomicU64,
     /// Wall clock minus leader time, in milliseconds. See [`PublishedTime::wall_offset`].
     wall_offset: AtomicI64,
 }
@@ -60,6 +62,15 @@ impl PublishedTime {
     /// Publishes the result of [`Replica::fresh_at`](crate::replica::Replica::fresh_at).
     pub fn publish_fresh(&self, at: u64) {
         self.fresh_at.store(at, Ordering::Release);
+    }
+
+    pub(crate) fn publish_known(&self, time: u64) {
+        self.known.store(time, Ordering::Relaxed);
+    }
+
+    /// Returns the latest leader time that this node knows, also as a follower. It is only good for showing TTLs.
+    pub(crate) fn known(&self) -> Option<u64> {
+        Some(self.known.load(Ordering::Relaxed)).filter(|time| *time > 0)
     }
 
     /// Returns an upper bound for the staleness of the applied state, in milliseconds (see [`age_at`]). Call it before the lookup.

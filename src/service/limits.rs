@@ -187,6 +187,35 @@ pub(crate) const ETCD_LEASE_THREADS_MAX: usize = 256;
 pub(crate) const ETCD_LEASE_TTL_MIN: i64 = 2;
 pub(crate) const ETCD_LEASE_TTL_MAX: i64 = 9_000_000_000;
 
+// One request of the data browser, which the page repeats every second.
+
+/// Rows of a page, and the bytes of their names, after which it ends early.
+pub(crate) const BROWSE_ROWS_MAX: usize = 100;
+pub(crate) const BROWSE_NAMES_BYTES_MAX: usize = 1 << 20;
+/// A longer name is cut, so that two fit into a request's head even if every byte is escaped.
+pub(crate) const BROWSE_NAME_BYTES_MAX: usize = 512;
+/// A key whose name was cut is searched this many keys before and after its former rank.
+pub(crate) const BROWSE_NEIGHBOURS_MAX: u64 = 32;
+/// Leases, or keys of locks, that it visits.
+pub(crate) const BROWSE_VISITS_MAX: usize = 4_000;
+/// Keys of a lease that it counts under one lock; keys of a lease or a lock that it names.
+pub(crate) const BROWSE_LEASE_KEYS_MAX: usize = 100;
+pub(crate) const BROWSE_SHOWN_KEYS_MAX: usize = 5;
+/// Bytes that it verifies for previews and items. Reading the start of a value verifies its whole record.
+pub(crate) const BROWSE_READ_BYTES_MAX: usize = 8 << 20;
+/// A row shows this many bytes of a string, if the string is small.
+pub(crate) const BROWSE_PREVIEW_BYTES: usize = 160;
+pub(crate) const BROWSE_SMALL_VALUE_BYTES: usize = 64 << 10;
+/// A larger string is read again only when the user asks, and a larger item never.
+pub(crate) const BROWSE_LIVE_VALUE_BYTES: usize = 1 << 20;
+/// A page of a value: bytes of a string, or items, each cut to some bytes and fields.
+pub(crate) const BROWSE_STRING_BYTES: u64 = 32 << 10;
+pub(crate) const BROWSE_ITEMS_MAX: u64 = 50;
+pub(crate) const BROWSE_ITEM_BYTES: usize = 2 << 10;
+pub(crate) const BROWSE_FIELDS_MAX: usize = 32;
+/// An older state is shown to root only. A node that has lost the leader misses a revocation for at most this long.
+pub(crate) const BROWSE_AGE_MS_MAX: u64 = 5_000;
+
 // Connections.
 
 /// A Redis client with this many bytes of pending requests is treated as a bulk loader. Its commands get `--request-timeout` instead of

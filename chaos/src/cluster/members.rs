@@ -7,6 +7,9 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+/// The variable for the server's `--browse`.
+pub(crate) const BROWSE_VARIABLE: &str = "APEXKV_BROWSE";
+
 /// The settings of one node.
 #[derive(Clone, Debug)]
 pub(crate) struct NodeConfig {
@@ -24,6 +27,8 @@ pub(crate) struct NodeConfig {
     pub(crate) tls_dir: Option<PathBuf>,
     /// Whether it serves the etcd API.
     pub(crate) serves_etcd: bool,
+    /// Whether its status page has the data browser.
+    pub(crate) is_browsable: bool,
     /// Extra arguments for the server.
     pub(crate) flags: Vec<String>,
 }
@@ -69,11 +74,17 @@ impl NodeConfig {
         arguments
     }
 
+    /// Returns the server's settings that are variables instead of flags, because release 0.1.0 would refuse the flags.
+    pub(crate) fn variables(&self) -> impl Iterator<Item = (&'static str, &'static str)> {
+        self.is_browsable.then_some((BROWSE_VARIABLE, "true")).into_iter()
+    }
+
     /// Returns the shell command that starts the node.
     pub(crate) fn command_line(&self, server: &Path) -> String {
         let arguments = self.arguments();
         let argv = std::iter::once(server.as_os_str()).chain(arguments.iter().map(OsString::as_os_str));
-        argv.map(|word| quote(&word.to_string_lossy())).collect::<Vec<_>>().join(" ")
+        let variables = self.variables().map(|(name, value)| format!("{name}={value}"));
+        variables.chain(argv.map(|word| quote(&word.to_string_lossy()))).collect::<Vec<_>>().join(" ")
     }
 }
 
@@ -94,6 +105,7 @@ pub(crate) fn members(host: &str, ports: &[u16], data_dir: &Path) -> Vec<NodeCon
         dial: Vec::new(),
         tls_dir: None,
         serves_etcd: false,
+        is_browsable: false,
         flags: Vec::new(),
     };
     ports.iter().map(member).collect()

@@ -18,6 +18,6 @@ pub(crate) mod read_leases;
 pub(crate) mod scratch;
 pub(crate) mod status;
 
-pub(crate) use members::{generate_certificates, members, quote, server_binary};
+pub(crate) use members::{BROWSE_VARIABLE, generate_certificates, members, quote, server_binary};
 pub(crate) use ports::check_free;
 pub(crate) use process::{LocalCluster, NodeExit, describe, leash};

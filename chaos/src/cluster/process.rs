@@ -18,12 +18,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// Environment variables that configure a single node, so the nodes must not inherit them.
-const PER_NODE_VARIABLES: [&str; 8] = [
+const PER_NODE_VARIABLES: [&str; 9] = [
     "APEXKV_PEERS",
     "APEXKV_LISTEN_PEER",
     "APEXKV_LISTEN_CLIENT",
     "APEXKV_LISTEN_ADMIN",
     "APEXKV_ADVERTISE_CLIENT",
+    "APEXKV_ADVERTISE_ADMIN",
     "APEXKV_DIAL",
     "APEXKV_LISTEN_ETCD",
     "APEXKV_ADVERTISE_ETCD",
@@ -128,6 +129,7 @@ impl LocalCluster {
         for name in PER_NODE_VARIABLES {
             command.env_remove(name);
         }
+        command.envs(self.members[node].variables());
         command.stdin(Stdio::null()).stdout(out).stderr(errors).process_group(0);
         let mut running = self.running.0.lock();
         let child = command.spawn().map_err(|error| Error::local(format!("start {}", self.server.display()), error))?;

@@ -3,7 +3,7 @@
 
 use crate::arguments::{ClusterArguments, ETCD_PORT_OFFSET};
 use crate::cluster::status::{self, NodeStatus};
-use crate::cluster::{LocalCluster, NodeExit, check_free, describe, members, quote, read_leases, server_binary};
+use crate::cluster::{BROWSE_VARIABLE, LocalCluster, NodeExit, check_free, describe, members, quote, read_leases, server_binary};
 use crate::error::{EXIT_OK, EXIT_VIOLATION, Error};
 use crate::screen::{Colour, Screen};
 use crate::stop::Stop;
@@ -31,7 +31,9 @@ pub(crate) fn run(arguments: &ClusterArguments) -> Result<u8, Error> {
         return Err(Error::Usage(format!("--etcd needs each peer port + {ETCD_PORT_OFFSET}, which exceeds 65535; lower --base-port")));
     }
     let mut members = members("localhost", &ports, &data_dir);
-    members.iter_mut().for_each(|member| member.serves_etcd = arguments.etcd);
+    // If the user has set the variable, the nodes inherit it.
+    let is_browsable = std::env::var_os(BROWSE_VARIABLE).is_none();
+    members.iter_mut().for_each(|member| (member.serves_etcd, member.is_browsable) = (arguments.etcd, is_browsable));
     let other = if arguments.base_port < 50_000 { arguments.base_port + 10_000 } else { 8_001 };
     check_free(&members, &format!("choose other ports, for example with --base-port {other}"))?;
     let stop = Stop::install()?;

@@ -113,7 +113,8 @@ fn a_killed_node_is_reported_with_its_command_line_and_the_others_continue() {
     let again = program.wait_for("start it again");
     // The paths must be absolute, because another terminal has a different working directory.
     let data = format!("--data-dir {}/data/{}", server.folder.path().display(), server.id(1).replace(':', "-"));
-    let command = format!("{} --id {} --peers {},{} {data}", server.path("server"), server.id(1), server.id(0), server.id(2));
+    let command =
+        format!("APEXKV_BROWSE=true {} --id {} --peers {},{} {data}", server.path("server"), server.id(1), server.id(0), server.id(2));
     assert!(again.ends_with(&command), "{again}");
     assert!(is_alive(server.pid(0)) && is_alive(server.pid(2)));
     program.signal("INT");

@@ -19,7 +19,7 @@ use crate::storage::files::value_type::ValueType;
 use sha2::{Digest, Sha256};
 use std::ops::Range;
 
-const TAG: u8 = b'm';
+pub(super) const TAG: u8 = b'm';
 const HASH_BYTES: usize = 6;
 /// A key keeps this much of a long name.
 pub(super) const NAME_PREFIX_BYTES: usize = 224;
@@ -74,7 +74,7 @@ impl Member {
         self.0.key()
     }
 
-    fn short_name(&self) -> &[u8] {
+    pub(super) fn short_name(&self) -> &[u8] {
         &self.key()[1 + HASH_BYTES..]
     }
 
@@ -84,8 +84,15 @@ impl Member {
         if !is_long(self.short_name()) {
             return Ok((self.short_name().to_vec(), value));
         }
-        let parts = value.split_first_chunk().and_then(|(length, rest)| rest.split_at_checked(u32::from_le_bytes(*length) as usize));
-        parts.map(|(name, payload)| (name.to_vec(), payload.to_vec())).ok_or_else(malformed)
+        self.split(&value).map(|(name, payload)| (name.to_vec(), payload.to_vec())).ok_or_else(malformed)
+    }
+
+    /// Returns the name and the payload, given the value of the element.
+    pub(super) fn split<'a>(&'a self, value: &'a [u8]) -> Option<(&'a [u8], &'a [u8])> {
+        if !is_long(self.short_name()) {
+            return Some((self.short_name(), value));
+        }
+        value.split_first_chunk().and_then(|(length, rest)| rest.split_at_checked(u32::from_le_bytes(*length) as usize))
     }
 
     pub(super) fn name(&self, txn: &mut Txn<'_>) -> Result<Vec<u8>, Stop> {

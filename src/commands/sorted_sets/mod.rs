@@ -9,7 +9,7 @@
 
 mod algebra;
 mod ranges;
-mod sorted_set;
+pub(super) mod sorted_set;
 
 pub(super) use sorted_set::SortedSet;
 

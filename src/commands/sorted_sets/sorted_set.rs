@@ -14,7 +14,7 @@ use crate::storage::files::value_type::ValueType;
 use std::cmp::Ordering;
 use std::ops::Range;
 
-const TAG: u8 = b's';
+pub(in crate::commands) const TAG: u8 = b's';
 const NAME_OFFSET: usize = 1 + size_of::<u64>();
 const SIGN: u64 = 1 << 63;
 const AMBIGUOUS_BOUND: &str = "the bound lies among long members that share their first 224 bytes, and these are not in lexicographic \
@@ -60,7 +60,7 @@ fn score_key(sortable: u64, short_name: &[u8]) -> Vec<u8> {
 
 /// Returns the score and the shortened name in a score key.
 #[expect(clippy::big_endian_bytes, reason = "keys sort as bytes")]
-fn split_score_key(key: &[u8]) -> Result<(f64, &[u8]), Stop> {
+pub(in crate::commands) fn split_score_key(key: &[u8]) -> Result<(f64, &[u8]), Stop> {
     let sortable = u64::from_be_bytes(*key[1..].first_chunk().ok_or_else(malformed)?);
     Ok((f64::from_bits(if sortable & SIGN == 0 { !sortable } else { sortable ^ SIGN }), &key[NAME_OFFSET..]))
 }

@@ -11,7 +11,7 @@ const TEXT_BYTES_MAX: usize = 127;
 
 /// Milliseconds in the upper half, and a sequence number in the lower half.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct StreamId(pub(super) u128);
+pub(in crate::commands) struct StreamId(pub(super) u128);
 
 impl StreamId {
     /// No entry has this id.

@@ -20,7 +20,7 @@ use crate::keyspace::txn::Stop;
 use crate::service::fault::Fault;
 use sha2::{Digest, Sha256};
 
-pub(super) const ENTRIES: &[u8] = b"e";
+pub(in crate::commands) const ENTRIES: &[u8] = b"e";
 pub(super) const GROUPS: &[u8] = b"g";
 pub(super) const COUNTERS: &[u8] = b"i";
 /// The first byte of the label of a long name.
@@ -51,7 +51,7 @@ pub(super) fn id_key(prefix: &[u8], id: StreamId) -> Vec<u8> {
 }
 
 /// The inverse of [`id_key`].
-pub(super) fn id_in(key: &[u8]) -> Result<StreamId, Stop> {
+pub(in crate::commands) fn id_in(key: &[u8]) -> Result<StreamId, Stop> {
     take_id(&mut &key[key.len().saturating_sub(size_of::<StreamId>())..])
 }
 
@@ -118,7 +118,7 @@ pub(super) fn encode_fields<'a>(fields: impl Iterator<Item = &'a [u8]> + Clone) 
     value
 }
 
-pub(super) fn decode_fields(mut value: &[u8]) -> Result<Vec<&[u8]>, Stop> {
+pub(in crate::commands) fn decode_fields(mut value: &[u8]) -> Result<Vec<&[u8]>, Stop> {
     let mut fields = Vec::new();
     while !value.is_empty() {
         let length = u32::from_le_bytes(take(&mut value)?) as usize;

@@ -16,7 +16,7 @@ mod entries;
 mod group;
 mod id;
 mod info;
-mod layout;
+pub(super) mod layout;
 mod manage;
 mod pending;
 mod read;

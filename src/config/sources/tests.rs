@@ -50,6 +50,34 @@ fn the_redis_role_comes_from_flag_or_file_also_for_a_command_of_the_public_flags
 }
 
 #[test]
+fn the_admin_port_advertises_only_an_address_that_leads_to_it() {
+    for (args, expected) in [
+        ("localhost:1", Some("localhost:2001")),
+        ("a:1 --listen-admin 10.0.0.1:7", Some("10.0.0.1:7")),
+        ("a:1 --listen-admin [::]:7 --advertise-client b:5", Some("b:7")),
+        ("a:1 --listen 0.0.0.0", Some("a:2001")),
+        ("a:1 --listen-admin 127.0.0.1:7", None),
+        ("a:1 --listen-admin 127.0.0.1:7 --advertise-admin proxy:80", Some("proxy:80")),
+    ] {
+        let settings = Settings::read(format!("apexkv --id {args}").split(' ').map(OsString::from).collect()).expect("valid");
+        assert_eq!(settings.admin_address(&settings.own().expect(args)).as_deref(), expected, "{args}");
+    }
+}
+
+#[test]
+fn the_browser_is_off_unless_the_flag_or_the_file_turns_it_on() {
+    let scratch = tempfile::tempdir().expect("a scratch directory");
+    let path = scratch.path().join("x.toml");
+    for (line, flags, expected) in
+        [("", &[][..], false), ("", &["--browse"], true), ("browse = true", &[], true), ("browse = false", &[], false)]
+    {
+        std::fs::write(&path, line).expect("the scratch directory is writable");
+        let arguments = ["apexkv", "--config", path.to_str().expect("a path in UTF-8")].into_iter().chain(flags.iter().copied());
+        assert_eq!(Settings::read(arguments.map(OsString::from).collect()).expect("valid").is_browsable(), expected, "{line} {flags:?}");
+    }
+}
+
+#[test]
 fn the_etcd_port_is_checked_like_the_others_and_advertises_a_reachable_address() {
     let read = |args: &str| Settings::read(format!("apexkv --id {args}").split(' ').map(OsString::from).collect()).expect("valid");
     let url = |args: &str| read(args).own().map(|config| read(args).etcd(&config).map(|etcd| etcd.url(&config))).expect(args);

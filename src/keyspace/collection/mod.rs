@@ -5,9 +5,11 @@
 //! for each element. Every change rewrites the head, so the head's version is the version of the whole collection, and it is the only
 //! condition that an entry needs.
 //!
-//! `inline` has the format of a small collection, and [`elements`](crate::keyspace::elements) reads a large one.
+//! `inline` has the format of a small collection, and [`elements`](crate::keyspace::elements) reads a large one. `window` reads
+//! either outside a transaction.
 
 mod inline;
+pub(crate) mod window;
 
 use crate::keyspace::collection::inline::Inline;
 use crate::keyspace::command::check_key;

@@ -15,6 +15,8 @@ pub(crate) struct ReceivedStats {
     pub(crate) at: Instant,
     /// The round-trip time to the peer; `None` until it has echoed this node's stats.
     pub(crate) round_trip: Option<Duration>,
+    /// The URL of its admin port, if it names one.
+    pub(crate) admin_url: Option<Arc<str>>,
 }
 
 impl ReceivedStats {
@@ -39,11 +41,12 @@ impl Default for PeerStats {
 }
 
 impl PeerStats {
-    pub(crate) fn record(&self, peer: NodeId, stats: NodeStats) {
+    pub(crate) fn record(&self, peer: NodeId, stats: NodeStats, admin_url: Option<String>) {
         let now = self.now();
         // The echo may refer to an earlier process of this node, which had a different epoch.
         let round_trip = stats.echo.and_then(|(sent, held)| now.checked_sub(sent)?.checked_sub(held)).map(Duration::from_micros);
-        self.received.lock().insert(peer, ReceivedStats { stats: Arc::new(stats), at: Instant::now(), round_trip });
+        let received = ReceivedStats { stats: Arc::new(stats), at: Instant::now(), round_trip, admin_url: admin_url.map(Arc::from) };
+        self.received.lock().insert(peer, received);
     }
 
     pub(crate) fn of(&self, peer: NodeId) -> Option<ReceivedStats> {

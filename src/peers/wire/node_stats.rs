@@ -17,8 +17,10 @@
 //! |---|---|
 //! | 1 | when this was sent, by the sender's clock in microseconds |
 //! | 2 | tag 1 of the newest stats from the receiver, and how long the sender has held them; this gives the round-trip time |
+//! | 3 | the URL of the sender's admin port, as text; absent if it has none that others can reach |
 
 use crate::error::Result;
+use crate::peers::wire::frame::{self, Frame};
 use crate::peers::wire::handshake::{get_list, put_item};
 use crate::storage::files::fields::{Fields, Put};
 
@@ -29,6 +31,7 @@ pub const TROUBLE_MAX: usize = 200;
 const VERSION_MAX: usize = 64;
 const SENT: u16 = 1;
 const ECHO: u16 = 2;
+const ADMIN_URL: u16 = 3;
 
 /// What a node reports about itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -104,7 +107,11 @@ impl NodeStats {
 
     /// Reads the fields after the kind, up to the end of the frame.
     pub fn decode(fields: &mut Fields<'_>) -> Result<NodeStats> {
-        let flags = fields.u8()?;
+        NodeStats::decode_with_url(fields).map(|(stats, _)| stats)
+    }
+
+    fn decode_with_url(fields: &mut Fields<'_>) -> Result<(NodeStats, Option<String>)> {
+        let (flags, mut admin_url) = (fields.u8()?, None);
         let flag = |bit: u8| flags & (1 << bit) != 0;
         let mut stats = NodeStats {
             leads: flag(0),
@@ -136,12 +143,27 @@ impl NodeStats {
             match tag {
                 SENT => stats.sent = item.u64()?,
                 ECHO => stats.echo = Some((item.u64()?, item.u64()?)),
+                ADMIN_URL => admin_url = Some(String::from_utf8_lossy(item.rest()).into_owned()),
                 _ => {}
             }
             Ok(())
         })?;
-        Ok(stats)
+        Ok((stats, admin_url))
     }
+}
+
+/// Appends a frame of node stats, with the URL of this node's admin port.
+pub(crate) fn encode(out: &mut Vec<u8>, stats: &NodeStats, admin_url: Option<&str>) -> Result<()> {
+    let head = |head: &mut Vec<u8>| {
+        stats.encode(head);
+        admin_url.iter().for_each(|url| put_item(head, ADMIN_URL, url.as_bytes()));
+    };
+    frame::write(out, head, |_| Ok(()))
+}
+
+/// Returns the URL of the sender's admin port, if this is a frame of node stats that has one.
+pub(crate) fn admin_url(frame: &Frame) -> Option<String> {
+    NodeStats::decode_with_url(&mut Fields::new(frame.head.strip_prefix(&[VITALS])?)).ok()?.1
 }
 
 // The name in release 0.1.0.

@@ -30,6 +30,11 @@ impl<C: Clone> Replica<C> {
         (time > 0 && self.refusal().is_none()).then(|| (self.node.term(), time))
     }
 
+    /// Returns the latest leader time that this node knows, whatever its role; 0 if it knows none.
+    pub(crate) fn known_time(&self) -> u64 {
+        self.clock.time.known()
+    }
+
     /// Updates the clock when this node wins or loses leadership. `before` is the term that it led until now, if any.
     pub(crate) fn change_clock(&mut self, before: Option<u64>) {
         if let Some(term) = before {

@@ -2,6 +2,7 @@
 
 use crate::storage::index::keydir::ValueEntry;
 use crate::storage::index::state::{AppliedState, Located};
+use crate::storage::index::subsets::Subset;
 use parking_lot::RwLockReadGuard;
 use std::ops::Range;
 
@@ -30,6 +31,22 @@ impl IndexGuard<'_> {
     pub(crate) fn range(&self, ranks: Range<u64>) -> impl DoubleEndedIterator<Item = IndexEntry<'_>> {
         let state = &*self.0;
         state.keydir().select(ranks).map(move |(key, value)| IndexEntry { state, key, value })
+    }
+
+    /// Like [`IndexGuard::rank`], within a subset if one is given. Without `key`, it counts all.
+    pub(crate) fn rank_in(&self, subset: Option<Subset>, key: Option<&[u8]>) -> u64 {
+        self.0.keydir().rank_in(subset, key)
+    }
+
+    /// Like [`IndexGuard::range`], within a subset if one is given.
+    pub(crate) fn range_in(&self, subset: Option<Subset>, ranks: Range<u64>) -> impl Iterator<Item = IndexEntry<'_>> {
+        let state = &*self.0;
+        state.keydir().select_in(subset, ranks).map(move |(key, value)| IndexEntry { state, key, value })
+    }
+
+    /// The keys of a lease, in no particular order.
+    pub(crate) fn leased_keys(&self, id: u64) -> impl Iterator<Item = &[u8]> {
+        self.0.keydir().leased_keys(id).map(|(key, _)| key)
     }
 }
 

@@ -240,13 +240,13 @@ impl Node {
         wait_for(&format!("{}: {what}", self.id), TIMEOUT, || self.status().filter(&wanted))
     }
 
-    /// Sends a GET request to its admin port. Returns the status code and body, or code 0 if there is no response.
+    /// Sends a GET request to its admin port, as the status page does. Returns the status code and body, or code 0 without a response.
     pub(crate) fn http_get(&self, path: &str) -> (u16, String) {
         let (host, port) = self.id.rsplit_once(':').expect("the id has a port");
         let port = port.parse::<u16>().expect("a number") + 2000;
         let mut answer = String::new();
         let asked = TcpStream::connect((host, port)).and_then(|mut stream| {
-            stream.write_all(format!("GET {path} HTTP/1.1\r\nHost: localhost\r\n\r\n").as_bytes())?;
+            stream.write_all(format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nX-ApexKV-Page: 1\r\n\r\n").as_bytes())?;
             stream.read_to_string(&mut answer)
         });
         match (asked, answer.split_once("\r\n\r\n")) {

@@ -6,6 +6,7 @@
 //! | `startup` | invalid flags, unusable directories, ports in use, corruption |
 //! | `stopping` | signals |
 //! | `admin` | health and metrics over HTTP, during failures |
+//! | `browse` | the routes of the data browser, at a follower |
 //! | `health` | failure tolerance, INFO, Sentinel and the service manager, during failures |
 //! | `forwarding` | how a broken forwarding link is reported |
 //! | `slow` | how slow requests are reported |
@@ -13,6 +14,7 @@
 //! | `tools` | inspecting the directory of a stopped node |
 
 mod admin;
+mod browse;
 mod doctor;
 mod forwarding;
 mod health;

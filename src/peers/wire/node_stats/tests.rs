@@ -27,6 +27,18 @@ fn stats() -> NodeStats {
     }
 }
 
+#[test]
+fn the_admin_url_is_a_further_tag() {
+    for url in [None, Some("https://a:1")] {
+        let mut bytes = Vec::new();
+        encode(&mut bytes, &stats(), url).expect("it fits a frame");
+        let frame = frame::read(&mut &bytes[..]).expect("intact").expect("one frame");
+        assert_eq!(frame.head.ends_with(b"\x03\0\x0b\0https://a:1"), url.is_some());
+        assert_eq!(admin_url(&frame).as_deref(), url);
+        assert_eq!(NodeStats::decode(&mut Fields::new(&frame.head[1..])).expect("it follows the format"), stats());
+    }
+}
+
 /// Nodes of different releases read each other's stats, so these bytes must never change.
 #[test]
 fn the_bytes_are_as_documented_and_unknown_tags_are_skipped() {

@@ -1,0 +1,103 @@
+//! Pages of keys and of queues. Names are grouped into folders at `:` and `/`. A folder is counted and skipped by rank, so a page costs the
+//! same however many keys there are.
+
+use crate::admin::browse::names::resolve;
+use crate::admin::browse::reader::{Reader, ViewResult};
+use crate::admin::browse::scope::{Found, Scope};
+use crate::admin::browse::text::escape;
+use crate::commands::items::tag_of;
+use crate::keyspace::collection::window::Window;
+use crate::service::limits::{BROWSE_NAME_BYTES_MAX, BROWSE_NAMES_BYTES_MAX, BROWSE_ROWS_MAX};
+use crate::storage::index::subsets::Subset;
+use serde_json::{Value, json};
+
+/// Up to this many queues of a folder are listed in its place, so that all lengths of an application are on one page.
+const UNFOLDED_QUEUES_MAX: u64 = 50;
+
+pub(super) fn keys(reader: &Reader<'_>) -> ViewResult {
+    page(reader, None, 1)
+}
+
+pub(super) fn queues(reader: &Reader<'_>) -> ViewResult {
+    page(reader, Some(Subset::Queues), UNFOLDED_QUEUES_MAX)
+}
+
+fn is_separator(byte: &u8) -> bool {
+    matches!(byte, b':' | b'/')
+}
+
+/// The keys that start with a prefix.
+struct Listing<'a> {
+    all: Scope<'a>,
+    prefix_len: usize,
+    /// A folder with no more keys than this is not shown as one.
+    unfolded_max: u64,
+}
+
+impl Listing<'_> {
+    /// Returns the folder in which a key is shown, and the number of its keys.
+    fn folder_of<'n>(&self, name: &'n [u8]) -> Option<(&'n [u8], u64)> {
+        let separator = name.iter().take(BROWSE_NAME_BYTES_MAX).skip(self.prefix_len).position(is_separator)?;
+        let folder = &name[..=self.prefix_len + separator];
+        Some((folder, self.all.with_prefix(folder).count())).filter(|(_, count)| *count > self.unfolded_max)
+    }
+
+    /// Extends a folder by the subfolders that hold all its keys.
+    fn deepest(&self, folder: &[u8]) -> Vec<u8> {
+        let inside = self.all.with_prefix(folder);
+        let Some((first, last)) = inside.first().zip(inside.last()) else { return folder.to_vec() };
+        let common = first.name.iter().zip(&last.name).take(BROWSE_NAME_BYTES_MAX).take_while(|(first, last)| first == last).count();
+        first.name[..common].iter().rposition(is_separator).map_or(folder, |separator| &first.name[..=separator]).to_vec()
+    }
+
+    /// Returns where the page before the one that starts at `from` starts.
+    fn previous(&self, from: &[u8]) -> Option<Vec<u8>> {
+        let (mut start, mut bytes) = (None::<Vec<u8>>, 0);
+        for _ in 0..BROWSE_ROWS_MAX {
+            let Some(Found { name, .. }) = self.all.before(start.as_deref().unwrap_or(from)).last() else { break };
+            bytes += name.len();
+            start = Some(self.folder_of(&name).map_or(&name[..], |(folder, _)| folder).to_vec());
+            if bytes >= BROWSE_NAMES_BYTES_MAX {
+                break;
+            }
+        }
+        start
+    }
+}
+
+fn page(reader: &Reader<'_>, subset: Option<Subset>, unfolded_max: u64) -> ViewResult {
+    let prefix = reader.prefix();
+    let listing = Listing { all: reader.keys.with_prefix(&prefix).with_subset(subset), prefix_len: prefix.len(), unfolded_max };
+    let from = resolve(&reader.keys, reader.query.values("from").next().unwrap_or_default()).unwrap_or_else(|close| close);
+    let (mut rest, mut rows, mut bytes) = (listing.all.starting_at(&from), Vec::new(), 0);
+    while rows.len() < BROWSE_ROWS_MAX
+        && bytes < BROWSE_NAMES_BYTES_MAX
+        && let Some(found) = rest.first()
+    {
+        bytes += found.name.len();
+        if let Some((folder, count)) = listing.folder_of(&found.name) {
+            rows.push(json!({ "folder": escape(&listing.deepest(folder)), "count": count }));
+            rest = rest.after_prefix(folder);
+        } else {
+            rest = rest.after(&found.name);
+            rows.push(row(reader, &found)?);
+        }
+    }
+    Ok(json!({
+        "databases": reader.databases(subset),
+        "total": listing.all.count(),
+        "before": listing.all.before(&from).count(),
+        "after": rest.count(),
+        "rows": rows,
+        "previous": listing.previous(&from).map(|name| reader.reference(&name)),
+        "next": rest.first().map(|found| reader.reference(&found.name)),
+    }))
+}
+
+fn row(reader: &Reader<'_>, found: &Found) -> ViewResult {
+    let key = found.located.kind().is_head().then(|| reader.keys.stored_key(&found.name));
+    let window = key.map(|key| Window::read(reader.values, &key, tag_of, 0..0)).transpose()?.flatten();
+    let mut row = reader.describe(&found.name, &found.located, window.map_or(0, |window| window.len));
+    row["preview"] = Value::from(reader.preview(found)?);
+    Ok(row)
+}

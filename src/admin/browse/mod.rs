@@ -1,0 +1,111 @@
+//! The data browser of the status page (`--browse`). Its routes read this node's applied state, and never involve the Raft thread. They are
+//! for the page only, and may change with it.
+//!
+//! | file | purpose |
+//! |---|---|
+//! | this file | the routes; who gets data, and when |
+//! | `scope` | the keys that a user may read |
+//! | `reader` | one request: its parameters and its budget |
+//! | `listing`, `value`, `leases` | the views: keys and queues; one key; leases and locks |
+//! | `text`, `names` | bytes as text; references to keys of any length |
+//! | `page.js`, `page.css` | the browser's part of the page |
+
+mod leases;
+mod listing;
+mod names;
+mod reader;
+mod scope;
+mod text;
+mod value;
+
+use crate::admin::browse::reader::{Reader, ViewResult};
+use crate::admin::http::{HttpRequest, HttpResponse};
+use crate::admin::status::StatusView;
+use crate::raft::RoleName;
+use crate::replica::permissions::Permissions;
+use crate::runtime::slow;
+use crate::service::limits::BROWSE_AGE_MS_MAX;
+use crate::service::users::caller::Caller;
+use crate::storage::files::reserved::PREFIX;
+use apexkv_client::user::Need;
+use serde_json::{Value, json};
+
+/// All its routes start with this.
+pub(super) const PATH: &str = "/browse/";
+
+const OFF: &str = "the data browser is off on this node. To turn it on, restart the node with `--browse`, with `APEXKV_BROWSE=true`, or \
+                   with `browse = true` in its settings file";
+const FOR_THE_PAGE: &str = "this route is for the status page only; open / in a browser, or read keys with apexkv-client";
+const NO_STATE: &str = "this node is still loading or fetching its data; wait, or open another node";
+const STALE: &str = "this node is out of touch with the leader or far behind it, so it cannot tell who may read what. Open another node, \
+                     or restore the majority. Only root can browse a node in this state";
+const CHANGED: &str = "this user has just been changed; try again";
+
+type View = fn(&Reader<'_>) -> ViewResult;
+
+const VIEWS: [(&str, View); 6] = [
+    ("keys", listing::keys),
+    ("queues", listing::queues),
+    ("value", value::view),
+    ("leases", leases::leases),
+    ("locks", leases::locks),
+    ("slow", |reader| {
+        Ok(json!({ "rows": slow_requests(reader.permissions), "threshold_ms": slow::limit().map(|limit| limit.as_millis() as u64) }))
+    }),
+];
+
+/// Handles a path below [`PATH`], for a client that has passed the port's checks of host and login.
+pub(super) fn route(name: &str, request: &HttpRequest, caller: &Caller, status: &StatusView) -> HttpResponse {
+    match VIEWS.iter().find(|(known, _)| *known == name) {
+        _ if !status.is_browsable => HttpResponse::text("404 Not Found", OFF),
+        // A cluster with the user `default` challenges nobody, so the page links here.
+        None if name == "login" && caller.must_log_in() && caller.principal().identity.name().is_none() => HttpResponse::challenge(),
+        None if name == "login" => HttpResponse::text("303 See Other", "logged in").with_headers("Location: /#keys\r\n"),
+        None => HttpResponse::text("404 Not Found", FOR_THE_PAGE),
+        Some(_) if !request.is_from_page => HttpResponse::text("403 Forbidden", FOR_THE_PAGE),
+        Some((_, view)) => match answer(*view, request, caller, status) {
+            Ok(view) => {
+                HttpResponse::page("application/json", view.to_string()).with_headers("Cross-Origin-Resource-Policy: same-origin\r\n")
+            }
+            Err(refusal) => refusal,
+        },
+    }
+}
+
+fn answer(view: View, request: &HttpRequest, caller: &Caller, status: &StatusView) -> ViewResult {
+    let unavailable = |reason| HttpResponse::text("503 Service Unavailable", reason);
+    let (values, age_ms) =
+        status.values.get().and_then(|values| Some((values, values.time.age()?))).ok_or_else(|| unavailable(NO_STATE))?;
+    // The permissions are looked up after the age, so they are at least as recent. An older state may lack a revocation, or the first user.
+    // Root's secret is in a file, and does not depend on the state.
+    let permissions = caller.permissions();
+    if age_ms > BROWSE_AGE_MS_MAX && !matches!(permissions, Permissions::Root) {
+        return Err(unavailable(STALE));
+    }
+    let applied = values.store.applied();
+    let mut view = view(&Reader::new(values, &permissions, &request.query)?)?;
+    // The view may show entries that were applied after a revocation.
+    if !permissions.include(Need::User) || !permissions.hold_in(&values.store) {
+        return Err(unavailable(CHANGED));
+    }
+    let has_users = !matches!(permissions, Permissions::Open);
+    view["state"] = json!({
+        "node": status.id,
+        "leads": status.current().role == Some(RoleName::Leader),
+        "applied": applied,
+        "age_ms": (age_ms < u64::MAX).then_some(age_ms),
+        "has_users": has_users,
+        "user": caller.principal().identity.name().filter(|_| has_users),
+        "reads_all": permissions.include(Need::ReadAll(b"")),
+    });
+    Ok(view)
+}
+
+/// Returns the slow requests, without the keys that the user may not read. Only the start of a key is known, so a grant must cover that.
+/// That start has lost its trailing zeros, one of which may end the prefix of reserved keys.
+pub(super) fn slow_requests(permissions: &Permissions) -> Value {
+    slow::list(|start| !start.starts_with(&PREFIX[..PREFIX.len() - 1]) && permissions.include(Need::ReadAll(start)))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,105 @@
+//! One request of the browser: its parameters, what its user may read, and how much it may still read.
+
+use crate::admin::browse::names;
+use crate::admin::browse::scope::{Found, Scope};
+use crate::admin::browse::text::{escape_start, unescape};
+use crate::admin::http::HttpResponse;
+use crate::admin::query::Query;
+use crate::error::Error;
+use crate::replica::permissions::Permissions;
+use crate::service::limits::{BROWSE_PREVIEW_BYTES, BROWSE_READ_BYTES_MAX, BROWSE_SMALL_VALUE_BYTES};
+use crate::service::values::Values;
+use crate::storage::files::reserved::{DATABASE_COUNT, lease_in, lease_key};
+use crate::storage::index::state::Located;
+use crate::storage::index::subsets::Subset;
+use serde_json::{Value, json};
+use std::cell::Cell;
+
+/// The JSON of a view, or the error response.
+pub(super) type ViewResult<T = Value> = Result<T, HttpResponse>;
+
+impl From<Error> for HttpResponse {
+    fn from(error: Error) -> HttpResponse {
+        HttpResponse::text("500 Internal Server Error", format!("this node cannot read a value: {error}; open another node"))
+    }
+}
+
+pub(super) struct Reader<'a> {
+    pub(super) values: &'a Values,
+    pub(super) permissions: &'a Permissions,
+    pub(super) query: &'a Query,
+    /// The readable keys of the requested database.
+    pub(super) keys: Scope<'a>,
+    /// Bytes of values that it may still verify.
+    bytes_left: Cell<usize>,
+}
+
+/// Returns a parameter that is a number, or 0 without it.
+fn number(query: &Query, name: &str) -> ViewResult<u64> {
+    let invalid = |_| HttpResponse::text("400 Bad Request", format!("`{name}` is not a number; remove it from the address"));
+    query.values(name).next().map_or(Ok(0), |text| text.parse().map_err(invalid))
+}
+
+impl<'a> Reader<'a> {
+    pub(super) fn new(values: &'a Values, permissions: &'a Permissions, query: &'a Query) -> ViewResult<Reader<'a>> {
+        let Some(database) = u8::try_from(number(query, "db")?).ok().filter(|database| *database < DATABASE_COUNT) else {
+            return Err(HttpResponse::text("400 Bad Request", format!("`db` is not a database; choose 0 to {}", DATABASE_COUNT - 1)));
+        };
+        let keys = Scope::new(&values.store, permissions, database);
+        Ok(Reader { values, permissions, query, keys, bytes_left: Cell::new(BROWSE_READ_BYTES_MAX) })
+    }
+
+    pub(super) fn number(&self, name: &str) -> ViewResult<u64> {
+        number(self.query, name)
+    }
+
+    pub(super) fn prefix(&self) -> Vec<u8> {
+        unescape(self.query.values("prefix").next().unwrap_or_default()).0
+    }
+
+    pub(super) fn reference(&self, name: &[u8]) -> String {
+        names::reference(&self.keys, name)
+    }
+
+    /// Counts the readable keys of a subset in each database.
+    pub(super) fn databases(&self, subset: Option<Subset>) -> Vec<u64> {
+        (0..DATABASE_COUNT).map(|database| Scope::new(&self.values.store, self.permissions, database).with_subset(subset).count()).collect()
+    }
+
+    /// Charges a read that verifies `bytes`. Returns false if the request cannot afford it.
+    pub(super) fn spend(&self, bytes: usize) -> bool {
+        self.bytes_left.get().checked_sub(bytes).map(|left| self.bytes_left.set(left)).is_some()
+    }
+
+    /// Returns the start of a string, unless it is too large to read at every refresh.
+    pub(super) fn preview(&self, Found { name, located }: &Found) -> ViewResult<Option<String>> {
+        let (length, mut start) = (located.value_bytes as usize, Vec::new());
+        if located.kind().is_head() || length > BROWSE_SMALL_VALUE_BYTES || !self.spend(located.verified_bytes()) {
+            return Ok(None);
+        }
+        self.values.read(&self.keys.stored_key(name), located, 0..length.min(BROWSE_PREVIEW_BYTES) as u32, &mut start)?;
+        Ok(Some(escape_start(&start, start.len() == length, BROWSE_PREVIEW_BYTES)))
+    }
+
+    /// Returns the milliseconds until a key or a lease expires: null for never, and -1 if this node has not heard the leader's time yet.
+    pub(super) fn ttl_ms(&self, located: &Located) -> Value {
+        let of_lease = |lease| self.values.store.lookup(&lease_key(lease)).map_or(1, |lease| lease.life);
+        match (lease_in(located.life).map_or(located.life, of_lease), self.values.time.known()) {
+            (0, _) => Value::Null,
+            (_, None) => json!(-1),
+            (deadline, Some(now)) => json!(deadline.saturating_sub(now)),
+        }
+    }
+
+    /// Returns what the index knows about a key. `length` is its number of items, if it is a collection.
+    pub(super) fn describe(&self, name: &[u8], located: &Located, length: u64) -> Value {
+        json!({
+            "key": self.reference(name),
+            "type": located.kind().value_type.name(),
+            "size": if located.kind().is_head() { length } else { located.value_bytes.into() },
+            "version": located.version,
+            "ttl_ms": self.ttl_ms(located),
+            "lease": lease_in(located.life).map(|lease| format!("{lease:x}")),
+        })
+    }
+}
