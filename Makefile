@@ -175,7 +175,7 @@ etcd-tests: $(if $(NEW),,build)
 	--bin $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) --etcdctl "$$etcdctl" --kube-apiserver "$$apiserver" $(ARGS)
 
 browser-test: $(if $(NEW),,build)
-	@PYTHONPATH=tests/bench python3 -B tests/browser/check.py --bin $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
+	@PYTHONPATH=tests/bench python3 -B tests/browser/browse.py --bin $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
 
 bench-coordination: $(BUILD)/etcd-load bench-build
 	@$(BIN)/pairs coordination --new $(BIN) --etcd $(ETCD) --etcd-load $(BUILD)/etcd-load --scratch-in $(SCRATCH) $(ARGS)

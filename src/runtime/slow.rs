@@ -48,7 +48,7 @@ pub fn json() -> String {
     SLOW.json()
 }
 
-/// Like [`json`], but hides each key for whose known start `may_show` returns false.
+/// Like [`json()`], but hides each key for whose known start `may_show` returns false.
 pub(crate) fn list(may_show: impl Fn(&[u8]) -> bool) -> Value {
     let shown = |entry: &SlowEntry| {
         let (mut object, start) = (entry.json(), entry.request.key.known_start());

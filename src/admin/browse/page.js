@@ -115,7 +115,8 @@ const folders = prefix => (prefix ?? '').match(/[^:/]*[:/]|[^:/]+/g) ?? [];
 // ---- Parts of views
 
 function duration(ms) {
-  const s = Math.ceil(ms / 1000), pair = (large, size, small, unit) => `${Math.floor(s / size)} ${large} ${Math.floor(s % size / unit)} ${small}`;
+  const s = Math.max(1, Math.round(ms / 1000));
+  const pair = (large, size, small, unit) => `${Math.floor(s / size)} ${large}` + (s % size < unit ? '' : ` ${Math.floor(s % size / unit)} ${small}`);
   return s < 60 ? s + ' s' : s < 3600 ? pair('min', 60, 's', 1) : s < 86400 ? pair('h', 3600, 'min', 60) : s < 864e4 ? pair('d', 86400, 'h', 3600) : grouped(s / 86400) + ' d';
 }
 const ttl = ms => ms == null ? h('span.faint', '–') : ms < 0 ? 'unknown' : ms == 0 ? 'expiring' : duration(ms);
@@ -168,7 +169,7 @@ function listing(page, noun, columns, cells, nothing) {
 
 // ---- Views
 
-const keysView = page => [listing(page, 'key', [['Name'], ['Type', 'short'], ['Size', 'number'], ['TTL', 'number.ttl'], ['Value', 'wide.faint']],
+const keysView = page => [listing(page, 'key', [['Name'], ['Type', 'short'], ['Size', 'number.size'], ['TTL', 'number.roomy'], ['Value', 'wide.faint']],
   row => [badge(row.type), size(row), ttl(row.ttl_ms), row.preview != null && data(row.preview)],
   empty('No keys yet', 'Write one with `apexkv-client set greeting hello`, and it appears here.')),
   page.rows.length > 0 && h('p.note.faint.wide', prose('`/` prefix · `↑` `↓` move · `Enter` open · `←` up one folder · `Esc` close'))];
@@ -209,31 +210,32 @@ function locksView(page) {
       keyLink(client.key, data(client.preview || client.lease)), client.owner, client.token, ttl(client.ttl_ms)]),
     ...lock.count > lock.clients.length ? [['tr', '\\/' + lock.lock, !lock.clients.length && keyName(lock.lock), '',
       h('span.faint', lock.clients.length ? `and ${grouped(lock.count - lock.clients.length)} more` : `${grouped(lock.count)} or more clients, too many to find the holder`)]] : []]);
-  const columns = [['Lock'], ['State', 'short'], ['Client: its value, or its lease'], ['User', 'number.wide'], ['Token', 'number.wide'], ['Expires in', 'number.roomy']];
+  const columns = [['Lock'], ['State', 'short'], ['Client'], [page.state.has_users && 'User', 'number.wide'], ['Token', 'number.wide'], ['Expires in', 'number.roomy']];
   return [h('div.card', h('div.bar', h('span', crumbs('All locks'), h('span.faint', ' · ' + (page.has_more ? `the first ${page.rows.length}; type a prefix to see others` : counted(page.rows.length, 'lock'))))),
     rows.length ? table(columns, rows) : empty(route.prefix ? 'No lock with this prefix is held' : page.state.reads_all ? 'No lock is held' : 'No lock that you may read is held',
       'Locks and elections of ApexKV and of etcd clients appear here. Try `apexkv-client lock demo -- sleep 60`.')),
-    rows.length > 0 && note('Clients are in the order in which they asked. A semaphore with N slots is held by the first N; only its clients know N.')];
+    rows.length > 0 && note('A client is shown by its value, or else its lease, in the order in which they asked. A semaphore with N slots is held by the first N; only its clients know N.')];
 }
 
 function leasesView(page) {
   const keys = row => [row.keys.map(key => h('div', { 'data-id': identity(key) }, h('a', { href: toKey(key, { db: null }) }, keyName(key)))),
     (row.count > row.keys.length || row.may_have_more) && h('span.faint', `and ${row.may_have_more ? 'at least ' : ''}${row.count - row.keys.length} more`), !row.count && h('span.faint', '–')];
-  const rows = page.rows.map(row => ['tr', row.lease, data(row.lease), keys(row), row.owner || h('span.faint', '–'), duration(row.granted_ms), ttl(row.ttl_ms)]);
+  const rows = page.rows.map(row => ['tr', row.lease, data(row.lease), keys(row), row.owner, duration(row.granted_ms), ttl(row.ttl_ms)]);
   const bar = h('div.bar', h('span', h('b', page.total == null ? 'Your leases' : 'All leases'), page.total != null && h('span.faint', ' · ' + counted(page.total, 'lease'))), pager(page));
-  return h('div.card', bar, rows.length ? table([['Lease', 'medium'], ['Keys', 'wraps'], ['User', 'number.wide'], ['Granted', 'number.wide'], ['Expires in', 'number']], rows)
+  return h('div.card', bar, rows.length ? table([['Lease', 'medium'], ['Keys', 'wraps'], [page.state.has_users && 'User', 'number.wide'], ['Granted', 'number.wide'], ['Expires in', 'number']], rows)
     : page.next != null || page.previous != null ? empty('No leases on this page', 'Try the other pages.')
     : empty('No leases', 'A lease keeps keys alive for as long as its client lives. Locks use them: try `apexkv-client lock demo -- sleep 60`.'));
 }
 
 const STAGES = ['inbox', 'own disk', 'majority', 'apply', 'answer'];
 function slowView(page) {
-  const stages = row => STAGES.map(stage => [stage, row[stage.replace(' ', '_') + '_ms']]).filter(([, ms]) => ms).sort((a, b) => b[1] - a[1]).map(([stage, ms]) => `${stage} ${time(ms * 1000)}`);
+  const stages = row => STAGES.map(stage => [stage, row[stage.replace(' ', '_') + '_ms']]).filter(([, ms]) => ms)
+    .sort((a, b) => b[1] - a[1]).slice(0, 3).map(([stage, ms]) => `${stage} ${grouped(ms)} ms`);
   const rows = page.rows.map(row => ['tr', row.time, new Date(row.time).toLocaleTimeString('en-GB'), row.kind == 'write' ? `write of ${bytes(row.bytes)}` : `read of ${counted(row.keys, 'key')}`,
-    h('span.data', row.key), row.took_ms ? time(row.took_ms * 1000) : '< 1 ms', row.failure ? h('span.problem', row.failure) : stages(row).join(' · ')]);
-  const limit = page.threshold_ms, heading = limit == null ? 'Slow requests' : `Requests slower than ${time(Math.max(limit, 1) * 1000)}`;
+    h(/^(several keys|\(hidden\))$/.test(row.key) ? 'span.faint' : 'span.data', row.key), grouped(row.took_ms) + ' ms', row.failure ? h('span.problem', row.failure) : stages(row).join(' · ')]);
+  const limit = page.threshold_ms, heading = limit == null ? 'Slow requests' : `Requests slower than ${grouped(limit)} ms`;
   return [h('div.card', h('div.bar', h('span', h('b', heading), h('span.faint', ' · at this node, newest first'))),
-    rows.length ? table([['Time', 'short'], ['Request', 'medium.roomy'], ['Key starts with'], ['Took', 'number'], ['Where the time went', 'wide.wraps.stages']], rows)
+    rows.length ? table([['Time', 'clock'], ['Request', 'medium.roomy'], ['Key starts with'], ['Took', 'number'], ['Where the time went', 'wide.wraps.stages']], rows)
       : limit == null ? empty('The slow log is off', 'Start the node with `--slow 1s`, or set `slow` in its settings file and reload.')
       : empty('No slow requests', (page.state.leads ? '' : 'Most requests run at the leader: open its page. ') + 'To see more, lower `--slow`.')),
     rows.length > 0 && note('The log keeps at most 12 bytes of a key, up to its first `/` or `:`. They are hidden unless you may read all keys that start with them.')];
@@ -297,7 +299,7 @@ let list = {}, detail = {};
 let isPaused = false, hasMoved = true;
 
 function showState({ node, leads, applied, age_ms, has_users, user }) {
-  const lag = age_ms == null ? 'of unknown age' : `at most ${age_ms < 1000 ? '1 s' : duration(age_ms)} old`;
+  const lag = age_ms == null ? 'of unknown age' : `at most ${duration(Math.ceil(age_ms / 1000) * 1000)} old`;
   const who = has_users && [' · ', user ? 'as ' + user : h('a', { href: '/browse/login' }, 'log in')];
   update($('state'), h('span', { title: `The state of ${node} after log entry ${applied}` }, leads ? (age_ms == 0 ? "The leader's state" : "The leader's state, " + lag) : "This follower's state, " + lag), who);
 }
