@@ -39,7 +39,7 @@ class Node:
         with urllib.request.urlopen(self.url + "/status", timeout=TIMEOUT_SECONDS) as response:
             return bool(json.load(response)["role"] == "leader")
 
-    def send(self, *commands: Sequence[str | bytes | int]) -> None:
+    def send(self, *commands: Sequence[object]) -> None:
         """Sends Redis commands whose replies are simple strings, numbers or short bulk strings."""
         with socket.create_connection((HOST, self.port), TIMEOUT_SECONDS) as connection, connection.makefile("rb") as replies:
             for command in commands:
