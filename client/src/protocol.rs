@@ -151,6 +151,7 @@
 //! connection, after sending `BUSY` if it lacked the memory to receive the request. An incomplete request has no effect.
 
 pub mod coordination;
+pub mod export;
 
 use byteorder::{ByteOrder, LE};
 

@@ -23,6 +23,7 @@ mod arguments;
 mod bits;
 pub(crate) mod blocking;
 pub(crate) mod connection;
+pub(crate) mod contents;
 pub(crate) mod errors;
 mod expiry;
 mod hashes;

@@ -231,6 +231,12 @@ pub(crate) const LOGIN_FAILURES_MAX: u32 = 3;
 pub(crate) const USER_RECORD_BYTES_MAX: usize = 256 << 10;
 /// Open backups of a node: each pins files that would otherwise be removed.
 pub(crate) const BACKUPS_MAX: usize = 4;
+/// Open exports of a node. Any user may open one, so they do not count as backups.
+pub(crate) const EXPORTS_MAX: usize = 4;
+/// Memory in which an export keeps the old locations of keys that change before it reads them: the index's size divided by the share, or
+/// the minimum, which holds about 400,000 keys. All exports together at most double a large index.
+pub(crate) const EXPORT_UNDO_SHARE: u64 = EXPORTS_MAX as u64;
+pub(crate) const EXPORT_UNDO_BYTES_MIN: u64 = 64 << 20;
 
 /// The limits that are set by flags or by an embedding application.
 #[derive(Clone, Debug)]

@@ -3,6 +3,7 @@
 use super::bench::options::BenchOptions;
 use super::cluster::ConnectionOptions;
 use super::output::{Format, warn};
+use super::transfer::{ExportArguments, ImportArguments};
 use super::users::UserArguments;
 use super::values::{Ttl, Wait, duration, lease_id, lease_ttl, ttl, wait};
 use apexkv_client::{LeaseId, input};
@@ -219,6 +220,20 @@ pub(crate) enum Command {
     /// With --keep, FILE is a directory, and the backup gets a name of its own there. Once it is durable, the oldest backups that --keep
     /// has made of the same cluster are deleted. Other files stay.
     Backup(BackupArguments),
+    /// Write keys of all types and databases to standard output as JSON lines, from one consistent state
+    ///
+    /// `import` reads the lines, and so do jq and scripts. They have the TTLs; a key with a lease gets the time left on it. Versions, users
+    /// and settings are only in a `backup`. A user who may not read all keys gets the others, and a warning. The summary goes to standard
+    /// error. An export cannot resume if its node fails, so check the exit code (set -o pipefail); `import` notices a missing end.
+    Export(ExportArguments),
+    /// Store the keys of an export, or copy those of a running Redis or etcd
+    ///
+    /// Each key replaces the one of the same name, and all other keys stay. So an import can be repeated after an interruption. It
+    /// continues through a failover, and stops at the first bad line. The simplest line is {"key":"greeting","value":"hello"}.
+    ///
+    /// With --from, writes that the source gets meanwhile may be missing: stop its writers first. A key that cannot be copied is named and
+    /// skipped, and the exit code is then 1. A key with an etcd lease gets the time left on it as a TTL.
+    Import(Box<ImportArguments>),
     /// Manage users and their permissions
     ///
     /// Without users, all clients may do everything. The first user must be an admin, unless the nodes have a root secret (see apexkv
@@ -476,10 +491,11 @@ impl Arguments {
 }
 
 impl Command {
-    /// Whether the command streams a backup to standard output.
+    /// Whether the command streams a backup or an export to standard output.
     pub(crate) fn streams_to_stdout(&self) -> bool {
         let names = ["-", "/dev/stdout", "/dev/fd/1", "/proc/self/fd/1"].map(Path::new);
-        matches!(self, Command::Backup(BackupArguments { file: Some(file), keep: None, .. }) if names.contains(&file.as_path()))
+        matches!(self, Command::Export(_))
+            || matches!(self, Command::Backup(BackupArguments { file: Some(file), keep: None, .. }) if names.contains(&file.as_path()))
     }
 
     /// Whether the command runs another program.
@@ -510,6 +526,7 @@ impl Command {
             Command::Check | Command::Scan(_) | Command::Status(_) | Command::Ping | Command::Bench(_) | Command::Backup(_) => None,
             Command::Member(_) | Command::Transfer { .. } | Command::Upgrade | Command::ReadLeases { .. } => None,
             Command::Watch(_) | Command::Lock(_) | Command::Elect(_) | Command::Leader { .. } | Command::Lease(_) => None,
+            Command::Export(_) | Command::Import(_) => None,
             Command::Txn { .. } | Command::User(_) | Command::Shell | Command::Man { .. } | Command::Completions { .. } => None,
         }
     }

@@ -7,6 +7,7 @@ use apexkv_client::user::read_secret;
 use apexkv_client::{Builder, Client, Connection, Error, input};
 use clap::{Args, ValueHint};
 use std::fmt;
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 /// The TTL of the session of exactly-once writes. It is short, because most runs write once and exit.
@@ -27,7 +28,7 @@ pub(crate) struct ConnectionOptions {
 
     /// Connect with TLS; the directory must contain the cluster's ca.pem
     #[arg(long = "tls-dir", env = "APEXKV_TLS_DIR", global = true, value_name = "DIR", value_parser = tls, value_hint = ValueHint::DirPath)]
-    pub(crate) tls: Option<Tls>,
+    pub(crate) tls: Option<TlsDir>,
 
     /// Log in as this user, with the secret from --secret-file or APEXKV_SECRET
     #[arg(long, env = "APEXKV_USER", global = true, value_name = "NAME")]
@@ -42,9 +43,16 @@ pub(crate) struct ConnectionOptions {
     pub(crate) insecure: bool,
 }
 
+/// The directory of `--tls-dir`, and what it holds.
+#[derive(Clone, Debug)]
+pub(crate) struct TlsDir {
+    pub(crate) path: PathBuf,
+    settings: Tls,
+}
+
 /// A secret that `Debug` does not print.
 #[derive(Clone)]
-pub(crate) struct Secret(Vec<u8>);
+pub(crate) struct Secret(pub(crate) Vec<u8>);
 
 impl fmt::Debug for Secret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -56,8 +64,9 @@ fn secret(path: &str) -> Result<Secret, String> {
     read_secret(&input::path(path.as_ref())?).map(Secret)
 }
 
-fn tls(dir: &str) -> Result<Tls, String> {
-    Tls::from_dir(&input::path(dir.as_ref())?).map_err(|error| error.to_string())
+fn tls(dir: &str) -> Result<TlsDir, String> {
+    let path = input::path(dir.as_ref())?;
+    Ok(TlsDir { settings: Tls::from_dir(&path).map_err(|error| error.to_string())?, path })
 }
 
 impl ConnectionOptions {
@@ -83,7 +92,7 @@ impl ConnectionOptions {
         let settings = Client::builder().endpoints(self.endpoints.clone()).timeout(self.timeout).connect_timeout(connect);
         // A session must outlast the retries of a write.
         let session_ttl = self.timeout.saturating_mul(2).clamp(SESSION_TTL, SESSION_TTL_MAX);
-        let settings = settings.tls(self.tls.clone()).insecure(self.insecure).session_ttl(session_ttl);
+        let settings = settings.tls(self.tls.as_ref().map(|dir| dir.settings.clone())).insecure(self.insecure).session_ttl(session_ttl);
         match (&self.user, &self.secret_file) {
             (Some(user), Some(Secret(secret))) => settings.login(user, secret),
             _ => settings,

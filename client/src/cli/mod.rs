@@ -7,6 +7,7 @@
 //! | `delete` | runs `del` |
 //! | `backup_dir` | names and deletes the files of `backup --keep` |
 //! | `watch`, `lock`, `lease` | run `watch`; `lock`, `elect` and `leader`; `lease` and `register` |
+//! | `transfer` | runs `export` and `import` |
 //! | `job` | runs their COMMAND |
 //! | `signals` | receives Ctrl-C and other signals |
 //! | `bench` | generates load |
@@ -39,6 +40,7 @@ mod shell;
 mod signals;
 mod status;
 mod transaction;
+mod transfer;
 mod users;
 mod values;
 mod watch;
@@ -135,6 +137,8 @@ fn execute(arguments: &Arguments, command: &Command, client: &mut Client, output
             member::switch_read_leases(client, output, switch, arguments.cluster.timeout.max(MEMBER_CHANGE_TIMEOUT))
         }
         Command::Backup(options) => backup::run(client, output, options, command.streams_to_stdout()),
+        Command::Export(options) => transfer::export(&arguments.cluster, client, output, options),
+        Command::Import(options) => transfer::import(&arguments.cluster, client, output, options),
         Command::User(options) => users::run(client, output, options),
         Command::Bench(options) => bench::run(&arguments.cluster, output, options),
         Command::Man { dir } => manual::pages(dir),

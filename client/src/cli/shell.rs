@@ -130,6 +130,7 @@ fn reads_input(command: &Command) -> bool {
     match command {
         Command::Set(SetArguments { value, .. }) | Command::Cas { value, .. } | Command::Append { value, .. } => value == "-",
         Command::Txn { parts } => parts.is_empty(),
+        Command::Import(options) => options.reads_standard_input(),
         _ => false,
     }
 }

@@ -64,6 +64,15 @@ fn member_value(name: &[u8], payload: &[u8]) -> Vec<u8> {
     if is_long(name) { [&(name.len() as u32).to_le_bytes(), name, payload].concat() } else { payload.to_vec() }
 }
 
+/// Returns the name and the payload in the key and the value of a member's element.
+pub(super) fn split_member<'a>(key: &'a [u8], value: &'a [u8]) -> Option<(&'a [u8], &'a [u8])> {
+    let short_name = key.get(1 + HASH_BYTES..)?;
+    if !is_long(short_name) {
+        return Some((short_name, value));
+    }
+    value.split_first_chunk().and_then(|(length, rest)| rest.split_at_checked(u32::from_le_bytes(*length) as usize))
+}
+
 /// The element of a member.
 #[derive(Clone, Debug)]
 pub(super) struct Member(pub(super) Element);
@@ -89,10 +98,7 @@ impl Member {
 
     /// Returns the name and the payload, given the value of the element.
     pub(super) fn split<'a>(&'a self, value: &'a [u8]) -> Option<(&'a [u8], &'a [u8])> {
-        if !is_long(self.short_name()) {
-            return Some((self.short_name(), value));
-        }
-        value.split_first_chunk().and_then(|(length, rest)| rest.split_at_checked(u32::from_le_bytes(*length) as usize))
+        split_member(self.key(), value)
     }
 
     pub(super) fn name(&self, txn: &mut Txn<'_>) -> Result<Vec<u8>, Stop> {

@@ -96,6 +96,12 @@ impl Label {
     }
 }
 
+/// Splits off the label that `bytes` begin with.
+pub(super) fn split_label(bytes: &[u8]) -> Option<(Label, &[u8])> {
+    let length = bytes.first().map(|length| if *length == LONG { Sha256::output_size() } else { usize::from(*length) })?;
+    bytes.split_at_checked(1 + length).map(|(label, rest)| (Label(label.to_vec()), rest))
+}
+
 fn is_long(name: &[u8]) -> bool {
     name.len() >= usize::from(LONG)
 }

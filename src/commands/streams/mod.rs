@@ -11,7 +11,9 @@
 //! | `manage` | XGROUP |
 //! | `pending` | XACK, XPENDING, XCLAIM, XAUTOCLAIM |
 //! | `info` | XINFO |
+//! | `contents` | decodes a whole stream, for exports |
 
+pub(crate) mod contents;
 mod entries;
 mod group;
 mod id;

@@ -280,6 +280,11 @@ impl Collection<'_> {
     }
 }
 
+/// Returns the keys and values of the elements in the value of an inline head, in the order in which they were added.
+pub(crate) fn inline_pairs(head: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
+    Inline(head).iter()
+}
+
 /// Whether it is less work to copy the `kept` elements to a new collection than to remove the others one by one.
 pub(crate) fn is_copying_cheaper(removed: u64, kept: u64) -> bool {
     removed > 0 && kept == 0 || removed > kept.max(REMOVALS_BEFORE_COPYING)

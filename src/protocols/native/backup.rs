@@ -27,11 +27,11 @@ use std::sync::atomic::Ordering::SeqCst;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// A backup that the client does not read for this long is abandoned.
-const IDLE_MAX: Duration = Duration::from_secs(60);
+pub(super) const IDLE_MAX: Duration = Duration::from_secs(60);
 /// A backup may take this long, plus its size divided by [`RATE_MIN`]. Without a limit, a slow client could pin the files forever.
-const TIME_MIN: Duration = Duration::from_secs(3600);
+pub(super) const TIME_MIN: Duration = Duration::from_secs(3600);
 /// The minimum transfer rate, in bytes per second.
-const RATE_MIN: u64 = 1 << 20;
+pub(super) const RATE_MIN: u64 = 1 << 20;
 
 const NEEDS_UPGRADE: &str = "recording a backup needs feature level 2, and this cluster is at level 1. When all nodes run this release, \
                              run `apexkv-client upgrade`; after that, 0.1.0 cannot open the data";

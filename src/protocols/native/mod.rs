@@ -6,6 +6,7 @@
 //! | `commands`, `transaction`, `update` | the commands on keys; TXN; UPDATE |
 //! | `admin`, `backup` | logins, users and members; backups |
 //! | `coordination` | LEASE and SESSION |
+//! | `export` | exports as JSON lines |
 //! | `encode` | encodes replies |
 //! | `watch` | WATCH, and the connections that are dedicated to it |
 
@@ -14,6 +15,7 @@ mod backup;
 mod commands;
 mod coordination;
 mod encode;
+mod export;
 mod parse;
 mod transaction;
 mod update;
@@ -26,12 +28,14 @@ use crate::connection::socket::ClientSocket;
 use crate::dispatch::pipeline::Scope;
 use crate::dispatch::request::{Action, Request};
 use crate::protocols::native::backup::OpenBackup;
+use crate::protocols::native::export::OpenExport;
 use crate::protocols::native::parse::{FrameContent, LocalRequest, Parsed};
 use crate::protocols::native::watch::{DEDICATED, WatchConnection};
 use crate::service::fault::Fault;
 use crate::service::format::ReplyFormat;
 use crate::service::limits::timeout_ms;
 use crate::service::reply_queue::Closed;
+use apexkv_client::user::Need;
 use std::time::Duration;
 
 pub(crate) use parse::HEADER_WITH_ID;
@@ -44,6 +48,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(10);
 pub(crate) struct Native {
     local: Option<(LocalRequest, ReplyFormat, u32)>,
     backup: Option<OpenBackup>,
+    export: Option<Box<OpenExport>>,
     /// Set once the connection is dedicated to watches.
     watches: Option<WatchConnection>,
 }
@@ -95,11 +100,12 @@ impl Protocol for Native {
         }
         client.pipeline.wait_for_replies()?;
         let (principal, permissions) = (client.session.caller.principal(), client.session.caller.permissions());
-        if !permissions.include(apexkv_client::user::Need::Admin) {
+        if !permissions.include(if matches!(local, LocalRequest::Export(_)) { Need::User } else { Need::Admin }) {
             return client.call(self, request(&admin::DENY), &principal).map(|_| Flow::Continue);
         }
         let reply = match local {
             LocalRequest::Member(order) => admin::member(client.node(), order),
+            LocalRequest::Export(request) => export::run(&mut self.export, client, request, timeout_ms)?,
             LocalRequest::OpenBackup => backup::open(&mut self.backup, client, &permissions, timeout_ms)?,
             LocalRequest::BackupPart { id, position } => backup::part(&mut self.backup, id, position),
             LocalRequest::Login(_) | LocalRequest::Coordination(_) | LocalRequest::Watch(_) => {
@@ -123,7 +129,8 @@ impl Protocol for Native {
     }
 
     fn poll_interval(&self) -> Option<Duration> {
-        (self.backup.is_some() || self.watches.as_ref().is_some_and(WatchConnection::has_watches)).then_some(POLL_INTERVAL)
+        (self.backup.is_some() || self.export.is_some() || self.watches.as_ref().is_some_and(WatchConnection::has_watches))
+            .then_some(POLL_INTERVAL)
     }
 
     fn wait_for_input(&mut self, client: &ConnectedClient, socket: &ClientSocket, timeout: Option<Duration>) -> Result<bool, Closed> {
@@ -132,6 +139,7 @@ impl Protocol for Native {
 
     fn poll(&mut self, _: &ConnectedClient) {
         self.backup.take_if(|backup| backup.is_abandoned());
+        self.export.take_if(|export| export.is_abandoned());
     }
 }
 

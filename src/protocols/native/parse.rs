@@ -11,6 +11,7 @@ use crate::protocols::native::admin::{self, LIST_USERS, PUT_USER};
 use crate::protocols::native::backup::RECORD_BACKUP;
 use crate::protocols::native::commands::{CAS, DEL, GET, GETV, PEEK, PEEK_BYTES, SCAN, SET, ScanRequest, session_of};
 use crate::protocols::native::coordination::{Coordination, FENCE};
+use crate::protocols::native::export::ExportRequest;
 use crate::protocols::native::transaction;
 use crate::protocols::native::update::{UPDATE, UpdateOp};
 use crate::protocols::native::watch::WatchCommand;
@@ -20,6 +21,7 @@ use crate::service::reply::Reply;
 use crate::service::users::caller::Principal;
 use crate::storage::files::reserved::is_reserved;
 use apexkv_client::protocol::coordination::{LEASE, SESSION, SESSION_FENCE, SESSION_QUERY, WATCH};
+use apexkv_client::protocol::export::{EXPORT_KEEP, EXPORT_NEXT, EXPORT_OPEN};
 use apexkv_client::protocol::{
     AUTH_LIST, AUTH_LOGIN, AUTH_PUT, BACKUP_NEXT, BACKUP_OPEN, BACKUP_RECORD, Command, EXTENDED, EXTENDED_REQUEST_HEADER, MAX_PING,
     REQUEST_HEADER, RequestHeader, request_crc,
@@ -64,6 +66,7 @@ pub(super) enum LocalRequest {
     Coordination(Coordination),
     OpenBackup,
     BackupPart { id: u64, position: u64 },
+    Export(ExportRequest),
     Watch(WatchCommand),
 }
 
@@ -250,6 +253,11 @@ fn parse_backup(value: &[u8]) -> Result<LocalRequest, Fault> {
         [BACKUP_NEXT, rest @ ..] if rest.len() == 16 => {
             Ok(LocalRequest::BackupPart { id: LE::read_u64(rest), position: LE::read_u64(&rest[8..]) })
         }
+        [EXPORT_OPEN, prefix @ ..] if prefix.len() <= apexkv_client::protocol::LARGEST_KEY => {
+            Ok(LocalRequest::Export(ExportRequest::Open { prefix: prefix.to_vec() }))
+        }
+        [EXPORT_NEXT] => Ok(LocalRequest::Export(ExportRequest::Next)),
+        [EXPORT_KEEP] => Ok(LocalRequest::Export(ExportRequest::Keep)),
         _ => {
             let shapes = "a 0 to open one, a 1, its id and the position (8 bytes each), or a 2 and an age (8 bytes)";
             Err(format!("BACKUP takes {shapes}, {} bytes in another format were sent", value.len()).into())

@@ -1,0 +1,56 @@
+//! The flags of `export` and `import`.
+
+use clap::{Args, ValueHint};
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+
+const SOURCE: &str = "Copying from a server";
+
+#[derive(Debug, Args)]
+pub(crate) struct ExportArguments {
+    /// Only export keys with this prefix
+    #[arg(default_value = "", hide_default_value = true)]
+    pub(super) prefix: OsString,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ImportArguments {
+    /// The file of JSON lines; - reads standard input
+    #[arg(required_unless_present = "from", conflicts_with = "from", value_hint = ValueHint::FilePath)]
+    pub(super) file: Option<PathBuf>,
+    /// Only import keys with this prefix
+    #[arg(long, default_value = "", hide_default_value = true)]
+    pub(super) prefix: OsString,
+    // No value parser, because clap would print the password with the error.
+    /// redis://HOST:PORT for all databases, redis://HOST:PORT/DB for one, or etcd://HOST:PORT. With TLS: rediss:// and etcds://.
+    /// USER:PASSWORD@ may come before the host, but other users of this machine can see it there
+    #[arg(long, value_name = "URL", help_heading = SOURCE)]
+    pub(super) from: Option<String>,
+    /// Log in to the source as this user
+    #[arg(long, value_name = "NAME", conflicts_with = "file", help_heading = SOURCE)]
+    pub(super) from_user: Option<String>,
+    /// File with the password for the source; or put the password itself in APEXKV_FROM_PASSWORD
+    #[arg(long, value_name = "FILE", conflicts_with = "file", help_heading = SOURCE)]
+    pub(super) from_password_file: Option<PathBuf>,
+    /// The CA that has signed the source's certificate [default: the CAs of this system]
+    #[arg(long, value_name = "FILE", conflicts_with = "file", help_heading = SOURCE)]
+    pub(super) from_cacert: Option<PathBuf>,
+    /// The client certificate for the source
+    #[arg(long, value_name = "FILE", conflicts_with = "file", help_heading = SOURCE)]
+    pub(super) from_cert: Option<PathBuf>,
+    /// The key of that certificate [default: in the certificate's file]
+    #[arg(long, value_name = "FILE", conflicts_with = "file", requires = "from_cert", help_heading = SOURCE)]
+    pub(super) from_key: Option<PathBuf>,
+    /// Store the keys in this database, 0 to 15. For Redis, the URL must name one [default: the same as in the source]
+    #[arg(long, value_name = "DB", conflicts_with = "file", value_parser = clap::value_parser!(u8).range(..16), help_heading = SOURCE)]
+    pub(super) into_db: Option<u8>,
+    /// Accept a node of a Redis Cluster, which has only its own share of the keys; run the import for each master
+    #[arg(long, conflicts_with = "file", help_heading = SOURCE)]
+    pub(super) one_shard: bool,
+}
+
+impl ImportArguments {
+    pub(crate) fn reads_standard_input(&self) -> bool {
+        self.file.as_deref() == Some(Path::new("-"))
+    }
+}

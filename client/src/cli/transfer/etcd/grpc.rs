@@ -1,0 +1,162 @@
+//! Unary gRPC calls on one HTTP/2 connection, one at a time. etcd's JSON gateway would be simpler, but it is off in many installations, and
+//! refuses the usual client certificates once logins are enabled.
+
+use crate::cli::transfer::socket::{self, Socket, invalid};
+use httlib_hpack::{Decoder, Encoder};
+use std::io::{self, Read};
+
+const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+/// The default maximum length of a frame, and the largest window.
+const FRAME_BYTES: usize = 16 << 10;
+const WINDOW_MAX: u32 = (1 << 31) - 1;
+const INITIAL_WINDOW: u32 = 65_535;
+const HEADER_BYTES_MAX: usize = 64 << 10;
+/// A gRPC message begins with a flag for compression, and its length.
+const MESSAGE_PREFIX: usize = 5;
+
+// The types of frames, their flags, and a setting.
+const DATA: u8 = 0;
+const HEADERS: u8 = 1;
+const RST_STREAM: u8 = 3;
+const SETTINGS: u8 = 4;
+const PING: u8 = 6;
+const GOAWAY: u8 = 7;
+const WINDOW_UPDATE: u8 = 8;
+const CONTINUATION: u8 = 9;
+const END_STREAM: u8 = 1;
+const ACK: u8 = 1;
+const END_HEADERS: u8 = 4;
+const PADDED: u8 = 8;
+const PRIORITY: u8 = 0x20;
+const INITIAL_WINDOW_SIZE: u8 = 4;
+
+#[derive(Debug)]
+pub(super) enum CallError {
+    /// The connection cannot be used any more.
+    Io(io::Error),
+    /// The reply is longer than the caller accepts. The connection cannot be used any more.
+    TooLarge,
+    /// The server's code and message.
+    Status(u32, String),
+}
+
+impl From<io::Error> for CallError {
+    fn from(error: io::Error) -> CallError {
+        CallError::Io(error)
+    }
+}
+
+pub(super) struct Channel {
+    socket: Socket,
+    scheme: &'static str,
+    authority: String,
+    decoder: Decoder<'static>,
+    next_stream: u32,
+    /// Frames that go out with the next request.
+    unsent: Vec<u8>,
+}
+
+#[expect(clippy::big_endian_bytes, reason = "HTTP/2 and gRPC are big-endian")]
+fn encode_u32(number: u32) -> [u8; 4] {
+    number.to_be_bytes()
+}
+
+fn decode_number(bytes: &[u8]) -> u32 {
+    bytes.iter().fold(0, |number, byte| number << 8 | u32::from(*byte))
+}
+
+impl Channel {
+    pub(super) fn new(socket: Socket, authority: &str, has_tls: bool) -> Channel {
+        let (scheme, authority) = (if has_tls { "https" } else { "http" }, authority.to_owned());
+        let mut channel = Channel { socket, scheme, authority, decoder: Decoder::default(), next_stream: 1, unsent: PREFACE.to_vec() };
+        // The caller limits the size of a reply, so flow control has nothing to do.
+        channel.queue(SETTINGS, 0, 0, &[&[0, INITIAL_WINDOW_SIZE][..], &encode_u32(WINDOW_MAX)].concat());
+        channel.queue(WINDOW_UPDATE, 0, 0, &encode_u32(WINDOW_MAX - INITIAL_WINDOW));
+        channel
+    }
+
+    fn queue(&mut self, kind: u8, flags: u8, stream: u32, payload: &[u8]) {
+        self.unsent.extend([&encode_u32(payload.len() as u32)[1..], &[kind, flags], &encode_u32(stream), payload].concat());
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        socket::send(&mut self.socket, &std::mem::take(&mut self.unsent))
+    }
+
+    /// Makes a call, whose reply may have `bytes_max`. A request holds two keys at most, so it fits the server's window.
+    pub(super) fn call(&mut self, path: &str, token: Option<&str>, request: &[u8], bytes_max: usize) -> Result<Vec<u8>, CallError> {
+        let (stream, mut block) = (self.next_stream, Vec::new());
+        self.next_stream += 2;
+        let headers = [(":method", "POST"), (":scheme", self.scheme), (":path", path), (":authority", &self.authority)];
+        let headers = headers.into_iter().chain([("content-type", "application/grpc"), ("te", "trailers")]);
+        for (name, value) in headers.chain(token.map(|token| ("token", token))) {
+            let field = (name.as_bytes().to_vec(), value.as_bytes().to_vec(), 0_u8);
+            Encoder::default().encode(field, &mut block).map_err(|error| invalid(error.to_string()))?;
+        }
+        self.queue(HEADERS, END_HEADERS, stream, &block);
+        let message = [&[0][..], &encode_u32(request.len() as u32), request].concat();
+        for (number, part) in message.chunks(FRAME_BYTES).enumerate() {
+            self.queue(DATA, if (number + 1) * FRAME_BYTES >= message.len() { END_STREAM } else { 0 }, stream, part);
+        }
+        self.flush()?;
+        self.receive(stream, bytes_max)
+    }
+
+    fn receive(&mut self, stream: u32, bytes_max: usize) -> Result<Vec<u8>, CallError> {
+        let foreign = || CallError::Io(invalid("the response is not gRPC"));
+        let (mut message, mut block, mut headers, mut received, mut has_ended) = (Vec::new(), Vec::new(), Vec::new(), 0, false);
+        while !has_ended || !block.is_empty() {
+            let mut head = [0; 9];
+            self.socket.read_exact(&mut head)?;
+            let (length, kind, flags, is_ours) =
+                (decode_number(&head[..3]) as usize, head[3], head[4], decode_number(&head[5..]) == stream);
+            if length > FRAME_BYTES || block.len() > HEADER_BYTES_MAX || headers.len() > HEADER_BYTES_MAX {
+                return Err(foreign());
+            }
+            let mut payload = vec![0; length];
+            self.socket.read_exact(&mut payload)?;
+            let mut content = &payload[..];
+            if matches!(kind, DATA | HEADERS) {
+                has_ended |= is_ours && flags & END_STREAM != 0;
+                if flags & PADDED != 0 {
+                    let padding = content.split_off_first().ok_or_else(foreign)?;
+                    content = &content[..content.len().checked_sub(usize::from(*padding)).ok_or_else(foreign)?];
+                }
+            }
+            match kind {
+                DATA if is_ours => {
+                    received += length as u32;
+                    message.extend_from_slice(content);
+                    if message.get(1..MESSAGE_PREFIX).is_some_and(|length| decode_number(length) as usize > bytes_max)
+                        || received as usize > 2 * bytes_max
+                    {
+                        return Err(CallError::TooLarge);
+                    }
+                }
+                HEADERS | CONTINUATION => {
+                    let priority_bytes = if kind == HEADERS && flags & PRIORITY != 0 { 5 } else { 0 };
+                    block.extend_from_slice(content.get(priority_bytes..).ok_or_else(foreign)?);
+                    if flags & END_HEADERS != 0 {
+                        self.decoder.decode(&mut block, &mut headers).map_err(|_| foreign())?;
+                    }
+                }
+                SETTINGS | PING if flags & ACK == 0 => {
+                    self.queue(kind, ACK, 0, if kind == PING { content } else { &[] });
+                    self.flush()?;
+                }
+                RST_STREAM if is_ours => return Err(invalid("the server has reset the call").into()),
+                GOAWAY => return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into()),
+                _ => {}
+            }
+        }
+        if received > 0 {
+            self.queue(WINDOW_UPDATE, 0, 0, &encode_u32(received));
+        }
+        let header = |name: &str| headers.iter().find(|field| field.0 == name.as_bytes()).map(|field| String::from_utf8_lossy(&field.1));
+        match header("grpc-status").and_then(|code| code.parse().ok()).ok_or_else(foreign)? {
+            0 if message.len() >= MESSAGE_PREFIX && message[0] == 0 => Ok(message.split_off(MESSAGE_PREFIX)),
+            0 => Err(foreign()),
+            code => Err(CallError::Status(code, header("grpc-message").unwrap_or_default().into_owned())),
+        }
+    }
+}

@@ -1,0 +1,192 @@
+//! Takes the records of an import, cuts them into batches, and counts what is stored.
+//!
+//! A further part of a collection is sent alone, once all earlier parts are acknowledged. So only the last part can be missing or unknown.
+
+use super::batch::{Batch, Part, Write};
+use super::record::{Contents, Element, Kind, Record, quote};
+use super::stop::Stop;
+use super::target::{Outcome, Target};
+use crate::cli::output::warn;
+use apexkv_client::protocol::{LARGEST_KEY, LARGEST_VALUE};
+use indicatif::ProgressBar;
+
+/// One transaction ends with the element that reaches one of these. It holds up the other transactions of the cluster only briefly.
+const PART_ELEMENTS: usize = 1_000;
+const PART_BYTES: usize = 1 << 20;
+/// Further skipped keys are only counted.
+const NAMED_SKIPS_MAX: u64 = 100;
+const NEEDS_UPGRADE: &str = "collections and databases other than 0 need feature level 2, and this cluster is at level 1. When all nodes \
+                             run this release, run `apexkv-client upgrade`";
+
+/// What an import has done so far.
+#[derive(Default)]
+pub(super) struct Counts {
+    pub(super) keys: u64,
+    /// Keys of a source that cannot be copied.
+    pub(super) skipped: u64,
+    /// Pending entries of streams whose entry was deleted. No command can create them.
+    pub(super) dropped_pending: u64,
+    /// Whether the cluster has refused a line after further lines were sent.
+    pub(super) has_later_writes: bool,
+}
+
+pub(super) struct Loader<'a> {
+    pub(super) target: Target<'a>,
+    pub(super) counts: Counts,
+    pub(super) bar: ProgressBar,
+    next: Batch,
+    in_flight: Batch,
+    /// The offset of the next part of the current collection, unless it is being skipped.
+    offset: Option<u64>,
+}
+
+impl<'a> Loader<'a> {
+    pub(super) fn new(target: Target<'a>, bar: ProgressBar) -> Loader<'a> {
+        Loader { target, counts: Counts::default(), bar, next: Batch::default(), in_flight: Batch::default(), offset: None }
+    }
+
+    pub(super) fn warn(&self, text: &str) {
+        self.bar.suspend(|| warn(text));
+    }
+
+    /// Notes that a key of a source is not copied. `key` comes from [`quote`].
+    pub(super) fn skip(&mut self, key: &str, reason: &str) {
+        self.counts.skipped += 1;
+        match self.counts.skipped {
+            ..NAMED_SKIPS_MAX => self.warn(&format!("skipped {key}: {reason}")),
+            NAMED_SKIPS_MAX => self.warn(&format!("skipped {key}: {reason}; further skipped keys are only counted")),
+            _ => {}
+        }
+    }
+
+    /// Stores a record, which comes from `line` of a file, or with 0 from a server.
+    pub(super) fn add(&mut self, record: Record, line: u64) -> Result<(), Stop> {
+        let Record { database, key, ttl_ms, is_first, is_last, contents } = record;
+        if self.target.level < 2 && (database > 0 || matches!(contents, Contents::Collection(..))) {
+            return Err(Stop::failed(format!("{}: {NEEDS_UPGRADE}", place(line, database, &key))));
+        }
+        if self.next.database != database {
+            self.send()?;
+            self.next.database = database;
+        }
+        let longest = match &contents {
+            Contents::String(value) => value.len(),
+            Contents::Collection(_, elements) => elements.iter().map(Element::bytes).max().unwrap_or(0),
+        };
+        if key.len() > LARGEST_KEY || longest > LARGEST_VALUE {
+            self.flush()?;
+            let error = format!("no cluster takes a key of more than {LARGEST_KEY} bytes, or a value of more than {LARGEST_VALUE}");
+            return match line {
+                0 if !is_first && self.offset.is_none() => Ok(()),
+                0 => {
+                    self.skip(&quote(database, &key), &error);
+                    self.offset = None;
+                    if is_first { Ok(()) } else { self.remove(database, &key) }
+                }
+                _ => Err(Stop::failed(format!("{}: {error}", place(line, database, &key)))),
+            };
+        }
+        match contents {
+            Contents::String(value) => self.next.add_string(key, &value, ttl_ms, line),
+            Contents::Collection(kind, elements) => {
+                let (mut rest, mut is_first) = (&elements[..], is_first);
+                loop {
+                    let (some, later) = rest.split_at(part_length(kind, &key, rest));
+                    if !is_first {
+                        self.flush()?;
+                    }
+                    let Some(offset) = (if is_first { Some(0) } else { self.offset }) else { return Ok(()) };
+                    let part = Part { is_first, is_last: is_last && later.is_empty(), offset };
+                    self.offset = Some(self.next.add_part(&key, (kind, some), part, ttl_ms, line));
+                    if !is_first {
+                        self.send()?;
+                    }
+                    if later.is_empty() {
+                        break;
+                    }
+                    (rest, is_first) = (later, false);
+                }
+            }
+        }
+        if self.next.is_full() { self.send() } else { Ok(()) }
+    }
+
+    /// Removes a collection of which only some parts are stored. A refusal does not matter: the key is reported, or copied again.
+    pub(super) fn remove(&mut self, database: u8, key: &[u8]) -> Result<(), Stop> {
+        self.flush()?;
+        let mut batch = Batch::new(database);
+        batch.add_removal(key);
+        self.target.settle(&batch, |_, _| Ok(()))
+    }
+
+    /// Waits until all records so far are stored.
+    pub(super) fn flush(&mut self) -> Result<(), Stop> {
+        self.send()?;
+        self.settle()
+    }
+
+    /// Waits for the batch in flight, and sends the next.
+    fn send(&mut self) -> Result<(), Stop> {
+        if self.next.writes.is_empty() {
+            return Ok(());
+        }
+        let batch = std::mem::take(&mut self.next);
+        self.settle()?;
+        self.target.begin(&batch);
+        (self.next.database, self.in_flight) = (batch.database, batch);
+        Ok(())
+    }
+
+    /// After an error, nothing is left to send.
+    fn settle(&mut self) -> Result<(), Stop> {
+        let (batch, mut refused, counts) = (std::mem::take(&mut self.in_flight), Vec::new(), &mut self.counts);
+        let last_start = batch.writes.last().map(|write| write.start);
+        let settled = self.target.settle(&batch, |write: &Write, outcome| {
+            match outcome {
+                Outcome::Stored(dropped) => {
+                    counts.keys += u64::from(write.part.is_last);
+                    counts.dropped_pending += dropped;
+                }
+                // `ERR` concerns this key. A full disk or a missing permission would refuse many more.
+                Outcome::Refused(error) if write.line == 0 && error.starts_with("ERR") => {
+                    refused.push((write.key.clone(), write.part.is_last, write.commands > 1, error));
+                }
+                Outcome::Refused(error) => {
+                    counts.has_later_writes = Some(write.start) != last_start;
+                    return Err(Stop::from_reply(
+                        &format!("{}: the cluster refused", place(write.line, batch.database, &write.key)),
+                        &error,
+                    ));
+                }
+            }
+            Ok(())
+        });
+        self.bar.set_position(self.counts.keys);
+        settled.inspect_err(|_| self.next = Batch::default())?;
+        let mut removals = Batch::new(batch.database);
+        for (key, is_last, is_collection, error) in refused {
+            self.skip(&quote(batch.database, &key), &error);
+            self.offset = self.offset.filter(|_| is_last);
+            if is_collection {
+                removals.add_removal(&key);
+            }
+        }
+        self.target.settle(&removals, |_, _| Ok(()))
+    }
+}
+
+/// Returns how many of the elements go into one transaction.
+fn part_length(kind: Kind, key: &[u8], elements: &[Element]) -> usize {
+    // Each element of a stream is a command, which repeats the key.
+    let (overhead, mut bytes) = (if kind == Kind::Stream { key.len() } else { 0 }, 0);
+    let fits = |element: &&Element| {
+        let has_space = bytes < PART_BYTES;
+        bytes += overhead + element.bytes();
+        has_space
+    };
+    elements.iter().take(PART_ELEMENTS).take_while(fits).count()
+}
+
+fn place(line: u64, database: u8, key: &[u8]) -> String {
+    if line == 0 { quote(database, key) } else { format!("line {line}, {}", quote(database, key)) }
+}

@@ -1,0 +1,35 @@
+//! The commands `export` and `import`. A node writes the lines of an export. An import takes *records* from a file or a server, and stores
+//! them with Redis commands, which are the only ones for collections and databases.
+//!
+//! | file | what it does |
+//! |---|---|
+//! | `arguments`, `source` | the flags; the URL, login and TLS files of a source |
+//! | `export`, `import` | run the commands |
+//! | `record` | what an import stores: a key, or a part of one |
+//! | `file`, `lines`, `format` | read a file: the order of its lines; their encoding; the JSON of one |
+//! | `redis`, `etcd` | read a running server |
+//! | `loader`, `batch`, `target` | cut records into batches; turn them into commands; send these until they are acknowledged |
+//! | `resp`, `socket` | the Redis protocol; TCP and TLS |
+//! | `stop`, `progress` | why an import ends early; the progress line |
+
+mod arguments;
+mod batch;
+mod etcd;
+mod export;
+mod file;
+mod format;
+mod import;
+mod lines;
+mod loader;
+mod progress;
+mod record;
+mod redis;
+mod resp;
+mod socket;
+mod source;
+mod stop;
+mod target;
+
+pub(crate) use arguments::{ExportArguments, ImportArguments};
+pub(crate) use export::export;
+pub(crate) use import::import;

@@ -1,0 +1,126 @@
+//! What an import stores, wherever it comes from.
+
+use apexkv_client::text::escape;
+use std::fmt;
+
+/// The number of databases of a cluster.
+pub(super) const DATABASES: u8 = 16;
+/// A message quotes this many bytes of a key.
+const QUOTED_BYTES: usize = 100;
+
+pub(super) type Bytes = Vec<u8>;
+
+/// A key, or a part of a collection. The parts of a key follow each other.
+#[derive(Debug, PartialEq)]
+pub(super) struct Record {
+    pub(super) database: u8,
+    pub(super) key: Bytes,
+    /// At least 1. That of the last part counts.
+    pub(super) ttl_ms: Option<u64>,
+    /// The first part replaces the key, and the others add to it.
+    pub(super) is_first: bool,
+    pub(super) is_last: bool,
+    pub(super) contents: Contents,
+}
+
+#[derive(Debug, PartialEq)]
+pub(super) enum Contents {
+    String(Bytes),
+    Collection(Kind, Vec<Element>),
+}
+
+/// The type of a collection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kind {
+    Hash,
+    List,
+    Set,
+    SortedSet,
+    Stream,
+}
+
+impl Kind {
+    /// Returns the type that Redis calls `name`.
+    pub(super) fn named(name: &str) -> Option<Kind> {
+        match name {
+            "hash" => Some(Kind::Hash),
+            "list" => Some(Kind::List),
+            "set" => Some(Kind::Set),
+            "zset" => Some(Kind::SortedSet),
+            "stream" => Some(Kind::Stream),
+            _ => None,
+        }
+    }
+}
+
+#[derive(Debug, PartialEq)]
+pub(super) enum Element {
+    /// An item of a list, or a member of a set.
+    Plain(Bytes),
+    /// A field and its value, or a score and its member: the arguments of HSET and ZADD.
+    Pair(Bytes, Bytes),
+    Entry {
+        id: StreamId,
+        fields: Vec<Bytes>,
+    },
+    Counters {
+        last_id: StreamId,
+        max_deleted_id: Option<StreamId>,
+        entries_added: Option<i64>,
+    },
+    Group {
+        name: Bytes,
+        last_delivered_id: StreamId,
+        entries_read: Option<i64>,
+    },
+    Consumer {
+        group: Bytes,
+        name: Bytes,
+    },
+    Pending {
+        group: Bytes,
+        id: StreamId,
+        consumer: Bytes,
+        delivered_at_ms: Option<i64>,
+        deliveries: Option<i64>,
+    },
+}
+
+impl Element {
+    /// Returns the total length of its strings.
+    pub(super) fn bytes(&self) -> usize {
+        match self {
+            Element::Plain(one) | Element::Group { name: one, .. } => one.len(),
+            Element::Pair(one, other) | Element::Consumer { group: one, name: other } => one.len() + other.len(),
+            Element::Pending { group, consumer, .. } => group.len() + consumer.len(),
+            Element::Entry { fields, .. } => fields.iter().map(|field| field.len() + size_of::<Bytes>()).sum(),
+            Element::Counters { .. } => 0,
+        }
+    }
+}
+
+/// Milliseconds in the upper half, and a sequence number in the lower half.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct StreamId(pub(super) u128);
+
+impl StreamId {
+    pub(super) fn parse(text: &str) -> Option<StreamId> {
+        let (ms, sequence) = text.split_once('-').unwrap_or((text, "0"));
+        Some(StreamId(u128::from(ms.parse::<u64>().ok()?) << 64 | u128::from(sequence.parse::<u64>().ok()?)))
+    }
+}
+
+impl fmt::Display for StreamId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}-{}", self.0 >> 64, self.0 as u64)
+    }
+}
+
+/// Names a key in a message.
+pub(super) fn quote(database: impl Into<u64>, key: &[u8]) -> String {
+    let name = format!("key '{}{}'", escape(&key[..key.len().min(QUOTED_BYTES)]), if key.len() > QUOTED_BYTES { "…" } else { "" });
+    match database.into() {
+        0 => name,
+        database => format!("{name} of database {database}"),
+    }
+}

@@ -1,0 +1,171 @@
+//! The server of `import --from`: its URL, login and TLS files. No message quotes the URL, which may hold a password.
+
+use super::arguments::ImportArguments;
+use super::record::Bytes;
+use super::socket::{self, Socket, describe};
+use super::stop::Stop;
+use apexkv_client::{check_endpoint, input, tls};
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::{ClientConfig, RootCertStore};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// A source may be slow without being gone, and a copy that fails starts again.
+const REPLY_TIMEOUT_MIN: Duration = Duration::from_secs(30);
+/// Where systems keep their CAs: Debian, Red Hat, SUSE, and Alpine and the BSDs.
+const SYSTEM_CAS: [&str; 4] =
+    ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem", "/etc/ssl/cert.pem"];
+const SCHEMES: &str = "--from takes redis://HOST:PORT or etcd://HOST:PORT, and with TLS rediss:// or etcds://";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Product {
+    Redis,
+    Etcd,
+}
+
+pub(super) struct Source {
+    pub(super) product: Product,
+    /// `host:port`.
+    pub(super) address: String,
+    pub(super) user: Option<Bytes>,
+    pub(super) password: Option<Bytes>,
+    /// The only Redis database to copy.
+    pub(super) database: Option<u32>,
+    pub(super) tls: Option<Arc<ClientConfig>>,
+    pub(super) timeout: Duration,
+}
+
+impl Source {
+    pub(super) fn new(url: &str, arguments: &ImportArguments, timeout: Duration) -> Result<Source, String> {
+        let (scheme, rest) = url.trim().split_once("://").ok_or(SCHEMES)?;
+        let (product, has_tls) = match &*scheme.to_ascii_lowercase() {
+            "redis" | "valkey" => (Product::Redis, false),
+            "rediss" | "valkeys" => (Product::Redis, true),
+            "etcd" => (Product::Etcd, false),
+            "etcds" => (Product::Etcd, true),
+            "http" | "https" => return Err("for etcd, write etcd:// in place of http://, and etcds:// in place of https://".to_owned()),
+            _ => return Err(SCHEMES.to_owned()),
+        };
+        let (login, rest) = rest.rsplit_once('@').unwrap_or(("", rest));
+        if rest.contains([',', '?', '#']) {
+            return Err("the URL of --from takes one server, and no options; any member of an etcd cluster will do".to_owned());
+        }
+        let (host, path) = rest.split_once('/').unwrap_or((rest, ""));
+        let default_port = if product == Product::Redis { 6379 } else { 2379 };
+        let address = if host.contains(':') && !host.ends_with(']') { host.to_owned() } else { format!("{host}:{default_port}") };
+        check_endpoint(&address).map_err(|_| "the URL of --from has no valid HOST:PORT; an IPv6 address needs brackets")?;
+        let database = match (product, path.trim_end_matches('/')) {
+            (_, "") => None,
+            (Product::Redis, number) => Some(number.parse().map_err(|_| "the path of a Redis URL must be the number of a database")?),
+            (Product::Etcd, _) => return Err("an etcd URL has no path; --prefix selects keys".to_owned()),
+        };
+        if product == Product::Redis && database.is_none() && arguments.into_db.is_some() {
+            return Err("--into-db needs the source's database in the URL, as in redis://HOST:PORT/0".to_owned());
+        }
+        let separate = password(arguments.from_password_file.as_deref())?;
+        let (user, password) = match login.split_once(':') {
+            Some((user, password)) => (user, Some(unescape(password)).filter(|password| !password.is_empty()).or(separate)),
+            // As for redis-cli, a single word is the password, unless that is given elsewhere.
+            None if product == Product::Redis && separate.is_none() && !login.is_empty() => ("", Some(unescape(login))),
+            None => (login, separate),
+        };
+        let user = arguments.from_user.clone().map(String::into_bytes).or_else(|| (!user.is_empty()).then(|| unescape(user)));
+        match (&user, &password) {
+            (Some(_), None) => {
+                return Err("the source's user needs a password, in --from-password-file or in APEXKV_FROM_PASSWORD".to_owned());
+            }
+            (None, Some(_)) if product == Product::Etcd => return Err("a password for etcd needs --from-user".to_owned()),
+            _ => {}
+        }
+        if !has_tls && (arguments.from_cacert.is_some() || arguments.from_cert.is_some()) {
+            return Err("certificates need TLS: write rediss:// or etcds://".to_owned());
+        }
+        let tls = has_tls.then(|| tls_config(arguments, product).map(Arc::new)).transpose()?;
+        Ok(Source { product, address, user, password, database, tls, timeout })
+    }
+
+    pub(super) fn connect(&self) -> io::Result<Socket> {
+        socket::connect(&self.address, self.tls.as_ref(), self.timeout, self.timeout.max(REPLY_TIMEOUT_MIN))
+    }
+
+    /// Returns the error for a source that has never answered, with the likely remedy.
+    pub(super) fn unreachable(&self, error: &io::Error) -> Stop {
+        let reason = describe(error);
+        let remedy = match &self.tls {
+            _ if error.kind() == io::ErrorKind::ConnectionRefused || reason.contains("lookup") => "check its host and port",
+            None => "if it needs TLS, write rediss:// or etcds://",
+            Some(_) if reason.contains("UnknownIssuer") || reason.contains("BadSignature") => "give its CA with --from-cacert",
+            Some(_) if reason.contains("not valid for name") => "use one of the names in its certificate",
+            Some(_) if reason.contains("invalid peer certificate") => "it needs a valid X.509 v3 certificate that is not itself a CA",
+            Some(_) if reason.contains("handshake") && !reason.contains("alert") => "if it has no TLS, write redis:// or etcd://",
+            Some(_) => "it may need a client certificate, or another one: --from-cert and --from-key",
+        };
+        Stop::unavailable(format!("cannot connect to the source {}: {reason}; {remedy}", self.address))
+    }
+
+    pub(super) fn lost(&self, error: &io::Error) -> Stop {
+        Stop::unavailable(format!("lost the connection to the source {}: {}", self.address, describe(error)))
+    }
+}
+
+/// Decodes `%XX`. A percent sign without two digits stands for itself.
+fn unescape(text: &str) -> Bytes {
+    let mut parts = text.split('%');
+    let mut bytes = parts.next().unwrap_or_default().as_bytes().to_vec();
+    for part in parts {
+        let digits = part.get(..2).filter(|digits| digits.bytes().all(|digit| digit.is_ascii_hexdigit()));
+        let byte = digits.and_then(|digits| u8::from_str_radix(digits, 16).ok());
+        bytes.push(byte.unwrap_or(b'%'));
+        bytes.extend_from_slice(&part.as_bytes()[if byte.is_some() { 2 } else { 0 }..]);
+    }
+    bytes
+}
+
+fn read_text(path: &Path) -> Result<String, String> {
+    let text = std::fs::read(path).map_err(|error| error.to_string()).and_then(|bytes| input::decode(&bytes));
+    text.map_err(|reason| format!("{}: {reason}", path.display()))
+}
+
+fn password(file: Option<&Path>) -> Result<Option<Bytes>, String> {
+    let Some(file) = file else {
+        return Ok(std::env::var_os("APEXKV_FROM_PASSWORD").map(std::ffi::OsString::into_encoded_bytes).filter(|bytes| !bytes.is_empty()));
+    };
+    match read_text(file)?.trim_matches(['\r', '\n']) {
+        "" => Err(format!("{}: the file is empty", file.display())),
+        password => Ok(Some(password.into())),
+    }
+}
+
+fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
+    let found = CertificateDer::pem_slice_iter(read_text(path)?.as_bytes()).collect::<Result<Vec<_>, _>>();
+    found.ok().filter(|found| !found.is_empty()).ok_or_else(|| format!("{}: holds no certificate in PEM format", path.display()))
+}
+
+/// Unlike a node, a source may have only TLS 1.2.
+fn tls_config(arguments: &ImportArguments, product: Product) -> Result<ClientConfig, String> {
+    let of_system =
+        || std::env::var_os("SSL_CERT_FILE").map(PathBuf::from).into_iter().chain(SYSTEM_CAS.map(PathBuf::from)).find(|path| path.exists());
+    let cas = arguments.from_cacert.clone().or_else(of_system).ok_or("this system has no CAs; give the source's with --from-cacert")?;
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(certificates(&cas)?);
+    let builder = ClientConfig::builder_with_provider(tls::provider()).with_safe_default_protocol_versions();
+    let builder = builder.map_err(|error| error.to_string())?.with_root_certificates(roots);
+    let mut config = match &arguments.from_cert {
+        None => builder.with_no_client_auth(),
+        Some(path) => {
+            let (chain, key_path) = (certificates(path)?, arguments.from_key.as_ref().unwrap_or(path));
+            let key = PrivateKeyDer::from_pem_slice(read_text(key_path)?.as_bytes())
+                .map_err(|_| format!("{}: holds no unencrypted private key in PEM format; see --from-key", key_path.display()))?;
+            let unusable =
+                |error| format!("{} must be an X.509 v3 certificate for the key in {}: {error}", path.display(), key_path.display());
+            builder.with_client_auth_cert(chain, key).map_err(unusable)?
+        }
+    };
+    if product == Product::Etcd {
+        config.alpn_protocols = vec![b"h2".to_vec()];
+    }
+    Ok(config)
+}

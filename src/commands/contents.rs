@@ -1,0 +1,122 @@
+//! Reads a whole collection from a pinned index, item by item, for an export.
+
+use crate::commands::members::split_member;
+use crate::commands::streams::contents::{self as stream, StreamItem};
+use crate::keyspace::collection::inline_pairs;
+use crate::service::fault::Fault;
+use crate::service::values::Values;
+use crate::storage::files::reserved::element_prefix;
+use crate::storage::files::value_type::{ValueKind, ValueType};
+use crate::storage::index::pinned::{PinnedIndex, PinnedScan, TooManyChanges};
+use crate::storage::index::state::Located;
+
+/// A part of a collection, as clients see it.
+pub(crate) enum Item {
+    /// A field of a hash, with its value.
+    Field(Vec<u8>, Vec<u8>),
+    /// An item of a list, or a member of a set.
+    Plain(Vec<u8>),
+    Scored(Vec<u8>, f64),
+    Stream(StreamItem),
+}
+
+/// A pinned index, and its values.
+pub(crate) struct PinnedData {
+    pub(crate) index: PinnedIndex,
+    pub(crate) values: Values,
+}
+
+impl PinnedData {
+    /// Returns a string, or the inline elements of a collection.
+    pub(crate) fn read(&self, key: &[u8], located: &Located) -> Result<Vec<u8>, Fault> {
+        let mut value = Vec::new();
+        let read = match located.kind().is_head() {
+            true => self.values.read_head(key, located, &mut value),
+            false => self.values.read(key, located, 0..located.value_bytes, &mut value),
+        };
+        read.map_err(|error| Fault::failed(format!("{error}; the node repairs its corrupt log automatically; try again")))?;
+        Ok(value)
+    }
+}
+
+pub(crate) fn too_many_changes(_: TooManyChanges) -> Fault {
+    Fault::failed("so many keys have changed during the export that the node cannot keep their old state; read faster, or write less")
+}
+
+fn malformed() -> Fault {
+    Fault::failed("an element of a collection is malformed; remove the key, or restore a backup")
+}
+
+/// The items of one collection.
+pub(crate) struct Contents {
+    kind: ValueKind,
+    /// All elements, if they are inline.
+    inline: Vec<(Vec<u8>, Vec<u8>)>,
+    /// The first bytes of the keys that are still to be read. Elements with other keys repeat what these say.
+    tags: &'static [u8],
+    /// The place among the elements with the first of these tags: in `inline`, or in the index.
+    position: usize,
+    scan: Option<PinnedScan>,
+}
+
+impl Contents {
+    pub(crate) fn open(data: &PinnedData, key: &[u8], head: &Located) -> Result<Contents, Fault> {
+        let kind = head.kind();
+        let mut inline: Vec<_> = inline_pairs(&data.read(key, head)?).map(|(key, value)| (key.to_vec(), value.to_vec())).collect();
+        // Members stay in the order of their insertion, which clients see.
+        if matches!(kind.value_type, ValueType::List | ValueType::Stream) {
+            inline.sort_unstable();
+        }
+        let tags: &[u8] = match kind.value_type {
+            ValueType::List => b"l",
+            ValueType::Stream => stream::TAGS,
+            _ => b"m",
+        };
+        Ok(Contents { kind, inline, tags, position: 0, scan: None })
+    }
+
+    /// Returns the next item, and about how many bytes it has.
+    pub(crate) fn next(&mut self, data: &PinnedData) -> Result<Option<(Item, usize)>, Fault> {
+        let Some((key, value)) = self.next_element(data)? else { return Ok(None) };
+        let bytes = key.len() + value.len();
+        let item = match self.kind.value_type {
+            ValueType::List => Some(Item::Plain(value)),
+            ValueType::Stream => stream::decode(&key, &value, |key| self.get(data, key))?.map(Item::Stream),
+            value_type => split_member(&key, &value).and_then(|(name, payload)| match value_type {
+                ValueType::Hash => Some(Item::Field(name.to_vec(), payload.to_vec())),
+                ValueType::SortedSet => Some(Item::Scored(name.to_vec(), f64::from_le_bytes(payload.try_into().ok()?))),
+                _ => Some(Item::Plain(name.to_vec())),
+            }),
+        };
+        Ok(Some((item.ok_or_else(malformed)?, bytes)))
+    }
+
+    #[expect(clippy::type_complexity, reason = "a key and its value")]
+    fn next_element(&mut self, data: &PinnedData) -> Result<Option<(Vec<u8>, Vec<u8>)>, Fault> {
+        let prefix = element_prefix(self.kind.collection);
+        while let Some((tag, later)) = self.tags.split_first() {
+            if self.kind.collection == 0 {
+                if let Some(skipped) = self.inline[self.position..].iter().position(|(key, _)| key.first() == Some(tag)) {
+                    self.position += skipped + 1;
+                    return Ok(Some(self.inline[self.position - 1].clone()));
+                }
+            } else {
+                let scan = self.scan.get_or_insert_with(|| PinnedScan::with_prefix(&[&prefix[..], &[*tag]].concat()));
+                if let Some((key, located)) = scan.next(&data.index).map_err(too_many_changes)? {
+                    return Ok(Some((key[prefix.len()..].to_vec(), data.read(&key, &located)?)));
+                }
+            }
+            (self.tags, self.position, self.scan) = (later, 0, None);
+        }
+        Ok(None)
+    }
+
+    /// Returns the value of an element that must exist.
+    fn get(&self, data: &PinnedData, key: &[u8]) -> Result<Vec<u8>, Fault> {
+        if self.kind.collection == 0 {
+            return self.inline.iter().find(|(found, _)| found == key).map(|(_, value)| value.clone()).ok_or_else(malformed);
+        }
+        let key = [&element_prefix(self.kind.collection)[..], key].concat();
+        data.read(&key, &data.index.lookup(&key).map_err(too_many_changes)?.ok_or_else(malformed)?)
+    }
+}

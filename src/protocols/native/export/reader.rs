@@ -1,0 +1,109 @@
+//! Turns the keys of a pinned state into lines, a few at a time.
+
+use crate::commands::contents::{Contents, Item, PinnedData, too_many_changes};
+use crate::protocols::native::export::lines::{self, KeyFields};
+use crate::replica::time::LeaderTimeSample;
+use crate::service::fault::Fault;
+use crate::storage::files::reserved::{DATABASE_COUNT, PREFIX, database_key, is_reserved, lease_in, lease_key, split_database};
+use crate::storage::index::pinned::{PinnedScan, prefix_end};
+use crate::storage::index::state::Located;
+use std::collections::VecDeque;
+
+/// A line of a collection ends with the item that reaches one of these.
+const LINE_ITEMS: usize = 1_000;
+const LINE_BYTES: usize = 256 << 10;
+
+/// A collection of which further lines follow.
+struct OpenCollection {
+    fields: KeyFields,
+    contents: Contents,
+    /// The first item of the next line, and the number of that line.
+    next: Option<(Item, usize)>,
+    part: u64,
+}
+
+pub(super) struct ExportReader {
+    data: PinnedData,
+    /// The leader time of the state.
+    now: LeaderTimeSample,
+    /// The ranges of keys that are left, ordered by database and name.
+    scans: VecDeque<PinnedScan>,
+    collection: Option<OpenCollection>,
+    /// The number of keys that have begun.
+    pub(super) keys: u64,
+    pub(super) is_finished: bool,
+}
+
+impl ExportReader {
+    /// Reads the keys with these prefixes, which must be ascending and disjoint.
+    pub(super) fn new(data: PinnedData, now: LeaderTimeSample, prefixes: &[&[u8]]) -> ExportReader {
+        let mut scans = VecDeque::new();
+        for database in 0..DATABASE_COUNT {
+            for prefix in prefixes.iter().filter(|prefix| !is_reserved(prefix)) {
+                if database == 0 && PREFIX.starts_with(prefix) {
+                    // The reserved keys lie within this range.
+                    scans.push_back(PinnedScan::between(prefix, Some(PREFIX.to_vec())));
+                    scans.extend(prefix_end(PREFIX).map(|after| PinnedScan::between(&after, prefix_end(prefix))));
+                } else {
+                    scans.push_back(PinnedScan::with_prefix(&database_key(database, prefix)));
+                }
+            }
+        }
+        ExportReader { data, now, scans, collection: None, keys: 0, is_finished: false }
+    }
+
+    /// Appends lines until `out` has `bytes`, or the last line is written.
+    pub(super) fn read(&mut self, out: &mut Vec<u8>, bytes: usize) -> Result<(), Fault> {
+        let mut last_key = None;
+        while out.len() < bytes && !self.is_finished {
+            if let Some(collection) = self.collection.take() {
+                self.write_part(out, collection)?;
+            } else if let Some(scan) = self.scans.front_mut() {
+                match scan.next(&self.data.index).map_err(too_many_changes)? {
+                    Some((key, located)) => self.begin_key(out, last_key.insert(key), &located)?,
+                    None => drop(self.scans.pop_front()),
+                }
+            } else {
+                lines::end(out, self.keys);
+                self.is_finished = true;
+            }
+        }
+        if let Some((database, name)) = last_key.as_deref().and_then(split_database) {
+            self.data.index.release_below(database, name);
+        }
+        Ok(())
+    }
+
+    fn begin_key(&mut self, out: &mut Vec<u8>, key: &[u8], located: &Located) -> Result<(), Fault> {
+        let lease = lease_in(located.life);
+        let deadline = match lease {
+            // Without its lease, the key is overdue.
+            Some(id) => self.data.index.lookup(&lease_key(id)).map_err(too_many_changes)?.map_or(1, |lease| lease.life),
+            None => located.life,
+        };
+        let ttl_ms = (deadline > 0).then(|| self.now.left(deadline));
+        let Some((database, name)) = split_database(key).filter(|_| !self.now.is_over(deadline)) else { return Ok(()) };
+        let fields = KeyFields { name: name.to_vec(), database, value_type: located.kind().value_type, ttl_ms, is_leased: lease.is_some() };
+        self.keys += 1;
+        if located.kind().is_head() {
+            let mut contents = Contents::open(&self.data, key, located)?;
+            self.collection = Some(OpenCollection { fields, next: contents.next(&self.data)?, contents, part: 1 });
+        } else {
+            fields.write_string(out, &self.data.read(key, located)?);
+        }
+        Ok(())
+    }
+
+    fn write_part(&mut self, out: &mut Vec<u8>, mut collection: OpenCollection) -> Result<(), Fault> {
+        let (mut items, mut bytes) = (Vec::new(), 0);
+        while let Some((item, size)) = collection.next.take_if(|_| items.len() < LINE_ITEMS && bytes < LINE_BYTES) {
+            items.push(item);
+            bytes += size;
+            collection.next = collection.contents.next(&self.data)?;
+        }
+        collection.fields.write_part(out, &items, collection.part, collection.next.is_some());
+        collection.part += 1;
+        self.collection = collection.next.is_some().then_some(collection);
+        Ok(())
+    }
+}

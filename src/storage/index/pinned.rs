@@ -1,0 +1,130 @@
+//! The index as it was after one entry, for a reader that takes long: an export.
+//!
+//! Nothing is copied when it is pinned. A key whose version is not above that entry is unchanged, and is read from the keydir. Before apply
+//! changes such a key for the first time, it saves the key's location in an *undo map*. So the memory that a pin takes depends on the
+//! writes made meanwhile, not on the amount of data.
+
+use crate::storage::index::state::{AppliedState, Located};
+use crate::storage::index::store::Store;
+use crate::storage::index::undo::Undo;
+use std::ops::Bound::{Included, Unbounded};
+use std::sync::Arc;
+
+/// Keys, and their bytes, that are visited while the lock is held once. The Raft thread waits for it.
+const PAGE_KEYS: usize = 512;
+const PAGE_BYTES: usize = 1 << 20;
+
+/// The undo map has outgrown its limit, so the pinned state is lost.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct TooManyChanges;
+
+/// The keys of clients with a prefix, all elements and all leases, as they were after one entry.
+#[derive(Debug)]
+pub(crate) struct PinnedIndex {
+    store: Arc<Store>,
+    id: u64,
+    /// The last entry that it includes.
+    pub(crate) index: u64,
+}
+
+impl PinnedIndex {
+    /// Pins the applied state, with an undo map of up to `bytes_max`. Returns `None` if the store has `pins_max` pins already.
+    pub(crate) fn new(store: &Arc<Store>, prefix: &[u8], bytes_max: u64, pins_max: usize) -> Option<PinnedIndex> {
+        loop {
+            let mut state = store.write();
+            if state.is_partial() {
+                drop(state);
+                // This waits until the state is whole.
+                drop(store.index());
+                continue;
+            }
+            let (id, index) = ((0..pins_max as u64).find(|id| state.undos.iter().all(|undo| undo.id != *id))?, store.applied());
+            let (position, saved) = Default::default();
+            state.undos.push(Undo { id, index, prefix: prefix.into(), position, saved, bytes_left: Some(bytes_max) });
+            return Some(PinnedIndex { store: Arc::clone(store), id, index });
+        }
+    }
+
+    fn undo<'a>(&self, state: &'a AppliedState) -> Result<&'a Undo<Located>, TooManyChanges> {
+        state.undos.iter().find(|undo| undo.id == self.id && undo.bytes_left.is_some()).ok_or(TooManyChanges)
+    }
+
+    pub(crate) fn lookup(&self, key: &[u8]) -> Result<Option<Located>, TooManyChanges> {
+        let state = self.store.index().0;
+        Ok(self.undo(&state)?.saved.get(key).cloned().or_else(|| state.lookup(key).filter(|located| located.version <= self.index)))
+    }
+
+    /// Promises to read no key of an earlier database, and none of this one below `name`. Their changes then cost no memory.
+    pub(crate) fn release_below(&self, database: u8, name: &[u8]) {
+        if let Some(undo) = self.store.write().undos.iter_mut().find(|undo| undo.id == self.id) {
+            undo.position = (database, name.into());
+        }
+    }
+
+    /// Reads the next keys of a scan from `start` on, which may be none.
+    fn fill(&self, scan: &mut PinnedScan, start: &[u8]) -> Result<(), TooManyChanges> {
+        let state = self.store.index().0;
+        let is_inside = |key: &[u8]| scan.end.as_deref().is_none_or(|end| key < end);
+        let saved = self.undo(&state)?.saved.range::<[u8], _>((Included(start), Unbounded));
+        let mut saved = saved.take_while(|(key, _)| is_inside(key)).peekable();
+        let mut current = state.keydir().onwards(start, b"").take_while(|(key, _)| is_inside(key)).peekable();
+        let (mut page, mut visited, mut bytes) = (Vec::new(), 0, 0);
+        let next = loop {
+            let saved_key = saved.peek().map(|&(key, _)| &**key);
+            let Some(key) = current.peek().map(|(key, _)| *key).into_iter().chain(saved_key).min() else { break None };
+            if visited >= PAGE_KEYS || bytes >= PAGE_BYTES {
+                break Some(key.to_vec());
+            }
+            (visited, bytes) = (visited + 1, bytes + key.len());
+            let unchanged = current.next_if(|(found, _)| *found == key).filter(|(_, value)| value.version <= self.index);
+            let changed = saved.next_if(|(found, _)| ***found == *key).map(|(_, located)| located.clone());
+            page.extend(changed.or_else(|| unchanged.map(|(_, value)| state.pin(key, value))).map(|located| (key.into(), located)));
+        };
+        (scan.page, scan.next) = (page.into_iter(), next);
+        Ok(())
+    }
+}
+
+impl Drop for PinnedIndex {
+    fn drop(&mut self) {
+        let mut state = self.store.write();
+        let undo = state.undos.iter().position(|undo| undo.id == self.id).map(|position| state.undos.swap_remove(position));
+        // Freeing a large map takes long.
+        drop(state);
+        drop(undo);
+    }
+}
+
+/// Visits a range of a [`PinnedIndex`] in byte order.
+#[derive(Debug, Default)]
+pub(crate) struct PinnedScan {
+    page: std::vec::IntoIter<(Box<[u8]>, Located)>,
+    /// Where the next page starts, if there is one.
+    next: Option<Vec<u8>>,
+    end: Option<Vec<u8>>,
+}
+
+impl PinnedScan {
+    /// Visits the keys from `start` up to `end`, which is excluded.
+    pub(crate) fn between(start: &[u8], end: Option<Vec<u8>>) -> PinnedScan {
+        PinnedScan { next: Some(start.to_vec()), end, ..PinnedScan::default() }
+    }
+
+    pub(crate) fn with_prefix(prefix: &[u8]) -> PinnedScan {
+        PinnedScan::between(prefix, prefix_end(prefix))
+    }
+
+    pub(crate) fn next(&mut self, pinned: &PinnedIndex) -> Result<Option<(Box<[u8]>, Located)>, TooManyChanges> {
+        while self.page.len() == 0
+            && let Some(start) = self.next.take()
+        {
+            pinned.fill(self, &start)?;
+        }
+        Ok(self.page.next())
+    }
+}
+
+/// Returns the least key above all that start with `prefix`, if there is one.
+pub(crate) fn prefix_end(prefix: &[u8]) -> Option<Vec<u8>> {
+    prefix.iter().rposition(|byte| *byte < u8::MAX).map(|last| [&prefix[..last], &[prefix[last] + 1]].concat())
+}

@@ -1,0 +1,36 @@
+//! The undo map of a pinned index: where keys were before they changed.
+
+use crate::storage::files::reserved::{ELEMENTS, LEASES, split_database};
+use std::collections::BTreeMap;
+
+/// Approximate memory use of an entry of an undo map, besides the bytes of its key.
+const SAVED_KEY_OVERHEAD: usize = 128;
+
+/// The locations, of type `L`, that keys had after the entry `index`.
+#[derive(Debug)]
+pub(super) struct Undo<L> {
+    pub(super) id: u64,
+    pub(super) index: u64,
+    /// The reader wants only names with this prefix, from this database and name on.
+    pub(super) prefix: Box<[u8]>,
+    pub(super) position: (u8, Box<[u8]>),
+    pub(super) saved: BTreeMap<Box<[u8]>, L>,
+    /// `None` once a key did not fit.
+    pub(super) bytes_left: Option<u64>,
+}
+
+impl<L> Undo<L> {
+    /// Whether [`Undo::save`] must be called before a key with this version changes.
+    pub(super) fn needs(&self, key: &[u8], version: u64) -> bool {
+        let is_wanted = || match split_database(key) {
+            Some((database, name)) => name.starts_with(&self.prefix) && (database, name) >= (self.position.0, &*self.position.1),
+            None => key.starts_with(ELEMENTS) || key.starts_with(LEASES),
+        };
+        version <= self.index && self.bytes_left.is_some() && is_wanted()
+    }
+
+    pub(super) fn save(&mut self, key: &[u8], located: L) {
+        self.bytes_left = self.bytes_left.and_then(|left| left.checked_sub((key.len() + SAVED_KEY_OVERHEAD) as u64));
+        self.saved.insert(key.into(), located);
+    }
+}
