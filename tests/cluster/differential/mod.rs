@@ -9,6 +9,7 @@
 //! | `contents` | compares all keys |
 //! | `generators` | random cases, one file for each family of commands |
 //! | `edges` | chosen cases |
+//! | `transfer` | `export` and `import`, with the data of a real Redis and a real etcd |
 //! | `etcd` | the same kind of test for the etcd API, against a real `etcd` |
 
 mod case;
@@ -19,6 +20,7 @@ mod generators;
 mod pair;
 mod reference;
 mod resp;
+mod transfer;
 
 use self::generators::Generator;
 use self::pair::{Mode, Pair};

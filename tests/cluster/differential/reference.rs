@@ -10,7 +10,7 @@ const REMEDY: &str = "this test needs redis-server 7.0 on the PATH, as in Debian
 
 pub(super) struct Reference {
     child: Child,
-    address: String,
+    pub(super) address: String,
 }
 
 impl Reference {

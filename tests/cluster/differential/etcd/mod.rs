@@ -8,7 +8,7 @@
 
 mod generator;
 mod pair;
-mod reference;
+pub(super) mod reference;
 
 use self::generator::{Generator, KEYS};
 use self::pair::Pair;

@@ -8,14 +8,14 @@ use std::process::{Child, Command, Stdio};
 
 const REMEDY: &str = "this test needs etcd 3.4 on the PATH, as in Debian 12 and Ubuntu 24.04 (apt-get install etcd-server)";
 
-pub(super) struct Reference {
+pub(in crate::differential) struct Reference {
     child: Child,
-    pub(super) address: String,
+    pub(in crate::differential) address: String,
 }
 
 impl Reference {
     /// Starts it on the first two spare ports of the cluster.
-    pub(super) fn start(cluster: &Cluster) -> Reference {
+    pub(in crate::differential) fn start(cluster: &Cluster) -> Reference {
         let address = format!("127.0.0.1:{}", cluster.spare_port(0));
         let (clients, peers) = (format!("http://{address}"), format!("http://127.0.0.1:{}", cluster.spare_port(1)));
         let mut command = Command::new("etcd");
