@@ -18,7 +18,7 @@ RELEASED := 5d66a8e
 .PHONY: help cargo build test check proof bless sim cluster kill-leader demo chaos faults bench bench-compare bench-etcd growth
 .PHONY: failover model bugbank fuzz fulldisk redis-tests redis-differential install uninstall deb clean
 .PHONY: doc package upgrade-test bench-build bench-pairs bench-coordination btrfs-test alerts-test lua-test manual-test
-.PHONY: sharding-test bench-collections queue-tests etcd-tests etcd-differential browser-test
+.PHONY: sharding-test bench-collections bench-import queue-tests etcd-tests etcd-differential browser-test
 
 help:
 	@echo 'make build        build the server, the client and the chaos tool (release)'
@@ -43,6 +43,7 @@ help:
 	@echo 'make bench-pairs  this build against the last release (or the programs in OLD=DIR) and Redis, in pairs: four minutes'
 	@echo 'make bench-coordination  watches and locks against etcd; the cost of idle watches and exactly-once writes: two minutes'
 	@echo 'make bench-collections  speed and memory of lists and sorted sets against Redis, up to ten million elements: ten minutes'
+	@echo 'make bench-import  import against redis-cli --pipe, and its memory with one and ten million keys: three minutes'
 	@echo 'make growth       throughput as keys, connections and values grow, on scratch clusters: RUNS=$(RUNS) of SECONDS=$(or $(SECONDS),3)'
 	@echo '                  for each point, some six minutes; KEYS_MAX=10000000 adds ten million keys, ARGS="--plot FILE.svg" a plot'
 	@echo 'make failover     kill the leader of a cluster of its own 50 times; ARGS="--how pause" silences it'
@@ -182,6 +183,9 @@ bench-coordination: $(BUILD)/etcd-load bench-build
 
 bench-collections: bench-build
 	@$(BIN)/pairs collections --new $(BIN) --scratch-in $(SCRATCH) $(ARGS)
+
+bench-import: $(if $(NEW),,build)
+	@python3 -B tests/bench/transfer.py --new $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
 
 # Up to so many keys.
 KEYS_MAX ?= 1000000

@@ -185,7 +185,7 @@ fn a_list_and_a_stream_from_a_pipe_arrive_once_across_a_failover() {
 fn files_import_as_people_save_them_and_a_bad_line_is_named() {
     let cluster = Cluster::for_redis(1, &[]);
     // In UTF-16, the value has the byte of a line feed in both places.
-    let text = "\u{feff}{\"key\":\"a\",\"value\":\"\u{10a}\u{a05}\"}\r\n\r\n  {\"key\":\"b\",\"value\":7}";
+    let text = "\u{feff}{\"key\":\"a\",\"value\":\"\u{10a}\u{a05}\"}\r\n\r\n  {\"key\":\"b\",\"value\":7,\"value_base64\":null,\"ttl_ms\":90000.0}";
     let utf16 = |swap: fn(u16) -> u16| text.encode_utf16().flat_map(|unit| swap(unit).to_le_bytes()).collect::<Vec<u8>>();
     for file in [text.as_bytes().to_vec(), utf16(|unit| unit), utf16(u16::swap_bytes)] {
         expect(import(&cluster, file), 0, "imported 2 keys");

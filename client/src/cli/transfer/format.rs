@@ -72,13 +72,18 @@ impl Fields {
     }
 
     fn finish(self) -> Result<(), String> {
-        match self.object.keys().next().map(String::as_str) {
+        match self.object.iter().find(|(_, value)| !value.is_null()).map(|(name, _)| name.as_str()) {
             None => Ok(()),
             Some("ttl") => Err("there is no field \"ttl\"; give \"ttl_ms\", in milliseconds".to_owned()),
             Some(name @ ("key_base64" | "value_base64")) => Err(format!("\"{name}\" is given in addition to its text form")),
             Some(name) => Err(format!("there is no field \"{}\"", name.chars().take(50).collect::<String>())),
         }
     }
+}
+
+/// Also takes `1000.0`, as pandas writes an integer in a column with gaps.
+fn whole(value: &Value) -> Option<u64> {
+    value.as_u64().or_else(|| value.as_f64().filter(|number| *number >= 0.0 && number.fract() == 0.0).map(|number| number as u64))
 }
 
 fn missing(name: &str) -> String {
@@ -132,9 +137,9 @@ pub(super) fn parse(text: &str) -> Result<Line, String> {
         Some(kind) => Contents::Collection(kind, elements(kind, value, name, is_base64)?),
     };
     let is_ttl = |ttl_ms: &u64| (1..=TXN_LIFE_MAX).contains(ttl_ms);
-    let ttl_ms = fields.optional("ttl_ms", "an integer from 1 to 2^62, or null for no TTL", |ttl_ms| ttl_ms.as_u64().filter(is_ttl))?;
-    let database = fields.optional("db", "0 to 15", |db| u8::try_from(db.as_u64()?).ok().filter(|db| *db < DATABASES))?.unwrap_or(0);
-    let part = fields.optional("part", "a positive integer", |part| part.as_u64().filter(|part| *part > 0))?.unwrap_or(1);
+    let ttl_ms = fields.optional("ttl_ms", "an integer from 1 to 2^62, or null for no TTL", |ttl_ms| whole(ttl_ms).filter(is_ttl))?;
+    let database = fields.optional("db", "0 to 15", |db| u8::try_from(whole(db)?).ok().filter(|db| *db < DATABASES))?.unwrap_or(0);
+    let part = fields.optional("part", "a positive integer", |part| whole(part).filter(|part| *part > 0))?.unwrap_or(1);
     let has_more = fields.optional("more", "true or false", Value::as_bool)?.unwrap_or(false);
     if fields.optional("leased", "true or false", Value::as_bool)? == Some(true) && ttl_ms.is_none() {
         return Err("a leased key needs \"ttl_ms\", or it would never expire".to_owned());
