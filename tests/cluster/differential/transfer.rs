@@ -92,7 +92,7 @@ fn all_types_come_from_redis_and_survive_an_export_that_is_imported_twice() {
     expect(import(&cluster, &export), 0, "imported 14 keys");
     contents::compare(node, &reference);
 
-    reference.connect().pipeline(&[args!["SET", Vec::<u8>::new(), "no name"], args!["CONFIG SET requirepass s3cret"]]);
+    reference.connect().pipeline(&[args!["SET", Vec::<u8>::new(), "nameless"], args!["CONFIG SET requirepass s3cret"]]);
     expect(output_of(&mut client(&cluster, &["import", "--from", &url])), 5, "needs a password");
     let mut command = client(&cluster, &["import", "--from", &format!("{url}/0")]);
     expect(output_of(command.env("APEXKV_FROM_PASSWORD", "s3cret")), 1, "1 key could not be copied; imported 8 keys");
