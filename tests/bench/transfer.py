@@ -12,7 +12,7 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-from processes import HOST, Command, Failure, Scratch, die_with_parent, require_programs, run_main, scratch_in
+from processes import HOST, Command, Failure, Scratch, require_programs, run_main, scratch_in
 from stores import ApexKV
 
 VALUE = "v" * 32
@@ -39,7 +39,7 @@ def measure(command: Command, path: Path) -> tuple[float, float]:
     args, peak_kib = [str(arg) for arg in command], 0
     with path.open("rb") as file:
         started = time.monotonic()
-        child = subprocess.Popen(args, stdin=file, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, preexec_fn=die_with_parent)
+        child = subprocess.Popen(args, stdin=file, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE)
         # The peak that the kernel reports at the exit includes the memory of this program, from before the exec.
         while child.poll() is None:
             fields = Path(f"/proc/{child.pid}/status").read_text().partition("VmHWM:")[2].split()
