@@ -132,6 +132,9 @@ impl CliError {
                 "; check that the nodes are running and that --endpoints names their client ports, or raise --timeout"
             }
             CliError::Client(Error::Unknown { .. }) => "; read the key before writing it again",
+            CliError::Client(Error::Refused { status: Status::BadRequest, message, .. }) if message.starts_with("command 0x") => {
+                "; it is too old for this: restart every node with the new release, and run `apexkv-client upgrade`"
+            }
             _ => "",
         };
         match self {

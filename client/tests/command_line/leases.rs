@@ -1,6 +1,6 @@
 //! The commands `lease`, `register`, `upgrade` and `read-leases`.
 
-use crate::fake::{Act, FakeNode, response};
+use crate::fake::{Act, FakeNode, reply_to, response};
 use crate::program::{code, objects, run};
 use crate::running::{Running, cluster};
 use apexkv_client::protocol::Status;
@@ -49,6 +49,19 @@ fn a_key_is_registered_while_its_command_or_its_client_runs() {
     assert_eq!((&*alone.line(), client.get(b"web/2")), ("registered web/2", Ok(Some(b"b:1".to_vec()))));
     alone.signal(Signal::SIGTERM);
     assert_eq!((alone.finish().0, client.get(b"web/2")), (0, Ok(None)));
+}
+
+#[test]
+fn a_command_that_the_node_lacks_names_the_upgrade() {
+    let node = FakeNode::start(|frame, _| {
+        let text = format!("command {:#04x} is not known to this server (protocol version 1)", frame[0]);
+        Act::Send(reply_to(frame, Status::BadRequest as u8, text.as_bytes()))
+    });
+    for arguments in [&["lock", "x", "--", "true"][..], &["lease", "grant", "1h"], &["leader", "x"], &["watch", "x"]] {
+        let output = run(&node.endpoint, arguments);
+        let text = String::from_utf8_lossy(&output.stderr);
+        assert!(code(&output) == 1 && text.contains("run `apexkv-client upgrade`"), "{arguments:?}: {text}");
+    }
 }
 
 #[test]
