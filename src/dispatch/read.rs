@@ -68,7 +68,7 @@ impl ReadContext<'_> {
         Some(match answer {
             _ if !has_side_effect && have_changed() => Fault::overload(PERMISSIONS_CHANGED).into(),
             Ok(reply) => reply,
-            Err(Stop::Abort(Fault { kind: FaultKind::Forbidden, .. })) => self.sender.principal.denial().into(),
+            Err(Stop::Abort(fault @ Fault { kind: FaultKind::Forbidden, .. })) => self.sender.principal.denial_for(fault).into(),
             Err(Stop::Error(fault) | Stop::Abort(fault)) => fault.into(),
             Err(stop) => Fault::failed(format!("the command has the wrong flags in this server's table: {stop:?}")).into(),
         })

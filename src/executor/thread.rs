@@ -166,7 +166,9 @@ impl Executor {
                     output.resolve_version(version);
                     (job.slot, output, Some(version).filter(|version| *version > 0))
                 }
-                JobOutcome::Error(Fault { kind: FaultKind::Forbidden, .. }) => (job.slot, job.origin.principal.denial().into(), None),
+                JobOutcome::Error(fault @ Fault { kind: FaultKind::Forbidden, .. }) => {
+                    (job.slot, job.origin.principal.denial_for(fault).into(), None)
+                }
                 JobOutcome::Error(fault) => (job.slot, fault.into(), None),
                 JobOutcome::Failed(outcome) => (job.slot, fault(&outcome, true, self.outlet.cluster.as_ref()).into(), None),
             }));

@@ -487,7 +487,7 @@ impl<'t> Txn<'t> {
     /// Sends a message once the transaction has taken effect, and returns the number of subscribers.
     pub(crate) fn publish(&mut self, channel: &[u8], payload: &[u8]) -> Result<usize, Stop> {
         if !self.permissions.include(Need::Write(channel)) {
-            return Err(Stop::Abort(Fault::FORBIDDEN));
+            return Err(Stop::Abort(Fault::FORBIDDEN_CHANNEL));
         }
         self.view.publish(ChannelMessage { channel, payload }, self.shared)
     }

@@ -45,6 +45,7 @@ impl Fault {
         FaultKind::Forbidden,
         "this user lacks the permission: `apexkv-client user grant` gives access to keys; backups, members and users need an admin",
     );
+    pub(crate) const FORBIDDEN_CHANNEL: Fault = Fault::constant(FaultKind::Forbidden, "this user lacks the permission for a channel");
     pub(crate) const WRONG_SECRET: Fault = Fault::constant(FaultKind::WrongSecret, "unknown user, disabled user, or wrong secret");
     pub(crate) const LEASE_GONE: Fault =
         Fault::constant(FaultKind::LeaseGone, "the lease has expired, was revoked or never existed; grant a new one");

@@ -532,7 +532,13 @@ fn a_certificate_says_who_the_client_is_also_through_another_node() {
     assert_eq!(client.redis("SUBSCRIBE a/c")[..2], *"*3");
     assert_eq!((client.redis("RESET"), client.redis("GET a/k")), (r"+RESET\r\n".to_owned(), r"$-1\r\n".to_owned()));
     let mut client = follower.connect_as("reader");
-    assert_eq!(client.redis("SUBSCRIBE x")[..7], *"-NOPERM");
+    let denial = |what| format!(r"-NOPERM this user has no permissions to access one of the {what} used as arguments\r\n");
+    assert_eq!(client.redis("SUBSCRIBE x"), denial("channels"));
+    for (command, what) in [("PUBLISH x m", "channels"), ("GET x", "keys")] {
+        let mut client = leader.connect_as("reader");
+        assert_eq!(client.redis(command), denial(what));
+        assert_eq!(["MULTI", command, "EXEC"].map(|line| client.redis(line))[2], denial(what));
+    }
     for name in ["root", "admin"] {
         assert_eq!(
             client.redis(&format!("APEXKV RELAY 2 {name}"))[..4],

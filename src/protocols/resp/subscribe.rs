@@ -92,7 +92,7 @@ pub(super) fn run(state: &mut RespState, client: &mut ConnectedClient, input: &m
             return Ok(Flow::Continue);
         }
         if is_denied(client) {
-            client.reply(format, Fault::FORBIDDEN);
+            client.reply(format, Fault::FORBIDDEN_CHANNEL);
             return Ok(Flow::Continue);
         }
     }

@@ -51,7 +51,12 @@ impl Principal {
 
     /// Returns the error for a missing permission: forbidden, or unauthenticated if the client has no user name.
     pub(crate) fn denial(&self) -> Fault {
-        if self.identity.name().is_some() { Fault::FORBIDDEN } else { Fault::UNAUTHENTICATED }
+        self.denial_for(Fault::FORBIDDEN)
+    }
+
+    /// Like [`Self::denial`], for a command that has failed with `forbidden`.
+    pub(crate) fn denial_for(&self, forbidden: Fault) -> Fault {
+        if self.identity.name().is_some() { forbidden } else { Fault::UNAUTHENTICATED }
     }
 
     /// See [`Users::trusts`].
