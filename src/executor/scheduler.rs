@@ -309,7 +309,12 @@ impl<J: Job> Scheduler<J> {
                 batch.users.insert(record.key.clone());
             }
             group = group.or(ran.effects.cell);
+            // The client's later commands must not take effect before the last run of this one.
+            let runs_again = ran.effects.runs_again;
             batch.ran.push((ran, permissions));
+            if runs_again {
+                break;
+            }
         }
         queue.in_flight = group.is_some();
         if has_answered && group.is_none() {

@@ -98,6 +98,21 @@ fn flushdb_removes_the_longest_keys_too() {
 }
 
 #[test]
+fn a_flush_of_several_entries_spares_the_writes_that_follow_it_in_a_pipeline() {
+    let server = server();
+    let mut client = server.connect();
+    for flush in ["FLUSHDB", "FLUSHALL"] {
+        // An entry has room for the removal of only one such key.
+        for letter in ["k", "l", "m"] {
+            assert_eq!(client.redis(&format!("SET {} v", letter.repeat(10_000))), r"+OK\r\n");
+        }
+        let sent: Vec<u8> = [flush, "SET a 1", "INCR z", "DBSIZE"].iter().flat_map(|line| command(line)).collect();
+        assert_eq!(client.exchange(&sent, false), b"+OK\r\n+OK\r\n:1\r\n:2\r\n");
+        assert_eq!(client.redis("MGET a z"), r"*2\r\n$1\r\n1\r\n$1\r\n1\r\n");
+    }
+}
+
+#[test]
 fn a_transaction_takes_effect_as_a_whole_or_not_at_all() {
     let server = server();
     let mut client = server.connect();
