@@ -11,16 +11,24 @@ use crate::harness::{Cluster, wait_for};
 use apexkv_chaos::etcd::{Client as EtcdClient, encode};
 use apexkv_client::user::{Grant, Hash, User};
 use serde_json::{Value, json};
-use std::io::{BufRead, BufReader, Write};
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::{Shutdown, TcpListener, TcpStream};
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::sync::mpsc::{Receiver, channel};
+use std::sync::{Arc, Mutex};
+use std::thread;
 
 fn client(cluster: &Cluster, arguments: &[&str]) -> Command {
+    let endpoints: Vec<&str> = cluster.nodes.iter().map(|node| node.client_address.as_str()).collect();
+    client_of(cluster, &endpoints.join(","), arguments)
+}
+
+fn client_of(cluster: &Cluster, endpoints: &str, arguments: &[&str]) -> Command {
     let program = Path::new(env!("CARGO_BIN_EXE_apexkv")).with_file_name("apexkv-client");
     assert!(program.exists(), "this test needs the client: cargo build --workspace");
-    let endpoints: Vec<&str> = cluster.nodes.iter().map(|node| node.client_address.as_str()).collect();
     let mut command = Command::new(program);
-    command.env_clear().current_dir(cluster.scratch()).args(["--timeout", "20s", "--endpoints", &endpoints.join(",")]).args(arguments);
+    command.env_clear().current_dir(cluster.scratch()).args(["--timeout", "20s", "--endpoints", endpoints]).args(arguments);
     command
 }
 
@@ -179,6 +187,58 @@ fn a_list_and_a_stream_from_a_pipe_arrive_once_across_a_failover() {
         assert_eq!(count(&cluster), Reply::Number(200));
         cluster.nodes.iter().for_each(Node::wait_ready);
     }
+}
+
+fn listen() -> (TcpListener, String) {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port is free");
+    let address = listener.local_addr().expect("it is bound").to_string();
+    (listener, address)
+}
+
+/// Starts a proxy that cuts the client off at the first request with `marker`. It returns that request, and its connection to the node.
+fn hold_back(node: &Node, marker: &'static [u8]) -> (String, Receiver<(Vec<u8>, TcpStream)>) {
+    let ((listener, address), node, (sender, held)) = (listen(), node.client_address.clone(), channel());
+    let sender = Arc::new(Mutex::new(Some(sender)));
+    thread::spawn(move || {
+        for mut client in listener.incoming().flatten() {
+            let (mut upstream, sender) = (TcpStream::connect(&node).expect("the node listens"), Arc::clone(&sender));
+            let [mut from, mut to] = [&upstream, &client].map(|stream| stream.try_clone().expect("a socket can be cloned"));
+            thread::spawn(move || std::io::copy(&mut from, &mut to));
+            thread::spawn(move || {
+                let mut buffer = [0; 4096];
+                while let Ok(length @ 1..) = client.read(&mut buffer) {
+                    let request = &buffer[..length];
+                    let is_marked = request.windows(marker.len()).any(|bytes| bytes == marker);
+                    if let Some(sender) = sender.lock().expect("no thread panics").take_if(|_| is_marked) {
+                        sender.send((request.to_vec(), upstream)).expect("the test waits");
+                        return client.shutdown(Shutdown::Both);
+                    }
+                    upstream.write_all(request)?;
+                }
+                Ok(())
+            });
+        }
+    });
+    (address, held)
+}
+
+#[test]
+fn an_abandoned_part_that_arrives_after_the_import_changes_nothing() {
+    let cluster = Cluster::for_redis(1, &[]);
+    let node = &cluster.nodes[0];
+    for (kind, late, length) in [("set", &b"item-1"[..], "SCARD"), ("list", &b"item-2"[..], "LLEN")] {
+        let line = |part| json!({"key": kind, "type": kind, "part": part, "more": part < 3, "value": [format!("item-{part}")]});
+        let text = format!("{}\n{}\n{}\n", line(1), line(2), line(3));
+        std::fs::write(cluster.scratch().join("lines"), text).expect("the scratch directory is writable");
+        let (proxy, held) = hold_back(node, late);
+        expect(output_of(&mut client_of(&cluster, &proxy, &["import", "lines"])), 0, "imported 1 key");
+        let (request, mut upstream) = held.try_recv().expect("a part was held back");
+        upstream.write_all(&[&request[..], b"SET arrived yes\r\n"].concat()).expect("the node reads");
+        wait_for("the late part has run", TIMEOUT, || (node.redis().run("DEL arrived") == Reply::Number(1)).then_some(()));
+        assert_eq!(node.redis().run(&format!("{length} {kind}")), Reply::Number(3));
+    }
+    let reserved = r#"{"key_base64":"/2FwZXhrdgB4","type":"list","more":true,"value":["a"]}"#;
+    expect(import(&cluster, reserved), 1, "line 1, key '");
 }
 
 #[test]

@@ -32,6 +32,13 @@ pub(super) struct Part {
     pub(super) offset: u64,
 }
 
+impl Part {
+    /// Whether the key has no other parts.
+    pub(super) fn is_whole(self) -> bool {
+        self.is_first && self.is_last
+    }
+}
+
 #[derive(Default)]
 pub(super) struct Batch {
     pub(super) database: u8,

@@ -1,6 +1,6 @@
 //! Takes the records of an import, cuts them into batches, and counts what is stored.
 //!
-//! A further part of a collection is sent alone, once all earlier parts are acknowledged. So only the last part can be missing or unknown.
+//! If a collection has several parts, each is sent alone, once all earlier writes are acknowledged. So only the last can be unknown.
 
 use super::batch::{Batch, Part, Write};
 use super::record::{Contents, Element, Kind, Record, quote};
@@ -92,13 +92,13 @@ impl<'a> Loader<'a> {
                 let (mut rest, mut is_first) = (&elements[..], is_first);
                 loop {
                     let (some, later) = rest.split_at(part_length(kind, &key, rest));
-                    if !is_first {
+                    let part = Part { is_first, is_last: is_last && later.is_empty(), offset: 0 };
+                    if !part.is_whole() {
                         self.flush()?;
                     }
                     let Some(offset) = (if is_first { Some(0) } else { self.offset }) else { return Ok(()) };
-                    let part = Part { is_first, is_last: is_last && later.is_empty(), offset };
-                    self.offset = Some(self.next.add_part(&key, (kind, some), part, ttl_ms, line));
-                    if !is_first {
+                    self.offset = Some(self.next.add_part(&key, (kind, some), Part { offset, ..part }, ttl_ms, line));
+                    if !part.is_whole() {
                         self.send()?;
                     }
                     if later.is_empty() {

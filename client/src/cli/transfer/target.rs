@@ -1,5 +1,8 @@
 //! The cluster that an import writes to. One batch is in flight while the next is prepared. After a failover or an overload, it is sent
 //! again from the first write that is not acknowledged.
+//!
+//! An abandoned attempt may still take effect much later: a leader that was paused reads it when it resumes, and forwards it. The DEL or
+//! LTRIM of a part would then remove the later parts of its key. So a part is sent only once a WATCH of its key is acknowledged.
 
 use super::batch::{Batch, Write};
 use super::resp::{Reply, RespConnection};
@@ -44,6 +47,13 @@ pub(super) enum Outcome {
     Refused(String),
 }
 
+/// Why a batch was not sent.
+enum Unsent {
+    Transient(String),
+    /// With the error reply to the WATCH for its only write.
+    Refused(String),
+}
+
 pub(super) struct Target<'a> {
     options: &'a ConnectionOptions,
     client: &'a mut Client,
@@ -81,7 +91,11 @@ impl<'a> Target<'a> {
         while done < batch.writes.len() {
             let before = done;
             let sent = if std::mem::take(&mut self.is_sent) { Ok(()) } else { self.send(batch, done)? };
-            let mut failure = sent.err();
+            let mut failure = match sent {
+                Ok(()) => None,
+                Err(Unsent::Transient(failure)) => Some(failure),
+                Err(Unsent::Refused(error)) => return report(&batch.writes[done], Outcome::Refused(error)),
+            };
             if let Some((connection, _)) = self.connection.as_mut().filter(|_| failure.is_none()) {
                 // After a transient error, the other replies are awaited too, so that none of these writes overtakes its repetition.
                 for write in &batch.writes[before..] {
@@ -114,25 +128,34 @@ impl<'a> Target<'a> {
         Ok(())
     }
 
-    /// Sends the writes from `first` on. The inner error is transient.
-    fn send(&mut self, batch: &Batch, first: usize) -> Result<Result<(), String>, Stop> {
+    /// Sends the writes from `first` on.
+    fn send(&mut self, batch: &Batch, first: usize) -> Result<Result<(), Unsent>, Stop> {
         let (mut connection, selected) = match self.connection.take() {
             Some(connection) => connection,
             None => match self.open()? {
                 Ok(connection) => (connection, 0),
-                Err(failure) => return Ok(Err(failure)),
+                Err(failure) => return Ok(Err(Unsent::Transient(failure))),
             },
         };
         // This is not pipelined: if it failed, the writes would go to another database.
         if selected != batch.database
             && let Err(failure) = prepare(&mut connection, &[b"SELECT", batch.database.to_string().as_bytes()])?
         {
-            return Ok(Err(failure));
+            return Ok(Err(Unsent::Transient(failure)));
+        }
+        let write = &batch.writes[first];
+        if !write.part.is_whole() {
+            match connection.call(&[b"WATCH", &write.key]) {
+                Ok(Reply::Error(error)) if is_transient(&error) => return Ok(Err(Unsent::Transient(error))),
+                Ok(Reply::Error(error)) => return Ok(Err(Unsent::Refused(error))),
+                Ok(_) => {}
+                Err(error) => return Ok(Err(Unsent::Transient(describe(&error)))),
+            }
         }
         // A node that closes the connection because of a request says why, so the replies are read in any case.
-        let sent = connection.send(&batch.bytes[batch.writes[first].start..]);
+        let sent = connection.send(&batch.bytes[write.start..]);
         if let Some(error) = sent.err().filter(|error| error.kind() == io::ErrorKind::WouldBlock) {
-            return Ok(Err(describe(&error)));
+            return Ok(Err(Unsent::Transient(describe(&error))));
         }
         self.connection = Some((connection, batch.database));
         Ok(Ok(()))
@@ -171,16 +194,21 @@ fn prepare(connection: &mut RespConnection, args: &[&[u8]]) -> Result<Result<(),
 
 /// Reads the replies to one write. Its first error is the cause of the others.
 fn receive(connection: &mut RespConnection, write: &Write, is_repeat: bool) -> io::Result<Outcome> {
-    let (mut refusal, mut results) = (None, Vec::new());
+    let (mut refusal, mut results) = (None, None);
     for _ in 0..write.commands {
         match connection.receive() {
             Ok(Reply::Error(error)) => refusal = refusal.or(Some(error)),
-            Ok(Reply::Array(replies)) => results = replies,
+            Ok(Reply::Array(replies)) => results = Some(replies),
             Ok(_) => {}
             Err(_) if refusal.is_some() => break,
             Err(error) => return Err(error),
         }
     }
+    if results.is_none() && refusal.is_none() && !write.part.is_whole() {
+        // EXEC has done nothing because of the WATCH, so the write is repeated.
+        return Err(io::Error::other("another client keeps changing a key during its import"));
+    }
+    let results = results.unwrap_or_default();
     let is_expected = |error: &str| is_repeat && !write.part.is_first && REPEATED.iter().any(|start| error.starts_with(start));
     let errors = results.iter().filter_map(|reply| if let Reply::Error(error) = reply { Some(error) } else { None });
     let refusal = refusal.or_else(|| errors.into_iter().find(|error| !is_expected(error)).cloned());
