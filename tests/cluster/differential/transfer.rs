@@ -242,6 +242,23 @@ fn an_abandoned_part_that_arrives_after_the_import_changes_nothing() {
 }
 
 #[test]
+fn headers_of_a_source_that_end_within_a_field_are_an_error() {
+    let cluster = Cluster::for_redis(1, &[]);
+    // Within an index, before a name, before a value, and within the length of a value.
+    for block in [&[0xff_u8][..], &[0x40], &[0x41], &[0x01, 0x7f, 0x80]] {
+        let (listener, address) = listen();
+        let source = thread::spawn(move || {
+            let (mut socket, _) = listener.accept().expect("the client connects");
+            socket.write_all(&[&[0, 0, block.len() as u8, 1, 5, 0, 0, 0, 1], block].concat()).expect("the client reads");
+            socket
+        });
+        let result = output_of(&mut client(&cluster, &["import", "--from", &format!("etcd://{address}")]));
+        assert!(result.code.is_some() && result.err.contains("the response is not gRPC"), "{block:?}: {}", result.err);
+        source.join().expect("the source has answered");
+    }
+}
+
+#[test]
 fn files_import_as_people_save_them_and_a_bad_line_is_named() {
     let cluster = Cluster::for_redis(1, &[]);
     // In UTF-16, the value has the byte of a line feed in both places.

@@ -65,6 +65,43 @@ fn decode_number(bytes: &[u8]) -> u32 {
     bytes.iter().fold(0, |number, byte| number << 8 | u32::from(*byte))
 }
 
+/// Takes an integer of HPACK (RFC 7541, 5.1) that starts in the low `bits` of the first byte.
+fn take_integer(block: &mut &[u8], bits: u32) -> Option<usize> {
+    let mask = (1_usize << bits) - 1;
+    let mut number = usize::from(*block.split_off_first()?) & mask;
+    if number < mask {
+        return Some(number);
+    }
+    for shift in [0, 7, 14, 21] {
+        let byte = *block.split_off_first()?;
+        number += usize::from(byte & 0x7f) << shift;
+        if byte < 0x80 {
+            return Some(number);
+        }
+    }
+    None
+}
+
+/// Returns `None` if a header block ends within a field. The decoder would panic on such a block.
+fn check_fields(mut block: &[u8]) -> Option<()> {
+    while let Some(&first) = block.first() {
+        // An indexed field, a literal that enters the table, a new size of the table, or another literal.
+        let (bits, is_literal) = match first {
+            0x80.. => (7, false),
+            0x40..0x80 => (6, true),
+            0x20..0x40 => (5, false),
+            _ => (4, true),
+        };
+        let index = take_integer(&mut block, bits)?;
+        // A literal has a value, and before that a name unless the index gives one.
+        for _ in 0..if is_literal { 1 + u8::from(index == 0) } else { 0 } {
+            let length = take_integer(&mut block, 7)?;
+            block = block.get(length..)?;
+        }
+    }
+    Some(())
+}
+
 impl Channel {
     pub(super) fn new(socket: Socket, authority: &str, has_tls: bool) -> Channel {
         let (scheme, authority) = (if has_tls { "https" } else { "http" }, authority.to_owned());
@@ -137,6 +174,7 @@ impl Channel {
                     let priority_bytes = if kind == HEADERS && flags & PRIORITY != 0 { 5 } else { 0 };
                     block.extend_from_slice(content.get(priority_bytes..).ok_or_else(foreign)?);
                     if flags & END_HEADERS != 0 {
+                        check_fields(&block).ok_or_else(foreign)?;
                         self.decoder.decode(&mut block, &mut headers).map_err(|_| foreign())?;
                     }
                 }
