@@ -58,8 +58,8 @@ impl Host {
         }
     }
 
-    /// Whether the cluster may require a login even if this node's own state requires none.
-    pub(crate) fn may_require_login(&self) -> bool {
+    /// Whether the cluster requires a login although this node's own state requires none. `None` until it has caught up with a leader.
+    pub(crate) fn requires_login(&self) -> Option<bool> {
         let known = match self.route() {
             Route::Local(_) => Some(false),
             Route::Link(link, _) => link.requires_login(),
@@ -67,7 +67,7 @@ impl Host {
         };
         // An embedded node need not know the age of its state. It has no direct rounds.
         let is_embedded = self.node.attached.get().is_some_and(|attached| attached.raft.direct.is_none());
-        known.unwrap_or_else(|| !is_embedded && self.node.shared.time.age().is_none_or(|age| age == u64::MAX))
+        known.or_else(|| (is_embedded || self.node.shared.time.age().is_some_and(|age| age != u64::MAX)).then_some(false))
     }
 
     /// Returns the leader whose messages subscribers should receive now.

@@ -137,7 +137,11 @@ fn parse_type(args: &Args<'_>, at: usize) -> Result<Option<bool>, Fault> {
 }
 
 fn list(state: &RespState, context: &Context<'_>, args: &Args<'_>) -> CommandResult<'static> {
-    let mut clients = visible(state, context)?;
+    let mut clients = match visible(state, context) {
+        // A client may always see its own connection.
+        Err(fault) if fault.lacks_leader() => own(state).into_iter().collect(),
+        clients => clients?,
+    };
     match (&*args.option(2), args.len()) {
         (_, 2) => {}
         ("TYPE", 4) => {

@@ -305,10 +305,12 @@ pub(super) fn local_permissions(context: &Context<'_>) -> Result<Permissions, Fa
     const UNCHECKED: &str = "NOAUTH this node cannot check logins: it has not caught up with a leader yet, or it lacks the \
                              --root-secret-file that the leader has";
     // In this order, because the users may arrive in between.
-    let may_require_login = context.host.is_some_and(Host::may_require_login);
-    match context.caller.permissions() {
-        Permissions::Open if may_require_login => Err(Fault::coded(UNCHECKED)),
-        permissions => Ok(permissions),
+    let requires_login = context.host.map_or(Some(false), Host::requires_login);
+    match (context.caller.permissions(), requires_login) {
+        (Permissions::Open, Some(true)) => Err(Fault::coded(UNCHECKED)),
+        // Libraries take NOAUTH for a wrong password, and do not try again.
+        (Permissions::Open, None) => Err(Fault::NO_LEADER),
+        (permissions, _) => Ok(permissions),
     }
 }
 

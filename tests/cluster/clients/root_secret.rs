@@ -9,17 +9,26 @@ const ROOT: &str = "the-secret-of-root-of-more-than-32-bytes";
 const ABOUT_THE_NODE: [&str; 5] = ["CLIENT LIST", "CLIENT KILL ID 999999", "CLIENT UNBLOCK 999999", "SLOWLOG GET", "CONFIG RESETSTAT"];
 
 #[test]
-fn a_node_shows_no_clients_until_it_has_caught_up_once() {
+fn a_node_shows_no_other_clients_until_it_has_caught_up_once() {
     let mut cluster = Cluster::for_redis(2, &[]);
     cluster.stop_all();
     cluster.nodes[0].start();
     let mut redis = wait_for("the client port opens", TIMEOUT, || Redis::connect(&cluster.nodes[0].client_address).ok());
-    for command in ABOUT_THE_NODE {
-        assert!(redis.run(command).is_error("NOAUTH this node cannot check logins"), "{command}");
+    for command in ABOUT_THE_NODE.into_iter().skip(1).chain(["CONFIG SET set-max-intset-entries 1"]) {
+        assert!(redis.run(command).is_error("NOLEADER "), "{command}");
     }
+    let mut other = Redis::connect(&cluster.nodes[0].client_address).expect("the client port is open");
+    assert_eq!(other.run("CLIENT SETNAME other"), Reply::ok());
+    assert_eq!(redis.run("CLIENT SETNAME own"), Reply::ok());
+    let names = |redis: &mut Redis| {
+        let Reply::Text(list) = redis.run("CLIENT LIST") else { panic!("CLIENT LIST has no text") };
+        [" name=own ", " name=other "].map(|name| list.contains(name))
+    };
+    assert_eq!(names(&mut redis), [true, false]);
     cluster.nodes[1].start();
     let is_served = |redis: &mut Redis| ABOUT_THE_NODE.iter().all(|command| !matches!(redis.run(command), Reply::Error(_))).then_some(());
     wait_for("the node learns that the cluster has no users", TIMEOUT, || is_served(&mut redis));
+    assert_eq!(names(&mut redis), [true, true]);
 
     // A leader has caught up by definition. It still knows that after it has lost the majority.
     cluster.transfer_to(0);
