@@ -89,3 +89,6 @@ const ADDED: &[(&str, &str)] = &[
 pub(crate) fn is_event(target: &str) -> bool {
     EVENTS.iter().chain(ADDED).any(|(name, _)| *name == target)
 }
+
+#[cfg(test)]
+mod tests;

@@ -11,7 +11,7 @@
 //! | `etcd` | the etcd API on any node: forwarding, failover, leases, users |
 //! | `differential` | the same commands against a real Redis |
 //! | `operators` | settings, signals, tools, health and metrics |
-//! | `releases` | compatibility with the interface of 0.1.0 |
+//! | `releases` | compatibility with the interface of all releases |
 
 mod clients;
 mod differential;

@@ -1,4 +1,4 @@
-//! The server keeps the interface of 0.1.0: command line, exit codes, routes, JSON keys, metrics, INFO fields and log events.
+//! The server keeps the interface of all releases: command line, exit codes, routes, JSON keys, metrics, INFO fields and log events.
 
 #[path = "../compatibility/interface.rs"]
 mod interface;
@@ -35,7 +35,7 @@ fn list(name: &str) -> PathBuf {
 
 #[test]
 fn the_released_command_line_is_kept() {
-    interface::assert_kept(BINARY, &list("apexkv-0.1.0.txt"), |program| {
+    interface::assert_kept(BINARY, &list("apexkv"), |program| {
         let tools = TOOLS.iter().flat_map(|tool| interface::command_line(program, &[tool]));
         tools.chain(interface::command_line(program, &[])).collect()
     });
@@ -51,7 +51,7 @@ fn the_released_log_events_are_kept() {
 
 #[test]
 fn the_released_routes_metrics_and_exit_codes_are_kept() {
-    interface::assert_kept(BINARY, &list("node-0.1.0.txt"), |program| {
+    interface::assert_kept(BINARY, &list("node"), |program| {
         let mut cluster = with_tls(program);
         let (leader, _) = cluster.wait_leader();
         cluster.client(TIMEOUT).set(b"key", b"value").expect("the cluster serves");
@@ -65,10 +65,14 @@ fn the_released_routes_metrics_and_exit_codes_are_kept() {
     });
 }
 
-/// Some metrics exist only with TLS. Plain connections stay allowed, without a login.
+/// Some metrics exist only with TLS or the etcd API. Plain connections stay allowed, without a login.
 fn with_tls(program: &Path) -> Cluster {
     let mut cluster = Cluster::new(3).with_flags(&STEADY).with_flags(&["--tls-mode", "allow"]);
-    cluster.nodes.iter_mut().for_each(|node| node.binary = program.to_owned());
+    for number in 0..3 {
+        let etcd = format!("--listen-etcd=127.0.0.1:{}", cluster.spare_port(number));
+        cluster.nodes[number].flags.push(etcd);
+        cluster.nodes[number].binary = program.to_owned();
+    }
     cluster.certify(program);
     cluster.start_all();
     cluster.client(TIMEOUT).put_user("default", 0, &User { admin: true, ..User::default() }).expect("the cluster serves");

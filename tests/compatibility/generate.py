@@ -336,19 +336,22 @@ def main() -> None:
     parser.add_argument("checkout", type=Path, help="a checkout of the release")
     parser.add_argument("packages", nargs="+", metavar="package", help="the packages, each after those that it depends on")
     parser.add_argument("--extended", action="append", default=[], metavar="TYPE", help="a later release has added variants or fields")
+    parser.add_argument("--after", action="append", default=[], type=Path, metavar="FILE", help="leave out what this earlier output has")
     arguments = parser.parse_args()
+    earlier = "".join(path.read_text() for path in arguments.after)
     checkout, packages = arguments.checkout.resolve(), arguments.packages
-    commit = subprocess.check_output(["git", "rev-parse", "--short=7", "HEAD"], cwd=checkout, text=True).strip()
     exported: dict[str, str] = {}
     crates = [Crate(rustdoc(checkout, package), exported) for package in packages]
-    print(f"//! The public API of {', '.join(packages)} at commit {commit}. Written by `generate.py`; do not edit.\n")
+    version, added = crates[0].doc["crate_version"], ", where it is new" * bool(earlier)
+    print(f"//! The public API of {', '.join(packages)} in {version}{added}. Written by `generate.py`; do not edit.\n")
     for crate in crates:
         for path, item in crate.items:
             if item and path in arguments.extended:
                 print(f"// A later release has extended {path}.")
                 item["attrs"].append("non_exhaustive")
         for probe in probes(crate):
-            print(f"const _: () = {{ {probe} }};")
+            if (code := f"const _: () = {{ {probe} }};") not in earlier:
+                print(code)
 
 
 if __name__ == "__main__":

@@ -1,7 +1,8 @@
 //! What scripts and monitoring rely on, as a set of lines such as `apexkv dump: flag --log`. The lines of each release are kept in
 //! `interface/`, and the present programs must still have all of them.
 //!
-//! To record a release, run the tests with `released` in their name, with `APEXKV_RECORD` set to the folder of its programs.
+//! To record a release, add it to `RELEASES`, and run the tests with `released` in their name, with `APEXKV_RECORD` set to the folder of its
+//! programs.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -10,15 +11,24 @@ use std::process::Command;
 /// The facts about one program.
 pub(crate) type Facts = BTreeSet<String>;
 
-/// Fails unless `collect` finds each fact of 0.1.0 for `program`. `file` is their list.
-pub(crate) fn assert_kept(program: &str, file: &Path, collect: impl Fn(&Path) -> Facts) {
+/// The releases that have lists. `APEXKV_RECORD` writes those of the last one.
+const RELEASES: [&str; 2] = ["0.1.0", "0.2.0"];
+
+/// Fails unless `collect` finds each fact that any release had for `program`. Their lists are `STEM-RELEASE.txt`, and each holds what its
+/// release has added.
+pub(crate) fn assert_kept(program: &str, stem: &Path, collect: impl Fn(&Path) -> Facts) {
+    let lists = RELEASES.map(|release| PathBuf::from(format!("{}-{release}.txt", stem.display())));
+    let read =
+        |lists: &[PathBuf]| -> String { lists.iter().map(|list| std::fs::read_to_string(list).expect("the list is there")).collect() };
     if let Some(folder) = std::env::var_os("APEXKV_RECORD") {
         let released = PathBuf::from(folder).join(Path::new(program).file_name().expect("a program has a name"));
-        let lines: String = collect(&released).iter().map(|fact| format!("{fact}\n")).collect();
-        std::fs::write(file, lines).expect("the sources are writable");
+        let [earlier @ .., last] = &lists;
+        let earlier: Facts = read(earlier).lines().map(str::to_owned).collect();
+        let lines: String = collect(&released).difference(&earlier).map(|fact| format!("{fact}\n")).collect();
+        std::fs::write(last, lines).expect("the sources are writable");
     }
-    let (kept, found) = (std::fs::read_to_string(file).expect("the list is there"), collect(Path::new(program)));
-    assert!(kept.lines().count() > 50, "{} is incomplete", file.display());
+    let (kept, found) = (read(&lists), collect(Path::new(program)));
+    assert!(kept.lines().count() > 50, "the lists of {} are incomplete", stem.display());
     let gone: Vec<&str> = kept.lines().filter(|fact| !found.contains(*fact)).collect();
     assert!(gone.is_empty(), "a release had these, so they must stay: {gone:#?}");
 }

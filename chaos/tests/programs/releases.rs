@@ -1,4 +1,4 @@
-//! Checks that the command line stays compatible with release 0.1.0.
+//! Checks that the command line stays compatible with all releases.
 
 #[path = "../../../tests/compatibility/interface.rs"]
 mod interface;
@@ -7,6 +7,6 @@ use std::path::Path;
 
 #[test]
 fn the_released_command_line_is_kept() {
-    let list = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/compatibility/interface/apexkv-chaos-0.1.0.txt");
+    let list = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/compatibility/interface/apexkv-chaos");
     interface::assert_kept(env!("CARGO_BIN_EXE_apexkv-chaos"), &list, |program| interface::command_line(program, &[]));
 }

@@ -1,4 +1,4 @@
-//! The command line stays compatible with release 0.1.0.
+//! The command line stays compatible with all releases.
 
 #[path = "../../../tests/compatibility/interface.rs"]
 mod interface;
@@ -7,6 +7,6 @@ use std::path::Path;
 
 #[test]
 fn the_released_command_line_is_kept() {
-    let list = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/compatibility/interface/apexkv-client-0.1.0.txt");
+    let list = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/compatibility/interface/apexkv-client");
     interface::assert_kept(env!("CARGO_BIN_EXE_apexkv-client"), &list, |program| interface::command_line(program, &[]));
 }

@@ -1,5 +1,7 @@
 use super::*;
 use crate::runtime::fixture;
+use crate::service::format::{ReplyEnvelope, ReplySummary};
+use apexkv_client::protocol::Status;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
@@ -28,6 +30,28 @@ fn an_identity_travels_without_its_secret_and_no_certificate_makes_root() {
         header.write(&sent, &mut bytes);
         assert!(BatchHeader::read(&mut Fields::new(&bytes)).is_ok_and(|read| read == (header, expected)));
     }
+}
+
+#[test]
+fn this_release_sends_the_chunks_and_headers_of_0_2_0() {
+    use FrameKind::*;
+    let kinds = [Ping, Batch, Credit, Cancel, Interest, Sync, Replies, Rejected, Evicted, Synced, Message, Lost, EndMarker, EtcdUrl];
+    let written = |write: &dyn Fn(&mut Vec<u8>)| {
+        let mut bytes = Vec::new();
+        write(&mut bytes);
+        bytes
+    };
+    let mut frames = kinds.map(|kind| written(&|out| ChunkHeader { kind, lane: 7, frame_bytes: 9 }.write(&[b"abc"], out))).to_vec();
+    let user = ClientIdentity::LoggedIn { name: "ann".to_owned(), secret: Vec::new(), hash: Hash::of(b"secret") };
+    for (flag, identity) in [ClientIdentity::Anonymous, ClientIdentity::Certified("ann".to_owned()), user].iter().enumerate() {
+        let [has_scripts, follows_gap, is_call] = [0, 1, 2].map(|other| other == flag);
+        let header = BatchHeader { client: 1, term: 2, timeout_ms: 3, context: 4, has_scripts, follows_gap, is_call };
+        frames.push(written(&|out| header.write(identity, out)));
+    }
+    let mut envelope = vec![0; ReplyEnvelope::BYTES];
+    ReplyEnvelope { summary: ReplySummary { status: Status::NotFound, index: 5 }, length: 6 }.write(&mut envelope);
+    frames.push(envelope);
+    fixture::assert_released_frames("0.2.0/link_frames", &frames);
 }
 
 /// The CRC is corrected after each change, so that the later checks are reached.

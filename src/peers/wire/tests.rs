@@ -2,15 +2,17 @@
 //! tests next to their code.
 
 use std::fmt::Debug;
-use std::path::Path;
 
 use crate::error::Result;
 use crate::peers::wire::frame::{self, Frame};
 use crate::peers::wire::messages::{self, LinkFrame};
+use crate::peers::wire::read_lease;
 use crate::peers::wire::repair::{self, RepairFrame};
 use crate::peers::wire::snapshot::{self, Begin, SnapshotFrame};
 use crate::raft::{Entries, EntryId, Envelope, Message, NodeId, TermRun};
 use crate::replica::event::{DataStatus, ReplicaMessage};
+use crate::replica::read_lease::shared::{Ask, ReadLeaseMessage};
+use crate::runtime::fixture::assert_released_frames;
 use crate::storage::compaction::snapshot::SnapshotPosition;
 use crate::storage::files::membership::MembershipEntry;
 use crate::storage::files::record::{Operation, encode_operation, seal};
@@ -21,17 +23,17 @@ use crate::storage::repair::{EntryRequest, MissingReason};
 const LAST: EntryId = EntryId { term: 2, index: 9 };
 const POSITION: SnapshotPosition = SnapshotPosition { file: 1, record: 2 };
 
-/// Encodes a frame and decodes it again. Returns its description and its bytes in hexadecimal.
+/// Encodes a frame and decodes it again. Returns its bytes.
 fn round_trip<F: Debug + PartialEq>(
     frame: &F,
     encode: impl FnOnce(&mut Vec<u8>, &F) -> Result<()>,
     decode: impl FnOnce(Frame) -> Result<F>,
-) -> (String, String) {
+) -> Vec<u8> {
     let mut bytes = Vec::new();
     encode(&mut bytes, frame).expect("within the limits");
     let read = frame::read(&mut &bytes[..]).expect("a frame").expect("not the end");
     assert_eq!(decode(read).expect("a good frame"), *frame);
-    (format!("{frame:?}"), bytes.iter().map(|byte| format!("{byte:02x}")).collect())
+    bytes
 }
 
 fn link_frames() -> Vec<LinkFrame> {
@@ -123,13 +125,13 @@ fn this_release_sends_and_understands_the_frames_of_0_1_0() {
     let mut frames: Vec<_> = link_frames().iter().map(|frame| round_trip(frame, encode_link, messages::decode)).collect();
     frames.extend(snapshot_frames().iter().map(|frame| round_trip(frame, snapshot::encode, snapshot::decode)));
     frames.extend(repair_frames().iter().map(|frame| round_trip(frame, repair::encode, repair::decode)));
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/0.1.0/peer_frames");
-    if std::env::var_os("APEXKV_BLESS").is_some() && !path.exists() {
-        std::fs::write(&path, frames.iter().map(|(_, bytes)| format!("{bytes}\n")).collect::<String>()).expect("written");
-    }
-    let kept = std::fs::read_to_string(&path).expect("the frames are kept");
-    assert_eq!(frames.len(), kept.lines().count());
-    for ((frame, bytes), kept) in frames.iter().zip(kept.lines()) {
-        assert_eq!(bytes, kept, "{frame}");
-    }
+    assert_released_frames("0.1.0/peer_frames", &frames);
+}
+
+#[test]
+fn this_release_sends_and_understands_the_read_lease_frames_of_0_2_0() {
+    let ask = Ask { term: 7, stamp: 1 << 40, promise_ms: 150 };
+    let decode = |frame| Ok(read_lease::decode(&frame)?.expect("a frame of read leases"));
+    let frames = [ReadLeaseMessage::Ask(ask), ReadLeaseMessage::Grant(ask)].map(|message| round_trip(&message, read_lease::encode, decode));
+    assert_released_frames("0.2.0/read_lease_frames", &frames);
 }

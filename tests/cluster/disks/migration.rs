@@ -2,33 +2,15 @@
 
 use super::backups::contents;
 use super::fixtures;
+use super::unpacked::unpacked;
 use crate::harness::node::TIMEOUT;
 use crate::harness::tool::{run, tool};
 use crate::harness::{Cluster, wait_for};
-use std::os::unix::fs::DirBuilderExt;
 use std::process::Command;
 
-/// The nodes of a fixture, not started. They keep their ids, and listen on the ports of the test.
+/// The nodes of a fixture, not started.
 fn legacy(name: &str, count: usize) -> Cluster {
-    let mut cluster = Cluster::new(count);
-    let addresses: Vec<String> = cluster.nodes.iter().map(|node| node.id.clone()).collect();
-    for (number, node) in (1..).zip(&mut cluster.nodes) {
-        std::fs::DirBuilder::new().mode(0o700).create(&node.data).expect("the scratch directory is writable");
-        for (file, content) in fixtures::directory(&format!("5e1ee27/{name}.{number}")) {
-            std::fs::write(node.data.join(file), content).expect("the scratch directory is writable");
-        }
-        let port: u16 = node.id.rsplit_once(':').and_then(|(_, port)| port.parse().ok()).expect("a port");
-        node.flags.extend([
-            format!("--listen-peer={}", node.id),
-            format!("--listen-client={}", node.client_address),
-            format!("--advertise-client={}", node.client_address),
-            format!("--listen-admin=127.0.0.1:{}", port + 2000),
-        ]);
-        let others = (1..=count).filter(|other| *other != number);
-        node.flags.extend(others.clone().map(|other| format!("--dial={}={}", fixtures::legacy_id(other), addresses[other - 1])));
-        (node.id, node.peers) = (fixtures::legacy_id(number), others.map(fixtures::legacy_id).collect());
-    }
-    cluster
+    unpacked(&format!("5e1ee27/{name}"), count, fixtures::legacy_id)
 }
 
 /// Starts the nodes, checks that they serve the keys of the fixture, and waits until all have caught up.

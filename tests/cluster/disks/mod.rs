@@ -10,6 +10,7 @@
 //! | `backups` | backups of a cluster under load, and clusters restored from them |
 //! | `pipelines` | backups on standard input and output, and their verification |
 //! | `migration` | data directories and backups from commit 5e1ee27 |
+//! | `level_2` | data directories and a backup from 0.2.0 |
 
 mod backups;
 mod corruption_matrix;
@@ -17,7 +18,9 @@ mod divergence;
 #[path = "../../fixtures/mod.rs"]
 mod fixtures;
 mod full_disk;
+mod level_2;
 mod migration;
 mod pipelines;
 mod repair;
 mod snapshots;
+mod unpacked;

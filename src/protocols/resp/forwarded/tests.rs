@@ -1,5 +1,6 @@
 use super::*;
 use crate::protocols::resp::parse::request_of;
+use crate::runtime::fixture::assert_released_frames;
 
 fn call_at(node: &SharedState, args: &[&str]) -> Call<'static> {
     call(request_of(args.iter().map(|arg| arg.as_bytes())), node).expect("a known command")
@@ -35,6 +36,9 @@ fn a_transaction_arrives_with_its_watches_its_replies_and_each_script_once() {
     ];
     let bytes = wire(Action::Multi(Arc::new(Multi { commands, watched: watched.clone(), ..Multi::default() })), true);
     assert_eq!(bytes.windows(8).filter(|window| window == b"return 1").count(), 1);
+    let mut call = call_at(&follower, &["GET", "key"]);
+    call.args.database = 3;
+    assert_released_frames("0.2.0/request_frames", &[bytes.clone(), wire(Action::Call(call), false)]);
     let requests = decode(&bytes, 2, &SharedState::default());
     let [Request { action: Action::Multi(multi), .. }] = &requests[..] else { panic!("not one transaction: {requests:?}") };
     let [QueuedCommand::Call(_), QueuedCommand::Answered(_, reply), QueuedCommand::Call(_)] = &multi.commands[..] else {
