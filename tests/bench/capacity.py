@@ -1,0 +1,171 @@
+#!/usr/bin/env python3
+"""What one cluster holds: fills three nodes with many keys, then measures memory, a backup, restarts and the replacement of a node.
+
+Run by `make bench-capacity`. It prints a table in Markdown, a row at a time.
+"""
+
+import argparse
+import shutil
+import subprocess
+import tempfile
+import threading
+import time
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from measuring import Object
+from processes import HOST, Failure, Process, die_with_parent, output, require_programs, run_main, scratch_in
+from stores import ApexKV, call
+
+# A prime: the keys arrive in no order, as real ones do.
+STRIDE = 2_654_435_761
+CHUNK = 10_000
+
+
+def key(number: int) -> str:
+    return f"key:{number:012}"
+
+
+def value(number: int, size: int) -> str:
+    return str(number).ljust(size, ".")
+
+
+def commands(keys: int, size: int) -> Iterator[bytes]:
+    for start in range(0, keys, CHUNK):
+        numbers = (turn * STRIDE % keys for turn in range(start, min(keys, start + CHUNK)))
+        yield "".join(f"*3\r\n$3\r\nSET\r\n$16\r\n{key(number)}\r\n${size}\r\n{value(number, size)}\r\n" for number in numbers).encode()
+
+
+def load(port: int, keys: int, size: int) -> None:
+    command = ["redis-cli", "-h", HOST, "-p", str(port), "--pipe"]
+    with tempfile.TemporaryFile("w+") as said:
+        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=said, stderr=said, preexec_fn=die_with_parent) as pipe:
+            assert pipe.stdin
+            pipe.stdin.writelines(commands(keys, size))
+        if pipe.returncode != 0:
+            said.seek(0)
+            raise Failure(f"redis-cli --pipe has failed: {said.readline().strip()}")
+
+
+def data_directory(node: Process) -> Path:
+    return Path(node.command[node.command.index("--data-dir") + 1])
+
+
+def row(name: str, figure: str) -> None:
+    print(f"| {name} | {figure} |", flush=True)
+
+
+class Run:
+    """A cluster, and the steps that are measured on it."""
+
+    def __init__(self, cluster: ApexKV) -> None:
+        self.cluster = cluster
+
+    def write(self) -> float:
+        """Writes one key, and returns how long that took."""
+        started = time.monotonic()
+        output([*self.cluster.client, "--timeout", "60s", "set", "ready", ""])
+        return time.monotonic() - started
+
+    def timed(self, name: str, step: Callable[[], object]) -> None:
+        started = time.monotonic()
+        step()
+        row(name, f"{time.monotonic() - started:.1f} s")
+
+    def timed_beside_writes(self, name: str, step: Callable[[], object]) -> None:
+        done = threading.Event()
+
+        def slowest_write() -> float:
+            slowest = self.write()
+            while not done.wait(0.1):
+                slowest = max(slowest, self.write())
+            return slowest
+
+        # The step stays on the main thread: a node ends with the thread that has started it.
+        with ThreadPoolExecutor(1) as pool:
+            slowest = pool.submit(slowest_write)
+            try:
+                self.timed(name, step)
+            finally:
+                done.set()
+        row("… the slowest write meanwhile", f"{slowest.result() * 1000:.0f} ms")
+
+    def wait_caught_up(self) -> None:
+        """Waits until three voters, and no other members, have applied all that was written before."""
+        self.write()
+        written = max(status["commit_index"] for status in self.cluster.statuses())
+
+        def has_caught_up(status: Object) -> bool:
+            return bool(status["applied_index"] >= written) and [member["state"] for member in status["members"]] == ["voter"] * 3
+
+        self.cluster.scratch.wait_for("all nodes", lambda: sum(map(has_caught_up, self.cluster.statuses())) == 3)
+
+    def restart(self, nodes: list[Process]) -> None:
+        for node in nodes:
+            node.kill()
+        for node in nodes:
+            node.start()
+        self.wait_caught_up()
+
+    def replace(self, node: Process) -> None:
+        name = node.command[node.command.index("--id") + 1]
+        node.start()
+        self.cluster.scratch.wait_for("the replacement", lambda: output([*self.cluster.client, "member", "replace", name]))
+        self.wait_caught_up()
+
+    def memory(self, name: str, label: str, keys: int) -> None:
+        most = max(node.figure("status", label) for node in self.cluster.nodes) * 1024
+        row(name, f"{most / 2**20:,.0f} MiB, {most / keys:.0f} bytes per key")
+
+    def follower(self) -> Process:
+        return self.cluster.nodes[(self.cluster.leader() + 1) % 3]
+
+
+def measure(cluster: ApexKV, keys: int, size: int) -> None:
+    run = Run(cluster)
+    cluster.wait_ready()
+    print(f"| {keys:,} keys of 16 bytes, values of {size} | |\n|---|---:|", flush=True)
+    run.timed("load with `redis-cli --pipe`", lambda: load(cluster.ports[cluster.leader()], keys, size))
+    run.wait_caught_up()
+    cluster.settle()
+    run.memory("memory of a node, without mapped files", "RssAnon", keys)
+    disk = max(sum(file.stat().st_blocks * 512 for file in data_directory(node).iterdir()) for node in cluster.nodes)
+    row("disk space of a node", f"{disk / 2**20:,.0f} MiB")
+
+    backup = cluster.scratch.folder / "backup"
+    run.timed_beside_writes("backup", lambda: output([*cluster.client, "backup", backup]))
+    backup.unlink()
+    leader = cluster.nodes[cluster.leader()]
+    leader.kill()
+    row("from `kill -9` of the leader to the next write", f"{run.write() * 1000:.0f} ms")
+    run.timed_beside_writes("restart of that node, until it has caught up", lambda: run.restart([leader]))
+    lost = run.follower()
+    lost.kill()
+    shutil.rmtree(data_directory(lost))
+    run.timed_beside_writes("replacement of a node by an empty one, until it votes", lambda: run.replace(lost))
+    run.timed("restart of all three at once", lambda: run.restart(cluster.nodes))
+    run.memory("memory of a node after that", "RssAnon", keys)
+
+    # The replaced node answers, so that the check covers the copy that it has received.
+    output([*cluster.client, "transfer", lost.command[lost.command.index("--id") + 1]])
+    port = cluster.ports[cluster.leader()]
+    sample = range(0, keys, max(1, keys // 1000))
+    if int(call(port, [["DBSIZE"]])) != keys + 1 or any(call(port, [["GET", key(n)]]).rstrip() != value(n, size) for n in sample):
+        raise Failure("keys are missing, or have other values")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--new", type=Path, required=True, metavar="DIR", help="the folder of the programs")
+    parser.add_argument("--scratch-in", type=Path, required=True, metavar="DIR", help="where the nodes keep their data")
+    parser.add_argument("--keys", type=int, default=20_000_000, help="how many keys (default: %(default)s)")
+    parser.add_argument("--value-size", type=int, default=100, help="bytes of each value (default: %(default)s)")
+    arguments = parser.parse_args()
+    require_programs({"redis-cli": "apt-get install redis-tools"})
+    with scratch_in(arguments.scratch_in) as scratch:
+        measure(ApexKV(scratch, arguments.new.resolve()), arguments.keys, arguments.value_size)
+
+
+if __name__ == "__main__":
+    run_main(main)
