@@ -2,8 +2,6 @@
 //! URL) either works like the canonical form or fails with a message that names the cause. Input that is valid as written keeps its
 //! meaning, with a warning if it is probably unintended.
 //!
-//! **This module is not part of the API**, and may change in any release. It is public only because the binaries are in three crates.
-//!
 //! | file | reads |
 //! |---|---|
 //! | `address` | `host:port`, also as a URL |
