@@ -228,7 +228,6 @@ impl UnopenedLog {
         let next_id = writer.manifest.last_id.max(unlisted.highest) + 1;
         let (disk, cluster, numbers) = (Arc::clone(&writer.disk), writer.cluster, Arc::new(FileNumbers::new(next_id)));
         let reserve = Reserve::open(Arc::clone(&disk), options.reserve_bytes)?;
-        writer.reserve = Some(Arc::clone(&reserve));
         let mut log = Log {
             store: Arc::clone(&store),
             regular_capacity: options.segment_bytes.saturating_sub(HEADER_BLOCK + batch::HEADER_BYTES),

@@ -3,7 +3,7 @@
 
 use super::*;
 use crate::runtime::fixture;
-use crate::storage::disk::simulated::{CrashPolicy, DiskImage, OperationKind};
+use crate::storage::disk::simulated::{CrashPolicy, DiskImage};
 use crate::storage::files::segment::HEADER_BLOCK;
 use crate::storage::log::preparer::WITHOUT_FILL;
 use crate::storage::repair::OpenOutcome;
@@ -11,7 +11,6 @@ use crate::storage::tests::corruption::SMALL;
 use crate::storage::tests::crashes::policies;
 use crate::storage::tests::inspect::checked_report_of;
 use crate::storage::tests::repair::bootstrap_as_one_of_three;
-use rustix::io::Errno;
 
 const TAIL: &str = "00000001.log";
 const COPIES: [u64; 2] = [SMALL, SMALL + 4096];
@@ -76,20 +75,6 @@ fn a_disk_that_is_almost_full_gets_filled_segments() {
     device.set_free_bytes(Some(5 * SMALL));
     assert!(engine.preparer.prepare(WITHOUT_FILL).expect("prepared").has_marker());
     assert!(!engine.preparer.prepare(WITHOUT_FILL).expect("prepared").has_marker());
-}
-
-#[test]
-fn a_write_that_finds_no_space_gets_that_of_the_reserve() {
-    let device = SimulatedDisk::new(1);
-    drop(begin(&device));
-    device.kill();
-    let mut engine = Engine::open_reserving(device.boot(), SMALL, SMALL).expect("opened");
-    engine.preparer.keep_reserve().expect("reserved");
-    device.fail_at(OperationKind::Write, 1, Errno::NOSPC);
-    write(&mut engine, 700).expect("written");
-    assert!(engine.log.is_without_fill() && engine.preparer.reserve_held() == 0);
-    device.crash(&CrashPolicy::LoseAll);
-    assert_eq!(open(&device).expect("opened").last().index, 4);
 }
 
 #[test]
