@@ -229,7 +229,7 @@ fulldisk: cargo
 	$(CARGO) test -p apexkv --test cluster full_disk $(ARGS)
 
 sharding-test: $(if $(NEW),,build)
-	@PYTHONPATH=tests/bench python3 -B tests/sharding/check.py --bin $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
+	@PYTHONPATH=tests/bench python3 -B tests/sharding/nutcracker.py --bin $(or $(NEW),$(BIN)) --scratch-in $(SCRATCH) $(ARGS)
 
 alerts-test:
 	promtool check rules src/deploy/alerts.yaml
