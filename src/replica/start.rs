@@ -22,7 +22,8 @@ pub struct Limits {
     pub prepare_retry_ms: u64,
     /// About how many operations are applied under one lock of the index. Reads wait for the lock.
     pub apply_slice: u64,
-    /// About how many operations are applied before the replica handles other events.
+    /// About how many operations are applied before the replica handles other events. Adding a key to a large index takes up to 10 µs,
+    /// and a turn must stay far below the election timeout even if the machine is busy.
     pub apply_turn: u64,
     /// Clients' writes that may add keys are refused while the index takes this much memory.
     pub index_bytes: u64,
@@ -50,7 +51,7 @@ impl Default for Limits {
             idle_close_ms: 100,
             prepare_retry_ms: 1_000,
             apply_slice: 512,
-            apply_turn: 8192,
+            apply_turn: 1024,
             index_bytes: u64::MAX,
             retain_log_bytes: 256 << 20,
             pinned_log_factor: 16,
