@@ -5,6 +5,7 @@ Run by `make bench-capacity`. It prints a table in Markdown, a row at a time.
 """
 
 import argparse
+import os
 import shutil
 import subprocess
 import tempfile
@@ -12,6 +13,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from itertools import takewhile
 from pathlib import Path
 
 from measuring import Object
@@ -42,7 +44,8 @@ def load(port: int, keys: int, size: int) -> None:
     with tempfile.TemporaryFile("w+") as said:
         with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=said, stderr=said, preexec_fn=die_with_parent) as pipe:
             assert pipe.stdin
-            pipe.stdin.writelines(commands(keys, size))
+            # It prints nothing before the end, except errors.
+            pipe.stdin.writelines(takewhile(lambda _: not os.fstat(said.fileno()).st_size, commands(keys, size)))
         if pipe.returncode != 0:
             said.seek(0)
             raise Failure(f"redis-cli --pipe has failed: {said.readline().strip()}")
