@@ -5,19 +5,17 @@ Run by `make bench-capacity`. It prints a table in Markdown, a row at a time.
 """
 
 import argparse
-import os
+import contextlib
 import shutil
 import subprocess
-import tempfile
 import threading
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from itertools import takewhile
 from pathlib import Path
 
 from measuring import Object
-from processes import HOST, Failure, Process, die_with_parent, output, require_programs, run_main, scratch_in
+from processes import Failure, Process, die_with_parent, output, run_main, scratch_in
 from stores import ApexKV, call
 
 # A prime: the keys arrive in no order, as real ones do.
@@ -33,22 +31,21 @@ def value(number: int, size: int) -> str:
     return str(number).ljust(size, ".")
 
 
-def commands(keys: int, size: int) -> Iterator[bytes]:
+def lines(keys: int, size: int) -> Iterator[bytes]:
     for start in range(0, keys, CHUNK):
         numbers = (turn * STRIDE % keys for turn in range(start, min(keys, start + CHUNK)))
-        yield "".join(f"*3\r\n$3\r\nSET\r\n$16\r\n{key(number)}\r\n${size}\r\n{value(number, size)}\r\n" for number in numbers).encode()
+        yield "".join(f'{{"key":"{key(number)}","value":"{value(number, size)}"}}\n' for number in numbers).encode()
 
 
-def load(port: int, keys: int, size: int) -> None:
-    command = ["redis-cli", "-h", HOST, "-p", str(port), "--pipe"]
-    with tempfile.TemporaryFile("w+") as said:
-        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=said, stderr=said, preexec_fn=die_with_parent) as pipe:
-            assert pipe.stdin
-            # It prints nothing before the end, except errors.
-            pipe.stdin.writelines(takewhile(lambda _: not os.fstat(said.fileno()).st_size, commands(keys, size)))
-        if pipe.returncode != 0:
-            said.seek(0)
-            raise Failure(f"redis-cli --pipe has failed: {said.readline().strip()}")
+def load(cluster: ApexKV, keys: int, size: int) -> None:
+    command = [*cluster.client, "import", "-"]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0, preexec_fn=die_with_parent) as client:
+        assert client.stdin
+        with contextlib.suppress(BrokenPipeError):
+            client.stdin.writelines(lines(keys, size))
+        said, _ = client.communicate()
+    if client.returncode != 0:
+        raise Failure(f"the import has failed: {said.decode()}")
 
 
 def data_directory(node: Process) -> Path:
@@ -129,8 +126,9 @@ def measure(cluster: ApexKV, keys: int, size: int) -> None:
     run = Run(cluster)
     cluster.wait_ready()
     print(f"| {keys:,} keys of 16 bytes, values of {size} | |\n|---|---:|", flush=True)
-    run.timed("load with `redis-cli --pipe`", lambda: load(cluster.ports[cluster.leader()], keys, size))
+    run.timed_beside_writes("import", lambda: load(cluster, keys, size))
     run.wait_caught_up()
+    row("… changes of leader", str(sum(status["counters"]["elections_won"] for status in cluster.statuses()) - 1))
     cluster.settle()
     run.memory("memory of a node, without mapped files", "RssAnon", keys)
     disk = max(sum(file.stat().st_blocks * 512 for file in data_directory(node).iterdir()) for node in cluster.nodes)
@@ -165,7 +163,6 @@ def main() -> None:
     parser.add_argument("--keys", type=int, default=20_000_000, help="how many keys (default: %(default)s)")
     parser.add_argument("--value-size", type=int, default=100, help="bytes of each value (default: %(default)s)")
     arguments = parser.parse_args()
-    require_programs({"redis-cli": "apt-get install redis-tools"})
     with scratch_in(arguments.scratch_in) as scratch:
         measure(ApexKV(scratch, arguments.new.resolve()), arguments.keys, arguments.value_size)
 
