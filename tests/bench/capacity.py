@@ -111,7 +111,9 @@ class Run:
     def replace(self, node: Process) -> None:
         name = node.command[node.command.index("--id") + 1]
         node.start()
-        self.cluster.scratch.wait_for("the replacement", lambda: output([*self.cluster.client, "member", "replace", name]))
+        # The command stops waiting after 30 s, and the replacement goes on.
+        with contextlib.suppress(Failure):
+            output([*self.cluster.client, "member", "replace", name])
         self.wait_caught_up()
 
     def memory(self, name: str, label: str, keys: int) -> None:
@@ -138,7 +140,8 @@ def measure(cluster: ApexKV, keys: int, size: int) -> None:
     run.timed_beside_writes("backup", lambda: output([*cluster.client, "backup", backup]))
     backup.unlink()
     leader = cluster.nodes[cluster.leader()]
-    leader.kill()
+    # Without waiting for the process to end: that is part of the outage.
+    leader.child.kill()
     row("from `kill -9` of the leader to the next write", f"{run.write() * 1000:.0f} ms")
     run.timed_beside_writes("restart of that node, until it has caught up", lambda: run.restart([leader]))
     lost = run.follower()
