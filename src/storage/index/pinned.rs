@@ -10,6 +10,9 @@ use crate::storage::index::undo::Undo;
 use std::ops::Bound::{Included, Unbounded};
 use std::sync::Arc;
 
+/// A key, and where its value was when the index was pinned.
+type PinnedKey = (Box<[u8]>, Located);
+
 /// Keys, and their bytes, that are visited while the lock is held once. The Raft thread waits for it.
 const PAGE_KEYS: usize = 512;
 const PAGE_BYTES: usize = 1 << 20;
@@ -114,7 +117,7 @@ impl PinnedScan {
         PinnedScan::between(prefix, prefix_end(prefix))
     }
 
-    pub(crate) fn next(&mut self, pinned: &PinnedIndex) -> Result<Option<(Box<[u8]>, Located)>, TooManyChanges> {
+    pub(crate) fn next(&mut self, pinned: &PinnedIndex) -> Result<Option<PinnedKey>, TooManyChanges> {
         while self.page.len() == 0
             && let Some(start) = self.next.take()
         {
