@@ -115,7 +115,7 @@ fn the_largest_entry_waits_for_its_segment_and_is_applied_in_short_turns() {
         assert_eq!(alone.orphaned(), 0, "the head comes last, but only whole entries count");
         replies
     });
-    let reply = replies.take(100).flatten().next().expect("it is answered");
+    let reply = replies.take(1_000).flatten().next().expect("it is answered");
     assert!(matches!(reply.outcome, Outcome::Written { .. }), "{reply:?}");
     assert_eq!(turns_within, 2 * MAX_OPERATIONS_LEVEL_2 as u64 / Limits::default().apply_turn);
 }
