@@ -294,6 +294,9 @@ def trait(crate: Crate, path: str, inner: Json) -> Iterator[str]:
     syntax, required = Syntax(crate), []
     for member in map(crate.item, inner["items"]):
         one = member["inner"]["function"]
+        # A program can neither call nor override a method with a private type in its signature.
+        if not set(re.findall(r'"id": (\d+)', json.dumps(one["sig"]))) <= crate.doc["paths"].keys():
+            continue
         yield function(crate, f"X::{member['name']}", one, "X", more=(f"X: {path}",))
         if not one["has_body"]:
             arguments = ", ".join(f"{'self' if name == 'self' else '_'}: {syntax.type(type_)}" for name, type_ in one["sig"]["inputs"])
