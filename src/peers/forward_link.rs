@@ -10,7 +10,7 @@
 
 use crate::net::stream::{SocketInUse, Stream};
 use crate::peers::registry::{LinkGeneration, Severable};
-use crate::peers::wire::handshake::{FORWARD_LINK, Hello, LinkClass, OFFERS_FORWARDING};
+use crate::peers::wire::handshake::{FORWARD_LINK, Hello, LinkClass, OFFERS_FORWARDING, SUPPORTS_LEVEL_2};
 use crate::raft::NodeId;
 use parking_lot::{Condvar, Mutex};
 use std::io;
@@ -84,6 +84,8 @@ struct ForwardState {
 struct PeerProcess {
     boot: u64,
     offers_forwarding: bool,
+    /// Release 0.1.0 never offers forwarding. A later one may only not have said so yet.
+    is_release_0_1_0: bool,
 }
 
 struct OpenLink {
@@ -126,6 +128,10 @@ impl ForwardLinks {
         }
     }
 
+    pub(super) fn is_release_0_1_0(&self) -> bool {
+        self.state.lock().process.is_some_and(|process| process.is_release_0_1_0)
+    }
+
     /// Returns why there is no link to a peer that offers forwarding. `None` before the first attempt.
     pub(super) fn failure(&self) -> Option<String> {
         let state = self.state.lock();
@@ -142,7 +148,7 @@ impl ForwardLinks {
         // Handshakes can complete out of order, and a process never withdraws its offer.
         let has_offered = state.process.is_some_and(|known| known.boot == peer.boot && known.offers_forwarding);
         let offers_forwarding = has_offered || peer.features & OFFERS_FORWARDING != 0;
-        state.process = Some(PeerProcess { boot: peer.boot, offers_forwarding });
+        state.process = Some(PeerProcess { boot: peer.boot, offers_forwarding, is_release_0_1_0: peer.features & SUPPORTS_LEVEL_2 == 0 });
         // If a new control link got through, a forwarding link should too.
         if offers_forwarding && (!has_offered || peer.link == LinkClass::Control) {
             self.kick(&mut state);

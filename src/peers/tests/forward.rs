@@ -147,6 +147,7 @@ fn upgrades_and_downgrades_of_a_peer_are_noticed() {
         let old = sites[1].start(boot, &bootstrap);
         wait_state(&a, B, &LinkState::Unsupported);
         assert!(links.try_recv().is_err(), "the service gets no link to a node without one");
+        assert!(!a.peers.runs_0_1_0(B), "a node of this release has no service while it starts");
         drop(old);
         let new = sites[1].start(boot + 1, &bootstrap);
         let _links = serve(&new);
@@ -183,6 +184,7 @@ fn a_peer_of_0_1_0_is_never_asked_for_a_link() {
         let _ = stream.write_all(&welcome.encode().expect("within the limits"));
     }
     wait_state(&a, B, &LinkState::Unsupported);
+    assert!(a.peers.runs_0_1_0(B));
 }
 
 #[test]
