@@ -3,7 +3,7 @@
 use crate::clients::blocking::{block, metric, next, run_all, shown, wait_metric};
 use crate::harness::node::{Node, STALL_VARIABLE, TIMEOUT};
 use crate::harness::redis::{Redis, Reply};
-use crate::harness::{Cluster, wait_for};
+use crate::harness::{Cluster, LONG_REDIS_TIMEOUTS, STEADY, proxy, wait_for};
 
 const ENABLE: &str = "CONFIG SET pop-redelivery yes";
 /// An item that does not fit into the buffers of a socket.
@@ -106,4 +106,31 @@ fn a_pop_that_commits_after_its_leader_has_died_is_redelivered() {
     let leader = &cluster.nodes[cluster.wait_leader().0];
     leader.wait_logged("pushed 1 popped items back");
     wait_metric(leader, "pop_receipts", 0);
+}
+
+#[test]
+fn a_node_that_may_not_know_the_setting_yet_pops_nothing() {
+    let mut cluster = Cluster::new(3).with_flags(&STEADY).with_flags(&LONG_REDIS_TIMEOUTS);
+    let links = proxy::between_all(&mut cluster);
+    cluster.start_all();
+    let (leader, _) = cluster.wait_leader();
+    cluster.wait_caught_up(leader);
+    let late = (leader + 1) % 3;
+    cluster.nodes[late].kill();
+    // The setting lies behind an entry that takes minutes to reach the node.
+    let mut redis = cluster.nodes[leader].redis();
+    assert_eq!(redis.call(&["SET", "large", &"x".repeat(LARGE_BYTES)]).ok(), Some(Reply::ok()));
+    run_all(&mut redis, &format!("{ENABLE}; RPUSH k job"));
+    links[&(leader, late)].set_rate(50_000);
+    cluster = cluster.with_flags(&["--redis-timeout", "1s"]);
+    cluster.nodes[late].start();
+
+    let mut worker = wait_for("the client port opens", TIMEOUT, || Redis::connect(&cluster.nodes[late].client_address).ok());
+    wait_for("the refusal", TIMEOUT, || match worker.run("BLPOP k 0.1") {
+        Reply::Error(text) => text.contains("has not caught up").then_some(()),
+        Reply::Nil => None,
+        reply => panic!("popped without a receipt: {reply:?}"),
+    });
+    links[&(leader, late)].set_rate(0);
+    wait_for("the job", TIMEOUT, || (shown(&worker.run("BLPOP k 0.1")) == "[k job]").then_some(()));
 }

@@ -9,6 +9,7 @@ use crate::commands::streams;
 use crate::connection::client::{ConnectedClient, Forwarding};
 use crate::connection::protocol::Flow;
 use crate::dispatch::request::{Action, Request};
+use crate::forward::forwarder::Route;
 use crate::keyspace::args::Args;
 use crate::keyspace::command::flags::WRITE;
 use crate::keyspace::command::{Call, Command};
@@ -29,6 +30,10 @@ use std::time::{Duration, Instant};
 /// How often the removal of a receipt is tried. Each try waits for a leader as any command does.
 const ACKNOWLEDGE_TRIES: usize = 3;
 
+/// How often a pop looks whether its node has caught up.
+const CATCH_UP_POLL: Duration = Duration::from_millis(5);
+
+const CATCHING_UP: &str = "this node has not caught up with the leader since its start; try again, or ask another node";
 const LAGGING: &str = "this node is too far behind the leader to tell the last id of a stream; try again, or ask another node";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -132,10 +137,34 @@ impl<'a> Attempts<'a> {
 
     /// Runs the command. The outcome is never [`Outcome::Ready`].
     pub(super) fn run(&mut self) -> Result<Outcome, Closed> {
+        let may_redeliver = matches!(self.call.call.command.name, "blpop" | "brpop");
+        if may_redeliver && !self.wait_for_settings() {
+            if self.is_waiting {
+                return Ok(Outcome::Failed);
+            }
+            self.reply(Fault::overload(CATCHING_UP));
+            return Ok(Outcome::Answered);
+        }
         let Call { command, args } = &self.call.call;
         let values = self.client.node().attached.get().map(|attached| &attached.values);
-        let redelivers = matches!(command.name, "blpop" | "brpop") && POP_REDELIVERY.applied(values) == "yes";
+        let redelivers = may_redeliver && POP_REDELIVERY.applied(values) == "yes";
         self.attempt(if command.has(WRITE) { &POP } else { &PROBE }, redelivers.then(|| receipts::new_id(args.database)))
+    }
+
+    /// Waits until this node has caught up with a leader since its start, and returns whether it has. Before that it may not know that
+    /// redelivery is on, and would pop without a receipt. A client that is waiting already gets no pause here.
+    fn wait_for_settings(&self) -> bool {
+        let (node, began) = (self.client.node(), Instant::now());
+        loop {
+            let age = node.attached.get().and_then(|attached| attached.values.time.age());
+            if age.is_some_and(|age| age < u64::MAX) || matches!(self.client.host.route(), Route::Local(_)) {
+                return true;
+            }
+            if self.is_waiting || began.elapsed() >= self.timeout() {
+                return false;
+            }
+            std::thread::sleep(CATCH_UP_POLL);
+        }
     }
 
     /// Reads this node's own state, which may be stale. Returns `None` if it has none yet.
