@@ -6,7 +6,7 @@ use crate::forward::inbound::{DecodeBatch, ForwardServer};
 use crate::forward::outbound::Outbound;
 use crate::net::stream::Stream;
 use crate::peers::Peers;
-use crate::peers::forward_link::LinkService;
+use crate::peers::forward_link::{LinkService, LinkState};
 use crate::raft::NodeId;
 use crate::replica::position::PublishedPosition;
 use crate::runtime::threads::spawn;
@@ -63,7 +63,8 @@ impl Forwarder {
         if let Some(link) = self.links.read().get(&leader) {
             return Route::Link(Arc::clone(link), position.term);
         }
-        let is_old = self.peers.upgrade().is_some_and(|peers| peers.own() != leader && peers.runs_0_1_0(leader));
+        let is_old =
+            self.peers.upgrade().is_some_and(|peers| peers.own() != leader && peers.forward_link(leader) == LinkState::Unsupported);
         if is_old { Route::Relay } else { Route::None }
     }
 

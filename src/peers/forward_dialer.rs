@@ -41,11 +41,6 @@ impl ForwardDialer {
                     cause
                 });
                 self.links.close_dialed(Some(failure.unwrap_or_else(|cause| cause)));
-            } else if self.control_address().is_some() && !self.links.has_announced() {
-                // The control link opened before the service was installed, so the peer has not seen this node's offer to forward. Repeat
-                // the handshake on a repair connection, which has no other effect if no request follows.
-                let failure = self.to.dial_any(&self.addresses(), LinkClass::Repair, 0, &self.links.socket).err();
-                self.links.close_dialed(failure);
             }
             let kicked = self.links.pause(pause.mul_f64(rand::random_range(0.5..1.0)));
             pause = if kicked { timing.pause_min } else { timing.pause_max.min(pause * 2) };
@@ -58,7 +53,7 @@ impl ForwardDialer {
         let shared = &self.to.shared;
         let (stream, _, welcome) = self.to.dial_any(&self.addresses(), LinkClass::Repair, FORWARD_LINK, &self.links.socket)?;
         if !is_forward_link(&welcome) {
-            return Err("it does not accept a forwarding link".to_owned());
+            return Err("it is starting or stopping".to_owned());
         }
         let acceptance = shared.acceptance().map_err(|error| describe_error(&error))?;
         let sent = WithDeadline::new(&*stream, shared.endpoint.timing.handshake).write_all(&acceptance).and_then(|()| (&*stream).flush());

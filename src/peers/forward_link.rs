@@ -5,12 +5,12 @@
 //! the bit [`FORWARD_LINK`]; the acceptor grants the link by repeating that bit in its welcome. Like a Raft link, it is open once the
 //! dialer has sent its membership and the acceptor has admitted it.
 //!
-//! A peer is dialed only if its current process has set [`OFFERS_FORWARDING`] in a handshake. Raft links may connect before the service is
-//! installed. The dialer then repeats the handshake, so that peers do not go on treating this node as release 0.1.0.
+//! A peer is dialed only if its current process has set [`OFFERS_FORWARDING`] in a handshake. A node sets it on its first Raft link, even
+//! before its service is installed, so a leader without it runs release 0.1.0. Until the service is there, it grants no link.
 
 use crate::net::stream::{SocketInUse, Stream};
 use crate::peers::registry::{LinkGeneration, Severable};
-use crate::peers::wire::handshake::{FORWARD_LINK, Hello, LinkClass, OFFERS_FORWARDING, SUPPORTS_LEVEL_2};
+use crate::peers::wire::handshake::{FORWARD_LINK, Hello, LinkClass, OFFERS_FORWARDING};
 use crate::raft::NodeId;
 use parking_lot::{Condvar, Mutex};
 use std::io;
@@ -68,8 +68,6 @@ struct ForwardState {
     /// The peer can become leader.
     is_voter: bool,
     has_dialer: bool,
-    /// The peer has welcomed a hello in which this node offers forwarding.
-    has_announced: bool,
     /// The dialer should retry immediately.
     is_kicked: bool,
     /// The peer has left the cluster, or this node is stopping.
@@ -84,8 +82,6 @@ struct ForwardState {
 struct PeerProcess {
     boot: u64,
     offers_forwarding: bool,
-    /// Release 0.1.0 never offers forwarding. A later one may only not have said so yet.
-    is_release_0_1_0: bool,
 }
 
 struct OpenLink {
@@ -128,10 +124,6 @@ impl ForwardLinks {
         }
     }
 
-    pub(super) fn is_release_0_1_0(&self) -> bool {
-        self.state.lock().process.is_some_and(|process| process.is_release_0_1_0)
-    }
-
     /// Returns why there is no link to a peer that offers forwarding. `None` before the first attempt.
     pub(super) fn failure(&self) -> Option<String> {
         let state = self.state.lock();
@@ -148,20 +140,11 @@ impl ForwardLinks {
         // Handshakes can complete out of order, and a process never withdraws its offer.
         let has_offered = state.process.is_some_and(|known| known.boot == peer.boot && known.offers_forwarding);
         let offers_forwarding = has_offered || peer.features & OFFERS_FORWARDING != 0;
-        state.process = Some(PeerProcess { boot: peer.boot, offers_forwarding, is_release_0_1_0: peer.features & SUPPORTS_LEVEL_2 == 0 });
+        state.process = Some(PeerProcess { boot: peer.boot, offers_forwarding });
         // If a new control link got through, a forwarding link should too.
         if offers_forwarding && (!has_offered || peer.link == LinkClass::Control) {
             self.kick(&mut state);
         }
-    }
-
-    /// Records a hello from this node that the peer has welcomed.
-    pub(super) fn note_sent(&self, hello: &Hello) {
-        self.state.lock().has_announced |= hello.features & OFFERS_FORWARDING != 0;
-    }
-
-    pub(super) fn has_announced(&self) -> bool {
-        self.state.lock().has_announced
     }
 
     pub(super) fn set_voter(&self, is_voter: bool) {

@@ -144,10 +144,9 @@ fn upgrades_and_downgrades_of_a_peer_are_noticed() {
     let links = serve(&a);
     assert_eq!(a.peers.forward_link(B), LinkState::Down("not connected yet".to_owned()));
     for boot in [1, 3] {
-        let old = sites[1].start(boot, &bootstrap);
+        let old = welcomed(&sites[0], &bootstrap, Hello { features: 0, ..sites[1].hello(&bootstrap, LinkClass::Control, boot, 1) });
         wait_state(&a, B, &LinkState::Unsupported);
         assert!(links.try_recv().is_err(), "the service gets no link to a node without one");
-        assert!(!a.peers.runs_0_1_0(B), "a node of this release has no service while it starts");
         drop(old);
         let new = sites[1].start(boot + 1, &bootstrap);
         let _links = serve(&new);
@@ -160,11 +159,21 @@ fn upgrades_and_downgrades_of_a_peer_are_noticed() {
 }
 
 #[test]
-fn a_node_without_a_service_neither_offers_nor_grants_a_link() {
+fn a_node_that_has_no_service_yet_is_down_and_not_taken_for_0_1_0() {
+    let (sites, bootstrap) = sites(2);
+    let (a, b) = (sites[0].start(1, &bootstrap), sites[1].start(1, &bootstrap));
+    let links = serve(&a);
+    wait_state(&a, B, &LinkState::Down("it is starting or stopping".to_owned()));
+    let _of_b = serve(&b);
+    next_link(&links, B);
+}
+
+#[test]
+fn a_node_without_a_service_offers_a_link_but_grants_none() {
     let (sites, bootstrap) = sites(2);
     let _a = sites[0].start(1, &bootstrap);
     let (mut stream, Greeting::Welcome(welcome)) = dial(&sites[0], forward_hello(&sites[1], &bootstrap, 1, 1)) else { panic!("refused") };
-    assert_eq!(welcome.features, SUPPORTS_LEVEL_2);
+    assert_eq!(welcome.features, OFFERS_FORWARDING | SUPPORTS_LEVEL_2);
     assert_closed(&mut stream);
 }
 
@@ -184,7 +193,6 @@ fn a_peer_of_0_1_0_is_never_asked_for_a_link() {
         let _ = stream.write_all(&welcome.encode().expect("within the limits"));
     }
     wait_state(&a, B, &LinkState::Unsupported);
-    assert!(a.peers.runs_0_1_0(B));
 }
 
 #[test]
