@@ -75,3 +75,24 @@ fn only_what_certainly_had_no_effect_is_sent_again() {
         }
     }
 }
+
+#[test]
+fn a_reply_that_breaks_off_closes_the_connection_only_if_it_is_long() {
+    // The command, the bytes that arrive, and what the client gets instead: `None` if it is closed.
+    let cases = [
+        (&GET, CHUNK_BYTES - 1, Some("")),
+        (&GET, CHUNK_BYTES, None),
+        (&SET, COLLECTED_BYTES - 1, Some("u")),
+        (&SET, COLLECTED_BYTES, None),
+    ];
+    for (command, arrived, expected) in cases {
+        let requests = vec![Request { action: Action::Call(Call { command, args: Args::default() }), format: LETTERS, timeout_ms: 1 }];
+        let ((queue, sink), mut sent) = (queue(1), Encoded::default());
+        let replies = BatchReplies { requests, slot: queue.reserve_slot(), queue, unsent_bytes: 1, term: 1, state: Mutex::default() };
+        sent.push(ReplyFormat { enveloped: true, ..LETTERS }, &Reply::bytes(vec![b'x'; arrived + 1]));
+        assert!(!replies.receive(&sent.bytes[..sent.bytes.len() - 1]).expect("valid").0);
+        replies.end(BatchEnd::Broken);
+        let received = replies.give_up(&mut replies.state.lock()).ok().map(|()| sink.text());
+        assert_eq!(received.as_deref(), expected, "{} after {arrived} bytes", command.name);
+    }
+}

@@ -24,6 +24,8 @@ pub(super) struct RedisConnection {
     stream: BufReader<TcpStream>,
     /// Identifies the process of the node.
     run_id: Option<String>,
+    /// Set during [`RedisConnection::call_for_long_reply`].
+    awaits_long_reply: bool,
 }
 
 impl RedisConnection {
@@ -33,7 +35,7 @@ impl RedisConnection {
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(TIMEOUT))?;
         stream.set_write_timeout(Some(TIMEOUT))?;
-        let mut connection = RedisConnection { stream: BufReader::new(stream), run_id: None };
+        let mut connection = RedisConnection { stream: BufReader::new(stream), run_id: None, awaits_long_reply: false };
         if let RedisReply::Text(info) = connection.call(&[&["INFO", "server"]])? {
             connection.run_id = info.lines().find_map(|line| line.strip_prefix("run_id:")).map(str::to_owned);
         }
@@ -60,6 +62,15 @@ impl RedisConnection {
     pub(super) fn call(&mut self, commands: &[&[&str]]) -> Result<RedisReply> {
         self.send(commands)?;
         commands.iter().try_fold(RedisReply::Nil, |_, _| self.receive())
+    }
+
+    /// Like [`RedisConnection::call`], for a read whose reply may reach 64 KiB. A follower passes such a reply on as it arrives, and so has
+    /// to close the connection if the leader fails in the middle of it.
+    pub(super) fn call_for_long_reply(&mut self, commands: &[&[&str]]) -> Result<RedisReply> {
+        self.awaits_long_reply = true;
+        let reply = self.call(commands)?;
+        self.awaits_long_reply = false;
+        Ok(reply)
     }
 }
 
@@ -132,7 +143,7 @@ impl<'a, F: Findings> RedisClient<'a, F> {
                 if let Err(error) = step(self, &mut connection) {
                     self.check_error(&error);
                     let by_us = matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut | ErrorKind::InvalidData);
-                    closed_by = connection.run_id.filter(|_| !by_us);
+                    closed_by = connection.run_id.filter(|_| !by_us && !connection.awaits_long_reply);
                     break;
                 }
                 std::thread::sleep(Duration::from_micros(self.random.random_range(0..PAUSE_MAX)));

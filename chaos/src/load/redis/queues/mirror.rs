@@ -101,7 +101,7 @@ fn add(connection: &mut RedisConnection, group: &[&str], numbers: &[u64]) -> Res
 }
 
 fn read(client: &RedisClient<'_, QueueFindings>, connection: &mut RedisConnection, keys: &[&str]) -> Result<()> {
-    let reply = connection.call(&[
+    let reply = connection.call_for_long_reply(&[
         &["MULTI"],
         &["LRANGE", keys[0], "0", "-1"],
         &["ZRANGE", keys[1], "0", "-1"],
