@@ -3,7 +3,7 @@
 use crate::net::sockets::Timing;
 use crate::net::stream::Stream;
 use crate::net::tls::{Tls, names};
-use crate::peers::wire::handshake::{Hello, LinkClass, SUPPORTS_LEVEL_2, bare_hello};
+use crate::peers::wire::handshake::{Hello, LinkClass, OFFERS_FORWARDING, SUPPORTS_LEVEL_2, bare_hello};
 use crate::storage::files::identity::Identity;
 use rustls::pki_types::CertificateDer;
 use std::collections::BTreeMap;
@@ -30,7 +30,11 @@ impl LocalEndpoint {
     /// Returns this node's hello without the fields about its cluster and log.
     pub(crate) fn hello(&self, link: LinkClass) -> Hello {
         let address = if self.address == self.id { String::new() } else { self.address.clone() };
-        Hello { address, features: SUPPORTS_LEVEL_2, ..bare_hello(&self.id, &self.client_address, self.identity, Vec::new(), link) }
+        Hello {
+            address,
+            features: SUPPORTS_LEVEL_2 | OFFERS_FORWARDING,
+            ..bare_hello(&self.id, &self.client_address, self.identity, Vec::new(), link)
+        }
     }
 
     /// Returns this node's certificate if it lacks the node URI.

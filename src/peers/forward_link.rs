@@ -5,8 +5,8 @@
 //! the bit [`FORWARD_LINK`]; the acceptor grants the link by repeating that bit in its welcome. Like a Raft link, it is open once the
 //! dialer has sent its membership and the acceptor has admitted it.
 //!
-//! A peer is dialed only if its current process has set [`OFFERS_FORWARDING`] in a handshake. A node sets it on its first Raft link, even
-//! before its service is installed, so a leader without it runs release 0.1.0. Until the service is there, it grants no link.
+//! A peer is dialed only if its current process has set [`OFFERS_FORWARDING`] in a handshake. A node sets it in every handshake, even
+//! while it starts or repairs its files, so a peer without it runs release 0.1.0. Until its service is installed, it grants no link.
 
 use crate::net::stream::{SocketInUse, Stream};
 use crate::peers::registry::{LinkGeneration, Severable};
@@ -137,12 +137,11 @@ impl ForwardLinks {
             return;
         }
         state.open_links().filter(|link| link.boot < peer.boot).for_each(|link| link.stream.sever());
-        // Handshakes can complete out of order, and a process never withdraws its offer.
-        let has_offered = state.process.is_some_and(|known| known.boot == peer.boot && known.offers_forwarding);
-        let offers_forwarding = has_offered || peer.features & OFFERS_FORWARDING != 0;
+        let is_known = state.process.is_some_and(|known| known.boot == peer.boot);
+        let offers_forwarding = peer.features & OFFERS_FORWARDING != 0;
         state.process = Some(PeerProcess { boot: peer.boot, offers_forwarding });
         // If a new control link got through, a forwarding link should too.
-        if offers_forwarding && (!has_offered || peer.link == LinkClass::Control) {
+        if offers_forwarding && (!is_known || peer.link == LinkClass::Control) {
             self.kick(&mut state);
         }
     }
