@@ -4,6 +4,8 @@ use crate::clients::blocking::{block, metric, next, run_all, shown, wait_metric}
 use crate::harness::node::{Node, STALL_VARIABLE, TIMEOUT};
 use crate::harness::redis::{Redis, Reply};
 use crate::harness::{Cluster, LONG_REDIS_TIMEOUTS, STEADY, proxy, wait_for};
+use std::io::{Read, Write};
+use std::net::{Shutdown, TcpStream};
 
 const ENABLE: &str = "CONFIG SET pop-redelivery yes";
 /// An item that does not fit into the buffers of a socket.
@@ -108,6 +110,30 @@ fn a_pop_that_commits_after_its_leader_has_died_is_redelivered() {
     wait_metric(leader, "pop_receipts", 0);
 }
 
+/// Sends a command, closes the sending side, and returns all that the node replies.
+fn send_and_hang_up(node: &Node, command: &str) -> String {
+    let (mut stream, mut replies) = (TcpStream::connect(&node.client_address).expect("the node listens"), String::new());
+    stream.set_read_timeout(Some(TIMEOUT)).expect("the timeout is valid");
+    stream.write_all(format!("{command}\r\n").as_bytes()).and_then(|()| stream.shutdown(Shutdown::Write)).expect("the node reads");
+    stream.read_to_string(&mut replies).expect("the node closes the connection");
+    replies
+}
+
+#[test]
+fn a_client_that_hangs_up_while_there_is_no_leader_pops_nothing() {
+    let mut cluster = Cluster::for_redis(3, &[]);
+    let (leader, _) = cluster.wait_leader();
+    run_all(&mut cluster.nodes[leader].redis(), "RPUSH k first second");
+    assert!(send_and_hang_up(&cluster.nodes[leader], "BLPOP k 0").contains("first"), "without a delay, the client is served");
+    cluster.nodes.iter_mut().for_each(Node::kill);
+    cluster.nodes[0].start();
+    wait_for("the client port opens", TIMEOUT, || Redis::connect(&cluster.nodes[0].client_address).ok());
+    assert_eq!(send_and_hang_up(&cluster.nodes[0], "BLPOP k 0"), "");
+    cluster.nodes[1].start();
+    let (leader, _) = cluster.wait_leader();
+    assert_eq!(shown(&cluster.nodes[leader].redis().run("LRANGE k 0 -1")), "[second]");
+}
+
 #[test]
 fn a_node_that_may_not_know_the_setting_yet_pops_nothing() {
     let mut cluster = Cluster::new(3).with_flags(&STEADY).with_flags(&LONG_REDIS_TIMEOUTS);
@@ -131,6 +157,7 @@ fn a_node_that_may_not_know_the_setting_yet_pops_nothing() {
         Reply::Nil => None,
         reply => panic!("popped without a receipt: {reply:?}"),
     });
+    assert_eq!(send_and_hang_up(&cluster.nodes[late], "BLPOP k 0"), "", "the node does not go on waiting to pop");
     links[&(leader, late)].set_rate(0);
     wait_for("the job", TIMEOUT, || (shown(&worker.run("BLPOP k 0.1")) == "[k job]").then_some(()));
 }

@@ -30,10 +30,6 @@ use std::time::{Duration, Instant};
 /// How often the removal of a receipt is tried. Each try waits for a leader as any command does.
 const ACKNOWLEDGE_TRIES: usize = 3;
 
-/// How often a pop looks whether its node has caught up.
-const CATCH_UP_POLL: Duration = Duration::from_millis(5);
-
-const CATCHING_UP: &str = "this node has not caught up with the leader since its start; try again, or ask another node";
 const LAGGING: &str = "this node is too far behind the leader to tell the last id of a stream; try again, or ask another node";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -137,34 +133,24 @@ impl<'a> Attempts<'a> {
 
     /// Runs the command. The outcome is never [`Outcome::Ready`].
     pub(super) fn run(&mut self) -> Result<Outcome, Closed> {
-        let may_redeliver = matches!(self.call.call.command.name, "blpop" | "brpop");
-        if may_redeliver && !self.wait_for_settings() {
-            if self.is_waiting {
-                return Ok(Outcome::Failed);
-            }
-            self.reply(Fault::overload(CATCHING_UP));
-            return Ok(Outcome::Answered);
+        if !self.may_pop() {
+            return Ok(Outcome::Failed);
         }
         let Call { command, args } = &self.call.call;
         let values = self.client.node().attached.get().map(|attached| &attached.values);
-        let redelivers = may_redeliver && POP_REDELIVERY.applied(values) == "yes";
+        let redelivers = self.may_redeliver() && POP_REDELIVERY.applied(values) == "yes";
         self.attempt(if command.has(WRITE) { &POP } else { &PROBE }, redelivers.then(|| receipts::new_id(args.database)))
     }
 
-    /// Waits until this node has caught up with a leader since its start, and returns whether it has. Before that it may not know that
-    /// redelivery is on, and would pop without a receipt. A client that is waiting already gets no pause here.
-    fn wait_for_settings(&self) -> bool {
-        let (node, began) = (self.client.node(), Instant::now());
-        loop {
-            let age = node.attached.get().and_then(|attached| attached.values.time.age());
-            if age.is_some_and(|age| age < u64::MAX) || matches!(self.client.host.route(), Route::Local(_)) {
-                return true;
-            }
-            if self.is_waiting || began.elapsed() >= self.timeout() {
-                return false;
-            }
-            std::thread::sleep(CATCH_UP_POLL);
-        }
+    fn may_redeliver(&self) -> bool {
+        matches!(self.call.call.command.name, "blpop" | "brpop")
+    }
+
+    /// False for a command with redelivery, until this node has caught up with a leader since its start. Before that it may not know that
+    /// redelivery is on, and would pop without a receipt.
+    pub(super) fn may_pop(&self) -> bool {
+        let age = || self.client.node().attached.get().and_then(|attached| attached.values.time.age());
+        !self.may_redeliver() || age().is_some_and(|age| age < u64::MAX) || matches!(self.client.host.route(), Route::Local(_))
     }
 
     /// Reads this node's own state, which may be stale. Returns `None` if it has none yet.

@@ -39,9 +39,12 @@ use std::time::{Duration, Instant};
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// The pause after an attempt that found no leader.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
+/// How often a command looks whether its first attempt can be made.
+const START_POLL: Duration = Duration::from_millis(5);
 /// Approximate memory use of a position in a queue.
 const POSITION_BYTES: usize = 64;
 
+const CATCHING_UP: &str = "this node has not caught up with the leader since its start; try again, or ask another node";
 const NO_MEMORY: &str = "the memory for waiting clients and open transactions is exhausted; try again later";
 
 /// Runs a blocking command. If the client disconnects while it waits, or the node stops, the connection is closed without a reply.
@@ -50,15 +53,41 @@ pub(super) fn run(mut attempts: Attempts<'_>, sleeper: &mut Option<Sleeper>, soc
     attempts.client.pipeline.wait_for_replies()?;
     // A client that does not read must not hold up those after it in a queue.
     attempts.client.pipeline.wait_for_client()?;
-    let flow = match attempts.client.wait_for_route(attempts.timeout()) {
-        Route::None => attempts.reply(Fault::NO_LEADER),
-        Route::Relay => attempts.reply(Fault::failed(NO_LINKS)),
-        Route::Local(_) | Route::Link(..) => serve(&mut attempts, sleeper, socket, deadline)?,
+    let mut route = Route::None;
+    let has_route = |attempts: &mut Attempts<'_>| {
+        route = attempts.client.wait_for_route(Duration::ZERO);
+        !matches!(route, Route::None)
+    };
+    let flow = match delay_until(&mut attempts, socket, has_route, Fault::NO_LEADER) {
+        Some(ended) => ended,
+        None if matches!(route, Route::Relay) => attempts.reply(Fault::failed(NO_LINKS)),
+        None => serve(&mut attempts, sleeper, socket, deadline)?,
     };
     attempts.acknowledge()?;
     // The time spent waiting does not count against the timeouts of later commands.
     attempts.client.pipeline.note_progress(Instant::now());
     Ok(flow)
+}
+
+/// Delays the first attempt until `is_possible`. Returns a flow if the command has ended instead: with `refusal` at the timeout, or because
+/// the client has disconnected, so that nothing is popped for it. Without a delay, a client that has closed only its sending side is served.
+fn delay_until(
+    attempts: &mut Attempts<'_>,
+    socket: &ClientSocket,
+    mut is_possible: impl FnMut(&mut Attempts<'_>) -> bool,
+    refusal: Fault,
+) -> Option<Flow> {
+    let began = Instant::now();
+    while !is_possible(attempts) {
+        if began.elapsed() >= attempts.timeout() {
+            return Some(attempts.reply(refusal));
+        }
+        std::thread::sleep(START_POLL);
+        if has_hung_up(socket) {
+            return Some(Flow::Close);
+        }
+    }
+    None
 }
 
 fn serve(
@@ -73,6 +102,11 @@ fn serve(
         return Ok(Flow::Continue);
     }
     let outcome = if attempts.may_be_ready() { Outcome::Ready } else { attempts.probe()? };
+    if outcome == Outcome::Ready
+        && let Some(ended) = delay_until(attempts, socket, |attempts| attempts.may_pop(), Fault::overload(CATCHING_UP))
+    {
+        return Ok(ended);
+    }
     let outcome = if outcome == Outcome::Ready { attempts.run()? } else { outcome };
     if outcome == Outcome::Answered {
         return Ok(Flow::Continue);
