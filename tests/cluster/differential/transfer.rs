@@ -241,6 +241,38 @@ fn an_abandoned_part_that_arrives_after_the_import_changes_nothing() {
     expect(import(&cluster, reserved), 1, "line 1, key '");
 }
 
+/// Starts a proxy for one client, to which the key `s` seems to be missing when it first asks for its TTL.
+fn hide_once(source: &str) -> String {
+    let ((listener, address), mut upstream) = (listen(), TcpStream::connect(source).expect("the source listens"));
+    thread::spawn(move || -> std::io::Result<()> {
+        let (mut client, mut buffer, mut is_due) = (listener.accept()?.0, [0; 4096], true);
+        let (mut from, mut to) = (upstream.try_clone()?, client.try_clone()?);
+        thread::spawn(move || std::io::copy(&mut from, &mut to));
+        while let length @ 1.. = client.read(&mut buffer)? {
+            if buffer[..length].ends_with(b"PTTL\r\n$1\r\ns\r\n") && std::mem::take(&mut is_due) {
+                buffer[length - 3] = b'?';
+            }
+            upstream.write_all(&buffer[..length])?;
+        }
+        Ok(())
+    });
+    address
+}
+
+#[test]
+fn an_abandoned_removal_that_arrives_after_the_import_changes_nothing() {
+    let cluster = Cluster::for_redis(1, &[]);
+    let (node, reference) = (&cluster.nodes[0], Reference::start(&cluster));
+    reference.connect().pipeline(&[args!["XADD s 1-1 field value"]]);
+    let url = format!("redis://{}", hide_once(&reference.address));
+    let (proxy, held) = hold_back(node, b"DEL\r\n$1\r\ns\r\n*1\r\n$4\r\nEXEC");
+    expect(output_of(&mut client_of(&cluster, &proxy, &["import", "--from", &url])), 0, "imported 1 key");
+    let (request, mut upstream) = held.try_recv().expect("the removal of the first copy was held back");
+    upstream.write_all(&[&request[..], b"SET arrived yes\r\n"].concat()).expect("the node reads");
+    wait_for("the late removal has run", TIMEOUT, || (node.redis().run("DEL arrived") == Reply::Number(1)).then_some(()));
+    assert_eq!(node.redis().run("XLEN s"), Reply::Number(1));
+}
+
 #[test]
 fn headers_of_a_source_that_end_within_a_field_are_an_error() {
     let cluster = Cluster::for_redis(1, &[]);

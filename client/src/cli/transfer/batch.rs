@@ -81,8 +81,11 @@ impl Batch {
         self.writes.push(Write { key, line, start, commands: 1, part, length: None });
     }
 
-    pub(super) fn add_removal(&mut self, key: &[u8]) {
-        self.add_part(key, (Kind::Set, &[]), Part { is_first: true, is_last: true, offset: 0 }, None, 0);
+    /// Returns a batch that removes a key. It counts as a first part, because the key may be stored afterwards and must then stay.
+    pub(super) fn removal(database: u8, key: &[u8]) -> Batch {
+        let mut batch = Batch::new(database);
+        batch.add_part(key, (Kind::Set, &[]), Part { is_first: true, is_last: false, offset: 0 }, None, 0);
+        batch
     }
 
     /// Adds a part of a collection. Returns the offset of the next part.

@@ -114,9 +114,7 @@ impl<'a> Loader<'a> {
     /// Removes a collection of which only some parts are stored. A refusal does not matter: the key is reported, or copied again.
     pub(super) fn remove(&mut self, database: u8, key: &[u8]) -> Result<(), Stop> {
         self.flush()?;
-        let mut batch = Batch::new(database);
-        batch.add_removal(key);
-        self.target.settle(&batch, |_, _| Ok(()))
+        self.target.settle(&Batch::removal(database, key), |_, _| Ok(()))
     }
 
     /// Waits until all records so far are stored.
@@ -163,15 +161,14 @@ impl<'a> Loader<'a> {
         });
         self.bar.set_position(self.counts.keys);
         settled.inspect_err(|_| self.next = Batch::default())?;
-        let mut removals = Batch::new(batch.database);
         for (key, is_last, is_collection, error) in refused {
             self.skip(&quote(batch.database, &key), &error);
             self.offset = self.offset.filter(|_| is_last);
             if is_collection {
-                removals.add_removal(&key);
+                self.target.settle(&Batch::removal(batch.database, &key), |_, _| Ok(()))?;
             }
         }
-        self.target.settle(&removals, |_, _| Ok(()))
+        Ok(())
     }
 }
 
