@@ -4,6 +4,7 @@ use crate::clients::blocking::{block, metric, next, run_all, shown, wait_metric}
 use crate::harness::node::{Node, STALL_VARIABLE, TIMEOUT};
 use crate::harness::redis::{Redis, Reply};
 use crate::harness::{Cluster, LONG_REDIS_TIMEOUTS, STEADY, proxy, wait_for};
+use rustix::process::Signal;
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
 
@@ -83,8 +84,8 @@ fn an_item_whose_reply_was_not_sent_returns_unless_its_list_was_flushed_or_is_no
     assert!(redis.run("LINDEX deleted 0") == Reply::Text("x".repeat(LARGE_BYTES)));
 }
 
-#[test]
-fn a_pop_that_commits_after_its_leader_has_died_is_redelivered() {
+/// Starts a pop at a follower, which cannot commit until the followers' syncs resume. Returns its client, the leader and the followers.
+fn begin_stalled_pop() -> (Cluster, Redis, usize, [usize; 2]) {
     let mut cluster = Cluster::new(3).with_flags(&["--request-timeout", "500ms", "--redis-timeout", "15s", "--disk-stall-handover", "60s"]);
     let scratch = cluster.scratch().to_path_buf();
     for (number, node) in cluster.nodes.iter_mut().enumerate() {
@@ -102,6 +103,24 @@ fn a_pop_that_commits_after_its_leader_has_died_is_redelivered() {
     for number in followers {
         cluster.nodes[number].wait_status("has the pop", |status| status.number("last_index") > before);
     }
+    (cluster, redis, leader, followers)
+}
+
+#[test]
+fn an_item_returns_if_its_client_disconnects_during_the_pop() {
+    let (cluster, redis, _, followers) = begin_stalled_pop();
+    drop(redis);
+    followers.iter().for_each(|number| cluster.nodes[*number].stall_syncs(false));
+    let leader = &cluster.nodes[cluster.wait_leader().0];
+    leader.wait_logged("pushed 1 popped items back");
+    wait_metric(leader, "pop_receipts", 0);
+    assert!(send_and_hang_up(leader, "BLPOP k 0").contains("job"));
+    assert_eq!((metric(leader, "pop_receipts"), leader.redis().run("LLEN k")), (0, Reply::Number(0)), "a half-closed client got it");
+}
+
+#[test]
+fn a_pop_that_commits_after_its_leader_has_died_is_redelivered() {
+    let (mut cluster, mut redis, leader, followers) = begin_stalled_pop();
     cluster.nodes[leader].kill();
     followers.iter().for_each(|number| cluster.nodes[*number].stall_syncs(false));
     assert_eq!(shown(&next(&mut redis)), "[k job]");
@@ -114,7 +133,10 @@ fn a_pop_that_commits_after_its_leader_has_died_is_redelivered() {
 fn send_and_hang_up(node: &Node, command: &str) -> String {
     let (mut stream, mut replies) = (TcpStream::connect(&node.client_address).expect("the node listens"), String::new());
     stream.set_read_timeout(Some(TIMEOUT)).expect("the timeout is valid");
-    stream.write_all(format!("{command}\r\n").as_bytes()).and_then(|()| stream.shutdown(Shutdown::Write)).expect("the node reads");
+    // The node must see both at once.
+    node.signal(Signal::STOP);
+    stream.write_all(format!("{command}\r\n").as_bytes()).and_then(|()| stream.shutdown(Shutdown::Write)).expect("the socket is open");
+    node.signal(Signal::CONT);
     stream.read_to_string(&mut replies).expect("the node closes the connection");
     replies
 }
@@ -160,4 +182,21 @@ fn a_node_that_may_not_know_the_setting_yet_pops_nothing() {
     assert_eq!(send_and_hang_up(&cluster.nodes[late], "BLPOP k 0"), "", "the node does not go on waiting to pop");
     links[&(leader, late)].set_rate(0);
     wait_for("the job", TIMEOUT, || (shown(&worker.run("BLPOP k 0.1")) == "[k job]").then_some(()));
+}
+
+#[test]
+fn a_client_that_has_hung_up_when_its_probe_finds_an_item_pops_nothing() {
+    let mut cluster = Cluster::new(3).with_flags(&STEADY).with_flags(&LONG_REDIS_TIMEOUTS);
+    let links = proxy::between_all(&mut cluster);
+    cluster.start_all();
+    let (leader, _) = cluster.wait_leader();
+    let (mut redis, late) = (cluster.nodes[leader].redis(), (leader + 1) % 3);
+    run_all(&mut redis, "RPUSH other item");
+    cluster.wait_caught_up(leader);
+    // The follower does not have the item, so it asks the leader before it pops.
+    links[&(leader, late)].set_rate(50_000);
+    assert_eq!(redis.call(&["SET", "large", &"x".repeat(LARGE_BYTES)]).ok(), Some(Reply::ok()));
+    run_all(&mut redis, "RPUSH k job");
+    assert_eq!(send_and_hang_up(&cluster.nodes[late], "BLMOVE k taken LEFT LEFT 0"), "");
+    assert_eq!(shown(&cluster.nodes[late].redis().run("BLMOVE k taken LEFT LEFT 0")), "job");
 }

@@ -8,6 +8,7 @@ use crate::commands::settings::POP_REDELIVERY;
 use crate::commands::streams;
 use crate::connection::client::{ConnectedClient, Forwarding};
 use crate::connection::protocol::Flow;
+use crate::connection::socket::ClientSocket;
 use crate::dispatch::request::{Action, Request};
 use crate::forward::forwarder::Route;
 use crate::keyspace::args::Args;
@@ -15,7 +16,7 @@ use crate::keyspace::command::flags::WRITE;
 use crate::keyspace::command::{Call, Command};
 use crate::keyspace::snapshot::SnapshotView;
 use crate::keyspace::txn::{Stop, Txn};
-use crate::protocols::resp::blocking::sleep::Unblocker;
+use crate::protocols::resp::blocking::sleep::{Unblocker, has_refused_reply};
 use crate::protocols::resp::encode::{self, hide};
 use crate::protocols::resp::parse::request_of;
 use crate::service::fault::Fault;
@@ -206,10 +207,14 @@ impl<'a> Attempts<'a> {
         }
     }
 
-    /// Removes the receipt of the client's item, if it has one, once the reply is written to the socket.
-    pub(super) fn acknowledge(&mut self) -> Result<(), Closed> {
+    /// Removes the receipt of the client's item, if it has one, once the reply is written to the socket. It stays if the client has
+    /// disconnected before it read the reply.
+    pub(super) fn acknowledge(&mut self, socket: &ClientSocket) -> Result<(), Closed> {
         let Some(id) = self.receipt.take() else { return Ok(()) };
         self.client.pipeline.pause(Wait::Drained)?;
+        if has_refused_reply(socket) {
+            return Err(Closed);
+        }
         for _ in 0..ACKNOWLEDGE_TRIES {
             let call = Call { command: &ACKNOWLEDGE, args: request_of([ACKNOWLEDGE.name.as_bytes(), &id]) };
             if !matches!(self.send(call, hide::ALL)?.status, Status::NotLeader | Status::Busy | Status::Unknown) {

@@ -63,7 +63,7 @@ pub(super) fn run(mut attempts: Attempts<'_>, sleeper: &mut Option<Sleeper>, soc
         None if matches!(route, Route::Relay) => attempts.reply(Fault::failed(NO_LINKS)),
         None => serve(&mut attempts, sleeper, socket, deadline)?,
     };
-    attempts.acknowledge()?;
+    attempts.acknowledge(socket)?;
     // The time spent waiting does not count against the timeouts of later commands.
     attempts.client.pipeline.note_progress(Instant::now());
     Ok(flow)
@@ -101,7 +101,15 @@ fn serve(
     if !attempts.resolve_last_ids()? {
         return Ok(Flow::Continue);
     }
-    let outcome = if attempts.may_be_ready() { Outcome::Ready } else { attempts.probe()? };
+    let outcome = if attempts.may_be_ready() {
+        Outcome::Ready
+    } else {
+        match attempts.probe()? {
+            // A probe can last through a failover, so the item may be newer than the disconnection.
+            Outcome::Ready if has_hung_up(socket) => return Ok(Flow::Close),
+            outcome => outcome,
+        }
+    };
     if outcome == Outcome::Ready
         && let Some(ended) = delay_until(attempts, socket, |attempts| attempts.may_pop(), Fault::overload(CATCHING_UP))
     {

@@ -20,6 +20,8 @@ use std::time::{Duration, Instant};
 pub(super) const NO_LINKS: &str = "blocking commands are not available, because the leader runs release 0.1.0 or this node is embedded. \
                                    When all nodes run this release, run `apexkv-client upgrade`";
 const NO_DESCRIPTOR: &str = "this node has too few file descriptors left for a blocked client; raise its ulimit -n, or ask another node";
+/// Longer than a round trip to a client in the same region.
+const RESET_TIMEOUT: Duration = Duration::from_millis(50);
 
 impl Watcher for Wake {
     fn wake(&self) {
@@ -104,4 +106,11 @@ impl Drop for Blocked<'_> {
 /// Whether the client has closed its sending side, or this node its receiving side, as it does when it stops.
 pub(super) fn has_hung_up(socket: &ClientSocket) -> bool {
     poll(&mut [PollFd::new(socket, PollFlags::RDHUP)], Some(&timespec(Duration::ZERO))).is_ok_and(|ready| ready > 0)
+}
+
+/// Whether the client had closed its socket before it read what was last sent. Its system then answers with a reset. That tells it from a
+/// client that has closed only its sending side, or has left with the reply.
+pub(super) fn has_refused_reply(socket: &ClientSocket) -> bool {
+    let mut events = [PollFd::new(socket, PollFlags::empty())];
+    has_hung_up(socket) && poll(&mut events, Some(&timespec(RESET_TIMEOUT))).is_ok() && events[0].revents().contains(PollFlags::ERR)
 }
