@@ -5,6 +5,7 @@ use crate::connection::handle::Transport;
 use crate::connection::socket::ClientSocket;
 use crate::connection::tls::Decryptor;
 use crate::service::input_budget::{FREE_BYTES, FrameId, InputBudget};
+use rustix::io::Errno;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -71,6 +72,29 @@ impl ReceiveBuffer {
             None => self.transport.socket.receive(&mut self.bytes),
             Some(decryptor) => decryptor.receive(&mut self.bytes),
         }
+    }
+
+    /// Whether the client's input has ended, for a thread that waits for something else. Never blocks.
+    ///
+    /// Some TLS clients end the session, and keep the socket open until the server does the same. To see that, this reads ahead.
+    pub(crate) fn has_hung_up(&mut self) -> bool {
+        while self.may_read_ahead() && self.socket().has_input() {
+            self.bytes.drain(..std::mem::take(&mut self.used));
+            if !matches!(self.receive(), Ok(1..) | Err(Errno::INTR)) {
+                return true;
+            }
+        }
+        self.has_closed_tls() || self.socket().has_hung_up()
+    }
+
+    /// Whether [`ReceiveBuffer::has_hung_up`] would consume input of the socket.
+    pub(crate) fn may_read_ahead(&self) -> bool {
+        self.decryptor.is_some() && self.bytes().len() < IDLE_BYTES
+    }
+
+    /// Whether the end of the TLS session has been received.
+    pub(crate) fn has_closed_tls(&self) -> bool {
+        self.decryptor.as_ref().is_some_and(|decryptor| decryptor.has_ended)
     }
 
     /// Makes space for more of an incomplete frame, whose known size is `frame_bytes`. Returns false if there is no memory by `deadline`.

@@ -2,6 +2,7 @@
 
 use crate::service::session::SocketAddresses;
 use rustix::buffer::spare_capacity;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 use rustix::net::sockopt::socket_incoming_cpu;
 use rustix::net::{RecvFlags, SendFlags, recv, send};
@@ -66,6 +67,11 @@ impl ClientSocket {
     /// Whether bytes of the client wait to be received.
     pub(crate) fn has_input(&self) -> bool {
         self.receive_with(&mut Vec::with_capacity(1), RecvFlags::PEEK | RecvFlags::DONTWAIT).is_ok_and(|bytes| bytes > 0)
+    }
+
+    /// Whether the client has closed its sending side, or this node its receiving side, as it does when it stops.
+    pub(crate) fn has_hung_up(&self) -> bool {
+        poll(&mut [PollFd::new(self, PollFlags::RDHUP)], Some(&Timespec::default())).is_ok_and(|ready| ready > 0)
     }
 
     /// Returns the stream, for the blocking I/O of a TLS handshake.

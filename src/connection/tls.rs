@@ -57,7 +57,7 @@ pub(crate) struct Decryptor {
     connection: Arc<Connection>,
     received: Vec<u8>,
     /// Whether the client has closed the TLS session.
-    has_ended: bool,
+    pub(super) has_ended: bool,
 }
 
 impl Decryptor {

@@ -218,7 +218,7 @@ impl Protocol for Resp {
                 let (timeout_ms, is_subscribed) = (state.timeout_ms(&client.node().shared.limits), state.is_subscribed());
                 let unblocker = state.registration.as_ref().map_or_else(Arc::default, |listed| Arc::clone(&listed.record.unblocker));
                 let session = RespSession { remote: &mut state.remote, version: state.version, timeout_ms, is_subscribed, unblocker };
-                return blocking::run(Attempts::new(session, client, *call), &mut state.sleeper, input.socket());
+                return blocking::run(Attempts::new(session, client, *call), &mut state.sleeper, input);
             }
             LocalCommand::Watch(call) => transaction::run_watch(state, client, call)?,
             LocalCommand::ConfigSet(call) => config::run_set(state, client, call)?,

@@ -2,13 +2,14 @@
 
 use crate::harness::node::{Node, STALL_VARIABLE, TIMEOUT};
 use crate::harness::proxy::between_all;
-use crate::harness::redis::{Redis, Reply, is_closed};
+use crate::harness::redis::{Redis, Reply, is_closed, open_tls};
 use crate::harness::{Cluster, LONG_REDIS_TIMEOUTS, STEADY, rounds, wait_for};
 use apexkv_client::backup::Header;
 use apexkv_client::backup_file::BackupFile;
 use apexkv_client::user::{Grant, Hash, User};
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
+use std::path::Path;
 use std::process::Command;
 use std::thread;
 
@@ -406,4 +407,39 @@ fn at_feature_level_1_nothing_waits_and_no_setting_changes() {
         assert!(reply.starts_with("ERR") && reply.contains("apexkv-client upgrade"), "{command}: {reply}");
     }
     run_all(&mut redis, "CONFIG SET pop-redelivery no; FLUSHALL");
+}
+
+#[test]
+fn a_client_that_ends_tls_but_keeps_its_socket_open_pops_nothing() {
+    let mut cluster = Cluster::new(1).with_flags(&LONG_REDIS_TIMEOUTS);
+    cluster.certify(Path::new(env!("CARGO_BIN_EXE_apexkv")));
+    cluster.start_all();
+    cluster.wait_leader();
+    let (node, certs) = (&cluster.nodes[0], cluster.scratch().join("certs"));
+    let login = format!("AUTH root {}", std::fs::read_to_string(certs.join("root.secret")).expect("it was made with the CA").trim());
+    let connect = || Redis::connect_tls(&node.client_address, &certs).expect("the node listens");
+    let (mut producer, mut staying) = (connect(), connect());
+    run_all(&mut producer, &login);
+    let mut wait_blocked = |count: usize| {
+        let line = format!("blocked_clients:{count}\r\n");
+        wait_for(&line, TIMEOUT, || shown(&producer.run("INFO clients")).contains(&line).then_some(()));
+    };
+
+    let mut leaving = open_tls(&node.client_address, &certs).expect("the node listens");
+    leaving.write_all(format!("{login}\r\nBLPOP k 0\r\n").as_bytes()).expect("the node reads");
+    wait_blocked(1);
+    // More commands follow than the node reads ahead.
+    let numbers: Vec<String> = (0..2_000).map(|number| number.to_string()).collect();
+    staying.send(&[&login, "BLPOP k 0"]).expect("the node reads");
+    wait_blocked(2);
+    staying.send(&numbers.iter().map(|number| format!("ECHO {number}")).collect::<Vec<_>>()).expect("the socket takes them");
+    leaving.write_all(b"PING\r\n").expect("the socket is open");
+    leaving.conn.send_close_notify();
+    leaving.flush().expect("the socket is open");
+    wait_blocked(1);
+
+    run_all(&mut producer, "RPUSH k job");
+    for expected in ["OK", "[k job]"].into_iter().chain(numbers.iter().map(String::as_str)) {
+        assert_eq!(shown(&next(&mut staying)), expected);
+    }
 }

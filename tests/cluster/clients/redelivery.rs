@@ -86,7 +86,8 @@ fn an_item_whose_reply_was_not_sent_returns_unless_its_list_was_flushed_or_is_no
 
 /// Starts a pop at a follower, which cannot commit until the followers' syncs resume. Returns its client, the leader and the followers.
 fn begin_stalled_pop() -> (Cluster, Redis, usize, [usize; 2]) {
-    let mut cluster = Cluster::new(3).with_flags(&["--request-timeout", "500ms", "--redis-timeout", "15s", "--disk-stall-handover", "60s"]);
+    let flags = ["--request-timeout", "500ms", "--redis-timeout", "15s", "--disk-stall-handover", "60s"];
+    let mut cluster = Cluster::new(3).with_flags(&STEADY).with_flags(&flags);
     let scratch = cluster.scratch().to_path_buf();
     for (number, node) in cluster.nodes.iter_mut().enumerate() {
         node.environment.push((STALL_VARIABLE.to_owned(), scratch.join(format!("stall-{number}")).into()));

@@ -53,6 +53,15 @@ fn open(address: &str) -> io::Result<TcpStream> {
     Ok(socket)
 }
 
+/// `folder` has the CA, and may have the certificate of a user.
+pub(crate) fn open_tls(address: &str, folder: &Path) -> io::Result<StreamOwned<ClientConnection, TcpStream>> {
+    let (authorities, own) =
+        (CaBundle::read(folder).expect("the CA is there"), CertificateAndKey::read_user(folder).expect("it is readable"));
+    let config = Arc::new(client_config(&authorities, own.as_ref()).expect("the files fit together"));
+    let session = ClientConnection::new(config, "localhost".try_into().expect("a host name")).map_err(io::Error::other)?;
+    Ok(StreamOwned::new(session, open(address)?))
+}
+
 fn encode<'a>(args: impl Iterator<Item = &'a str> + Clone) -> String {
     let count = format!("*{}\r\n", args.clone().count());
     args.fold(count, |out, arg| out + &format!("${}\r\n", arg.len()) + arg + "\r\n")
@@ -63,13 +72,9 @@ impl Redis {
         Ok(Redis(BufReader::new(Box::new(open(address)?))))
     }
 
-    /// Connects with TLS. `folder` has the CA, and may have the certificate of a user.
+    /// Connects with [`open_tls`].
     pub(crate) fn connect_tls(address: &str, folder: &Path) -> io::Result<Redis> {
-        let (authorities, own) =
-            (CaBundle::read(folder).expect("the CA is there"), CertificateAndKey::read_user(folder).expect("it is readable"));
-        let config = Arc::new(client_config(&authorities, own.as_ref()).expect("the files fit together"));
-        let session = ClientConnection::new(config, "localhost".try_into().expect("a host name")).map_err(io::Error::other)?;
-        Ok(Redis(BufReader::new(Box::new(StreamOwned::new(session, open(address)?)))))
+        Ok(Redis(BufReader::new(Box::new(open_tls(address, folder)?))))
     }
 
     /// Sends a command and waits for its reply.

@@ -20,12 +20,12 @@ pub(super) mod attempt;
 pub(super) mod sleep;
 pub(super) mod sweeper;
 
+use crate::connection::input::ReceiveBuffer;
 use crate::connection::protocol::Flow;
-use crate::connection::socket::ClientSocket;
 use crate::forward::forwarder::Route;
 use crate::keyspace::command::Call;
 use crate::protocols::resp::blocking::attempt::{Attempts, BlockingCall, Outcome};
-use crate::protocols::resp::blocking::sleep::{Blocked, NO_LINKS, Sleeper, has_hung_up};
+use crate::protocols::resp::blocking::sleep::{Blocked, NO_LINKS, Sleeper};
 use crate::service::fault::Fault;
 use crate::service::limits::AWAITED_KEYS_MAX;
 use crate::service::reply::Reply;
@@ -48,7 +48,7 @@ const CATCHING_UP: &str = "this node has not caught up with the leader since its
 const NO_MEMORY: &str = "the memory for waiting clients and open transactions is exhausted; try again later";
 
 /// Runs a blocking command. If the client disconnects while it waits, or the node stops, the connection is closed without a reply.
-pub(super) fn run(mut attempts: Attempts<'_>, sleeper: &mut Option<Sleeper>, socket: &ClientSocket) -> Result<Flow, Closed> {
+pub(super) fn run(mut attempts: Attempts<'_>, sleeper: &mut Option<Sleeper>, input: &mut ReceiveBuffer) -> Result<Flow, Closed> {
     let deadline = attempts.call.awaited.timeout.and_then(|timeout| Instant::now().checked_add(timeout));
     attempts.client.pipeline.wait_for_replies()?;
     // A client that does not read must not hold up those after it in a queue.
@@ -58,12 +58,12 @@ pub(super) fn run(mut attempts: Attempts<'_>, sleeper: &mut Option<Sleeper>, soc
         route = attempts.client.wait_for_route(Duration::ZERO);
         !matches!(route, Route::None)
     };
-    let flow = match delay_until(&mut attempts, socket, has_route, Fault::NO_LEADER) {
+    let flow = match delay_until(&mut attempts, input, has_route, Fault::NO_LEADER) {
         Some(ended) => ended,
         None if matches!(route, Route::Relay) => attempts.reply(Fault::failed(NO_LINKS)),
-        None => serve(&mut attempts, sleeper, socket, deadline)?,
+        None => serve(&mut attempts, sleeper, input, deadline)?,
     };
-    attempts.acknowledge(socket)?;
+    attempts.acknowledge(input.socket())?;
     // The time spent waiting does not count against the timeouts of later commands.
     attempts.client.pipeline.note_progress(Instant::now());
     Ok(flow)
@@ -73,7 +73,7 @@ pub(super) fn run(mut attempts: Attempts<'_>, sleeper: &mut Option<Sleeper>, soc
 /// the client has disconnected, so that nothing is popped for it. Without a delay, a client that has closed only its sending side is served.
 fn delay_until(
     attempts: &mut Attempts<'_>,
-    socket: &ClientSocket,
+    input: &mut ReceiveBuffer,
     mut is_possible: impl FnMut(&mut Attempts<'_>) -> bool,
     refusal: Fault,
 ) -> Option<Flow> {
@@ -83,7 +83,7 @@ fn delay_until(
             return Some(attempts.reply(refusal));
         }
         std::thread::sleep(START_POLL);
-        if has_hung_up(socket) {
+        if input.has_hung_up() {
             return Some(Flow::Close);
         }
     }
@@ -93,7 +93,7 @@ fn delay_until(
 fn serve(
     attempts: &mut Attempts<'_>,
     sleeper: &mut Option<Sleeper>,
-    socket: &ClientSocket,
+    input: &mut ReceiveBuffer,
     deadline: Option<Instant>,
 ) -> Result<Flow, Closed> {
     // Read before the first attempt, so that no later revocation is missed.
@@ -104,14 +104,15 @@ fn serve(
     let outcome = if attempts.may_be_ready() {
         Outcome::Ready
     } else {
-        match attempts.probe()? {
-            // A probe can last through a failover, so the item may be newer than the disconnection.
-            Outcome::Ready if has_hung_up(socket) => return Ok(Flow::Close),
-            outcome => outcome,
+        let outcome = attempts.probe()?;
+        // A probe can last through a failover, so the item may be newer than the disconnection.
+        if outcome == Outcome::Ready && input.has_hung_up() {
+            return Ok(Flow::Close);
         }
+        outcome
     };
     if outcome == Outcome::Ready
-        && let Some(ended) = delay_until(attempts, socket, |attempts| attempts.may_pop(), Fault::overload(CATCHING_UP))
+        && let Some(ended) = delay_until(attempts, input, |attempts| attempts.may_pop(), Fault::overload(CATCHING_UP))
     {
         return Ok(ended);
     }
@@ -124,7 +125,7 @@ fn serve(
         Ok(new) => sleeper.insert(new),
         Err(fault) => return Ok(attempts.reply(fault)),
     };
-    let last_reply = wait(attempts, sleeper, socket, deadline, (users, outcome == Outcome::Failed))?;
+    let last_reply = wait(attempts, sleeper, input, deadline, (users, outcome == Outcome::Failed))?;
     Ok(last_reply.map_or(Flow::Close, |reply| attempts.reply(reply)))
 }
 
@@ -133,7 +134,7 @@ fn serve(
 fn wait(
     attempts: &mut Attempts<'_>,
     sleeper: &Sleeper,
-    socket: &ClientSocket,
+    input: &mut ReceiveBuffer,
     deadline: Option<Instant>,
     (mut users, mut must_probe): (u64, bool),
 ) -> Result<Option<Reply<'static>>, Closed> {
@@ -171,7 +172,7 @@ fn wait(
             outcome = attempts.probe()?;
         }
         if outcome == Outcome::Ready {
-            if has_hung_up(socket) {
+            if input.has_hung_up() {
                 return Ok(None);
             }
             outcome = attempts.run()?;
@@ -181,7 +182,7 @@ fn wait(
         }
         must_probe = outcome == Outcome::Failed;
         let wake_at = if must_probe { Instant::now() + RETRY_PAUSE } else { check_at };
-        if !sleeper.sleep(socket, deadline.map_or(wake_at, |deadline| deadline.min(wake_at))) {
+        if !sleeper.sleep(input, deadline.map_or(wake_at, |deadline| deadline.min(wake_at))) {
             return Ok(None);
         }
         let is_late = deadline.is_some_and(|deadline| Instant::now() >= deadline);

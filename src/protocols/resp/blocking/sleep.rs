@@ -1,7 +1,7 @@
-//! The thread of a blocked client sleeps in poll(2), on the notifier's signal and on the end of its socket. It does not read the socket, so
-//! later commands wait.
+//! The thread of a blocked client sleeps in poll(2), on the notifier's signal and on the end of its input. Later commands wait.
 
 use crate::connection::client::ConnectedClient;
+use crate::connection::input::ReceiveBuffer;
 use crate::connection::socket::ClientSocket;
 use crate::runtime::system::has_spare_files;
 use crate::runtime::wake::Wake;
@@ -44,16 +44,20 @@ impl Sleeper {
     }
 
     /// Sleeps until it is woken, at most until `until`. Returns false if the client has hung up.
-    pub(super) fn sleep(&self, socket: &ClientSocket, until: Instant) -> bool {
+    pub(super) fn sleep(&self, input: &mut ReceiveBuffer, until: Instant) -> bool {
+        if input.has_closed_tls() {
+            return false;
+        }
         let signal = self.wake.descriptor();
-        let mut descriptors = [PollFd::new(socket, PollFlags::RDHUP), PollFd::new(&signal, PollFlags::IN)];
+        let events = if input.may_read_ahead() { PollFlags::RDHUP | PollFlags::IN } else { PollFlags::RDHUP };
+        let mut descriptors = [PollFd::new(input.socket(), events), PollFd::new(&signal, PollFlags::IN)];
         // Ignore errors: after an interruption, nothing is reported as ready.
         let _ = poll(&mut descriptors, Some(&timespec(until.saturating_duration_since(Instant::now()))));
-        let [has_hung_up, is_woken] = descriptors.map(|descriptor| !descriptor.revents().is_empty());
+        let [has_event, is_woken] = descriptors.map(|descriptor| !descriptor.revents().is_empty());
         if is_woken {
             self.wake.clear();
         }
-        !has_hung_up
+        !(has_event && input.has_hung_up())
     }
 }
 
@@ -103,14 +107,9 @@ impl Drop for Blocked<'_> {
     }
 }
 
-/// Whether the client has closed its sending side, or this node its receiving side, as it does when it stops.
-pub(super) fn has_hung_up(socket: &ClientSocket) -> bool {
-    poll(&mut [PollFd::new(socket, PollFlags::RDHUP)], Some(&timespec(Duration::ZERO))).is_ok_and(|ready| ready > 0)
-}
-
-/// Whether the client had closed its socket before it read what was last sent. Its system then answers with a reset. That tells it from a
-/// client that has closed only its sending side, or has left with the reply.
+/// Whether the client has reset the connection, as its system does if the socket was closed before the reply was read. A client that has
+/// closed only its sending side, or has left in order with the reply, sends no reset.
 pub(super) fn has_refused_reply(socket: &ClientSocket) -> bool {
     let mut events = [PollFd::new(socket, PollFlags::empty())];
-    has_hung_up(socket) && poll(&mut events, Some(&timespec(RESET_TIMEOUT))).is_ok() && events[0].revents().contains(PollFlags::ERR)
+    socket.has_hung_up() && poll(&mut events, Some(&timespec(RESET_TIMEOUT))).is_ok() && events[0].revents().contains(PollFlags::ERR)
 }
