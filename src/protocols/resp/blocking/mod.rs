@@ -53,7 +53,7 @@ pub(super) fn run(mut attempts: Attempts<'_>, sleeper: &mut Option<Sleeper>, inp
     attempts.client.pipeline.wait_for_replies()?;
     // A client that does not read must not hold up those after it in a queue.
     attempts.client.pipeline.wait_for_client()?;
-    let mut route = Route::None;
+    let (mut route, buffered) = (Route::None, input.bytes().len());
     let has_route = |attempts: &mut Attempts<'_>| {
         route = attempts.client.wait_for_route(Duration::ZERO);
         !matches!(route, Route::None)
@@ -63,6 +63,8 @@ pub(super) fn run(mut attempts: Attempts<'_>, sleeper: &mut Option<Sleeper>, inp
         None if matches!(route, Route::Relay) => attempts.reply(Fault::failed(NO_LINKS)),
         None => serve(&mut attempts, sleeper, input, deadline)?,
     };
+    let read_ahead = input.bytes().len() - buffered;
+    attempts.client.node().outlet.metrics.client_bytes_in.add(read_ahead as u64);
     attempts.acknowledge(input.socket())?;
     // The time spent waiting does not count against the timeouts of later commands.
     attempts.client.pipeline.note_progress(Instant::now());
