@@ -27,8 +27,8 @@ use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, Once};
 use std::time::{Duration, Instant};
 
-/// The server is replaced after this many inputs, because its log only grows.
-const INPUTS_MAX: u32 = 250;
+/// The server is replaced after this many inputs, because its log only grows, and is replayed after each.
+const INPUTS_MAX: u32 = 20;
 /// The timeout for all replies to an input, which may run many slow scripts.
 const TIMEOUT: Duration = Duration::from_secs(20);
 /// A script may use 64 MiB, and so may its result, which is copied into the reply. A reply may also have two million elements.
