@@ -182,8 +182,9 @@ impl World {
             self.unfill_disk(node);
             self.failing.remove(&node);
             self.interrupted.remove(&node);
-            if let Some(process) = &mut self.members[node].process {
-                process.stopping = None;
+            // A shutdown cannot be called off.
+            if self.members[node].process.as_ref().is_some_and(|process| process.stopping.is_some()) {
+                self.die(node, Death::Kill, None);
             }
             self.start(node);
             self.wake_soon(node);

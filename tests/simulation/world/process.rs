@@ -275,6 +275,7 @@ impl World {
         let more = self.publish_admission(node, &actions.replies) || actions.more;
         let deadline = self.members[node].process.as_ref().map_or(0, |process| process.replica.ms_to_deadline());
         self.carry_out(node, actions);
+        self.note_full_sender(node);
         self.stop_if_asked(node);
         if more {
             self.wake_soon(node);

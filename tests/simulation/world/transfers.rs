@@ -58,7 +58,7 @@ pub(crate) struct SnapshotTransfer {
     connection: u64,
     /// The snapshot has arrived completely.
     arrived: bool,
-    /// Whether the sender's disk was full meanwhile, so that it may have compacted the entries after the snapshot.
+    /// Whether the sender took its disk for full meanwhile, so that it may have compacted the entries after the snapshot.
     sender_was_full: bool,
 }
 
@@ -150,8 +150,7 @@ impl World {
         let (Some(process), Some(snapshot)) = (&self.members[*from].process, snapshot) else { return };
         let core = process.replica.node();
         let base = core.outline().base().index;
-        let full = *sender_was_full || self.members[*from].full_until > 0;
-        let kept = full || !core.is_leader() || core.term() != *term || base <= snapshot.last.index;
+        let kept = *sender_was_full || !core.is_leader() || core.term() != *term || base <= snapshot.last.index;
         assert!(kept, "the log of {from} begins after {base} while a snapshot up to {} is on its way", snapshot.last);
     }
 
@@ -159,7 +158,12 @@ impl World {
     pub(crate) fn unfill_disk(&mut self, node: usize) {
         let member = &mut self.members[node];
         member.disk.set_free_bytes(None);
-        if std::mem::take(&mut member.full_until) > 0 {
+        member.full_until = 0;
+    }
+
+    /// Notes a sender that takes its disk for full. It does so until its next attempt to prepare a segment, even if space is free by then.
+    pub(crate) fn note_full_sender(&mut self, node: usize) {
+        if self.members[node].process.as_ref().is_some_and(|process| process.replica.preparing.is_disk_full()) {
             self.transfers.iter_mut().filter(|transfer| transfer.from == node).for_each(|transfer| transfer.sender_was_full = true);
         }
     }
