@@ -4,8 +4,8 @@ use crate::replica::outcome::Cause;
 use crate::service::fault::{Fault, FaultKind};
 use std::borrow::Cow;
 
-/// The error for unknown or conflicting options.
-pub(crate) const SYNTAX: &str = "syntax error";
+pub(crate) use crate::keyspace::args::SYNTAX;
+
 pub(crate) const NO_SUCH_KEY: &str = "no such key";
 
 // No client library knows the codes NOLEADER, UNKNOWN, OVERLOAD and NOMAJORITY, which is intended. Some libraries resend a whole pipeline

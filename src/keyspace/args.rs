@@ -1,10 +1,17 @@
 //! The arguments of a request, as ranges of its bytes. They borrow the receive buffer unless the request has to wait.
 
+use crate::service::fault::Fault;
 use crate::service::script_cache::Script;
 use smallvec::SmallVec;
 use std::borrow::Cow;
-use std::ops::{Index, Range};
+use std::ops::{Deref, Index, Range};
 use std::sync::Arc;
+
+/// The error for unknown or conflicting options, and for an option without its value.
+pub(crate) const SYNTAX: &str = "syntax error";
+
+/// No option of any command has a longer name.
+const KEYWORD_BYTES_MAX: usize = 16;
 
 /// Positions of arguments. Common requests need no allocation.
 pub(crate) type Spans = SmallVec<[Range<u32>; 6]>;
@@ -96,3 +103,82 @@ impl Index<usize> for Args<'_> {
         self.slice(&self.spans[at])
     }
 }
+
+/// Reads the options of a command and their values, from left to right. It allocates nothing.
+#[derive(Clone, Debug)]
+pub(crate) struct OptionReader<'a> {
+    args: &'a Args<'a>,
+    position: usize,
+}
+
+impl<'a> OptionReader<'a> {
+    /// Starts at argument `first`, which need not exist.
+    pub(crate) fn new(args: &'a Args<'a>, first: usize) -> OptionReader<'a> {
+        OptionReader { args, position: first }
+    }
+
+    /// Reads the next argument as the name of an option. Returns `None` after the last argument.
+    pub(crate) fn option(&mut self) -> Option<Keyword> {
+        self.optional_value().map(Keyword::new)
+    }
+
+    /// Reads the next argument as it is. A missing one is a syntax error.
+    pub(crate) fn value(&mut self) -> Result<&'a [u8], Fault> {
+        self.optional_value().ok_or_else(|| SYNTAX.into())
+    }
+
+    /// Reads the next argument as it is, if there is one.
+    pub(crate) fn optional_value(&mut self) -> Option<&'a [u8]> {
+        let value = self.peek()?;
+        self.position += 1;
+        Some(value)
+    }
+
+    /// Returns the next argument without reading it.
+    pub(crate) fn peek(&self) -> Option<&'a [u8]> {
+        self.args.get(self.position)
+    }
+
+    /// Returns the number of arguments that are left.
+    pub(crate) fn remaining(&self) -> usize {
+        self.args.len().saturating_sub(self.position)
+    }
+
+    /// Returns the index of the next argument.
+    pub(crate) fn position(&self) -> usize {
+        self.position
+    }
+
+    /// Returns the argument that was read last as the client wrote it, for messages.
+    pub(crate) fn last_text(&self) -> Cow<'a, str> {
+        self.args.text(self.position - 1)
+    }
+}
+
+/// The name of an option in upper case. It is empty for an argument that can name none: one too long, or not text.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Keyword {
+    bytes: [u8; KEYWORD_BYTES_MAX],
+    len: usize,
+}
+
+impl Keyword {
+    fn new(arg: &[u8]) -> Keyword {
+        let len = if arg.len() <= KEYWORD_BYTES_MAX { arg.len() } else { 0 };
+        let mut bytes = [0; KEYWORD_BYTES_MAX];
+        bytes[..len].copy_from_slice(&arg[..len]);
+        bytes.make_ascii_uppercase();
+        Keyword { bytes, len }
+    }
+}
+
+impl Deref for Keyword {
+    type Target = str;
+
+    fn deref(&self) -> &str {
+        std::str::from_utf8(&self.bytes[..self.len]).unwrap_or_default()
+    }
+}
+
+#[cfg(test)]
+mod tests;
