@@ -8,6 +8,7 @@ use crate::raft::{RoleName, quorum};
 use crate::replica::position::Position;
 use crate::runtime::log_output;
 use crate::service::clock::machine_time;
+use crate::storage::files::feature::Feature;
 use crate::storage::files::reserved::LAST_BACKUP;
 use crate::storage::index::store::Store;
 use crate::watch::node::Watches;
@@ -93,7 +94,9 @@ fn add_cluster(text: &mut MetricsText, position: &Position, member: &ClusterHand
     if let Some(committed) = &position.committed_members {
         text.gauge("feature_level", "The feature level of the cluster.", f64::from(committed.membership.level));
         // A cluster at level 1 records no backups, and must not look like one that has never had any.
-        if let Some(began_ms) = last_backup_ms(&member.store).filter(|_| committed.membership.level >= 2) {
+        if Feature::LastBackup.is_available_at(committed.membership.level)
+            && let Some(began_ms) = last_backup_ms(&member.store)
+        {
             let help = "When the last stored backup began, in seconds since the Unix epoch; 0 if none is recorded.";
             text.gauge("last_backup_timestamp_seconds", help, (began_ms / 1000) as f64);
         }

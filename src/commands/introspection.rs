@@ -9,6 +9,7 @@ use crate::keyspace::command::{Command, Subcommands, check_key};
 use crate::keyspace::txn::{CommandResult, KeyEntry, Stop, Txn};
 use crate::service::limits::MEMORY_SAMPLES_MAX;
 use crate::service::reply::Reply;
+use crate::storage::files::feature::Feature;
 use crate::storage::files::value_type::ValueType;
 
 const OBJECT_SUBCOMMANDS: Subcommands = &[("encoding", 3), ("freq", 3), ("help", 2), ("idletime", 3), ("refcount", 3)];
@@ -77,7 +78,7 @@ fn memory<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     }
     check_key(key, &txn.shared.limits)?;
     // Looking up the type first makes the later lookups see the same state.
-    if txn.has_level_2()? {
+    if txn.has_feature(Feature::Collections)? {
         txn.type_of(key)?;
     }
     let Some(entry) = txn.get_any(key)? else { return Ok(Reply::Nil) };

@@ -11,6 +11,7 @@ use crate::service::fault::Fault;
 use crate::service::glob::{Glob, literal_prefix};
 use crate::service::limits::{CPU_TIME_MAX, KEY_PATTERN_BYTES_MAX, NAMES_BYTES_MAX, READ_KEYS_MAX};
 use crate::service::reply::{Reply, WriteResult};
+use crate::storage::files::feature::Feature;
 use crate::storage::files::record::Operation;
 use crate::storage::files::reserved::DATABASE_COUNT;
 use std::ops::Range;
@@ -162,7 +163,7 @@ pub(super) fn flushdb<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResul
 }
 
 pub(super) fn flushall<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    flush(txn, args, 0..if txn.has_level_2()? { DATABASE_COUNT } else { 1 })
+    flush(txn, args, 0..if txn.has_feature(Feature::Collections)? { DATABASE_COUNT } else { 1 })
 }
 
 /// Outside a transaction, each run removes some keys, until none is left. In a transaction it removes all or none.

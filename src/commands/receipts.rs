@@ -11,6 +11,7 @@ use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::fault::Fault;
 use crate::service::limits::READ_KEYS_MAX;
 use crate::service::reply::Reply;
+use crate::storage::files::feature::Feature;
 use crate::storage::files::fields::{Fields, Put};
 use crate::storage::files::record::Operation;
 use crate::storage::files::reserved::RECEIPTS;
@@ -115,7 +116,7 @@ fn redeliver<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
 
 /// Returns the keys of the first receipts of the current database.
 pub(super) fn keys(txn: &mut Txn<'_>) -> Result<Vec<Box<[u8]>>, Stop> {
-    if !txn.has_level_2()? {
+    if !txn.has_feature(Feature::Receipts)? {
         return Ok(Vec::new());
     }
     let prefix = receipt_key(&[txn.database]);

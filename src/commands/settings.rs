@@ -9,12 +9,10 @@ use crate::service::fault::Fault;
 use crate::service::pubsub::keyspace::{ALL_EVENT_CLASSES, EVENTS_SETTING};
 use crate::service::reply::{PENDING_VERSION, Reply};
 use crate::service::values::Values;
+use crate::storage::files::feature::Feature;
 use crate::storage::files::reserved::setting_key;
 use apexkv_client::user::Need;
 use std::borrow::Cow;
-
-const NEEDS_UPGRADE: &str = "cluster settings need feature level 2, and this cluster is at level 1. When all nodes run this release, run \
-                             `apexkv-client upgrade`; after that, 0.1.0 cannot open the data";
 
 pub(crate) struct ClusterSetting {
     pub(crate) name: &'static str,
@@ -97,9 +95,7 @@ fn set<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
         return Ok(Reply::OK);
     }
     let admin = &mut txn.as_admin().map_err(|_| Fault::coded("NOPERM only admins may change this setting"))?;
-    if !admin.has_level_2()? {
-        return Err(Fault::failed(NEEDS_UPGRADE).into());
-    }
+    admin.require_feature(Feature::Settings)?;
     changes.into_iter().try_for_each(|(key, value)| admin.put(&key, value, 0))?;
     Ok(Reply::Version(PENDING_VERSION))
 }

@@ -7,6 +7,7 @@ use crate::replica::time::LeaderTimeSample;
 use crate::service::limits::{DIRECT_READ_BYTES_MAX, DIRECT_READ_ELEMENTS_MAX};
 use crate::service::reply::Reply;
 use crate::service::session::SharedState;
+use crate::storage::files::feature::Feature;
 use std::sync::Arc;
 
 /// A view with the limits of a client's thread, in which every key has the same string, except that no collection exists.
@@ -17,8 +18,8 @@ impl KeyspaceView for OneString {
         unreachable!("no key expires")
     }
 
-    fn has_level_2(&self) -> Result<bool, Stop> {
-        Ok(true)
+    fn level_for(&self, _: Feature) -> Result<u32, Stop> {
+        Ok(2)
     }
 
     fn get(&mut self, _: &[u8]) -> Result<Option<KeyEntry>, Stop> {

@@ -17,12 +17,11 @@ use crate::service::reply::StoredValue;
 use crate::service::reply_queue::Closed;
 use crate::service::slots::{REQUEST_OVERHEAD, ReplySlot, Wait, fault};
 use crate::service::users::caller::Principal;
+use crate::storage::files::feature::Feature;
 use crate::storage::files::record::{Operation, bind_index, encode_operations};
 use apexkv_client::user::{Need, User};
 use std::time::{Duration, Instant};
 
-const NEEDS_UPGRADE: &str = "leases and sessions need feature level 2, and this cluster is at level 1. When all nodes run this release, \
-                             run `apexkv-client upgrade`; after that, 0.1.0 cannot open the data";
 const TIMEOUT: &str = "the request timed out; nothing was done; try again";
 
 /// Why a request has no result.
@@ -65,7 +64,7 @@ impl<'a> Blocking<'a> {
         let (attached, deadline) =
             (node.attached.get().ok_or(Fault::NO_LEADER)?, Instant::now() + Duration::from_millis(timeout_ms.into()));
         let mut request = Blocking { pipeline, node, attached, principal, deadline };
-        request.check(|_, _| if node.level() < 2 { Err(Fault::failed(NEEDS_UPGRADE)) } else { Ok(()) })?;
+        request.check(|_, _| Feature::Leases.require(node.level()).map_err(Fault::from))?;
         Ok(request)
     }
 

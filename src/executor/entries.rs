@@ -75,25 +75,25 @@ impl Footprint<'_> {
     ///
     /// `applied` is the applied index from before the batch. An absent key that is set and removed again is back at version 0, so if such a
     /// key is watched, the replica also checks for removals after that index.
-    pub(super) fn encode(&self, records: &mut Vec<u8>, applied: u64, has_level_2: bool) -> bool {
+    pub(super) fn encode(&self, records: &mut Vec<u8>, applied: u64, has_bulk_records: bool) -> bool {
         if let Some(solo) = self.solo {
             records.extend_from_slice(&solo.record);
             return true;
         }
         let states = || self.cells.iter().map(|cell| &cell.state);
-        let shrinks = has_level_2 && states().any(|state| state.has_shrunk) && !states().any(|state| state.has_grown);
+        let shrinks = has_bulk_records && states().any(|state| state.has_shrunk) && !states().any(|state| state.has_grown);
         let mut ops = self.ops(Encoding { is_typed: shrinks, shrinks });
         // In a long record of several keys each string gets its own CRC, so that a read need not verify them all.
         let sets_string = states().any(|state| state.is_changed && state.entry.as_ref().is_some_and(|entry| !entry.kind.is_head()));
         let has_several_keys = self.cells.len() > 1 || !self.deltas.is_empty();
-        if has_level_2 && sets_string && has_several_keys && ops.iter().map(Op::bytes).sum::<usize>() > PLAIN_RECORD_BYTES_MAX {
+        if has_bulk_records && sets_string && has_several_keys && ops.iter().map(Op::bytes).sum::<usize>() > PLAIN_RECORD_BYTES_MAX {
             ops = self.ops(Encoding { is_typed: true, shrinks });
         }
         if ops.is_empty() {
             ops.push(Operation::Check { key: NEVER, version: 0 }.into());
         }
         let start = records.len();
-        let is_valid = encode_ops_if_valid(records, &ops, if has_level_2 { MAX_OPERATIONS_LEVEL_2 } else { MAX_OPERATIONS });
+        let is_valid = encode_ops_if_valid(records, &ops, if has_bulk_records { MAX_OPERATIONS_LEVEL_2 } else { MAX_OPERATIONS });
         if is_valid && self.watches_absent_key() {
             bind_index(&mut records[start..], applied);
         }

@@ -362,7 +362,7 @@ impl<J: Job> Scheduler<J> {
                     true => entries.confirmations.push(slot),
                     false => failed.push((slot, Outcome::Refused { operation: 0, current: 0 })),
                 }
-            } else if footprint.encode(&mut entries.records, start.applied, cells.has_level_2) {
+            } else if footprint.encode(&mut entries.records, start.applied, cells.has_bulk_records()) {
                 entries.requests.push(Request::Write { slot });
                 entries.permissions = if footprint.is_open { Permissions::Open } else { entries.permissions };
                 // A node has the leader time of a term only once it has applied all earlier writes, so this rejects results from an older

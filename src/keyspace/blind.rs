@@ -10,6 +10,7 @@ use crate::replica::time::LeaderTimeSample;
 use crate::service::clock::PublishedTime;
 use crate::service::limits::{BULK_BYTES_MAX, BULK_OPERATIONS_MAX, OPERATIONS_MAX, WRITE_BYTES_MAX};
 use crate::service::reply::{Guards, WriteReply};
+use crate::storage::files::feature::Feature;
 use crate::storage::files::record::{Change, MAX_BODY, Operation, encode_operations};
 
 /// A write that was just encoded.
@@ -69,8 +70,9 @@ impl KeyspaceView for BlindView<'_> {
         *self.now.get_or_insert_with(|| self.time.moment())
     }
 
-    fn has_level_2(&self) -> Result<bool, Stop> {
-        if self.level >= 2 { Ok(true) } else { Err(Stop::NeedsExecutor) }
+    fn level_for(&self, feature: Feature) -> Result<u32, Stop> {
+        // This level may lag, so only the executor can refuse a feature.
+        if feature.is_available_at(self.level) { Ok(self.level) } else { Err(Stop::NeedsExecutor) }
     }
 
     fn write(&mut self, AtomicWrite { operations, session, counts, is_bulk, reply }: AtomicWrite<'_>) -> CommandResult<'static> {

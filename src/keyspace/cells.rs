@@ -4,6 +4,7 @@
 use crate::keyspace::elements::delta::Delta;
 use crate::keyspace::solo_entry::SoloEntry;
 use crate::keyspace::txn::{EntryValue, KeyEntry};
+use crate::storage::files::feature::Feature;
 use crate::storage::files::record::{Op, Operation, TypedPut};
 use crate::storage::files::reserved::IdKey;
 use ahash::RandomState;
@@ -132,21 +133,26 @@ pub(crate) struct Cells {
     /// Bytes of all records.
     pub(crate) bytes: usize,
     pub(crate) runs: u64,
-    pub(crate) has_level_2: bool,
+    /// The cluster's feature level.
+    pub(crate) level: u32,
 }
 
 impl Cells {
     pub(crate) fn new(level: u32) -> Cells {
-        Cells { has_level_2: level >= 2, ..Cells::default() }
+        Cells { level, ..Cells::default() }
+    }
+
+    pub(crate) fn has_bulk_records(&self) -> bool {
+        Feature::BulkRecords.is_available_at(self.level)
     }
 
     /// The longest encoding that a group may get, by which its size is counted.
     pub(crate) fn encoding(&self) -> Encoding {
-        Encoding { is_typed: self.has_level_2, shrinks: false }
+        Encoding { is_typed: self.has_bulk_records(), shrinks: false }
     }
 
     fn group_bytes_max(&self) -> usize {
-        if self.has_level_2 { GROUP_BYTES_MAX } else { PLAIN_RECORD_BYTES_MAX }
+        if self.has_bulk_records() { GROUP_BYTES_MAX } else { PLAIN_RECORD_BYTES_MAX }
     }
 
     pub(crate) fn find(&self, key: &[u8]) -> Option<usize> {

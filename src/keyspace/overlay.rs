@@ -20,6 +20,7 @@ use crate::service::pubsub::ChannelMessage;
 use crate::service::reply::{PENDING_VERSION, StoredValue, WriteResult};
 use crate::service::session::{CollectionIds, SharedState};
 use crate::service::values::Values;
+use crate::storage::files::feature::Feature;
 use crate::storage::files::record::{Change, Op, Operation};
 use crate::storage::files::reserved::{RECEIPTS, SESSIONS, lease_in, lease_key, split_database};
 use crate::storage::index::store::Store;
@@ -213,7 +214,7 @@ impl<'a, 'b> Overlay<'a, 'b> {
         }
         let [operations, bytes] = [self.elements.operations, self.elements.bytes].map(|count| count.max(0) as usize);
         size.add(operations, bytes, (bytes > 0).then_some(self.longest_element.min(bytes)));
-        if self.cells.has_level_2 { size.check_bulk() } else { size.check_in_group() }
+        if self.cells.has_bulk_records() { size.check_bulk() } else { size.check_in_group() }
     }
 
     fn touch(&mut self, key: &[u8]) -> Result<&mut Cell, Stop> {
@@ -239,8 +240,8 @@ impl<'a, 'b> Overlay<'a, 'b> {
             self.key_bytes += key.len();
         }
         match self.touched.len() {
-            keys if self.cells.has_level_2 && keys > BULK_OPERATIONS_MAX => Err(too_many_operations()),
-            keys if !self.cells.has_level_2 && keys > READ_KEYS_MAX => Err(too_many_keys()),
+            keys if self.cells.has_bulk_records() && keys > BULK_OPERATIONS_MAX => Err(too_many_operations()),
+            keys if !self.cells.has_bulk_records() && keys > READ_KEYS_MAX => Err(too_many_keys()),
             _ if self.key_bytes > KEYS_BYTES_MAX => {
                 Err(Stop::beyond_limit(format_args!("the keys of one transaction may have {} MiB; split it", KEYS_BYTES_MAX >> 20)))
             }
@@ -286,8 +287,8 @@ impl KeyspaceView for Overlay<'_, '_> {
         self.base.now
     }
 
-    fn has_level_2(&self) -> Result<bool, Stop> {
-        Ok(self.cells.has_level_2)
+    fn level_for(&self, _: Feature) -> Result<u32, Stop> {
+        Ok(self.cells.level)
     }
 
     fn get(&mut self, key: &[u8]) -> Result<Option<KeyEntry>, Stop> {

@@ -17,6 +17,7 @@ use crate::service::pubsub::ChannelMessage;
 use crate::service::reply::StoredValue;
 use crate::service::session::SharedState;
 use crate::service::values::Values;
+use crate::storage::files::feature::Feature;
 use crate::storage::files::record::Operation;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -70,8 +71,8 @@ impl KeyspaceView for SnapshotView<'_> {
         self.values.time.moment()
     }
 
-    fn has_level_2(&self) -> Result<bool, Stop> {
-        Ok(self.level >= 2)
+    fn level_for(&self, _: Feature) -> Result<u32, Stop> {
+        Ok(self.level)
     }
 
     fn head(&mut self, key: &[u8]) -> Result<Option<KeyEntry>, Stop> {

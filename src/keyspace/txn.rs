@@ -14,6 +14,7 @@ use crate::service::pubsub::ChannelMessage;
 use crate::service::reply::{PENDING_VERSION, Reply, StoredValue, WriteReply};
 use crate::service::session::{CollectionIds, SharedState};
 use crate::service::values::Values;
+use crate::storage::files::feature::Feature;
 use crate::storage::files::record::{Change, MAX_BODY, MAX_KEY, Op, Operation};
 use crate::storage::files::reserved::{RECEIPTS, database_key, is_reserved, lease_in, lease_key, session_key};
 use crate::storage::files::value_type::ValueType;
@@ -26,8 +27,6 @@ pub(crate) use crate::keyspace::stop::Stop;
 
 /// The error for a reserved key.
 pub(crate) const RESERVED: &str = "keys that begin with the bytes ff 'apexkv' 00 belong to the system; choose another key";
-const NEEDS_UPGRADE: &str = "collections and databases need feature level 2, and this cluster is at level 1. When all nodes run this \
-                             release, run `apexkv-client upgrade`; after that, 0.1.0 cannot open the data";
 /// The size of a record beyond the value and two copies of the key: two operation headers, and the permission check of its user.
 const RECORD_OVERHEAD: usize = 34 + 128;
 
@@ -52,8 +51,8 @@ pub(crate) struct AtomicWrite<'a> {
 /// command to the executor. All keys are stored keys; see [`Txn::stored_key`].
 pub(crate) trait KeyspaceView {
     fn now(&mut self) -> LeaderTimeSample;
-    /// Whether the cluster has feature level 2.
-    fn has_level_2(&self) -> Result<bool, Stop>;
+    /// Returns the feature level by which `feature` is allowed or refused.
+    fn level_for(&self, feature: Feature) -> Result<u32, Stop>;
 
     fn get(&mut self, _key: &[u8]) -> Result<Option<KeyEntry>, Stop> {
         Err(Stop::NeedsExecutor)
@@ -185,12 +184,17 @@ impl<'t> Txn<'t> {
         Txn { view: &mut *self.view, database, ..*self }
     }
 
-    pub(crate) fn has_level_2(&self) -> Result<bool, Stop> {
-        self.view.has_level_2()
+    pub(crate) fn has_feature(&self, feature: Feature) -> Result<bool, Stop> {
+        Ok(feature.is_available_at(self.level_for(feature)?))
     }
 
-    pub(crate) fn require_level_2(&self) -> Result<(), Stop> {
-        if self.has_level_2()? { Ok(()) } else { Err(Fault::failed(NEEDS_UPGRADE).into()) }
+    pub(crate) fn level_for(&self, feature: Feature) -> Result<u32, Stop> {
+        self.view.level_for(feature)
+    }
+
+    pub(crate) fn require_feature(&self, feature: Feature) -> Result<(), Stop> {
+        let level = self.level_for(feature)?;
+        Ok(feature.require(level).map_err(Fault::from)?)
     }
 
     /// Returns the key under which a name of the current database is stored.
@@ -198,7 +202,7 @@ impl<'t> Txn<'t> {
         if self.database == 0 {
             return Ok(name.into());
         }
-        self.require_level_2()?;
+        self.require_feature(Feature::Collections)?;
         let key = database_key(self.database, name);
         let maximum = MAX_KEY - (key.len() - name.len());
         if name.len() > maximum {

@@ -1,6 +1,7 @@
 //! Errors for clients. Each protocol maps a [`FaultKind`] to its own status or error code.
 
 use crate::replica::outcome::Cause;
+use crate::storage::files::feature::NeedsUpgrade;
 use std::borrow::Cow;
 
 /// Why a request failed. Only [`FaultKind::Unknown`] may have had an effect.
@@ -90,5 +91,11 @@ impl From<&'static str> for Fault {
 impl From<String> for Fault {
     fn from(text: String) -> Fault {
         Fault::new(FaultKind::Invalid, text)
+    }
+}
+
+impl From<NeedsUpgrade> for Fault {
+    fn from(refusal: NeedsUpgrade) -> Fault {
+        Fault::failed(refusal.to_string())
     }
 }

@@ -17,6 +17,7 @@ use crate::keyspace::txn::{EntryValue, Growth, KeyEntry, NewValue, Stop, Txn, WR
 use crate::service::fault::Fault;
 use crate::service::limits::{ELEMENT_KEY_BYTES_MAX, INLINE_COLLECTION_BYTES_MAX};
 use crate::service::reply::StoredValue;
+use crate::storage::files::feature::Feature;
 use crate::storage::files::reserved::element_prefix;
 use crate::storage::files::value_type::{ValueKind, ValueType};
 use apexkv_client::user::Need;
@@ -83,7 +84,7 @@ impl Txn<'_> {
 
     /// Removes whatever the key holds, and opens an empty collection without a TTL. This is a change, so read all inputs first.
     pub(crate) fn create<'a>(&mut self, name: &'a [u8], value_type: ValueType) -> Result<Collection<'a>, Stop> {
-        self.require_level_2()?;
+        self.require_feature(Feature::Collections)?;
         check_key(name, &self.shared.limits)?;
         self.remove(name)?;
         Ok(Collection { name, stored_key: self.stored_key(name)?, value_type, expires_at: 0 })
@@ -106,7 +107,7 @@ impl Txn<'_> {
     }
 
     fn head<'a>(&mut self, name: &'a [u8]) -> Result<(Cow<'a, [u8]>, Option<KeyEntry>), Stop> {
-        self.require_level_2()?;
+        self.require_feature(Feature::Collections)?;
         check_key(name, &self.shared.limits)?;
         self.require(Need::Read(name))?;
         let stored_key = self.stored_key(name)?;

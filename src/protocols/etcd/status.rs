@@ -2,6 +2,8 @@
 
 use crate::service::users::caller::Principal;
 use crate::service::users::identity::ClientIdentity;
+use crate::storage::files::feature::{Feature, NeedsUpgrade};
+use crate::storage::files::membership::LEVEL;
 use apexkv_client::user::Need;
 use std::borrow::Cow;
 
@@ -57,11 +59,11 @@ impl Status {
     pub(crate) const PERMISSION_DENIED: Status = Status::constant(Code::PermissionDenied, "etcdserver: permission denied");
     pub(crate) const USER_EMPTY: Status = Status::constant(Code::InvalidArgument, "etcdserver: user name is empty");
     pub(crate) const INVALID_TOKEN: Status = Status::constant(Code::Unauthenticated, "etcdserver: invalid auth token");
-    pub(crate) const NEEDS_UPGRADE: Status = Status::constant(
-        Code::FailedPrecondition,
-        "the etcd API needs feature level 2, and this cluster is at level 1. When all nodes run this release, run `apexkv-client upgrade`; \
-         after that, 0.1.0 cannot open the data",
-    );
+
+    /// The leader runs release 0.1.0, so the cluster is at the first feature level.
+    pub(crate) fn old_leader() -> Status {
+        NeedsUpgrade { feature: Feature::Etcd, level: LEVEL }.into()
+    }
 
     pub(crate) const fn constant(code: Code, message: &'static str) -> Status {
         Status { code, message: Cow::Borrowed(message) }
@@ -78,5 +80,11 @@ pub(crate) fn denial(principal: &Principal) -> Status {
         ClientIdentity::Anonymous => Status::USER_EMPTY,
         ClientIdentity::LoggedIn { .. } if !principal.permissions().include(Need::User) => Status::INVALID_TOKEN,
         _ => Status::PERMISSION_DENIED,
+    }
+}
+
+impl From<NeedsUpgrade> for Status {
+    fn from(refusal: NeedsUpgrade) -> Status {
+        Status::new(Code::FailedPrecondition, refusal.to_string())
     }
 }

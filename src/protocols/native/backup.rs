@@ -16,6 +16,7 @@ use crate::service::limits::BACKUPS_MAX;
 use crate::service::reply::Reply;
 use crate::service::reply_queue::Closed;
 use crate::storage::compaction::backup::StateReader;
+use crate::storage::files::feature::Feature;
 use crate::storage::files::fields::Put;
 use crate::storage::files::membership::LEVEL;
 use crate::storage::files::reserved::LAST_BACKUP;
@@ -32,9 +33,6 @@ pub(super) const IDLE_MAX: Duration = Duration::from_secs(60);
 pub(super) const TIME_MIN: Duration = Duration::from_secs(3600);
 /// The minimum transfer rate, in bytes per second.
 pub(super) const RATE_MIN: u64 = 1 << 20;
-
-const NEEDS_UPGRADE: &str = "recording a backup needs feature level 2, and this cluster is at level 1. When all nodes run this release, \
-                             run `apexkv-client upgrade`; after that, 0.1.0 cannot open the data";
 
 pub(super) static RECORD_BACKUP: Command = Command::new("BACKUP", 3, KeySpec::None, WRITE, record).counted_as(Metric::Backup);
 
@@ -127,9 +125,7 @@ pub(super) fn part(current: &mut Option<OpenBackup>, id: u64, position: u64) -> 
 /// Records that a backup is stored, which only its client can know. The request has an age, so that the client's clock does not matter.
 fn record<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let admin = &mut txn.as_admin()?;
-    if !admin.has_level_2()? {
-        return Err(Fault::failed(NEEDS_UPGRADE).into());
-    }
+    admin.require_feature(Feature::LastBackup)?;
     let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64;
     admin.put(LAST_BACKUP, now_ms.saturating_sub(LE::read_u64(&args[VALUE][1..])).to_le_bytes().to_vec(), 0)?;
     Ok(Reply::bytes(""))

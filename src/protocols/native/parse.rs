@@ -19,6 +19,7 @@ use crate::service::fault::Fault;
 use crate::service::limits::{Limits, USER_RECORD_BYTES_MAX};
 use crate::service::reply::Reply;
 use crate::service::users::caller::Principal;
+use crate::storage::files::feature::Feature;
 use crate::storage::files::reserved::is_reserved;
 use apexkv_client::protocol::coordination::{LEASE, SESSION, SESSION_FENCE, SESSION_QUERY, WATCH};
 use apexkv_client::protocol::export::{EXPORT_KEEP, EXPORT_NEXT, EXPORT_OPEN};
@@ -119,7 +120,7 @@ fn too_long(key_length: u32, value_length: u32, limits: &Limits) -> Option<Strin
 fn parse_content<'a>(header: &RequestHeader, frame: &'a [u8], context: &Context<'_>) -> Result<FrameContent<'a>, Fault> {
     let (key, value) = frame[header.header_bytes()..].split_at(header.key_length as usize);
     let session = session_of(header);
-    let is_below_level = |needs_level: bool| needs_level && context.level < 2;
+    let is_below_level = |needs_level: bool| needs_level && !Feature::Leases.is_available_at(context.level);
     let call = |command: &'static Row| {
         if is_below_level(session.is_some() && command.has(WRITE)) {
             return FrameContent::Local(LocalRequest::Coordination(Coordination::BelowLevel));

@@ -14,6 +14,7 @@ use crate::protocols::resp::encode::{self, hide};
 use crate::protocols::resp::state::{LocalCommand, RespState};
 use crate::service::reply::Reply;
 use crate::service::reply_queue::Closed;
+use crate::storage::files::feature::Feature;
 use apexkv_client::protocol::Status;
 
 pub(super) fn command(state: &mut RespState, context: &Context<'_>, args: &Args<'_>) -> CommandResult<'static> {
@@ -30,7 +31,7 @@ pub(super) fn command(state: &mut RespState, context: &Context<'_>, args: &Args<
         }
         (Some(queue), Err(fault)) => return queue.push(QueuedCommand::Answered(args.to_static(), format.to_bytes(&fault.into()))),
         (None, Err(fault)) => return Err(fault.into()),
-        (None, Ok(database)) if database == 0 || context.level >= 2 => state.database = database,
+        (None, Ok(database)) if database == 0 || Feature::Collections.is_available_at(context.level) => state.database = database,
         // This node may not know the level yet, so the leader decides.
         (None, Ok(database)) => {
             let format = encode::format(state.version | hide::OUTAGE);

@@ -1,6 +1,7 @@
 //! Issues the log writer's jobs, handles their completions, and reports the disk's health to the core.
 
 use crate::replica::Replica;
+use crate::storage::files::feature::Feature;
 use crate::storage::log::jobs::{Completion, Job};
 use crate::storage::log::preparer::WITHOUT_FILL;
 use crate::storage::log::promise_note;
@@ -52,7 +53,7 @@ impl<C: Clone> Replica<C> {
     }
 
     pub(crate) fn request_segment(&mut self) {
-        let skips_fill = self.preparing.bulk_load.is_on() && self.level() >= 2;
+        let skips_fill = self.preparing.bulk_load.is_on() && Feature::SegmentsWithoutFill.is_available_at(self.level());
         self.actions.prepare = match self.preparing.next_request(self.now, self.log.prepared(), self.log.spares()) {
             Some(0) if skips_fill => Some(WITHOUT_FILL),
             None if !skips_fill => self.return_to_fill(),

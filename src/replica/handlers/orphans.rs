@@ -4,7 +4,7 @@
 
 use crate::replica::Replica;
 use crate::replica::handlers::time::RETRY_AFTER;
-use crate::storage::files::membership::LEVEL;
+use crate::storage::files::feature::Feature;
 use crate::storage::files::record::{Operation, encode_operations};
 
 /// Maximum number of elements in one entry. Applying them delays the clients' writes by about a millisecond.
@@ -19,7 +19,7 @@ impl<C: Clone> Replica<C> {
     pub(crate) fn may_collect_orphans(&self) -> bool {
         self.applier.store().orphaned_elements() > 0
             && self.serving() > 0
-            && self.level() > LEVEL
+            && Feature::Collections.is_available_at(self.level())
             && self.collector.last_entry <= self.applier.applied()
             && self.collector.retry_at <= self.now
             && self.held.may_overtake()

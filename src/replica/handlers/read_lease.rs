@@ -7,12 +7,10 @@ use crate::replica::read_lease::PROMISE_MS;
 use crate::replica::read_lease::grants::Grants;
 use crate::replica::read_lease::promise::Promise;
 use crate::replica::read_lease::shared::{Ask, ENDLESS, ReadLeaseCommand, ReadLeaseInput, ReadLeaseMessage, SharedReadLease};
+use crate::storage::files::feature::Feature;
 use crate::storage::files::record::{Operation, encode_operation};
 use crate::storage::files::reserved::READ_LEASES;
 use crate::storage::log::promise_note;
-
-const NEEDS_UPGRADE: &str = "read leases need feature level 2, and this cluster is at level 1. When all nodes run this release, run \
-                             `apexkv-client upgrade`; after that, 0.1.0 cannot open the data";
 
 impl<C: Clone> Replica<C> {
     /// Lets this node take part in read leases. Must be called before the first event. `noted_ms` is the recovered promise note, and `now`
@@ -136,8 +134,8 @@ impl<C: Clone> Replica<C> {
             if self.read_leases.promise_ms == wanted_ms {
                 return Ok(CommandVerdict::Done(describe(wanted_ms)));
             }
-            if self.level() < 2 {
-                return Ok(CommandVerdict::Refused(NEEDS_UPGRADE.to_owned()));
+            if let Err(refusal) = Feature::ReadLeases.require(self.level()) {
+                return Ok(CommandVerdict::Refused(refusal.to_string()));
             }
             match self.propose_own(setting_record(wanted_ms), 1) {
                 Ok(entry) => self.read_leases.proposed = entry.index,

@@ -18,6 +18,7 @@ use crate::service::fault::Fault;
 use crate::service::limits::{BULK_OPERATIONS_MAX, WORKING_BYTES_MAX};
 use crate::service::slots::REQUEST_OVERHEAD;
 use crate::service::users::caller::Principal;
+use crate::storage::files::feature::Feature;
 use crate::storage::files::record::Operation;
 use crate::storage::files::reserved::NEVER;
 use parking_lot::Mutex;
@@ -79,15 +80,20 @@ struct WriteProcedure<F> {
 impl<F> WriteProcedure<F> {
     /// The inner error is the reply. It depends on the state, so the executor has it confirmed.
     fn attempt(&self, txn: &mut Txn<'_>) -> Result<Result<Decision, Status>, Stop> {
-        let (permissions, has_level_2) = (txn.permissions, txn.has_level_2()?);
+        let permissions = txn.permissions;
+        let level = txn.level_for(Feature::Etcd)?;
         let values = txn.applied_state()?;
         let is_allowed = match &*self.request {
             WriteRequest::Keys(request) => access::allows(permissions, request),
             WriteRequest::Compact(_) => access::may_compact(permissions),
         };
+        if !is_allowed {
+            return Ok(Err(denial(&self.principal)));
+        }
+        if let Err(refusal) = Feature::Etcd.require(level) {
+            return Ok(Err(refusal.into()));
+        }
         match &*self.request {
-            _ if !is_allowed => Ok(Err(denial(&self.principal))),
-            _ if !has_level_2 => Ok(Err(Status::NEEDS_UPGRADE)),
             WriteRequest::Keys(request) => {
                 let decided = decide::write(&mut Scanner::for_executor(values), request);
                 propose(txn, decided)

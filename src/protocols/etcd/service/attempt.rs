@@ -9,6 +9,7 @@ use crate::protocols::etcd::status::{Status, denial};
 use crate::runtime::promise::Promise;
 use crate::runtime::workers::BoxedTask;
 use crate::service::fault::Fault;
+use crate::storage::files::feature::Feature;
 use apexkv_client::user::Need;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -34,8 +35,8 @@ impl Attempt {
 
     fn try_start(job: &Arc<Job>, term: u64) -> Result<Attempt, Setback> {
         let (node, (attached, _)) = (job.services.node(), job.services.member().ok_or(Setback::Passing(Status::NO_LEADER))?);
-        if term > 0 && node.level() < 2 {
-            return Err(Status::NEEDS_UPGRADE.into());
+        if term > 0 {
+            Feature::Etcd.require(node.level()).map_err(Status::from)?;
         }
         let is_user = || job.principal.permissions().include(Need::User);
         Ok(match &job.operation {

@@ -11,6 +11,7 @@ use crate::protocols::etcd::service::node::Services;
 use crate::protocols::etcd::status::{Code, Status, denial};
 use crate::raft::RoleName;
 use crate::service::users::caller::Principal;
+use crate::storage::files::feature::Feature;
 use crate::storage::files::membership::{self, Role};
 use apexkv_client::user::Need;
 use std::sync::atomic::Ordering::SeqCst;
@@ -34,10 +35,9 @@ pub(super) fn health(services: &Services) -> Result<(), Status> {
     match services.route() {
         _ if node.is_stopping.load(SeqCst) => Err(STOPPING),
         Route::None => Err(Status::NO_LEADER),
-        Route::Relay => Err(Status::NEEDS_UPGRADE),
+        Route::Relay => Err(Status::old_leader()),
         _ if attached.values.time.age().is_none_or(|age| age > AGE_MAX_MS) => Err(BEHIND),
-        _ if node.level() < 2 => Err(Status::NEEDS_UPGRADE),
-        _ => Ok(()),
+        _ => Ok(Feature::Etcd.require(node.level())?),
     }
 }
 

@@ -14,6 +14,7 @@ use crate::raft::NodeId;
 use crate::runtime::promise::Waker;
 use crate::service::limits::ETCD_CALL_OVERHEAD;
 use crate::service::users::caller::Principal;
+use crate::storage::files::feature::Feature;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
@@ -186,7 +187,7 @@ impl Unary {
                 let call = ForwardedCall::send((link, term), request, &job.principal, job.deadline - now, memory, &job.wake);
                 Ok(UnaryState::Forwarded(call.ok_or(Setback::Passing(Status::NO_LEADER))?, now + CHECK_INTERVAL))
             }
-            Route::Relay => Err(Status::NEEDS_UPGRADE.into()),
+            Route::Relay => Err(Status::old_leader().into()),
             Route::None => Err(Setback::Passing(Status::NO_LEADER)),
         }
     }
@@ -196,7 +197,7 @@ impl Unary {
     fn may_read_here(&self, route: &Route) -> bool {
         let services = &self.job.services;
         let Some((attached, headers)) = services.member() else { return false };
-        let is_readable = services.node().level() >= 2 && attached.values.time.age().is_some();
+        let is_readable = Feature::Etcd.is_available_at(services.node().level()) && attached.values.time.age().is_some();
         is_readable && (!matches!(route, Route::Link(..)) || headers.has_caught_up() && !self.has_failed_here)
     }
 

@@ -33,7 +33,7 @@ const CHUNK_BYTES: usize = 64 << 10;
 /// How the errors for an unknown command or setting begin. This node has accepted the command, so they mean that the leader is older.
 const UNSUPPORTED: [&[u8]; 3] =
     [b"-ERR unknown command ", b"-ERR Unknown option or number of arguments for CONFIG SET", b"-ERR CONFIG SET failed"];
-const NEEDS_UPGRADE: &str = "the leader runs release 0.1.0, which lacks this command or setting. When all nodes run this release, run \
+const OLD_LEADER: &str = "the leader runs release 0.1.0, which lacks this command or setting. When all nodes run this release, run \
                              `apexkv-client upgrade`";
 
 pub(super) fn is_call_of(request: &Request<'_>, command: &'static Command) -> bool {
@@ -137,9 +137,9 @@ impl<'a> Exchange<'a> {
             let (request, start) = (&self.group[at], self.out.bytes.len());
             let mut summary = ReplySummary { status: reply.status, index: PENDING_VERSION };
             if is_unsupported {
-                self.out.bytes.extend_from_slice(format!("-ERR {NEEDS_UPGRADE}\r\n").as_bytes());
+                self.out.bytes.extend_from_slice(format!("-ERR {OLD_LEADER}\r\n").as_bytes());
             } else if has_unsupported && skipped > 0 && reply.bytes.starts_with(b"-EXECABORT ") {
-                self.out.bytes.extend_from_slice(format!("-EXECABORT Transaction discarded because of: {NEEDS_UPGRADE}\r\n").as_bytes());
+                self.out.bytes.extend_from_slice(format!("-EXECABORT Transaction discarded because of: {OLD_LEADER}\r\n").as_bytes());
             } else if !(is_call_of(request, &CHECK_LOGIN) && summary.status == Status::Ok) {
                 self.out.bytes.extend_from_slice(reply.bytes);
             }

@@ -1,0 +1,86 @@
+//! Which feature level each feature needs, and the error for a cluster that has not been upgraded to it.
+
+use std::fmt;
+
+/// Something that older releases do not understand, so that a cluster may use it only from some feature level on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Feature {
+    /// Collections, and Redis databases other than 0.
+    Collections,
+    /// Leases and sessions.
+    Leases,
+    Etcd,
+    ReadLeases,
+    Settings,
+    /// The time of the last backup, as a reserved key.
+    LastBackup,
+    /// The receipts of blocking pops.
+    Receipts,
+    /// Records with typed operations, and with more operations than a native transaction may have.
+    BulkRecords,
+    SegmentsWithoutFill,
+}
+
+impl Feature {
+    const fn level(self) -> u32 {
+        match self {
+            Feature::Collections
+            | Feature::Leases
+            | Feature::Etcd
+            | Feature::ReadLeases
+            | Feature::Settings
+            | Feature::LastBackup
+            | Feature::Receipts
+            | Feature::BulkRecords
+            | Feature::SegmentsWithoutFill => 2,
+        }
+    }
+
+    /// The start of a sentence about what it needs.
+    const fn needs(self) -> &'static str {
+        match self {
+            Feature::Collections => "collections and databases need",
+            Feature::Leases => "leases and sessions need",
+            Feature::Etcd => "the etcd API needs",
+            Feature::ReadLeases => "read leases need",
+            Feature::Settings => "cluster settings need",
+            Feature::LastBackup => "recording a backup needs",
+            Feature::Receipts => "redelivery needs",
+            Feature::BulkRecords => "large transactions need",
+            Feature::SegmentsWithoutFill => "segments without fill need",
+        }
+    }
+
+    pub(crate) const fn is_available_at(self, level: u32) -> bool {
+        level >= self.level()
+    }
+
+    /// Fails if a cluster at `level` may not use this feature.
+    pub(crate) const fn require(self, level: u32) -> Result<(), NeedsUpgrade> {
+        if self.is_available_at(level) { Ok(()) } else { Err(NeedsUpgrade { feature: self, level }) }
+    }
+}
+
+/// A feature was refused. The text names the remedy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct NeedsUpgrade {
+    pub(crate) feature: Feature,
+    /// The cluster's level.
+    pub(crate) level: u32,
+}
+
+impl fmt::Display for NeedsUpgrade {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            out,
+            "{} feature level {}, and this cluster is at level {}. When all nodes run this release, run \
+             `apexkv-client upgrade`; after that, 0.1.0 cannot open the data",
+            self.feature.needs(),
+            self.feature.level(),
+            self.level
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests;
