@@ -65,8 +65,8 @@ impl Host {
             Route::Link(link, _) => link.requires_login(),
             Route::Relay | Route::None => None,
         };
-        // An embedded node need not know the age of its state. It has no direct rounds.
-        let is_embedded = self.node.attached.get().is_some_and(|attached| attached.raft.direct.is_none());
+        // An embedded node need not know the age of its state.
+        let is_embedded = self.node.attached.get().is_some_and(|attached| attached.is_embedded);
         known.or_else(|| (is_embedded || self.node.shared.time.age().is_some_and(|age| age != u64::MAX)).then_some(false))
     }
 

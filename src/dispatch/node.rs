@@ -30,6 +30,8 @@ pub(crate) struct Attached {
     pub(crate) executor: Sender<Message>,
     pub(crate) contested: Arc<Contested>,
     pub(crate) values: Values,
+    /// Another program runs the Raft thread, and embeds only the client port.
+    pub(crate) is_embedded: bool,
 }
 
 /// The backups of all clients.

@@ -111,10 +111,11 @@ impl Frontend {
     }
 
     /// Connects the port to the Raft thread and the store, and starts the executor.
-    pub(crate) fn attach(&mut self, raft: RaftInbox, values: Values) -> Result<()> {
+    pub(crate) fn attach(&mut self, raft: RaftInbox, values: Values, is_embedded: bool) -> Result<()> {
         let (node, (answers, commands, inbox), contested) = (self.node(), two_lanes(), Arc::default());
         node.users.attach(Arc::clone(&values.store));
-        let attached = Attached { raft: raft.clone(), executor: commands, contested: Arc::clone(&contested), values: values.clone() };
+        let attached =
+            Attached { raft: raft.clone(), executor: commands, contested: Arc::clone(&contested), values: values.clone(), is_embedded };
         assert!(node.attached.set(attached).is_ok(), "the client port is attached to a Raft thread already");
         let executor = Executor {
             inbox: (answers, inbox),

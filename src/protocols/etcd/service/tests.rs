@@ -116,7 +116,13 @@ fn leader() -> Arc<Services> {
     raft.read_index.set_serving(1);
     raft.read_index.set_level(2);
     let values = Values::new(Arc::clone(&storage.store), Arc::default(), Arc::new(|error| panic!("{error}")));
-    services.node().attached.get_or_init(|| Attached { raft, executor: unbounded().0, contested: Arc::default(), values });
+    services.node().attached.get_or_init(|| Attached {
+        raft,
+        executor: unbounded().0,
+        contested: Arc::default(),
+        values,
+        is_embedded: true,
+    });
     services.attach(Headers::new(1, NodeId(1), Arc::default(), storage.store));
     services
 }
