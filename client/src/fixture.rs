@@ -5,11 +5,6 @@ use std::collections::HashSet;
 use std::fmt::Debug;
 use std::hash::Hash;
 
-/// Whether long tests run all their cases, as in `make proof`.
-pub(crate) fn is_thorough() -> bool {
-    std::env::var_os("APEXKV_THOROUGH").is_some_and(|value| value == "1")
-}
-
 /// Visits every state that `next` can reach from `start`. Returns them all, or the first error of `check`, whose state it prints.
 pub(crate) fn search<S: Debug + Eq + Hash>(
     start: S,

@@ -12,7 +12,8 @@ use apexkv_client::protocol::{Command, Status};
 use apexkv_client::testing::MemoryNode;
 use apexkv_client::user::{Hash, User};
 use apexkv_client::{Client, Connection, Error, Failure, Pair, Pipeline, ScanOptions, Transaction};
-use fake::{Act, FakeNode, dead_endpoint, eventually, response, version};
+use apexkv_kit::wait_until;
+use fake::{Act, FakeNode, dead_endpoint, response, version};
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener};
 use std::sync::{Arc, Mutex};
@@ -218,7 +219,7 @@ fn a_write_that_meets_a_closed_connection_was_not_sent_and_goes_elsewhere() {
     assert_eq!(client.set(b"k", b"v"), Ok(1));
     let gone = first.endpoint.clone();
     drop(first);
-    eventually("the first node stops listening", || std::net::TcpStream::connect(&gone).is_err());
+    wait_until("the first node stops listening", || std::net::TcpStream::connect(&gone).is_err());
     assert_eq!(client.set(b"k", b"v"), Ok(2));
     assert_eq!(client.endpoint(), Some(second.endpoint.as_str()));
 }

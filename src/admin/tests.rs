@@ -4,6 +4,7 @@ use super::*;
 use crate::replica::position::Position;
 use crate::runtime::metrics::Metrics;
 use apexkv_client::user::Hash;
+use apexkv_kit::wait_for;
 use std::io::{ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
@@ -63,22 +64,10 @@ fn unauthenticated_clients_get_only_health_checks() {
 const LIVE: &str = "GET /livez HTTP/1.1\r\n\r\n";
 const WAIT: &str = "GET /readyz?wait=300s HTTP/1.1\r\n\r\n";
 
-/// Repeats `attempt` until it returns something.
-fn eventually<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + DEADLINE;
-    loop {
-        if let Some(found) = attempt() {
-            return found;
-        }
-        assert!(Instant::now() < deadline, "not within {DEADLINE:?}: {what}");
-        std::thread::sleep(Duration::from_millis(5));
-    }
-}
-
 /// Returns four clients whose requests are waiting, and the response to a fifth, which proves that they are.
 fn waiting(address: SocketAddr) -> (Vec<TcpStream>, String) {
     let mut clients: Vec<TcpStream> = (0..5).map(|_| send(address, WAIT)).collect();
-    let fifth = eventually("one of five requests does not wait", || clients.iter().position(|client| !is_pending(client)));
+    let fifth = wait_for("one of five requests does not wait", DEADLINE, || clients.iter().position(|client| !is_pending(client)));
     let answer = read(&clients.remove(fifth));
     (clients, answer)
 }
@@ -123,7 +112,7 @@ const ROWS: [Case; 20] = [
             let stream = send(at, LIVE);
             let answer = read(&stream);
             // The server has shut down its sending side. It discards input until the timeout, then resets the connection.
-            eventually("the server resets the connection", || (&stream).write_all(b"x").err());
+            wait_for("the server resets the connection", DEADLINE, || (&stream).write_all(b"x").err());
             answer
         },
         "HTTP/1.1 200 ",
@@ -140,7 +129,7 @@ const ROWS: [Case; 20] = [
         "waiting clients that have left",
         |at| {
             drop(waiting(at));
-            eventually("a request waits again", || {
+            wait_for("a request waits again", DEADLINE, || {
                 let began = Instant::now();
                 Some(exchange(at, "GET /readyz?wait=2s HTTP/1.1\r\n\r\n")).filter(|_| began.elapsed() >= Duration::from_secs(2))
             })
@@ -301,7 +290,7 @@ fn a_seventeenth_silent_connection_evicts_the_oldest() {
     let (address, _) = started();
     let open = || (Instant::now(), send(address, ""));
     let (mut silent, mut evicted) = ((0..16).map(|_| open()).collect::<std::collections::VecDeque<_>>(), 0);
-    eventually("twenty connections are evicted", || {
+    wait_for("twenty connections are evicted", DEADLINE, || {
         silent.push_back(open());
         let (opened, oldest) = silent.pop_front().expect("seventeen are open");
         assert_eq!(read(&oldest), "");

@@ -3,21 +3,7 @@
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-pub(crate) fn is_thorough() -> bool {
-    std::env::var_os("APEXKV_THOROUGH").is_some_and(|value| value == "1")
-}
-
-/// Returns how many rounds a test should run.
-pub(crate) fn rounds(quick: u64, thorough: u64) -> u64 {
-    if is_thorough() { thorough } else { quick }
-}
-
-/// Returns `APEXKV_SEED` or a random seed, and prints it so that a failure can be reproduced.
-pub(crate) fn seed() -> u64 {
-    let seed = std::env::var("APEXKV_SEED").map_or_else(|_| rand::random(), |text| text.parse().expect("APEXKV_SEED is a number"));
-    eprintln!("APEXKV_SEED={seed}");
-    seed
-}
+pub(crate) use apexkv_kit::{is_thorough, rounds, seed};
 
 /// Picks one case at random from every `step` consecutive ones.
 pub(crate) fn one_in<T>(step: usize, seed: u64, cases: impl IntoIterator<Item = T>) -> Vec<T> {

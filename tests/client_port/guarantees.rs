@@ -5,6 +5,7 @@ use super::redis::{command, server};
 use apexkv::clients::limits::ClientLimits;
 use apexkv::replica::outcome::Outcome;
 use apexkv_client::protocol::Command::Set;
+use apexkv_kit::wait_until;
 use std::io::Read;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::SeqCst;
@@ -87,7 +88,7 @@ fn a_direct_write_waits_for_the_commands_of_its_client_in_the_executor() {
     server.next_batch();
     // INCR waits for its key, and SET is too large to piggyback on it.
     client.queue_bytes(&["INCR n", &format!("SET n {}", "x".repeat(5_000))].map(command).concat()).flush();
-    eventually("SET has arrived", || server.metrics.requests_set.get() == 1);
+    wait_until("SET has arrived", || server.metrics.requests_set.get() == 1);
     // Enough time for a SET that does not wait to reach the log.
     let mut bystander = server.connect();
     (0..50).for_each(|_| assert_eq!(bystander.redis("PING"), r"+PONG\r\n"));
@@ -169,7 +170,7 @@ fn an_expired_key_is_absent_only_once_its_removal_has_committed() {
     server.mode(RaftMode::HoldWrites);
     let (held, confirmed) = (server.batches_received(), server.confirmed());
     client.queue_bytes(&["MULTI", "GET k", "EXEC"].map(command).concat()).flush();
-    eventually("the transaction has run", || (server.batches_received(), server.confirmed()) != (held, confirmed));
+    wait_until("the transaction has run", || (server.batches_received(), server.confirmed()) != (held, confirmed));
     assert_eq!((server.batches_received(), server.confirmed()), (held + 1, confirmed), "it needs an entry, not ReadIndex");
     assert_eq!(pipeline(&mut other, &["GET k", "MGET k"]), "$1\r\nv\r\n*1\r\n$1\r\nv\r\n");
     server.mode(RaftMode::Prompt);
@@ -223,7 +224,7 @@ fn a_transaction_that_commits_after_its_timeout_still_publishes() {
         client.redis("INCR k");
         server.next_batch();
         server.mode(RaftMode::Prompt);
-        eventually("a later message is sent", || client.redis("EVAL return(redis.call('publish','c','next')) 0") == r":1\r\n");
+        wait_until("a later message is sent", || client.redis("EVAL return(redis.call('publish','c','next')) 0") == r":1\r\n");
         expect(&mut subscriber, &format!("*3\r\n$7\r\nmessage\r\n$1\r\nc\r\n$4\r\n{expected}\r\n"));
     }
 }

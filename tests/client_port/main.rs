@@ -37,8 +37,6 @@ mod publish;
 mod redis;
 mod redis_transactions;
 mod relay;
-#[path = "../fuzz/targets/resp.rs"]
-mod resp;
 mod sentinel;
 mod tls;
 mod tools;

@@ -4,6 +4,7 @@ use super::harness::*;
 use apexkv::replica::outcome::Outcome;
 use apexkv_client::protocol::Command::{Del, Get, Ping, Scan, Set};
 use apexkv_client::protocol::{Command, Status};
+use apexkv_kit::wait_until;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use std::collections::BTreeMap;
@@ -134,7 +135,7 @@ fn a_read_waits_for_every_earlier_write_of_its_connection() {
     client.queue(Set, b"k", b"new").flush();
     server.next_batch();
     client.queue(Get, b"k", b"").flush();
-    eventually("the read has arrived", || server.metrics.requests_get.get() == 1);
+    wait_until("the read has arrived", || server.metrics.requests_get.get() == 1);
     // Enough time for a wrong answer: a thread that did not wait would find no such key.
     let mut other = server.connect();
     (0..50).for_each(|_| assert_eq!(other.call(Ping, b"", b""), ok(b"")));
@@ -179,7 +180,7 @@ fn only_the_commit_of_a_write_that_arrived_with_a_read_confirms_it() {
     client.queue(Set, b"k", b"v").flush();
     server.next_batch();
     client.queue(Get, b"k", b"").flush();
-    eventually("the read has arrived", || server.metrics.requests_get.get() == 1);
+    wait_until("the read has arrived", || server.metrics.requests_get.get() == 1);
     server.mode(RaftMode::Prompt);
     version(&client.receive());
     assert_eq!(client.receive(), ok(b"v"));

@@ -2,8 +2,9 @@
 
 use super::harness::*;
 use super::redis::{command, server};
-use super::resp::array;
 use apexkv_client::protocol::Command::Get;
+use apexkv_kit::resp::array;
+use apexkv_kit::wait_until;
 use std::io::{ErrorKind, Read, Write};
 use std::time::Duration;
 
@@ -36,7 +37,7 @@ fn messages_reach_their_subscribers() {
         let (mut listener, mut other) = (connect(), connect());
         listener.send("SUBSCRIBE c d").expect("*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n*3\r\n$9\r\nsubscribe\r\n$1\r\nd\r\n:2\r\n");
         listener.send("PSUBSCRIBE c*").expect("*3\r\n$10\r\npsubscribe\r\n$2\r\nc*\r\n:3\r\n");
-        eventually("both subscriptions have begun", || other.redis("PUBSUB NUMPAT") == r":1\r\n");
+        wait_until("both subscriptions have begun", || other.redis("PUBSUB NUMPAT") == r":1\r\n");
         assert_eq!(other.redis("PUBLISH c m"), r":2\r\n");
         listener.expect("*3\r\n$7\r\nmessage\r\n$1\r\nc\r\n$1\r\nm\r\n*4\r\n$8\r\npmessage\r\n$2\r\nc*\r\n$1\r\nc\r\n$1\r\nm\r\n");
         assert_eq!(other.redis("PUBSUB CHANNELS d*"), r"*1\r\n$1\r\nd\r\n");
@@ -69,7 +70,7 @@ fn scripts_and_transactions_send_messages() {
     at_both(|_, connect| {
         let (mut listener, mut sender) = (connect(), connect());
         listener.send("SUBSCRIBE c").expect("*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n");
-        eventually("the subscription has begun", || sender.redis("PUBSUB NUMSUB c").ends_with(r":1\r\n"));
+        wait_until("the subscription has begun", || sender.redis("PUBSUB NUMSUB c").ends_with(r":1\r\n"));
         let script = "redis.call('set', KEYS[1], 1) return redis.call('publish', 'c', 'one')";
         assert_eq!(sender.redis(&format!("EVAL \"{script}\" 1 k")), r":1\r\n");
         listener.expect("*3\r\n$7\r\nmessage\r\n$1\r\nc\r\n$3\r\none\r\n");
@@ -91,7 +92,7 @@ fn a_message_is_sent_after_the_earlier_writes_of_its_sender() {
     server.next_batch();
     let before = server.metrics.requests_ping.get();
     sender.send("PUBLISH c m");
-    eventually("PUBLISH has arrived", || server.metrics.requests_ping.get() > before);
+    wait_until("PUBLISH has arrived", || server.metrics.requests_ping.get() > before);
     listener.socket.set_read_timeout(Some(Duration::from_millis(100))).expect("an option");
     let early = listener.socket.read(&mut [0]);
     assert!(early.as_ref().is_err_and(|error| error.kind() == ErrorKind::WouldBlock), "{early:?}");
@@ -118,7 +119,7 @@ fn subscribers_are_closed_when_another_node_leads() {
     }
     let mut client = follower.connect();
     client.send("SUBSCRIBE c").expect("*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n");
-    eventually("the next leader knows the subscription", || new.connect().redis("PUBLISH c m") == r":1\r\n");
+    wait_until("the next leader knows the subscription", || new.connect().redis("PUBLISH c m") == r":1\r\n");
 }
 
 #[test]
@@ -132,7 +133,7 @@ fn subscribers_that_are_never_silent_learn_of_the_next_leader() {
     }
     follower.follow(Some(new.address));
     for client in clients.iter_mut().rev() {
-        eventually("the connection ends", || {
+        wait_until("the connection ends", || {
             let sent = client.socket.write_all(&command("PING"));
             sent.is_err() || !matches!(client.socket.read(&mut [0; 64]), Ok(1..))
         });
@@ -173,7 +174,7 @@ fn a_message_does_not_evict_a_client_that_is_reading_a_large_reply() {
     listener.redis("HELLO 3");
     listener.send("SUBSCRIBE c").expect(">3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n");
     listener.queue_bytes(&["MULTI", "GET k", "GET k", "GET k", "EXEC"].map(command).concat()).flush();
-    eventually("the reply waits for the client", || server.metrics.client_sends_blocked.get() > 0);
+    wait_until("the reply waits for the client", || server.metrics.client_sends_blocked.get() > 0);
     assert_eq!(sender.redis("PUBLISH c m"), r":1\r\n");
     let mut reply = vec![0; "+OK\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n*3\r\n".len() + 3 * (6_000_000 + "$6000000\r\n\r\n".len())];
     listener.socket.read_exact(&mut reply).expect("the whole reply");
@@ -186,6 +187,6 @@ fn a_subscriber_that_reads_nothing_blocks_no_publisher() {
     let (mut listener, mut sender) = (server.connect(), server.connect());
     listener.send("SUBSCRIBE c").expect("*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n");
     let message = vec![7; 500_000];
-    eventually("the subscriber is closed", || sender.exchange(&array(&[b"PUBLISH", b"c", &message]), false) == b":0\r\n");
+    wait_until("the subscriber is closed", || sender.exchange(&array(&[b"PUBLISH", b"c", &message]), false) == b":0\r\n");
     listener.wait_for_end();
 }

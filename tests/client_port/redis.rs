@@ -1,10 +1,10 @@
 //! The Redis protocol: replies compared with recorded ones byte by byte, and what libraries rely on.
 
 use super::harness::*;
-use super::resp::{array, reply_end};
 use apexkv::clients::limits::ClientLimits;
 use apexkv::replica::outcome::{Busy, Cause, Outcome};
 use apexkv_client::protocol::Command::{Get, Set};
+use apexkv_kit::resp::{array, reply_end};
 use std::io::{Read, Write};
 use std::time::{Duration, Instant};
 

@@ -2,8 +2,9 @@
 
 use super::harness::*;
 use super::redis::{command, server};
-use super::resp::array;
 use apexkv::clients::limits::ClientLimits;
+use apexkv_kit::resp::array;
+use apexkv_kit::wait_until;
 use std::time::{Duration, Instant};
 
 impl RawClient {
@@ -180,7 +181,7 @@ fn a_script_that_times_out_has_no_effect_and_cannot_continue() {
         assert_eq!(client.redis("EXISTS k"), r":0\r\n");
     }
     // On a slow machine the time limit may be hit first.
-    eventually("memory ends a script", || {
+    wait_until("memory ends a script", || {
         client.eval("local s = 'x' while true do s = s .. s end", &[], &[]).starts_with("-ERR not enough memory")
     });
     assert_eq!(client.eval("local t = {} t[1] = t return t", &[], &[]), r"-ERR the result of the script is too large\r\n");
@@ -321,6 +322,6 @@ fn a_client_that_does_not_read_a_large_result_is_evicted() {
     let (mut slow, mut client) = (server.connect(), server.connect());
     let script = b"local s = string.rep('x', 1048576) local t = {} for i = 1, 40 do t[i] = s end return t";
     slow.queue_bytes(&array(&[b"EVAL", script, b"0"])).flush();
-    eventually("the client is evicted", || server.metrics.connections_cut.get() > 0);
-    eventually("others are served", || client.redis("INCR n") == r":1\r\n");
+    wait_until("the client is evicted", || server.metrics.connections_cut.get() > 0);
+    wait_until("others are served", || client.redis("INCR n") == r":1\r\n");
 }

@@ -2,9 +2,10 @@
 
 use super::harness::*;
 use super::redis::{command, server};
-use super::resp::array;
 use apexkv::clients::limits::ClientLimits;
 use apexkv::replica::outcome::Outcome;
+use apexkv_kit::resp::array;
+use apexkv_kit::wait_until;
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener};
 use std::time::{Duration, Instant};
@@ -145,7 +146,7 @@ fn a_write_without_an_answer_is_not_sent_again_and_a_read_is() {
         if commands != ["GET n"] {
             old.next_batch();
         } else {
-            eventually("the old leader has the read", || old.metrics.requests_get.get() > 0);
+            wait_until("the old leader has the read", || old.metrics.requests_get.get() > 0);
         }
         follower.follow(Some(new.address));
         let replies = replies(&mut client, "STRLEN n");
@@ -198,7 +199,7 @@ fn a_leader_that_stops_leaves_no_trace() {
                 std::thread::spawn(move || (0..50).map(|_| client.redis("INCR n")).collect::<Vec<_>>())
             })
             .collect();
-        eventually("commands arrive", || old.metrics.responses_ok.get() > 50);
+        wait_until("commands arrive", || old.metrics.responses_ok.get() > 50);
         // As in a leadership transfer: the old leader refuses requests, and exits while the follower still sends to it.
         old.mode(RaftMode::Refuse(Outcome::NotLeader { leader: None }));
         drop(old);
@@ -342,7 +343,7 @@ fn the_time_a_client_spends_reading_replies_counts_against_no_timeout() {
             scope.spawn(move || {
                 let mut client = server.connect();
                 client.queue_bytes(&[command("GET k").repeat(30), command(line)].concat()).flush();
-                eventually("the replies wait for the client", || server.metrics.client_sends_blocked.get() > 0);
+                wait_until("the replies wait for the client", || server.metrics.client_sends_blocked.get() > 0);
                 std::thread::sleep(redis_timeout);
                 let mut found = vec![0; 30 * (1_000_000 + "$1000000\r\n\r\n".len())];
                 client.socket.read_exact(&mut found).expect("all values");

@@ -3,6 +3,7 @@
 use super::harness::*;
 use apexkv::clients::limits::{ClientLimits, SentinelPort};
 use apexkv_client::protocol::Command::Set;
+use apexkv_kit::wait_until;
 use std::io::Read;
 
 fn sentinel() -> TestServer {
@@ -31,7 +32,7 @@ fn it_names_the_leader_and_tells_subscribers_of_the_next_one() {
     let before = server.metrics.client_bytes_in.get();
     server.follow(None);
     client.queue_bytes(b"SENTINEL get-master-addr-by-name kv\r\n").flush();
-    eventually("the question arrives", || server.metrics.client_bytes_in.get() > before);
+    wait_until("the question arrives", || server.metrics.client_bytes_in.get() > before);
     server.follow(Some("127.0.0.1:9001".parse().expect("an address")));
     assert_eq!(client.request_reply(b""), b"*2\r\n$9\r\n127.0.0.1\r\n$4\r\n9001\r\n");
     client.queue_bytes(b"SUBSCRIBE +switch-master\r\n").flush();

@@ -8,6 +8,7 @@ use apexkv::net::tls::Mode;
 use apexkv_client::protocol::Command::Ping;
 use apexkv_client::protocol::Status;
 use apexkv_client::{Client, Error};
+use apexkv_kit::wait_until;
 use rustls::ClientConnection;
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
@@ -114,7 +115,7 @@ fn a_handshake_that_ends_at_any_byte_leaves_nothing_behind() {
         let _ = socket.write_all(&wrong);
         let _ = socket.shutdown(Shutdown::Write);
     }
-    eventually("all connections are closed", || server.metrics.connections_open.get() == 0);
+    wait_until("all connections are closed", || server.metrics.connections_open.get() == 0);
     assert_eq!(server.connect().call(Ping, b"", b"others"), ok(b"others"));
 }
 
@@ -135,7 +136,7 @@ fn a_handshake_must_be_complete_in_time_however_it_trickles() {
     silent.set_read_timeout(Some(TIMEOUT)).expect("an option");
     // Both a close and a reset are acceptable.
     assert!(silent.read(&mut [0; 100]).is_ok_and(|received| received == 0) || server.metrics.connections_open.get() == 0);
-    eventually("both connections are closed", || server.metrics.connections_open.get() == 0);
+    wait_until("both connections are closed", || server.metrics.connections_open.get() == 0);
     assert_eq!(server.metrics.handshakes_failed.get(), 2);
 }
 
@@ -210,7 +211,7 @@ fn silent_connections_are_evicted_for_a_client_with_tls() {
     let server = TestServer::with_tls(limits, &certificates, Mode::Require);
     let _silent: Vec<_> = (0..10).map(|_| TcpStream::connect(server.address).expect("connect")).collect();
     let mut late = hasty_client(&server, &certificates);
-    eventually("a new client is served", || late.set(b"key", b"value").is_ok());
+    wait_until("a new client is served", || late.set(b"key", b"value").is_ok());
 }
 
 #[test]

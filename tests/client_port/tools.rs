@@ -2,6 +2,7 @@
 
 use super::harness::*;
 use super::redis::{command, server};
+use apexkv_kit::wait_until;
 use std::collections::BTreeMap;
 
 type Fields = BTreeMap<String, String>;
@@ -37,7 +38,7 @@ fn the_list_shows_the_state_of_every_connection_with_the_fields_of_redis() {
     reader.redis("GET a");
     let expected = ["observer N 0 -1 client 2", "subscriber P 1 -1 psubscribe 2", "queueing x 0 2 set 2", "reader N 0 -1 get 3"];
     let summary = |fields: &Fields| ["name", "flags", "psub", "multi", "cmd", "resp"].map(|name| &*fields[name]).join(" ");
-    eventually("the last commands are listed", || list(&mut observer, "CLIENT LIST").iter().map(summary).eq(expected));
+    wait_until("the last commands are listed", || list(&mut observer, "CLIENT LIST").iter().map(summary).eq(expected));
 
     let own = list(&mut observer, "CLIENT INFO").remove(0);
     assert_eq!(own["addr"], observer.socket.local_addr().expect("it is connected").to_string());
@@ -48,7 +49,7 @@ fn the_list_shows_the_state_of_every_connection_with_the_fields_of_redis() {
     assert_eq!(names(&mut observer, "CLIENT LIST TYPE pubsub"), ["subscriber"]);
     assert_eq!(names(&mut observer, &format!("CLIENT LIST ID {} 999", own["id"])), ["observer"]);
     drop((subscriber, queueing));
-    eventually("closed connections leave the list", || names(&mut observer, "CLIENT LIST") == ["observer", "reader"]);
+    wait_until("closed connections leave the list", || names(&mut observer, "CLIENT LIST") == ["observer", "reader"]);
 }
 
 #[test]

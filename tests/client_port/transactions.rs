@@ -6,6 +6,7 @@ use apexkv::replica::outcome::Outcome;
 use apexkv_client::protocol::Command::{Get, Set, Txn, Update};
 use apexkv_client::protocol::{Extension, Status};
 use apexkv_client::{KeyState, Transacted, Transaction, decode_transacted};
+use apexkv_kit::wait_until;
 use std::time::{Duration, Instant};
 
 fn transact(client: &mut RawClient, transaction: &Transaction) -> Transacted {
@@ -128,7 +129,7 @@ fn while_reply_memory_is_exhausted_reads_are_refused_and_writes_keep_their_outco
         client.receive_extended().0
     };
     let is_refused = |(status, text): Response| status == Status::Busy && String::from_utf8_lossy(&text).contains("do not read them");
-    eventually("a TXN that only reads is refused at its deadline", || is_refused(briefly(Txn, b"", &read)));
+    wait_until("a TXN that only reads is refused at its deadline", || is_refused(briefly(Txn, b"", &read)));
     // The reply of an executor command may be as long as a value.
     assert!(is_refused(briefly(Update, b"n", b"\x02x")));
     assert!(matches!(transact(&mut client, &Transaction::new().set(b"a", b"1").read(b"a")), Transacted::Done { .. }));

@@ -11,6 +11,7 @@ use apexkv_client::protocol::Command::{Auth, Backup, Cas, Del, Get, Getv, Member
 use apexkv_client::protocol::{AUTH_LIST, AUTH_LOGIN, AUTH_PUT, Command, Status, encode_request};
 use apexkv_client::user::{Grant, Hash, User};
 use apexkv_client::{Client as Library, Error, Transaction};
+use apexkv_kit::wait_until;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::sync::Arc;
@@ -259,10 +260,10 @@ fn requests_queued_after_a_permission_change_use_the_new_permissions() {
     let before = server.batches_received();
     server.mode(RaftMode::Hold);
     root.queue(Auth, b"user", &[&[AUTH_PUT][..], &version.to_le_bytes(), &grants(&[]).encode()].concat()).flush();
-    eventually("the change waits", || server.batches_received() == before + 1);
+    wait_until("the change waits", || server.batches_received() == before + 1);
     reader.queue(Get, b"a/n", b"").flush();
     adder.queue(Update, b"a/n", &[&[1][..], &1_u64.to_le_bytes()].concat()).flush();
-    eventually("both requests wait after it", || server.batches_received() == before + 3);
+    wait_until("both requests wait after it", || server.batches_received() == before + 3);
     server.mode(RaftMode::Prompt);
     assert_eq!(root.receive().0, Status::Ok);
     let (read, added) = (reader.receive(), adder.receive());
@@ -279,7 +280,7 @@ fn a_subscriber_that_loses_its_permission_receives_nothing_more() {
     listener.redis("SUBSCRIBE a/c");
     let mut root = server.connect();
     root.redis(&format!("AUTH root \"{}\"", String::from_utf8_lossy(ROOT)));
-    eventually("the subscription has begun", || root.redis("PUBSUB NUMSUB a/c").ends_with(r":1\r\n"));
+    wait_until("the subscription has begun", || root.redis("PUBSUB NUMSUB a/c").ends_with(r":1\r\n"));
     root.redis("PUBLISH a/c first");
     put(&server, "user", &grants(&[]));
     root.redis("PUBLISH a/c second");
@@ -343,7 +344,7 @@ fn unauthenticated_clients_are_evicted_before_any_user() {
     let server = TestServer::with(ClientLimits { users, connections_max: 10, idle_time, ..ClientLimits::default() });
     put(&server, "all", &grants(&["read-write:"]));
     let mut user = connect(&server, "all");
-    eventually("the user is alone", || server.metrics.connections_open.get() == 1);
+    wait_until("the user is alone", || server.metrics.connections_open.get() == 1);
     let mut anonymous: Vec<RawClient> = (1..10).map(|_| server.connect()).collect();
     anonymous.iter_mut().for_each(|client| assert_eq!(client.call(Ping, b"", b""), ok(b"")));
     let _another = connect(&server, "all");
@@ -358,7 +359,7 @@ fn clients_that_log_in_at_the_same_time_do_not_evict_each_other() {
     let _idle: Vec<RawClient> = (0..20).map(|_| connect(&server, "all")).collect();
     let (mut login, logged_in) = (Vec::new(), |stream: &mut TcpStream| stream.read_exact(&mut [0; 5]).is_ok());
     encode_request(&mut login, Auth, b"all", &[&[AUTH_LOGIN], SECRET]);
-    eventually("all of them are in", || {
+    wait_until("all of them are in", || {
         let mut together: Vec<TcpStream> = (0..8).map(|_| TcpStream::connect(server.address).expect("it listens")).collect();
         // Ignore errors: the users may not count as idle yet.
         together.iter_mut().for_each(|stream| drop(stream.write_all(&login)));
@@ -377,7 +378,7 @@ fn many_clients_without_a_login_do_not_fill_the_memory_for_responses() {
     let mut anonymous: Vec<(TcpStream, usize)> = (0..ANONYMOUS_CLIENTS).map(|_| (server.connect_plain().socket, 0)).collect();
     anonymous.iter().for_each(|(stream, _)| stream.set_nonblocking(true).expect("an option"));
     // If they were users, only one per second would be evicted.
-    eventually("most of them are evicted", || {
+    wait_until("most of them are evicted", || {
         for (stream, sent) in &mut anonymous {
             while let Ok(bytes) = stream.write(&ping[*sent % ping.len()..]) {
                 *sent += bytes;
@@ -385,7 +386,7 @@ fn many_clients_without_a_login_do_not_fill_the_memory_for_responses() {
         }
         server.metrics.connections_cut.get() > ANONYMOUS_CLIENTS as u64 / 2
     });
-    eventually("users are served", || user.call(Get, b"a/k", b"").0 == Status::NotFound);
+    wait_until("users are served", || user.call(Get, b"a/k", b"").0 == Status::NotFound);
 }
 
 #[test]
@@ -435,10 +436,10 @@ fn a_waiting_script_keeps_the_permissions_of_its_client() {
     let held = server.batches_received();
     server.mode(RaftMode::Hold);
     other.queue(Update, b"a/k", &[&[1][..], &1_u64.to_le_bytes()].concat()).flush();
-    eventually("the key is in use", || server.batches_received() > held);
+    wait_until("the key is in use", || server.batches_received() > held);
     let script = command("EVAL \"return redis.call('incr', 'a/k')\" 0");
     client.queue_bytes(&[login("reader"), script, login("admin")].concat()).flush();
-    eventually("the client is an admin", || server.metrics.requests_auth.get() == before + 2);
+    wait_until("the client is an admin", || server.metrics.requests_auth.get() == before + 2);
     server.mode(RaftMode::Prompt);
     let replies = client.exchange(b"", false).escape_ascii().to_string();
     assert!(replies.starts_with(r"+OK\r\n-NOPERM") && replies.ends_with(r"+OK\r\n"), "{replies}");

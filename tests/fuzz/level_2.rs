@@ -13,8 +13,6 @@ mod engine;
 mod generator;
 #[path = "random.rs"]
 mod random;
-#[path = "targets/resp.rs"]
-mod resp;
 
 mod client {
     pub(super) struct NoCluster;
@@ -43,7 +41,6 @@ fn raise_level<C>(queue: &ReadIndexQueue<C>) {
 #[test]
 fn each_command_is_answered_whatever_its_arguments_are() {
     let inputs = random::inputs("commands");
-    let is_thorough = std::env::var_os("APEXKV_THOROUGH").is_some_and(|value| value == "1");
     inputs.iter().for_each(|(_, input)| commands::run(input));
-    random::check("commands", if is_thorough { 1_000 } else { 30 }, &commands::run);
+    random::check("commands", apexkv_kit::rounds(30, 1_000), &commands::run);
 }

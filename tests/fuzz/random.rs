@@ -93,7 +93,7 @@ fn input(target: &'static str) -> impl Strategy<Value = FuzzInput> {
 
 /// Runs a target on `cases` inputs. On failure, prints the seed and the smallest failing input.
 pub(crate) fn check(target: &'static str, cases: u32, run: &dyn Fn(&[u8])) {
-    let seed = std::env::var("APEXKV_SEED").map_or_else(|_| rand::random(), |text| text.parse().expect("APEXKV_SEED is a number"));
+    let seed = apexkv_kit::seed();
     let config = ProptestConfig { cases, failure_persistence: None, rng_seed: RngSeed::Fixed(seed), ..ProptestConfig::default() };
     let outcome = TestRunner::new(config).run(&input(target), |bytes| {
         run(&bytes.0);

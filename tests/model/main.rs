@@ -25,6 +25,7 @@ mod progress;
 mod search;
 mod world;
 
+use apexkv_kit::{is_thorough, seed, setting};
 use progress::{ProgressDisplay, grouped, peak_memory};
 use rand::SeedableRng;
 use rand::seq::SliceRandom;
@@ -32,11 +33,6 @@ use rand_chacha::ChaCha8Rng;
 use search::{SearchResult, search};
 use std::io::Write;
 use std::time::Instant;
-
-fn setting<T: std::str::FromStr>(name: &str) -> Option<T> {
-    let text = std::env::var(name).ok()?;
-    Some(text.parse().unwrap_or_else(|_| panic!("{name} has the invalid value {text:?}")))
-}
 
 /// Searches all sets of bounds and prints one line for each.
 #[test]
@@ -46,10 +42,8 @@ fn no_reachable_state_violates_an_invariant() {
     let wanted = setting::<String>("APEXKV_MODEL_SETS");
     let wanted = |name: &str| wanted.as_ref().is_none_or(|wanted| wanted.split(',').any(|one| one == name));
     let mut sets = if full { bounds::large() } else { bounds::small() };
-    if !full && setting::<String>("APEXKV_MODEL_SETS").is_none() && setting("APEXKV_THOROUGH") != Some(1) {
-        let seed = setting("APEXKV_SEED").unwrap_or_else(rand::random);
-        eprintln!("APEXKV_SEED={seed}");
-        sets.shuffle(&mut ChaCha8Rng::seed_from_u64(seed));
+    if !full && setting::<String>("APEXKV_MODEL_SETS").is_none() && !is_thorough() {
+        sets.shuffle(&mut ChaCha8Rng::seed_from_u64(seed()));
         sets.truncate(sets.len() / 2);
     }
     let (began, mut total, mut deepest) = (Instant::now(), 0, 0);

@@ -1,7 +1,8 @@
 //! Tests of the load on a running cluster, and of its verdict.
 
 use crate::fake::FakeCluster;
-use crate::program::{ChaosProcess, eventually, run};
+use crate::program::{ChaosProcess, run};
+use apexkv_kit::wait_until;
 
 #[test]
 fn a_cluster_that_keeps_everything_gets_a_good_verdict_and_its_keys_removed() {
@@ -37,7 +38,7 @@ fn writes_that_were_lost_once_are_found_although_all_keys_are_written_again() {
     let program = ChaosProcess::start(&["--endpoints", &fake.endpoints(), "--keys", "20"]);
     let further = |count: u64| {
         let before = fake.writes();
-        eventually("writes go on", || fake.writes() >= before + count);
+        wait_until("writes go on", || fake.writes() >= before + count);
     };
     further(200);
     fake.lose_last_writes();
@@ -99,7 +100,7 @@ fn the_second_ctrl_c_exits_immediately() {
     // Without a leader, reading back continues until `--patience` elapses.
     fake.set_leader(None);
     program.signal("INT");
-    eventually("the writers have stopped", || {
+    wait_until("the writers have stopped", || {
         let before = fake.writes();
         std::thread::sleep(std::time::Duration::from_millis(20));
         fake.writes() == before
@@ -129,7 +130,7 @@ fn without_a_cluster_to_read_back_from_nothing_is_proved() {
 #[test]
 fn the_rate_limit_is_respected() {
     // A slow machine falls short of the rate; no machine may exceed it.
-    eventually("a run comes near the rate", || {
+    wait_until("a run comes near the rate", || {
         let (fake, began) = (FakeCluster::start(1), std::time::Instant::now());
         run(&["--endpoints", &fake.endpoints(), "--duration", "1s", "--rate", "50", "--writers", "2"]).expect_code(0);
         let (writes, took) = (fake.writes(), began.elapsed());

@@ -1,8 +1,9 @@
 //! Tests of the workloads for watches, locks, leases and the counter, against the client library's in-memory node.
 
-use crate::program::{ChaosProcess, eventually};
+use crate::program::ChaosProcess;
 use apexkv_client::Client;
 use apexkv_client::testing::MemoryNode;
+use apexkv_kit::wait_until;
 use serde_json::Value;
 
 /// A running load, and a client that can interfere with it.
@@ -33,7 +34,7 @@ impl Run {
     /// Waits until the key has been written five more times.
     fn wait_for_writes(&mut self, name: &str) {
         let (key, mut versions) = (self.key(name), std::collections::BTreeSet::new());
-        eventually(name, || {
+        wait_until(name, || {
             versions.extend(self.client.get_versioned(&key).expect("a response").map(|(version, _)| version));
             versions.len() > 5
         });

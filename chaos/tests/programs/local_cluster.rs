@@ -1,6 +1,7 @@
 //! Tests of starting, watching and stopping node processes. A shell script stands in for the server, because only the process matters here.
 
-use crate::program::{ChaosProcess, eventually, is_alive, run, signal};
+use crate::program::{ChaosProcess, is_alive, run, signal};
+use apexkv_kit::wait_until;
 use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -44,7 +45,7 @@ impl ScriptServer {
     fn pid(&self, node: u16) -> u32 {
         let file = self.path(&format!("pid-{}", self.id(node)));
         let mut pid = None;
-        eventually("the node wrote its pid", || {
+        wait_until("the node wrote its pid", || {
             pid = std::fs::read_to_string(Path::new(&file)).ok().and_then(|text| text.trim().parse().ok());
             pid.is_some()
         });
@@ -101,7 +102,7 @@ fn a_second_ctrl_c_does_not_wait() {
     program.wait_for("stopping all nodes");
     program.signal("INT");
     program.wait().expect_code(130);
-    eventually("the nodes are gone", || pids.iter().all(|pid| !is_alive(*pid)));
+    wait_until("the nodes are gone", || pids.iter().all(|pid| !is_alive(*pid)));
 }
 
 #[test]
@@ -142,7 +143,7 @@ fn nodes_die_with_the_chaos_tool_even_if_it_is_killed() {
     let program = server.start_cluster();
     let pids = [0, 1, 2].map(|node| server.pid(node));
     program.signal("KILL");
-    eventually("the nodes are gone", || pids.iter().all(|pid| !is_alive(*pid)));
+    wait_until("the nodes are gone", || pids.iter().all(|pid| !is_alive(*pid)));
 }
 
 #[test]

@@ -3,7 +3,8 @@
 
 use super::queue::{self, Place};
 use super::tenure::{Check, Tenure};
-use crate::fixture::{is_thorough, put, search};
+use crate::fixture::{put, search};
+use apexkv_kit::is_thorough;
 use std::collections::HashSet;
 use std::time::Duration;
 

@@ -1,9 +1,10 @@
 //! The `bench` command.
 
-use crate::fake::{Act, FakeNode, eventually, response, version};
+use crate::fake::{Act, FakeNode, response, version};
 use crate::program::{code, objects, run};
 use apexkv_client::protocol::Status;
 use apexkv_client::testing::MemoryNode;
+use apexkv_kit::wait_until;
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::process::Output;
@@ -13,7 +14,7 @@ use std::time::Duration;
 /// Reruns the command while it exits with code 4: on a slow machine, a short measurement may end before the first response.
 fn measure(endpoint: &str, arguments: &[&str]) -> Output {
     let mut output = None;
-    eventually("a measurement with a response", || code(output.insert(run(endpoint, arguments))) != 4);
+    wait_until("a measurement with a response", || code(output.insert(run(endpoint, arguments))) != 4);
     output.expect("it has run")
 }
 
@@ -55,7 +56,7 @@ fn a_fixed_rate_is_kept_and_latencies_count_from_when_requests_were_due() {
     });
     let flags = ["bench", "-o", "json", "--connections", "1", "--warmup", "0s", "--duration", "1s"];
     // If the machine pauses, the last requests are not sent.
-    eventually("a run in which the machine does not pause", || {
+    wait_until("a run in which the machine does not pause", || {
         let reached = &objects(&run(&node.endpoint, &[&flags[..], &["--rate", "20"]].concat()))[0];
         let done = reached["operations"].as_u64().unwrap_or(0);
         assert!(done <= 20 && done + reached["errors"]["unsent"].as_u64().unwrap_or(0) == 20, "{reached}");
@@ -80,11 +81,11 @@ fn bench_counts_failures_by_kind_and_keeps_them_out_of_the_latencies() {
     });
     let flags = ["bench", "-o", "json", "--connections", "1", "--warmup", "0s", "--duration", "300ms"];
     let counts = |result: &serde_json::Value, kind: &str| result["errors"][kind].as_u64().is_some_and(|count| count > 0);
-    eventually("a run that counts all three kinds", || {
+    wait_until("a run that counts all three kinds", || {
         let result = &objects(&run(&node.endpoint, &flags))[0];
         ["BUSY", "UNKNOWN", "connection"].iter().all(|kind| counts(result, kind))
     });
-    eventually("a run that counts absent keys", || {
+    wait_until("a run that counts absent keys", || {
         let absent = run(&node.endpoint, &[&flags[..], &["--workload", "get", "--prefill", "no"]].concat());
         let result = &objects(&absent)[0];
         assert_eq!((code(&absent), &result["operations"], &result["max_us"]), (4, &json!(0), &json!(0.0)), "{result}");

@@ -1,8 +1,9 @@
 //! Exit codes, signals and error output; also man pages and completion scripts.
 
-use crate::fake::{Act, FakeNode, dead_endpoint, eventually, response, version};
+use crate::fake::{Act, FakeNode, dead_endpoint, response, version};
 use crate::program::{code, command, objects, run};
 use apexkv_client::protocol::Status;
+use apexkv_kit::wait_until;
 use serde_json::json;
 use std::fs::File;
 use std::process::{Child, Command, Output, Stdio};
@@ -96,7 +97,7 @@ fn a_closed_reader_is_no_error_but_a_full_disk_is() {
 fn an_interrupt_is_exit_130() {
     let node = FakeNode::start(|_, _| Act::Silence);
     let mut child = command(&node.endpoint).args(["set", "k", "v"]).spawn().expect("the binary starts");
-    eventually("the request arrives", || !node.frames().is_empty());
+    wait_until("the request arrives", || !node.frames().is_empty());
     let killed = Command::new("kill").args(["-INT", &child.id().to_string()]).status().expect("kill is part of every system");
     assert!(killed.success());
     assert_eq!(child.wait().expect("the child ends").code(), Some(130));

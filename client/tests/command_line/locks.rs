@@ -1,10 +1,10 @@
 //! The commands `lock`, `elect` and `leader`, and the life of a COMMAND. Its processes share standard output, so the end of that shows that
 //! all are dead.
 
-use crate::fake::eventually;
 use crate::program::{code, objects, run};
 use crate::running::{Running, cluster, count_keys};
 use apexkv_client::testing::MemoryNode;
+use apexkv_kit::wait_until;
 use nix::sys::signal::Signal;
 use serde_json::json;
 use std::io::Write;
@@ -21,7 +21,7 @@ fn locked(node: &MemoryNode, flags: &[&str], script: &str) -> Running {
 /// Starts [`STUBBORN`] under a short TTL, again if a slow machine lets the lease lapse before it runs.
 fn stubborn_holder(node: &MemoryNode) -> Running {
     let mut holder = None;
-    eventually("the command runs", || holder.insert(locked(node, &["--ttl", "2s"], STUBBORN)).next_line().as_deref() == Some("running"));
+    wait_until("the command runs", || holder.insert(locked(node, &["--ttl", "2s"], STUBBORN)).next_line().as_deref() == Some("running"));
     holder.expect("it has started")
 }
 
@@ -53,13 +53,13 @@ fn the_command_gets_the_token_and_others_wait_or_give_up() {
         assert_eq!((code, errors.contains("held by another client")), (expected, expected == 8), "{errors}");
     }
     let interrupted = locked(&node, &["--ttl", "1h"], "echo ran");
-    eventually("it waits", || count_keys(&mut client, "job/") == 2);
+    wait_until("it waits", || count_keys(&mut client, "job/") == 2);
     interrupted.signal(Signal::SIGINT);
     assert_eq!((interrupted.next_line(), interrupted.finish().0, count_keys(&mut client, "job/")), (None, 130, 1));
     assert_eq!(locked(&node, &["--wait", "0", "--slots", "2"], "exit 3").finish().0, 3);
 
     let second = locked(&node, &["--ttl", "1h"], "echo $APEXKV_LOCK_TOKEN");
-    eventually("it waits", || count_keys(&mut client, "job/") == 2);
+    wait_until("it waits", || count_keys(&mut client, "job/") == 2);
     drop(first.child.stdin.take());
     assert!(second.line().parse::<u64>().expect("a token") > token.parse().expect("a token"));
     assert_eq!((first.finish().0, second.finish().0), (0, 0));
@@ -109,7 +109,7 @@ fn saw_sigterm(holder: Running) -> bool {
 #[test]
 fn without_renewal_the_group_gets_sigterm_and_then_sigkill() {
     // On a slow machine, both signals may arrive before the script runs again.
-    eventually("a run with time between the signals", || {
+    wait_until("a run with time between the signals", || {
         let (node, _) = cluster();
         let holder = stubborn_holder(&node);
         node.set_available(false);
@@ -128,7 +128,7 @@ fn the_group_of_a_stopped_client_is_killed() {
     let reader = thread::spawn(move || std::fs::read(pipe));
     assert_eq!(holder.line(), "running");
     holder.signal(Signal::SIGSTOP);
-    eventually("the command is dead", || reader.is_finished());
+    wait_until("the command is dead", || reader.is_finished());
     holder.signal(Signal::SIGCONT);
     saw_sigterm(holder);
 }
@@ -148,7 +148,7 @@ fn a_waiter_that_loses_its_lease_queues_again() {
     let held = client.lock(b"job", std::time::Duration::from_secs(3600)).expect("it is free");
     let holders_lease = node.leases()[0];
     let waiter = locked(&node, &["--ttl", "1h"], "echo ran");
-    eventually("it waits", || count_keys(&mut client, "job/") == 2);
+    wait_until("it waits", || count_keys(&mut client, "job/") == 2);
     assert!(node.leases().into_iter().any(|lease| lease != holders_lease && node.expire_lease(lease)));
     held.release().expect("it is held");
     assert_eq!((&*waiter.line(), waiter.finish().0), ("ran", 0));
@@ -163,7 +163,7 @@ fn candidates_lead_in_turn() {
     let line = first.line();
     let (key, token) = line.split_once('\t').expect("key and token");
     let mut second = Running::start(&node, &["elect", "master", "b:1", "--ttl", "1h", "--", "sh", "-c", "echo leading; cat"]);
-    eventually("both stand", || count_keys(&mut client, "master/") == 2);
+    wait_until("both stand", || count_keys(&mut client, "master/") == 2);
     let expected = json!({"ok": true, "status": "OK", "key": key, "token": token.parse::<u64>().expect("a token"), "value": "a:1"});
     assert_eq!(objects(&run(&node.endpoint(), &["leader", "master", "-o", "json"])), [expected]);
     first.signal(Signal::SIGTERM);

@@ -1,9 +1,9 @@
 //! A run of the binary in the background, whose output a test reads line by line.
 
-use crate::fake::eventually;
 use crate::program::command;
 use apexkv_client::Client;
 use apexkv_client::testing::MemoryNode;
+use apexkv_kit::wait_until;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use std::io::{BufRead, BufReader, Read};
@@ -63,7 +63,7 @@ impl Running {
     /// Waits for the end, and returns the exit code and standard error.
     pub(crate) fn finish(mut self) -> (i32, String) {
         let (mut status, mut errors) = (None, String::new());
-        eventually("the process ends", || {
+        wait_until("the process ends", || {
             status = self.child.try_wait().expect("it is our child");
             status.is_some()
         });

@@ -1,9 +1,10 @@
 //! The `watch` command.
 
-use crate::fake::{dead_endpoint, eventually};
+use crate::fake::dead_endpoint;
 use crate::program::{bare_command, code, command, run};
 use crate::running::{Running, cluster};
 use apexkv_client::{Error, Transaction};
+use apexkv_kit::wait_until;
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 use std::io::Write;
@@ -18,7 +19,7 @@ fn each_event_is_a_line_of_json_as_soon_as_it_happens() -> Result<(), Error> {
     let (node, mut client) = cluster();
     client.set(b"a/old", b"before the watch")?;
     let watch = Running::start(&node, &["watch", "a/", "-o", "json"]);
-    eventually("the watch is open", || node.watches() == 1);
+    wait_until("the watch is open", || node.watches() == 1);
     client.set(b"b", b"elsewhere")?;
     client.set(b"a/1", b"one")?;
     assert_eq!(object(&watch), json!({"ok": true, "status": "OK", "event": "put", "key": "a/1", "value": "one", "version": 3}));

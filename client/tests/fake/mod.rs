@@ -171,12 +171,3 @@ pub(crate) fn dead_endpoint() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port on this machine");
     listener.local_addr().expect("a bound listener has an address").to_string()
 }
-
-/// Waits until `condition` holds.
-pub(crate) fn eventually(what: &str, mut condition: impl FnMut() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(60);
-    while !condition() {
-        assert!(Instant::now() < deadline, "still waiting after 60 s: {what}");
-        thread::sleep(Duration::from_millis(1));
-    }
-}

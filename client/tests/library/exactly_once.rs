@@ -5,6 +5,7 @@ use apexkv_client::protocol::coordination::{GONE, REPEATED, SESSION, SESSION_FEN
 use apexkv_client::protocol::{Command, EXTENDED, RequestHeader, Status};
 use apexkv_client::user::User;
 use apexkv_client::{Builder, Client, Error, LeaseId, Transacted, Transaction};
+use apexkv_kit::wait_until;
 use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
@@ -273,7 +274,7 @@ fn without_a_session_writes_are_plain_until_one_can_be_opened() {
         })
     });
     let mut client = build(patient(&node));
-    crate::fake::eventually("the client asks again", || {
+    crate::fake::wait_until("the client asks again", || {
         thread::sleep(Duration::from_millis(50));
         client.set(b"k", b"v") == Ok(11) && client.has_session()
     });

@@ -1,11 +1,12 @@
 //! Leases, locks, elections and registrations against an in-memory node.
 
 use crate::client;
-use crate::fake::{Act, FakeNode, eventually, reply_to};
+use crate::fake::{Act, FakeNode, reply_to};
 use apexkv_client::protocol::Command;
 use apexkv_client::protocol::coordination::{LEASE, LEASE_GRANT, LEASE_RENEW};
 use apexkv_client::testing::MemoryNode;
 use apexkv_client::{Cancel, Client, Connection, Error, Lease, LeaseMonitor, Lock, LockOptions, Registration, Transacted, Watch};
+use apexkv_kit::wait_until;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
@@ -93,10 +94,10 @@ fn waiters_get_the_lock_in_order_even_if_one_leaves() {
                 let lock = lease.acquire(&options);
                 order.lock().expect("no panic").push((number, lock.as_ref().err().cloned()));
             });
-            eventually("it has joined the queue", || queue_length(&mut client) == number + 2);
+            wait_until("it has joined the queue", || queue_length(&mut client) == number + 2);
         }
         cancel.cancel();
-        eventually("the second waiter has left", || order.lock().expect("no panic").len() == 1);
+        wait_until("the second waiter has left", || order.lock().expect("no panic").len() == 1);
         node.disconnect();
         let condition = first.condition().set(b"data", b"late");
         assert_eq!(first.release(), Ok(()));
@@ -151,7 +152,7 @@ fn a_waiter_whose_key_was_deleted_does_not_take_the_lock() {
     let (held, lease) = (client.lock(b"l", LONG).expect("it is free"), client.lease(LONG).expect("a leader"));
     let key = format!("l/{}", lease.id());
     let waiter = thread::spawn(move || lease.lock(b"l"));
-    eventually("its key is deleted", || client.delete(key.as_bytes()).expect("a leader").is_some());
+    wait_until("its key is deleted", || client.delete(key.as_bytes()).expect("a leader").is_some());
     drop(held);
     assert!(is_lost(waiter.join().expect("no panic"), "was deleted"));
 }
@@ -220,15 +221,15 @@ fn a_registration_comes_back_and_leaves_the_value_of_another_client_alone() {
     client.set(b"service", b"stale").expect("a leader");
     let registration = client.register(b"service", b"mine", ttl).expect("a leader");
     let is_back = |client: &mut Client| client.get(b"service") == Ok(Some(b"mine".to_vec())) && registration.is_registered();
-    eventually("it is registered", || is_back(&mut client));
+    wait_until("it is registered", || is_back(&mut client));
     for lease in node.leases() {
         node.expire_lease(lease);
     }
-    eventually("it is back after its lease", || is_back(&mut client));
+    wait_until("it is back after its lease", || is_back(&mut client));
     let version = client.set(b"service", b"other").expect("a leader");
-    eventually("it notices", || !registration.is_registered());
+    wait_until("it notices", || !registration.is_registered());
     assert_eq!(client.state(b"service").map(|state| state.version), Ok(version));
     client.delete(b"service").expect("a leader");
-    eventually("it is back after the other value", || is_back(&mut client));
+    wait_until("it is back after the other value", || is_back(&mut client));
     assert_eq!((registration.check(), registration.deregister(), client.get(b"service")), (Ok(()), Ok(()), Ok(None)));
 }

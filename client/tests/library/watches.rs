@@ -1,10 +1,11 @@
 //! Watches and snapshots against an in-memory node: where they start, and how they survive faults.
 
 use crate::client;
-use crate::fake::{Act, FakeNode, dead_endpoint, eventually, reply_to};
+use crate::fake::{Act, FakeNode, dead_endpoint, reply_to};
 use apexkv_client::protocol::Status;
 use apexkv_client::testing::MemoryNode;
 use apexkv_client::{Cancel, Changes, Client, Error, Event, Pair, Transaction, Watch, WatchOptions};
+use apexkv_kit::wait_until;
 use std::thread;
 use std::time::Duration;
 
@@ -135,8 +136,8 @@ fn another_thread_can_cancel_a_wait_and_dropping_a_watch_ends_it() {
     let ((node, mut client), cancel) = (started(), Cancel::new());
     let mut watch = client.watch(&WatchOptions::prefix(b"").cancel(&cancel)).expect("a node");
     let waiter = thread::spawn(move || watch.wait());
-    eventually("the node has the watch", || node.watches() == 1);
+    wait_until("the node has the watch", || node.watches() == 1);
     cancel.cancel();
     assert_eq!(waiter.join().expect("no panic"), Err(Error::Cancelled));
-    eventually("the node has no watch", || node.watches() == 0);
+    wait_until("the node has no watch", || node.watches() == 0);
 }

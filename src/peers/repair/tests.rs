@@ -263,8 +263,7 @@ fn of_4096_ways_to_lose_copies_of_four_entries_2401_recover_and_1695_refuse() {
 /// The logs ended differently before the corruption: the last entries are only on some nodes, never on a majority.
 #[test]
 fn corruption_of_uncommitted_entries_stops_no_node() {
-    let seed: u64 = std::env::var("APEXKV_SEED").map_or_else(|_| rand::random(), |text| text.parse().expect("a number"));
-    eprintln!("APEXKV_SEED={seed}");
+    let seed = fixture::seed();
     let mut random = ChaCha8Rng::seed_from_u64(seed);
     for round in 0..400 {
         let (count, batch_size) = ([2, 3, 5][random.random_range(0..3)], random.random_range(1..3));

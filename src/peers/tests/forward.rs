@@ -81,11 +81,7 @@ fn next_link(links: &Receiver<Dialed>, peer: NodeId) -> Dialed {
 }
 
 fn wait_state(node: &RunningPeers, peer: NodeId, expected: &LinkState) {
-    let until = Instant::now() + DEADLINE;
-    while node.peers.forward_link(peer) != *expected {
-        assert!(Instant::now() < until, "{:?}, expected {expected:?}", node.peers.forward_link(peer));
-        std::thread::sleep(Duration::from_millis(2));
-    }
+    apexkv_kit::wait_until(&format!("the link is {expected:?}"), || node.peers.forward_link(peer) == *expected);
 }
 
 fn forward_hello(site: &TestHost, bootstrap: &BootstrapRecord, boot: u64, attempt: u64) -> Hello {

@@ -3,14 +3,7 @@ use crate::storage::Options;
 use crate::storage::disk::simulated::SimulatedDisk;
 use crate::storage::recovery::directory::{BootstrapRecord, Directory, InitialMember};
 use crate::storage::repair::OpenOutcome;
-
-fn wait_until(what: &str, done: impl Fn() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(60);
-    while !done() {
-        assert!(Instant::now() < deadline, "timeout: {what}");
-        std::thread::sleep(Duration::from_millis(10));
-    }
-}
+use apexkv_kit::wait_until;
 
 #[test]
 fn an_idle_node_restores_a_reserve_that_a_merge_has_used() {

@@ -6,9 +6,7 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 const NEVER: Duration = Duration::from_secs(86_400);
 
 fn wait_for_waiters(budget: &InputBudget, count: usize) {
-    while budget.frames.lock().waiting.len() < count {
-        std::thread::yield_now();
-    }
+    apexkv_kit::wait_until("the frames wait", || budget.frames.lock().waiting.len() >= count);
 }
 
 #[test]

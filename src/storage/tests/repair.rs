@@ -459,8 +459,7 @@ fn a_lack_of_descriptors_is_not_corruption() {
 
 #[test]
 fn new_corruption_after_interrupted_repairs_is_repaired() {
-    let seed: u64 = std::env::var("APEXKV_SEED").map_or_else(|_| rand::random(), |text| text.parse().expect("a number"));
-    eprintln!("APEXKV_SEED={seed}");
+    let seed = fixture::seed();
     let mut random = ChaCha8Rng::seed_from_u64(seed);
     let member = member(true, Hints::Made);
     for round in 0..150 {

@@ -417,7 +417,7 @@ fn a_client_that_ends_tls_but_keeps_its_socket_open_pops_nothing() {
     cluster.wait_leader();
     let (node, certs) = (&cluster.nodes[0], cluster.scratch().join("certs"));
     let login = format!("AUTH root {}", std::fs::read_to_string(certs.join("root.secret")).expect("it was made with the CA").trim());
-    let connect = || Redis::connect_tls(&node.client_address, &certs).expect("the node listens");
+    let connect = || Redis::over(open_tls(&node.client_address, &certs).expect("the node listens"));
     let (mut producer, mut staying) = (connect(), connect());
     run_all(&mut producer, &login);
     let mut wait_blocked = |count: usize| {

@@ -1,7 +1,7 @@
 //! Redis clients connected to followers. They are served wherever Raft works, with their own permissions, and do not block each other.
 
 use crate::harness::node::{Node, TIMEOUT};
-use crate::harness::redis::{Redis, Reply, is_closed};
+use crate::harness::redis::{Redis, Reply, is_closed, open_tls};
 use crate::harness::tool::tool;
 use crate::harness::{Cluster, LONG_REDIS_TIMEOUTS, STEADY, wait_for};
 use apexkv_client::user::{Grant, Hash, User};
@@ -86,7 +86,7 @@ fn with_tls_followers_serve_users_with_their_own_permissions() {
     let user = User { secrets: vec![Hash::of(SECRET.as_bytes())], grants, ..User::default() };
     let versions = ["named", "certified"].map(|name| (name, root.put_user(name, 0, &user).expect("root may")));
     cluster.wait_caught_up(leader);
-    let connect = |node: &Node, folder: &Path| Redis::connect_tls(&node.client_address, folder).expect("the node listens");
+    let connect = |node: &Node, folder: &Path| Redis::over(open_tls(&node.client_address, folder).expect("the node listens"));
     let log_in = |node: &Node, name: &str, secret: &str| {
         let mut redis = connect(node, &certs);
         assert_eq!(redis.call(&["AUTH", name, secret]).expect("a reply"), Reply::ok());

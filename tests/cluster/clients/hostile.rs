@@ -129,8 +129,7 @@ fn regular_client(cluster: &Cluster, over: &AtomicBool) -> u64 {
 
 #[test]
 fn hostile_connections_cost_little_memory_and_disturb_no_client() {
-    let seed: u64 = std::env::var("APEXKV_SEED").ok().and_then(|seed| seed.parse().ok()).unwrap_or_else(rand::random);
-    eprintln!("APEXKV_SEED={seed}");
+    let seed = apexkv_kit::seed();
     let mut cluster = Cluster::new(3).with_flags(&["--election-timeout", "3s"]);
     cluster.start_all();
     let (leader, before) = cluster.wait_leader();

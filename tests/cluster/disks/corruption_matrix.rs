@@ -13,10 +13,6 @@ use std::os::unix::fs::FileExt;
 
 const ENTRIES: usize = 4;
 
-fn number_of(variable: &str) -> Option<u64> {
-    std::env::var(variable).ok().map(|text| text.parse().unwrap_or_else(|_| panic!("{variable} is a number, not {text}")))
-}
-
 /// Corrupts a node's copy of a value: one byte, or the whole value.
 fn corrupt(node: &Node, number: usize, whole: bool) {
     let (segment, at) = find(node.segments(), &value(number));
@@ -52,9 +48,8 @@ fn check(cluster: &mut Cluster, mask: u32) {
 
 #[test]
 fn four_entries_on_three_nodes_recover_where_a_copy_of_each_is_left_and_are_refused_where_none_is() {
-    let seed = number_of("APEXKV_SEED").unwrap_or_else(rand::random);
-    let count = number_of("APEXKV_MASKS").unwrap_or(rounds(2, 8) as u64);
-    eprintln!("APEXKV_SEED={seed} APEXKV_MASKS={count}");
+    let seed = apexkv_kit::seed();
+    let count = apexkv_kit::setting::<u64>("APEXKV_MASKS").unwrap_or(rounds(2, 8));
     let mut random = ChaCha8Rng::seed_from_u64(seed);
     let mut masks: Vec<u32> = (1..1 << (3 * ENTRIES)).collect();
     masks.shuffle(&mut random);

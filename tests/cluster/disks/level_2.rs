@@ -4,16 +4,15 @@ use super::fixtures;
 use super::unpacked::unpacked;
 use crate::harness::node::TIMEOUT;
 use crate::harness::raw::{OK, RawClient};
-use crate::harness::redis::Reply;
+use crate::harness::redis::{Redis, Reply};
 use crate::harness::tool::{run, tool};
 use crate::harness::{Cluster, STEADY, wait_for};
 use apexkv_chaos::etcd;
 use apexkv_client::protocol::coordination::{SESSION, SESSION_QUERY};
 use apexkv_client::protocol::{Extension, Status};
 use apexkv_client::{Client, Error, LeaseId};
+use apexkv_kit::resp::encode;
 use serde_json::{Value, json};
-use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::process::Command;
 
 /// The leader pushes a popped item back after two to four request timeouts.
@@ -30,21 +29,15 @@ fn bytes(text: &Value) -> Vec<u8> {
 
 /// Sends the recorded commands, and expects Redis's replies byte for byte.
 fn assert_redis_replies(address: &str) {
-    let mut stream = TcpStream::connect(address).expect("the node listens");
-    stream.set_read_timeout(Some(TIMEOUT)).expect("a working socket");
+    let mut redis = Redis::connect(address).expect("the node listens");
     let recorded = text("0.2.0/redis.jsonl");
     assert!(recorded.lines().count() > 100);
     for line in recorded.lines() {
         let (words, expected): (Vec<Value>, Value) = serde_json::from_str(line).expect("a command and its reply");
-        let mut request = format!("*{}\r\n", words.len()).into_bytes();
-        for word in words.iter().map(bytes) {
-            request.extend([format!("${}\r\n", word.len()).as_bytes(), &word, b"\r\n"].concat());
-        }
-        stream.write_all(&request).expect("the connection is open");
-        let expected = bytes(&expected);
-        let mut reply = Vec::new();
-        let read = (&stream).take(expected.len() as u64).read_to_end(&mut reply);
-        assert!(reply == expected, "{} {}: {read:?}, {}", words[0], words.get(1).unwrap_or(&Value::Null), reply.escape_ascii());
+        let args: Vec<Vec<u8>> = words.iter().map(bytes).collect();
+        redis.send_bytes(&encode(&args)).expect("the connection is open");
+        let reply = redis.receive_bytes().expect("a reply");
+        assert!(reply == bytes(&expected), "{} {}: {}", words[0], words.get(1).unwrap_or(&Value::Null), reply.escape_ascii());
     }
 }
 

@@ -32,8 +32,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
-/// Pause between two checks of a condition.
-const POLL_INTERVAL: Duration = Duration::from_millis(10);
+pub(crate) use apexkv_kit::{rounds, wait_for};
+
 /// An election timeout that tolerates pauses of the test machine, but still detects a dead leader quickly.
 const TOLERANT: [&str; 2] = ["--election-timeout", "1s"];
 /// An election timeout so long that the leader stays as long as its links do, even on an overloaded machine.
@@ -42,23 +42,6 @@ pub(crate) const STEADY: [&str; 2] = ["--election-timeout", "2s"];
 pub(crate) const LONG_REDIS_TIMEOUTS: [&str; 4] = ["--redis-timeout", "15s", "--request-timeout", "15s"];
 /// How much of each node's output is printed when a test fails.
 const OUTPUT_SHOWN: usize = 6000;
-
-/// Returns how often a long test repeats: `thorough` times with `APEXKV_THOROUGH=1` (as in `make proof`), otherwise `quick` times.
-pub(crate) fn rounds(quick: usize, thorough: usize) -> usize {
-    if std::env::var_os("APEXKV_THOROUGH").is_some_and(|value| value == "1") { thorough } else { quick }
-}
-
-/// Polls until `poll` returns a value. Panics after `timeout`.
-pub(crate) fn wait_for<T>(what: &str, timeout: Duration, mut poll: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + timeout;
-    loop {
-        if let Some(found) = poll() {
-            return found;
-        }
-        assert!(Instant::now() < deadline, "not within {timeout:?}: {what}");
-        thread::sleep(POLL_INTERVAL);
-    }
-}
 
 /// Nodes that list each other as peers, numbered from 0.
 pub(crate) struct Cluster {
@@ -209,16 +192,13 @@ impl Cluster {
     /// timeouts.
     pub(crate) fn transfer_to(&self, number: usize) {
         let (mut client, order) = (self.client(TIMEOUT), MemberRequest::Transfer(self.nodes[number].member_number()));
+        let mut repeat_at = Instant::now();
         wait_for(&format!("node {number} leads"), TIMEOUT, || {
-            client.member(&order).ok()?;
-            let repeat_at = Instant::now() + Duration::from_secs(1);
-            while Instant::now() < repeat_at {
-                if self.leader().is_some_and(|(leader, _)| leader == number) {
-                    return Some(());
-                }
-                thread::sleep(POLL_INTERVAL);
+            if Instant::now() >= repeat_at {
+                client.member(&order).ok()?;
+                repeat_at = Instant::now() + Duration::from_secs(1);
             }
-            None
+            self.leader().filter(|(leader, _)| *leader == number)
         });
     }
 

@@ -16,10 +16,10 @@ use apexkv_client::MemberRequest;
 use apexkv_client::tls::files::{CaBundle, CertificateAndKey};
 use apexkv_client::tls::{Tls, client_config};
 use apexkv_client::user::User;
+use apexkv_kit::redis::{Redis, Reply, open_socket};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, SanType};
 use rustix::process::Signal;
 use rustls::{ClientConnection, StreamOwned};
-use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -149,21 +149,13 @@ fn a_certificate_without_the_uri_replaces_a_dead_member_only_by_an_order() {
     wait_replaced(&cluster, dead, number);
 }
 
-/// Sends commands with the certificate of a folder, and returns the first line of the last reply.
-fn redis(node: &Node, folder: &Path, commands: &[&str]) -> String {
+/// Sends a command with the certificate of a folder.
+fn redis(node: &Node, folder: &Path, command: &str) -> Reply {
     let (authorities, own) = (CaBundle::read(folder).expect("a CA"), CertificateAndKey::read(folder).expect("a certificate"));
     let config = Arc::new(client_config(&authorities, Some(&own)).expect("valid files"));
     let session = ClientConnection::new(config, "127.0.0.1".try_into().expect("an address")).expect("valid settings");
-    let socket = TcpStream::connect(&node.client_address).expect("the node listens");
-    socket.set_read_timeout(Some(TIMEOUT)).expect("an option");
-    let (mut stream, mut reply) = (BufReader::new(StreamOwned::new(session, socket)), String::new());
-    for command in commands {
-        let args: String = command.split(' ').map(|word| format!("${}\r\n{word}\r\n", word.len())).collect();
-        stream.get_mut().write_all(format!("*{}\r\n{args}", command.split(' ').count()).as_bytes()).expect("an open connection");
-        reply.clear();
-        stream.read_line(&mut reply).expect("a reply");
-    }
-    reply.trim_end().to_owned()
+    let socket = open_socket(&node.client_address).expect("the node listens");
+    Redis::over(StreamOwned::new(session, socket)).run(command)
 }
 
 #[test]
@@ -178,8 +170,9 @@ fn members_without_the_uri_act_for_users_and_other_services_on_their_host_do_not
                 node.signal(Signal::HUP);
                 node.wait_logged("new files of --tls-dir");
             }
-            wait_for("the user is served", TIMEOUT, || (redis(node, &shop, &["SET k v"]) == "+OK").then_some(()));
-            assert!(redis(node, &web, &["APEXKV RELAY 2 shop"]).contains("only a node speaks for other clients"));
+            wait_for("the user is served", TIMEOUT, || (redis(node, &shop, "SET k v") == Reply::ok()).then_some(()));
+            let refusal = redis(node, &web, "APEXKV RELAY 2 shop");
+            assert!(matches!(&refusal, Reply::Error(text) if text.contains("only a node speaks for other clients")), "{refusal:?}");
         }
     }
 }

@@ -2,10 +2,9 @@
 
 use crate::harness::node::{Node, STALL_VARIABLE, TIMEOUT};
 use crate::harness::{Cluster, wait_for};
+use apexkv_kit::redis::{Redis, Reply};
 use rustix::process::Signal;
 use serde_json::{Value, json};
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::TcpStream;
 use std::os::unix::net::UnixDatagram;
 
 const ONE_MAY_FAIL: &str = "/readyz?failure-tolerance=1";
@@ -75,17 +74,15 @@ fn a_voter_that_runs_but_cannot_catch_up_does_not_count() {
 }
 
 /// A Redis connection that converts replies to JSON, and errors to strings that start with `-`.
-struct JsonRedis(BufReader<TcpStream>);
+struct JsonRedis(Redis);
 
 impl JsonRedis {
     fn connect(address: &str) -> JsonRedis {
-        let socket = wait_for("the node listens", TIMEOUT, || TcpStream::connect(address).ok());
-        socket.set_read_timeout(Some(TIMEOUT)).expect("an option");
-        JsonRedis(BufReader::new(socket))
+        JsonRedis(wait_for("the node listens", TIMEOUT, || Redis::connect(address).ok()))
     }
 
     fn call(&mut self, command: &str) -> Value {
-        self.0.get_mut().write_all(format!("{command}\r\n").as_bytes()).expect("the connection is open");
+        self.0.send_bytes(format!("{command}\r\n").as_bytes()).expect("the connection is open");
         self.read()
     }
 
@@ -94,25 +91,23 @@ impl JsonRedis {
     }
 
     fn read(&mut self) -> Value {
-        let mut line = String::new();
-        self.0.read_line(&mut line).expect("a reply");
-        let (kind, rest) = line.trim_end().split_at(1);
-        match (kind, rest.parse::<usize>()) {
-            ("*", Ok(count)) => (0..count).map(|_| self.read()).collect(),
-            ("$", Ok(length)) => {
-                let mut bytes = vec![0; length + 2];
-                self.0.read_exact(&mut bytes).expect("a whole reply");
-                json!(String::from_utf8_lossy(&bytes[..length]))
-            }
-            ("-", _) => json!(line.trim_end()),
-            _ => json!(rest),
-        }
+        to_json(self.0.receive().expect("a reply"))
     }
 
     /// What `SENTINEL REPLICAS` says of a node.
     fn replica(&mut self, address: &str) -> Value {
         let replicas = self.call("SENTINEL REPLICAS apexkv");
         replicas.as_array().into_iter().flatten().map(fields).find(|replica| replica["name"] == address).unwrap_or_default()
+    }
+}
+
+fn to_json(reply: Reply) -> Value {
+    match reply {
+        Reply::Nil => Value::Null,
+        Reply::Text(text) => json!(text),
+        Reply::Error(text) => json!(format!("-{text}")),
+        Reply::Number(number) => json!(number),
+        Reply::List(items) => items.into_iter().map(to_json).collect(),
     }
 }
 

@@ -1,9 +1,9 @@
 //! Generates commands from arbitrary bytes. Each byte chooses a command, or an argument from lists of boundary values.
 
-use super::resp::array;
 use apexkv_client::Transaction;
 use apexkv_client::protocol::coordination::{LEASE, SESSION, WATCH};
 use apexkv_client::protocol::{Command, Extension, encode_extended_request, encode_raw_request, encode_request};
+use apexkv_kit::resp::array;
 use std::sync::OnceLock;
 use std::time::Duration;
 

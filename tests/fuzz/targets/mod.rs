@@ -37,7 +37,6 @@ mod inputs;
 mod memory;
 pub(crate) mod peer;
 mod repair;
-mod resp;
 pub(crate) mod session;
 pub(crate) mod storage;
 

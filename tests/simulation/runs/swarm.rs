@@ -1,5 +1,6 @@
 //! The tests that run many seeds.
 
+use apexkv_kit::{fixed_seed, rounds, setting};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -20,11 +21,6 @@ const FAILURES_MAX: u64 = 3;
 /// The number of seeds that covers all compaction and repair. `APEXKV_THOROUGH=1` runs them, as `make proof` does.
 const SEEDS_WITH_ALL: u64 = 1_000;
 const NO_PANIC: &str = "no thread panics while it holds the lock";
-
-fn setting(name: &str) -> Option<u64> {
-    let text = std::env::var(name).ok()?;
-    Some(text.parse().unwrap_or_else(|_| panic!("{name}={text} is not a number")))
-}
 
 fn explain(seed: u64, plan: &Plan, failure: &Violation) -> String {
     let test = match plan {
@@ -72,14 +68,14 @@ fn replay(seed: u64, plan_of: fn(u64) -> Plan) {
 
 #[test]
 fn no_seed_violates_anything() {
-    let usual = if setting("APEXKV_THOROUGH") == Some(1) { SEEDS_WITH_ALL } else { SEEDS };
+    let usual = rounds(SEEDS, SEEDS_WITH_ALL);
     try_seeds(usual, Plan::of, |progress, seeds| if seeds >= SEEDS_WITH_ALL { progress.missing() } else { Vec::new() });
 }
 
 /// Machines lose their disks, join and are removed, in addition to all other faults.
 #[test]
 fn no_change_of_the_members_violates_anything() {
-    try_seeds(if setting("APEXKV_THOROUGH") == Some(1) { SEEDS_WITH_CHANGES } else { SEEDS }, Plan::changing, |progress, seeds| {
+    try_seeds(rounds(SEEDS, SEEDS_WITH_CHANGES), Plan::changing, |progress, seeds| {
         if seeds >= SEEDS_WITH_CHANGES { progress.missing_changes() } else { Vec::new() }
     });
 }
@@ -88,22 +84,23 @@ fn no_change_of_the_members_violates_anything() {
 #[test]
 fn no_read_lease_violates_anything() {
     let (usual, thorough) = SEEDS_WITH_READ_LEASES;
-    try_seeds(if setting("APEXKV_THOROUGH") == Some(1) { thorough } else { usual }, Plan::with_read_leases, |progress, seeds| {
+    try_seeds(rounds(usual, thorough), Plan::with_read_leases, |progress, seeds| {
         if seeds >= SEEDS_WITH_READ_LEASES.0 { progress.missing_read_leases() } else { Vec::new() }
     });
 }
 
 /// Runs many seeds. `missing` returns the events that this many seeds should have covered but did not.
 fn try_seeds(usual: u64, plan_of: fn(u64) -> Plan, missing: fn(&SwarmProgress, u64) -> Vec<&'static str>) {
-    if let Some(seed) = setting("APEXKV_SEED") {
+    if let Some(seed) = fixed_seed() {
         return on_its_own_thread(move || replay(seed, plan_of));
     }
-    let first = setting("APEXKV_FIRST").unwrap_or(0);
-    let seeds = setting("APEXKV_SEEDS").unwrap_or(usual);
-    let failures_max = setting("APEXKV_FAILURES").unwrap_or(FAILURES_MAX);
-    let threads = setting("APEXKV_THREADS").unwrap_or(std::thread::available_parallelism().map_or(1, |threads| threads.get() as u64));
+    let first = setting::<u64>("APEXKV_FIRST").unwrap_or(0);
+    let seeds = setting::<u64>("APEXKV_SEEDS").unwrap_or(usual);
+    let failures_max = setting::<u64>("APEXKV_FAILURES").unwrap_or(FAILURES_MAX);
+    let threads =
+        setting::<u64>("APEXKV_THREADS").unwrap_or(std::thread::available_parallelism().map_or(1, |threads| threads.get() as u64));
     let next = AtomicU64::new(first);
-    let progress = Mutex::new(SwarmProgress::begin(first, seeds, setting("APEXKV_PROGRESS").is_some()));
+    let progress = Mutex::new(SwarmProgress::begin(first, seeds, setting::<u64>("APEXKV_PROGRESS").is_some()));
     let failures = Mutex::new(Vec::new());
     let work = || loop {
         let failed = failures.lock().map_or(0, |failures| failures.len() as u64);

@@ -2,7 +2,8 @@
 //! request at any later time, while the session expires or a copy of the client uses it.
 
 use super::*;
-use crate::fixture::{is_thorough, search};
+use crate::fixture::search;
+use apexkv_kit::is_thorough;
 use std::collections::HashSet;
 
 const TTL: Duration = Duration::from_secs(2);

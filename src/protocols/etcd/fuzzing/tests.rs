@@ -56,8 +56,7 @@ fn bounded(limit: usize, work: &dyn Fn()) {
 fn check(target: &'static str, valid: &[(&str, Vec<u8>)], cases: u32) {
     valid.iter().for_each(|(name, bytes)| random::check_kept(target, name, bytes));
     random::inputs(target).iter().for_each(|(_, input)| run(target, input, bounded));
-    let is_thorough = std::env::var_os("APEXKV_THOROUGH").is_some_and(|value| value == "1");
-    random::check(target, if is_thorough { 30 * cases } else { cases }, &|input| run(target, input, bounded));
+    random::check(target, apexkv_kit::rounds(cases, 30 * cases), &|input| run(target, input, bounded));
 }
 
 #[test]

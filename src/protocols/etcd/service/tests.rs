@@ -22,6 +22,7 @@ use crate::service::values::Values;
 use crate::storage::files::record::{Operation, encode_operations};
 use crate::storage::fixture;
 use apexkv_client::user::Hash;
+use apexkv_kit::wait_for;
 use parking_lot::RwLock;
 use prost::Message as _;
 use std::sync::Arc;
@@ -136,17 +137,6 @@ fn get(services: &Arc<Services>, key: &str) -> Unary {
         .expect("it fits")
 }
 
-fn wait_for<T>(what: &str, mut result: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + TIMEOUT;
-    loop {
-        if let Some(result) = result() {
-            return result;
-        }
-        assert!(Instant::now() < deadline, "{what} has not come");
-        std::thread::sleep(Duration::from_millis(1));
-    }
-}
-
 fn reply(call: &mut Unary) -> Option<Message> {
     if let Progress::Done(result) = call.poll(Instant::now()) { Some(result.expect("a reply")) } else { None }
 }
@@ -155,17 +145,17 @@ fn reply(call: &mut Unary) -> Option<Message> {
 fn a_reply_waits_for_memory_and_holds_up_none_that_fits() {
     let services = leader();
     let [mut first, mut waiting, mut abandoned, mut medium] = ["large", "large", "large", "medium"].map(|key| get(&services, key));
-    let wait_for_waiters = |count| wait_for("the count", || (services.waiting_readers.load(Relaxed) == count).then_some(()));
-    let unsent = wait_for("the first reply", || reply(&mut first));
+    let wait_for_waiters = |count| wait_for("the count", TIMEOUT, || (services.waiting_readers.load(Relaxed) == count).then_some(()));
+    let unsent = wait_for("the first reply", TIMEOUT, || reply(&mut first));
     assert!(reply(&mut waiting).is_none() && reply(&mut abandoned).is_none());
     wait_for_waiters(2);
-    assert!(wait_for("the reply that fits", || reply(&mut medium)).bytes.len() > 100_000);
+    assert!(wait_for("the reply that fits", TIMEOUT, || reply(&mut medium)).bytes.len() > 100_000);
     drop(abandoned);
     wait_for_waiters(1);
     assert!(reply(&mut waiting).is_none());
     let Message { bytes, reservation } = unsent;
     drop(reservation);
-    assert_eq!(wait_for("the reply that has waited", || reply(&mut waiting)).bytes.len(), bytes.len());
+    assert_eq!(wait_for("the reply that has waited", TIMEOUT, || reply(&mut waiting)).bytes.len(), bytes.len());
     assert_eq!(services.waiting_readers.load(Relaxed), 0);
 }
 
@@ -178,7 +168,7 @@ fn a_request_stays_charged_while_the_queue_of_the_readers_has_it() {
     assert!(reply(&mut get(&services, "large")).is_none());
     assert!(session.is_above(usize::MAX));
     drop(closed);
-    wait_for("the release", || (!session.is_above(usize::MAX)).then_some(()));
+    wait_for("the release", TIMEOUT, || (!session.is_above(usize::MAX)).then_some(()));
 }
 
 #[test]
