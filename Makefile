@@ -65,7 +65,7 @@ help:
 	@echo 'make sharding-test  shard over three clusters as docs/scaling.md describes; needs nutcracker and haproxy'
 	@echo 'make alerts-test  test the alert rules; needs promtool'
 	@echo 'make btrfs-test   fill a btrfs disk under a node; needs root and btrfs-progs'
-	@echo 'make bugbank      inject known bugs one by one and show which test catches each'
+	@echo 'make bugbank      inject known bugs and show which test catches each'
 	@echo 'make clean        remove what was built; the data of make cluster stays in data/'
 	@echo
 	@echo 'ARGS passes flags on: make chaos ARGS="--duration 30s --writers 4"'
@@ -260,7 +260,7 @@ manual-test: build
 	$(BUILD)/manual/bin/python tests/manual.py --redis-clients $(BIN)
 
 bugbank: cargo
-	@APEXKV_THOROUGH=1 CARGO='$(CARGO)' tests/bugbank.sh $(ARGS)
+	@CARGO='$(CARGO)' tests/bugbank.py $(ARGS)
 
 PROGRAMS := apexkv apexkv-client apexkv-chaos
 SHARE := $(DESTDIR)$(PREFIX)/share
