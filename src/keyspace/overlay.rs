@@ -218,6 +218,7 @@ impl<'a, 'b> Overlay<'a, 'b> {
     }
 
     fn touch(&mut self, key: &[u8]) -> Result<&mut Cell, Stop> {
+        let has_bulk_records = self.cells.has_bulk_records();
         let number = match self.cells.find(key) {
             Some(number) if self.cells.all[number].is_claimed => return Err(Stop::KeyBusy(key.into())),
             Some(number) => number,
@@ -240,8 +241,8 @@ impl<'a, 'b> Overlay<'a, 'b> {
             self.key_bytes += key.len();
         }
         match self.touched.len() {
-            keys if self.cells.has_bulk_records() && keys > BULK_OPERATIONS_MAX => Err(too_many_operations()),
-            keys if !self.cells.has_bulk_records() && keys > READ_KEYS_MAX => Err(too_many_keys()),
+            keys if has_bulk_records && keys > BULK_OPERATIONS_MAX => Err(too_many_operations()),
+            keys if !has_bulk_records && keys > READ_KEYS_MAX => Err(too_many_keys()),
             _ if self.key_bytes > KEYS_BYTES_MAX => {
                 Err(Stop::beyond_limit(format_args!("the keys of one transaction may have {} MiB; split it", KEYS_BYTES_MAX >> 20)))
             }

@@ -274,7 +274,7 @@ fn without_a_session_writes_are_plain_until_one_can_be_opened() {
         })
     });
     let mut client = build(patient(&node));
-    crate::fake::wait_until("the client asks again", || {
+    wait_until("the client asks again", || {
         thread::sleep(Duration::from_millis(50));
         client.set(b"k", b"v") == Ok(11) && client.has_session()
     });

@@ -2,7 +2,6 @@
 
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
-use std::time::Instant;
 
 use crate::net::stream::Stream;
 use crate::net::tls::Mode;
