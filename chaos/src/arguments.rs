@@ -37,10 +37,16 @@ impl Arguments {
     /// Parses the command line and the environment. Exits the process on a usage error.
     pub(crate) fn read() -> Arguments {
         let mut command = Arguments::command();
-        let variables: Vec<&str> = command.get_arguments().filter_map(|arg| arg.get_env()?.to_str()).chain(["APEXKV_SECRET"]).collect();
-        input::misspelt_variables(&variables).iter().for_each(|text| warn(text));
-        let (matches, warnings) = input::parse(&command, &std::env::args_os().collect::<Vec<_>>()).unwrap_or_else(|error| error.exit());
-        warnings.iter().for_each(|text| warn(text));
+        let mut variables: Vec<&str> = command.get_arguments().filter_map(|arg| arg.get_env()?.to_str()).collect();
+        variables.push("APEXKV_SECRET");
+        for warning in input::misspelt_variables(&variables) {
+            warn(&warning);
+        }
+        let argv: Vec<OsString> = std::env::args_os().collect();
+        let (matches, warnings) = input::parse(&command, &argv).unwrap_or_else(|error| error.exit());
+        for warning in warnings {
+            warn(&warning);
+        }
         let mut arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
         let endpoints = match &mut arguments.command {
             None => &mut arguments.attach.endpoints.endpoints,
@@ -265,18 +271,24 @@ impl RunArguments {
     pub(crate) fn kinds(&self) -> Result<Vec<FaultType>, Error> {
         let nodes = usize::from(self.scratch.nodes);
         if self.faults.contains(&FaultChoice::All) {
-            let members = self.faults.contains(&FaultChoice::One(FaultType::Members)).then_some(FaultType::Members);
-            return Ok(FaultType::ALL.into_iter().chain(members).filter(|kind| kind.nodes_min() <= nodes).collect());
-        }
-        let kind = |choice: &FaultChoice| match choice {
-            FaultChoice::One(kind) if kind.nodes_min() > nodes => {
-                let minimum = kind.nodes_min();
-                Err(Error::Usage(format!("--faults {kind} needs at least {minimum} nodes: use --nodes {minimum} or more, or leave it out")))
+            let mut kinds = FaultType::ALL.to_vec();
+            if self.faults.contains(&FaultChoice::One(FaultType::Members)) {
+                kinds.push(FaultType::Members);
             }
-            FaultChoice::One(kind) => Ok(Some(*kind)),
-            FaultChoice::All => Ok(None),
-        };
-        self.faults.iter().filter_map(|choice| kind(choice).transpose()).collect()
+            kinds.retain(|kind| kind.nodes_min() <= nodes);
+            return Ok(kinds);
+        }
+        let mut kinds = Vec::new();
+        for choice in &self.faults {
+            let FaultChoice::One(kind) = *choice else { continue };
+            let minimum = kind.nodes_min();
+            if minimum > nodes {
+                let remedy = format!("use --nodes {minimum} or more, or leave it out");
+                return Err(Error::Usage(format!("--faults {kind} needs at least {minimum} nodes: {remedy}")));
+            }
+            kinds.push(kind);
+        }
+        Ok(kinds)
     }
 }
 
@@ -378,13 +390,19 @@ pub(crate) struct LeashArguments {
 /// Parses a node's `host:port`. The empty string, which a trailing comma produces, is passed through.
 fn endpoint(text: &str) -> Result<String, String> {
     let endpoint = input::address(text)?;
-    if endpoint.is_empty() { Ok(endpoint) } else { apexkv_client::check_endpoint(&endpoint).map(|()| endpoint) }
+    if !endpoint.is_empty() {
+        apexkv_client::check_endpoint(&endpoint)?;
+    }
+    Ok(endpoint)
 }
 
 fn duration(text: &str) -> Result<Duration, String> {
     let duration =
         humantime::parse_duration(text).map_err(|error| format!("{error}; give a number and a unit, for example 500ms or 30s"))?;
-    if duration.is_zero() { Err("it must be longer than zero, for example 30s".to_owned()) } else { Ok(duration) }
+    if duration.is_zero() {
+        return Err("it must be longer than zero, for example 30s".to_owned());
+    }
+    Ok(duration)
 }
 
 fn rate(text: &str) -> Result<f64, String> {
@@ -399,9 +417,12 @@ fn fault(text: &str) -> Result<FaultChoice, String> {
     if text == "all" {
         return Ok(FaultChoice::All);
     }
-    let found = FaultType::ALL.into_iter().chain([FaultType::Members]).find(|kind| kind.name() == text);
-    let names = || FaultType::ALL.map(FaultType::name).join(", ");
-    found.map(FaultChoice::One).ok_or_else(|| format!("the kinds are {}, all, and members; separate several with a comma", names()))
+    let mut kinds = FaultType::ALL.into_iter().chain([FaultType::Members]);
+    if let Some(kind) = kinds.find(|kind| kind.name() == text) {
+        return Ok(FaultChoice::One(kind));
+    }
+    let names = FaultType::ALL.map(FaultType::name).join(", ");
+    Err(format!("the kinds are {names}, all, and members; separate several with a comma"))
 }
 
 #[cfg(test)]

@@ -100,7 +100,10 @@ impl Client {
 
     /// Makes a call with one reply. `path` follows `/v3/`, as in `kv/range`.
     pub fn call(&mut self, path: &str, request: &Value) -> Result<Value, Error> {
-        let connection = self.connection.take().map_or_else(|| self.connect(), Ok)?;
+        let connection = match self.connection.take() {
+            Some(connection) => connection,
+            None => self.connect()?,
+        };
         let mut stream = self.post(connection, path, &request.to_string())?;
         while stream.fill()? {}
         self.connection = stream.may_reuse.then_some(stream.connection);
@@ -109,7 +112,9 @@ impl Client {
 
     /// Opens a stream on a connection of its own, and sends all its requests.
     pub fn stream(&self, path: &str, requests: &[Value]) -> Result<Stream, Error> {
-        self.post(self.connect()?, path, &requests.iter().map(Value::to_string).collect::<Vec<_>>().join("\n"))
+        let connection = self.connect()?;
+        let lines: Vec<String> = requests.iter().map(Value::to_string).collect();
+        self.post(connection, path, &lines.join("\n"))
     }
 
     fn connect(&self) -> Result<BufReader<TcpStream>, Error> {
@@ -128,9 +133,11 @@ impl Client {
         let Client { address, headers, .. } = self;
         let head = format!("POST /v3/{path} HTTP/1.1\r\nHost: {address}\r\nContent-Type: application/json\r\n{headers}");
         connection.get_mut().write_all(format!("{head}Content-Length: {}\r\n\r\n{body}", body.len()).as_bytes())?;
-        let (mut body, mut may_reuse) = (Body::Chunked, true);
+        let mut body = Body::Chunked;
+        let mut may_reuse = true;
         loop {
-            match read_line(&mut connection)?.to_ascii_lowercase().split_once(':').map(|(name, value)| (name, value.trim())) {
+            let line = read_line(&mut connection)?.to_ascii_lowercase();
+            match line.split_once(':').map(|(name, value)| (name, value.trim())) {
                 Some(("content-length", length)) => body = Body::Sized(length.parse().map_err(invalid)?),
                 Some(("connection", "close")) => may_reuse = false,
                 _ => {}
@@ -166,7 +173,8 @@ impl Stream {
     pub fn receive(&mut self) -> Result<Value, Error> {
         loop {
             if let Some(end) = self.buffer.iter().position(|byte| *byte == b'\n') {
-                return unwrap_reply(&self.buffer.drain(..=end).collect::<Vec<u8>>());
+                let line: Vec<u8> = self.buffer.drain(..=end).collect();
+                return unwrap_reply(&line);
             }
             if !self.fill()? {
                 let rest = std::mem::take(&mut self.buffer);
@@ -180,11 +188,12 @@ impl Stream {
         if self.buffer.is_empty() && !matches!(self.body, Body::Ended) {
             let timeout = self.connection.get_ref().read_timeout()?;
             self.connection.get_ref().set_read_timeout(Some(wait))?;
-            let filled = self.connection.fill_buf().map(drop);
+            let failure = self.connection.fill_buf().err();
             self.connection.get_ref().set_read_timeout(timeout)?;
-            match filled {
-                Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted) => return Ok(None),
-                other => other?,
+            match failure {
+                Some(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted) => return Ok(None),
+                Some(error) => return Err(error.into()),
+                None => {}
             }
         }
         self.receive().map(Some)
@@ -197,11 +206,14 @@ impl Stream {
             Body::Sized(length) => length,
             Body::Chunked => u64::from_str_radix(&read_line(&mut self.connection)?, 16).map_err(invalid)?,
         };
-        if (self.connection.by_ref().take(length).read_to_end(&mut self.buffer)? as u64) < length {
+        let received = self.connection.by_ref().take(length).read_to_end(&mut self.buffer)?;
+        if (received as u64) < length {
             return Err(ErrorKind::UnexpectedEof.into());
         }
-        // The end of the chunk, or the trailers.
-        while matches!(self.body, Body::Chunked) && !read_line(&mut self.connection)?.is_empty() {}
+        if matches!(self.body, Body::Chunked) {
+            // The end of the chunk, or the trailers.
+            while !read_line(&mut self.connection)?.is_empty() {}
+        }
         if length == 0 || matches!(self.body, Body::Sized(_)) {
             self.body = Body::Ended;
         }

@@ -50,7 +50,12 @@ impl Stop {
     /// Waits until `deadline`, or until a stop is requested. Returns whether a stop was requested.
     pub(crate) fn wait_until(&self, deadline: Instant) -> bool {
         let mut requested = self.requested.lock();
-        while !*requested && !self.changed.wait_until(&mut requested, deadline).timed_out() {}
+        while !*requested {
+            let wait = self.changed.wait_until(&mut requested, deadline);
+            if wait.timed_out() {
+                break;
+            }
+        }
         *requested
     }
 

@@ -23,13 +23,17 @@ pub(crate) fn configure(
     secret_file: Option<&Path>,
     insecure: bool,
 ) -> Result<(), Error> {
-    dir.map_or(Ok(()), enable)?;
+    if let Some(dir) = dir {
+        enable(dir)?;
+    }
     INSECURE.store(insecure, Relaxed);
     let Some(user) = user else { return Ok(()) };
     let read = |path: &Path| read_secret(path).map_err(|error| Error::Usage(format!("--secret-file {error}")));
     let of_file = secret_file.map(read).transpose()?;
     let (secret, warning) = input::login_secret(&client().endpoints(endpoints), user, of_file).map_err(Error::Usage)?;
-    warning.iter().for_each(|text| warn(text));
+    if let Some(warning) = warning {
+        warn(&warning);
+    }
     log_in(user, secret);
     Ok(())
 }
@@ -51,7 +55,10 @@ pub(crate) fn enable(dir: &Path) -> Result<(), Error> {
 /// Returns a client builder with these settings.
 pub(crate) fn client() -> Builder {
     let settings = Client::builder().tls(TLS.get().cloned()).insecure(INSECURE.load(Relaxed));
-    LOGIN.get().into_iter().fold(settings, |settings, (user, secret)| settings.login(user, secret))
+    match LOGIN.get() {
+        Some((user, secret)) => settings.login(user, secret),
+        None => settings,
+    }
 }
 
 /// Opens a connection to one node.

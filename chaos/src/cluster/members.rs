@@ -56,8 +56,11 @@ impl NodeConfig {
 
     /// Returns the node's ports, each with its name.
     pub(crate) fn ports(&self) -> Vec<(u16, &'static str)> {
-        let usual = [(0, "peer"), (CLIENT_PORT_OFFSET, "client"), (ADMIN_PORT_OFFSET, "admin")].into_iter();
-        usual.chain(self.serves_etcd.then_some((ETCD_PORT_OFFSET, "etcd"))).map(|(offset, name)| (self.port + offset, name)).collect()
+        let mut ports = vec![(self.port, "peer"), (self.port + CLIENT_PORT_OFFSET, "client"), (self.port + ADMIN_PORT_OFFSET, "admin")];
+        if self.serves_etcd {
+            ports.push((self.port + ETCD_PORT_OFFSET, "etcd"));
+        }
+        ports
     }
 
     /// Returns the server's arguments.
@@ -67,24 +70,30 @@ impl NodeConfig {
             arguments.extend(["--peers".into(), self.peers.join(",").into()]);
         }
         arguments.extend(["--data-dir".into(), self.data_dir.clone().into()]);
-        arguments.extend(self.dial.iter().flat_map(|(id, address)| ["--dial".into(), format!("{id}={address}").into()]));
-        arguments.extend(self.etcd().into_iter().flat_map(|address| ["--listen-etcd".into(), address.into()]));
+        for (id, address) in &self.dial {
+            arguments.extend(["--dial".into(), format!("{id}={address}").into()]);
+        }
+        if let Some(address) = self.etcd() {
+            arguments.extend(["--listen-etcd".into(), address.into()]);
+        }
         arguments.extend(self.flags.iter().map(OsString::from));
-        arguments.extend(self.tls_dir.iter().flat_map(|dir| ["--tls-dir".into(), dir.clone().into()]));
+        if let Some(dir) = &self.tls_dir {
+            arguments.extend(["--tls-dir".into(), dir.into()]);
+        }
         arguments
     }
 
     /// Returns the server's settings that are variables instead of flags, because release 0.1.0 would refuse the flags.
-    pub(crate) fn variables(&self) -> impl Iterator<Item = (&'static str, &'static str)> {
-        self.is_browsable.then_some((BROWSE_VARIABLE, "true")).into_iter()
+    pub(crate) fn variables(&self) -> Vec<(&'static str, &'static str)> {
+        if self.is_browsable { vec![(BROWSE_VARIABLE, "true")] } else { Vec::new() }
     }
 
     /// Returns the shell command that starts the node.
     pub(crate) fn command_line(&self, server: &Path) -> String {
-        let arguments = self.arguments();
-        let argv = std::iter::once(server.as_os_str()).chain(arguments.iter().map(OsString::as_os_str));
-        let variables = self.variables().map(|(name, value)| format!("{name}={value}"));
-        variables.chain(argv.map(|word| quote(&word.to_string_lossy()))).collect::<Vec<_>>().join(" ")
+        let mut words: Vec<String> = self.variables().iter().map(|(name, value)| format!("{name}={value}")).collect();
+        words.push(quote(&server.to_string_lossy()));
+        words.extend(self.arguments().iter().map(|argument| quote(&argument.to_string_lossy())));
+        words.join(" ")
     }
 }
 
@@ -132,13 +141,11 @@ pub(crate) fn server_binary(named: Option<&Path>) -> Result<PathBuf, Error> {
     let path = named.map_or_else(|| own.with_file_name("apexkv"), Path::to_owned);
     // A node's command line must not depend on the working directory of this process.
     let path = std::path::absolute(&path).map_err(|error| Error::local(format!("find {}", path.display()), error))?;
-    match rustix::fs::access(&path, rustix::fs::Access::EXEC_OK) {
-        Ok(()) if path.is_file() => Ok(path),
-        _ => {
-            let remedy = "build it with `make build`, or name it with --server";
-            Err(Error::Usage(format!("there is no server binary at {}: {remedy}", path.display())))
-        }
+    if rustix::fs::access(&path, rustix::fs::Access::EXEC_OK).is_err() || !path.is_file() {
+        let remedy = "build it with `make build`, or name it with --server";
+        return Err(Error::Usage(format!("there is no server binary at {}: {remedy}", path.display())));
     }
+    Ok(path)
 }
 
 #[cfg(test)]

@@ -51,9 +51,26 @@ struct NetworkState {
     /// The directions that currently have a fault.
     faults: BTreeMap<Direction, LinkFault>,
     stopped: bool,
-    /// Open connections by number: the direction in which each was dialed, and its two sockets.
-    connections: BTreeMap<u64, (Direction, [Arc<TcpStream>; 2])>,
+    /// Open connections by number.
+    connections: BTreeMap<u64, ProxiedConnection>,
     next_connection: u64,
+}
+
+/// An open connection between two nodes.
+struct ProxiedConnection {
+    /// The direction in which it was dialed.
+    direction: Direction,
+    /// The socket of the node that dialed.
+    near: Arc<TcpStream>,
+    /// The socket of the other node.
+    far: Arc<TcpStream>,
+}
+
+impl ProxiedConnection {
+    fn close(&self) {
+        close(&self.near);
+        close(&self.far);
+    }
 }
 
 /// How much of a chunk is forwarded.
@@ -99,8 +116,11 @@ impl Network {
     pub(crate) fn disconnect(&self, faults: &[(Direction, LinkFault)]) {
         let uses = |(from, to): Direction| faults.iter().any(|(way, _)| *way == (from, to) || *way == (to, from));
         let state = self.shared.state.lock();
-        let affected = state.connections.values().filter(|(way, _)| uses(*way));
-        affected.flat_map(|(_, streams)| streams).for_each(close);
+        for connection in state.connections.values() {
+            if uses(connection.direction) {
+                connection.close();
+            }
+        }
     }
 }
 
@@ -112,7 +132,9 @@ impl Drop for Network {
             std::mem::take(&mut state.connections)
         };
         self.shared.changed.notify_all();
-        connections.values().flat_map(|(_, streams)| streams).for_each(close);
+        for connection in connections.values() {
+            connection.close();
+        }
         for address in self.addresses.values() {
             // Wake the accepting thread. Ignore errors: the thread may have exited.
             let _ = TcpStream::connect_timeout(address, CONNECT_TIMEOUT);
@@ -126,7 +148,8 @@ fn accept(shared: &Arc<SharedNetwork>, listener: &TcpListener, direction: Direct
         if shared.state.lock().stopped {
             return;
         }
-        let (Ok(near), shared) = (near, Arc::clone(shared)) else { continue };
+        let Ok(near) = near else { continue };
+        let shared = Arc::clone(shared);
         // If no thread can be started, the connection closes, which is one more fault for the nodes.
         let _ = thread::Builder::new()
             .name(format!("link-{}-{}", direction.0, direction.1))
@@ -135,7 +158,7 @@ fn accept(shared: &Arc<SharedNetwork>, listener: &TcpListener, direction: Direct
 }
 
 /// Closes both directions. Ignores errors: the connection may be closed already.
-fn close(stream: &Arc<TcpStream>) {
+fn close(stream: &TcpStream) {
     let _ = stream.shutdown(Shutdown::Both);
 }
 
@@ -144,18 +167,24 @@ impl SharedNetwork {
     fn proxy(self: &Arc<Self>, near: TcpStream, direction: Direction, target: SocketAddr) {
         let back = (direction.1, direction.0);
         let opened = Instant::now();
-        if [direction, back].into_iter().any(|way| self.wait_for_link(way, opened) == Forward::None) {
-            return;
+        for way in [direction, back] {
+            if self.wait_for_link(way, opened) == Forward::None {
+                return;
+            }
         }
         let Ok(far) = TcpStream::connect_timeout(&target, CONNECT_TIMEOUT) else { return };
         if near.set_nodelay(true).and_then(|()| far.set_nodelay(true)).is_err() {
             return;
         }
-        let (near, far) = (Arc::new(near), Arc::new(far));
-        let Some(number) = self.register(direction, [&near, &far]) else { return };
+        let near = Arc::new(near);
+        let far = Arc::new(far);
+        let connection = ProxiedConnection { direction, near: Arc::clone(&near), far: Arc::clone(&far) };
+        let Some(number) = self.register(connection) else { return };
         let opened = Instant::now();
         let pump = {
-            let (shared, near, far) = (Arc::clone(self), Arc::clone(&near), Arc::clone(&far));
+            let shared = Arc::clone(self);
+            let near = Arc::clone(&near);
+            let far = Arc::clone(&far);
             thread::Builder::new()
                 .name(format!("link-{}-{}-back", direction.0, direction.1))
                 .spawn(move || shared.pump(&far, &near, back, opened))
@@ -167,14 +196,14 @@ impl SharedNetwork {
         self.state.lock().connections.remove(&number);
     }
 
-    fn register(&self, direction: Direction, streams: [&Arc<TcpStream>; 2]) -> Option<u64> {
+    fn register(&self, connection: ProxiedConnection) -> Option<u64> {
         let mut state = self.state.lock();
         if state.stopped {
             return None;
         }
         state.next_connection += 1;
         let number = state.next_connection;
-        state.connections.insert(number, (direction, streams.map(Arc::clone)));
+        state.connections.insert(number, connection);
         Some(number)
     }
 
@@ -193,7 +222,8 @@ impl SharedNetwork {
             }
         }
         self.wait_for_link(direction, opened);
-        [from, to].into_iter().for_each(close);
+        close(from);
+        close(to);
     }
 
     /// Waits until data may pass in this direction, on a connection that was opened at `opened`.
@@ -209,7 +239,8 @@ impl SharedNetwork {
                     let until = arrived + *delay;
                     self.changed.wait_until(&mut state, until);
                 }
-                Some(LinkFault::Breaking(max_age)) => return if opened.elapsed() < *max_age { Forward::Whole } else { Forward::Half },
+                Some(LinkFault::Breaking(max_age)) if opened.elapsed() < *max_age => return Forward::Whole,
+                Some(LinkFault::Breaking(_)) => return Forward::Half,
             }
         }
         Forward::None

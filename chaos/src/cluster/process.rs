@@ -102,21 +102,17 @@ impl LocalCluster {
 
     /// Starts a node and appends its output to `file`.
     pub(crate) fn start_with_file(&mut self, node: usize, file: &Path) -> Result<(), Error> {
-        let open = || {
-            let out = OpenOptions::new().create(true).append(true).open(file)?;
-            Ok((out.try_clone()?, out))
-        };
-        let (out, errors) = open().map_err(|error| Error::local(format!("open {}", file.display()), error))?;
+        let failed = |error| Error::local(format!("open {}", file.display()), error);
+        let errors = OpenOptions::new().create(true).append(true).open(file).map_err(failed)?;
+        let out = errors.try_clone().map_err(failed)?;
         self.start(node, out.into(), errors.into())
     }
 
     /// Starts a node and returns its output as a pipe.
     pub(crate) fn start_with_pipe(&mut self, node: usize) -> Result<PipeReader, Error> {
-        let open = || {
-            let (reader, writer) = io::pipe()?;
-            Ok((reader, writer.try_clone()?, writer))
-        };
-        let (reader, out, errors) = open().map_err(|error| Error::local("create a pipe", error))?;
+        let failed = |error| Error::local("create a pipe", error);
+        let (reader, errors) = io::pipe().map_err(failed)?;
+        let out = errors.try_clone().map_err(failed)?;
         self.start(node, out.into(), errors.into())?;
         Ok(reader)
     }
@@ -148,7 +144,9 @@ impl LocalCluster {
 
     /// Kills nodes with SIGKILL and waits for them to exit.
     pub(crate) fn kill(&mut self, nodes: &[usize]) {
-        nodes.iter().for_each(|node| self.signal(*node, Signal::KILL));
+        for node in nodes {
+            self.signal(*node, Signal::KILL);
+        }
         for node in nodes {
             if let Some(mut child) = self.children[*node].take() {
                 self.running.0.lock().retain(|pid| *pid != Pid::from_child(&child));
@@ -209,13 +207,13 @@ impl Drop for LocalCluster {
 
 /// Describes an exit status for messages.
 pub(crate) fn describe(status: ExitStatus) -> String {
-    match (status.code(), status.signal()) {
-        (Some(code), _) => format!("exit code {code}"),
-        (None, Some(number)) => match signal_name(number) {
-            Some(name) => format!("signal {number} ({name})"),
-            None => format!("signal {number}"),
-        },
-        (None, None) => "an unknown cause".to_owned(),
+    if let Some(code) = status.code() {
+        return format!("exit code {code}");
+    }
+    let Some(number) = status.signal() else { return "an unknown cause".to_owned() };
+    match signal_name(number) {
+        Some(name) => format!("signal {number} ({name})"),
+        None => format!("signal {number}"),
     }
 }
 

@@ -35,19 +35,23 @@ pub(crate) fn count_during<T>(endpoints: &[String], work: impl FnOnce() -> T) ->
         let samplers: Vec<_> = endpoints.iter().map(|endpoint| scope.spawn(|| count_at(endpoint, &is_done))).collect();
         let result = work();
         is_done.store(true, Ordering::SeqCst);
-        (result, samplers.into_iter().map(|sampler| sampler.join().expect("a panic aborts the process, so every thread returns")).sum())
+        let counts = samplers.into_iter().map(|sampler| sampler.join().expect("a panic aborts the process, so every thread returns"));
+        (result, counts.sum())
     })
 }
 
 fn count_at(endpoint: &str, is_done: &AtomicBool) -> u64 {
-    let (mut total, mut last) = (0, (None, 0));
+    let mut total = 0;
+    let mut last_pid = None;
+    let mut last_reads = 0;
     loop {
         let is_last = is_done.load(Ordering::SeqCst);
         if let Ok(status) = status::query(endpoint) {
             // A process that restarts itself keeps its id.
-            let is_same_process = status.pid == last.0 && status.lease_reads >= last.1;
-            total += status.lease_reads - if is_same_process { last.1 } else { 0 };
-            last = (status.pid, status.lease_reads);
+            let is_same_process = status.pid == last_pid && status.lease_reads >= last_reads;
+            total += if is_same_process { status.lease_reads - last_reads } else { status.lease_reads };
+            last_pid = status.pid;
+            last_reads = status.lease_reads;
         }
         if is_last {
             return total;

@@ -51,14 +51,16 @@ impl ScratchCluster {
         let folder = create_scratch_dir(arguments)?;
         let keep = arguments.keep.is_some();
         let mut members = members("127.0.0.1", &ports, &folder);
-        members.iter_mut().for_each(|member| member.serves_etcd = arguments.etcd);
+        for member in &mut members {
+            member.serves_etcd = arguments.etcd;
+            // Replace a node that lost its disk much sooner than a production cluster would.
+            member.flags.extend(["--replace-after", "1s"].map(str::to_owned));
+        }
         if arguments.tls {
             let certs = generate_certificates(&server, &mut members, &folder)?;
             tls::enable(&certs)?;
             tls::log_in("root", read_secret(&certs.join("root.secret")).map_err(Error::Failed)?);
         }
-        // Replace a node that lost its disk much sooner than a production cluster would.
-        members.iter_mut().for_each(|member| member.flags.extend(["--replace-after", "1s"].map(str::to_owned)));
         let network = if with_network { Some(connect_through_network(&mut members)?) } else { None };
         let mut scratch = ScratchCluster {
             cluster: LocalCluster::new(server, members),
@@ -68,7 +70,8 @@ impl ScratchCluster {
             leaving: None,
             needs_read_leases: arguments.read_leases,
         };
-        let (running, folder) = (scratch.cluster.running(), scratch.folder.clone());
+        let running = scratch.cluster.running();
+        let folder = scratch.folder.clone();
         stop.at_abort(move || {
             running.kill_all();
             if !keep {
@@ -155,12 +158,16 @@ impl ScratchCluster {
 
     /// Pauses nodes with SIGSTOP, until [`Self::resume`].
     pub(crate) fn pause(&self, nodes: &[usize]) {
-        nodes.iter().for_each(|node| self.cluster.signal(*node, Signal::STOP));
+        for node in nodes {
+            self.cluster.signal(*node, Signal::STOP);
+        }
     }
 
     /// Resumes paused nodes.
     pub(crate) fn resume(&self, nodes: &[usize]) {
-        nodes.iter().for_each(|node| self.cluster.signal(*node, Signal::CONT));
+        for node in nodes {
+            self.cluster.signal(*node, Signal::CONT);
+        }
     }
 
     /// Replaces the current link faults with `faults`.
@@ -188,11 +195,13 @@ impl ScratchCluster {
 
     /// Fails, quoting the end of its output, if a node has exited unexpectedly since the last call.
     pub(crate) fn check_alive(&mut self) -> Result<(), Error> {
-        let expected = |exit: &NodeExit| self.leaving == Some(exit.node) && exit.status.success();
-        match self.cluster.reap_exited().iter().find(|exit| !expected(exit)) {
-            None => Ok(()),
-            Some(exit) => Err(self.exit_error(exit)),
+        for exit in self.cluster.reap_exited() {
+            let is_expected = self.leaving == Some(exit.node) && exit.status.success();
+            if !is_expected {
+                return Err(self.exit_error(&exit));
+            }
         }
+        Ok(())
     }
 
     fn exit_error(&self, exit: &NodeExit) -> Error {
@@ -212,7 +221,8 @@ impl ScratchCluster {
     /// Waits until all nodes respond, agree on a leader and have caught up with it. The first time, also turns read leases on if
     /// they were requested. Returns false if a stop is requested first.
     pub(crate) fn wait_ready(&mut self, stop: &Stop) -> Result<bool, Error> {
-        let (deadline, mut applied) = (Instant::now() + READY_TIMEOUT, None);
+        let deadline = Instant::now() + READY_TIMEOUT;
+        let mut applied = None;
         while !self.is_ready(&mut applied) {
             self.check_alive()?;
             if Instant::now() > deadline {
@@ -225,7 +235,8 @@ impl ScratchCluster {
                 return Ok(false);
             }
         }
-        if std::mem::take(&mut self.needs_read_leases) {
+        if self.needs_read_leases {
+            self.needs_read_leases = false;
             read_leases::enable(&self.endpoints())?;
         }
         Ok(true)
@@ -235,12 +246,14 @@ impl ScratchCluster {
     fn is_ready(&self, applied: &mut Option<u64>) -> bool {
         let statuses: Vec<_> = self.endpoints().iter().map_while(|endpoint| status::query(endpoint).ok()).collect();
         let leader = statuses.first().and_then(|status| status.leader.as_ref());
-        let mut leading = statuses.iter().filter(|status| status.is_leader());
-        let (Some(leads), None) = (leading.next(), leading.next()) else { return false };
-        statuses.len() == self.len()
-            && leader.is_some()
-            && statuses.iter().all(|status| status.leader.as_ref() == leader)
-            && statuses.iter().all(|status| status.applied_index >= *applied.get_or_insert(leads.applied_index))
+        let leading: Vec<_> = statuses.iter().filter(|status| status.is_leader()).collect();
+        let [leads] = leading[..] else { return false };
+        let all_agree = leader.is_some() && statuses.iter().all(|status| status.leader.as_ref() == leader);
+        if statuses.len() != self.len() || !all_agree {
+            return false;
+        }
+        let target = *applied.get_or_insert(leads.applied_index);
+        statuses.iter().all(|status| status.applied_index >= target)
     }
 
     /// Fails if a node has logged an error that no injected fault explains. No fault corrupts files, so corruption fails the run even if
@@ -262,12 +275,11 @@ impl ScratchCluster {
         if let Some(exit) = failed.first() {
             return Err(self.exit_error(exit));
         }
-        match killed.first() {
-            None => Ok(()),
-            Some(node) => {
-                Err(Error::Failed(format!("node {} did not exit within {SHUTDOWN_TIMEOUT:?} of SIGTERM and was killed", self.id(*node))))
-            }
+        if let Some(node) = killed.first() {
+            let id = self.id(*node);
+            return Err(Error::Failed(format!("node {id} did not exit within {SHUTDOWN_TIMEOUT:?} of SIGTERM and was killed")));
         }
+        Ok(())
     }
 }
 
@@ -304,20 +316,19 @@ fn remove(folder: &Path) {
 
 fn create_scratch_dir(arguments: &ScratchArguments) -> Result<PathBuf, Error> {
     if let Some(folder) = &arguments.keep {
-        let doing = || format!("create the directory {}", folder.display());
-        std::fs::create_dir_all(folder).map_err(|error| Error::local(doing(), error))?;
-        let mut entries = std::fs::read_dir(folder).map_err(|error| Error::local(doing(), error))?;
+        let failed = |error| Error::local(format!("create the directory {}", folder.display()), error);
+        std::fs::create_dir_all(folder).map_err(failed)?;
+        let mut entries = std::fs::read_dir(folder).map_err(failed)?;
         if entries.next().is_some() {
             return Err(Error::Usage(format!("the --keep directory {} is not empty: empty it, or name another one", folder.display())));
         }
-        return std::path::absolute(folder).map_err(|error| Error::local(doing(), error));
+        return std::path::absolute(folder).map_err(failed);
     }
     let parent = arguments.scratch_in.clone().unwrap_or_else(std::env::temp_dir);
-    let made = std::fs::create_dir_all(&parent).and_then(|()| {
-        let folder = tempfile::Builder::new().prefix("apexkv-scratch-").tempdir_in(&parent)?;
-        std::path::absolute(folder.keep())
-    });
-    made.map_err(|error| Error::local(format!("create a scratch directory in {}", parent.display()), error))
+    let failed = |error| Error::local(format!("create a scratch directory in {}", parent.display()), error);
+    std::fs::create_dir_all(&parent).map_err(failed)?;
+    let folder = tempfile::Builder::new().prefix("apexkv-scratch-").tempdir_in(&parent).map_err(failed)?;
+    std::path::absolute(folder.keep()).map_err(failed)
 }
 
 #[cfg(test)]

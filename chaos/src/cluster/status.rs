@@ -57,6 +57,7 @@ impl NodeStatus {
 
     fn parse(text: &str) -> Option<NodeStatus> {
         let value: Value = serde_json::from_str(text).ok()?;
+        let members = value["members"].as_array().into_iter().flatten();
         Some(NodeStatus {
             id: value.get("id")?.as_str()?.to_owned(),
             role: value.get("role")?.as_str()?.to_owned(),
@@ -65,13 +66,7 @@ impl NodeStatus {
             applied_index: value.get("applied_index").and_then(Value::as_u64).unwrap_or(0),
             pid: value.get("pid").and_then(Value::as_u64).and_then(|pid| u32::try_from(pid).ok()),
             lease_reads: value["read_leases"]["reads"].as_u64().unwrap_or(0),
-            members: value
-                .get("members")
-                .and_then(Value::as_array)
-                .into_iter()
-                .flatten()
-                .filter_map(|member| parse_member(member, &value))
-                .collect(),
+            members: members.filter_map(|member| parse_member(member, &value)).collect(),
         })
     }
 }

@@ -42,7 +42,10 @@ pub(crate) fn conclude(
     let read_back = verify::read_back(evidence, settings, arguments.patience);
     let report = report::compose(settings, evidence, &read_back);
     for (colour, line) in terminal::draw(&timeline) {
-        screen.line(colour.map_or(line.clone(), |colour| screen.paint(colour, line)));
+        match colour {
+            Some(colour) => screen.line(screen.paint(colour, line)),
+            None => screen.line(line),
+        }
     }
     let available = ReportRow::new("Available", availability_text(timeline.availability()));
     report::print_rows(screen, &[available]);
@@ -97,7 +100,8 @@ fn repeat(mut argv: Vec<String>, seed: Option<u64>) -> String {
     if let Some(program) = argv.first_mut() {
         *program = Path::new(program.as_str()).file_name().map_or("apexkv-chaos".into(), |name| name.to_string_lossy()).into_owned();
     }
-    if let Some(seed) = seed.filter(|_| !argv.iter().any(|word| word == "--seed" || word.starts_with("--seed="))) {
+    let has_seed = argv.iter().any(|word| word == "--seed" || word.starts_with("--seed="));
+    if !has_seed && let Some(seed) = seed {
         argv.extend(["--seed".to_owned(), seed.to_string()]);
     }
     argv.iter().map(|word| quote(word)).collect::<Vec<_>>().join(" ")

@@ -112,7 +112,8 @@ fn kill_one_leader(kill: usize, scratch: &mut ScratchCluster, load: &Load, scree
     let Some(victim) = scratch.leader() else {
         return Err(Error::Failed("there is no leader, although no node was killed".to_owned()));
     };
-    let (client, pid) = (scratch.client(victim), scratch.pid(victim));
+    let client = scratch.client(victim);
+    let pid = scratch.pid(victim);
     let killed = Instant::now();
     scratch.kill(&[victim]);
     let outage = loop {
@@ -130,10 +131,12 @@ fn kill_one_leader(kill: usize, scratch: &mut ScratchCluster, load: &Load, scree
             return scratch.restart(victim);
         }
     };
-    let (old, new) = (short_endpoint(&client), short_endpoint(&outage.new_leader));
+    let old = short_endpoint(&client);
+    let new = short_endpoint(&outage.new_leader);
     let after = short_time(outage.until.saturating_duration_since(killed));
     let text = screen.paint(Colour::Green, format_args!("writes continue via {new} after {after}"));
     screen.line(format_args!("  {kill}. kill -9 {pid:<7} (leader {old})   {text}"));
     scratch.restart(victim)?;
-    scratch.wait_ready(stop).map(drop)
+    scratch.wait_ready(stop)?;
+    Ok(())
 }

@@ -24,7 +24,9 @@ pub(crate) fn run(arguments: &EndpointArguments) -> Result<u8, Error> {
     kill_process(pid, Signal::KILL).map_err(|error| Error::local(format!("kill process {}", pid.as_raw_pid()), error.into()))?;
     let text = format!("Killed the leader {} (clients at {endpoint}): pid {}, term {}", status.id, pid.as_raw_pid(), status.term);
     writeln!(std::io::stdout(), "{text}").map_err(|error| Error::local("write to standard output", error))?;
-    lost_majority(&status, endpoints).iter().for_each(|text| warn(text));
+    if let Some(warning) = lost_majority(&status, endpoints) {
+        warn(&warning);
+    }
     Ok(EXIT_OK)
 }
 
@@ -35,15 +37,17 @@ fn lost_majority(leader: &NodeStatus, endpoints: &[String]) -> Option<String> {
     let is_down = |voter: &&MemberStatus| voter.id == leader.id || !voter.live || voter.client_address.as_ref().is_some_and(is_gone);
     let voters = || leader.members.iter().filter(|member| member.is_voter);
     let down: Vec<&str> = voters().filter(is_down).map(|voter| voter.id.as_str()).collect();
-    let (all, needed) = (voters().count(), voters().count() / 2 + 1);
-    (all > 0 && all - down.len() < needed).then(|| {
-        format!(
-            "the cluster has lost its majority: {} of {all} voters left, {needed} needed. No data is lost, but there is no leader until \
-             you start {} again; the terminal of `make cluster` shows the command",
-            all - down.len(),
-            down.join(" or ")
-        )
-    })
+    let all = voters().count();
+    let left = all - down.len();
+    let needed = all / 2 + 1;
+    if all == 0 || left >= needed {
+        return None;
+    }
+    Some(format!(
+        "the cluster has lost its majority: {left} of {all} voters left, {needed} needed. No data is lost, but there is no leader until \
+         you start {} again; the terminal of `make cluster` shows the command",
+        down.join(" or ")
+    ))
 }
 
 fn search(endpoints: &[String]) -> Result<(usize, NodeStatus), Error> {
@@ -56,6 +60,7 @@ fn search(endpoints: &[String]) -> Result<(usize, NodeStatus), Error> {
         if Instant::now() + STATUS_TIMEOUT > deadline || statuses.iter().all(Result::is_err) {
             let reasons: Vec<String> = statuses.into_iter().filter_map(Result::err).collect();
             let all = endpoints.join(", ");
+            // The client library reports the cause of a failed connection only as text.
             let is_refused = |reason: &String| reason.contains("Connection refused");
             let text = match reasons.len() {
                 0 => format!("there is no leader among {all}"),

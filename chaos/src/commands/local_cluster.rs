@@ -33,7 +33,10 @@ pub(crate) fn run(arguments: &ClusterArguments) -> Result<u8, Error> {
     let mut members = members("localhost", &ports, &data_dir);
     // If the user has set the variable, the nodes inherit it.
     let is_browsable = std::env::var_os(BROWSE_VARIABLE).is_none();
-    members.iter_mut().for_each(|member| (member.serves_etcd, member.is_browsable) = (arguments.etcd, is_browsable));
+    for member in &mut members {
+        member.serves_etcd = arguments.etcd;
+        member.is_browsable = is_browsable;
+    }
     let other = if arguments.base_port < 50_000 { arguments.base_port + 10_000 } else { 8_001 };
     check_free(&members, &format!("choose other ports, for example with --base-port {other}"))?;
     let stop = Stop::install()?;
@@ -93,8 +96,9 @@ impl Launcher {
         ));
         for node in 0..self.watched.len() {
             let output = self.cluster.start_with_pipe(node)?;
-            let prefix =
-                self.screen.paint(NODE_COLOURS[node % NODE_COLOURS.len()], format_args!("{:<7} |", self.cluster.members()[node].port));
+            let colour = NODE_COLOURS[node % NODE_COLOURS.len()];
+            let port = self.cluster.members()[node].port;
+            let prefix = self.screen.paint(colour, format_args!("{port:<7} |"));
             let screen = Arc::clone(&self.screen);
             let spawned = thread::Builder::new().name(format!("output-{node}")).spawn(move || copy_lines(output, &prefix, &screen));
             spawned.map_err(|error| Error::local("start a thread for a node's output", error))?;
@@ -167,10 +171,11 @@ impl Launcher {
             return;
         }
         self.greeted = true;
-        match self.read_leases.then(|| read_leases::enable(&self.cluster.endpoints())) {
-            Some(Ok(())) => self.say("read leases are on"),
-            Some(Err(error)) => self.say(self.screen.paint(Colour::Red, error)),
-            None => {}
+        if self.read_leases {
+            match read_leases::enable(&self.cluster.endpoints()) {
+                Ok(()) => self.say("read leases are on"),
+                Err(error) => self.say(self.screen.paint(Colour::Red, error)),
+            }
         }
         let client = self.cluster.server().with_file_name("apexkv-client");
         let mut endpoints = String::new();

@@ -22,9 +22,10 @@ const MIXED_CLIENTS: u16 = 4;
 /// Runs the command and returns the exit code.
 pub(crate) fn run(arguments: &RunArguments) -> Result<u8, Error> {
     let seed = arguments.seed.unwrap_or_else(|| rand::random::<u32>().into());
-    let (mixed, coordination) = (arguments.load.mixed.or(Some(MIXED_CLIENTS)), arguments.load.coordination.or(Some(true)));
-    let queues = arguments.load.queues.or(Some(arguments.endpoints.is_empty() && !arguments.scratch.tls));
-    let load = LoadArguments { mixed, coordination, queues, ..arguments.load.clone() };
+    let mut load = arguments.load.clone();
+    load.mixed.get_or_insert(MIXED_CLIENTS);
+    load.coordination.get_or_insert(true);
+    load.queues.get_or_insert(arguments.endpoints.is_empty() && !arguments.scratch.tls);
     if !arguments.endpoints.is_empty() {
         let endpoints = EndpointArguments {
             endpoints: arguments.endpoints.clone(),
@@ -46,9 +47,10 @@ pub(crate) fn run(arguments: &RunArguments) -> Result<u8, Error> {
     let start = if kinds.iter().any(|kind| kind.targets_links()) { ScratchCluster::start_with_network } else { ScratchCluster::start };
     let mut scratch = start(&arguments.scratch, &stop)?;
     let plan = RunPlan { arguments, load, seed, kinds, faults };
-    let (nodes, folder, time) = (scratch.len(), scratch.folder().display(), humantime::format_duration(arguments.duration));
+    let nodes = scratch.len();
+    let time = humantime::format_duration(arguments.duration);
     screen.line(format_args!("Seed {seed}: up to {} faults in {time} on {nodes} nodes", plan.faults.len()));
-    screen.line(format_args!("Scratch folder {folder}"));
+    screen.line(format_args!("Scratch folder {}", scratch.folder().display()));
     let result = inject_and_verify(&plan, &mut scratch, &stop, &screen);
     if !matches!(result, Ok(EXIT_OK | EXIT_INTERRUPTED)) {
         scratch.keep_folder();
@@ -98,8 +100,10 @@ fn inject_and_verify(plan: &RunPlan<'_>, scratch: &mut ScratchCluster, stop: &St
     evidence.lease_reads = has_read_leases.then_some(lease_reads);
     let heading = plan.heading(injected.len());
     // A node that exited unexpectedly fails the run. Reading back still shows how much was lost.
-    let settled = outcome.and_then(|()| scratch.wait_ready(stop).map(drop));
+    let settled = outcome.and_then(|()| scratch.wait_ready(stop));
     let verdict = conclude::conclude(screen, &plan.load, &settings, &mut evidence, injected, &heading)?;
-    settled.and_then(|()| scratch.shut_down()).and_then(|()| scratch.check_logs())?;
+    settled?;
+    scratch.shut_down()?;
+    scratch.check_logs()?;
     Ok(verdict.exit_code())
 }

@@ -15,13 +15,22 @@ const POLL: Duration = Duration::from_millis(20);
 pub(crate) fn run(arguments: &WithClusterArguments) -> Result<u8, Error> {
     let stop = Stop::install()?;
     let mut scratch = ScratchCluster::start(&arguments.scratch, &stop)?;
-    if !scratch.wait_ready(&stop).inspect_err(|_| scratch.keep_folder())? {
+    let result = run_against(&mut scratch, arguments, &stop);
+    if result.is_err() {
+        scratch.keep_folder();
+    }
+    result
+}
+
+fn run_against(scratch: &mut ScratchCluster, arguments: &WithClusterArguments, stop: &Stop) -> Result<u8, Error> {
+    if !scratch.wait_ready(stop)? {
         return Ok(EXIT_INTERRUPTED);
     }
-    let status = run_command(arguments, &mut scratch).inspect_err(|_| scratch.keep_folder())?;
-    scratch.shut_down().inspect_err(|_| scratch.keep_folder())?;
+    let status = run_command(arguments, scratch)?;
+    scratch.shut_down()?;
     // Report death by signal as 128 + signal, like a shell.
-    Ok(status.code().or(status.signal().map(|signal| 128 + signal)).and_then(|code| u8::try_from(code).ok()).unwrap_or(1))
+    let code = status.code().or(status.signal().map(|signal| 128 + signal));
+    Ok(code.and_then(|code| u8::try_from(code).ok()).unwrap_or(1))
 }
 
 fn run_command(arguments: &WithClusterArguments, scratch: &mut ScratchCluster) -> Result<ExitStatus, Error> {
@@ -29,13 +38,18 @@ fn run_command(arguments: &WithClusterArguments, scratch: &mut ScratchCluster) -
         return Err(Error::Usage("there is no command to run; name one after --".to_owned()));
     };
     let doing = format!("run {}", Path::new(program).display());
-    let endpoints = scratch.endpoints().join(",");
-    let certs = scratch.folder().join("certs");
-    let tls = [("APEXKV_SECRET_FILE", certs.join("root.secret")), ("APEXKV_USER", "root".into()), ("APEXKV_TLS_DIR", certs)];
-    let tls = tls.into_iter().filter(|_| arguments.scratch.tls);
-    let etcd = arguments.scratch.etcd.then(|| ("ETCDCTL_ENDPOINTS", scratch.etcd_endpoints().join(",")));
-    let spawned = Command::new(program).args(rest).env("APEXKV_ENDPOINTS", endpoints).envs(tls).envs(etcd).spawn();
-    let mut child = spawned.map_err(|error| Error::local(&doing, error))?;
+    let mut command = Command::new(program);
+    command.args(rest).env("APEXKV_ENDPOINTS", scratch.endpoints().join(","));
+    if arguments.scratch.tls {
+        let certs = scratch.folder().join("certs");
+        command.env("APEXKV_SECRET_FILE", certs.join("root.secret"));
+        command.env("APEXKV_USER", "root");
+        command.env("APEXKV_TLS_DIR", certs);
+    }
+    if arguments.scratch.etcd {
+        command.env("ETCDCTL_ENDPOINTS", scratch.etcd_endpoints().join(","));
+    }
+    let mut child = command.spawn().map_err(|error| Error::local(&doing, error))?;
     wait(&mut child, scratch, &doing)
 }
 
@@ -48,7 +62,8 @@ fn wait(child: &mut Child, scratch: &mut ScratchCluster, doing: &str) -> Result<
             return Ok(status);
         }
         if let Err(error) = scratch.check_alive() {
-            child.kill().and_then(|()| child.wait()).map_err(failed)?;
+            child.kill().map_err(failed)?;
+            child.wait().map_err(failed)?;
             return Err(error);
         }
         std::thread::sleep(POLL);

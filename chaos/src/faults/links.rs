@@ -6,7 +6,6 @@ use crate::cluster::network::{Direction, LinkFault};
 /// Returns the directions that `action` affects in a cluster of `nodes` nodes. A `victim` of `None` means all nodes. The result is empty
 /// for faults that target processes.
 pub(crate) fn link_faults(action: FaultAction, victim: Option<usize>, nodes: usize) -> Vec<(Direction, LinkFault)> {
-    let all = (0..nodes).flat_map(|from| (0..nodes).filter(move |to| *to != from).map(move |to| (from, to)));
     let touches = |(from, to): Direction| victim.is_none_or(|victim| from == victim || to == victim);
     let fault_of = |direction: Direction| match action {
         FaultAction::Kill | FaultAction::Pause | FaultAction::Members { .. } => None,
@@ -19,7 +18,15 @@ pub(crate) fn link_faults(action: FaultAction, victim: Option<usize>, nodes: usi
         FaultAction::Slow { delay } => touches(direction).then_some(LinkFault::Slow(delay)),
         FaultAction::Break { max_age } => touches(direction).then_some(LinkFault::Breaking(max_age)),
     };
-    all.filter_map(|way| fault_of(way).map(|flow| (way, flow))).collect()
+    let mut faults = Vec::new();
+    for from in 0..nodes {
+        for to in (0..nodes).filter(|to| *to != from) {
+            if let Some(fault) = fault_of((from, to)) {
+                faults.push(((from, to), fault));
+            }
+        }
+    }
+    faults
 }
 
 /// Returns the bridge node. It is the node after `victim`, so that a targeted leader is in one of the groups and is not the bridge.
@@ -34,7 +41,11 @@ fn crosses_partition(groups: impl Fn(usize) -> Option<usize>, (from, to): Direct
 
 /// Assigns the `size` nodes starting at the victim to one group and the rest to another. Without a victim, each node is its own group.
 fn group(victim: Option<usize>, size: usize, nodes: usize) -> impl Fn(usize) -> Option<usize> {
-    move |node| Some(victim.map_or(node, |victim| usize::from((node + nodes - victim) % nodes < size)))
+    move |node| {
+        let Some(victim) = victim else { return Some(node) };
+        let distance = (node + nodes - victim) % nodes;
+        Some(usize::from(distance < size))
+    }
 }
 
 /// The bridge has no group. Half of the other nodes, starting with the victim, are one group, the rest another.

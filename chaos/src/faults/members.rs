@@ -2,7 +2,7 @@
 //! again. A change takes as long as the cluster needs, and other faults continue meanwhile.
 
 use crate::cluster::scratch::ScratchCluster;
-use crate::cluster::status;
+use crate::cluster::status::{self, MemberStatus};
 use crate::error::Error;
 use crate::tls;
 use apexkv_client::MemberRequest;
@@ -36,7 +36,7 @@ impl MembershipChange {
     /// Starts a change of a running node. Returns `None` if no leader currently lists the node as a voter.
     pub(crate) fn begin(scratch: &mut ScratchCluster, node: usize, leaves: bool) -> Result<Option<MembershipChange>, Error> {
         let id = scratch.id(node);
-        let members = status::find_leader(&scratch.endpoints()).map(|(_, status)| status.members).unwrap_or_default();
+        let members = members_at_leader(scratch);
         let Some(member) = members.into_iter().find(|member| member.id == id && member.is_voter) else { return Ok(None) };
         let stage = if leaves { Stage::Leaving } else { Stage::Down };
         if leaves {
@@ -76,15 +76,22 @@ impl MembershipChange {
                 if added {
                     send_request(scratch, &MemberRequest::Add { id: self.id.clone(), learner: false });
                 }
-                let members = status::find_leader(&scratch.endpoints()).map(|(_, status)| status.members).unwrap_or_default();
+                let members = members_at_leader(scratch);
                 Ok(members.iter().any(|member| member.id == self.id && member.number > self.number && member.is_voter))
             }
         }
     }
 }
 
+/// Returns the members that the leader lists; none if there is no leader.
+fn members_at_leader(scratch: &ScratchCluster) -> Vec<MemberStatus> {
+    status::find_leader(&scratch.endpoints()).map(|(_, status)| status.members).unwrap_or_default()
+}
+
 /// Sends a membership request and ignores the response: the request is retried until STATUS shows its effect.
 fn send_request(scratch: &ScratchCluster, request: &MemberRequest) {
     let client = tls::client().endpoints(scratch.endpoints()).timeout(REQUEST_TIMEOUT).build();
-    let _ = client.and_then(|mut client| client.member(request));
+    if let Ok(mut client) = client {
+        let _ = client.member(request);
+    }
 }

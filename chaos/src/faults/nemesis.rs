@@ -79,7 +79,8 @@ impl Nemesis<'_> {
                 FaultEvent::Heal(number) => self.heal(&faults[number], number)?,
             }
         }
-        self.wait_until(self.started + duration).map(drop)
+        self.wait_until(self.started + duration)?;
+        Ok(())
     }
 
     /// Waits until `instant`. Returns whether the user has requested a stop. Fails if a node exits unexpectedly.
@@ -105,30 +106,23 @@ impl Nemesis<'_> {
             Victim::Node(node) => Some(node),
             Victim::All => None,
         };
-        let mut victims: Vec<usize> = match (aimed_at, fault.action) {
-            (None, _) => (0..nodes).collect(),
-            (Some(node), FaultAction::Partition { size, .. }) => (node..node + size).map(|node| node % nodes).collect(),
-            (Some(node), FaultAction::Bridge) => vec![links::bridge(node, nodes)],
-            (Some(node), _) => vec![node],
-        };
+        let mut victims = affected_nodes(fault.action, aimed_at, nodes);
         if !fault.action.kind().targets_links() {
             // Skip nodes that are down, paused or in a membership change: a node whose disk is being replaced is already down, and one that
             // is down cannot be removed.
             let changing = self.change.as_ref().map(|(change, _)| change.node);
-            let paused = |node: &usize| {
-                let mut active = self.active.iter().map(|active| &self.injected[active.injected_index]);
-                active.any(|fault| fault.kind == FaultType::Pause && fault.victims.contains(node))
-            };
-            victims.retain(|node| changing != Some(*node) && self.scratch.pid(*node) != 0 && !paused(node));
-        }
-        if let FaultAction::Members { leaves } = fault.action {
-            // One at a time: two lost disks may hold the only copies of a write.
-            let Some(node) = victims.first().filter(|_| self.change.is_none()) else { return Ok(()) };
-            let Some(change) = MembershipChange::begin(self.scratch, *node, leaves)? else { return Ok(()) };
-            self.change = Some((change, self.injected.len()));
+            victims.retain(|node| changing != Some(*node) && self.scratch.pid(*node) != 0 && !self.is_paused(*node));
         }
         if victims.is_empty() {
             return Ok(());
+        }
+        if let FaultAction::Members { leaves } = fault.action {
+            // One at a time: two lost disks may hold the only copies of a write.
+            if self.change.is_some() {
+                return Ok(());
+            }
+            let Some(change) = MembershipChange::begin(self.scratch, victims[0], leaves)? else { return Ok(()) };
+            self.change = Some((change, self.injected.len()));
         }
         let description = describe(fault.action, &self.names(&victims, leader));
         let from = self.started.elapsed();
@@ -150,6 +144,11 @@ impl Nemesis<'_> {
         Ok(())
     }
 
+    fn is_paused(&self, node: usize) -> bool {
+        let mut active = self.active.iter().map(|active| &self.injected[active.injected_index]);
+        active.any(|fault| fault.kind == FaultType::Pause && fault.victims.contains(&node))
+    }
+
     /// Heals the fault with this index, if it was injected.
     fn heal(&mut self, fault: &Fault, number: usize) -> Result<(), Error> {
         let Some(position) = self.active.iter().position(|active| active.schedule_index == number) else { return Ok(()) };
@@ -166,21 +165,21 @@ impl Nemesis<'_> {
         self.screen.line(format_args!("{:>5.1} s  {done} {}", to.as_secs_f64(), self.names(&victims, None)));
         self.injected[injected_index].span.to = to;
         match fault.action {
-            FaultAction::Kill => victims.iter().try_for_each(|node| self.scratch.restart(*node)),
-            FaultAction::Pause => {
-                self.scratch.resume(&victims);
-                Ok(())
+            FaultAction::Kill => {
+                for node in victims {
+                    self.scratch.restart(node)?;
+                }
             }
-            FaultAction::Members { .. } => match &mut self.change {
-                Some((change, _)) => change.restart_empty(self.scratch),
-                None => Ok(()),
-            },
+            FaultAction::Pause => self.scratch.resume(&victims),
+            FaultAction::Members { .. } => {
+                if let Some((change, _)) = &mut self.change {
+                    change.restart_empty(self.scratch)?;
+                }
+            }
             // At most one link fault is active at a time, so all links can be healed.
-            _ => {
-                self.scratch.set_links(&[]);
-                Ok(())
-            }
+            _ => self.scratch.set_links(&[]),
         }
+        Ok(())
     }
 
     fn advance_change(&mut self) -> Result<(), Error> {
@@ -188,7 +187,8 @@ impl Nemesis<'_> {
         if !change.advance(self.scratch)? {
             return Ok(());
         }
-        let (node, to) = (change.node, self.started.elapsed());
+        let node = change.node;
+        let to = self.started.elapsed();
         self.injected[*injected_index].span.to = to;
         self.change = None;
         self.screen.line(format_args!("{:>5.1} s  {} is a member again", to.as_secs_f64(), self.names(&[node], None)));
@@ -220,6 +220,16 @@ impl Nemesis<'_> {
             format!("{}{}", short_endpoint(&client), if leader == Some(*node) { " (leader)" } else { "" })
         };
         nodes.iter().map(name).collect::<Vec<_>>().join(" ")
+    }
+}
+
+/// Returns the nodes that a fault affects. `aimed_at` is `None` if it is aimed at all of them.
+fn affected_nodes(action: FaultAction, aimed_at: Option<usize>, nodes: usize) -> Vec<usize> {
+    let Some(node) = aimed_at else { return (0..nodes).collect() };
+    match action {
+        FaultAction::Partition { size, .. } => (node..node + size).map(|node| node % nodes).collect(),
+        FaultAction::Bridge => vec![links::bridge(node, nodes)],
+        _ => vec![node],
     }
 }
 

@@ -175,9 +175,12 @@ pub(crate) fn schedule(seed: u64, nodes: usize, duration: Duration, kinds: &[Fau
 
 /// Generates one sequence of non-overlapping faults.
 fn sequence(mut rng: ChaCha8Rng, nodes: usize, duration: Duration, kinds: &[FaultType]) -> Vec<Fault> {
+    if kinds.is_empty() {
+        return Vec::new();
+    }
     let mut faults = Vec::new();
     let mut at = LEAD_IN;
-    while !kinds.is_empty() {
+    loop {
         let kind = kinds[rng.random_range(0..kinds.len() as u64) as usize];
         let victim = match rng.random_range(0..10u32) {
             0..6 => Victim::Leader,
@@ -201,12 +204,11 @@ fn sequence(mut rng: ChaCha8Rng, nodes: usize, duration: Duration, kinds: &[Faul
             FaultType::Members => FaultAction::Members { leaves: rng.random_bool(0.5) },
         };
         if at + length > duration {
-            break;
+            return faults;
         }
         faults.push(Fault { at, length, action, victim });
         at += length + milliseconds(&mut rng, GAP_MS);
     }
-    faults
 }
 
 fn milliseconds(rng: &mut ChaCha8Rng, range: std::ops::Range<u64>) -> Duration {

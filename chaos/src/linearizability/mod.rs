@@ -75,7 +75,9 @@ pub fn check_within(history: &History, steps: u64) -> Verdict {
         match check_key(&operations, steps) {
             (SearchOutcome::Linearizable, _) => {}
             (SearchOutcome::Violation, counterexample) => return Verdict::Violation { key: key.to_vec(), piece: counterexample },
-            (SearchOutcome::Undecided, _) => undecided = undecided.or(Some(Verdict::Undecided { key: key.to_vec(), steps })),
+            (SearchOutcome::Undecided, _) => {
+                undecided.get_or_insert(Verdict::Undecided { key: key.to_vec(), steps });
+            }
         }
     }
     undecided.unwrap_or(Verdict::Linearizable)
@@ -86,7 +88,8 @@ fn check_key(operations: &[&Operation], steps: u64) -> (SearchOutcome, Vec<Opera
     let compiled = model::compile(operations, |_| true);
     let shown = |trusted| shrink::smallest(operations, trusted).into_iter().cloned().collect();
     // A linearizable history rarely needs more steps than this. If the search gets stuck, the contradiction is usually near that point.
-    let (mut outcome, stuck) = search::search(&compiled, steps.min(4 * operations.len() as u64 + 1_000));
+    let usual_steps = 4 * operations.len() as u64 + 1_000;
+    let (mut outcome, stuck) = search::search(&compiled, steps.min(usual_steps));
     if outcome != SearchOutcome::Linearizable {
         let end = operations.partition_point(|operation| operation.invoked <= stuck);
         if let Some(trusted) = shrink::contradiction_before(operations, end) {

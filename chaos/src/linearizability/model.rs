@@ -60,8 +60,8 @@ impl Register {
 
     /// Returns the state after a response has revealed its version as `version`, or `None` if that is impossible.
     fn seen_as(self, version: u64) -> Option<Register> {
-        let possible = self.value.is_some() && if self.exact { version == self.version } else { version >= self.version };
-        possible.then_some(Register { version, exact: true, ..self })
+        let version_fits = if self.exact { version == self.version } else { version >= self.version };
+        (self.value.is_some() && version_fits).then_some(Register { version, exact: true, ..self })
     }
 
     /// Returns the state after a step, or `None` if the step's response is impossible in this state.
@@ -74,20 +74,15 @@ impl Register {
                 let version = version.unwrap_or(minimum);
                 (version >= minimum).then_some(Register { value: None, version, exact: true })
             }
-            Step::CompareAndSet { expected: 0, value, version } => {
-                if self.value.is_some() {
-                    None
-                } else {
-                    Register::written(value, version, self.version)
-                }
-            }
+            Step::CompareAndSet { expected: 0, .. } if self.value.is_some() => None,
+            Step::CompareAndSet { expected: 0, value, version } => Register::written(value, version, self.version),
             Step::CompareAndSet { expected, value, version } => Register::written(value, version, self.seen_as(expected)?.version),
-            Step::Conflict { expected, current: 0 } => (self.value.is_none() && expected != 0).then_some(self),
-            Step::Conflict { expected, current } => self.seen_as(current).filter(|_| expected != current),
-            Step::Found { value, version } => {
-                let seen = if self.value == Some(value) { self } else { return None };
-                version.map_or(Some(seen), |version| seen.seen_as(version))
-            }
+            Step::Conflict { expected, current } if expected == current => None,
+            Step::Conflict { current: 0, .. } => self.value.is_none().then_some(self),
+            Step::Conflict { current, .. } => self.seen_as(current),
+            Step::Found { value, .. } if self.value != Some(value) => None,
+            Step::Found { version: Some(version), .. } => self.seen_as(version),
+            Step::Found { version: None, .. } => Some(self),
             Step::Absent => self.value.is_none().then_some(self),
             Step::Impossible => None,
         }
@@ -95,11 +90,10 @@ impl Register {
 
     /// Returns whether the step's response is impossible in this and every later state, because the register has moved past its version.
     pub(super) fn has_missed(self, step: Step) -> bool {
-        let seen = |version: u64| version < self.version || (self.exact && version == self.version && self.value.is_none());
+        let is_current = |version: u64| self.exact && version == self.version;
+        let seen = |version: u64| version < self.version || (is_current(version) && self.value.is_none());
         match step {
-            Step::Found { version: Some(version), value } => {
-                seen(version) || (self.exact && version == self.version && self.value != Some(value))
-            }
+            Step::Found { version: Some(version), value } => seen(version) || (is_current(version) && self.value != Some(value)),
             Step::Conflict { current: version, .. } | Step::CompareAndSet { expected: version, .. } if version > 0 => seen(version),
             Step::Put { version: Some(version), .. } | Step::Delete { version: Some(version) } => version <= self.version,
             Step::Impossible => true,
@@ -126,17 +120,23 @@ impl Step {
 /// Compiles one key's operations, in call order, into steps. An operation whose index is not `trusted` is treated as having an unknown
 /// outcome.
 pub(super) fn compile(operations: &[&Operation], trusted: impl Fn(usize) -> bool) -> Vec<Compiled> {
-    let known = |position: usize| operations[position].returned.as_ref().filter(|_| trusted(position));
-    let refused = |operation: &Operation| operation.returned.as_ref().is_some_and(|returned| returned.answer == Answer::Refused);
-    let values = Values::of((0..operations.len()).filter(|at| !refused(operations[*at])).map(|at| (operations[at], known(at))));
-    let mut compiled = Vec::with_capacity(operations.len());
-    for (position, operation) in operations.iter().enumerate().filter(|(_, operation)| !refused(operation)) {
+    // The operations that were not refused, each with its response if that is trusted.
+    let mut relevant = Vec::with_capacity(operations.len());
+    for (position, &operation) in operations.iter().enumerate() {
+        let returned = operation.returned.as_ref();
+        let is_refused = returned.is_some_and(|returned| returned.answer == Answer::Refused);
+        if !is_refused {
+            relevant.push((operation, if trusted(position) { returned } else { None }));
+        }
+    }
+    let values = Values::of(relevant.iter().copied());
+    let mut compiled = Vec::with_capacity(relevant.len());
+    for (operation, returned) in relevant {
         let invoked = operation.invoked;
-        match known(position) {
-            Some(Returned { at, answer }) => {
-                compiled.push(Compiled { invoked, returned: Some(*at), step: answered(&operation.call, answer, &values) });
-            }
-            None => compiled.extend(unknown_outcome(&operation.call, &values).map(|(step, returned)| Compiled { invoked, returned, step })),
+        if let Some(Returned { at, answer }) = returned {
+            compiled.push(Compiled { invoked, returned: Some(*at), step: answered(&operation.call, answer, &values) });
+        } else if let Some((step, returned)) = unknown_outcome(&operation.call, &values) {
+            compiled.push(Compiled { invoked, returned, step });
         }
     }
     compiled
@@ -177,7 +177,9 @@ impl<'a> Values<'a> {
             if let Some(Returned { at, answer: Answer::Found { version, value } }) = returned {
                 let known = values.entry(value).or_default();
                 let read = known.read.get_or_insert(ValueReads { number: next, first_return: *at, version: None });
-                next += Value::from(read.number == next);
+                if read.number == next {
+                    next += 1;
+                }
                 read.first_return = read.first_return.min(*at);
                 read.version = read.version.or(*version);
             }

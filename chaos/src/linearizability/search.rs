@@ -25,7 +25,8 @@ pub(super) enum SearchOutcome {
 /// operations that it could try next.
 pub(super) fn search(operations: &[Compiled], steps: u64) -> (SearchOutcome, u64) {
     let mut search = Search::new(operations);
-    (search.run(steps), search.furthest)
+    let outcome = search.run(steps);
+    (outcome, search.furthest)
 }
 
 /// An operation that was or may be taken: one with a response, or the next of a group of equal open ones.
@@ -94,7 +95,8 @@ struct Search {
 
 impl Search {
     fn new(operations: &[Compiled]) -> Search {
-        let (mut answered, mut open): (Vec<Answered>, Vec<OpenGroup>) = (Vec::new(), Vec::new());
+        let mut answered: Vec<Answered> = Vec::new();
+        let mut open: Vec<OpenGroup> = Vec::new();
         let mut alike: HashMap<Step, usize> = HashMap::new();
         for Compiled { invoked, returned, step } in operations.iter().copied() {
             match returned {
@@ -129,33 +131,35 @@ impl Search {
 
     fn run(&mut self, steps: u64) -> SearchOutcome {
         let mut stack = Vec::new();
-        let mut left = steps;
         let mut lead: Option<Move> = None;
-        loop {
-            if left == 0 {
-                return SearchOutcome::Undecided;
-            }
-            left -= 1;
-            let mut taken: Vec<Move> = lead.take().into_iter().collect();
+        for _ in 0..steps {
+            let mut taken = Vec::from_iter(lead);
             self.take_read_only(&mut taken);
             if self.next[0] == 0 {
                 return SearchOutcome::Linearizable;
             }
             let moves = if self.visit() { self.moves() } else { Vec::new() };
             stack.push(Frame { moves: moves.into_iter(), taken, register: self.register, unseen: self.unseen });
-            loop {
-                let Some(frame) = stack.last_mut() else { return SearchOutcome::Violation };
-                if let Some(chosen) = frame.moves.next() {
-                    let (register, unseen) = (frame.register, frame.unseen);
-                    self.register = register;
-                    self.unseen = unseen;
-                    self.take(chosen);
-                    lead = Some(chosen);
-                    break;
-                }
-                let frame = stack.pop();
-                frame.into_iter().flat_map(|frame| frame.taken).rev().for_each(|taken| self.undo(taken));
+            lead = self.backtrack(&mut stack);
+            let Some(chosen) = lead else { return SearchOutcome::Violation };
+            self.take(chosen);
+        }
+        SearchOutcome::Undecided
+    }
+
+    /// Goes back to the newest choice point that has a move left, and returns that move.
+    fn backtrack(&mut self, stack: &mut Vec<Frame>) -> Option<Move> {
+        loop {
+            let frame = stack.last_mut()?;
+            if let Some(chosen) = frame.moves.next() {
+                self.register = frame.register;
+                self.unseen = frame.unseen;
+                return Some(chosen);
             }
+            for taken in frame.taken.iter().rev() {
+                self.undo(*taken);
+            }
+            stack.pop();
         }
     }
 
@@ -180,15 +184,19 @@ impl Search {
 
     /// Takes an operation that [`Search::moves`] returned.
     fn take(&mut self, operation: Move) {
-        let (step, before) = (self.step_of(operation), self.register);
+        let step = self.step_of(operation);
+        let before = self.register;
         self.register = before.after(step).expect("only steps that are possible in this state are taken");
         match operation {
             Move::Answered(at) => {
                 self.taken ^= zobrist_word(at);
-                let (before, after) = (self.previous[at + 1], self.next[at + 1]);
-                self.next[before] = after;
-                self.previous[after] = before;
-                self.versions_taken += usize::from(step.created_version().is_some());
+                let previous = self.previous[at + 1];
+                let next = self.next[at + 1];
+                self.next[previous] = next;
+                self.previous[next] = previous;
+                if step.created_version().is_some() {
+                    self.versions_taken += 1;
+                }
             }
             Move::Open(at) => {
                 self.open[at].taken += 1;
@@ -203,10 +211,13 @@ impl Search {
         match operation {
             Move::Answered(at) => {
                 self.taken ^= zobrist_word(at);
-                let (before, after) = (self.previous[at + 1], self.next[at + 1]);
-                self.next[before] = at + 1;
-                self.previous[after] = at + 1;
-                self.versions_taken -= usize::from(self.answered[at].step.created_version().is_some());
+                let previous = self.previous[at + 1];
+                let next = self.next[at + 1];
+                self.next[previous] = at + 1;
+                self.previous[next] = at + 1;
+                if self.answered[at].step.created_version().is_some() {
+                    self.versions_taken -= 1;
+                }
             }
             Move::Open(at) => {
                 self.open[at].taken -= 1;
@@ -221,7 +232,9 @@ impl Search {
     /// Returns the answered operations that may come next because no other one precedes them, and the latest call time that an operation
     /// may have to come next.
     fn candidates(&self) -> (Vec<usize>, u64) {
-        let (mut found, mut node, mut first_return) = (Vec::new(), self.next[0], u64::MAX);
+        let mut found = Vec::new();
+        let mut node = self.next[0];
+        let mut first_return = u64::MAX;
         while node != 0 && self.answered[node - 1].invoked <= first_return {
             found.push(node - 1);
             first_return = first_return.min(self.answered[node - 1].returned);
@@ -273,12 +286,14 @@ impl Search {
             if useless || !self.open[*at].has_one(called_by) || !observes(step, self.register, self.unseen) {
                 return false;
             }
-            let (register, before) = (self.register.after(step).unwrap_or(self.register), Some(self.register));
-            candidates.iter().any(|candidate| observes(self.answered[*candidate].step, register, before))
-                || self.open.iter().any(|other| {
-                    let compares = matches!(other.step, Step::CompareAndSet { .. });
-                    compares && other.has_one(called_by) && observes(other.step, register, before)
-                })
+            let before = Some(self.register);
+            let register = self.register.after(step).unwrap_or(self.register);
+            let is_open_observer = |other: &OpenGroup| {
+                let compares = matches!(other.step, Step::CompareAndSet { .. });
+                compares && other.has_one(called_by) && observes(other.step, register, before)
+            };
+            let is_answered_observer = |candidate: &usize| observes(self.answered[*candidate].step, register, before);
+            candidates.iter().any(is_answered_observer) || self.open.iter().any(is_open_observer)
         };
         (0..self.open.len()).filter(may_be_taken).collect()
     }

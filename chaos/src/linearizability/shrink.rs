@@ -55,7 +55,9 @@ fn is_contradictory(operations: &[&Operation], trusted: &[bool], steps: u64) -> 
     let end = answers.map(|returned| returned.at).max().unwrap_or(0);
     // An operation called after the last trusted response cannot explain it.
     let called = operations.partition_point(|operation| operation.invoked <= end);
-    search(&compile(&operations[..called], |at| trusted[at]), steps).0 == SearchOutcome::Violation
+    let compiled = compile(&operations[..called], |at| trusted[at]);
+    let (outcome, _) = search(&compiled, steps);
+    outcome == SearchOutcome::Violation
 }
 
 impl<'a> Shrinker<'a, '_> {
@@ -72,19 +74,26 @@ impl<'a> Shrinker<'a, '_> {
             if (chunk == 1 && !dropped) || self.searches == 0 {
                 return;
             }
-            chunk = if dropped { chunk } else { chunk.div_ceil(2) };
+            if !dropped {
+                chunk = chunk.div_ceil(2);
+            }
         }
     }
 
     fn drop_group(&mut self, group: &[usize]) -> bool {
-        let mut trusted = self.trusted.clone();
-        group.iter().for_each(|at| trusted[*at] = false);
-        let bad = self.searches > 0 && is_contradictory(self.operations, &trusted, STEPS_MAX);
-        self.searches = self.searches.saturating_sub(1);
-        if bad {
-            self.trusted = trusted;
+        if self.searches == 0 {
+            return false;
         }
-        bad
+        self.searches -= 1;
+        let mut trusted = self.trusted.clone();
+        for at in group {
+            trusted[*at] = false;
+        }
+        if !is_contradictory(self.operations, &trusted, STEPS_MAX) {
+            return false;
+        }
+        self.trusted = trusted;
+        true
     }
 
     /// Returns the trusted operations, plus the writes whose values or versions they mention.

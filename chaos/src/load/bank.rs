@@ -91,7 +91,8 @@ impl BankLedger {
             let key = format!("{}-mortal_{:x}", settings.prefix, rng.random::<u64>()).into_bytes();
             let ttl = Duration::from_millis(rng.random_range(TTL_MS));
             let expires_at = Instant::now() + ttl;
-            return client.set_for(&key, b"1", ttl).is_ok().then_some((key, expires_at));
+            client.set_for(&key, b"1", ttl).ok()?;
+            return Some((key, expires_at));
         };
         if !client.get(&key).is_ok_and(|found| found.is_none()) {
             return Some((key, expires_at));
@@ -117,7 +118,7 @@ impl BankLedger {
         }
         let possible = self.added..=self.added + self.unknown;
         if !value.parse().is_ok_and(|value| possible.contains(&value)) {
-            let (added, unknown) = (self.added, self.unknown);
+            let BankLedger { added, unknown, .. } = *self;
             self.violations.push(format!("the counter is {value} after {added} acknowledged increments and {unknown} unknown ones"));
         }
         Ok(())
@@ -147,14 +148,17 @@ pub(crate) fn run_client(session: &Arc<LoadSession>, number: usize) -> BankLedge
     let settings = &session.settings;
     let mut client = session.client(number == 0);
     let mut rng = ChaCha8Rng::seed_from_u64(settings.seed.wrapping_add(0x6261_6e6b_0000 + number as u64));
-    let (mut ledger, mut last_sum, mut expiring) = (BankLedger::default(), 0, None);
+    let mut ledger = BankLedger::default();
+    let mut last_sum = 0;
+    let mut expiring = None;
     while session.is_writing() {
         match client.add(&counter(settings), 1) {
             Ok(sum) => {
                 if sum <= last_sum {
                     ledger.violations.push(format!("a client's increment returned {sum} after its previous one returned {last_sum}"));
                 }
-                (ledger.added, last_sum) = (ledger.added + 1, sum);
+                last_sum = sum;
+                ledger.added += 1;
                 ledger.sums.push(sum);
             }
             Err(Error::Unknown { .. }) => ledger.unknown += 1,
@@ -174,7 +178,9 @@ pub(crate) fn run_client(session: &Arc<LoadSession>, number: usize) -> BankLedge
             };
             if let Ok(Transacted::Done { version, .. }) = client.transact(&transfer) {
                 ledger.transfers += 1;
-                accounts.into_iter().for_each(|account| ledger.seen[account] = version);
+                for account in accounts {
+                    ledger.seen[account] = version;
+                }
             }
         }
         std::thread::sleep(Duration::from_micros(rng.random_range(0..PAUSE_MAX.as_micros() as u64)));
@@ -194,10 +200,12 @@ fn random_transfer(settings: &LoadSettings, keys: &[KeyState], money: &[i64], rn
     let from = rng.random_range(0..ACCOUNTS) as usize;
     let to = (from + rng.random_range(1..ACCOUNTS) as usize) % ACCOUNTS as usize;
     let amount = rng.random_range(1..50);
-    let transfer = [(from, -amount), (to, amount)].into_iter().fold(Transaction::new(), |transfer, (at, change)| {
+    let mut transfer = Transaction::new();
+    for (at, change) in [(from, -amount), (to, amount)] {
         let key = account(settings, at as u64);
-        transfer.check(&key, keys[at].version).set(&key, (money[at] + change).to_string().as_bytes())
-    });
+        let balance = money[at] + change;
+        transfer = transfer.check(&key, keys[at].version).set(&key, balance.to_string().as_bytes());
+    }
     (transfer, vec![from, to])
 }
 

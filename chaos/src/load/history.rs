@@ -36,7 +36,11 @@ pub(crate) fn value_of(number: WriteNumber, length: usize) -> String {
 /// Returns the write that stored this value, or `None` if no writer can have written it.
 fn number_of(value: &[u8]) -> Option<WriteNumber> {
     let mut fields = std::str::from_utf8(value).ok()?.strip_prefix("data_")?.split(' ');
-    let (number, length) = (fields.next()?.parse().ok()?, fields.next().map_or(Ok(0), str::parse).ok()?);
+    let number = fields.next()?.parse().ok()?;
+    let length = match fields.next() {
+        Some(length) => length.parse().ok()?,
+        None => 0,
+    };
     // Accept only the exact form that writers use: "data_007" was never sent. The length check bounds the allocation in `value_of`.
     (length <= value.len() && value_of(number, length).as_bytes() == value).then_some(number)
 }
@@ -162,8 +166,10 @@ impl KeyHistory {
                 return Err(Violation::VersionBack { read: version, certain: certain.version, value: name_of(certain.number) });
             }
             if version == certain.version {
-                let (same, certain) = (number_of(value) == Some(certain.number), name_of(certain.number));
-                return if same { Ok(()) } else { Err(Violation::OtherValue { version, read: read(), certain }) };
+                if number_of(value) == Some(certain.number) {
+                    return Ok(());
+                }
+                return Err(Violation::OtherValue { version, read: read(), certain: name_of(certain.number) });
             }
         }
         let position = number_of(value).and_then(|number| self.open.iter().position(|open| *open == number));
@@ -172,7 +178,9 @@ impl KeyHistory {
         };
         // The write is no longer open. If its value appeared again under another version, one write would have taken effect twice.
         let number = self.open.remove(position);
-        self.late += u64::from(self.certain.is_some_and(|certain| certain.number > number));
+        if self.certain.is_some_and(|certain| certain.number > number) {
+            self.late += 1;
+        }
         self.certain = Some(Certain { version, number });
         Ok(())
     }

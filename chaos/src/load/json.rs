@@ -16,7 +16,8 @@ pub(crate) fn render(report: &RunReport, evidence: &Evidence) -> Value {
     };
     let rows: Vec<Value> =
         report.rows.iter().map(|row| json!({ "label": row.label, "lines": row.lines, "violated": row.is_bad })).collect();
-    let (writers, coordination) = (&evidence.findings, evidence.coordination.as_ref());
+    let writers = &evidence.findings;
+    let coordination = evidence.coordination.as_ref();
     json!({
         "verdict": verdict,
         "headline": report.headline,

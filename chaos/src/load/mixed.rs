@@ -72,9 +72,12 @@ impl MixedClient<'_> {
     fn call_once(&mut self, operation: u64) {
         let key_set = operation / OPERATIONS_PER_KEY_SET;
         if key_set != self.key_set {
-            (self.key_set, self.seen) = (key_set, [0; KEYS as usize]);
+            self.key_set = key_set;
+            self.seen = [0; KEYS as usize];
             let oldest = self.session.record.lock().take_oldest();
-            oldest.into_iter().for_each(|history| check_old_set(self.session, &mut self.client, history));
+            if let Some(history) = oldest {
+                check_old_set(self.session, &mut self.client, history);
+            }
         }
         let index = self.rng.random_range(0..KEYS);
         let key = name(&self.session.settings, key_set * KEYS + index);

@@ -37,20 +37,26 @@ impl OperationLog {
         counts.keys = counts.keys.max((set + 1) * KEYS);
         match &operation.returned {
             None => counts.unknown += 1,
-            Some(returned) => counts.answered += u64::from(returned.answer != Answer::Refused),
+            Some(returned) if returned.answer == Answer::Refused => {}
+            Some(_) => counts.answered += 1,
         }
         self.sets.entry(set).or_default().push(operation);
     }
 
     /// Removes and returns the oldest set if there are too many. All clients stopped using it long ago.
     pub(super) fn take_oldest(&mut self) -> Option<History> {
-        if self.sets.len() > SETS_MAX { self.sets.pop_first().map(|(_, history)| history) } else { None }
+        if self.sets.len() <= SETS_MAX {
+            return None;
+        }
+        self.sets.pop_first().map(|(_, history)| history)
     }
 
     /// Returns the operations that remain to be checked, and the totals.
     pub(super) fn finish(self) -> (History, MixedCounts) {
         let mut history = self.suspicious;
-        self.sets.into_values().for_each(|set| history.append(set));
+        for set in self.sets.into_values() {
+            history.append(set);
+        }
         (history, self.counts)
     }
 }

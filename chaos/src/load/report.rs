@@ -50,21 +50,37 @@ impl RunVerdict {
     /// Computes the verdict of a run whose keys have been read back.
     pub(crate) fn of(settings: &LoadSettings, evidence: &Evidence, read_back: &ReadBack, mixed: &linearizability::Verdict) -> RunVerdict {
         let wrong: BTreeSet<u64> = evidence.findings.violations.iter().map(|(key, _)| *key).collect();
-        let redis = evidence.redis.as_ref();
-        if let Some(what) = evidence.coordination.as_ref().and_then(CoordinationFindings::violated).filter(|_| wrong.is_empty()) {
+        if !wrong.is_empty() {
+            return RunVerdict::Violated { keys: wrong.len() };
+        }
+        if let Some(what) = evidence.coordination.as_ref().and_then(CoordinationFindings::violated) {
             return RunVerdict::CoordinationViolated { what };
         }
-        match (wrong.len(), read_back.unread) {
-            (0, _) if matches!(mixed, linearizability::Verdict::Violation { .. }) => RunVerdict::NotLinearizable,
-            (0, _) if !evidence.ledger.violations.is_empty() => RunVerdict::BankViolated,
-            (0, _) if redis.is_some_and(|redis| !redis.violations.is_empty()) => RunVerdict::RedisViolated,
-            (0, _) if evidence.queues.as_ref().is_some_and(|queues| !queues.violations.list().is_empty()) => RunVerdict::QueuesViolated,
-            (0, _) if evidence.etcd.as_ref().is_some_and(|etcd| !etcd.violations.list().is_empty()) => RunVerdict::EtcdViolated,
-            (0, 0) if redis.is_some_and(|redis| redis.undecided > 0) => RunVerdict::Undecided,
-            (0, 0) if matches!(mixed, linearizability::Verdict::Undecided { .. }) => RunVerdict::Undecided,
-            (0, 0) => idle(settings, evidence).map_or(RunVerdict::Passed, |what| RunVerdict::Idle { what }),
-            (0, unread) => RunVerdict::Unproved { unread },
-            (keys, _) => RunVerdict::Violated { keys },
+        if matches!(mixed, linearizability::Verdict::Violation { .. }) {
+            return RunVerdict::NotLinearizable;
+        }
+        if !evidence.ledger.violations.is_empty() {
+            return RunVerdict::BankViolated;
+        }
+        if evidence.redis.as_ref().is_some_and(|redis| !redis.violations.is_empty()) {
+            return RunVerdict::RedisViolated;
+        }
+        if evidence.queues.as_ref().is_some_and(|queues| !queues.violations.list().is_empty()) {
+            return RunVerdict::QueuesViolated;
+        }
+        if evidence.etcd.as_ref().is_some_and(|etcd| !etcd.violations.list().is_empty()) {
+            return RunVerdict::EtcdViolated;
+        }
+        if read_back.unread > 0 {
+            return RunVerdict::Unproved { unread: read_back.unread };
+        }
+        let is_redis_undecided = evidence.redis.as_ref().is_some_and(|redis| redis.undecided > 0);
+        if is_redis_undecided || matches!(mixed, linearizability::Verdict::Undecided { .. }) {
+            return RunVerdict::Undecided;
+        }
+        match idle(settings, evidence) {
+            Some(what) => RunVerdict::Idle { what },
+            None => RunVerdict::Passed,
         }
     }
 
@@ -96,7 +112,8 @@ impl RunVerdict {
 
 /// Describes something that the run should have done but never did. A client that got no response proves nothing.
 fn idle(settings: &LoadSettings, evidence: &Evidence) -> Option<&'static str> {
-    let (ledger, mixed) = (&evidence.ledger, settings.mixed > 0);
+    let ledger = &evidence.ledger;
+    let mixed = settings.mixed > 0;
     let idle = [
         (evidence.findings.latencies.is_empty(), "no write was acknowledged"),
         (mixed && evidence.mixed.answered == 0, "no mixed operation was answered"),
@@ -136,29 +153,52 @@ pub(crate) struct RunReport {
 pub(crate) fn compose(settings: &LoadSettings, evidence: &Evidence, read_back: &ReadBack) -> RunReport {
     let mixed = linearizability::check(&evidence.history);
     let verdict = RunVerdict::of(settings, evidence, read_back, &mixed);
+    let rows = rows(settings, evidence, read_back, &mixed);
+    let violations = evidence.findings.violations.iter().take(LISTED_MAX);
+    let mut details: Vec<String> = violations.map(|(key, violation)| format!("{}: {violation}", settings.key(*key))).collect();
+    if let Some(reason) = last_failure(evidence, read_back) {
+        details.push(format!("last failure: {reason}"));
+    }
+    RunReport { verdict, headline: headline(verdict), details, rows }
+}
+
+fn rows(settings: &LoadSettings, evidence: &Evidence, read_back: &ReadBack, mixed: &linearizability::Verdict) -> Vec<ReportRow> {
     let mut rows = numbers(evidence);
-    rows.extend(evidence.faults.map(|faults| ReportRow::new("Faults", format!("{faults} injected"))));
+    if let Some(faults) = evidence.faults {
+        rows.push(ReportRow::new("Faults", format!("{faults} injected")));
+    }
     rows.push(outages(evidence));
     let late: u64 = evidence.findings.histories.iter().map(|(_, history)| history.late()).sum();
     let late = if late > 0 { format!("; {late} unknown writes took effect late") } else { String::new() };
     rows.push(ReportRow::new("Read back", format!("{} keys in {}{late}", grouped(read_back.read), short_time(read_back.took))));
-    rows.extend(mixed_row(settings, &evidence.mixed, &mixed));
-    rows.extend(
-        evidence.lease_reads.map(|reads| ReportRow::new("Reads", format!("at least {} served under a read lease", grouped(reads)))),
-    );
+    rows.extend(mixed_row(settings, &evidence.mixed, mixed));
+    if let Some(reads) = evidence.lease_reads {
+        rows.push(ReportRow::new("Reads", format!("at least {} served under a read lease", grouped(reads))));
+    }
     if settings.has_bank() {
         rows.push(bank_row(&evidence.ledger));
     }
-    rows.extend(evidence.redis.as_ref().map(redis_row));
-    rows.extend(evidence.coordination.iter().flat_map(coordination_rows));
-    rows.extend(evidence.queues.as_ref().and_then(queues_row));
-    rows.extend(evidence.etcd.as_ref().map(etcd_row));
-    rows.extend(Some(evidence.skipped()).filter(|lines| !lines.is_empty()).map(|lines| ReportRow {
-        label: "Skipped",
-        lines,
-        is_bad: false,
-    }));
-    let headline = match verdict {
+    if let Some(findings) = &evidence.redis {
+        rows.push(redis_row(findings));
+    }
+    if let Some(findings) = &evidence.coordination {
+        rows.extend(coordination_rows(findings));
+    }
+    if let Some(findings) = &evidence.queues {
+        rows.extend(queues_row(findings));
+    }
+    if let Some(findings) = &evidence.etcd {
+        rows.push(etcd_row(findings));
+    }
+    let skipped = evidence.skipped();
+    if !skipped.is_empty() {
+        rows.push(ReportRow { label: "Skipped", lines: skipped, is_bad: false });
+    }
+    rows
+}
+
+fn headline(verdict: RunVerdict) -> String {
+    match verdict {
         RunVerdict::Passed => "lost = 0: every acknowledged write is there".to_owned(),
         RunVerdict::Violated { keys } => format!("VIOLATED: lost = {keys} (keys that contradict their history)"),
         RunVerdict::Unproved { unread } => format!("UNPROVED: {} keys could not be read", grouped(unread)),
@@ -170,16 +210,25 @@ pub(crate) fn compose(settings: &LoadSettings, evidence: &Evidence, read_back: &
         RunVerdict::CoordinationViolated { what } => format!("VIOLATED: {what}"),
         RunVerdict::Undecided => "UNPROVED: a shared key's history could not be decided".to_owned(),
         RunVerdict::Idle { what } => format!("UNPROVED: {what}"),
-    };
-    let violations = evidence.findings.violations.iter().take(LISTED_MAX);
-    let mut details: Vec<String> = violations.map(|(key, violation)| format!("{}: {violation}", settings.key(*key))).collect();
-    let reason = read_back.last_failure.as_ref().filter(|_| read_back.unread > 0);
-    let refusal = evidence.findings.last_refusal.as_ref().filter(|_| evidence.findings.latencies.is_empty());
+    }
+}
+
+/// Returns the error that kept the run from proving something, if there was one.
+fn last_failure<'a>(evidence: &'a Evidence, read_back: &'a ReadBack) -> Option<&'a String> {
+    if read_back.unread > 0
+        && let Some(failure) = &read_back.last_failure
+    {
+        return Some(failure);
+    }
+    if evidence.findings.latencies.is_empty()
+        && let Some(refusal) = &evidence.findings.last_refusal
+    {
+        return Some(refusal);
+    }
     let start_failure = evidence.coordination.as_ref().and_then(|findings| findings.start_failure.as_ref());
     let queue_failure = evidence.queues.as_ref().and_then(|findings| findings.failure.as_ref());
     let etcd_failure = evidence.etcd.as_ref().and_then(|findings| findings.failure.as_ref());
-    details.extend(reason.or(refusal).or(start_failure).or(queue_failure).or(etcd_failure).map(|reason| format!("last failure: {reason}")));
-    RunReport { verdict, headline, details, rows }
+    start_failure.or(queue_failure).or(etcd_failure)
 }
 
 /// Prints the report.
@@ -193,7 +242,9 @@ pub(crate) fn print(screen: &Screen, report: &RunReport) {
         Colour::Yellow
     };
     screen.line(screen.paint(colour, format_args!("VERDICT   {}", report.headline)));
-    report.details.iter().for_each(|line| screen.line(format_args!("          {line}")));
+    for line in &report.details {
+        screen.line(format_args!("          {line}"));
+    }
 }
 
 /// Prints rows.
@@ -218,7 +269,9 @@ fn mixed_row(settings: &LoadSettings, counts: &MixedCounts, verdict: &linearizab
     if settings.mixed == 0 {
         return None;
     }
-    let (count, unknown, keys) = (grouped(counts.operations), grouped(counts.unknown), grouped(counts.keys));
+    let count = grouped(counts.operations);
+    let unknown = grouped(counts.unknown);
+    let keys = grouped(counts.keys);
     let text = match verdict {
         linearizability::Verdict::Linearizable => "linearizable".to_owned(),
         linearizability::Verdict::Violation { .. } => "NOT LINEARIZABLE".to_owned(),
@@ -235,9 +288,11 @@ fn mixed_row(settings: &LoadSettings, counts: &MixedCounts, verdict: &linearizab
 }
 
 fn bank_row(ledger: &BankLedger) -> ReportRow {
-    let (transfers, snapshots, added) = (grouped(ledger.transfers), grouped(ledger.snapshots), grouped(ledger.added));
-    let mut row =
-        ReportRow::new("Bank", format!("{transfers} transfers, {snapshots} sums, {added} increments, {} unknown", grouped(ledger.unknown)));
+    let transfers = grouped(ledger.transfers);
+    let snapshots = grouped(ledger.snapshots);
+    let added = grouped(ledger.added);
+    let unknown = grouped(ledger.unknown);
+    let mut row = ReportRow::new("Bank", format!("{transfers} transfers, {snapshots} sums, {added} increments, {unknown} unknown"));
     row.lines.push(format!("{} keys expired after their TTL", grouped(ledger.expired)));
     row.is_bad = !ledger.violations.is_empty();
     row.lines.extend(ledger.violations.iter().take(LISTED_MAX).cloned());
@@ -245,16 +300,16 @@ fn bank_row(ledger: &BankLedger) -> ReportRow {
 }
 
 fn redis_row(findings: &redis::findings::RedisFindings) -> ReportRow {
-    let [answered, unknown, watched, scripted, sums] =
-        [findings.answered, findings.unknown, findings.watched, findings.scripted, findings.sums].map(grouped);
-    let [published, received, subscriptions, disconnected] =
-        [findings.published, findings.received, findings.subscriptions, findings.disconnected].map(grouped);
+    let answered = grouped(findings.answered);
+    let unknown = grouped(findings.unknown);
+    let watched = grouped(findings.watched);
+    let scripted = grouped(findings.scripted);
     let undecided = if findings.undecided > 0 { format!(", {} rounds undecided", findings.undecided) } else { String::new() };
     let mut lines = vec![
         format!("{answered} commands on shared keys, {unknown} unknown{undecided}"),
-        format!("{watched} transfers under WATCH, {scripted} with EVALSHA, {sums} sums"),
-        format!("{published} messages published, {received} received"),
-        format!("{subscriptions} subscriptions, {disconnected} disconnected"),
+        format!("{watched} transfers under WATCH, {scripted} with EVALSHA, {} sums", grouped(findings.sums)),
+        format!("{} messages published, {} received", grouped(findings.published), grouped(findings.received)),
+        format!("{} subscriptions, {} disconnected", grouped(findings.subscriptions), grouped(findings.disconnected)),
     ];
     lines.extend(findings.violations.iter().flat_map(|text| text.lines()).map(str::to_owned));
     ReportRow { label: "Redis", lines, is_bad: !findings.violations.is_empty() }
@@ -268,8 +323,11 @@ fn coordination_rows(findings: &CoordinationFindings) -> Vec<ReportRow> {
     };
     let mut rows = Vec::new();
     if let Some(found) = &findings.watches {
-        let [events, writes, states, resynchronizations, reads] =
-            [found.events, found.writes, found.states, found.resynchronizations, found.reads].map(grouped);
+        let events = grouped(found.events);
+        let writes = grouped(found.writes);
+        let states = grouped(found.states);
+        let resynchronizations = grouped(found.resynchronizations);
+        let reads = grouped(found.reads);
         let behind = if found.behind > 0 { format!(", {} watchers behind", found.behind) } else { String::new() };
         let lines = [
             format!("{events} events of {writes} writes, from {} nodes{behind}", found.nodes.len()),
@@ -278,20 +336,26 @@ fn coordination_rows(findings: &CoordinationFindings) -> Vec<ReportRow> {
         rows.push(row("Watches", &lines, &found.violations));
     }
     if let Some(found) = &findings.locks {
-        let [held, lost, abandoned, writes] = [found.held, found.lost, found.abandoned, found.fenced_writes].map(grouped);
-        rows.push(row(
-            "Locks",
-            &[format!("{held} holders, {lost} lost, {abandoned} abandoned, {writes} fenced writes")],
-            &found.violations,
-        ));
+        let held = grouped(found.held);
+        let lost = grouped(found.lost);
+        let abandoned = grouped(found.abandoned);
+        let writes = grouped(found.fenced_writes);
+        let text = format!("{held} holders, {lost} lost, {abandoned} abandoned, {writes} fenced writes");
+        rows.push(row("Locks", &[text], &found.violations));
     }
     if let Some(found) = &findings.leases {
-        let [revoked, expired, renewals] = [found.revoked, found.expired, found.renewals].map(grouped);
-        rows.push(row("Leases", &[format!("{revoked} revoked, {expired} expired, {renewals} renewals")], &found.violations));
+        let text = format!("{} revoked, {} expired, {} renewals", grouped(found.revoked), grouped(found.expired), grouped(found.renewals));
+        rows.push(row("Leases", &[text], &found.violations));
     }
     if let Some(found) = &findings.counter {
-        let [acknowledged, repeated, unknown] = [found.sums.len() as u64, found.repeated, found.unknown].map(grouped);
-        let value = found.value.map_or("unread".to_owned(), |value| u64::try_from(value).map_or(value.to_string(), grouped));
+        let acknowledged = grouped(found.sums.len() as u64);
+        let repeated = grouped(found.repeated);
+        let unknown = grouped(found.unknown);
+        let value = match found.value {
+            Some(value @ 0..) => grouped(value.unsigned_abs()),
+            Some(negative) => negative.to_string(),
+            None => "unread".to_owned(),
+        };
         let text = format!("{value} after {acknowledged} acknowledged ({repeated} repeated), {unknown} unknown");
         rows.push(row("Counter", &[text], &found.violations));
     }
@@ -300,30 +364,39 @@ fn coordination_rows(findings: &CoordinationFindings) -> Vec<ReportRow> {
 
 fn queues_row(findings: &QueueFindings) -> Option<ReportRow> {
     let jobs = |command: &str, counts: JobCounts| {
-        let [acknowledged, lost, repeated, longest] = [counts.acknowledged, counts.lost, counts.repeated, counts.longest].map(grouped);
+        let acknowledged = grouped(counts.acknowledged);
+        let lost = grouped(counts.lost);
+        let repeated = grouped(counts.repeated);
+        let longest = grouped(counts.longest);
         format!("{command}: {acknowledged} jobs, {lost} lost, {repeated} repeated; up to {longest} queued")
     };
     let mirror = findings.mirror?;
-    let [updates, replacements, deletions, reads] = [mirror.updates, mirror.replacements, mirror.deletions, mirror.reads].map(grouped);
-    let lines = [
-        findings.blmove.map(|counts| jobs("BLMOVE", counts)),
-        findings.brpop.map(|counts| jobs("BRPOP", counts)),
-        Some(format!("collections: {updates} updates, {replacements} replaced, {deletions} deleted, {reads} reads")),
-        findings.leftovers.map(|left| format!("at rest: {} orphaned elements, {} receipts", left.orphaned_elements, left.receipts)),
-    ];
+    let mut lines = Vec::new();
+    if let Some(counts) = findings.blmove {
+        lines.push(jobs("BLMOVE", counts));
+    }
+    if let Some(counts) = findings.brpop {
+        lines.push(jobs("BRPOP", counts));
+    }
+    let updates = grouped(mirror.updates);
+    let replacements = grouped(mirror.replacements);
+    let deletions = grouped(mirror.deletions);
+    let reads = grouped(mirror.reads);
+    lines.push(format!("collections: {updates} updates, {replacements} replaced, {deletions} deleted, {reads} reads"));
+    if let Some(left) = findings.leftovers {
+        lines.push(format!("at rest: {} orphaned elements, {} receipts", left.orphaned_elements, left.receipts));
+    }
     let violations = findings.violations.list();
-    let lines = lines.into_iter().flatten().chain(violations.iter().cloned()).collect();
+    lines.extend_from_slice(violations);
     Some(ReportRow { label: "Queues", lines, is_bad: !violations.is_empty() })
 }
 
 fn etcd_row(found: &EtcdFindings) -> ReportRow {
-    let [writes, unknown, reads, events, bookmarks, streams, compactions] =
-        [found.writes, found.unknown, found.reads, found.events, found.bookmarks, found.streams, found.compactions].map(grouped);
     let behind = if found.behind > 0 { format!(", {} watchers behind", found.behind) } else { String::new() };
     let lines = [
-        format!("{writes} writing transactions, {unknown} unknown, {reads} reads"),
-        format!("{events} events from {} nodes, {bookmarks} bookmarks", found.nodes.len()),
-        format!("{streams} watch streams, {compactions} compacted{behind}"),
+        format!("{} writing transactions, {} unknown, {} reads", grouped(found.writes), grouped(found.unknown), grouped(found.reads)),
+        format!("{} events from {} nodes, {} bookmarks", grouped(found.events), found.nodes.len(), grouped(found.bookmarks)),
+        format!("{} watch streams, {} compacted{behind}", grouped(found.streams), grouped(found.compactions)),
     ];
     let violations = found.violations.list();
     ReportRow { label: "etcd", lines: [&lines, violations].concat(), is_bad: !violations.is_empty() }
@@ -332,7 +405,8 @@ fn etcd_row(found: &EtcdFindings) -> ReportRow {
 fn numbers(evidence: &Evidence) -> Vec<ReportRow> {
     let findings = &evidence.findings;
     let acknowledged = findings.latencies.len();
-    let (unknown, refused) = (grouped(findings.unknown), grouped(findings.refused));
+    let unknown = grouped(findings.unknown);
+    let refused = grouped(findings.refused);
     let writes = format!("{} acknowledged, {unknown} unknown, {refused} refused and retried", grouped(acknowledged));
     let mut rows = vec![ReportRow::new("Writes", writes)];
     if acknowledged > 0 {
@@ -348,13 +422,16 @@ fn outages(evidence: &Evidence) -> ReportRow {
     let mut row = ReportRow::new("Failovers", format!("{}, outages {}, longest {longest}", evidence.failovers, evidence.outages.len()));
     for outage in evidence.outages.iter().take(LISTED_MAX) {
         let at = outage.since.saturating_duration_since(evidence.started).as_secs_f64();
-        let (old, new) = (short_endpoint(&outage.old_leader), short_endpoint(&outage.new_leader));
+        let old = short_endpoint(&outage.old_leader);
+        let new = short_endpoint(&outage.new_leader);
         row.lines.push(format!("at {at:.1} s for {}: {old} -> {new}", short_time(outage.length())));
     }
     if evidence.outages.len() > LISTED_MAX {
         row.lines.push(format!("and {} more", evidence.outages.len() - LISTED_MAX));
     }
-    row.lines.extend(evidence.down_for.map(|down| format!("and still down, for {}", short_time(down))));
+    if let Some(down) = evidence.down_for {
+        row.lines.push(format!("and still down, for {}", short_time(down)));
+    }
     row
 }
 

@@ -186,16 +186,21 @@ impl LoadSession {
         let leader = tracker.leader().map(str::to_owned);
         let change = match &leader {
             Some(leader) => tracker.failed(leader, began, Instant::now()),
-            // No leader has been seen yet, so there is no outage to start. Print the message only once.
-            None if self.never_up.swap(true, Ordering::Relaxed) => None,
-            None => Some(LeaderEvent::Down { leader: String::new() }),
+            None => {
+                // No leader has been seen yet, so there is no outage to start. Print the message only once.
+                let was_announced = self.never_up.swap(true, Ordering::Relaxed);
+                (!was_announced).then(|| LeaderEvent::Down { leader: String::new() })
+            }
         };
         drop(tracker);
         self.announce(change);
     }
 
     fn announce(&self, change: Option<LeaderEvent>) {
-        let Some(change) = change.filter(|_| self.settings.show_events) else { return };
+        let Some(change) = change else { return };
+        if !self.settings.show_events {
+            return;
+        }
         let text = match change {
             LeaderEvent::Found { leader } => format!("Connected; the leader is {}", short_endpoint(&leader)),
             LeaderEvent::Down { .. } => self.screen.paint(Colour::Red, "Cluster Down! Retrying..."),

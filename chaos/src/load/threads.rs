@@ -109,38 +109,32 @@ impl Load {
             etcd: None,
             rate,
         };
-        for number in 0..load.session.settings.writers {
-            let session = Arc::clone(&load.session);
-            let spawned = thread::Builder::new().name(format!("writer-{number}")).spawn(move || writer::write(&session, number));
-            load.writers.push(spawned.map_err(|error| Error::local("start a writer thread", error))?);
+        let session = &load.session;
+        let settings = &session.settings;
+        for number in 0..settings.writers {
+            load.writers.push(spawn(session, "writer", format!("writer-{number}"), move |session| writer::write(session, number))?);
         }
-        for number in 0..load.session.settings.mixed {
-            let session = Arc::clone(&load.session);
-            let spawned = thread::Builder::new().name(format!("mixed-{number}")).spawn(move || mixed::run_client(&session, number));
-            load.mixed_clients.push(spawned.map_err(|error| Error::local("start a client thread", error))?);
+        for number in 0..settings.mixed {
+            load.mixed_clients
+                .push(spawn(session, "client", format!("mixed-{number}"), move |session| mixed::run_client(session, number))?);
         }
-        for number in 0..if load.session.settings.mixed > 0 { bank::CLIENTS } else { 0 } {
-            let session = Arc::clone(&load.session);
-            let spawned = thread::Builder::new().name(format!("bank-{number}")).spawn(move || bank::run_client(&session, number));
-            load.bank_clients.push(spawned.map_err(|error| Error::local("start a client thread", error))?);
+        if settings.mixed > 0 {
+            for number in 0..bank::CLIENTS {
+                load.bank_clients
+                    .push(spawn(session, "client", format!("bank-{number}"), move |session| bank::run_client(session, number))?);
+            }
         }
-        if load.session.settings.redis {
-            load.redis = Some(redis::clients::RedisClients::start(&load.session)?);
+        if settings.redis {
+            load.redis = Some(redis::clients::RedisClients::start(session)?);
         }
-        if load.session.settings.coordination {
-            let session = Arc::clone(&load.session);
-            let spawned = thread::Builder::new().name("coordination".to_owned()).spawn(move || coordination::clients::run(&session));
-            load.coordination = Some(spawned.map_err(|error| Error::local("start a client thread", error))?);
+        if settings.coordination {
+            load.coordination = Some(spawn(session, "client", "coordination".to_owned(), |session| coordination::clients::run(session))?);
         }
-        if load.session.settings.queues {
-            let session = Arc::clone(&load.session);
-            let spawned = thread::Builder::new().name("queues".to_owned()).spawn(move || redis::queues::clients::run(&session));
-            load.queues = Some(spawned.map_err(|error| Error::local("start a client thread", error))?);
+        if settings.queues {
+            load.queues = Some(spawn(session, "client", "queues".to_owned(), |session| redis::queues::clients::run(session))?);
         }
-        if !load.session.settings.etcd_endpoints.is_empty() {
-            let session = Arc::clone(&load.session);
-            let spawned = thread::Builder::new().name("etcd".to_owned()).spawn(move || etcd::rounds::run(&session));
-            load.etcd = Some(spawned.map_err(|error| Error::local("start a client thread", error))?);
+        if !settings.etcd_endpoints.is_empty() {
+            load.etcd = Some(spawn(session, "client", "etcd".to_owned(), |session| etcd::rounds::run(session))?);
         }
         Ok(load)
     }
@@ -152,7 +146,8 @@ impl Load {
 
     /// Updates the progress line. To be called a few times a second.
     pub(crate) fn show_progress(&mut self) {
-        let (now, total) = (Instant::now(), self.session.acknowledged_so_far());
+        let now = Instant::now();
+        let total = self.session.acknowledged_so_far();
         let elapsed = now - self.rate.measured_at;
         if elapsed >= RATE_WINDOW || self.rate.per_second == 0.0 {
             let per_second = (total - self.rate.total) as f64 / elapsed.as_secs_f64().max(1e-3);
@@ -175,23 +170,23 @@ impl Load {
         self.session.writing.store(false, Ordering::Relaxed);
         let mut findings = WriterFindings::new();
         for writer in self.writers {
-            findings.add(writer.join().expect("a panic aborts the process, so every writer returns"));
+            findings.add(join(writer));
         }
         for client in self.mixed_clients {
-            client.join().expect("a panic aborts the process, so every client returns");
+            join(client);
         }
         let mut ledger = BankLedger::default();
         for client in self.bank_clients {
-            ledger.add(client.join().expect("a panic aborts the process, so every client returns"));
+            ledger.add(join(client));
         }
         let (redis, increments) = self.redis.map(redis::clients::RedisClients::finish).unzip();
         ledger.add(increments.unwrap_or_default());
-        let coordination = self.coordination.map(|thread| thread.join().expect("a panic aborts the process, so every client returns"));
+        let coordination = self.coordination.map(join);
         if self.queues.as_ref().is_some_and(|thread| !thread.is_finished()) {
             self.session.screen.line("Draining the queues; a job whose pop was interrupted returns within 20 s");
         }
-        let queues = self.queues.map(|thread| thread.join().expect("a panic aborts the process, so every client returns"));
-        let etcd = self.etcd.map(|thread| thread.join().expect("a panic aborts the process, so every client returns"));
+        let queues = self.queues.map(join);
+        let etcd = self.etcd.map(join);
         let (history, mixed) = std::mem::take(&mut *self.session.record.lock()).finish();
         self.session.screen.end_progress();
         findings.histories.sort_by_key(|(key, _)| *key);
@@ -216,4 +211,20 @@ impl Load {
             ended,
         }
     }
+}
+
+/// Starts the thread `name`. `role` is what an error calls it.
+fn spawn<T: Send + 'static>(
+    session: &Arc<LoadSession>,
+    role: &str,
+    name: String,
+    work: impl FnOnce(&Arc<LoadSession>) -> T + Send + 'static,
+) -> Result<JoinHandle<T>, Error> {
+    let session = Arc::clone(session);
+    let spawned = thread::Builder::new().name(name).spawn(move || work(&session));
+    spawned.map_err(|error| Error::local(format!("start a {role} thread"), error))
+}
+
+fn join<T>(thread: JoinHandle<T>) -> T {
+    thread.join().expect("a panic aborts the process, so every client returns")
 }

@@ -92,7 +92,9 @@ pub(crate) fn remove_keys(evidence: &Evidence, settings: &LoadSettings, timeout:
     let touched = evidence.findings.histories.iter().filter(|(_, history)| history.is_touched());
     let mut left: Vec<Vec<u8>> = touched.map(|(key, _)| settings.key(*key).into_bytes()).collect();
     left.extend((0..evidence.mixed.keys).map(|number| mixed::name(settings, number)));
-    left.extend(if settings.has_bank() { bank::keys(settings) } else { Vec::new() });
+    if settings.has_bank() {
+        left.extend(bank::keys(settings));
+    }
     if let Some(findings) = &evidence.redis {
         left.extend(redis::registers::keys(settings, findings.rounds).chain(redis::accounts::keys(settings)).map(String::into_bytes));
     }
@@ -100,15 +102,17 @@ pub(crate) fn remove_keys(evidence: &Evidence, settings: &LoadSettings, timeout:
         left.extend(coordination::clients::keys(settings));
     }
     let mut client = build(settings, READ_TIMEOUT.min(timeout));
-    while !left.is_empty() && Instant::now() < deadline {
+    while let Some(key) = left.last()
+        && Instant::now() < deadline
+    {
         // The first deletion goes through the client, which finds the leader. The other deletions go there in a pipeline.
-        if left.last().is_some_and(|key| client.delete(key).is_ok()) {
-            left.pop();
-            if let Some(leader) = client.endpoint() {
-                remove_pipelined(leader, &mut left, deadline);
-            }
-        } else {
+        if client.delete(key).is_err() {
             std::thread::sleep(PAUSE);
+            continue;
+        }
+        left.pop();
+        if let Some(leader) = client.endpoint() {
+            remove_pipelined(leader, &mut left, deadline);
         }
     }
     left.len()
@@ -120,15 +124,18 @@ fn remove_pipelined(leader: &str, left: &mut Vec<Vec<u8>>, deadline: Instant) {
     let mut pipeline = Pipeline::new(connection);
     while !left.is_empty() {
         let chunk = &left[left.len().saturating_sub(DELETIONS_IN_FLIGHT)..];
-        chunk.iter().rev().for_each(|key| pipeline.push(Command::Del, key, &[]));
+        for key in chunk.iter().rev() {
+            pipeline.push(Command::Del, key, &[]);
+        }
         if pipeline.flush(deadline).is_err() {
             return;
         }
         while pipeline.outstanding() > 0 {
-            match pipeline.receive(deadline) {
-                Ok(response) if matches!(response.status, Status::Ok | Status::NotFound) => left.pop(),
-                Ok(_) | Err(_) => return,
-            };
+            let Ok(response) = pipeline.receive(deadline) else { return };
+            if !matches!(response.status, Status::Ok | Status::NotFound) {
+                return;
+            }
+            left.pop();
         }
     }
 }

@@ -60,7 +60,9 @@ impl WriterFindings {
         self.unknown += other.unknown;
         self.refused += other.refused;
         self.violations.extend(other.violations);
-        self.last_refusal = other.last_refusal.or(self.last_refusal.take());
+        if other.last_refusal.is_some() {
+            self.last_refusal = other.last_refusal;
+        }
     }
 }
 
@@ -69,7 +71,8 @@ pub(crate) fn write(session: &Arc<LoadSession>, number: usize) -> WriterFindings
     let settings = &session.settings;
     let began = Arc::new(Mutex::new(Instant::now()));
     let observer = {
-        let (session, began) = (Arc::clone(session), Arc::clone(&began));
+        let session = Arc::clone(session);
+        let began = Arc::clone(&began);
         move |failed: &FailedAttempt| {
             let attempt_began = std::mem::replace(&mut *began.lock(), Instant::now());
             session.attempt_failed(failed, attempt_began);
@@ -102,7 +105,8 @@ impl Writer<'_> {
     fn run(&mut self) {
         let settings = &self.session.settings;
         let interval = settings.rate.map(|rate| Duration::from_secs_f64(settings.writers as f64 / rate));
-        let (mut next, mut read) = (Instant::now(), None);
+        let mut next = Instant::now();
+        let mut read = None;
         while self.session.is_writing() {
             if let Some(interval) = interval {
                 // After an outage the writer catches up on at most one second.
@@ -138,7 +142,8 @@ impl Writer<'_> {
     /// Retries one write until it is acknowledged, its outcome is unknown, or the session ends.
     fn write_once(&mut self, position: usize, number: WriteNumber) {
         let key = self.findings.histories[position].0;
-        let (name, value) = (self.session.settings.key(key), self.value(number));
+        let name = self.session.settings.key(key);
+        let value = self.value(number);
         let started = Instant::now();
         while self.session.is_writing() {
             *self.began.lock() = Instant::now();
@@ -177,8 +182,10 @@ impl Writer<'_> {
 
     /// Writes several keys in a pipeline to the node that acknowledged the last write. Nothing is retried.
     fn write_pipelined(&mut self, first: usize) {
-        let (session, began) = (self.session, Instant::now());
-        let (settings, deadline) = (&session.settings, began + session.settings.attempt_timeout);
+        let session = self.session;
+        let settings = &session.settings;
+        let began = Instant::now();
+        let deadline = began + settings.attempt_timeout;
         let Some(endpoint) = self.client.endpoint().map(str::to_owned) else { return };
         let known = self.pipeline.take().filter(|pipeline| pipeline.endpoint() == endpoint);
         let opened = known.or_else(|| tls::open(&endpoint, settings.attempt_timeout, deadline).ok().map(Pipeline::new));
@@ -186,7 +193,8 @@ impl Writer<'_> {
         let keys = self.findings.histories.len();
         let mut sent = Vec::new();
         for position in (first..keys).chain(0..first).take(settings.depth) {
-            let (number, key) = (session.next_number(), settings.key(self.findings.histories[position].0));
+            let number = session.next_number();
+            let key = settings.key(self.findings.histories[position].0);
             let value = self.value(number);
             match self.findings.histories[position].1.expected() {
                 Some(version) => pipeline.push(Command::Cas, key.as_bytes(), &[&version.to_le_bytes(), value.as_bytes()]),
@@ -218,7 +226,8 @@ impl Writer<'_> {
 
     fn acknowledged(&mut self, position: usize, number: WriteNumber, version: u64, started: Instant, began: Instant) {
         let (key, history) = &mut self.findings.histories[position];
-        let (key, checked) = (*key, history.acknowledged(number, version));
+        let key = *key;
+        let checked = history.acknowledged(number, version);
         self.record_violation(key, checked);
         self.findings.record_latency(started.elapsed());
         self.session.write_acknowledged(key, number, self.client.endpoint().unwrap_or_default(), began);
@@ -227,7 +236,8 @@ impl Writer<'_> {
     /// Checks a conflict, in which the key had a version other than the expected one.
     fn conflict(&mut self, position: usize, current: u64) {
         let (key, history) = &mut self.findings.histories[position];
-        let (key, checked) = (*key, history.conflict(current));
+        let key = *key;
+        let checked = history.conflict(current);
         if checked.is_ok() {
             self.read_back(position);
         }

@@ -41,17 +41,19 @@ impl Timeline {
         let length = at(evidence.ended).max(SLICE);
         let mut outages: Vec<Span> =
             evidence.outages.iter().map(|outage| Span { from: at(outage.since), to: at(outage.until).min(length) }).collect();
-        // An outage that lasts until the end of the run.
-        outages.extend(evidence.down_for.map(|time| Span { from: length.saturating_sub(time), to: length }));
+        if let Some(time) = evidence.down_for {
+            // An outage that lasts until the end of the run.
+            outages.push(Span { from: length.saturating_sub(time), to: length });
+        }
         outages.retain(|outage| outage.from < outage.to);
         // A leader that is not among the endpoints gets the next number.
         let mut nodes = nodes.to_vec();
         let mut leaders = Vec::new();
         for (number, (since, endpoint)) in evidence.leaders.iter().enumerate() {
-            let node = nodes.iter().position(|node| node == endpoint).unwrap_or_else(|| {
+            let node = nodes.iter().position(|node| node == endpoint).unwrap_or(nodes.len());
+            if node == nodes.len() {
                 nodes.push(endpoint.clone());
-                nodes.len() - 1
-            });
+            }
             let end = evidence.leaders.get(number + 1).map_or(length, |(next, _)| at(*next));
             leaders.extend(without(Span { from: at(*since), to: end.min(length) }, &outages).map(|span| (span, node)));
         }
@@ -61,14 +63,21 @@ impl Timeline {
 
     /// Returns the responses per second in each of `columns` equal parts of the run.
     pub(crate) fn rates(&self, columns: usize) -> Vec<f64> {
-        let (slice, column) = (SLICE.as_secs_f64(), self.length.as_secs_f64() / columns as f64);
+        let slice = SLICE.as_secs_f64();
+        let column = self.length.as_secs_f64() / columns as f64;
         let mut sums = vec![0.0; columns];
         for (number, count) in self.slices.iter().enumerate() {
-            let (from, to) = (number as f64 * slice, (number + 1) as f64 * slice);
+            let from = number as f64 * slice;
+            let to = (number + 1) as f64 * slice;
             let first = (from / column) as usize;
             // A slice that spans several columns is divided among them.
-            for (position, sum) in sums.iter_mut().enumerate().skip(first).take_while(|(position, _)| (*position as f64) * column < to) {
-                let overlap = to.min((position + 1) as f64 * column) - from.max(position as f64 * column);
+            for (position, sum) in sums.iter_mut().enumerate().skip(first) {
+                let column_from = position as f64 * column;
+                let column_to = (position + 1) as f64 * column;
+                if column_from >= to {
+                    break;
+                }
+                let overlap = to.min(column_to) - from.max(column_from);
                 *sum += f64::from(*count) * (overlap / slice).max(0.0);
             }
         }
@@ -84,11 +93,14 @@ impl Timeline {
         let answered = self.slices.iter().any(|count| *count > 0);
         let share = |spans: &[Span]| {
             let time: Duration = spans.iter().map(Span::length).sum();
+            if time.is_zero() {
+                return None;
+            }
             if !answered {
-                return (!time.is_zero()).then_some(0.0);
+                return Some(0.0);
             }
             let up: Duration = spans.iter().flat_map(|span| without(*span, &self.outages)).map(|span| span.length()).sum();
-            (!time.is_zero()).then(|| up.as_secs_f64() / time.as_secs_f64())
+            Some(up.as_secs_f64() / time.as_secs_f64())
         };
         let broken: Vec<Span> = without(whole, &quiet).collect();
         Availability { between: share(&quiet), during: share(&broken) }

@@ -81,7 +81,9 @@ fn faults(timeline: &Timeline) -> String {
     let mut text = format!("<h2>Faults</h2>\n<details>\n<summary>All {}</summary>\n<table>\n", timeline.faults.len());
     text += "<tr><th>at</th><th>for</th><th>what</th></tr>\n";
     for fault in &timeline.faults {
-        let (at, time, what) = (fault.span.from.as_secs_f64(), short_time(fault.span.length()), escape(&fault.description));
+        let at = fault.span.from.as_secs_f64();
+        let time = short_time(fault.span.length());
+        let what = escape(&fault.description);
         writeln!(text, "<tr><td>{at:.1} s</td><td>{time}</td><td>{what}</td></tr>").expect("writing to a string does not fail");
     }
     text + "</table>\n</details>"

@@ -88,15 +88,18 @@ impl Plot<'_> {
         let rates = self.timeline.rates(columns);
         let top = round_up(rates.iter().copied().fold(1.0, f64::max));
         for part in [0.0, 0.5, 1.0] {
-            let (y, label) = (ABOVE + BARS * (1.0 - part), grouped((top * part) as u64));
+            let y = ABOVE + BARS * (1.0 - part);
+            let label = grouped((top * part) as u64);
             let end = self.width - RIGHT;
             self.add(format_args!(r#"<line class="grid" x1="{LEFT}" x2="{end}" y1="{y}" y2="{y}"/>"#));
             self.add(format_args!(r#"<text class="scale" x="{}" y="{}">{label}</text>"#, LEFT - 6.0, y + 4.0));
         }
         for (number, rate) in rates.iter().enumerate() {
-            let (width, height) = (available / columns as f64, rate / top * BARS);
+            let width = available / columns as f64;
+            let height = rate / top * BARS;
             let at = self.timeline.length.mul_f64(number as f64 / columns as f64).as_secs_f64();
-            let (x, y) = (LEFT + number as f64 * width, ABOVE + BARS - height);
+            let x = LEFT + number as f64 * width;
+            let y = ABOVE + BARS - height;
             let title = format!("{} per second at {at:.1} s", grouped(rate.round() as u64));
             // Slightly wider than its column, so that no gap shows between bars.
             let width = width + 0.3;
@@ -114,7 +117,8 @@ impl Plot<'_> {
             let name = short_endpoint(&timeline.nodes[*node]);
             let title = format!("{name} led from {:.1} s for {}", span.from.as_secs_f64(), short_time(span.length()));
             self.block(&format!("node n{}", node % NODE_COLOURS), *span, y, LANE - 6.0, &title);
-            let (x, available) = (self.x(span.from), self.x(span.to) - self.x(span.from));
+            let x = self.x(span.from);
+            let available = self.x(span.to) - x;
             if available > CHARACTER * (name.chars().count() as f64 + 1.0) {
                 self.add(format_args!(
                     r#"<text class="name" x="{:.1}" y="{:.1}">{}</text>"#,
@@ -149,7 +153,8 @@ impl Plot<'_> {
     fn times(&mut self) {
         let count = if self.width < 600.0 { 4 } else { 10 };
         for (at, label) in ticks(self.timeline.length, count) {
-            let (x, bottom) = (self.x(at), self.height - BELOW + 6.0);
+            let x = self.x(at);
+            let bottom = self.height - BELOW + 6.0;
             self.add(format_args!(r#"<line class="grid" x1="{x:.1}" x2="{x:.1}" y1="{ABOVE}" y2="{bottom}"/>"#));
             self.add(format_args!(r#"<text class="time" x="{x:.1}" y="{}">{label}</text>"#, bottom + 14.0));
         }
@@ -163,9 +168,9 @@ fn outage_title(outage: Span) -> String {
 /// Rounds up to the next round number whose half is also round.
 fn round_up(number: f64) -> f64 {
     let power = 10f64.powf(number.log10().floor());
-    let round = [1.0, 2.0, 4.0, 6.0, 8.0, 10.0].into_iter().map(|digit| digit * power);
+    let mut candidates = [1.0, 2.0, 4.0, 6.0, 8.0, 10.0].into_iter().map(|digit| digit * power);
     // Tolerate rounding errors of sums.
-    round.into_iter().find(|round| *round >= number * (1.0 - 1e-9)).unwrap_or(number).max(2.0)
+    candidates.find(|round| *round >= number * (1.0 - 1e-9)).unwrap_or(number).max(2.0)
 }
 
 /// Escapes text for HTML and SVG.

@@ -99,9 +99,12 @@ fn legend(timeline: &Timeline) -> Vec<String> {
     let mut text = format!("{:<LABEL$}", "nodes");
     for entry in entries {
         if text.len() > LABEL && text.len() + 3 + entry.chars().count() > WIDTH {
-            lines.push(std::mem::replace(&mut text, " ".repeat(LABEL)));
+            lines.push(text);
+            text = " ".repeat(LABEL);
         }
-        text += if text.len() > LABEL { "   " } else { "" };
+        if text.len() > LABEL {
+            text += "   ";
+        }
         text += &entry;
     }
     lines.push(text);

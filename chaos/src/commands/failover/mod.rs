@@ -35,14 +35,22 @@ pub(crate) fn run(arguments: &FailoverArguments) -> Result<u8, Error> {
     let stop = Stop::install()?;
     let screen = Screen::new(Arc::clone(&stop), false);
     let mut scratch = ScratchCluster::start(&arguments.scratch, &stop)?;
-    let rounds = measure(arguments, &mut scratch, &stop, &screen).inspect_err(|_| scratch.keep_folder())?;
+    let result = measure_and_report(arguments, &mut scratch, &stop, &screen);
+    if result.is_err() {
+        scratch.keep_folder();
+    }
+    result
+}
+
+fn measure_and_report(arguments: &FailoverArguments, scratch: &mut ScratchCluster, stop: &Stop, screen: &Screen) -> Result<u8, Error> {
+    let rounds = measure(arguments, scratch, stop, screen)?;
     if let Some(summary) = FailoverSummary::of(&rounds) {
         screen.line(match arguments.output {
             OutputFormat::Text => summary.text(arguments.how),
             OutputFormat::Json => summary.json(arguments.how, usize::from(arguments.scratch.nodes)).to_string(),
         });
     }
-    scratch.shut_down().inspect_err(|_| scratch.keep_folder())?;
+    scratch.shut_down()?;
     Ok(if stop.is_requested() { EXIT_INTERRUPTED } else { EXIT_OK })
 }
 
@@ -61,7 +69,8 @@ fn measure(arguments: &FailoverArguments, scratch: &mut ScratchCluster, stop: &S
         }
         let Some(round) = run_round(arguments.how, scratch, &probe, stop)? else { break };
         if arguments.output == OutputFormat::Text {
-            let (from, to) = (short_endpoint(&round.old_leader), short_endpoint(&round.acknowledged_by));
+            let from = short_endpoint(&round.old_leader);
+            let to = short_endpoint(&round.acknowledged_by);
             let terms = if round.elections == 1 { "1 election".to_owned() } else { format!("{} elections", round.elections) };
             screen.line(format_args!("{number:>4}. leader {from} {}: {} via {to}, {terms}", arguments.how, short_time(round.outage)));
         }
@@ -82,7 +91,7 @@ fn run_round(how: FailureMode, scratch: &mut ScratchCluster, probe: &Probe, stop
     let signalled_at = Instant::now();
     scratch.signal(leader, if how == FailureMode::Kill { Signal::KILL } else { Signal::STOP });
     probe.count_from(Instant::now());
-    let acknowledged = wait(scratch, (how == FailureMode::Pause).then_some(leader), probe, signalled_at, stop);
+    let acknowledged = wait(scratch, how, probe, signalled_at, stop);
     // Bring the node back in any case, also after an error.
     match how {
         FailureMode::Kill => {
@@ -112,7 +121,7 @@ fn leader(scratch: &ScratchCluster) -> Result<(usize, NodeStatus), Error> {
 /// Waits for the acknowledgement of the first write sent after the signal. Returns `None` if a stop was requested.
 fn wait(
     scratch: &ScratchCluster,
-    paused: Option<usize>,
+    how: FailureMode,
     probe: &Probe,
     signalled_at: Instant,
     stop: &Stop,
@@ -122,10 +131,9 @@ fn wait(
             return Ok(Some(acknowledged));
         }
         if signalled_at.elapsed() > OUTAGE_TIMEOUT {
-            let what = if paused.is_some() { "paused" } else { "killed" };
             let folder = scratch.folder().display();
             return Err(Error::Failed(format!(
-                "no write was acknowledged within {OUTAGE_TIMEOUT:?} after the leader was {what}; the nodes' output is in {folder}"
+                "no write was acknowledged within {OUTAGE_TIMEOUT:?} after the leader was {how}; the nodes' output is in {folder}"
             )));
         }
         if stop.wait(TICK) {

@@ -68,7 +68,9 @@ impl Probe {
     pub(super) fn start(endpoints: &[String], prefix: &str) -> Result<Probe, Error> {
         let mut probe = Probe { tracker: Arc::default(), stopped: Arc::default(), threads: Vec::new() };
         for (number, endpoint) in endpoints.iter().enumerate() {
-            let (tracker, stopped, endpoint) = (Arc::clone(&probe.tracker), Arc::clone(&probe.stopped), endpoint.clone());
+            let tracker = Arc::clone(&probe.tracker);
+            let stopped = Arc::clone(&probe.stopped);
+            let endpoint = endpoint.clone();
             let prefix = format!("{prefix}{number}:");
             let builder = thread::Builder::new().name(format!("probe-{number}"));
             let thread = builder.spawn(move || write(&endpoint, &prefix, &tracker, &stopped));

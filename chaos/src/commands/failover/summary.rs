@@ -29,11 +29,14 @@ pub(super) struct FailoverSummary {
 impl FailoverSummary {
     /// Returns `None` if there are no rounds.
     pub(super) fn of(rounds: &[FailoverRound]) -> Option<FailoverSummary> {
+        if rounds.is_empty() {
+            return None;
+        }
         let in_order_of_rounds: Vec<Duration> = rounds.iter().map(|round| round.outage).collect();
         let mut outages = in_order_of_rounds.clone();
         outages.sort();
         let elections = rounds.iter().map(|round| round.elections).sum();
-        (!outages.is_empty()).then_some(FailoverSummary { outages, in_order_of_rounds, elections })
+        Some(FailoverSummary { outages, in_order_of_rounds, elections })
     }
 
     /// Returns the shortest outage that this fraction of the rounds did not exceed.
@@ -45,7 +48,8 @@ impl FailoverSummary {
     /// Formats the summary as one line.
     pub(super) fn text(&self, how: FailureMode) -> String {
         let [best, median, p90, worst] = [0.0, 0.5, 0.9, 1.0].map(|share| short_time(self.quantile(share)));
-        let (rounds, elections) = (self.outages.len(), self.elections);
+        let rounds = self.outages.len();
+        let elections = self.elections;
         let outages = format!("median {median}, p90 {p90}, worst {worst}, best {best}");
         format!("{rounds} leaders {how}, to the next acknowledged write: {outages}; {elections} elections")
     }
@@ -55,9 +59,15 @@ impl FailoverSummary {
         let milliseconds = |outage: Duration| (outage.as_secs_f64() * 1e6).round() / 1e3;
         let all: Vec<f64> = self.in_order_of_rounds.iter().copied().map(milliseconds).collect();
         json!({
-            "how": how.name(), "nodes": nodes, "rounds": self.outages.len(), "median_ms": milliseconds(self.quantile(0.5)),
-            "p90_ms": milliseconds(self.quantile(0.9)), "worst_ms": milliseconds(self.quantile(1.0)),
-            "best_ms": milliseconds(self.quantile(0.0)), "elections": self.elections, "outages_ms": all,
+            "how": how.name(),
+            "nodes": nodes,
+            "rounds": self.outages.len(),
+            "median_ms": milliseconds(self.quantile(0.5)),
+            "p90_ms": milliseconds(self.quantile(0.9)),
+            "worst_ms": milliseconds(self.quantile(1.0)),
+            "best_ms": milliseconds(self.quantile(0.0)),
+            "elections": self.elections,
+            "outages_ms": all,
         })
     }
 }

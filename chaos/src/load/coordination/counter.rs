@@ -26,17 +26,22 @@ pub(super) fn count(session: &LoadSession, findings: &Mutex<CounterFindings>, mu
     let unanswered = Arc::new(AtomicBool::new(false));
     let observed = Arc::clone(&unanswered);
     let builder = client(&session.settings.endpoints, TIMEOUT).exactly_once(true).observer(move |attempt| {
-        observed.fetch_or(matches!(attempt.failure, Failure::NoAnswer(_)), Relaxed);
+        if matches!(attempt.failure, Failure::NoAnswer(_)) {
+            observed.store(true, Relaxed);
+        }
     });
     let mut client = builder.build().expect("endpoints and timeouts were validated during argument parsing");
     let key = key(&session.settings);
     loop {
-        let (result, was_repeated) = (client.add(&key, 1), unanswered.swap(false, Relaxed));
+        let result = client.add(&key, 1);
+        let was_repeated = unanswered.swap(false, Relaxed);
         match result {
             Ok(sum) => {
                 let mut findings = findings.lock();
                 findings.sums.push(sum);
-                findings.repeated += u64::from(was_repeated);
+                if was_repeated {
+                    findings.repeated += 1;
+                }
             }
             Err(Error::Unknown { .. }) => findings.lock().unknown += 1,
             Err(_) => {}
@@ -59,7 +64,8 @@ pub(crate) fn verify(findings: &mut CounterFindings, client: &mut Client, settin
 fn check(findings: &mut CounterFindings, stored: &str) -> Result<(), String> {
     let value: i64 = stored.parse().map_err(|_| format!("the counter is {stored:?}, which is no number"))?;
     findings.value = Some(value);
-    let (acknowledged, unknown) = (findings.sums.len() as i64, findings.unknown as i64);
+    let acknowledged = findings.sums.len() as i64;
+    let unknown = findings.unknown as i64;
     if !(acknowledged..=acknowledged + unknown).contains(&value) {
         let what = if value < acknowledged { "lost" } else { "applied twice, or despite a refusal" };
         return Err(format!("{what}: the counter is {value} after {acknowledged} acknowledged increments and {unknown} unknown ones"));

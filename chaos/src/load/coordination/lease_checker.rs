@@ -34,13 +34,20 @@ impl LeaseChecker {
     /// Checks an acknowledged write of key `number` with the lease.
     pub(super) fn attached(&mut self, number: usize) -> Result<(), String> {
         self.attached.push(number);
-        self.ended.map_or(Ok(()), |how| Err(format!("a key was attached after {how}")))
+        match self.ended {
+            Some(how) => Err(format!("a key was attached after {how}")),
+            None => Ok(()),
+        }
     }
 
     /// Checks an acknowledged renewal that was sent at `sent`.
     pub(super) fn renewed(&mut self, sent: Instant) -> Result<(), String> {
-        (self.deadline, self.overdue_reads) = (sent + self.ttl, 0);
-        self.ended.map_or(Ok(()), |how| Err(format!("a renewal succeeded after {how}")))
+        self.deadline = sent + self.ttl;
+        self.overdue_reads = 0;
+        match self.ended {
+            Some(how) => Err(format!("a renewal succeeded after {how}")),
+            None => Ok(()),
+        }
     }
 
     /// Records that a revocation is about to be sent.
@@ -70,7 +77,9 @@ impl LeaseChecker {
             self.gone(now)?;
             return if any_present { Err("some of its keys were deleted before the others".to_owned()) } else { Ok(()) };
         }
-        self.overdue_reads += u32::from(now > self.deadline);
+        if now > self.deadline {
+            self.overdue_reads += 1;
+        }
         if self.overdue_reads > OVERDUE_READS_MAX {
             self.attached.clear();
             return Err(format!("its keys still exist {:?} after its TTL", now - self.deadline));

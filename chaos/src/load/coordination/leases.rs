@@ -28,9 +28,10 @@ pub(super) fn run(session: &LoadSession, findings: &Mutex<LeaseFindings>, exactl
     loop {
         let lease = user.use_one_lease();
         // A write with an unknown outcome may have arrived since, and must not have brought a key back.
-        if let Some(mut previous) = std::mem::replace(&mut previous, lease) {
-            user.read(&mut previous);
+        if let Some(previous) = &mut previous {
+            user.read(previous);
         }
+        previous = lease;
         if !session.is_writing() {
             return;
         }
@@ -48,10 +49,13 @@ struct LeaseUser<'a> {
 impl LeaseUser<'_> {
     /// Returns the lease after its end, or `None` if the grant failed.
     fn use_one_lease(&mut self) -> Option<CheckedLease> {
-        let (ttl, sent) = (self.rng.random_range(TTL), Instant::now());
-        let ttl = Duration::from_millis(ttl.as_millis() as u64);
-        let mut lease = CheckedLease { id: self.client.grant_lease(ttl).ok()?, checker: LeaseChecker::new(sent, ttl) };
-        (0..KEYS).for_each(|number| self.attach(&mut lease, number));
+        let ttl = Duration::from_millis(self.rng.random_range(TTL).as_millis() as u64);
+        let sent = Instant::now();
+        let id = self.client.grant_lease(ttl).ok()?;
+        let mut lease = CheckedLease { id, checker: LeaseChecker::new(sent, ttl) };
+        for number in 0..KEYS {
+            self.attach(&mut lease, number);
+        }
         for _ in 0..self.rng.random_range(0..3) {
             // Some renewals come too late, or race with the expiry.
             let until = Instant::now() + ttl.mul_f64(self.rng.random_range(0.0..1.1));

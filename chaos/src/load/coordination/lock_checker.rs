@@ -40,12 +40,11 @@ impl LockChecker {
 
 /// Checks a write under the lock that has stored `token` in a key, in place of `previous`.
 pub(super) fn check_fenced_write(token: u64, previous: Option<&[u8]>) -> Result<(), String> {
-    match previous.map(String::from_utf8_lossy) {
-        Some(previous) if !previous.parse().is_ok_and(|previous: u64| previous < token) => {
-            Err(format!("a write with token {token} took effect after one with token {previous}"))
-        }
-        _ => Ok(()),
+    let Some(previous) = previous.map(String::from_utf8_lossy) else { return Ok(()) };
+    if previous.parse().is_ok_and(|previous: u64| previous < token) {
+        return Ok(());
     }
+    Err(format!("a write with token {token} took effect after one with token {previous}"))
 }
 
 #[cfg(test)]

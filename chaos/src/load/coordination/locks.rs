@@ -42,7 +42,8 @@ pub(super) fn compete(session: &LoadSession, state: &Mutex<LockState>, number: u
     let mut lease = None;
     loop {
         let abandons = contender.rng.random_ratio(1, 60);
-        if if abandons { contender.abandon() } else { contender.lock_once(&mut lease) }.is_err() {
+        let result = if abandons { contender.abandon() } else { contender.lock_once(&mut lease) };
+        if result.is_err() {
             // Dropping the lease also removes a key that may be left in the queue.
             lease = None;
             std::thread::sleep(RETRY_PAUSE);
@@ -73,7 +74,9 @@ impl Contender<'_> {
         let longest = if self.rng.random_ratio(1, 60) { TTL * 3 / 2 } else { HOLD_MAX };
         let time = self.rng.random_range(Duration::ZERO..longest);
         let kept = self.hold(lock.key(), lock.token(), time, || lock.check().is_ok());
-        self.state.lock().findings.lost += u64::from(!kept);
+        if !kept {
+            self.state.lock().findings.lost += 1;
+        }
         lock.release()
     }
 
@@ -85,7 +88,9 @@ impl Contender<'_> {
         let key = format!("{queue}{lease}").into_bytes();
         let token = self.client.set_leased(&key, b"", lease)?;
         while Instant::now() < deadline {
-            if self.client.snapshot(queue.as_bytes())?.pairs.iter().map(|pair| pair.version).min() == Some(token) {
+            let waiting = self.client.snapshot(queue.as_bytes())?.pairs;
+            let first_token = waiting.iter().map(|pair| pair.version).min();
+            if first_token == Some(token) {
                 self.hold(&key, token, ABANDONED_TTL, || Instant::now() < deadline);
                 self.state.lock().findings.abandoned += 1;
                 break;
@@ -97,7 +102,9 @@ impl Contender<'_> {
 
     /// Holds the lock for `time`. Returns false as soon as `is_held` does.
     fn hold(&mut self, key: &[u8], token: u64, time: Duration, is_held: impl Fn() -> bool) -> bool {
-        let (holder, until, state) = (Holder { client: self.number, token }, Instant::now() + time, self.state);
+        let holder = Holder { client: self.number, token };
+        let until = Instant::now() + time;
+        let state = self.state;
         // `is_held` runs under the mutex, so that a holder that was suspended cannot report what is no longer true.
         let report = |check: &dyn Fn(&mut LockState) -> Result<(), String>| {
             let mut state = state.lock();

@@ -52,13 +52,21 @@ pub(super) struct WatchChecker {
 impl WatchChecker {
     /// Creates a checker for a watch that starts after `revision`, when none of the keys exists.
     pub(super) fn new(revision: u64) -> WatchChecker {
-        let (state, reported, expected, unchecked) = Default::default();
-        WatchChecker { position: revision, state, reported, expected, known: revision, unchecked }
+        WatchChecker {
+            position: revision,
+            state: BTreeMap::new(),
+            reported: BTreeSet::new(),
+            expected: VecDeque::new(),
+            known: revision,
+            unchecked: VecDeque::new(),
+        }
     }
 
     /// Records the changes of the next write, which all have the same version.
     pub(super) fn written(&mut self, changes: &[Change]) {
-        self.known = changes.last().map_or(self.known, |change| change.version);
+        if let Some(last) = changes.last() {
+            self.known = last.version;
+        }
         self.expected.extend(changes.iter().cloned());
     }
 
@@ -87,7 +95,9 @@ impl WatchChecker {
                 Delivery::Events { revision, events } => self.check_events(revision, &events),
                 Delivery::State { revision, pairs, differences } => self.check_state(revision, &pairs, differences.as_deref()),
             };
-            violations.extend(checked.err());
+            if let Err(violation) = checked {
+                violations.push(violation);
+            }
         }
         violations
     }
@@ -125,10 +135,19 @@ impl WatchChecker {
             return Err(format!("reordering: {} arrived before {}", pair[0], pair[1]));
         }
         let mut missing: BTreeSet<&Change> = written.iter().collect();
-        match events.iter().find(|event| !missing.remove(event)) {
-            Some(event) if written.contains(event) => Err(format!("duplicate: {event} arrived twice")),
-            Some(event) => Err(format!("phantom: {event} is not among the writes up to revision {revision}")),
-            None => missing.first().map_or(Ok(()), |change| Err(format!("gap: {change} is missing from the events up to {revision}"))),
+        for event in events {
+            let was_missing = missing.remove(event);
+            if was_missing {
+                continue;
+            }
+            if written.contains(event) {
+                return Err(format!("duplicate: {event} arrived twice"));
+            }
+            return Err(format!("phantom: {event} is not among the writes up to revision {revision}"));
+        }
+        match missing.first() {
+            Some(change) => Err(format!("gap: {change} is missing from the events up to {revision}")),
+            None => Ok(()),
         }
     }
 
@@ -137,7 +156,8 @@ impl WatchChecker {
         self.advance(revision)?;
         let reported = std::mem::replace(&mut self.reported, pairs.iter().map(|pair| pair.key.clone()).collect());
         if !pairs.iter().eq(self.state.values()) {
-            let (got, real) = (list(pairs), list(self.state.values()));
+            let got = list(pairs);
+            let real = list(self.state.values());
             return Err(format!("wrong state: at revision {revision} the keys were [{real}], but the watch got [{got}]"));
         }
         let Some(differences) = differences else { return Ok(()) };

@@ -67,7 +67,9 @@ pub(super) fn write(session: &LoadSession, state: &Mutex<WatchState>, exactly_on
         number += 1;
         let mut writes = BTreeMap::from([(HEAD, Some(number.to_string()))]);
         for _ in 0..rng.random_range(0..4) {
-            writes.insert(KEYS[rng.random_range(0..KEYS.len())], rng.random_bool(0.6).then(|| number.to_string()));
+            let key = KEYS[rng.random_range(0..KEYS.len())];
+            let is_put = rng.random_bool(0.6);
+            writes.insert(key, is_put.then(|| number.to_string()));
         }
         let is_known = writer.write(&writes);
         if !is_known || !session.is_writing() {
@@ -81,7 +83,9 @@ pub(super) fn write(session: &LoadSession, state: &Mutex<WatchState>, exactly_on
     let mut state = state.lock();
     state.last_write = Some(writer.version);
     if all_known {
-        state.checkers.iter_mut().for_each(WatchChecker::writes_ended);
+        for checker in &mut state.checkers {
+            checker.writes_ended();
+        }
     }
 }
 
@@ -107,7 +111,8 @@ impl WatchedWriter<'_> {
                     self.state.lock().findings.violations.record(Err(text));
                     return false;
                 }
-                Err(error) => in_doubt |= matches!(error, Error::Unknown { .. }),
+                Err(Error::Unknown { .. }) => in_doubt = true,
+                Err(_) => {}
             }
             if !self.session.is_writing() {
                 return !in_doubt;
@@ -116,15 +121,20 @@ impl WatchedWriter<'_> {
         };
         let mut changes = Vec::new();
         for (name, value) in writes {
-            if self.present.remove(name) || value.is_some() {
+            let was_present = self.present.remove(name);
+            if was_present || value.is_some() {
                 changes.push(Change { version, key: (*name).to_owned(), value: value.clone() });
             }
-            self.present.extend(value.is_some().then_some(name));
+            if value.is_some() {
+                self.present.insert(name);
+            }
         }
         self.version = version;
         let mut state = self.state.lock();
         state.findings.writes += 1;
-        state.checkers.iter_mut().for_each(|checker| checker.written(&changes));
+        for checker in &mut state.checkers {
+            checker.written(&changes);
+        }
         true
     }
 
@@ -132,14 +142,18 @@ impl WatchedWriter<'_> {
     fn attempt(&mut self, writes: &BTreeMap<&'static str, Option<String>>) -> Result<u64, Error> {
         let settings = &self.session.settings;
         let head = key(settings, HEAD);
-        if let (1, Some(value)) = (writes.len(), &writes[HEAD]) {
+        if writes.len() == 1
+            && let Some(value) = &writes[HEAD]
+        {
             return self.client.compare_and_set(&head, self.version, value.as_bytes());
         }
-        let start = Transaction::new().check(&head, self.version).set(&neighbour(settings), b"");
-        let transaction = writes.iter().fold(start, |transaction, (name, value)| match value {
-            Some(value) => transaction.set(&key(settings, name), value.as_bytes()),
-            None => transaction.remove(&key(settings, name)),
-        });
+        let mut transaction = Transaction::new().check(&head, self.version).set(&neighbour(settings), b"");
+        for (name, value) in writes {
+            transaction = match value {
+                Some(value) => transaction.set(&key(settings, name), value.as_bytes()),
+                None => transaction.remove(&key(settings, name)),
+            };
+        }
         match self.client.transact(&transaction)? {
             Transacted::Done { version, .. } => Ok(version),
             Transacted::Refused { current, .. } => Err(Error::Conflict { current }),

@@ -32,7 +32,9 @@ pub(super) fn watch(session: &LoadSession, state: &Mutex<WatchState>, number: us
     // The writer may have stopped after the last delivery, which can be checked only now.
     watcher.check(None);
     let mut state = state.lock();
-    state.findings.behind += u64::from(state.last_write.is_some_and(|last| watcher.revision < last));
+    if state.last_write.is_some_and(|last| watcher.revision < last) {
+        state.findings.behind += 1;
+    }
 }
 
 struct Watcher<'a> {
@@ -62,7 +64,8 @@ impl Watcher<'_> {
             options = options.with_state();
         }
         self.check(Some(Delivery::Reopened));
-        let (mut watch, opened) = (None, Instant::now());
+        let mut watch = None;
+        let opened = Instant::now();
         let mut last_delivery = opened;
         while !self.is_done() && (!is_roaming || opened.elapsed() < ROAMING_TIME) {
             match self.receive(&mut watch, endpoints, &options) {
@@ -83,8 +86,11 @@ impl Watcher<'_> {
     fn receive(&mut self, watch: &mut Option<Watch>, endpoints: &[String], options: &WatchOptions) -> Result<bool, Error> {
         let watch = match watch {
             Some(watch) => watch,
-            // A new client knows no leader to fall back on.
-            None => watch.insert(client(endpoints, self.session.settings.attempt_timeout).build()?.watch(options)?),
+            None => {
+                // A new client knows no leader to fall back on.
+                let mut client = client(endpoints, self.session.settings.attempt_timeout).build()?;
+                watch.insert(client.watch(options)?)
+            }
         };
         let Some(changes) = watch.wait_timeout(POLL)? else {
             if watch.revision() > self.revision {
@@ -94,7 +100,8 @@ impl Watcher<'_> {
             return Ok(false);
         };
         // The read comes first: a node that is ahead of the leader is so only briefly.
-        if let Some(newest) = changes.events.iter().filter(|event| event.value.is_some()).map(|event| event.version).max() {
+        let puts = changes.events.iter().filter(|event| event.value.is_some());
+        if let Some(newest) = puts.map(|event| event.version).max() {
             self.read_after(newest);
         }
         self.count(&changes, watch.endpoint());
@@ -127,7 +134,9 @@ impl Watcher<'_> {
             Some(_) => findings.states += 1,
             None => {
                 findings.events += changes.events.len() as u64;
-                findings.nodes.extend(endpoint.map(str::to_owned));
+                if let Some(endpoint) = endpoint {
+                    findings.nodes.insert(endpoint.to_owned());
+                }
             }
         }
     }

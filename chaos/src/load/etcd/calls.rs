@@ -17,16 +17,20 @@ const BACKOFF: Duration = Duration::from_millis(30);
 pub(super) fn run(round: &Round<'_>, node: usize, mut rng: ChaCha8Rng) {
     let mut client = Client::new(&round.session.settings.etcd_endpoints[node], round.session.settings.attempt_timeout);
     // What the client has last seen of each key, so that compares often succeed.
-    let (mut known, mut revision) = ([Pair::default(); KEYS as usize], round.start);
+    let mut known = [Pair::default(); KEYS as usize];
+    let mut revision = round.start;
     while round.is_calling() {
-        let (id, request) = (round.next_id(), random_request(&mut rng, &known, round.start..revision + 1));
+        let id = round.next_id();
+        let request = random_request(&mut rng, &known, round.start..revision + 1);
         let (path, body) = to_json(round, id, &request);
-        let (invoked, result) = (round.session.microseconds(), client.call(path, &body));
+        let invoked = round.session.microseconds();
+        let result = client.call(path, &body);
         let returned = round.session.microseconds();
         let outcome = match result {
             Ok(reply) => Outcome::Replied(parse_reply(round, &request, &reply)),
             Err(Error::Io(_)) => Outcome::Unknown,
             Err(Error::Connect(_)) => Outcome::Refused,
+            // etcd's errors share a few status codes, so its clients tell them apart by their text.
             Err(Error::Status { message, .. }) if message == "etcdserver: request timed out" => Outcome::Unknown,
             Err(Error::Status { message, .. }) if message.ends_with("compacted") && matches!(request.mode, Mode::ReadAt(_)) => {
                 Outcome::Refused
@@ -37,7 +41,9 @@ pub(super) fn run(round: &Round<'_>, node: usize, mut rng: ChaCha8Rng) {
             }
         };
         if let Outcome::Replied(reply) = &outcome {
-            reply.results.iter().flatten().for_each(|pair| known[usize::from(pair.key % KEYS)] = *pair);
+            for pair in reply.results.iter().flatten() {
+                known[usize::from(pair.key % KEYS)] = *pair;
+            }
             revision = revision.max(reply.revision);
         }
         let pause = if matches!(outcome, Outcome::Replied(_)) { PAUSE } else { BACKOFF };
@@ -49,7 +55,8 @@ pub(super) fn run(round: &Round<'_>, node: usize, mut rng: ChaCha8Rng) {
 /// One key, or several.
 pub(super) fn random_keys(rng: &mut ChaCha8Rng) -> Range<u8> {
     let first = rng.random_range(0..KEYS);
-    first..if rng.random() { first + 1 } else { rng.random_range(first..KEYS) + 1 }
+    let last = if rng.random() { first } else { rng.random_range(first..KEYS) };
+    first..last + 1
 }
 
 fn random_request(rng: &mut ChaCha8Rng, known: &[Pair], revisions: Range<i64>) -> Request {
@@ -61,30 +68,36 @@ fn random_request(rng: &mut ChaCha8Rng, known: &[Pair], revisions: Range<i64>) -
         4 => Mode::Read,
         _ => Mode::Write,
     };
-    let compares = (0..rng.random_range(0..3)).map(|_| {
-        let keys = random_keys(rng);
-        match rng.random_range(0..5) {
-            0 => Compare::ModifiedIs(keys.start..keys.start + 1, known[usize::from(keys.start)].modified),
-            1 | 2 => Compare::ModifiedBefore(keys, revisions.end),
-            3 => Compare::CreatedIs(keys, 0),
-            _ => Compare::VersionAbove(keys, rng.random_range(0..2)),
-        }
-    });
-    Request { mode, compares: compares.collect(), success: random_branch(rng, mode), failure: random_branch(rng, mode) }
+    let count = rng.random_range(0..3);
+    let compares = (0..count).map(|_| random_compare(rng, known, revisions.end)).collect();
+    Request { mode, compares, success: random_branch(rng, mode), failure: random_branch(rng, mode) }
+}
+
+fn random_compare(rng: &mut ChaCha8Rng, known: &[Pair], next_revision: i64) -> Compare {
+    let keys = random_keys(rng);
+    match rng.random_range(0..5) {
+        0 => Compare::ModifiedIs(keys.start..keys.start + 1, known[usize::from(keys.start)].modified),
+        1 | 2 => Compare::ModifiedBefore(keys, next_revision),
+        3 => Compare::CreatedIs(keys, 0),
+        _ => Compare::VersionAbove(keys, rng.random_range(0..2)),
+    }
 }
 
 /// No key is written twice, which etcd refuses.
 fn random_branch(rng: &mut ChaCha8Rng, mode: Mode) -> Vec<Operation> {
     let mut written = Vec::new();
-    let operations = (0..rng.random_range(1..5)).map(|_| {
-        let (keys, choice) = (random_keys(rng), rng.random_range(0..6));
+    let mut operations = Vec::new();
+    for _ in 0..rng.random_range(1..5) {
+        let keys = random_keys(rng);
+        let choice = rng.random_range(0..6);
         if mode != Mode::Write || choice < 2 || keys.clone().any(|key| written.contains(&key)) {
-            return Operation::Get(keys);
+            operations.push(Operation::Get(keys));
+            continue;
         }
         written.extend(keys.clone());
-        if choice == 2 { Operation::Delete(keys) } else { Operation::Put(keys.start) }
-    });
-    operations.collect()
+        operations.push(if choice == 2 { Operation::Delete(keys) } else { Operation::Put(keys.start) });
+    }
+    operations
 }
 
 /// The path and the body.
@@ -105,7 +118,11 @@ fn to_json(round: &Round<'_>, id: u64, request: &Request) -> (&'static str, Valu
         Operation::Delete(keys) => json!({"request_delete_range": round.range(keys, json!({"prev_kv": true}))}),
     };
     let branch = |operations: &[Operation], succeeded: bool| -> Value {
-        operations.iter().map(operation).chain((request.mode == Mode::Write).then(|| round.put_receipt(id, succeeded))).collect()
+        let mut branch: Vec<Value> = operations.iter().map(operation).collect();
+        if request.mode == Mode::Write {
+            branch.push(round.put_receipt(id, succeeded));
+        }
+        branch.into()
     };
     let compares: Value = request.compares.iter().map(compare).collect();
     ("kv/txn", json!({"compare": compares, "success": branch(&request.success, true), "failure": branch(&request.failure, false)}))

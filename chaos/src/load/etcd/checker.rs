@@ -13,29 +13,42 @@ type Revisions = BTreeMap<i64, (State, Vec<Event>)>;
 /// Returns the first violation, if there is one.
 pub(super) fn check(history: &History) -> Result<(), String> {
     let revisions = replay(history)?;
-    history.calls.iter().filter(|call| call.request.mode != Mode::Write).try_for_each(|call| check_read(call, &revisions))?;
+    for call in history.calls.iter().filter(|call| call.request.mode != Mode::Write) {
+        check_read(call, &revisions)?;
+    }
     check_real_time(history)?;
-    history.deliveries.iter().try_for_each(|delivery| check_delivery(delivery, &revisions, history.end))
+    for delivery in &history.deliveries {
+        check_delivery(delivery, &revisions, history.end)?;
+    }
+    Ok(())
 }
 
 /// Applies the writes that have a receipt, and checks their replies.
 fn replay(history: &History) -> Result<Revisions, String> {
     let mut writes = BTreeMap::new();
     for call in history.calls.iter().filter(|call| call.request.mode == Mode::Write) {
-        match (&call.outcome, history.receipts.get(&call.id)) {
-            (Outcome::Replied(_), None) => return Err(format!("an acknowledged write is lost: {call:?}")),
-            (Outcome::Refused, Some(_)) => return Err(format!("a refused write has taken effect: {call:?}")),
-            (_, Some(receipt)) if receipt.version != 1 => return Err(format!("a write was applied {} times: {call:?}", receipt.version)),
-            (_, Some(receipt)) if writes.insert(receipt.revision, (call, receipt)).is_some() => {
-                return Err(format!("two writes share the revision {}: {call:?}", receipt.revision));
+        let Some(receipt) = history.receipts.get(&call.id) else {
+            if matches!(call.outcome, Outcome::Replied(_)) {
+                return Err(format!("an acknowledged write is lost: {call:?}"));
             }
-            _ => {}
+            continue;
+        };
+        if matches!(call.outcome, Outcome::Refused) {
+            return Err(format!("a refused write has taken effect: {call:?}"));
         }
+        if receipt.version != 1 {
+            return Err(format!("a write was applied {} times: {call:?}", receipt.version));
+        }
+        if writes.contains_key(&receipt.revision) {
+            return Err(format!("two writes share the revision {}: {call:?}", receipt.revision));
+        }
+        writes.insert(receipt.revision, (call, receipt));
     }
     if writes.len() < history.receipts.len() {
         return Err("there is a receipt of a write that nobody has sent".to_owned());
     }
-    let (mut revisions, mut state) = (Revisions::new(), State::new());
+    let mut revisions = Revisions::new();
+    let mut state = State::new();
     for (revision, (call, receipt)) in writes {
         let (expected, events) = execute(&mut state, &call.request, call.id, revision);
         if receipt.succeeded != expected.succeeded {
@@ -62,9 +75,11 @@ fn execute(state: &mut State, request: &Request, id: u64, revision: i64) -> (Rep
         Compare::CreatedIs(keys, number) => all(keys, &|pair| pair.created == *number),
         Compare::VersionAbove(keys, number) => all(keys, &|pair| pair.version > *number),
     });
-    let (mut results, mut events) = (Vec::new(), Vec::new());
-    for operation in if succeeded { &request.success } else { &request.failure } {
-        results.push(match operation {
+    let branch = if succeeded { &request.success } else { &request.failure };
+    let mut results = Vec::new();
+    let mut events = Vec::new();
+    for operation in branch {
+        let result = match operation {
             Operation::Get(keys) => pairs(state, keys),
             &Operation::Put(key) => {
                 let previous = state.get(&key).copied();
@@ -81,7 +96,8 @@ fn execute(state: &mut State, request: &Request, id: u64, revision: i64) -> (Rep
                 events.extend(deleted.iter().map(event));
                 deleted
             }
-        });
+        };
+        results.push(result);
     }
     events.sort();
     (Reply { revision, succeeded, results }, events)
@@ -113,8 +129,11 @@ fn check_real_time(history: &History) -> Result<(), String> {
             Mode::Read | Mode::ReadAt(_) => replied(call),
             Mode::Serializable => None,
         };
-        let earlier = seen[..seen.partition_point(|(time, _)| *time < call.invoked)].last();
-        if let Some((_, revision)) = earlier.filter(|(_, revision)| base.is_some_and(|base| base < *revision)) {
+        let Some(base) = base else { continue };
+        let earlier = seen.partition_point(|(time, _)| *time < call.invoked);
+        if let Some((_, revision)) = seen[..earlier].last()
+            && base < *revision
+        {
             return Err(format!("a call is stale, since the revision {revision} was seen before it began: {call:?}"));
         }
     }
@@ -137,10 +156,14 @@ fn check_delivery(delivery: &Delivery, revisions: &Revisions, end: i64) -> Resul
     known.sort_by_key(|event| (event.pair.modified, event.pair.key));
     let due = revisions.range(from + 1..).take_while(|(revision, _)| *revision <= reached).flat_map(|(_, (_, events))| events);
     let due: Vec<Event> = due.filter(|event| keys.contains(&event.pair.key)).copied().collect();
-    match (0..known.len().max(due.len())).map(|at| (known.get(at), due.get(at))).find(|(got, due)| got != due) {
-        Some((got, due)) => Err(format!("{watch}, after revision {from} and up to {reached}, got {got:?} instead of {due:?}")),
-        None => Ok(()),
+    for at in 0..known.len().max(due.len()) {
+        let got = known.get(at);
+        let due = due.get(at);
+        if got != due {
+            return Err(format!("{watch}, after revision {from} and up to {reached}, got {got:?} instead of {due:?}"));
+        }
     }
+    Ok(())
 }
 
 #[cfg(test)]

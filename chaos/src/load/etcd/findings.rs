@@ -53,8 +53,11 @@ impl EtcdFindings {
         }
         for delivery in &history.deliveries {
             self.events += delivery.events.len() as u64;
-            self.bookmarks += u64::from(delivery.events.is_empty());
-            self.nodes.extend((!delivery.events.is_empty()).then_some(delivery.node));
+            if delivery.events.is_empty() {
+                self.bookmarks += 1;
+            } else {
+                self.nodes.insert(delivery.node);
+            }
         }
     }
 }

@@ -89,9 +89,13 @@ impl Round<'_> {
     }
 
     pub(super) fn parse_receipt(&self, pair: &Value) -> (u64, Receipt) {
-        let (revision, version) = (number(&pair["mod_revision"]), number(&pair["version"]));
-        let receipt = Receipt { revision, succeeded: decode(&pair["value"]) == b"true", version };
-        (parse_after(&self.receipt_prefix(), &pair["key"]).unwrap_or(u64::MAX), receipt)
+        let id = parse_after(&self.receipt_prefix(), &pair["key"]).unwrap_or(u64::MAX);
+        let receipt = Receipt {
+            revision: number(&pair["mod_revision"]),
+            succeeded: decode(&pair["value"]) == b"true",
+            version: number(&pair["version"]),
+        };
+        (id, receipt)
     }
 }
 

@@ -34,8 +34,10 @@ pub(super) fn run(round: &Round<'_>, mut node: usize, mut rng: ChaCha8Rng) {
             round.expect_unavailable(node, &error);
             std::thread::sleep(POLL);
         }
-        // Fall behind.
-        std::thread::sleep(Duration::from_millis(if round.is_calling() { rng.random_range(0..150) } else { 0 }));
+        if round.is_calling() {
+            // Fall behind.
+            std::thread::sleep(Duration::from_millis(rng.random_range(0..150)));
+        }
         node = (node + 1) % round.session.settings.etcd_endpoints.len();
     }
 }
@@ -44,7 +46,8 @@ pub(super) fn run(round: &Round<'_>, mut node: usize, mut rng: ChaCha8Rng) {
 fn watch_at(round: &Round<'_>, node: usize, watches: &mut [Watch; 2], rng: &mut ChaCha8Rng) -> Result<(), Error> {
     let settings = &round.session.settings;
     // The second watch sometimes starts wherever the node is.
-    let starts = [watches[0].position + 1, if rng.random_bool(0.2) && round.is_calling() { 0 } else { watches[1].position + 1 }];
+    let starts_anywhere = rng.random_bool(0.2) && round.is_calling();
+    let starts = [watches[0].position + 1, if starts_anywhere { 0 } else { watches[1].position + 1 }];
     let create = |at: usize| {
         let fields = json!({"watch_id": at + 1, "start_revision": starts[at], "prev_kv": true, "progress_notify": true});
         json!({"create_request": round.range(&watches[at].keys, fields)})
@@ -52,22 +55,30 @@ fn watch_at(round: &Round<'_>, node: usize, watches: &mut [Watch; 2], rng: &mut 
     let requests = [create(0), create(1), json!({"progress_request": {}})];
     let mut stream = Client::new(&settings.etcd_endpoints[node], settings.attempt_timeout).stream("watch", &requests)?;
     round.findings.lock().streams += 1;
-    let (was_calling, until) = (round.is_calling(), Instant::now() + Duration::from_millis(rng.random_range(200..1_500)));
+    let was_calling = round.is_calling();
+    let until = Instant::now() + Duration::from_millis(rng.random_range(200..1_500));
     let mut is_open = [false; 2];
     while Instant::now() < until && was_calling == round.is_calling() && !watches.iter().all(|watch| round.has_ended_at(watch.position)) {
         let Some(reply) = stream.receive_within(POLL)? else { continue };
-        let (id, revision) = (number(&reply["watch_id"]), number(&reply["header"]["revision"]));
+        let id = number(&reply["watch_id"]);
+        let revision = number(&reply["header"]["revision"]);
         let compacted = number(&reply["compact_revision"]);
-        if ![-1, 1, 2].contains(&id) || reply["canceled"] == true && compacted == 0 {
+        let is_canceled_without_reason = reply["canceled"] == true && compacted == 0;
+        if ![-1, 1, 2].contains(&id) || is_canceled_without_reason {
             round.violated(format!("node {} sent an unexpected reply to a watch: {reply}", node + 1));
             return Ok(());
         }
         for (at, watch) in watches.iter_mut().enumerate() {
-            if id != at as i64 + 1 && !(id == -1 && is_open[at]) {
+            // The id -1 means all open watches.
+            let is_addressed = id == at as i64 + 1 || (id == -1 && is_open[at]);
+            if !is_addressed {
                 continue;
             }
             if reply["created"] == true {
-                (is_open[at], watch.position) = (true, if starts[at] == 0 { revision } else { watch.position });
+                is_open[at] = true;
+                if starts[at] == 0 {
+                    watch.position = revision;
+                }
             } else if compacted > 0 {
                 skip_if_compacted_everywhere(round, node, watch, compacted);
                 return Ok(());
@@ -86,21 +97,25 @@ fn skip_if_compacted_everywhere(round: &Round<'_>, node: usize, watch: &mut Watc
     }
     watch.compactions += 1;
     if watch.compactions >= round.session.settings.etcd_endpoints.len() {
-        (watch.position, watch.compactions) = (compacted - 1, 0);
+        watch.position = compacted - 1;
+        watch.compactions = 0;
         round.findings.lock().compactions += 1;
     }
 }
 
 fn deliver(round: &Round<'_>, node: usize, watch: &mut Watch, reached: i64, events: &[Value]) {
-    let event = |event: &Value| {
-        let (pair, previous) = (round.parse_pair(&event["kv"]), event.get("prev_kv").map(|pair| round.parse_pair(pair)));
+    let received = round.session.microseconds();
+    let mut parsed = Vec::new();
+    for event in events {
+        let pair = round.parse_pair(&event["kv"]);
+        let previous = event.get("prev_kv").map(|pair| round.parse_pair(pair));
         if (event["type"] == "DELETE") != (pair.version == 0) {
             round.violated(format!("node {} sent an event of the wrong type: {event}", node + 1));
         }
-        Event { pair, previous }
-    };
-    let (from, received) = (std::mem::replace(&mut watch.position, reached), round.session.microseconds());
+        parsed.push(Event { pair, previous });
+    }
+    let delivery = Delivery { node, keys: watch.keys.clone(), from: watch.position, reached, events: parsed, received };
+    watch.position = reached;
     watch.compactions = 0;
-    let delivery = Delivery { node, keys: watch.keys.clone(), from, reached, events: events.iter().map(event).collect(), received };
     round.history.lock().deliveries.push(delivery);
 }

@@ -24,7 +24,8 @@ struct Transfer<'a> {
 /// Moves money and checks the sum until the session ends.
 pub(super) fn run(client: &mut RedisClient<'_>) {
     let keys = keys(&client.session.settings);
-    let (mut sha, mut last_sum) = (None, 0);
+    let mut sha = None;
+    let mut last_sum = 0;
     client.repeat(|client, connection| {
         let from = client.random.random_range(0..ACCOUNTS);
         let to = (from + client.random.random_range(1..ACCOUNTS)) % ACCOUNTS;
@@ -39,7 +40,9 @@ pub(super) fn run(client: &mut RedisClient<'_>) {
                     return Ok(());
                 };
                 client.findings.lock().sums += 1;
-                check_sum(&balances, &mut last_sum).into_iter().for_each(|text| client.violation(text));
+                if let Some(text) = check_sum(&balances, &mut last_sum) {
+                    client.violation(text);
+                }
                 Ok(())
             }
         }
@@ -50,7 +53,9 @@ pub(super) fn run(client: &mut RedisClient<'_>) {
 fn read_all(connection: &mut RedisConnection, keys: &[String], with_mget: bool) -> Result<RedisReply> {
     let keys = keys.iter().map(String::as_str);
     if with_mget {
-        return connection.call(&[&["MGET"].into_iter().chain(keys).collect::<Vec<_>>()]);
+        let mut mget = vec!["MGET"];
+        mget.extend(keys);
+        return connection.call(&[&mget]);
     }
     let gets: Vec<[&str; 2]> = keys.map(|key| ["GET", key]).collect();
     let mut commands: Vec<&[&str]> = vec![&["UNWATCH"], &["MULTI"]];
@@ -71,17 +76,21 @@ fn balances(reply: &RedisReply, count: usize) -> Option<Vec<i64>> {
 /// A wrong sum stays wrong, so it is reported only when it changes.
 fn check_sum(balances: &[i64], last_sum: &mut i128) -> Option<String> {
     let sum: i128 = balances.iter().map(|balance| i128::from(*balance)).sum();
-    (sum != std::mem::replace(last_sum, sum) && sum != 0).then(|| format!("the accounts have {balances:?}, together {sum} instead of 0"))
+    let is_new = sum != *last_sum;
+    *last_sum = sum;
+    (is_new && sum != 0).then(|| format!("the accounts have {balances:?}, together {sum} instead of 0"))
 }
 
-fn with_watch(client: &RedisClient<'_>, connection: &mut RedisConnection, &Transfer { from, to, amount }: &Transfer<'_>) -> Result<()> {
+fn with_watch(client: &RedisClient<'_>, connection: &mut RedisConnection, transfer: &Transfer<'_>) -> Result<()> {
+    let Transfer { from, to, amount } = *transfer;
     let watching = connection.call(&[&["WATCH", from, to]])?;
     let read = if watching.is_ok() { connection.call(&[&["MGET", from, to]])? } else { watching };
     let Some(old) = balances(&read, 2) else {
         client.unexpected("WATCH and MGET", &read);
         return Ok(());
     };
-    let (debited, credited) = (old[0].saturating_sub(amount).to_string(), old[1].saturating_add(amount).to_string());
+    let debited = old[0].saturating_sub(amount).to_string();
+    let credited = old[1].saturating_add(amount).to_string();
     match connection.call(&[&["MULTI"], &["SET", from, &debited], &["SET", to, &credited], &["EXEC"]])? {
         RedisReply::List(replies) if matches!(&replies[..], [debit, credit] if debit.is_ok() && credit.is_ok()) => {
             client.findings.lock().watched += 1;
@@ -108,7 +117,8 @@ fn with_script(
         }
         return Ok(());
     };
-    let (Transfer { from, to, .. }, amount) = (transfer, transfer.amount.to_string());
+    let Transfer { from, to, .. } = transfer;
+    let amount = transfer.amount.to_string();
     match connection.call(&[&["MULTI"], &["DECRBY", from, &amount], &["EVALSHA", &loaded, "1", to, &amount], &["EXEC"]])? {
         RedisReply::List(replies) if matches!(replies[..], [RedisReply::Number(_), RedisReply::Number(_)]) => {
             client.findings.lock().scripted += 1

@@ -50,11 +50,18 @@ pub(crate) struct RedisClients {
 
 impl RedisClients {
     pub(crate) fn start(session: &Arc<LoadSession>) -> Result<RedisClients, Error> {
-        let (settings, nodes) = (&session.settings, session.settings.endpoints.len());
-        let (registers, channel) = (Registers::new(nodes), Channel::new(settings));
-        let shared = SharedState { session: Arc::clone(session), findings: Mutex::default(), ledger: Mutex::default(), registers, channel };
+        let settings = &session.settings;
+        let nodes = settings.endpoints.len();
+        let shared = SharedState {
+            session: Arc::clone(session),
+            findings: Mutex::default(),
+            ledger: Mutex::default(),
+            registers: Registers::new(nodes),
+            channel: Channel::new(settings),
+        };
         let mut clients = RedisClients { shared: Arc::new(shared), threads: Vec::new() };
-        for (number, (node, workload)) in (0..nodes).flat_map(|node| WORKLOADS.map(|workload| (node, workload))).enumerate() {
+        let assignments = (0..nodes).flat_map(|node| WORKLOADS.map(|workload| (node, workload)));
+        for (number, (node, workload)) in assignments.enumerate() {
             let shared = Arc::clone(&clients.shared);
             let random = ChaCha8Rng::seed_from_u64(settings.seed.wrapping_add(0x7265_7370_0000 + number as u64));
             let run = move || {

@@ -58,10 +58,19 @@ impl RedisConnection {
         RedisReply::read(&mut self.stream)
     }
 
+    /// Receives `count` replies, and returns the last one.
+    pub(super) fn receive_last(&mut self, count: usize) -> Result<RedisReply> {
+        let mut last = RedisReply::Nil;
+        for _ in 0..count {
+            last = self.receive()?;
+        }
+        Ok(last)
+    }
+
     /// Sends commands with one write, and returns the reply to the last one.
     pub(super) fn call(&mut self, commands: &[&[&str]]) -> Result<RedisReply> {
         self.send(commands)?;
-        commands.iter().try_fold(RedisReply::Nil, |_, _| self.receive())
+        self.receive_last(commands.len())
     }
 
     /// Like [`RedisConnection::call`], for a read whose reply may reach 64 KiB. A follower passes such a reply on as it arrives, and so has
@@ -102,7 +111,8 @@ impl<'a, F: Findings> RedisClient<'a, F> {
     }
 
     pub(super) fn violation(&self, text: impl std::fmt::Display) {
-        if self.violations.replace(self.violations.get() + 1) < VIOLATIONS_MAX {
+        self.violations.update(|count| count + 1);
+        if self.violations.get() <= VIOLATIONS_MAX {
             self.findings.lock().report(format!("{}: {text}", self.endpoint()));
         }
     }
@@ -143,7 +153,8 @@ impl<'a, F: Findings> RedisClient<'a, F> {
                 if let Err(error) = step(self, &mut connection) {
                     self.check_error(&error);
                     let by_us = matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut | ErrorKind::InvalidData);
-                    closed_by = connection.run_id.filter(|_| !by_us && !connection.awaits_long_reply);
+                    let is_excused = by_us || connection.awaits_long_reply;
+                    closed_by = if is_excused { None } else { connection.run_id };
                     break;
                 }
                 std::thread::sleep(Duration::from_micros(self.random.random_range(0..PAUSE_MAX)));

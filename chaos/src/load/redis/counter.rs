@@ -14,7 +14,8 @@ pub(super) fn count(client: &mut RedisClient<'_>) -> BankLedger {
     client.repeat(|_, connection| {
         let reply = connection.call(&[&["INCR", &key]]);
         record_reply(&mut ledger, reply.as_ref().unwrap_or(&RedisReply::Unknown));
-        reply.map(drop)
+        reply?;
+        Ok(())
     });
     ledger
 }
@@ -34,10 +35,12 @@ fn record_reply(ledger: &mut BankLedger, reply: &RedisReply) {
 
 /// Reads until the session ends.
 pub(super) fn read(client: &mut RedisClient<'_>) {
-    let (session, process) = (client.session, (client.session.settings.mixed + client.node) as u32);
+    let session = client.session;
+    let process = (session.settings.mixed + client.node) as u32;
     client.repeat(|client, connection| {
         let (set, key) = mixed::next_key(session, &mut client.random);
-        let (name, invoked) = (String::from_utf8_lossy(&key), session.microseconds());
+        let name = String::from_utf8_lossy(&key);
+        let invoked = session.microseconds();
         let reply = connection.call(&[&["MULTI"], &["KEYS", &name], &["GET", &name], &["EXEC"]])?;
         if let Some(answer) = found(&reply) {
             let returned = Some(Returned { at: session.microseconds(), answer });

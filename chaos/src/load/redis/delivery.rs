@@ -57,18 +57,24 @@ impl Received {
 
     /// Fails with the first violation. `ended` means that the subscriber saw its connection close.
     pub(super) fn check(&self, published: &Published, ended: bool) -> Result<(), String> {
-        let (mut arrived, mut end) = (HashSet::new(), 0);
+        let mut arrived = HashSet::new();
+        let mut end = 0;
         for number in self.runs.iter().cloned().flatten() {
+            if number >= published.count {
+                return Err(format!("message {number} arrived, but was never sent"));
+            }
+            let is_first_arrival = arrived.insert(number);
+            if !is_first_arrival {
+                return Err(format!("message {number} arrived twice"));
+            }
             match published.failed.get(&number) {
-                _ if number >= published.count => return Err(format!("message {number} arrived, but was never sent")),
-                _ if !arrived.insert(number) => return Err(format!("message {number} arrived twice")),
                 Some(PublishFailure::Refused) => return Err(format!("message {number} arrived, although PUBLISH was refused")),
                 None if number < end => return Err(format!("message {number} arrived after message {}", end - 1)),
                 None | Some(PublishFailure::Unknown) => end = end.max(number + 1),
             }
         }
-        let mut due = self.first_due..if ended { end } else { published.count };
-        match due.find(|number| !arrived.contains(number) && !published.failed.contains_key(number)) {
+        let due_end = if ended { end } else { published.count };
+        match (self.first_due..due_end).find(|number| !arrived.contains(number) && !published.failed.contains_key(number)) {
             Some(missed) => Err(format!("message {missed} was acknowledged and never arrived, but the connection stayed open")),
             None => Ok(()),
         }

@@ -118,7 +118,9 @@ pub(super) fn check(clients: &[Vec<RedisOperation>], states_max: usize) -> Order
         }
     }
     let start = SearchState { done: vec![0; clients.len()], applied: BTreeSet::new(), values: [ABSENT; KEYS.len()] };
-    let (mut furthest, mut stack, mut seen) = (start.clone(), vec![start], HashSet::new());
+    let mut furthest = start.clone();
+    let mut stack = vec![start];
+    let mut seen = HashSet::new();
     while let Some(state) = stack.pop() {
         if search.heads(&state).next().is_none() {
             return OrderVerdict::Linearizable;
@@ -129,7 +131,12 @@ pub(super) fn check(clients: &[Vec<RedisOperation>], states_max: usize) -> Order
         if state.done.iter().sum::<usize>() > furthest.done.iter().sum() {
             furthest = state.clone();
         }
-        stack.extend(search.successors(&state).into_iter().rev().filter(|next| seen.insert(next.clone())));
+        for next in search.successors(&state).into_iter().rev() {
+            let is_new = seen.insert(next.clone());
+            if is_new {
+                stack.push(next);
+            }
+        }
     }
     let values = KEYS.iter().zip(furthest.values).map(|(key, value)| format!("{key} = {value}")).collect::<Vec<_>>().join(", ");
     let heads: String = search.heads(&furthest).map(|(client, operation)| format!("\n  client {client}, {operation}")).collect();
@@ -182,9 +189,13 @@ impl OrderSearch<'_> {
 fn unblocks(write: &RedisOperation, blocked: &RedisOperation, state: &SearchState, available: &[(usize, &RedisOperation)]) -> bool {
     let provides =
         |write: &RedisOperation| write.key == blocked.key && matches!(write.effect, Effect::Set(value) if blocked.before.allows(value));
+    if write.key != blocked.key {
+        return false;
+    }
+    if provides(write) {
+        return true;
+    }
     match write.effect {
-        _ if write.key != blocked.key => false,
-        _ if provides(write) => true,
         Effect::Increment => matches!(blocked.before, PriorValue::Is(value) if value > state.values[write.key]),
         // A DEL lets a SET NX succeed.
         Effect::Set(ABSENT) => {

@@ -51,18 +51,27 @@ impl Channel {
         self.publishers_running.fetch_add(1, SeqCst);
         let published = &self.published[client.node];
         client.repeat(|client, connection| {
-            let (count, in_multi) = (client.random.random_range(1..=PIPELINE_MAX), client.random.random_ratio(1, 4));
+            let count = client.random.random_range(1..=PIPELINE_MAX);
+            let in_multi = client.random.random_ratio(1, 4);
             // Count the messages before sending them, so that a subscriber that reads the count knows it must receive all later ones.
             let first = published.lock().count;
             published.lock().count += count;
             let texts: Vec<String> = (first..first + count).map(|number| format!("{} {number}", client.node)).collect();
-            let wire = texts.iter().flat_map(|text| {
+            let mut commands = Vec::new();
+            for text in &texts {
                 let publish = vec!["PUBLISH", &self.name, text];
-                if in_multi { vec![vec!["MULTI"], publish, vec!["EXEC"]] } else { vec![publish] }
-            });
-            let mut last = connection.send(&wire.collect::<Vec<_>>()).map(|()| RedisReply::Nil);
+                if in_multi {
+                    commands.extend([vec!["MULTI"], publish, vec!["EXEC"]]);
+                } else {
+                    commands.push(publish);
+                }
+            }
+            let replies_per_message = if in_multi { 3 } else { 1 };
+            let mut last = connection.send(&commands).map(|()| RedisReply::Nil);
             for number in first..first + count {
-                last = last.and_then(|before| (0..if in_multi { 3 } else { 1 }).try_fold(before, |_, _| connection.receive()));
+                if last.is_ok() {
+                    last = connection.receive_last(replies_per_message);
+                }
                 match last.as_ref().unwrap_or(&RedisReply::Unknown).only() {
                     RedisReply::Number(_) => client.findings.lock().published += 1,
                     other => {
@@ -73,7 +82,8 @@ impl Channel {
                     }
                 }
             }
-            last.map(drop)
+            last?;
+            Ok(())
         });
         self.publishers_running.fetch_sub(1, SeqCst);
     }

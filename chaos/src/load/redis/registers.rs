@@ -9,6 +9,7 @@ use super::reply::RedisReply;
 use crate::load::session::LoadSettings;
 use parking_lot::Mutex;
 use rand::RngExt;
+use rand_chacha::ChaCha8Rng;
 use std::io::Result;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
@@ -75,8 +76,9 @@ impl RegisterCommand {
 /// invalid for the command.
 fn record(history: &mut Vec<RedisOperation>, key: usize, command: RegisterCommand, reply: &RedisReply, sent: u64, answered: u64) -> bool {
     let Some((before, effect)) = command.meaning(reply) else { return false };
-    if (before, effect) != (PriorValue::Any, Effect::None) {
-        let (answered, text) = ((*reply != RedisReply::Unknown).then_some(answered), format!("{command:?} on {} -> {reply:?}", KEYS[key]));
+    if before != PriorValue::Any || effect != Effect::None {
+        let answered = (*reply != RedisReply::Unknown).then_some(answered);
+        let text = format!("{command:?} on {} -> {reply:?}", KEYS[key]);
         history.push(RedisOperation { key, before, effect, sent, answered, text });
     }
     true
@@ -111,7 +113,11 @@ impl Round {
         let mut findings = findings.lock();
         findings.rounds = findings.rounds.max(number + 1);
         for operation in histories.iter().flatten() {
-            *(if operation.answered.is_some() { &mut findings.answered } else { &mut findings.unknown }) += 1;
+            if operation.answered.is_some() {
+                findings.answered += 1;
+            } else {
+                findings.unknown += 1;
+            }
         }
         match verdict {
             OrderVerdict::Linearizable => {}
@@ -159,16 +165,22 @@ impl Registers {
             1 | 2 => 1,
             _ => client.random.random_range(2..=PIPELINE_MAX),
         };
-        let mut choose = || match (client.random.random_range(0..COUNTER), client.random.random_range(0..12u32)) {
-            (key, 0..4) => (key, RegisterCommand::Get),
-            (key, 4..6) => (key, RegisterCommand::Set(self.new_value())),
-            (key, 6) => (key, RegisterCommand::SetNx(self.new_value())),
-            (key, 7) => (key, RegisterCommand::Del),
-            (_, 8 | 9) => (COUNTER, RegisterCommand::Incr),
+        let commands: Vec<_> = (0..length).map(|_| self.random_command(&mut client.random)).collect();
+        exchange(client, connection, round, &commands)?;
+        Ok(())
+    }
+
+    /// Returns the number of a key, and a command for it.
+    fn random_command(&self, random: &mut ChaCha8Rng) -> (usize, RegisterCommand) {
+        let key = random.random_range(0..COUNTER);
+        match random.random_range(0..12u32) {
+            0..4 => (key, RegisterCommand::Get),
+            4..6 => (key, RegisterCommand::Set(self.new_value())),
+            6 => (key, RegisterCommand::SetNx(self.new_value())),
+            7 => (key, RegisterCommand::Del),
+            8 | 9 => (COUNTER, RegisterCommand::Incr),
             _ => (COUNTER, RegisterCommand::Get),
-        };
-        let commands: Vec<_> = (0..length).map(|_| choose()).collect();
-        exchange(client, connection, round, &commands).map(drop)
+        }
     }
 
     fn transact(&self, client: &mut RedisClient<'_>, connection: &mut RedisConnection, round: &Round) -> Result<()> {
@@ -199,9 +211,13 @@ fn exchange(
     let sent = session.microseconds();
     let mut last = connection.send(&wire.concat()).map(|()| RedisReply::Nil);
     for (&(key, command), parts) in commands.iter().zip(&wire) {
-        last = last.and_then(|before| parts.iter().try_fold(before, |_, _| connection.receive()));
-        let (reply, answered) = (last.as_ref().unwrap_or(&RedisReply::Unknown), session.microseconds());
-        if !record(&mut round.histories.lock()[client.node], key, command, reply, sent, answered) {
+        if last.is_ok() {
+            last = connection.receive_last(parts.len());
+        }
+        let answered = session.microseconds();
+        let reply = last.as_ref().unwrap_or(&RedisReply::Unknown);
+        let is_valid = record(&mut round.histories.lock()[client.node], key, command, reply, sent, answered);
+        if !is_valid {
             client.unexpected(&format!("{command:?}"), reply);
         }
     }

@@ -37,11 +37,14 @@ impl RedisReply {
             ("*" | "$", Ok(-1)) => RedisReply::Nil,
             ("*", Ok(count @ 0..)) => RedisReply::List((0..count).map(|_| RedisReply::read(input)).collect::<Result<_>>()?),
             ("$", Ok(length @ 0..)) => {
-                let (length, mut bytes) = (length.unsigned_abs(), Vec::new());
-                if input.by_ref().take(length + 2).read_to_end(&mut bytes)? as u64 != length + 2 {
+                let length_with_crlf = length.unsigned_abs() + 2;
+                let mut bytes = Vec::new();
+                input.by_ref().take(length_with_crlf).read_to_end(&mut bytes)?;
+                if bytes.len() as u64 != length_with_crlf {
                     return Err(ErrorKind::UnexpectedEof.into());
                 }
-                RedisReply::Text(String::from_utf8_lossy(bytes.strip_suffix(b"\r\n").ok_or_else(malformed)?).into_owned())
+                let text = bytes.strip_suffix(b"\r\n").ok_or_else(malformed)?;
+                RedisReply::Text(String::from_utf8_lossy(text).into_owned())
             }
             _ => return Err(malformed()),
         })

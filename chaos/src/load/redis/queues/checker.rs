@@ -52,7 +52,8 @@ impl JobId {
     /// Returns the job as it is stored. Every 64th is too large for an inline list.
     pub(super) fn payload(self) -> String {
         let padding = if self.number % 64 == 63 { 3_000 } else { self.number * 37 % 200 };
-        format!("{}:{}:{}", self.producer, self.number, char::from(b'a' + (self.number % 26) as u8).to_string().repeat(padding))
+        let letter = char::from(b'a' + (self.number % 26) as u8);
+        format!("{}:{}:{}", self.producer, self.number, letter.to_string().repeat(padding))
     }
 
     fn parse(payload: &str) -> Option<JobId> {
@@ -112,7 +113,9 @@ impl JobChecker {
     }
 
     pub(super) fn pushed(&mut self, ids: &[JobId], outcome: Pushed) {
-        ids.iter().for_each(|id| self.jobs[id.producer][id.number].pushed = outcome);
+        for id in ids {
+            self.jobs[id.producer][id.number].pushed = outcome;
+        }
     }
 
     pub(super) fn saw_length(&mut self, length: u64) {
@@ -162,7 +165,10 @@ impl JobChecker {
             Stage::Queued => {
                 job.stage = Stage::Held(consumer);
                 let unanswered = self.unanswered.entry(consumer).or_default();
-                *unanswered = unanswered.checked_sub(1).ok_or_else(|| format!("{id} was moved by a BLMOVE that did not return it"))?;
+                if *unanswered == 0 {
+                    return Err(format!("{id} was moved by a BLMOVE that did not return it"));
+                }
+                *unanswered -= 1;
                 Ok(())
             }
             Stage::Held(holder) | Stage::MaybeRemoved(holder) if holder == consumer => {
@@ -178,16 +184,18 @@ impl JobChecker {
     pub(super) fn removed(&mut self, payload: &str, count: Option<u64>) -> Result<(), String> {
         let id = self.identify(payload)?;
         let job = &mut self.jobs[id.producer][id.number];
-        let before = job.stage;
-        job.stage = match (before, count) {
-            (Stage::Held(holder), None) => Stage::MaybeRemoved(holder),
-            (stage, None) => stage,
-            (_, Some(_)) => Stage::Done,
+        let Some(copies) = count else {
+            if let Stage::Held(holder) = job.stage {
+                job.stage = Stage::MaybeRemoved(holder);
+            }
+            return Ok(());
         };
-        match (before, count) {
-            (Stage::Held(_), Some(0)) => Err(format!("{id} vanished from its processing list")),
-            (_, Some(copies @ 2..)) => Err(format!("{id} was in its processing list {copies} times")),
-            _ => Ok(()),
+        let was_held = matches!(job.stage, Stage::Held(_));
+        job.stage = Stage::Done;
+        match copies {
+            0 if was_held => Err(format!("{id} vanished from its processing list")),
+            0 | 1 => Ok(()),
+            _ => Err(format!("{id} was in its processing list {copies} times")),
         }
     }
 
@@ -215,18 +223,29 @@ impl JobChecker {
             ..self.counts
         };
         let first = |wanted: fn(&Job) -> bool| self.all().find(|(_, job)| wanted(job)).map(|(id, _)| id);
-        let refused = first(|job| job.pushed == Pushed::Refused && job.stage != Stage::Queued);
-        let mut violations = Vec::from_iter(refused.map(|id| format!("{id} was delivered, although its push was refused")));
+        let mut violations = Vec::new();
+        if let Some(id) = first(|job| job.pushed == Pushed::Refused && job.stage != Stage::Queued) {
+            violations.push(format!("{id} was delivered, although its push was refused"));
+        }
         if is_drained {
             counts.lost = self.undelivered().count() as u64;
             // Redelivery ends at the socket: a reply that was written after the consumer stopped waiting is gone.
             let excused = if self.pop == Pop::Brpop { self.unanswered.values().sum() } else { 0 };
-            let lost = self.undelivered().next().filter(|_| counts.lost > excused);
-            violations.extend(lost.map(|id| format!("{} acknowledged jobs were never delivered, such as {id}", counts.lost)));
-            violations.extend(first(|job| matches!(job.stage, Stage::Held(_))).map(|id| format!("{id} vanished from its processing list")));
+            if counts.lost > excused
+                && let Some(id) = self.undelivered().next()
+            {
+                violations.push(format!("{} acknowledged jobs were never delivered, such as {id}", counts.lost));
+            }
+            if let Some(id) = first(|job| matches!(job.stage, Stage::Held(_))) {
+                violations.push(format!("{id} vanished from its processing list"));
+            }
         }
-        let overtaken = self.overtaken();
-        violations.extend(overtaken.into_iter().try_for_each(|(text, during)| self.anomaly(text, during)).err());
+        for (text, during) in self.overtaken() {
+            if let Err(violation) = self.anomaly(text, during) {
+                violations.push(violation);
+                break;
+            }
+        }
         (counts, violations, self.anomalies)
     }
 

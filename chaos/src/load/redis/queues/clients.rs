@@ -37,15 +37,22 @@ fn run_queues(session: &LoadSession, pops: &[Pop]) -> QueueFindings {
     let mut findings = std::mem::take(&mut *shared.lock());
     for queue in queues {
         let (counts, violations, anomalies) = queue.checker.into_inner().finish(settled.is_ok());
-        *(if queue.pop == Pop::Blmove { &mut findings.blmove } else { &mut findings.brpop }) = Some(counts);
-        violations.into_iter().for_each(|text| findings.report(format!("{}: {text}", queue.pop.command())));
+        match queue.pop {
+            Pop::Blmove => findings.blmove = Some(counts),
+            Pop::Brpop => findings.brpop = Some(counts),
+        }
+        for text in violations {
+            findings.report(format!("{}: {text}", queue.pop.command()));
+        }
         findings.anomalies.extend(anomalies);
     }
     match settled {
         Ok(leftovers) => findings.leftovers = leftovers,
         Err(error) => findings.failure = Some(error.to_string()),
     }
-    rest::check(findings.leftovers.unwrap_or_default()).for_each(|text| findings.report(text));
+    for text in rest::check(findings.leftovers.unwrap_or_default()) {
+        findings.report(text);
+    }
     findings
 }
 
@@ -58,10 +65,11 @@ fn run_clients(session: &LoadSession, findings: &Mutex<QueueFindings>, queues: &
     }
     let clients = (0..session.settings.endpoints.len()).flat_map(|node| workloads.iter().map(move |workload| (node, workload)));
     thread::scope(|scope| {
-        clients.enumerate().try_for_each(|(number, (node, workload))| {
+        for (number, (node, workload)) in clients.enumerate() {
             let random = ChaCha8Rng::seed_from_u64(session.settings.seed.wrapping_add(0x7175_6575_0000 + number as u64));
             let run = move || workload(&mut RedisClient { session, findings, node, random, violations: 0.into() });
-            thread::Builder::new().name(format!("queues-{number}")).spawn_scoped(scope, run).map(drop)
-        })
+            thread::Builder::new().name(format!("queues-{number}")).spawn_scoped(scope, run)?;
+        }
+        Ok(())
     })
 }

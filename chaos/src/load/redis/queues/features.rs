@@ -36,7 +36,8 @@ fn probe_once(session: &LoadSession, endpoint: &str) -> Result<Support> {
     let settings = &session.settings;
     let key = format!("{}-queue_probe", settings.prefix);
     // A native write comes first, because it waits for a new cluster to raise its feature level.
-    client(&settings.endpoints, TIMEOUT).build().and_then(|mut client| client.delete(key.as_bytes())).map_err(Error::other)?;
+    let mut native = client(&settings.endpoints, TIMEOUT).build().map_err(Error::other)?;
+    native.delete(key.as_bytes()).map_err(Error::other)?;
     let mut connection = RedisConnection::open(endpoint)?;
     if let Some(reason) = why_unsupported(&connection.call(&[&["LPUSH", &key, ""]])?)? {
         return Ok(Support::Nothing(reason));
@@ -54,7 +55,8 @@ fn probe_once(session: &LoadSession, endpoint: &str) -> Result<Support> {
     }
 }
 
-/// Tells from the reply to a push whether lists are missing. Fails if another attempt may succeed.
+/// Tells from the reply to a push whether lists are missing. Fails if another attempt may succeed. The server may be of
+/// another release, and says why only in the text of its error.
 fn why_unsupported(reply: &RedisReply) -> Result<Option<&'static str>> {
     match reply {
         RedisReply::Number(_) => Ok(None),

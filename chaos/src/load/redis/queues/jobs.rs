@@ -34,7 +34,9 @@ impl<'a> Queue<'a> {
     }
 
     fn check(&self, checked: std::result::Result<(), String>) {
-        checked.err().into_iter().for_each(|text| self.findings.lock().report(format!("{}: {text}", self.pop.command())));
+        if let Err(text) = checked {
+            self.findings.lock().report(format!("{}: {text}", self.pop.command()));
+        }
     }
 
     /// Sends a command, and records a disruption if it fails.
@@ -59,11 +61,15 @@ impl<'a> Queue<'a> {
         let mut length = None;
         client.repeat(|client, connection| {
             if length > Some(LENGTH_MAX) {
-                length = self.call(connection, &["LLEN", &self.key])?.number().ok().or(length);
+                if let Ok(current) = self.call(connection, &["LLEN", &self.key])?.number() {
+                    length = Some(current);
+                }
                 return Ok(());
             }
             let count = if length.is_none() || client.random.random_ratio(1, 200) { BURST } else { client.random.random_range(1..4) };
-            length = self.push(connection, client.node, count)?.or(length);
+            if let Some(current) = self.push(connection, client.node, count)? {
+                length = Some(current);
+            }
             std::thread::sleep(Duration::from_millis(client.random.random_range(0..50)));
             Ok(())
         });
@@ -73,16 +79,18 @@ impl<'a> Queue<'a> {
     fn push(&self, connection: &mut RedisConnection, producer: usize, count: usize) -> Result<Option<u64>> {
         let ids = self.checker.lock().create(producer, count, self.session.microseconds());
         let payloads: Vec<String> = ids.iter().map(|id| id.payload()).collect();
-        let command: Vec<&str> = ["LPUSH", &self.key].into_iter().chain(payloads.iter().map(String::as_str)).collect();
+        let mut command = vec!["LPUSH", &self.key];
+        command.extend(payloads.iter().map(String::as_str));
         let reply = self.call(connection, &command)?;
-        let (length, mut checker) = (reply.number().ok(), self.checker.lock());
-        match (length, &reply) {
-            (Some(length), _) => {
-                checker.pushed(&ids, Pushed::Acknowledged);
-                checker.saw_length(length);
-            }
-            (None, RedisReply::Refused(_)) => checker.pushed(&ids, Pushed::Refused),
-            (None, other) => self.unexpected("LPUSH", other),
+        let length = reply.number().ok();
+        let mut checker = self.checker.lock();
+        if let Some(length) = length {
+            checker.pushed(&ids, Pushed::Acknowledged);
+            checker.saw_length(length);
+        } else if matches!(reply, RedisReply::Refused(_)) {
+            checker.pushed(&ids, Pushed::Refused);
+        } else {
+            self.unexpected("LPUSH", &reply);
         }
         Ok(length)
     }
@@ -97,7 +105,8 @@ impl<'a> Queue<'a> {
                 self.take(connection, client.node, POP_TIMEOUTS[client.random.random_range(0..POP_TIMEOUTS.len())])
             };
             has_failed = !matches!(taken, Ok(Some(_)));
-            taken.map(drop)
+            taken?;
+            Ok(())
         });
     }
 
@@ -144,7 +153,11 @@ impl<'a> Queue<'a> {
             }
         };
         self.check(self.checker.lock().popped(consumer, payload, time));
-        Ok((self.pop == Pop::Brpop || self.acknowledge(connection, consumer, payload)?).then_some(1))
+        let is_done = match self.pop {
+            Pop::Blmove => self.acknowledge(connection, consumer, payload)?,
+            Pop::Brpop => true,
+        };
+        Ok(is_done.then_some(1))
     }
 
     /// Acknowledges the jobs in a processing list. Returns their number, or `None` if a command failed.

@@ -1,7 +1,7 @@
 //! Clients that keep the same items in a list, a sorted set, a hash and a set. Every update is one transaction or script, so every read
 //! must find the four equal. They grow beyond the inline form, and are deleted, and renamed or copied over a second group of four.
 
-use super::findings::{MirrorCounts, QueueFindings};
+use super::findings::QueueFindings;
 use crate::load::redis::connection::{RedisClient, RedisConnection};
 use crate::load::redis::reply::RedisReply;
 use crate::load::session::LoadSettings;
@@ -55,18 +55,31 @@ pub(super) fn run(client: &mut RedisClient<'_, QueueFindings>) {
     });
 }
 
+/// The kinds of update, which are counted separately.
+enum Update {
+    Deletion,
+    Replacement,
+    Items,
+}
+
 /// Changes the group with the first four of `keys`.
 fn update(client: &mut RedisClient<'_, QueueFindings>, connection: &mut RedisConnection, keys: &[&str]) -> Result<()> {
-    let (group, choice) = (&keys[..TYPES.len()], client.random.random_range(0..400));
-    let (reply, counter): (_, fn(&mut MirrorCounts) -> &mut u64) = match choice {
-        0..16 => (connection.call(&[&[&["DEL"], group].concat()])?, |counts| &mut counts.deletions),
+    let group = &keys[..TYPES.len()];
+    let choice = client.random.random_range(0..400);
+    let (update, reply) = match choice {
+        0..16 => {
+            let command = [&["DEL"], group].concat();
+            (Update::Deletion, connection.call(&[&command])?)
+        }
         16..32 => {
             let how = if choice % 2 == 0 { "rename" } else { "copy" };
-            (connection.call(&[&[&["EVAL", REPLACE, "8"], keys, &[how]].concat()])?, |counts| &mut counts.replacements)
+            let command = [&["EVAL", REPLACE, "8"], keys, &[how]].concat();
+            (Update::Replacement, connection.call(&[&command])?)
         }
         32..200 => {
             let count = (1 + choice % 8).to_string();
-            (connection.call(&[&[&["EVAL", REMOVE, "4"], group, &[&count]].concat()])?, |counts| &mut counts.updates)
+            let command = [&["EVAL", REMOVE, "4"], group, &[&count]].concat();
+            (Update::Items, connection.call(&[&command])?)
         }
         _ => {
             let count = match choice {
@@ -75,22 +88,31 @@ fn update(client: &mut RedisClient<'_, QueueFindings>, connection: &mut RedisCon
                 _ => client.random.random_range(1..4),
             };
             let numbers: Vec<u64> = (0..count).map(|_| client.random.random_range(0..NUMBER_END)).collect();
-            (add(connection, group, &numbers)?, |counts| &mut counts.updates)
+            (Update::Items, add(connection, group, &numbers)?)
         }
     };
     let is_number = |reply: &RedisReply| matches!(reply, RedisReply::Number(_));
-    if is_number(&reply) || matches!(&reply, RedisReply::List(replies) if replies.iter().all(is_number)) {
-        *counter(client.findings.lock().mirror.get_or_insert_default()) += 1;
-    } else {
+    let has_succeeded = is_number(&reply) || matches!(&reply, RedisReply::List(replies) if replies.iter().all(is_number));
+    if !has_succeeded {
         client.unexpected("an update of the collections", &reply);
+        return Ok(());
+    }
+    let mut findings = client.findings.lock();
+    let counts = findings.mirror.get_or_insert_default();
+    match update {
+        Update::Deletion => counts.deletions += 1,
+        Update::Replacement => counts.replacements += 1,
+        Update::Items => counts.updates += 1,
     }
     Ok(())
 }
 
 fn add(connection: &mut RedisConnection, group: &[&str], numbers: &[u64]) -> Result<RedisReply> {
     let items: Vec<[String; 2]> = numbers.iter().map(|number| [item(*number), number.to_string()]).collect();
-    let (mut list, mut zset, mut hash, mut set) =
-        (vec!["RPUSH", group[0]], vec!["ZADD", group[1]], vec!["HSET", group[2]], vec!["SADD", group[3]]);
+    let mut list = vec!["RPUSH", group[0]];
+    let mut zset = vec!["ZADD", group[1]];
+    let mut hash = vec!["HSET", group[2]];
+    let mut set = vec!["SADD", group[3]];
     for [item, number] in &items {
         list.push(item);
         zset.extend([number.as_str(), item]);
@@ -116,7 +138,9 @@ fn read(client: &RedisClient<'_, QueueFindings>, connection: &mut RedisConnectio
     match Snapshot::parse(&reply) {
         Some(snapshot) => {
             client.findings.lock().mirror.get_or_insert_default().reads += 1;
-            snapshot.check().err().into_iter().for_each(|text| client.violation(text));
+            if let Err(text) = snapshot.check() {
+                client.violation(text);
+            }
         }
         None => client.unexpected("a read of the collections", &reply),
     }
@@ -145,15 +169,19 @@ impl Snapshot<'_> {
 
     fn check(mut self) -> std::result::Result<(), String> {
         let number = |text: &str| text.split(':').next()?.parse::<u64>().ok();
-        let (count, mut fields) = (self.list.len(), Vec::new());
+        let count = self.list.len();
+        let mut fields = Vec::new();
         for pair in self.hash.chunks(2) {
-            if pair.get(1).and_then(|value| value.parse().ok()).map(item).as_deref() != Some(pair[0]) {
+            let expected_field = pair.get(1).and_then(|value| value.parse().ok()).map(item);
+            if expected_field.as_deref() != Some(pair[0]) {
                 return Err(format!("the hash has {pair:?}, which was never written"));
             }
             fields.push(pair[0]);
         }
         // The sorted set must already be in this order.
-        [&mut self.list, &mut fields, &mut self.set].into_iter().for_each(|items| items.sort_by_cached_key(|item| number(item)));
+        for items in [&mut self.list, &mut fields, &mut self.set] {
+            items.sort_by_cached_key(|item| number(item));
+        }
         for (name, items) in [("sorted set", &self.zset), ("hash", &fields), ("set", &self.set)] {
             if *items != self.list {
                 return Err(format!("one read found {count} items in the list, and {} in the {name} that differ from them", items.len()));

@@ -18,11 +18,13 @@ const METRICS_TIMEOUT: Duration = Duration::from_secs(5);
 /// Returns what is left once nothing is missing, or when the time is up; `None` for a cluster that is not a scratch cluster. Fails
 /// unless the last attempt has found the queues empty.
 pub(super) fn settle(settings: &LoadSettings, queues: &[Queue<'_>]) -> Result<Option<Leftovers>> {
-    let (deadline, mut node) = (Instant::now() + settings.patience + REDELIVERY_DELAY, 0);
+    let deadline = Instant::now() + settings.patience + REDELIVERY_DELAY;
+    let mut node = 0;
     loop {
         let attempt = drain(settings, queues, &settings.endpoints[node], deadline);
         let is_clean = attempt.as_ref().is_ok_and(|left| left.unwrap_or_default() == Leftovers::default());
-        if is_clean && queues.iter().all(|queue| queue.checker.lock().is_complete()) || Instant::now() > deadline {
+        let is_at_rest = is_clean && queues.iter().all(|queue| queue.checker.lock().is_complete());
+        if is_at_rest || Instant::now() > deadline {
             return attempt;
         }
         node = (node + 1) % settings.endpoints.len();
@@ -33,7 +35,9 @@ pub(super) fn settle(settings: &LoadSettings, queues: &[Queue<'_>]) -> Result<Op
 fn drain(settings: &LoadSettings, queues: &[Queue<'_>], endpoint: &str, deadline: Instant) -> Result<Option<Leftovers>> {
     let mut connection = RedisConnection::open(endpoint)?;
     let keys = mirror::keys(settings);
-    connection.call(&[&["DEL"].into_iter().chain(keys.iter().map(String::as_str)).collect::<Vec<_>>()])?.number()?;
+    let mut delete = vec!["DEL"];
+    delete.extend(keys.iter().map(String::as_str));
+    connection.call(&[&delete])?.number()?;
     for queue in queues {
         while !queue.drain_step(&mut connection)? {
             if Instant::now() > deadline {
@@ -41,26 +45,36 @@ fn drain(settings: &LoadSettings, queues: &[Queue<'_>], endpoint: &str, deadline
             }
         }
     }
+    if settings.scratch_admin_ports.is_empty() {
+        return Ok(None);
+    }
     let pages = settings.scratch_admin_ports.iter().map(|address| metrics(address)).collect::<Result<Vec<_>>>()?;
-    (!pages.is_empty()).then(|| leftovers(&pages)).transpose()
+    leftovers(&pages).map(Some)
 }
 
 fn metrics(address: &str) -> Result<String> {
-    let (mut stream, mut page) = (TcpStream::connect(address)?, String::new());
+    let mut stream = TcpStream::connect(address)?;
     stream.set_read_timeout(Some(METRICS_TIMEOUT))?;
     stream.write_all(format!("GET /metrics HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n").as_bytes())?;
+    let mut page = String::new();
     stream.read_to_string(&mut page)?;
     Ok(page)
 }
 
 /// Reads the metrics of all nodes. A missing metric is an error, not 0.
 fn leftovers(pages: &[String]) -> Result<Leftovers> {
-    let maximum = |name: &str| {
-        let value = |page: &String| page.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse::<u64>().ok());
-        let maximum = pages.iter().try_fold(0, |maximum, page| Some(value(page)?.max(maximum)));
-        maximum.ok_or_else(|| Error::other(format!("a node lacks the metric {name}")))
-    };
-    Ok(Leftovers { orphaned_elements: maximum("apexkv_orphaned_elements")?, receipts: maximum("apexkv_pop_receipts")? })
+    Ok(Leftovers { orphaned_elements: maximum(pages, "apexkv_orphaned_elements")?, receipts: maximum(pages, "apexkv_pop_receipts")? })
+}
+
+/// Returns the greatest value of a metric among the nodes.
+fn maximum(pages: &[String], name: &str) -> Result<u64> {
+    let mut maximum = 0;
+    for page in pages {
+        let value = page.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse::<u64>().ok());
+        let value = value.ok_or_else(|| Error::other(format!("a node lacks the metric {name}")))?;
+        maximum = maximum.max(value);
+    }
+    Ok(maximum)
 }
 
 /// Describes each kind of leftover as a violation.
