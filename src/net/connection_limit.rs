@@ -61,17 +61,20 @@ impl SlotPolicy<'_> {
         if self.has_plenty(taken.len()) {
             return SlotDecision::Admit;
         }
-        let count = |counts: &dyn Fn(IpAddr) -> bool| taken.iter().filter(|other| counts(other.address)).count();
         let is_local = address.is_loopback();
-        let has_half = !is_local
-            && !self.members.contains(&address)
-            && count(&|other| machine_of(other) == machine_of(address)) >= (self.slots / 2).max(1);
-        let only_reserved_left = !is_local && count(&|other| !other.is_loopback()) + LOCAL_SLOTS.min(self.slots / 2) >= self.slots;
+        let is_same_machine = |other: &OccupiedSlot| machine_of(other.address) == machine_of(address);
+        let of_this_machine = || taken.iter().filter(|other| is_same_machine(other)).count();
+        let remote = || taken.iter().filter(|other| !other.address.is_loopback()).count();
+        let has_half = !is_local && !self.members.contains(&address) && of_this_machine() >= (self.slots / 2).max(1);
+        let reserved = LOCAL_SLOTS.min(self.slots / 2);
+        let only_reserved_left = !is_local && remote() + reserved >= self.slots;
         if taken.len() < self.slots && !has_half && !only_reserved_left {
             return SlotDecision::Admit;
         }
         let is_evictable = |other: &&OccupiedSlot| {
-            (!has_half || machine_of(other.address) == machine_of(address)) && !(only_reserved_left && other.address.is_loopback())
+            let is_of_other_machine = has_half && !is_same_machine(other);
+            let is_reserved = only_reserved_left && other.address.is_loopback();
+            !is_of_other_machine && !is_reserved
         };
         let idle = taken.iter().filter(is_evictable).filter(|other| other.idle.is_some_and(|idle| idle >= self.idle_min));
         idle.max_by_key(|other| other.idle).map_or(SlotDecision::Refuse, |longest| SlotDecision::Evict(longest.number))

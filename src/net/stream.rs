@@ -70,11 +70,13 @@ impl Stream {
     ) -> Result<Arc<Stream>, String> {
         let open = || {
             let stream = Arc::new(Stream::from(connect(address, timing)?));
-            begin(&stream).map(|()| stream)
+            begin(&stream)?;
+            Ok(stream)
         };
         let stream = open()?;
         let Some(tls) = tls else { return Ok(stream) };
-        let Err(error) = tls.session_to(names::host_of(id)).and_then(|session| stream.handshake(session, timing.handshake)) else {
+        let handshake = tls.session_to(names::host_of(id)).and_then(|session| stream.handshake(session, timing.handshake));
+        let Err(error) = handshake else {
             tls.notices.settled(id);
             return Ok(stream);
         };
@@ -98,22 +100,24 @@ impl Stream {
     /// On the accepting side, does the TLS handshake if the other side starts one. Returns false if the connection is plain and must be
     /// refused.
     pub fn accept(&self, callers: Callers, timeout: Duration) -> io::Result<bool> {
-        match &self.tls {
-            None => Ok(true),
-            Some(tls) if self.starts_tls(timeout)? => {
-                let from = self.peer_addr();
-                let handshake = tls.shake_hands(callers, &mut WithDeadline::new(&self.socket, timeout));
-                let session = handshake.inspect_err(|error| tls.log_failure(callers, from, error))?;
-                self.install_session(session).map(|()| true)
-            }
-            Some(tls) => Ok(tls.allows_plain(callers)),
+        let Some(tls) = &self.tls else { return Ok(true) };
+        if !self.starts_tls(timeout)? {
+            return Ok(tls.allows_plain(callers));
         }
+        let from = self.peer_addr();
+        let handshake = tls.shake_hands(callers, &mut WithDeadline::new(&self.socket, timeout));
+        if let Err(error) = &handshake {
+            tls.log_failure(callers, from, error);
+        }
+        self.install_session(handshake?)?;
+        Ok(true)
     }
 
     /// Checks that the other side's certificate allows it to call itself `id`. A plain connection passes, because [`Stream::accept`] has
     /// already allowed it.
     pub fn check_name(&self, id: &str) -> Result<(), String> {
-        self.session.get().map_or(Ok(()), |session| names::check(session.tls.lock().certificate(), id))
+        let Some(session) = self.session.get() else { return Ok(()) };
+        names::check(session.tls.lock().certificate(), id)
     }
 
     /// Returns the certificate that the other side presented.
@@ -128,7 +132,9 @@ impl Stream {
 
     /// Returns the user that the other side's certificate names, if any, and whether the connection is encrypted.
     pub fn user(&self) -> (Option<String>, bool) {
-        self.session.get().map_or((None, false), |session| (session.tls.lock().certificate().and_then(names::user_of), true))
+        let Some(session) = self.session.get() else { return (None, false) };
+        let user = session.tls.lock().certificate().and_then(names::user_of);
+        (user, true)
     }
 
     /// Whether the other side starts a TLS handshake: 0x16, 3, and a nonzero third byte. No HTTP request starts that way, and neither does
@@ -137,7 +143,8 @@ impl Stream {
         let until = Instant::now() + timeout;
         let mut first = [0; 3];
         loop {
-            self.socket.set_read_timeout(Some(until.saturating_duration_since(Instant::now()).max(Duration::from_millis(1))))?;
+            let left = until.saturating_duration_since(Instant::now());
+            self.socket.set_read_timeout(Some(left.max(Duration::from_millis(1))))?;
             let count = match self.socket.peek(&mut first) {
                 Err(error) if error.kind() == ErrorKind::Interrupted => continue,
                 other => other?,
@@ -152,11 +159,9 @@ impl Stream {
     }
 
     fn handshake(&self, session: Connection, timeout: Duration) -> io::Result<()> {
-        self.install_session(TlsSession::shake_hands(
-            session,
-            Connection::process_new_packets,
-            &mut WithDeadline::new(&self.socket, timeout),
-        )?)
+        let mut socket = WithDeadline::new(&self.socket, timeout);
+        let session = TlsSession::shake_hands(session, Connection::process_new_packets, &mut socket)?;
+        self.install_session(session)
     }
 
     fn install_session(&self, mut tls: TlsSession) -> io::Result<()> {
@@ -195,8 +200,11 @@ impl Stream {
 
     /// Whether the connection is open and has no unread input.
     pub(crate) fn is_silent(&self) -> bool {
-        !self.has_buffered_plaintext()
-            && recv(&self.socket, &mut [0; 1], RecvFlags::PEEK | RecvFlags::DONTWAIT).map(drop) == Err(Errno::AGAIN)
+        if self.has_buffered_plaintext() {
+            return false;
+        }
+        let peeked = recv(&self.socket, &mut [0; 1], RecvFlags::PEEK | RecvFlags::DONTWAIT);
+        matches!(peeked, Err(Errno::AGAIN))
     }
 
     /// Blocks until the connection closes. The other side must send nothing more: any byte, even a TLS record, counts as the end.
@@ -206,7 +214,9 @@ impl Stream {
 
     /// Like [`TcpStream::shutdown`]. With TLS, shutting down the write side sends a close_notify alert first.
     pub fn shutdown(&self, how: Shutdown) -> io::Result<()> {
-        if let (Shutdown::Write, Some(session)) = (how, self.session.get()) {
+        if how == Shutdown::Write
+            && let Some(session) = self.session.get()
+        {
             let mut tls = session.tls.lock();
             tls.end();
             tls.offer(&[], &mut NonBlocking(&self.socket))?;
@@ -234,7 +244,12 @@ impl Read for &Stream {
             plaintext.clear();
             *used = 0;
             let count = (&self.socket).read(received)?;
-            *ended = count == 0 || !session.tls.lock().open(&received[..count], |bytes| plaintext.extend_from_slice(bytes))?;
+            if count == 0 {
+                *ended = true;
+            } else {
+                let is_open = session.tls.lock().open(&received[..count], |bytes| plaintext.extend_from_slice(bytes))?;
+                *ended = !is_open;
+            }
             if plaintext.is_empty() && !*ended {
                 return Err(ErrorKind::Interrupted.into());
             }
@@ -255,7 +270,10 @@ impl Write for &Stream {
 
     /// Writes what the TLS session has buffered.
     fn flush(&mut self) -> io::Result<()> {
-        self.session.get().map_or(Ok(()), |session| session.tls.lock().flush(&mut &self.socket))
+        match self.session.get() {
+            None => Ok(()),
+            Some(session) => session.tls.lock().flush(&mut &self.socket),
+        }
     }
 }
 

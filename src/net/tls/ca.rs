@@ -1,8 +1,7 @@
 //! Creates a cluster's certificate authority (CA), and issues certificates for nodes and users.
 
 use crate::error::{Error, Result};
-use crate::net::tls::names::host_of;
-use crate::net::tls::names::{node_uri, user_uri};
+use crate::net::tls::names::{host_of, node_uri, user_uri};
 use rcgen::PKCS_ECDSA_P256_SHA256;
 use rcgen::{BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose, SanType};
 use std::collections::BTreeSet;
@@ -47,17 +46,17 @@ impl CertificateAuthority {
         let hosts: BTreeSet<&str> = [host_of(id), "localhost"].into_iter().chain(others.iter().map(String::as_str)).collect();
         let mut params = CertificateParams::new(hosts.into_iter().map(str::to_owned).collect::<Vec<_>>()).map_err(failed)?;
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-        self.sign(params, (id, node_uri(id)), expires_at)
+        self.sign(params, id, node_uri(id), expires_at)
     }
 
     /// Issues a certificate for a user, valid until `expires_at`.
     pub fn sign_user(&self, name: &str, expires_at: SystemTime) -> Result<Signed> {
         let mut params = CertificateParams::new(Vec::new()).map_err(failed)?;
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
-        self.sign(params, (name, user_uri(name)), expires_at)
+        self.sign(params, name, user_uri(name), expires_at)
     }
 
-    fn sign(&self, mut params: CertificateParams, (name, uri): (&str, String), expires_at: SystemTime) -> Result<Signed> {
+    fn sign(&self, mut params: CertificateParams, name: &str, uri: String, expires_at: SystemTime) -> Result<Signed> {
         params.distinguished_name.push(DnType::CommonName, name);
         params.subject_alt_names.push(SanType::URI(uri.try_into().map_err(failed)?));
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
@@ -89,7 +88,8 @@ fn ca_params(key: &KeyPair) -> Result<CertificateParams> {
 /// Sets the validity period. It starts a day early, to tolerate clock skew.
 fn set_validity(params: &mut CertificateParams, expires_at: SystemTime) {
     let date = |time: SystemTime| rcgen::date_time_ymd(1970, 1, 1) + time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-    (params.not_before, params.not_after) = (date(expires_at.min(SystemTime::now()) - DAY), date(expires_at));
+    params.not_before = date(expires_at.min(SystemTime::now()) - DAY);
+    params.not_after = date(expires_at);
 }
 
 fn failed(error: rcgen::Error) -> Error {

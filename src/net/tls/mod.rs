@@ -110,17 +110,15 @@ impl Tls {
     /// Loads the files of the node `id`. The error names the file at fault.
     pub fn open(directory: &Path, id: &str, mode: Mode, metrics: &Arc<Metrics>) -> Result<Arc<Tls>> {
         let configs = TlsConfigs::read(directory, id).map_err(config_error)?;
-        let (directory, id, metrics, configs) = (directory.to_owned(), id.to_owned(), Arc::clone(metrics), Mutex::new(Arc::new(configs)));
-        let (notices, failures) = (Notices::default(), std::array::from_fn(|_| Throttle::new(Duration::from_secs(1))));
         Ok(Arc::new(Tls {
-            directory,
-            id,
+            directory: directory.to_owned(),
+            id: id.to_owned(),
             mode,
-            metrics,
-            configs,
+            metrics: Arc::clone(metrics),
+            configs: Mutex::new(Arc::new(configs)),
             handshake_locks: Default::default(),
-            notices,
-            failures,
+            notices: Notices::default(),
+            failures: std::array::from_fn(|_| Throttle::new(Duration::from_secs(1))),
             pins: Pins::default(),
         }))
     }
@@ -155,8 +153,11 @@ impl Tls {
 
     /// Returns the non-fatal problems with the names in this node's certificate, each with its consequence and remedy.
     pub(crate) fn warnings(&self) -> Vec<String> {
-        let (configs, id) = (self.configs(), &self.id);
-        let (certificate, path, required) = (&configs.own.chain[0], configs.own.path.display(), names::required_names(id));
+        let configs = self.configs();
+        let id = &self.id;
+        let certificate = &configs.own.chain[0];
+        let path = configs.own.path.display();
+        let required = names::required_names(id);
         let mut warnings = Vec::new();
         if !names::names_node(certificate, id) {
             warnings.push(format!(
@@ -244,7 +245,8 @@ impl Tls {
 
 impl TlsConfigs {
     fn read(directory: &Path, id: &str) -> std::result::Result<TlsConfigs, String> {
-        let (authorities, own) = (CaBundle::read(directory)?, CertificateAndKey::read(directory)?);
+        let authorities = CaBundle::read(directory)?;
+        let own = CertificateAndKey::read(directory)?;
         let required = names::required_names(id);
         let remedy = format!("copy the folder that `apexkv certs nodes` has made for this node, or have your CA issue {required}");
         names::check(own.chain.first(), id).map_err(|reason| format!("{}: {reason}; {remedy}", own.path.display()))?;
@@ -269,21 +271,29 @@ impl TlsConfigs {
     /// See [`Tls::valid_until`].
     fn valid_until(&self) -> std::result::Result<SystemTime, String> {
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-        let at = |later: u64| {
-            let time = UnixTime::since_unix_epoch(now + Duration::from_secs(later));
-            self.verifier.verify_client_cert(&self.own.chain[0], &self.own.chain[1..], time).map(drop)
+        let certificate = &self.own.chain[0];
+        let intermediates = &self.own.chain[1..];
+        let verify_as_client = |seconds_later: u64| {
+            let time = UnixTime::since_unix_epoch(now + Duration::from_secs(seconds_later));
+            self.verifier.verify_client_cert(certificate, intermediates, time)
         };
-        let (roots, algorithms) = (self.authorities.roots()?, provider().signature_verification_algorithms.all);
-        let as_server = |parsed| {
-            verify_server_cert_signed_by_trust_anchor(&parsed, &roots, &self.own.chain[1..], UnixTime::since_unix_epoch(now), algorithms)
-        };
-        let verified = at(0).and_then(|()| ParsedCertificate::try_from(&self.own.chain[0])).and_then(as_server);
-        verified.map_err(|error| self.own.does_not_fit(&error))?;
+        let roots = self.authorities.roots()?;
+        let algorithms = provider().signature_verification_algorithms.all;
+        let refused = |error| self.own.does_not_fit(&error);
+        verify_as_client(0).map_err(refused)?;
+        let parsed = ParsedCertificate::try_from(certificate).map_err(refused)?;
+        let time = UnixTime::since_unix_epoch(now);
+        verify_server_cert_signed_by_trust_anchor(&parsed, &roots, intermediates, time, algorithms).map_err(refused)?;
         // The TLS library does not expose the expiry time, so find it by binary search over verification times.
-        let (mut valid, mut over) = (0, EXPIRY_SEARCH_SECONDS);
+        let mut valid = 0;
+        let mut over = EXPIRY_SEARCH_SECONDS;
         while over - valid > 1 {
             let middle = valid + (over - valid) / 2;
-            if at(middle).is_ok() { valid = middle } else { over = middle }
+            if verify_as_client(middle).is_ok() {
+                valid = middle;
+            } else {
+                over = middle;
+            }
         }
         Ok(SystemTime::UNIX_EPOCH + now + Duration::from_secs(valid))
     }

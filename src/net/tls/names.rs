@@ -44,8 +44,8 @@ fn decode(text: &str) -> String {
     let mut parts = text.split('%');
     let mut bytes = parts.next().unwrap_or_default().as_bytes().to_vec();
     for part in parts {
-        let escape = part.split_at_checked(2).and_then(|(hex, rest)| Some((u8::from_str_radix(hex, 16).ok()?, rest)));
-        let Some((byte, rest)) = escape else { return text.to_owned() };
+        let Some((hex, rest)) = part.split_at_checked(2) else { return text.to_owned() };
+        let Ok(byte) = u8::from_str_radix(hex, 16) else { return text.to_owned() };
         bytes.push(byte);
         bytes.extend_from_slice(rest.as_bytes());
     }
@@ -55,7 +55,8 @@ fn decode(text: &str) -> String {
 /// Returns the user that a certificate names. Root cannot have a certificate: it authenticates with the root secret, a file on each node.
 pub(crate) fn user_of(certificate: &CertificateDer<'_>) -> Option<String> {
     let [path] = &paths(certificate)[..] else { return None };
-    check_name(path.strip_prefix("user/")?.as_bytes()).ok().filter(|name| *name != ROOT).map(str::to_owned)
+    let name = check_name(path.strip_prefix("user/")?.as_bytes()).ok()?;
+    (name != ROOT).then(|| name.to_owned())
 }
 
 /// The ids of the nodes that a certificate names.
@@ -75,7 +76,8 @@ pub(crate) fn has_invalid_uri(certificate: &CertificateDer<'_>) -> bool {
 
 /// Whether a certificate is valid for the host of `id`.
 pub(crate) fn covers_host(certificate: &CertificateDer<'_>, id: &str) -> bool {
-    let (Ok(parsed), Ok(host)) = (EndEntityCert::try_from(certificate), ServerName::try_from(host_of(id))) else { return false };
+    let Ok(parsed) = EndEntityCert::try_from(certificate) else { return false };
+    let Ok(host) = ServerName::try_from(host_of(id)) else { return false };
     parsed.verify_is_valid_for_subject_name(&host).is_ok()
 }
 
@@ -107,11 +109,14 @@ pub(crate) fn check(certificate: Option<&CertificateDer<'_>>, id: &str) -> Resul
 /// Describes whom a certificate names, for error messages.
 fn describe(certificate: &CertificateDer<'_>) -> String {
     let uris: Vec<String> = paths(certificate).iter().map(|path| format!("{SCHEME}{path}")).collect();
-    match (&uris[..], &hosts_of(certificate)[..]) {
-        ([], []) => "without a host in its subject alternative names (SAN); the common name does not count".to_owned(),
-        ([], hosts) => format!("of another host ({})", hosts.join(", ").escape_debug()),
-        (uris, _) => format!("of {}", uris.join(" and ").escape_debug()),
+    if !uris.is_empty() {
+        return format!("of {}", uris.join(" and ").escape_debug());
     }
+    let hosts = hosts_of(certificate);
+    if hosts.is_empty() {
+        return "without a host in its subject alternative names (SAN); the common name does not count".to_owned();
+    }
+    format!("of another host ({})", hosts.join(", ").escape_debug())
 }
 
 #[cfg(test)]

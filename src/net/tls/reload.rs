@@ -23,37 +23,44 @@ pub(crate) fn start(tls: Arc<Tls>, requests: Receiver<()>, on_check: impl Fn() +
         Mode::Require => log::info!(target: "tls", "all ports require TLS"),
         Mode::Allow => log::info!(target: "tls", "all ports speak TLS, and plain connections are allowed"),
     }
-    let run = move || {
-        let (notices, mut last_checked) = (Notices::default(), None::<Instant>);
-        loop {
-            if last_checked.is_none_or(|at| at.elapsed() > DAY) {
-                last_checked = Some(Instant::now());
-                warn(&tls);
-            }
-            if let Err(RecvTimeoutError::Disconnected) = requests.recv_timeout(INTERVAL) {
-                std::thread::sleep(INTERVAL);
-            }
-            on_check();
-            match tls.reload() {
-                Ok(true) => {
-                    notices.settled("files");
+    spawn("certificates", move || check_forever(&tls, &requests, on_check))?;
+    Ok(())
+}
+
+fn check_forever(tls: &Tls, requests: &Receiver<()>, on_check: impl Fn()) {
+    let notices = Notices::default();
+    let mut last_checked: Option<Instant> = None;
+    loop {
+        if last_checked.is_none_or(|at| at.elapsed() > DAY) {
+            last_checked = Some(Instant::now());
+            warn(tls);
+        }
+        if let Err(RecvTimeoutError::Disconnected) = requests.recv_timeout(INTERVAL) {
+            std::thread::sleep(INTERVAL);
+        }
+        on_check();
+        match tls.reload() {
+            Ok(has_changed) => {
+                notices.settled("files");
+                if has_changed {
                     log::info!(target: "certificates", "new connections use the new files of --tls-dir");
                     last_checked = None;
                 }
-                Ok(false) => drop(notices.settled("files")),
-                Err(error) if notices.changed("files", &error.to_string()) => {
+            }
+            Err(error) => {
+                if notices.changed("files", &error.to_string()) {
                     log::error!(target: "certificates", "{error}; the old files stay in use");
                 }
-                Err(_) => {}
             }
         }
-    };
-    spawn("certificates", run).map(drop)
+    }
 }
 
 /// Publishes the certificate's expiry time as a metric, and logs if it is near or if the certificate lacks a name.
 fn warn(tls: &Tls) {
-    tls.warnings().iter().for_each(|warning| log::warn!(target: "certificates", "{warning}"));
+    for warning in tls.warnings() {
+        log::warn!(target: "certificates", "{warning}");
+    }
     let remedy = "renew it with `apexkv certs nodes` or at your CA, and copy the new files to this node; no restart is needed";
     match tls.valid_until() {
         Ok(expires_at) => {
@@ -61,7 +68,8 @@ fn warn(tls: &Tls) {
             let left = expires_at.duration_since(SystemTime::now()).unwrap_or_default();
             if left < EXPIRY_WARNING {
                 let level = if left < EXPIRY_ERROR { log::Level::Error } else { log::Level::Warn };
-                let (days, hours) = (left.as_secs() / DAY.as_secs(), left.as_secs() % DAY.as_secs() / 3600);
+                let days = left.as_secs() / DAY.as_secs();
+                let hours = left.as_secs() % DAY.as_secs() / 3600;
                 log::log!(target: "certificates", level, "this node's certificate expires in {days} days and {hours} hours: {remedy}");
             }
         }
