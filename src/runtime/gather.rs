@@ -128,7 +128,9 @@ impl Gatherer {
     }
 
     fn begin(&mut self, now: Instant) -> Phase {
-        self.paused_until.take_if(|until| *until <= now);
+        if self.paused_until.is_some_and(|until| until <= now) {
+            self.paused_until = None;
+        }
         if self.in_flight >= CROWD && self.paused_until.is_none() {
             Phase::Committing { since: now, requests: self.in_flight }
         } else {
@@ -142,7 +144,8 @@ impl Gatherer {
             self.pause = PAUSE_MIN;
         } else if self.doubt == DOUBT_MAX {
             self.paused_until = Some(now + self.pause);
-            (self.doubt, self.pause) = (DOUBT_MAX / 2, PAUSE_MAX.min(2 * self.pause));
+            self.doubt = DOUBT_MAX / 2;
+            self.pause = PAUSE_MAX.min(2 * self.pause);
         }
     }
 }

@@ -78,7 +78,8 @@ fn builder(level: log::LevelFilter, style: env_logger::WriteStyle, sink: QueueWr
         if JSON.load(Ordering::Relaxed) {
             return writeln!(line, "{}", json_line(record.level(), record.target(), &message));
         }
-        let (time, colour) = (humantime::format_rfc3339_millis(SystemTime::now()), line.default_level_style(record.level()));
+        let time = humantime::format_rfc3339_millis(SystemTime::now());
+        let colour = line.default_level_style(record.level());
         writeln!(line, "[{time} {colour}{:<5}{colour:#}] {}", record.level(), escaped(&message))
     });
     builder

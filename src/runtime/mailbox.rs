@@ -37,15 +37,18 @@ impl Wakeup {
     fn notify(&self, is_enough: impl FnOnce(usize) -> bool) {
         // Pairs with the fence in `Receiver::sleep`: either this thread sees that the receiver sleeps, or the receiver sees the message.
         fence(Ordering::SeqCst);
-        if self.sleeping.load(Ordering::Acquire)
-            && is_enough(self.second_min.load(Ordering::Relaxed))
-            && self.sleeping.swap(false, Ordering::Acquire)
-        {
-            // Unpark outside the lock, because the woken thread may run immediately and take it.
-            let receiver = self.receiver.lock().clone();
-            if let Some(receiver) = receiver {
-                receiver.unpark();
-            }
+        if !self.sleeping.load(Ordering::Acquire) || !is_enough(self.second_min.load(Ordering::Relaxed)) {
+            return;
+        }
+        // Of several senders, only one wakes the receiver.
+        let was_sleeping = self.sleeping.swap(false, Ordering::Acquire);
+        if !was_sleeping {
+            return;
+        }
+        // Unpark outside the lock, because the woken thread may run immediately and take it.
+        let receiver = self.receiver.lock().clone();
+        if let Some(receiver) = receiver {
+            receiver.unpark();
         }
     }
 }
@@ -126,14 +129,17 @@ impl<T> Receiver<T> {
         let deadline = Instant::now().checked_add(timeout);
         let (first, second_min) = match gather {
             None => (self.receive(deadline, 0)?, 0),
-            Some(Gather { count, until }) => match self.receive(Some(deadline.map_or(until, |deadline| deadline.min(until))), count) {
-                Err(RecvTimeoutError::Timeout) if Instant::now() >= until => (self.receive(Some(until), 0)?, 0),
-                first => (first?, count),
-            },
+            Some(Gather { count, until }) => {
+                let wait_until = deadline.map_or(until, |deadline| deadline.min(until));
+                match self.receive(Some(wait_until), count) {
+                    Err(RecvTimeoutError::Timeout) if Instant::now() >= until => (self.receive(Some(until), 0)?, 0),
+                    first => (first?, count),
+                }
+            }
         };
         // The first message may have been one of `count`.
         let is_open = second_min == 0 || self.second_len() + 1 >= second_min || gather.is_some_and(|gather| Instant::now() >= gather.until);
-        let rest = std::iter::from_fn(move || if is_open { self.try_recv() } else { self.channel.try_recv() }.ok());
+        let rest = std::iter::from_fn(move || if is_open { self.try_recv().ok() } else { self.channel.try_recv().ok() });
         Ok(std::iter::once(first).chain(rest))
     }
 
@@ -186,7 +192,10 @@ impl<T> Receiver<T> {
         if second_min <= 1 || self.second_len() >= second_min {
             return self.try_recv();
         }
-        self.channel.try_recv().or_else(|error| if error.is_disconnected() { self.try_recv() } else { Err(error) })
+        match self.channel.try_recv() {
+            Err(TryRecvError::Disconnected) => self.try_recv(),
+            received => received,
+        }
     }
 
     fn receive(&self, deadline: Option<Instant>, second_min: usize) -> Result<T, RecvTimeoutError> {
@@ -234,7 +243,8 @@ impl<T> Receiver<T> {
 
 /// Creates an unbounded queue, for messages whose number is limited elsewhere.
 pub fn unbounded<T>() -> (Sender<T>, Receiver<T>) {
-    wrap(crossbeam_channel::unbounded())
+    let (sender, receiver) = crossbeam_channel::unbounded();
+    wrap(sender, receiver)
 }
 
 /// Creates two unbounded queues with one receiver. Messages from the first sender have priority, but after `OVERTAKING_MAX` of them one is
@@ -251,10 +261,11 @@ pub fn two_lanes<T>() -> (Sender<T>, Sender<T>, Receiver<T>) {
 /// awake.
 pub fn bounded<T>(capacity: usize) -> (Sender<T>, Receiver<T>) {
     assert!(capacity > 0, "a queue with zero capacity never wakes its receiver");
-    wrap(crossbeam_channel::bounded(capacity))
+    let (sender, receiver) = crossbeam_channel::bounded(capacity);
+    wrap(sender, receiver)
 }
 
-fn wrap<T>((sender, receiver): (crossbeam_channel::Sender<T>, crossbeam_channel::Receiver<T>)) -> (Sender<T>, Receiver<T>) {
+fn wrap<T>(sender: crossbeam_channel::Sender<T>, receiver: crossbeam_channel::Receiver<T>) -> (Sender<T>, Receiver<T>) {
     let wakeup = Arc::new(Wakeup::default());
     (
         Sender { channel: sender, notifier: NotifyOnDrop(Arc::clone(&wakeup)), is_second: false },

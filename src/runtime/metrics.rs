@@ -123,14 +123,16 @@ impl HistogramSnapshot {
     /// Estimates the quantile `fraction` by interpolating within its bucket. Returns `None` if there are no observations.
     pub fn quantile(&self, fraction: f64) -> Option<Duration> {
         let wanted = fraction * self.count() as f64;
-        let (mut lower, mut before) = (0.0, 0);
+        let mut lower = 0.0;
+        let mut before = 0;
         for (bound, sum) in self.cumulative() {
             if sum > before && sum as f64 >= wanted {
                 let share = (wanted - before as f64) / (sum - before) as f64;
                 let upper = if bound.is_finite() { bound } else { lower };
                 return Some(Duration::from_secs_f64(lower + (upper - lower) * share));
             }
-            (lower, before) = (bound, sum);
+            lower = bound;
+            before = sum;
         }
         None
     }
@@ -164,7 +166,10 @@ impl Since {
 
     /// Returns how long the operation has been in progress, or `None` if it is not.
     pub fn elapsed(&self) -> Option<Duration> {
-        let began = Some(self.0.load(Relaxed)).filter(|began| *began > 0)?;
+        let began = self.0.load(Relaxed);
+        if began == 0 {
+            return None;
+        }
         Some(CLOCK.elapsed().saturating_sub(Duration::from_nanos(began - 1)))
     }
 
@@ -359,7 +364,7 @@ metrics! {
 impl Metrics {
     /// Counts a well-formed request.
     pub fn count_request(&self, command: Command) {
-        match command {
+        let counter = match command {
             Command::Set => &self.requests_set,
             Command::Get => &self.requests_get,
             Command::Del => &self.requests_del,
@@ -374,13 +379,13 @@ impl Metrics {
             Command::Peek => &self.requests_peek,
             Command::Auth => &self.requests_auth,
             Command::Member => &self.requests_member,
-        }
-        .increment();
+        };
+        counter.increment();
     }
 
     /// Counts responses with the same status.
     pub fn count_responses(&self, status: Status, count: u64) {
-        match status {
+        let counter = match status {
             Status::Ok => &self.responses_ok,
             Status::Error => &self.responses_error,
             Status::NotFound => &self.responses_not_found,
@@ -390,8 +395,8 @@ impl Metrics {
             Status::Busy => &self.responses_busy,
             Status::BadRequest => &self.responses_bad_request,
             Status::Denied => &self.responses_denied,
-        }
-        .add(count);
+        };
+        counter.add(count);
     }
 }
 

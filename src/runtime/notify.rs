@@ -49,7 +49,8 @@ fn send_to(name: &OsStr, state: &str) -> std::io::Result<()> {
     };
     let socket = UnixDatagram::unbound()?;
     socket.set_nonblocking(true)?;
-    socket.send_to_addr(state.as_bytes(), &address).map(drop)
+    socket.send_to_addr(state.as_bytes(), &address)?;
+    Ok(())
 }
 
 #[cfg(test)]

@@ -44,6 +44,8 @@ impl RateLimiter {
         let rate = if batches - self.batches > BUSY_BATCHES { self.rates.busy } else { self.rates.idle };
         let due = Duration::from_micros(self.bytes * 1_000_000 / rate);
         std::thread::sleep(due.saturating_sub(self.begun.elapsed()));
-        (self.bytes, self.begun, self.batches) = (0, Instant::now(), batches);
+        self.bytes = 0;
+        self.begun = Instant::now();
+        self.batches = batches;
     }
 }

@@ -51,7 +51,8 @@ pub fn json() -> String {
 /// Like [`json()`], but hides each key for whose known start `may_show` returns false.
 pub(crate) fn list(may_show: impl Fn(&[u8]) -> bool) -> Value {
     let shown = |entry: &SlowEntry| {
-        let (mut object, start) = (entry.json(), entry.request.key.known_start());
+        let mut object = entry.json();
+        let start = entry.request.key.known_start();
         if !start.is_empty() && !may_show(start) {
             object["key"] = json!("(hidden)");
         }
@@ -67,7 +68,8 @@ pub(crate) fn recent() -> Vec<SlowEntry> {
 
 /// Returns the threshold for slow requests, or `None` if the slow log is disabled.
 pub(crate) fn limit() -> Option<Duration> {
-    Some(SLOW.limit.load(Relaxed)).filter(|nanoseconds| *nanoseconds != OFF).map(Duration::from_nanos)
+    let nanoseconds = SLOW.limit.load(Relaxed);
+    (nanoseconds != OFF).then(|| Duration::from_nanos(nanoseconds))
 }
 
 /// The first bytes of a key, padded with zeros. Its size is fixed, so keeping it needs no allocation.
@@ -85,7 +87,8 @@ impl KeyPrefix {
 
     /// Returns bytes with which the key certainly starts. Zeros at the end may be padding.
     fn known_start(&self) -> &[u8] {
-        &self.0[..self.0.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1)]
+        let length = self.0.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
+        &self.0[..length]
     }
 }
 
@@ -240,13 +243,21 @@ impl SlowEntry {
         let mut put = |name: &str, value: Value| object.insert(name.to_owned(), value);
         put("time", json!(humantime::format_rfc3339_millis(*at).to_string()));
         match request.kind {
-            SlowRequestKind::Write { bytes } => [put("kind", json!("write")), put("bytes", json!(bytes))],
-            SlowRequestKind::Reads { count } => [put("kind", json!("read")), put("keys", json!(count))],
-        };
+            SlowRequestKind::Write { bytes } => {
+                put("kind", json!("write"));
+                put("bytes", json!(bytes));
+            }
+            SlowRequestKind::Reads { count } => {
+                put("kind", json!("read"));
+                put("keys", json!(count));
+            }
+        }
         put("key", json!(request.key.to_string()));
         put("took_ms", json!(took.as_millis() as u64));
-        for (name, time) in self.stages().into_iter().flatten() {
-            put(&format!("{}_ms", name.replace(' ', "_")), json!(time));
+        if let Some(stages) = self.stages() {
+            for (name, time) in stages {
+                put(&format!("{}_ms", name.replace(' ', "_")), json!(time));
+            }
         }
         put("failure", json!(request.failure));
         Value::Object(object)
@@ -262,21 +273,18 @@ impl fmt::Display for SlowEntry {
             SlowRequestKind::Reads { count } => write!(f, "slow read of {count} keys, the first one {}", request.key)?,
         }
         write!(f, ": {} ms", took.as_millis())?;
-        match (self.stages(), request.failure, request.kind) {
-            (_, Some(failure), _) => write!(f, "; the reply was: {failure}"),
-            (Some(stages), ..) => {
-                let mut separator = ": ";
-                for (name, time) in stages {
-                    write!(f, "{separator}{name} {time}")?;
-                    separator = ", ";
-                }
-                Ok(())
+        if let Some(failure) = request.failure {
+            write!(f, "; the reply was: {failure}")?;
+        } else if let Some(stages) = self.stages() {
+            let mut separator = ": ";
+            for (name, time) in stages {
+                write!(f, "{separator}{name} {time}")?;
+                separator = ", ";
             }
-            (None, None, SlowRequestKind::Write { .. }) => Ok(()),
-            (None, None, SlowRequestKind::Reads { .. }) => {
-                f.write_str(", waiting for the values, for earlier writes of the same connection, or for a majority")
-            }
+        } else if matches!(request.kind, SlowRequestKind::Reads { .. }) {
+            f.write_str(", waiting for the values, for earlier writes of the same connection, or for a majority")?;
         }
+        Ok(())
     }
 }
 

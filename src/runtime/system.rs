@@ -28,12 +28,16 @@ const CLIENT_BYTES_MAX: u64 = 1 << 30;
 /// `files` is the number of files in the data directory.
 pub fn connections_max(wanted: usize, files: usize, peers: usize) -> (usize, Vec<String>) {
     let root = Path::new("/");
-    let of_system = [files_for_clients(OWN_FILES), threads_for_clients(peers), maps_for_clients(root, files)];
-    let limits = of_system.into_iter().chain([memory_for_clients(root)]);
-    let lowering = limits.filter(|(allowed, _)| *allowed < wanted);
-    let text = |(allowed, reason)| format!("--max-connections {wanted} is lowered to {allowed}: {reason}");
-    let lowest = lowering.clone().map(|(allowed, _)| allowed).min();
-    (lowest.unwrap_or(wanted), lowering.map(text).collect())
+    let limits = [files_for_clients(OWN_FILES), threads_for_clients(peers), maps_for_clients(root, files), memory_for_clients(root)];
+    let mut lowest = wanted;
+    let mut messages = Vec::new();
+    for (allowed, reason) in limits {
+        if allowed < wanted {
+            lowest = lowest.min(allowed);
+            messages.push(format!("--max-connections {wanted} is lowered to {allowed}: {reason}"));
+        }
+    }
+    (lowest, messages)
 }
 
 /// Whether a connection opened for a client's command leaves the node enough file descriptors. The kernel assigns the lowest free number,
@@ -86,8 +90,9 @@ fn open_files_max() -> usize {
 
 /// Returns how many threads are left for clients, which need one each, and a description of the limit with its remedy.
 fn threads_for_clients(peers: usize) -> (usize, String) {
-    let user = Some(getuid()).filter(|user| !user.is_root()).map(|user| user.as_raw());
-    let of_user = user.and_then(|user| Some((getrlimit(Resource::Nproc).current?, user)));
+    let user = getuid();
+    let limit_of_user = if user.is_root() { None } else { getrlimit(Resource::Nproc).current };
+    let of_user = limit_of_user.map(|limit| (limit, user.as_raw()));
     let (free, limit) = free_threads(Path::new("/"), of_user);
     let reason = format!("the system allows {free} more threads, and the node itself needs the others; raise {limit} for more");
     (share_of_clients(free, peers), reason)
@@ -117,18 +122,28 @@ fn share_of_clients(free: usize, peers: usize) -> usize {
 /// Returns how many more threads this process can start, and the name of the tightest limit. `of_user` is the per-user limit and the user's
 /// id.
 fn free_threads(root: &Path, of_user: Option<(u64, u32)>) -> (usize, &'static str) {
-    let running = || text(&root.join("proc/loadavg"))?.split(['/', ' ']).nth(4)?.parse().ok();
-    let system = number(&root.join("proc/sys/kernel/threads-max")).map(|limit| (limit, running().unwrap_or(0), "kernel.threads-max"));
-    let user = of_user.map(|(limit, user)| (limit, threads_of(root, user), "ulimit -u"));
-    let groups = groups(root, "pids").into_iter().filter_map(|group| {
-        Some((
-            number(&group.join("pids.max"))?,
-            number(&group.join("pids.current"))?,
-            "pids.max of the control group (TasksMax in systemd)",
-        ))
-    });
-    let free = groups.chain(system).chain(user).map(|(limit, used, name)| (limit.saturating_sub(used), name));
-    free.min_by_key(|(free, _)| *free).map_or((usize::MAX, ""), |(free, name)| (usize::try_from(free).unwrap_or(usize::MAX), name))
+    let mut free = Vec::new();
+    for group in groups(root, "pids") {
+        if let Some(limit) = number(&group.join("pids.max"))
+            && let Some(used) = number(&group.join("pids.current"))
+        {
+            free.push((limit.saturating_sub(used), "pids.max of the control group (TasksMax in systemd)"));
+        }
+    }
+    if let Some(limit) = number(&root.join("proc/sys/kernel/threads-max")) {
+        free.push((limit.saturating_sub(threads_of_machine(root).unwrap_or(0)), "kernel.threads-max"));
+    }
+    if let Some((limit, user)) = of_user {
+        free.push((limit.saturating_sub(threads_of(root, user)), "ulimit -u"));
+    }
+    match free.into_iter().min_by_key(|(free, _)| *free) {
+        Some((free, name)) => (usize::try_from(free).unwrap_or(usize::MAX), name),
+        None => (usize::MAX, ""),
+    }
+}
+
+fn threads_of_machine(root: &Path) -> Option<u64> {
+    text(&root.join("proc/loadavg"))?.split(['/', ' ']).nth(4)?.parse().ok()
 }
 
 /// Counts the threads of a user.
@@ -151,11 +166,10 @@ fn groups(root: &Path, controller: &str) -> Vec<PathBuf> {
     let mut folders = Vec::new();
     for line in text(&root.join("proc/self/cgroup")).unwrap_or_default().lines() {
         let mut fields = line.splitn(3, ':').skip(1);
-        let (Some(controllers), Some(group)) = (fields.next(), fields.next()) else { continue };
-        let top = match controllers.split(',').find(|name| name.is_empty() || *name == controller) {
-            Some(name) => root.join("sys/fs/cgroup").join(name),
-            None => continue,
-        };
+        let Some(controllers) = fields.next() else { continue };
+        let Some(group) = fields.next() else { continue };
+        let Some(name) = controllers.split(',').find(|name| name.is_empty() || *name == controller) else { continue };
+        let top = root.join("sys/fs/cgroup").join(name);
         folders.extend(Path::new(group.trim_start_matches('/')).ancestors().map(|group| top.join(group)));
     }
     folders

@@ -63,8 +63,11 @@ impl<T: WorkerTask> WorkerPool<T> {
         if !state.is_waking && state.threads < self.threads_max {
             let workers = Arc::clone(self);
             // If no thread can be started, the tasks wait for a busy worker or for the next submission.
-            state.is_waking = spawn_with_stack(CONNECTION_STACK, self.name, move || workers.work()).is_ok();
-            state.threads += usize::from(state.is_waking);
+            let spawned = spawn_with_stack(CONNECTION_STACK, self.name, move || workers.work());
+            if spawned.is_ok() {
+                state.is_waking = true;
+                state.threads += 1;
+            }
         }
     }
 
@@ -76,7 +79,8 @@ impl<T: WorkerTask> WorkerPool<T> {
                 self.wake_one(&mut state);
                 MutexGuard::unlocked(&mut state, || task.run());
             }
-            if self.wake.wait_for(&mut state, IDLE_TIMEOUT).timed_out() && state.tasks.is_empty() {
+            let wait = self.wake.wait_for(&mut state, IDLE_TIMEOUT);
+            if wait.timed_out() && state.tasks.is_empty() {
                 state.threads -= 1;
                 return;
             }
