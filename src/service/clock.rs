@@ -32,14 +32,16 @@ impl PublishedTime {
     /// Returns the latest leader time, with its age.
     pub fn moment(&self) -> LeaderTimeSample {
         let newest = *self.moment.lock();
-        newest.map_or(LeaderTimeSample::default(), |(moment, since)| LeaderTimeSample { age: since.elapsed().as_millis() as u64, ..moment })
+        let Some((moment, since)) = newest else { return LeaderTimeSample::default() };
+        LeaderTimeSample { age: since.elapsed().as_millis() as u64, ..moment }
     }
 
     /// Returns the wall clock minus the leader time `now`, in milliseconds. Small drift is ignored, so that a client reads back exactly the
     /// expiry time that it set.
     fn wall_offset(&self, now: u64) -> i64 {
         let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as i64;
-        let (present, known) = (wall - now as i64, self.wall_offset.load(Ordering::Relaxed));
+        let present = wall - now as i64;
+        let known = self.wall_offset.load(Ordering::Relaxed);
         if (present - known).abs() <= DRIFT_MAX {
             return known;
         }
@@ -70,7 +72,8 @@ impl PublishedTime {
 
     /// Returns the latest leader time that this node knows, also as a follower. It is only good for showing TTLs.
     pub(crate) fn known(&self) -> Option<u64> {
-        Some(self.known.load(Ordering::Relaxed)).filter(|time| *time > 0)
+        let time = self.known.load(Ordering::Relaxed);
+        (time > 0).then_some(time)
     }
 
     /// Returns an upper bound for the staleness of the applied state, in milliseconds (see [`age_at`]). Call it before the lookup.

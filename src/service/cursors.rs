@@ -34,15 +34,15 @@ impl CursorTable {
 impl Cursors {
     /// Returns a new cursor that continues after `key`.
     pub(crate) fn add(&self, key: &[u8]) -> u64 {
-        let (cursor, mut table) = (rand::random_range(1..LIMIT), self.0.lock());
+        let cursor = rand::random_range(1..LIMIT);
+        let mut table = self.0.lock();
         // In the unlikely case of a collision, the new cursor replaces the old one.
         table.remove(cursor);
         table.keys.insert(cursor, key.into());
         table.order.push_back(cursor);
         table.bytes += key.len();
-        while (table.keys.len() > CURSORS_MAX || table.bytes > CURSORS_BYTES_MAX)
-            && let Some(first) = table.used.pop_front().or_else(|| table.order.pop_front())
-        {
+        while table.keys.len() > CURSORS_MAX || table.bytes > CURSORS_BYTES_MAX {
+            let Some(first) = table.used.pop_front().or_else(|| table.order.pop_front()) else { break };
             table.remove(first);
         }
         let CursorTable { keys, order, .. } = &mut *table;

@@ -62,7 +62,8 @@ impl Flusher {
         // its buffer is free, but a slow client that reads any byte is making progress and must not be closed.
         let round = (stall / 8).clamp(Duration::from_millis(5), Duration::from_secs(1));
         let mut watched: Vec<Arc<dyn BlockedClient>> = Vec::new();
-        let (mut last_round, mut was_exhausted) = (Instant::now(), false);
+        let mut last_round = Instant::now();
+        let mut was_exhausted = false;
         while !self.stopping.load(SeqCst) {
             let ready = self.poll(&watched, round);
             let try_all = last_round.elapsed() >= round;
@@ -71,15 +72,19 @@ impl Flusher {
             }
             let mut ready = ready.into_iter();
             watched.retain(|connection| {
-                let due = connection.descriptor().is_some() && ready.next().unwrap_or(true) || try_all;
-                !due || Arc::clone(connection).flush(stall)
+                // `ready` has an item for each connection that has a socket.
+                let is_ready = match connection.descriptor() {
+                    Some(_) => ready.next().unwrap_or(true),
+                    None => false,
+                };
+                if is_ready || try_all { Arc::clone(connection).flush(stall) } else { true }
             });
-            if try_all && std::mem::replace(&mut was_exhausted, is_exhausted()) && was_exhausted {
-                // Watchers have no bytes in this share.
-                let unsent = |connection: &&Arc<dyn BlockedClient>| Arc::clone(connection).unsent();
-                let largest = watched.iter().max_by_key(unsent).filter(|connection| unsent(connection) > 0);
-                let unauthenticated = watched.iter().filter(|connection| connection.is_unauthenticated());
-                largest.into_iter().chain(unauthenticated).for_each(|connection| Arc::clone(connection).evict_for_memory());
+            if try_all {
+                let is_exhausted = is_exhausted();
+                if was_exhausted && is_exhausted {
+                    evict_for_memory(&watched);
+                }
+                was_exhausted = is_exhausted;
             }
             while let Ok(connection) = self.arrivals.try_recv() {
                 watched.push(connection);
@@ -105,6 +110,21 @@ impl Flusher {
             self.wake.clear();
         }
         descriptors[1..].iter().map(|descriptor| !descriptor.revents().is_empty()).collect()
+    }
+}
+
+/// Evicts the client with the most unsent bytes, and all unauthenticated ones.
+fn evict_for_memory(watched: &[Arc<dyn BlockedClient>]) {
+    let unsent = |connection: &Arc<dyn BlockedClient>| Arc::clone(connection).unsent();
+    let largest = watched.iter().max_by_key(|connection| unsent(connection));
+    // Watchers have no bytes in the output share.
+    if let Some(largest) = largest
+        && unsent(largest) > 0
+    {
+        Arc::clone(largest).evict_for_memory();
+    }
+    for connection in watched.iter().filter(|connection| connection.is_unauthenticated()) {
+        Arc::clone(connection).evict_for_memory();
     }
 }
 

@@ -93,14 +93,20 @@ pub(crate) struct ReplyWriter<'a> {
 impl ReplyWriter<'_> {
     /// Appends a stored value. If it cannot be read, an error replaces the whole reply.
     pub(crate) fn stored(&mut self, stored: &StoredValue<'_>) {
+        if let Err(error) = self.copy_or_stream(stored) {
+            self.error.get_or_insert(error);
+        }
+    }
+
+    fn copy_or_stream(&mut self, stored: &StoredValue<'_>) -> Result<(), Error> {
         let values = self.values.expect("only the thread of a request encodes stored values");
         let StoredValue { key, located, range } = stored;
-        let read = if self.bytes.len() - self.start + range.len() <= INLINE_BYTES_MAX + 64 {
-            values.read(key, located, range.clone(), self.bytes)
-        } else {
-            values.check(key, located, range.clone()).map(|checked| self.streamed.push((self.bytes.len(), checked)))
-        };
-        self.error = self.error.take().or(read.err());
+        if self.bytes.len() - self.start + range.len() <= INLINE_BYTES_MAX + 64 {
+            return values.read(key, located, range.clone(), self.bytes);
+        }
+        let checked = values.check(key, located, range.clone())?;
+        self.streamed.push((self.bytes.len(), checked));
+        Ok(())
     }
 
     /// Returns the length of the reply from `position` on, including streamed values.
@@ -125,13 +131,18 @@ pub(crate) struct StatusCounts([u32; Status::Denied as usize + 1]);
 
 impl StatusCounts {
     fn add(&mut self, other: &StatusCounts) {
-        self.0.iter_mut().zip(other.0).for_each(|(sum, count)| *sum += count);
+        for (sum, count) in self.0.iter_mut().zip(other.0) {
+            *sum += count;
+        }
     }
 
     /// Moves the counts to the node's metrics.
     pub(crate) fn report(&mut self, metrics: &Metrics) {
-        for (status, count) in self.0.iter_mut().enumerate().filter(|(_, count)| **count > 0) {
-            metrics.count_responses(Status::from_byte(status as u8), std::mem::take(count).into());
+        for (status, count) in self.0.iter_mut().enumerate() {
+            if *count > 0 {
+                metrics.count_responses(Status::from_byte(status as u8), u64::from(*count));
+                *count = 0;
+            }
         }
     }
 }
@@ -175,17 +186,23 @@ impl Encoded {
             ReplyEnvelope { summary, length }.write(&mut self.bytes[start..]);
         }
         self.note(summary, length);
-        (!streamed.is_empty()).then(|| Streamed {
+        if streamed.is_empty() {
+            return None;
+        }
+        Some(Streamed {
             bytes: self.bytes.split_off(start),
             position: 0,
             values: streamed.into_iter().map(|(at, value)| (at - start, value)).collect(),
-            copied: (0, Hasher::new()),
+            copied: 0,
+            copied_crc: Hasher::new(),
         })
     }
 
     /// Counts a reply of `length` bytes that was encoded elsewhere.
     pub(crate) fn note(&mut self, summary: ReplySummary, length: usize) {
-        self.counts.0[summary.status as usize] += u32::from(length > 0);
+        if length > 0 {
+            self.counts.0[summary.status as usize] += 1;
+        }
         self.last = summary;
     }
 
@@ -216,7 +233,8 @@ pub(crate) struct Streamed {
     /// The remaining values, each with its offset in `bytes`.
     values: VecDeque<(usize, Checked)>,
     /// How much of the first value has been copied, and the CRC of these bytes.
-    copied: (u32, Hasher),
+    copied: u32,
+    copied_crc: Hasher,
 }
 
 impl Streamed {
@@ -232,11 +250,13 @@ impl Streamed {
             match self.values.front() {
                 Some((at, value)) if *at == self.position => {
                     let start = out.len();
-                    value.copy(self.copied.0, limit - start, out);
-                    self.copied.0 += (out.len() - start) as u32;
-                    self.copied.1.update(&out[start..]);
-                    if self.copied.0 == value.bytes {
-                        if std::mem::take(&mut self.copied).1.finalize() != value.crc {
+                    value.copy(self.copied, limit - start, out);
+                    self.copied += (out.len() - start) as u32;
+                    self.copied_crc.update(&out[start..]);
+                    if self.copied == value.bytes {
+                        self.copied = 0;
+                        let crc = std::mem::take(&mut self.copied_crc).finalize();
+                        if crc != value.crc {
                             return Err(value.changed());
                         }
                         self.values.pop_front();

@@ -3,33 +3,43 @@
 
 /// A glob compiled to an NFA: one state per element, plus the accepting state.
 pub(crate) struct Glob {
-    /// One item per 64 states: for each byte, the states that it advances; then the states with a `*` loop.
-    words: Vec<([u64; 256], u64)>,
+    words: Vec<GlobWord>,
     /// The accepting state.
     accepting: usize,
 }
 
+/// The transitions of 64 states, with one bit for each.
+#[derive(Clone)]
+struct GlobWord {
+    /// For each byte, the states that it advances.
+    matching: [u64; 256],
+    /// The states with a `*` loop.
+    stars: u64,
+}
+
 impl Glob {
     pub(crate) fn new(mut pattern: &[u8]) -> Glob {
-        let (mut words, mut end) = (vec![([0; 256], 0); pattern.len() / 64 + 1], 0);
+        let mut words = vec![GlobWord { matching: [0; 256], stars: 0 }; pattern.len() / 64 + 1];
+        let mut end = 0;
         while let [first, rest @ ..] = pattern {
-            let ((matching, stars), state) = (&mut words[end / 64], 1 << (end % 64));
-            end += usize::from(*first != b'*');
-            pattern = match (first, rest) {
+            let word = &mut words[end / 64];
+            let state = 1 << (end % 64);
+            pattern = rest;
+            match (first, rest) {
                 (b'*', _) => {
-                    *stars |= state;
-                    rest
+                    // A loop takes no state of its own.
+                    word.stars |= state;
+                    continue;
                 }
-                (b'?', _) => {
-                    matching.iter_mut().for_each(|states| *states |= state);
-                    rest
+                (b'?', _) => add_state(&mut word.matching, state),
+                (b'[', _) => pattern = add_class(rest, &mut word.matching, state),
+                (b'\\', [escaped, rest @ ..]) => {
+                    word.matching[usize::from(*escaped)] |= state;
+                    pattern = rest;
                 }
-                (b'[', _) => add_class(rest, matching, state),
-                (b'\\', [byte, rest @ ..]) | (byte, rest) => {
-                    matching[usize::from(*byte)] |= state;
-                    rest
-                }
-            };
+                (byte, _) => word.matching[usize::from(*byte)] |= state,
+            }
+            end += 1;
         }
         // A pattern may have more bytes than states.
         words.truncate(end / 64 + 1);
@@ -42,20 +52,28 @@ impl Glob {
         reached[0] = 1;
         for byte in text {
             let mut carried = 0;
-            for (states, (matching, stars)) in reached.iter_mut().zip(&self.words) {
-                let passed = *states & matching[usize::from(*byte)];
-                *states = *states & stars | passed << 1 | carried;
+            for (states, word) in reached.iter_mut().zip(&self.words) {
+                let passed = *states & word.matching[usize::from(*byte)];
+                *states = (*states & word.stars) | (passed << 1) | carried;
                 carried = passed >> 63;
             }
         }
-        reached[self.accepting / 64] >> (self.accepting % 64) & 1 == 1
+        reached[self.accepting / 64] & (1 << (self.accepting % 64)) != 0
+    }
+}
+
+/// Makes each of these bytes advance `state`.
+fn add_state(matching: &mut [u64], state: u64) {
+    for states in matching {
+        *states |= state;
     }
 }
 
 /// Adds `state` to every byte of a character class. `class` starts after the opening bracket; an unclosed class extends to the end of the
 /// pattern. Returns the rest of the pattern.
 fn add_class<'a>(class: &'a [u8], matching: &mut [u64; 256], state: u64) -> &'a [u8] {
-    let (wanted, mut class) = class.strip_prefix(b"^").map_or((true, class), |rest| (false, rest));
+    let is_negated = class.starts_with(b"^");
+    let mut class = if is_negated { &class[1..] } else { class };
     let after_class = loop {
         let (from, to, rest) = match class {
             [] => break class,
@@ -63,11 +81,13 @@ fn add_class<'a>(class: &'a [u8], matching: &mut [u64; 256], state: u64) -> &'a 
             [from, b'-', to, rest @ ..] if *from != b'\\' => (from.min(to), from.max(to), rest),
             [b'\\', byte, rest @ ..] | [byte, rest @ ..] => (byte, byte, rest),
         };
-        matching[usize::from(*from)..=usize::from(*to)].iter_mut().for_each(|states| *states |= state);
+        add_state(&mut matching[usize::from(*from)..=usize::from(*to)], state);
         class = rest;
     };
-    if !wanted {
-        matching.iter_mut().for_each(|states| *states ^= state);
+    if is_negated {
+        for states in matching {
+            *states ^= state;
+        }
     }
     after_class
 }

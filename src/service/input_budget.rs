@@ -77,10 +77,10 @@ impl InputBudget {
     /// Assigns `id` if it is `None`; the frame counts as incomplete until [`InputBudget::complete`].
     pub(crate) fn grow(&self, id: &mut Option<FrameId>, held: usize, wanted: usize, deadline: Instant) -> bool {
         let mut frames = self.frames.lock();
-        let frame = *id.get_or_insert_with(|| {
+        if id.is_none() {
             frames.newest += 1;
-            frames.newest
-        });
+        }
+        let frame = *id.get_or_insert(frames.newest);
         frames.incomplete.insert(frame);
         frames.waiting.insert(frame, WaitingFrame { held, wanted, thread: std::thread::current() });
         self.serve(&mut frames);
@@ -117,17 +117,20 @@ impl InputBudget {
     pub(crate) fn close(&self) {
         let mut frames = self.frames.lock();
         frames.closed = true;
-        frames.waiting.values().for_each(|waiting| waiting.thread.unpark());
+        for waiting in frames.waiting.values() {
+            waiting.thread.unpark();
+        }
     }
 
     /// Grants memory to waiting frames in id order, and stops at the first that does not fit. The oldest incomplete frame may exceed the
     /// budget, provided that the others are within it.
     fn serve(&self, frames: &mut Frames) {
         while let Some(first) = frames.waiting.first_entry() {
-            let (held, wanted) = (first.get().held, first.get().wanted);
+            let WaitingFrame { held, wanted, .. } = *first.get();
             let others = self.used.load(Relaxed) - held;
             let is_oldest = frames.incomplete.first() == Some(first.key());
-            if others + wanted > self.bytes && !(is_oldest && others <= self.bytes) {
+            let may_exceed = is_oldest && others <= self.bytes;
+            if others + wanted > self.bytes && !may_exceed {
                 return;
             }
             self.used.store(others + wanted, Relaxed);

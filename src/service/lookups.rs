@@ -26,7 +26,8 @@ impl Default for LookupCounts {
 
 impl LookupCounts {
     pub(crate) fn add(&self, is_hit: bool) {
-        self.0[SHARD.with(|shard| *shard)].0[usize::from(is_hit)].fetch_add(1, Relaxed);
+        let shard = &self.0[SHARD.with(|shard| *shard)];
+        shard.0[usize::from(is_hit)].fetch_add(1, Relaxed);
     }
 
     /// Returns the number of hits, or of misses.

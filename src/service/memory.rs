@@ -106,13 +106,16 @@ impl Reservation {
     pub(crate) fn grow_unless_exhausted(&mut self, bytes: usize) -> bool {
         let Share { limit, used } = &self.share;
         let has_grown = used.try_update(Relaxed, Relaxed, |used| (used <= *limit).then_some(used + bytes)).is_ok();
-        self.bytes += if has_grown { bytes } else { 0 };
+        if has_grown {
+            self.bytes += bytes;
+        }
         has_grown
     }
 
     /// Sets the reservation to `bytes`, even if that exceeds the limit.
     pub(crate) fn resize(&mut self, bytes: usize) {
-        self.share.replace(std::mem::replace(&mut self.bytes, bytes), bytes);
+        self.share.replace(self.bytes, bytes);
+        self.bytes = bytes;
     }
 }
 

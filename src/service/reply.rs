@@ -82,14 +82,18 @@ pub(crate) struct Guards {
 impl Guards {
     /// Explains the failed condition of an entry: either its position among the client's operations, or the error of a guard.
     pub(crate) fn explain(self, operation: u16, current: u64) -> Result<u16, Fault> {
-        let of_leases = operation.checked_sub(2 * u16::from(self.has_session)).ok_or(Fault::repeated(current))?;
+        let of_session = if self.has_session { 2 } else { 0 };
+        let of_leases = operation.checked_sub(of_session).ok_or(Fault::repeated(current))?;
         of_leases.checked_sub(self.leases).ok_or(Fault::LEASE_GONE)
     }
 
     /// Builds the reply to a write with these guards.
     pub(crate) fn reply(self, result: WriteResult, reply: WriteReply) -> Reply<'static> {
         let WriteResult::Refused { operation, current } = result else { return reply(result) };
-        self.explain(operation, current).map_or_else(Reply::Error, |operation| reply(WriteResult::Refused { operation, current }))
+        match self.explain(operation, current) {
+            Ok(operation) => reply(WriteResult::Refused { operation, current }),
+            Err(fault) => Reply::Error(fault),
+        }
     }
 }
 
@@ -174,7 +178,11 @@ impl<'a> Reply<'a> {
     pub(crate) fn resolve_version(&mut self, index: u64) {
         match self {
             Reply::Version(version) if *version == PENDING_VERSION => *version = index,
-            Reply::Tagged(_, fields) => fields.iter_mut().for_each(|field| field.resolve_version(index)),
+            Reply::Tagged(_, fields) => {
+                for field in fields {
+                    field.resolve_version(index);
+                }
+            }
             _ => {}
         }
     }

@@ -114,6 +114,12 @@ impl QueueState {
     fn share<'a>(&self, memory: &'a ClientMemory) -> &'a Share {
         if self.has_watches { &memory.watch } else { &memory.output }
     }
+
+    /// Changes the charge to that share to `bytes`.
+    fn charge(&mut self, memory: &ClientMemory, bytes: usize) {
+        self.share(memory).replace(self.charged, bytes);
+        self.charged = bytes;
+    }
 }
 
 enum DeferredChange {
@@ -124,8 +130,16 @@ enum DeferredChange {
 impl ReplyQueue {
     /// Creates a queue. `id` identifies the client.
     pub(crate) fn new(id: u64, sink: Arc<dyn ReplySink>, outlet: Arc<Outlet>) -> ReplyQueue {
-        let (state, backlog, has_backlog, next_slot, processor) = Default::default();
-        ReplyQueue { id, sink, outlet, state, backlog, has_backlog, next_slot, processor }
+        ReplyQueue {
+            id,
+            sink,
+            outlet,
+            state: Mutex::default(),
+            backlog: Mutex::default(),
+            has_backlog: AtomicBool::new(false),
+            next_slot: AtomicU64::new(0),
+            processor: AtomicUsize::new(0),
+        }
     }
 
     /// Creates a queue that discards its replies, for requests whose sender needs only their outcomes.
@@ -169,9 +183,14 @@ impl ReplyQueue {
 
     /// Answers slots with replies from the executor, each with the version that its command wrote.
     pub(crate) fn executed(self: &Arc<Self>, replies: impl IntoIterator<Item = (SlotId, Reply<'static>, Option<u64>)>) {
-        let (now, metrics) = (Instant::now(), &self.outlet.metrics);
-        let cost =
-            self.with(|slots| replies.into_iter().map(|(id, reply, version)| slots.executed(id, &reply, version, now, metrics)).sum());
+        let now = Instant::now();
+        let cost = self.with(|slots| {
+            let mut cost = 0;
+            for (id, reply, version) in replies {
+                cost += slots.executed(id, &reply, version, now, &self.outlet.metrics);
+            }
+            cost
+        });
         self.outlet.memory.in_flight.release(cost);
     }
 
@@ -183,11 +202,13 @@ impl ReplyQueue {
         inspect: impl FnOnce(&ReplySlots) -> T,
     ) -> Option<T> {
         let mut next = self.next_slot();
-        let slots = slots.into_iter().inspect(|_| next += 1);
         let seen = match self.state.try_lock() {
             Some(mut state) => {
                 self.apply_backlog(&mut state);
-                state.slots.push(slots);
+                for slot in slots {
+                    state.slots.push([slot]);
+                    next += 1;
+                }
                 state.slots.sends_first = state.slots.sends_first && self.may_send_first(&state);
                 if state.slots.sends_first && state.blocked.is_some() {
                     // The stall timeout starts only when the client has finished sending.
@@ -197,7 +218,9 @@ impl ReplyQueue {
                 Some(inspect(&state.slots))
             }
             None => {
-                self.defer(DeferredChange::Slots(slots.collect()));
+                let slots = Vec::from_iter(slots);
+                next += slots.len() as u64;
+                self.defer(DeferredChange::Slots(slots));
                 None
             }
         };
@@ -222,8 +245,9 @@ impl ReplyQueue {
     /// Queues a message for a subscriber, or evicts the subscriber if too many are unsent. Returns whether it is still open.
     pub(crate) fn push_message(self: &Arc<Self>, message: &[u8]) -> bool {
         let is_scarce = self.outlet.memory.output.is_above(2);
-        let (was_open, fits) = self.with(|slots| (!slots.is_closed(), !slots.is_closed() && slots.push_message(message, is_scarce)));
-        if was_open && !fits {
+        let pushed = self.with(|slots| if slots.is_closed() { Err(Closed) } else { Ok(slots.push_message(message, is_scarce)) });
+        let Ok(fits) = pushed else { return false };
+        if !fits {
             self.evict(format_args!("the subscriber does not read its messages fast enough"));
         }
         fits
@@ -250,7 +274,7 @@ impl ReplyQueue {
             let (done, is_blocked) = self.with_state(|state| {
                 // Any wait may depend on the client reading: the executor runs no commands of a client with many unsent replies.
                 let is_not_reading = state.blocked.is_some_and(|since| since.elapsed() >= SENDS_FIRST_TIME);
-                let sends_first = state.slots.sends_first || is_not_reading && self.sink.has_input();
+                let sends_first = state.slots.sends_first || (is_not_reading && self.sink.has_input());
                 state.slots.sends_first = sends_first && self.may_send_first(state);
                 let done = self.result_of(wait, state);
                 state.waiter = done.is_none().then(|| (wait, std::thread::current()));
@@ -273,7 +297,8 @@ impl ReplyQueue {
         if state.slots.is_closed() {
             return Some(Err(Closed));
         }
-        (state.slots.satisfies(wait) && (wait != Wait::Drained || self.sink.buffered() == 0)).then_some(Ok(()))
+        let is_satisfied = state.slots.satisfies(wait) && (wait != Wait::Drained || self.sink.buffered() == 0);
+        is_satisfied.then_some(Ok(()))
     }
 
     fn may_send_first(&self, state: &QueueState) -> bool {
@@ -283,14 +308,14 @@ impl ReplyQueue {
     /// From now on, charges unsent bytes to the share of the watches, so that a slow watcher holds up no other client.
     pub(crate) fn dedicate_to_watches(self: &Arc<Self>) {
         self.with_state(|state| {
-            state.share(&self.outlet.memory).replace(std::mem::take(&mut state.charged), 0);
+            state.charge(&self.outlet.memory, 0);
             state.has_watches = true;
         });
     }
 
     /// While the sink is blocked and the client is not closed, returns the time since the sink last accepted a byte.
     pub(crate) fn stalled_for(self: &Arc<Self>) -> Option<Duration> {
-        self.with_state(|state| state.blocked.filter(|_| !state.slots.is_closed()).map(|since| since.elapsed()))
+        self.with_state(|state| if state.slots.is_closed() { None } else { state.blocked.map(|since| since.elapsed()) })
     }
 
     /// Resumes sending after the sink has become writable.
@@ -362,8 +387,12 @@ impl ReplyQueue {
     }
 
     fn apply_outcomes(&self, outcomes: impl IntoIterator<Item = (SlotId, Outcome)>, state: &mut QueueState) {
-        let (now, Outlet { metrics, cluster, memory, .. }) = (Instant::now(), &*self.outlet);
-        let cost = outcomes.into_iter().map(|(id, outcome)| state.slots.apply_outcome(id, outcome, now, cluster.as_ref(), metrics)).sum();
+        let now = Instant::now();
+        let Outlet { metrics, cluster, memory, .. } = &*self.outlet;
+        let mut cost = 0;
+        for (id, outcome) in outcomes {
+            cost += state.slots.apply_outcome(id, outcome, now, cluster.as_ref(), metrics);
+        }
         memory.in_flight.release(cost);
     }
 
@@ -375,18 +404,24 @@ impl ReplyQueue {
         let mut has_progressed = false;
         if self.has_unsent(state) {
             match self.sink.offer(state.slots.sendable(&self.outlet.metrics)) {
-                Ok((taken, left)) => {
+                Ok((taken, has_sent)) => {
                     state.slots.mark_sent(taken);
-                    has_progressed = left;
+                    has_progressed = has_sent;
                 }
                 Err(_) => self.close_locked(state),
             }
         }
-        let before = state.blocked;
-        state.blocked = self.has_unsent(state).then(|| before.filter(|_| !has_progressed).unwrap_or_else(Instant::now));
-        if before.is_none() && state.blocked.is_some() {
+        if !self.has_unsent(state) {
+            state.blocked = None;
+            return;
+        }
+        let was_blocked = state.blocked.is_some();
+        if has_progressed || !was_blocked {
+            state.blocked = Some(Instant::now());
+        }
+        if !was_blocked && let Some((_, thread)) = &state.waiter {
             // From now on the client's thread must check whether the client sends before it reads.
-            state.waiter.iter().for_each(|(_, thread)| thread.unpark());
+            thread.unpark();
         }
     }
 
@@ -399,14 +434,14 @@ impl ReplyQueue {
                 self.outlet.metrics.client_sends_blocked.increment();
             }
         }
-        if state.blocked.is_some() && !std::mem::replace(&mut state.watched, true) {
+        if state.blocked.is_some() && !state.watched {
+            state.watched = true;
             self.outlet.flusher.watch(Arc::clone(self) as Arc<dyn BlockedClient>);
         }
         let unsent = if state.slots.is_closed() { 0 } else { state.slots.unsent() + self.sink.buffered() };
-        state.share(&self.outlet.memory).replace(std::mem::replace(&mut state.charged, unsent), unsent);
-        if state.waiter.as_ref().is_some_and(|(wait, _)| self.result_of(*wait, state).is_some())
-            && let Some((_, thread)) = state.waiter.take()
-        {
+        state.charge(&self.outlet.memory, unsent);
+        let is_wait_over = state.waiter.as_ref().is_some_and(|(wait, _)| self.result_of(*wait, state).is_some());
+        if is_wait_over && let Some((_, thread)) = state.waiter.take() {
             thread.unpark();
         }
         if state.finishing && state.slots.cost() == 0 && (state.slots.is_closed() || state.slots.satisfies(Wait::Drained)) {
@@ -453,8 +488,7 @@ impl BlockedClient for ReplyQueue {
 
 impl Drop for ReplyQueue {
     fn drop(&mut self) {
-        let state = self.state.get_mut();
-        state.share(&self.outlet.memory).replace(state.charged, 0);
+        self.state.get_mut().charge(&self.outlet.memory, 0);
     }
 }
 

@@ -74,7 +74,8 @@ impl ScriptCache {
         let mut entries = self.0.lock();
         let CachedScripts { scripts, uses, bytes } = &mut *entries;
         *uses += 1;
-        if scripts.insert(script.sha.clone(), (Arc::clone(script), *uses)).is_none() {
+        let replaced = scripts.insert(script.sha.clone(), (Arc::clone(script), *uses));
+        if replaced.is_none() {
             *bytes += script.text.len();
         }
         while scripts.len() > CACHED_SCRIPTS_MAX || *bytes > CACHED_SCRIPTS_BYTES_MAX {
@@ -89,16 +90,17 @@ impl ScriptCache {
         let mut entries = self.0.lock();
         entries.uses += 1;
         let uses = entries.uses;
-        entries.scripts.get_mut(&sha.to_ascii_lowercase()).map(|(script, used)| {
-            *used = uses;
-            Arc::clone(script)
-        })
+        let (script, used) = entries.scripts.get_mut(&sha.to_ascii_lowercase())?;
+        *used = uses;
+        Some(Arc::clone(script))
     }
 
     /// Removes a script, for example one that does not compile.
     pub(crate) fn remove(&self, sha: &str) {
         let mut entries = self.0.lock();
-        entries.bytes -= entries.scripts.remove(sha).map_or(0, |(script, _)| script.text.len());
+        if let Some((script, _)) = entries.scripts.remove(sha) {
+            entries.bytes -= script.text.len();
+        }
     }
 
     /// Removes all scripts.

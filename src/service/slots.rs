@@ -128,7 +128,8 @@ impl ReplySlots {
     /// Takes a slot out, and leaves `Reserved` in its place.
     fn take(&mut self, id: SlotId) -> ReplySlot {
         let slot = id.checked_sub(self.first).and_then(|at| self.open.get_mut(at as usize));
-        std::mem::replace(slot.unwrap_or_else(|| panic!("slot {id} is answered and is not open")), ReplySlot::Reserved)
+        let Some(slot) = slot else { panic!("slot {id} is answered and is not open") };
+        std::mem::replace(slot, ReplySlot::Reserved)
     }
 
     /// Handles an outcome from the Raft thread. Returns the cost of the request, for the caller to release.
@@ -142,11 +143,11 @@ impl ReplySlots {
                 }
                 let version = if let Some(WriteResult::Written { version, .. }) = decided { Some(version) } else { None };
                 pending.record_write(now, version, outcome.failure(), metrics);
-                self.reply(
-                    id,
-                    format,
-                    &decided.map_or_else(|| fault(&outcome, true, cluster).into(), |result| guards.reply(result, reply)),
-                );
+                let reply = match decided {
+                    Some(result) => guards.reply(result, reply),
+                    None => fault(&outcome, true, cluster).into(),
+                };
+                self.reply(id, format, &reply);
                 pending.cost
             }
             ReplySlot::Reads(pending, reads) => {
@@ -156,7 +157,9 @@ impl ReplySlots {
                 if !matches!(outcome, Outcome::Proceed) {
                     let error = fault(&outcome, false, cluster).into();
                     replies = Encoded::default();
-                    formats.iter().for_each(|format| replies.push(*format, &error));
+                    for format in &formats {
+                        replies.push(*format, &error);
+                    }
                 }
                 self.fill(id, replies);
                 pending.cost
@@ -176,7 +179,8 @@ impl ReplySlots {
                 pending.cost
             }
             slot => panic!("slot {id} is answered with {outcome:?} and expects no outcome: {slot:?}"),
-        } as usize;
+        };
+        let cost = cost as usize;
         self.cost -= cost;
         cost
     }
@@ -200,7 +204,8 @@ impl ReplySlots {
     fn reply(&mut self, id: SlotId, format: ReplyFormat, reply: &Reply<'_>) {
         if id == self.first && !self.closed {
             self.buffer.push(format, reply);
-            return self.pop();
+            self.pop();
+            return;
         }
         let mut encoded = Encoded::default();
         encoded.push(format, reply);
@@ -209,10 +214,12 @@ impl ReplySlots {
 
     /// Completes a reserved slot.
     pub(crate) fn fill(&mut self, id: SlotId, replies: Encoded) {
-        assert!(matches!(self.take(id), ReplySlot::Reserved), "slot {id} is filled and was not reserved");
+        let slot = self.take(id);
+        assert!(matches!(slot, ReplySlot::Reserved), "slot {id} is filled and was not reserved");
         if id == self.first {
             self.append(replies);
-            return self.pop();
+            self.pop();
+            return;
         }
         self.held += replies.bytes.len();
         self.open[(id - self.first) as usize] = ReplySlot::Ready(Box::new(replies));
@@ -282,13 +289,15 @@ impl ReplySlots {
         self.sent += count;
         let bytes = &mut self.buffer.bytes;
         if self.sent == bytes.len() {
-            (self.sent, self.sends_first) = (0, false);
+            self.sent = 0;
+            self.sends_first = false;
             bytes.clear();
             if bytes.capacity() > KEEP_BYTES {
                 *bytes = Vec::new();
             }
         } else if self.sent >= COMPACT_BYTES && self.sent * 2 > bytes.len() {
-            bytes.drain(..std::mem::take(&mut self.sent));
+            bytes.drain(..self.sent);
+            self.sent = 0;
         }
     }
 
@@ -335,7 +344,9 @@ impl ReplySlots {
 
     /// Discards all current and future output. Open slots stay, because they will still be answered.
     pub(crate) fn close(&mut self) {
-        (self.closed, self.buffer.bytes, self.sent) = (true, Vec::new(), 0);
+        self.closed = true;
+        self.buffer.bytes = Vec::new();
+        self.sent = 0;
     }
 
     pub(crate) fn is_closed(&self) -> bool {
@@ -345,7 +356,8 @@ impl ReplySlots {
     /// Frees the memory of an idle client.
     pub(crate) fn shrink(&mut self) {
         if self.satisfies(Wait::Drained) {
-            (self.buffer.bytes, self.open) = (Vec::new(), VecDeque::new());
+            self.buffer.bytes = Vec::new();
+            self.open = VecDeque::new();
         }
     }
 

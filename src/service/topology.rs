@@ -38,7 +38,14 @@ pub(crate) struct NodeHealth {
 impl NodeHealth {
     /// Returns a healthy voter with this address.
     pub(crate) fn healthy(address: &str) -> NodeHealth {
-        let (address, silence) = (address.to_owned(), Duration::ZERO);
-        NodeHealth { address, is_voter: true, is_connected: true, is_down: false, is_replicating: true, silence, offset: 0 }
+        NodeHealth {
+            address: address.to_owned(),
+            is_voter: true,
+            is_connected: true,
+            is_down: false,
+            is_replicating: true,
+            silence: Duration::ZERO,
+            offset: 0,
+        }
     }
 }

@@ -28,26 +28,34 @@ impl Values {
 
     /// Appends a range of a value to `out`.
     pub(crate) fn read(&self, key: &[u8], located: &Located, range: Range<u32>, out: &mut Vec<u8>) -> Result<()> {
-        self.store.read_part(key, located, range, out).inspect_err(|error| (self.on_damage)(error))
+        self.report_damage(self.store.read_part(key, located, range, out))
     }
 
     /// Appends a value to `out`, and returns the key's counters.
     pub(crate) fn read_counted(&self, key: &[u8], located: &Located, out: &mut Vec<u8>) -> Result<Counters> {
-        self.store.read_counted(key, located, out).inspect_err(|error| (self.on_damage)(error))
+        self.report_damage(self.store.read_counted(key, located, out))
     }
 
     /// Returns a key's counters.
     pub(crate) fn counters(&self, key: &[u8], located: &Located) -> Result<Counters> {
-        self.store.counters(key, located).inspect_err(|error| (self.on_damage)(error))
+        self.report_damage(self.store.counters(key, located))
     }
 
     /// Appends the value of a collection's head to `out`.
     pub(crate) fn read_head(&self, key: &[u8], located: &Located, out: &mut Vec<u8>) -> Result<()> {
-        self.store.read_head(key, located, out).inspect_err(|error| (self.on_damage)(error))
+        self.report_damage(self.store.read_head(key, located, out))
     }
 
     /// Verifies the CRC of a value, so that `range` can be copied later.
     pub(crate) fn check(&self, key: &[u8], located: &Located, range: Range<u32>) -> Result<Checked> {
-        self.store.check_part(key, located, range).inspect_err(|error| (self.on_damage)(error))
+        self.report_damage(self.store.check_part(key, located, range))
+    }
+
+    /// Passes the result of a read on, after reporting its error.
+    fn report_damage<T>(&self, read: Result<T>) -> Result<T> {
+        if let Err(error) = &read {
+            (self.on_damage)(error);
+        }
+        read
     }
 }

@@ -81,7 +81,9 @@ impl Tables {
 
     fn change_local(&mut self, kind: TopicKind, name: &[u8], change: impl FnOnce(&mut Topic)) {
         let count = self.change(kind, name, change);
-        self.voters.values().for_each(|voter| voter.announce(kind, name, count));
+        for voter in self.voters.values() {
+            voter.announce(kind, name, count);
+        }
     }
 }
 
@@ -99,11 +101,16 @@ impl Channels {
             let [channels, patterns] = &self.tables.lock().topics;
             (channels.get(channel).cloned(), Arc::clone(patterns))
         };
-        let matches = |name: &[u8], topic: &Topic| {
-            channel.starts_with(literal_prefix(name)) && topic.pattern.iter().any(|glob| glob.matches(channel))
-        };
-        let patterns = patterns.iter().filter(|(name, topic)| matches(name, topic));
-        named.map(|topic| (None, topic)).into_iter().chain(patterns.map(|(name, topic)| (Some(name.clone()), Arc::clone(topic)))).collect()
+        let mut matches = Vec::new();
+        if let Some(topic) = named {
+            matches.push((None, topic));
+        }
+        for (name, topic) in patterns.iter() {
+            if channel.starts_with(literal_prefix(name)) && topic.pattern.as_ref().is_some_and(|glob| glob.matches(channel)) {
+                matches.push((Some(name.clone()), Arc::clone(topic)));
+            }
+        }
+        matches
     }
 
     /// Returns how many subscribers in the cluster would receive a message on `channel`.
@@ -115,7 +122,9 @@ impl Channels {
     pub(crate) fn publish(&self, term: u64, message: ChannelMessage<'_>) -> usize {
         let topics = self.matching(message.channel);
         let nodes: BTreeMap<_, _> = topics.iter().flat_map(|(_, topic)| &topic.remote).collect();
-        nodes.values().for_each(|(node, _)| node.send(term, message));
+        for (node, _) in nodes.values() {
+            node.send(term, message);
+        }
         if self.feed.follow(Leader::this_node(term)) {
             deliver(&topics, message);
         }
@@ -132,7 +141,9 @@ impl Channels {
     /// Closes the subscribers that may have missed a message in a leader change. Called periodically while there are subscribers.
     pub(crate) fn follow(&self, leader: Option<Leader>) {
         match leader {
-            Some(leader) => _ = self.feed.follow(leader),
+            Some(leader) => {
+                self.feed.follow(leader);
+            }
             None => self.feed.follow_nobody(),
         }
     }
@@ -154,13 +165,18 @@ impl Channels {
 
     /// Returns the channels that have subscribers and match `pattern`, or `None` if their names exceed `bytes_max`.
     pub(crate) fn names(&self, pattern: &[u8], bytes_max: usize) -> Option<Vec<Box<[u8]>>> {
-        let (channels, pattern) = (Arc::clone(&self.tables.lock().topics[TopicKind::Channel as usize]), Glob::new(pattern));
+        let channels = Arc::clone(&self.tables.lock().topics[TopicKind::Channel as usize]);
+        let pattern = Glob::new(pattern);
+        let mut names = Vec::new();
         let mut bytes = 0;
-        let within = |name: &[u8]| {
+        for name in channels.keys().filter(|name| pattern.matches(name)) {
             bytes += size_of::<Box<[u8]>>() + name.len();
-            (bytes <= bytes_max).then(|| name.into())
-        };
-        channels.keys().map(|name| &**name).filter(|name| pattern.matches(name)).map(within).collect()
+            if bytes > bytes_max {
+                return None;
+            }
+            names.push(name.clone());
+        }
+        Some(names)
     }
 
     /// Returns the number of subscribers of a channel, not counting pattern subscriptions.
@@ -178,20 +194,24 @@ impl Channels {
     }
 
     pub(super) fn add(&self, kind: TopicKind, name: &[u8], subscriber: &Arc<Subscriber>, format: ReplyFormat) {
-        self.tables
-            .lock()
-            .change_local(kind, name, |topic| _ = topic.local.insert(subscriber.replies.id(), (Arc::clone(subscriber), format)));
+        self.tables.lock().change_local(kind, name, |topic| {
+            topic.local.insert(subscriber.replies.id(), (Arc::clone(subscriber), format));
+        });
     }
 
     pub(super) fn remove(&self, kind: TopicKind, name: &[u8], subscriber: &Subscriber) {
-        self.tables.lock().change_local(kind, name, |topic| _ = topic.local.remove(&subscriber.replies.id()));
+        self.tables.lock().change_local(kind, name, |topic| {
+            topic.local.remove(&subscriber.replies.id());
+        });
     }
 
     /// Asks all voters to acknowledge the current subscriptions, and returns the sequence number to wait for.
     pub(crate) fn sync(&self) -> u64 {
         let mut tables = self.tables.lock();
         tables.sequence += 1;
-        tables.voters.values().for_each(|voter| voter.sync(tables.sequence));
+        for voter in tables.voters.values() {
+            voter.sync(tables.sequence);
+        }
         tables.sequence
     }
 
@@ -200,7 +220,9 @@ impl Channels {
         let mut tables = self.tables.lock();
         for kind in [TopicKind::Channel, TopicKind::Pattern] {
             let local = tables.topics[kind as usize].iter().filter(|(_, topic)| !topic.local.is_empty());
-            local.for_each(|(name, topic)| voter.announce(kind, name, topic.local.len()));
+            for (name, topic) in local {
+                voter.announce(kind, name, topic.local.len());
+            }
         }
         voter.sync(tables.sequence);
         tables.voters.insert(link, voter);
@@ -213,7 +235,11 @@ impl Channels {
     /// Records that the node at the other end of `link` now has `count` subscribers for `name`.
     pub(crate) fn set_remote(&self, (link, node): (u64, Arc<dyn RemoteNode>), kind: TopicKind, name: &[u8], count: usize) {
         self.tables.lock().change(kind, name, |topic| {
-            _ = if count == 0 { topic.remote.remove(&link) } else { topic.remote.insert(link, (node, count)) };
+            if count == 0 {
+                topic.remote.remove(&link);
+            } else {
+                topic.remote.insert(link, (node, count));
+            }
         });
     }
 
@@ -223,14 +249,19 @@ impl Channels {
         for kind in [TopicKind::Channel, TopicKind::Pattern] {
             let topics = tables.topics[kind as usize].iter().filter(|(_, topic)| topic.remote.contains_key(&link));
             let names: Vec<Box<[u8]>> = topics.map(|(name, _)| name.clone()).collect();
-            names.iter().for_each(|name| _ = tables.change(kind, name, |topic| _ = topic.remote.remove(&link)));
+            for name in names {
+                tables.change(kind, &name, |topic| {
+                    topic.remote.remove(&link);
+                });
+            }
         }
     }
 }
 
 /// Queues a message for each local subscriber that still has permission to receive it.
 fn deliver(topics: &[Match], ChannelMessage { channel, payload }: ChannelMessage<'_>) {
-    let (mut closed, need) = (BTreeSet::new(), need_to_receive(channel, payload));
+    let need = need_to_receive(channel, payload);
+    let mut closed = BTreeSet::new();
     for (pattern, topic) in topics {
         let head: &[&[u8]] = &match pattern {
             Some(pattern) => vec![&b"pmessage"[..], pattern],
@@ -243,7 +274,9 @@ fn deliver(topics: &[Match], ChannelMessage { channel, payload }: ChannelMessage
             if closed.contains(id) || subscriber.caller.as_ref().is_some_and(|caller| !caller.permissions().include(need)) {
                 continue;
             }
-            if !subscriber.replies.push_message(encoded.entry(format.tag).or_insert_with(|| format.to_bytes(&message))) {
+            let bytes = encoded.entry(format.tag).or_insert_with(|| format.to_bytes(&message));
+            let is_open = subscriber.replies.push_message(bytes);
+            if !is_open {
                 closed.insert(*id);
             }
         }

@@ -62,8 +62,11 @@ struct FeedState {
 impl FeedState {
     fn switch_to(&mut self, leader: Leader) {
         if leader.term > self.term {
-            self.close_after(if leader.term == self.term + 1 && self.has_ended { leader.known_sequence } else { 0 });
-            (self.node, self.term, self.has_ended) = (leader.node, leader.term, false);
+            let is_seamless = leader.term == self.term + 1 && self.has_ended;
+            self.close_after(if is_seamless { leader.known_sequence } else { 0 });
+            self.node = leader.node;
+            self.term = leader.term;
+            self.has_ended = false;
         }
     }
 
@@ -87,7 +90,12 @@ impl Feed {
             let deadline = Instant::now() + MARKER_TIMEOUT;
             let may_survive =
                 |state: &FeedState| leader.term == state.term + 1 && leader.known_sequence > 0 && !state.subscribers.is_empty();
-            while may_survive(&state) && !state.has_ended && !self.changed.wait_until(&mut state, deadline).timed_out() {}
+            while may_survive(&state) && !state.has_ended {
+                let wait = self.changed.wait_until(&mut state, deadline);
+                if wait.timed_out() {
+                    break;
+                }
+            }
             state.switch_to(leader);
             self.changed.notify_all();
         }
@@ -98,7 +106,8 @@ impl Feed {
     /// Closes all subscribers after [`LEADERLESS_TIMEOUT`]. Called periodically while no leader is known.
     pub(super) fn follow_nobody(&self) {
         let mut state = self.state.lock();
-        if state.leaderless_since.get_or_insert_with(Instant::now).elapsed() > LEADERLESS_TIMEOUT {
+        let since = *state.leaderless_since.get_or_insert_with(Instant::now);
+        if since.elapsed() > LEADERLESS_TIMEOUT {
             state.close_after(0);
         }
     }
@@ -107,7 +116,9 @@ impl Feed {
     pub(super) fn end(&self, leader: Leader) {
         let mut state = self.state.lock();
         state.switch_to(leader);
-        state.has_ended |= state.term == leader.term;
+        if state.term == leader.term {
+            state.has_ended = true;
+        }
         self.changed.notify_all();
     }
 

@@ -22,19 +22,27 @@ pub(crate) fn channel(kind: &str, database: u8, subject: &[u8]) -> Vec<u8> {
 /// Returns the key or the event, if the channel is of this kind.
 fn subject<'a>(kind: &str, channel: &'a [u8]) -> Option<&'a [u8]> {
     let rest = channel.strip_prefix(kind.as_bytes())?;
-    rest[rest.iter().take_while(|byte| byte.is_ascii_digit()).count()..].strip_prefix(b"__:")
+    let digits = rest.iter().take_while(|byte| byte.is_ascii_digit()).count();
+    rest[digits..].strip_prefix(b"__:")
 }
 
 pub(super) fn need_to_receive<'a>(channel: &'a [u8], payload: &'a [u8]) -> Need<'a> {
-    Need::Read(subject(KEYSPACE, channel).or_else(|| subject(KEYEVENT, channel).map(|_| payload)).unwrap_or(channel))
+    if let Some(key) = subject(KEYSPACE, channel) {
+        Need::Read(key)
+    } else if subject(KEYEVENT, channel).is_some() {
+        Need::Read(payload)
+    } else {
+        Need::Read(channel)
+    }
 }
 
 /// Any user may subscribe to notifications about many keys, and gets those about the keys that it may read.
 pub(crate) fn need_to_subscribe(name: &[u8], is_pattern: bool) -> Need<'_> {
-    match is_pattern {
-        true if name.starts_with(COMMON_PREFIX) => Need::User,
-        true => Need::ReadAll(literal_prefix(name)),
-        false if subject(KEYEVENT, name).is_some() => Need::User,
-        false => need_to_receive(name, &[]),
+    if is_pattern {
+        if name.starts_with(COMMON_PREFIX) { Need::User } else { Need::ReadAll(literal_prefix(name)) }
+    } else if subject(KEYEVENT, name).is_some() {
+        Need::User
+    } else {
+        need_to_receive(name, &[])
     }
 }

@@ -13,7 +13,6 @@ mod feed;
 pub(crate) mod keyspace;
 mod subscriptions;
 
-pub(crate) use channels::Channels;
-pub(crate) use channels::{ChannelMessage, RemoteNode, TopicKind, Voter};
+pub(crate) use channels::{ChannelMessage, Channels, RemoteNode, TopicKind, Voter};
 pub(crate) use feed::{Leader, Subscriber};
 pub(crate) use subscriptions::Subscriptions;

@@ -12,6 +12,8 @@ use crate::service::pubsub::feed::{Leader, Subscriber};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+const TOO_MANY: &str = "there are too many subscriptions";
+
 /// The subscriptions of one connection. Dropping this unsubscribes from all.
 pub(crate) struct Subscriptions {
     channels: Arc<Channels>,
@@ -46,31 +48,41 @@ impl Subscriptions {
         }
         let new: BTreeSet<&[u8]> = names.iter().map(|name| &**name).filter(|name| !self.names[kind as usize].contains(*name)).collect();
         let bytes = new.iter().map(|name| SUBSCRIPTION_OVERHEAD + name.len()).sum();
-        let too_many = kind == TopicKind::Pattern && self.channels.patterns() + new.len() > CHANNEL_PATTERNS_MAX
-            || self.subscriber.caller.is_none() && self.count() + new.len() > SENTINEL_SUBSCRIPTIONS_MAX
-            || self.memory.bytes() + bytes > SUBSCRIPTIONS_BYTES_MAX;
-        if too_many || !self.memory.try_grow(bytes) {
-            return Err("there are too many subscriptions".into());
+        let too_many_patterns = kind == TopicKind::Pattern && self.channels.patterns() + new.len() > CHANNEL_PATTERNS_MAX;
+        let too_many_for_sentinel = self.subscriber.caller.is_none() && self.count() + new.len() > SENTINEL_SUBSCRIPTIONS_MAX;
+        let too_many_bytes = self.memory.bytes() + bytes > SUBSCRIPTIONS_BYTES_MAX;
+        if too_many_patterns || too_many_for_sentinel || too_many_bytes {
+            return Err(TOO_MANY.into());
         }
-        let add = |name: &[u8]| {
-            if self.names[kind as usize].insert(name.into()) {
+        if !self.memory.try_grow(bytes) {
+            return Err(TOO_MANY.into());
+        }
+        let mut counts = Vec::with_capacity(names.len());
+        for name in names {
+            let is_new = self.names[kind as usize].insert(name.clone());
+            if is_new {
                 self.channels.add(kind, name, &self.subscriber, format);
             }
-            self.count()
-        };
-        Ok(names.iter().map(|name| &**name).map(add).collect())
+            counts.push(self.count());
+        }
+        Ok(counts)
     }
 
     /// Records that `leader` has acknowledged these subscriptions up to `sequence`. From now on no message is missed silently. Returns
     /// false if the leader has changed.
     pub(crate) fn confirm(&self, sequence: u64, leader: Leader) -> bool {
-        self.channels.feed.follow(leader) && self.channels.feed.confirm(&self.subscriber, sequence, leader.term)
+        if !self.channels.feed.follow(leader) {
+            return false;
+        }
+        self.channels.feed.confirm(&self.subscriber, sequence, leader.term)
     }
 
     /// Sets the format of later messages.
     pub(crate) fn set_format(&self, format: ReplyFormat) {
         for kind in [TopicKind::Channel, TopicKind::Pattern] {
-            self.names[kind as usize].iter().for_each(|name| self.channels.add(kind, name, &self.subscriber, format));
+            for name in &self.names[kind as usize] {
+                self.channels.add(kind, name, &self.subscriber, format);
+            }
         }
     }
 
@@ -86,7 +98,9 @@ impl Subscriptions {
 
     pub(crate) fn clear(&mut self) {
         for kind in [TopicKind::Channel, TopicKind::Pattern] {
-            self.names(kind).iter().for_each(|name| self.remove(kind, name));
+            for name in self.names(kind) {
+                self.remove(kind, &name);
+            }
         }
     }
 }

@@ -42,7 +42,8 @@ impl Principal {
         if self.is_system {
             return Permissions::Root;
         }
-        let (changes, mut cached) = (self.users.last_change(), self.cached.lock());
+        let changes = self.users.last_change();
+        let mut cached = self.cached.lock();
         if !matches!(&*cached, Permissions::User(record) if record.users == changes) {
             *cached = self.users.permissions_of(&self.identity, changes);
         }
@@ -90,7 +91,8 @@ struct LoginState {
 
 impl LoginState {
     fn certify(&mut self, principal: Arc<Principal>) {
-        (self.principal, self.certified) = (Arc::clone(&principal), principal);
+        self.principal = Arc::clone(&principal);
+        self.certified = principal;
     }
 }
 
@@ -136,7 +138,8 @@ impl Caller {
     /// Records a completed TLS handshake. The client's certificate may name a user or a node.
     pub(crate) fn encrypt(&self, user: Option<String>, is_node: bool) {
         let mut state = self.state.lock();
-        (state.is_exposed, state.is_node) = (false, is_node);
+        state.is_exposed = false;
+        state.is_node = is_node;
         state.certify(Principal::new(&self.users, user.map_or(ClientIdentity::Anonymous, ClientIdentity::Certified)));
     }
 
@@ -167,7 +170,8 @@ impl Caller {
     /// Switches to `principal` after its secret was verified.
     pub(crate) fn log_in(&self, principal: Arc<Principal>) {
         let mut state = self.state.lock();
-        (state.principal, state.failures) = (principal, 0);
+        state.principal = principal;
+        state.failures = 0;
     }
 
     /// Counts a failed login. Returns whether the client may try again.

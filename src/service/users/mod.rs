@@ -45,7 +45,9 @@ impl Users {
     /// Replaces the root secret. Connections that logged in with the old one lose their permissions.
     pub(crate) fn replace_root(&self, secret: &[u8]) {
         if let Some(root) = &self.root {
-            *root.lock() = [secret, clean_secret(secret).as_deref().unwrap_or(secret)].map(Hash::of);
+            let cleaned = clean_secret(secret);
+            let hashes = [Hash::of(secret), Hash::of(cleaned.as_deref().unwrap_or(secret))];
+            *root.lock() = hashes;
         }
     }
 
@@ -73,7 +75,7 @@ impl Users {
     /// next.
     pub(crate) fn may_store(&self, name: &str, user: &User) -> bool {
         let can_log_in = !user.disabled && (!user.secrets.is_empty() || name == DEFAULT);
-        user.admin && can_log_in || self.require_login()
+        (user.admin && can_log_in) || self.require_login()
     }
 
     /// Returns the permissions of `identity`. `last_change` is the result of [`Users::last_change`] from before the lookup.
@@ -83,8 +85,12 @@ impl Users {
             let is_root = self.root.as_ref().is_some_and(|root| identity.has_secret(&*root.lock()));
             return if is_root { Permissions::Root } else { Permissions::Stranger };
         }
-        let (key, mut version, mut user) = (user_key(name.as_bytes()), 0, None);
-        if let Some((store, found)) = self.store.get().and_then(|store| Some((store, store.lookup(&key)?))) {
+        let key = user_key(name.as_bytes());
+        let mut version = 0;
+        let mut user = None;
+        if let Some(store) = self.store.get()
+            && let Some(found) = store.lookup(&key)
+        {
             let mut record = Vec::new();
             match store.read(&key, &found, &mut record) {
                 Ok(()) => user = User::decode(&record),
