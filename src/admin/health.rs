@@ -60,9 +60,14 @@ impl ReadyOptions<'_> {
             text.parse().map_err(invalid)
         };
         // `humantime` panics on some inputs longer than 20 characters.
-        let wait = |text: &str| match Some(text).filter(|text| text.len() <= 12).map(humantime::parse_duration) {
-            Some(Ok(wait)) if wait <= WAIT_MAX => Ok(wait),
-            _ => Err(format!("`wait={}` is not a duration of at most {} s, such as wait=60s", text.escape_debug(), WAIT_MAX.as_secs())),
+        let wait = |text: &str| {
+            if text.len() <= 12
+                && let Ok(wait) = humantime::parse_duration(text)
+                && wait <= WAIT_MAX
+            {
+                return Ok(wait);
+            }
+            Err(format!("`wait={}` is not a duration of at most {} s, such as wait=60s", text.escape_debug(), WAIT_MAX.as_secs()))
         };
         Ok(ReadyOptions {
             excluded,
@@ -86,20 +91,26 @@ impl ReadyReport {
     fn collect(status: &StatusView, options: &ReadyOptions<'_>, survey: &mut Survey) -> ReadyReport {
         let mut report = ReadyReport::default();
         for (name, check) in CHECKS.iter().filter(|(name, _)| !options.excluded.contains(name)) {
-            let failure = check(status);
-            report.has_failed |= failure.is_some();
-            report.lines.push(failure.map_or_else(|| format!("[+] {name}"), |failure| format!("[-] {name}: {failure}")));
+            match check(status) {
+                None => report.lines.push(format!("[+] {name}")),
+                Some(failure) => report.fail(name, &failure),
+            }
         }
-        match options.tolerance.map(|failures| survey.evaluate(status, &own_health(status), failures)) {
-            None => {}
-            Some(ToleranceVerdict::Tolerated(text)) => report.lines.push(format!("[+] {TOLERANCE}: {text}")),
-            Some(ref finding @ (ToleranceVerdict::NotTolerated(ref text) | ToleranceVerdict::Undecided(ref text))) => {
-                report.is_undecided = !report.has_failed && matches!(finding, ToleranceVerdict::Undecided(_));
-                report.has_failed = true;
-                report.lines.push(format!("[-] {TOLERANCE}: {text}"));
+        let Some(failures) = options.tolerance else { return report };
+        match survey.evaluate(status, &own_health(status), failures) {
+            ToleranceVerdict::Tolerated(text) => report.lines.push(format!("[+] {TOLERANCE}: {text}")),
+            ToleranceVerdict::NotTolerated(text) => report.fail(TOLERANCE, &text),
+            ToleranceVerdict::Undecided(text) => {
+                report.is_undecided = !report.has_failed;
+                report.fail(TOLERANCE, &text);
             }
         }
         report
+    }
+
+    fn fail(&mut self, check: &str, reason: &str) {
+        self.has_failed = true;
+        self.lines.push(format!("[-] {check}: {reason}"));
     }
 }
 
@@ -109,9 +120,10 @@ pub(super) fn ready(status: &StatusView, request: &HttpRequest, connection: &Htt
         Ok(options) => options,
         Err(reason) => return HttpResponse::text("400 Bad Request", reason),
     };
-    let (began, mut survey) = (Instant::now(), Survey::begin());
+    let began = Instant::now();
+    let mut survey = Survey::begin();
     let mut report = ReadyReport::collect(status, &options, &mut survey);
-    let is_final = |report: &ReadyReport| !report.has_failed || !report.is_undecided && began.elapsed() >= options.wait;
+    let is_final = |report: &ReadyReport| !report.has_failed || (!report.is_undecided && began.elapsed() >= options.wait);
     if !is_final(&report) {
         // A survey gets its full time even without `wait`.
         let limit = if options.tolerance.is_some() { options.wait.max(SURVEY_TIMEOUT) } else { options.wait };
@@ -128,16 +140,19 @@ pub(super) fn ready(status: &StatusView, request: &HttpRequest, connection: &Htt
             return HttpResponse::text("503 Service Unavailable", "too many requests are waiting; try again");
         }
     }
-    match report.has_failed {
-        true => HttpResponse::text("503 Service Unavailable", report.lines.join("\n")),
-        false if options.verbose => HttpResponse::text("200 OK", report.lines.join("\n")),
-        false => HttpResponse::text("200 OK", "ok"),
+    if report.has_failed {
+        HttpResponse::text("503 Service Unavailable", report.lines.join("\n"))
+    } else if options.verbose {
+        HttpResponse::text("200 OK", report.lines.join("\n"))
+    } else {
+        HttpResponse::text("200 OK", "ok")
     }
 }
 
 /// Returns the node stats that determine whether this node counts towards the quorum.
 pub(super) fn own_health(status: &StatusView) -> NodeStats {
-    let (position, turn) = (status.position.latest(), status.metrics.raft_turn.elapsed());
+    let position = status.position.latest();
+    let turn = status.metrics.raft_turn.elapsed();
     NodeStats {
         live: position.able && position.role != Some(RoleName::Learner) && turn.is_some_and(|turn| turn < STUCK_AFTER),
         ready: CHECKS.iter().all(|(_, check)| check(status).is_none()),

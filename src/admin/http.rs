@@ -88,7 +88,8 @@ impl HttpResponse {
 
     fn encode(&self, with_body: bool) -> String {
         let HttpResponse { status, content_type: kind, headers, body } = self;
-        let (length, date) = (body.len(), httpdate::fmt_http_date(SystemTime::now()));
+        let length = body.len();
+        let date = httpdate::fmt_http_date(SystemTime::now());
         format!(
             "HTTP/1.1 {status}\r\nContent-Type: {kind}\r\nContent-Length: {length}\r\nDate: {date}\r\nCache-Control: no-store\r\n\
              X-Content-Type-Options: nosniff\r\nConnection: close\r\n{headers}\r\n{}",
@@ -104,15 +105,20 @@ pub(super) fn start(
     handler: impl Fn(&HttpRequest, &HttpConnection) -> HttpResponse + Send + Sync + 'static,
 ) -> Result<()> {
     let tls = tls.cloned();
-    let (connections, answer, waiting) = (Connections::<HttpConnection>::new(), Arc::new(handler), Arc::<AtomicUsize>::default());
+    let connections = Connections::<HttpConnection>::new();
+    let handler = Arc::new(handler);
+    let waiting = Arc::new(AtomicUsize::new(0));
     let accept = move |socket| {
         let stream = Stream::new(socket, tls.clone());
         connections.evict_if_full(CONNECTIONS_MAX, EVICTION_TIMEOUT, |connection| connection.is_serving.load(Relaxed));
         let opened = |_| HttpConnection { stream, is_serving: AtomicBool::new(false), waiting: Arc::clone(&waiting) };
-        let (connection, answer) = (connections.open(opened), Arc::clone(&answer));
-        spawn_with_stack(CONNECTION_STACK, "admin", move || connection.serve(&*answer)).map(drop)
+        let connection = connections.open(opened);
+        let handler = Arc::clone(&handler);
+        spawn_with_stack(CONNECTION_STACK, "admin", move || connection.serve(&*handler))?;
+        Ok(())
     };
-    Acceptor::start("admin", listeners, accept).map(drop)
+    Acceptor::start("admin", listeners, accept)?;
+    Ok(())
 }
 
 /// A connection, which carries one request.
@@ -134,7 +140,8 @@ impl HttpConnection {
     /// Identifies the client by its address and its TLS certificate, if any.
     pub(super) fn caller(&self, users: &Arc<Users>) -> Caller {
         let address = self.stream.peer_addr().map_or(Ipv4Addr::UNSPECIFIED.into(), |address| address.ip());
-        let (caller, (user, is_encrypted)) = (Caller::new(Arc::clone(users), address), self.stream.user());
+        let caller = Caller::new(Arc::clone(users), address);
+        let (user, is_encrypted) = self.stream.user();
         if is_encrypted {
             caller.encrypt(user, false);
         }
@@ -161,8 +168,11 @@ impl HttpConnection {
         let Ok(accepted) = self.stream.accept(Callers::Admins, HEAD_TIMEOUT) else { return };
         let Some(mut request) = read_head(&mut WithDeadline::new(&self.stream, HEAD_TIMEOUT)) else { return };
         if !accepted {
-            let page = |request: HttpRequest| Some(format!("this port speaks TLS only: open https://{}{}", request.host?, request.path));
-            request = Err(HttpResponse::text("400 Bad Request", request.ok().and_then(page).unwrap_or_else(|| TLS_ONLY.to_owned())));
+            let text = match request {
+                Ok(HttpRequest { host: Some(host), path, .. }) => format!("this port speaks TLS only: open https://{host}{path}"),
+                _ => TLS_ONLY.to_owned(),
+            };
+            request = Err(HttpResponse::text("400 Bad Request", text));
         }
         self.is_serving.store(true, Relaxed);
         let left = CONNECTION_TIMEOUT.saturating_sub(began.elapsed());
@@ -182,7 +192,8 @@ impl HttpConnection {
 
 /// Reads a request head. Returns the error response if the request is invalid, and `None` if the client sends nothing or is too slow.
 fn read_head(stream: &mut impl Read) -> Option<std::result::Result<HttpRequest, HttpResponse>> {
-    let (mut head, mut filled) = (vec![0; HEAD_BYTES_MAX], 0);
+    let mut head = vec![0; HEAD_BYTES_MAX];
+    let mut filled = 0;
     loop {
         match stream.read(&mut head[filled..]) {
             Ok(0) if filled == 0 => return None,
@@ -220,16 +231,28 @@ fn parse(bytes: &[u8]) -> std::result::Result<Option<HttpRequest>, HttpResponse>
     };
     let target = head.path.unwrap_or_default();
     let (path, query) = target.split_once('?').unwrap_or((target, ""));
-    let mut hosts = head.headers.iter().filter(|header| header.name.eq_ignore_ascii_case("host"));
-    let host = hosts.next().filter(|_| hosts.next().is_none()).map(|host| String::from_utf8_lossy(host.value).into_owned());
-    let login = head.headers.iter().find(|header| header.name.eq_ignore_ascii_case("authorization")).and_then(|header| {
-        let (scheme, text) = std::str::from_utf8(header.value).ok()?.split_once(' ')?;
-        let login = from_base64(text.trim()).filter(|_| scheme.eq_ignore_ascii_case("basic"))?;
-        let colon = login.iter().position(|byte| *byte == b':')?;
-        Some((String::from_utf8_lossy(&login[..colon]).into_owned(), login[colon + 1..].to_vec()))
-    });
-    let is_from_page = head.headers.iter().any(|header| header.name.eq_ignore_ascii_case(PAGE_HEADER));
-    Ok(Some(HttpRequest { path: path.to_owned(), query: Query::parse(query), host, login, is_from_page, wants_body }))
+    let values = |name| head.headers.iter().filter(move |header| header.name.eq_ignore_ascii_case(name)).map(|header| header.value);
+    let host = if values("host").count() == 1 { values("host").next() } else { None };
+    Ok(Some(HttpRequest {
+        path: path.to_owned(),
+        query: Query::parse(query),
+        host: host.map(|host| String::from_utf8_lossy(host).into_owned()),
+        login: values("authorization").next().and_then(parse_basic_login),
+        is_from_page: values(PAGE_HEADER).next().is_some(),
+        wants_body,
+    }))
+}
+
+/// Returns the user name and the secret in the value of an `Authorization` header.
+fn parse_basic_login(value: &[u8]) -> Option<(String, Vec<u8>)> {
+    let (scheme, text) = std::str::from_utf8(value).ok()?.split_once(' ')?;
+    if !scheme.eq_ignore_ascii_case("basic") {
+        return None;
+    }
+    let login = from_base64(text.trim())?;
+    let colon = login.iter().position(|byte| *byte == b':')?;
+    let name = String::from_utf8_lossy(&login[..colon]).into_owned();
+    Some((name, login[colon + 1..].to_vec()))
 }
 
 #[cfg(test)]

@@ -29,23 +29,14 @@ impl<'a> Members<'a> {
     pub(super) fn new(peers: &Peers, uptime: Duration, position: &'a Position) -> Option<Members<'a>> {
         let membership = &position.members.as_ref()?.membership;
         let leads = position.role == Some(RoleName::Leader) && !position.outlook.contacts.is_empty();
-        // Check the link too: it closes as soon as a process dies, whereas a new leader initially assumes that every member is live.
-        let is_connected = |number| number == peers.own() || peers.alive(number);
         let contacts = if leads {
             let observed = position.outlook.contacts.iter();
-            observed.map(|(number, contact)| (*number, MemberHealth { live: contact.live && is_connected(*number), ..*contact })).collect()
+            observed
+                .map(|(number, contact)| (*number, MemberHealth { live: contact.live && is_connected(peers, *number), ..*contact }))
+                .collect()
         } else {
-            let contact = |number| {
-                if number == peers.own() {
-                    // Only the leader knows whether a learner has caught up.
-                    return MemberHealth { live: position.able, able: position.able, ..MemberHealth::default() };
-                }
-                let heard = peers.stats_of(number);
-                let age = heard.as_ref().map_or(uptime, |heard| heard.at.elapsed());
-                let live = is_connected(number) && age < SILENT_AFTER && heard.is_some_and(|heard| heard.stats.live);
-                MemberHealth { silent_ms: age.as_millis() as u64, live, ..MemberHealth::default() }
-            };
-            membership.members.iter().map(|member| (member.number, contact(member.number))).collect()
+            let numbers = membership.members.iter().map(|member| member.number);
+            numbers.map(|number| (number, reported_health(peers, uptime, position, number))).collect()
         };
         Some(Members { eligible: peers.eligible(), position, membership, contacts, own: peers.own(), levels: peers.supported_levels() })
     }
@@ -65,10 +56,12 @@ impl<'a> Members<'a> {
         let quorum = self.quorum();
         let Quorum { voters, live } = quorum;
         let needed = quorum.needed();
-        let text = match quorum.may_fail() {
-            _ if !quorum.decides() => "nothing can be written".to_owned(),
-            0 => "none may fail".to_owned(),
-            fail => format!("{fail} may fail"),
+        let text = if !quorum.decides() {
+            "nothing can be written".to_owned()
+        } else if quorum.may_fail() == 0 {
+            "none may fail".to_owned()
+        } else {
+            format!("{} may fail", quorum.may_fail())
         };
         let text = format!("{voters} voter{}, {live} live, {needed} needed: {text}", if voters == 1 { "" } else { "s" });
         json!({ "voters": voters, "live": live, "needed": needed, "text": text })
@@ -83,7 +76,8 @@ impl<'a> Members<'a> {
     }
 
     fn member(&self, member: &Member) -> Value {
-        let (position, contact) = (self.position, self.contact(member.number));
+        let position = self.position;
+        let contact = self.contact(member.number);
         let matched = position.matched.iter().find(|(peer, _)| *peer == member.number).map(|(_, matched)| matched.index);
         let leads = position.leader == Some(member.number);
         let own = position.role == Some(RoleName::Leader) && leads;
@@ -106,12 +100,12 @@ impl<'a> Members<'a> {
     fn describe(&self, member: &Member, contact: MemberHealth) -> String {
         let replaced = member.replaces.filter(|old| self.membership.member(*old).is_some());
         let replacing = replaced.map_or(String::new(), |old| format!(" replacing {}", old.0));
-        let mut text = match (member.role, member.plan) {
-            (Role::Voter, _) => "voter".to_owned(),
-            (Role::Learner, Plan::Stay) => "permanent learner".to_owned(),
-            (Role::Learner, _) if contact.caught_up => format!("learner{replacing}, caught up"),
-            (Role::Learner, _) if self.position.role == Some(RoleName::Leader) => format!("learner{replacing} ({} %)", contact.percent),
-            (Role::Learner, _) => format!("learner{replacing}"),
+        let mut text = match member.role {
+            Role::Voter => "voter".to_owned(),
+            Role::Learner if member.plan == Plan::Stay => "permanent learner".to_owned(),
+            Role::Learner if contact.caught_up => format!("learner{replacing}, caught up"),
+            Role::Learner if self.position.role == Some(RoleName::Leader) => format!("learner{replacing} ({} %)", contact.percent),
+            Role::Learner => format!("learner{replacing}"),
         };
         if self.position.leader == Some(member.number) {
             text.push_str(", leader");
@@ -124,29 +118,52 @@ impl<'a> Members<'a> {
     }
 
     fn join_request(&self, applicant: &JoinRequest) -> Value {
-        let (id, replace_after_ms) = (&applicant.id, self.position.outlook.replace_after_ms);
-        let old = self.membership.members.iter().rev().find(|member| member.id == *id);
-        let silent = old.map_or(0, |old| self.contact(old.number).silent_ms);
-        let reason = match (old, replace_after_ms) {
-            (None, Some(_)) if applicant.wish != JoinMode::Wait => "joining".to_owned(),
-            (None, _) => format!("asks to join: apexkv-client member add {id}"),
-            (Some(old), _) if silent < SILENT_AFTER.as_millis() as u64 => {
-                format!("has the id of member {}, which is alive: stop one of the two machines", old.number.0)
-            }
-            (Some(old), Some(replace_after_ms)) if silent < replace_after_ms && self.eligible.contains(applicant) => {
-                format!("replaces member {} after {} s of silence", old.number.0, replace_after_ms / 1000)
-            }
-            (Some(old), _) => format!("asks to replace member {}: apexkv-client member replace {id}", old.number.0),
-        };
         json!({
             "number": null,
-            "id": id,
+            "id": applicant.id,
             "disk": disk(applicant.uuid),
             "address": applicant.address,
             "state": "applicant",
-            "reason": reason,
+            "reason": self.describe_join_request(applicant),
         })
     }
+
+    fn describe_join_request(&self, applicant: &JoinRequest) -> String {
+        let id = &applicant.id;
+        let replace_after_ms = self.position.outlook.replace_after_ms;
+        let Some(old) = self.membership.members.iter().rev().find(|member| member.id == *id) else {
+            let is_joining = replace_after_ms.is_some() && applicant.wish != JoinMode::Wait;
+            return if is_joining { "joining".to_owned() } else { format!("asks to join: apexkv-client member add {id}") };
+        };
+        let number = old.number.0;
+        let silent_ms = self.contact(old.number).silent_ms;
+        if silent_ms < SILENT_AFTER.as_millis() as u64 {
+            return format!("has the id of member {number}, which is alive: stop one of the two machines");
+        }
+        match replace_after_ms {
+            Some(after_ms) if silent_ms < after_ms && self.eligible.contains(applicant) => {
+                format!("replaces member {number} after {} s of silence", after_ms / 1000)
+            }
+            _ => format!("asks to replace member {number}: apexkv-client member replace {id}"),
+        }
+    }
+}
+
+/// A link closes as soon as a process dies, whereas a new leader initially assumes that every member is live.
+fn is_connected(peers: &Peers, number: NodeId) -> bool {
+    number == peers.own() || peers.alive(number)
+}
+
+/// Returns a member's health as its node stats report it, for a node that is not the leader.
+fn reported_health(peers: &Peers, uptime: Duration, position: &Position, number: NodeId) -> MemberHealth {
+    if number == peers.own() {
+        // Only the leader knows whether a learner has caught up.
+        return MemberHealth { live: position.able, able: position.able, ..MemberHealth::default() };
+    }
+    let heard = peers.stats_of(number);
+    let age = heard.as_ref().map_or(uptime, |heard| heard.at.elapsed());
+    let live = is_connected(peers, number) && age < SILENT_AFTER && heard.is_some_and(|heard| heard.stats.live);
+    MemberHealth { silent_ms: age.as_millis() as u64, live, ..MemberHealth::default() }
 }
 
 /// Returns the public prefix of a data directory's uuid. The full uuid is a secret.

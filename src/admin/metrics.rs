@@ -18,7 +18,8 @@ use std::sync::atomic::Ordering;
 use std::time::SystemTime;
 
 pub(super) fn render(status: &StatusView, board: &StatsBoard) -> String {
-    let (mut text, position) = (MetricsText::default(), status.current());
+    let mut text = MetricsText::default();
+    let position = status.current();
     status.metrics.each(&mut |figure| text.metric(&figure));
     let lost = log_output::lines_lost() as f64;
     text.counter("log_lines_lost_total", "Log lines dropped because standard error was too slow.", lost);
@@ -30,8 +31,12 @@ pub(super) fn render(status: &StatusView, board: &StatsBoard) -> String {
     if let Some(member) = status.member.get() {
         add_cluster(&mut text, &position, member, board);
     }
-    status.watches.get().into_iter().for_each(|watches| add_watches(&mut text, watches));
-    status.etcd.get().into_iter().for_each(|etcd| etcd.each(&mut |metric, help, value| text.value(metric, help, &value)));
+    if let Some(watches) = status.watches.get() {
+        add_watches(&mut text, watches);
+    }
+    if let Some(etcd) = status.etcd.get() {
+        etcd.each(&mut |metric, help, value| text.value(metric, help, &value));
+    }
     if let Some(lease) = status.read_lease.get() {
         let help = "Whether this node holds a read lease, so that it answers reads without a ReadIndex round.";
         text.gauge("read_lease_held", help, f64::from(lease.is_held(machine_time)));
@@ -39,7 +44,8 @@ pub(super) fn render(status: &StatusView, board: &StatsBoard) -> String {
     }
     let blocked = status.shared.get().map_or(0, |shared| shared.blocked_clients.load(Ordering::Relaxed));
     text.gauge("blocked_clients", "Clients that wait in a blocking command, like BLPOP.", blocked as f64);
-    let (version, revision) = (env!("CARGO_PKG_VERSION"), option_env!("APEXKV_REVISION").unwrap_or("unknown"));
+    let version = env!("CARGO_PKG_VERSION");
+    let revision = option_env!("APEXKV_REVISION").unwrap_or("unknown");
     let build = format!("build_info{{version=\"{version}\",revision=\"{}\"}}", label(revision));
     text.gauge(&build, "Version and revision of this node.", 1.0);
     add_process(&mut text, status);

@@ -64,23 +64,28 @@ struct CounterSample {
 pub(super) fn start(status: &Arc<StatusView>) -> Result<Arc<StatsBoard>> {
     let board = Arc::new(StatsBoard { status: Arc::clone(status), latest: Mutex::default() });
     let sampler = Arc::clone(&board);
-    let sample_forever = move || {
-        let (mut samples, mut next, mut notified) = (VecDeque::new(), Instant::now(), String::new());
+    spawn("vitals", move || sampler.sample_forever())?;
+    Ok(board)
+}
+
+impl StatsBoard {
+    fn sample_forever(&self) {
+        let mut samples = VecDeque::new();
+        let mut next = Instant::now();
+        let mut notified = String::new();
         loop {
-            sampler.tick(&mut samples);
-            if let Some(text) = sampler.service_status().filter(|text| *text != notified) {
+            self.tick(&mut samples);
+            if let Some(text) = self.service_status()
+                && text != notified
+            {
                 notify::update(&text);
                 notified = text;
             }
             next = (next + INTERVAL).max(Instant::now());
             std::thread::sleep(next.saturating_duration_since(Instant::now()));
         }
-    };
-    spawn("vitals", sample_forever)?;
-    Ok(board)
-}
+    }
 
-impl StatsBoard {
     fn tick(&self, samples: &mut VecDeque<CounterSample>) {
         let own = Arc::new(self.sample(samples));
         if let Some(member) = self.status.member.get() {
@@ -90,10 +95,10 @@ impl StatsBoard {
         let seen = self.member_stats();
         let fresh = || seen.iter().filter(|seen| seen.age < RATES_STALE_AFTER);
         let sum = |rate: fn(&NodeStats) -> u32| fresh().fold(0_u32, |sum, seen| sum.saturating_add(rate(&seen.stats)));
-        let row =
-            [sum(|stats| stats.reads), sum(|stats| stats.writes), sum(|stats| stats.syncs), self.leader().map_or(0, |leader| leader.0)];
+        let leader = self.leader().map_or(0, |leader| leader.0);
+        let row = [sum(|stats| stats.reads), sum(|stats| stats.writes), sum(|stats| stats.syncs), leader];
         let mut latest = self.latest.lock();
-        if latest.history.is_empty() && row[3] == 0 {
+        if latest.history.is_empty() && leader == 0 {
             // Do not record the node's own startup as a period without a leader.
             return;
         }
@@ -115,7 +120,8 @@ impl StatsBoard {
 
     /// Samples this node's stats.
     fn sample(&self, samples: &mut VecDeque<CounterSample>) -> NodeStats {
-        let (status, position) = (&*self.status, self.status.current());
+        let status = &*self.status;
+        let position = status.current();
         let metrics = &status.metrics;
         let now = CounterSample {
             at: Instant::now(),
@@ -166,9 +172,12 @@ impl StatsBoard {
     /// Returns the stats of all members, ordered by member number. Empty until this node has opened its log.
     pub(super) fn member_stats(&self) -> Vec<MemberStats> {
         let Some(member) = self.status.member.get() else { return Vec::new() };
-        let (own, uptime) = (Arc::clone(&self.latest.lock().own), self.status.started.elapsed());
+        let own = Arc::clone(&self.latest.lock().own);
+        let uptime = self.status.started.elapsed();
         let see = |other: &Member| {
-            let (node, id, votes) = (other.number, other.id.clone(), other.role == Role::Voter);
+            let node = other.number;
+            let id = other.id.clone();
+            let is_voter = other.role == Role::Voter;
             if node == member.peers.own() {
                 return MemberStats {
                     node,
@@ -176,16 +185,17 @@ impl StatsBoard {
                     stats: Arc::clone(&own),
                     age: Duration::ZERO,
                     is_up: true,
-                    is_voter: votes,
+                    is_voter,
                     round_trip: None,
                     admin_url: self.status.admin_url.clone(),
                 };
             }
             let heard = member.peers.stats_of(node);
             let age = heard.as_ref().map_or(uptime, |heard| heard.at.elapsed());
-            let (is_up, round_trip) = (heard.is_some() && age < DOWN_AFTER, heard.as_ref().and_then(|heard| heard.round_trip));
+            let is_up = heard.is_some() && age < DOWN_AFTER;
+            let round_trip = heard.as_ref().and_then(|heard| heard.round_trip);
             let (stats, admin_url) = heard.map(|heard| (heard.stats, heard.admin_url)).unwrap_or_default();
-            MemberStats { node, id, stats, age, is_up, is_voter: votes, round_trip, admin_url }
+            MemberStats { node, id, stats, age, is_up, is_voter, round_trip, admin_url }
         };
         self.status.current().members().iter().map(see).collect()
     }
@@ -197,12 +207,15 @@ impl StatsBoard {
 
     /// Returns the body of `/cluster`.
     pub(super) fn json(&self) -> String {
-        let (seen, member, position) = (self.member_stats(), self.status.member.get(), self.status.current());
+        let seen = self.member_stats();
+        let member = self.status.member.get();
+        let position = self.status.current();
         let members = self.status.members(&position);
         let times = |times: [u32; 2]| if times == [0, 0] { Value::Null } else { json!(times) };
         let leader = self.leader();
-        let latency = seen.iter().find(|seen| Some(seen.node) == leader).map(|leader| (leader.stats.read_us, leader.stats.write_us));
-        let (read, write) = latency.unwrap_or_default();
+        let at_leader = seen.iter().find(|seen| Some(seen.node) == leader);
+        let read = at_leader.map_or([0, 0], |leader| leader.stats.read_us);
+        let write = at_leader.map_or([0, 0], |leader| leader.stats.write_us);
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         json!({
             "now_ms": now.as_millis() as u64,
@@ -242,7 +255,7 @@ fn node(seen: &MemberStats, leader: Option<NodeId>) -> Value {
         "clients": stats.clients,
         "uptime_ms": stats.uptime_ms,
         "version": stats.version,
-        "trouble": Some(&stats.trouble).filter(|trouble| !trouble.is_empty()),
+        "trouble": (!stats.trouble.is_empty()).then_some(&stats.trouble),
     })
 }
 

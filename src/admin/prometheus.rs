@@ -31,7 +31,9 @@ impl MetricsText {
 
     /// Adds a metric, unless it appears only in STATUS.
     pub(super) fn metric(&mut self, figure: &MetricSample) {
-        figure.metric.into_iter().for_each(|metric| self.value(metric, figure.help, &figure.value));
+        if let Some(metric) = figure.metric {
+            self.value(metric, figure.help, &figure.value);
+        }
     }
 
     pub(super) fn value(&mut self, metric: &str, help: &'static str, value: &MetricValue) {
@@ -63,10 +65,10 @@ impl MetricsText {
     fn family<'a>(&mut self, kind: &'static str, metric: &'a str, help: &'static str) -> (&mut Family, &'a str) {
         let (name, labels) = metric.split_once('{').unwrap_or((metric, ""));
         let name = if name.starts_with("process_") { name.to_owned() } else { format!("apexkv_{name}") };
-        let at = self.families.iter().position(|family| family.name == name).unwrap_or_else(|| {
+        let at = self.families.iter().position(|family| family.name == name).unwrap_or(self.families.len());
+        if at == self.families.len() {
             self.families.push(Family { name, kind, help: help.trim(), samples: String::new() });
-            self.families.len() - 1
-        });
+        }
         (&mut self.families[at], labels.trim_end_matches('}'))
     }
 

@@ -23,12 +23,17 @@ impl Query {
 
 /// Percent-decodes `text`. As in the URL standard, `+` is a space, and a `%` without two hexadecimal digits is kept.
 fn decode(text: &str) -> String {
-    let (mut rest, mut decoded) = (text.as_bytes(), Vec::new());
+    let mut rest = text.as_bytes();
+    let mut decoded = Vec::new();
     while let Some((byte, after)) = rest.split_first() {
         let digit = |at: usize| after.get(at).and_then(|digit| char::from(*digit).to_digit(16));
-        let (byte, skipped) = match (byte, digit(0), digit(1)) {
-            (b'%', Some(high), Some(low)) => ((high * 16 + low) as u8, 2),
-            (b'+', ..) => (b' ', 0),
+        let (byte, skipped) = match byte {
+            b'%' if let Some(high) = digit(0)
+                && let Some(low) = digit(1) =>
+            {
+                ((high * 16 + low) as u8, 2)
+            }
+            b'+' => (b' ', 0),
             _ => (*byte, 0),
         };
         decoded.push(byte);

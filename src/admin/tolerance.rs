@@ -56,24 +56,35 @@ impl Survey {
     /// Checks whether the cluster would survive `failures` voter failures. `own` holds this node's current stats.
     pub(super) fn evaluate(&mut self, status: &StatusView, own: &NodeStats, failures: usize) -> ToleranceVerdict {
         let position = status.current();
-        let Some(member) = status.member.get().filter(|_| position.members.is_some()) else {
+        let (Some(member), Some(_)) = (status.member.get(), &position.members) else {
             return ToleranceVerdict::NotTolerated("this node does not know the members yet".to_owned());
         };
         let Some(leader) = position.leader else { return ToleranceVerdict::NotTolerated("no leader is known".to_owned()) };
         if voters(position.members.as_ref()) != voters(position.committed_members.as_ref()) {
             return ToleranceVerdict::NotTolerated("a change of the voters is not committed yet".to_owned());
         }
-        let (peers, began) = (&member.peers, self.began);
+        let peers = &member.peers;
+        let began = self.began;
         let fresh = |node| peers.stats_of(node).filter(|heard| heard.sent_after(began) && heard.at.elapsed() < OVERDUE);
-        self.target_index = self.target_index.or_else(|| match leader == peers.own() {
-            true => Some(position.commit),
-            false => fresh(leader).map(|heard| heard.stats.applied.max(position.commit)),
-        });
-        let health = |node| match fresh(node) {
-            _ if node == peers.own() => voter_health(own, position.term, self.target_index),
-            _ if !peers.alive(node) => VoterHealth::Unhealthy("is not connected".to_owned()),
-            Some(heard) if !is_silent(&position, node) => voter_health(&heard.stats, position.term, self.target_index),
-            _ => VoterHealth::Unconfirmed("has not responded".to_owned()),
+        if self.target_index.is_none() {
+            self.target_index = if leader == peers.own() {
+                Some(position.commit)
+            } else {
+                fresh(leader).map(|heard| heard.stats.applied.max(position.commit))
+            };
+        }
+        let health = |node| {
+            if node == peers.own() {
+                return voter_health(own, position.term, self.target_index);
+            }
+            let heard = fresh(node);
+            if !peers.alive(node) {
+                return VoterHealth::Unhealthy("is not connected".to_owned());
+            }
+            match heard {
+                Some(heard) if !is_silent(&position, node) => voter_health(&heard.stats, position.term, self.target_index),
+                _ => VoterHealth::Unconfirmed("has not responded".to_owned()),
+            }
         };
         let all: Vec<_> = voters(position.members.as_ref()).into_iter().map(|node| (peers.id_of(node), health(node))).collect();
         count(&all, failures)
@@ -92,12 +103,20 @@ fn is_silent(position: &Position, node: NodeId) -> bool {
 
 /// Determines whether a voter with these stats can be relied on for the quorum.
 fn voter_health(stats: &NodeStats, term: u64, target_index: Option<u64>) -> VoterHealth {
-    match target_index {
-        _ if stats.short_of_room => VoterHealth::Unhealthy("has a full disk".to_owned()),
-        _ if !stats.ready => VoterHealth::Unhealthy("is not ready; its /readyz says why".to_owned()),
+    if stats.short_of_room {
+        return VoterHealth::Unhealthy("has a full disk".to_owned());
+    }
+    if !stats.ready {
+        return VoterHealth::Unhealthy("is not ready; its /readyz says why".to_owned());
+    }
+    if !stats.live {
         // Only unconfirmed, because a single slow sync can cause this.
-        _ if !stats.live => VoterHealth::Unconfirmed("has a stalled disk, or is stuck".to_owned()),
-        _ if stats.term != term => VoterHealth::Unconfirmed(format!("is in term {}, not {term}", stats.term)),
+        return VoterHealth::Unconfirmed("has a stalled disk, or is stuck".to_owned());
+    }
+    if stats.term != term {
+        return VoterHealth::Unconfirmed(format!("is in term {}, not {term}", stats.term));
+    }
+    match target_index {
         None => VoterHealth::Unconfirmed("cannot be compared with the leader".to_owned()),
         Some(goal) if stats.applied < goal => VoterHealth::Unconfirmed(format!("has applied {} of {goal} entries", stats.applied)),
         Some(_) => VoterHealth::Healthy,
@@ -105,9 +124,11 @@ fn voter_health(stats: &NodeStats, term: u64, target_index: Option<u64>) -> Vote
 }
 
 fn count(voters: &[(String, VoterHealth)], failures: usize) -> ToleranceVerdict {
-    let (all, majority) = (voters.len(), quorum::majority(voters.len()));
-    let (needed, spare) = (majority.saturating_add(failures), all.saturating_sub(majority));
+    let all = voters.len();
+    let majority = quorum::majority(all);
+    let needed = majority.saturating_add(failures);
     if needed > all {
+        let spare = all.saturating_sub(majority);
         let s = if all == 1 { "" } else { "s" };
         return ToleranceVerdict::NotTolerated(format!("with {all} voter{s} at most {spare} may fail, not {failures}"));
     }
@@ -125,9 +146,10 @@ fn count(voters: &[(String, VoterHealth)], failures: usize) -> ToleranceVerdict 
         _ => None,
     });
     let reasons = reasons.collect::<Vec<_>>().join("; ");
-    match is_certain {
-        true => ToleranceVerdict::NotTolerated(format!("at most {} of {all} voters are healthy, {needed} needed: {reasons}", all - lost)),
-        false => ToleranceVerdict::Undecided(format!("{text}: {reasons}")),
+    if is_certain {
+        ToleranceVerdict::NotTolerated(format!("at most {} of {all} voters are healthy, {needed} needed: {reasons}", all - lost))
+    } else {
+        ToleranceVerdict::Undecided(format!("{text}: {reasons}"))
     }
 }
 

@@ -20,25 +20,32 @@ use std::collections::BTreeMap;
 fn read_lease(reader: &Reader<'_>, id: u64, located: &Located) -> ViewResult<Option<(u64, String)>> {
     let mut value = Vec::new();
     reader.values.read(&lease_key(id), located, 0..located.value_bytes, &mut value)?;
+    let Ok((granted_ms, owner)) = split(&value) else { return Ok(None) };
     // The leases of `default` name no owner.
-    let record_of = |owner: &[u8]| user_key(if owner.is_empty() { DEFAULT.as_bytes() } else { owner });
-    let is_own = |owner: &[u8]| matches!(reader.permissions, Permissions::User(record) if record.key == record_of(owner));
-    let may_see = |(_, owner): &(u64, &[u8])| reader.permissions.include(Need::Admin) || is_own(owner);
-    Ok(split(&value).ok().filter(may_see).map(|(granted_ms, owner)| (granted_ms, escape(owner))))
+    let owner_key = user_key(if owner.is_empty() { DEFAULT.as_bytes() } else { owner });
+    let is_own = matches!(reader.permissions, Permissions::User(record) if record.key == owner_key);
+    let may_see = is_own || reader.permissions.include(Need::Admin);
+    Ok(may_see.then(|| (granted_ms, escape(owner))))
 }
 
 /// Lists leases. Pages are counted by rank, because an id as a cursor could be that of another user's lease.
 pub(super) fn leases(reader: &Reader<'_>) -> ViewResult {
     let from = reader.number("from")?;
-    let (mut rows, mut bytes, mut rank) = (Vec::new(), 0, from);
+    let mut rows = Vec::new();
+    let mut bytes = 0;
+    let mut rank = from;
     let (total, is_last) = loop {
         let index = reader.values.store.index();
-        let (first, end) = (index.rank(LEASES), index.rank(SESSIONS));
+        let first = index.rank(LEASES);
+        let end = index.rank(SESSIONS);
         let entry = index.range(first.saturating_add(rank)..end).next();
         let lease = entry.and_then(|entry| Some((lease_of_key(entry.key())?, entry.pin())));
         drop(index);
+        let Some((id, located)) = &lease else { break (end - first, true) };
         let is_full = rows.len() >= BROWSE_ROWS_MAX || bytes >= BROWSE_NAMES_BYTES_MAX || rank - from >= BROWSE_VISITS_MAX as u64;
-        let Some((id, located)) = lease.as_ref().filter(|_| !is_full) else { break (end - first, lease.is_none()) };
+        if is_full {
+            break (end - first, false);
+        }
         rank += 1;
         let Some((granted_ms, owner)) = read_lease(reader, *id, located)? else { continue };
         let (count, keys) = keys_of(reader, *id);
@@ -53,8 +60,9 @@ pub(super) fn leases(reader: &Reader<'_>) -> ViewResult {
             "may_have_more": count == BROWSE_LEASE_KEYS_MAX,
         }));
     };
-    let total = reader.permissions.include(Need::Admin).then_some(total);
-    let step = if total.is_some() { BROWSE_ROWS_MAX } else { BROWSE_VISITS_MAX };
+    let is_admin = reader.permissions.include(Need::Admin);
+    let total = is_admin.then_some(total);
+    let step = if is_admin { BROWSE_ROWS_MAX } else { BROWSE_VISITS_MAX };
     let previous = (from > 0).then(|| from.saturating_sub(step as u64));
     Ok(json!({ "rows": rows, "total": total, "previous": previous, "next": (!is_last).then_some(rank) }))
 }
@@ -73,46 +81,61 @@ pub(super) fn locks(reader: &Reader<'_>) -> ViewResult {
     let prefix = reader.prefix();
     let mut rest = reader.keys.with_prefix(&prefix).with_subset(Some(Subset::Locks));
     // The keys of `a/` may lie on both sides of those of `a/b/`.
-    let (mut queues, mut bytes) = (BTreeMap::<Vec<u8>, Vec<Found>>::new(), 0);
+    let mut queues = BTreeMap::<Vec<u8>, Vec<Found>>::new();
+    let mut bytes = 0;
     for _ in 0..BROWSE_VISITS_MAX {
-        let Some(found) = rest.first().filter(|_| bytes < BROWSE_NAMES_BYTES_MAX) else { break };
+        if bytes >= BROWSE_NAMES_BYTES_MAX {
+            break;
+        }
+        let Some(found) = rest.first() else { break };
         let lock = lease_in(found.located.life).and_then(|lease| lock_prefix(&found.name, lease));
         let lock = lock.filter(|lock| lock.starts_with(&prefix) && reader.permissions.include(Need::ReadAll(lock))).map(<[u8]>::to_vec);
         if queues.len() == BROWSE_ROWS_MAX && lock.as_ref().is_some_and(|lock| !queues.contains_key(lock)) {
             break;
         }
-        (rest, bytes) = (rest.after(&found.name), bytes + found.name.len());
+        rest = rest.after(&found.name);
+        bytes += found.name.len();
         if let Some(lock) = lock {
             queues.entry(lock).or_default().push(found);
         }
     }
-    let rows = queues.iter().map(|(lock, queue)| {
+    let mut rows = Vec::new();
+    for (lock, queue) in &queues {
         // The holder may be among the keys that were not visited.
         let clients = if rest.with_prefix(lock).first().is_none() { first_clients(reader, queue)? } else { Vec::new() };
         let name = escape_start(&lock[..lock.len() - 1], true, BROWSE_NAME_BYTES_MAX);
-        Ok(json!({ "lock": name, "count": queue.len(), "clients": clients }))
-    });
-    Ok(json!({ "rows": rows.collect::<ViewResult<Vec<_>>>()?, "has_more": rest.first().is_some() }))
+        rows.push(json!({ "lock": name, "count": queue.len(), "clients": clients }));
+    }
+    Ok(json!({ "rows": rows, "has_more": rest.first().is_some() }))
 }
 
 /// Returns the first clients of a lock in the order in which they joined, or none if that takes too many reads.
 fn first_clients(reader: &Reader<'_>, queue: &[Found]) -> ViewResult<Vec<Value>> {
-    if !reader.spend(queue.iter().filter(|found| found.located.has_counters()).map(|found| found.located.verified_bytes()).sum()) {
+    let with_counters = queue.iter().filter(|found| found.located.has_counters());
+    let bytes = with_counters.map(|found| found.located.verified_bytes()).sum();
+    if !reader.spend(bytes) {
         return Ok(Vec::new());
     }
     let mut ordered = Vec::new();
     for found in queue {
-        ordered.push((reader.values.counters(&reader.keys.stored_key(&found.name), &found.located)?.created, found));
+        let counters = reader.values.counters(&reader.keys.stored_key(&found.name), &found.located)?;
+        ordered.push((counters.created, found));
     }
     ordered.sort_by_key(|(created, _)| *created);
-    let client = |(created, found): (u64, &Found)| {
-        let lease = lease_in(found.located.life).and_then(|id| Some((id, reader.values.store.lookup(&lease_key(id))?)));
-        let lease = lease.map(|(id, located)| read_lease(reader, id, &located)).transpose()?.flatten();
-        let mut client = reader.describe(&found.name, &found.located, 0);
-        client["token"] = json!(created);
-        client["owner"] = json!(lease.map(|(_, owner)| owner));
-        client["preview"] = json!(reader.preview(found)?);
-        Ok(client)
-    };
-    ordered.into_iter().take(BROWSE_SHOWN_KEYS_MAX).map(client).collect()
+    ordered.into_iter().take(BROWSE_SHOWN_KEYS_MAX).map(|(token, found)| client(reader, found, token)).collect()
+}
+
+/// Describes one client of a lock.
+fn client(reader: &Reader<'_>, found: &Found, token: u64) -> ViewResult {
+    let mut owner = None;
+    if let Some(id) = lease_in(found.located.life)
+        && let Some(located) = reader.values.store.lookup(&lease_key(id))
+    {
+        owner = read_lease(reader, id, &located)?.map(|(_, owner)| owner);
+    }
+    let mut client = reader.describe(&found.name, &found.located, 0);
+    client["token"] = json!(token);
+    client["owner"] = json!(owner);
+    client["preview"] = json!(reader.preview(found)?);
+    Ok(client)
 }

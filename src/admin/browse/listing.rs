@@ -39,7 +39,8 @@ impl Listing<'_> {
     fn folder_of<'n>(&self, name: &'n [u8]) -> Option<(&'n [u8], u64)> {
         let separator = name.iter().take(BROWSE_NAME_BYTES_MAX).skip(self.prefix_len).position(is_separator)?;
         let folder = &name[..=self.prefix_len + separator];
-        Some((folder, self.all.with_prefix(folder).count())).filter(|(_, count)| *count > self.unfolded_max)
+        let count = self.all.with_prefix(folder).count();
+        (count > self.unfolded_max).then_some((folder, count))
     }
 
     /// Extends a folder by the subfolders that hold all its keys.
@@ -47,12 +48,16 @@ impl Listing<'_> {
         let inside = self.all.with_prefix(folder);
         let Some((first, last)) = inside.first().zip(inside.last()) else { return folder.to_vec() };
         let common = first.name.iter().zip(&last.name).take(BROWSE_NAME_BYTES_MAX).take_while(|(first, last)| first == last).count();
-        first.name[..common].iter().rposition(is_separator).map_or(folder, |separator| &first.name[..=separator]).to_vec()
+        match first.name[..common].iter().rposition(is_separator) {
+            Some(separator) => first.name[..=separator].to_vec(),
+            None => folder.to_vec(),
+        }
     }
 
     /// Returns where the page before the one that starts at `from` starts.
     fn previous(&self, from: &[u8]) -> Option<Vec<u8>> {
-        let (mut start, mut bytes) = (None::<Vec<u8>>, 0);
+        let mut start: Option<Vec<u8>> = None;
+        let mut bytes = 0;
         for _ in 0..BROWSE_ROWS_MAX {
             let Some(Found { name, .. }) = self.all.before(start.as_deref().unwrap_or(from)).last() else { break };
             bytes += name.len();
@@ -69,7 +74,9 @@ fn page(reader: &Reader<'_>, subset: Option<Subset>, unfolded_max: u64) -> ViewR
     let prefix = reader.prefix();
     let listing = Listing { all: reader.keys.with_prefix(&prefix).with_subset(subset), prefix_len: prefix.len(), unfolded_max };
     let from = resolve(&reader.keys, reader.query.values("from").next().unwrap_or_default()).unwrap_or_else(|close| close);
-    let (mut rest, mut rows, mut bytes) = (listing.all.starting_at(&from), Vec::new(), 0);
+    let mut rest = listing.all.starting_at(&from);
+    let mut rows = Vec::new();
+    let mut bytes = 0;
     while rows.len() < BROWSE_ROWS_MAX
         && bytes < BROWSE_NAMES_BYTES_MAX
         && let Some(found) = rest.first()
@@ -95,9 +102,12 @@ fn page(reader: &Reader<'_>, subset: Option<Subset>, unfolded_max: u64) -> ViewR
 }
 
 fn row(reader: &Reader<'_>, found: &Found) -> ViewResult {
-    let key = found.located.kind().is_head().then(|| reader.keys.stored_key(&found.name));
-    let window = key.map(|key| Window::read(reader.values, &key, tag_of, 0..0)).transpose()?.flatten();
-    let mut row = reader.describe(&found.name, &found.located, window.map_or(0, |window| window.len));
+    let mut length = 0;
+    if found.located.kind().is_head() {
+        let key = reader.keys.stored_key(&found.name);
+        length = Window::read(reader.values, &key, tag_of, 0..0)?.map_or(0, |window| window.len);
+    }
+    let mut row = reader.describe(&found.name, &found.located, length);
     row["preview"] = Value::from(reader.preview(found)?);
     Ok(row)
 }

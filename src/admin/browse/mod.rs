@@ -49,33 +49,41 @@ const VIEWS: [(&str, View); 6] = [
     ("value", value::view),
     ("leases", leases::leases),
     ("locks", leases::locks),
-    ("slow", |reader| {
-        Ok(json!({ "rows": slow_requests(reader.permissions), "threshold_ms": slow::limit().map(|limit| limit.as_millis() as u64) }))
-    }),
+    ("slow", slow_view),
 ];
 
 /// Handles a path below [`PATH`], for a client that has passed the port's checks of host and login.
 pub(super) fn route(name: &str, request: &HttpRequest, caller: &Caller, status: &StatusView) -> HttpResponse {
-    match VIEWS.iter().find(|(known, _)| *known == name) {
-        _ if !status.is_browsable => HttpResponse::text("404 Not Found", OFF),
-        // A cluster with the user `default` challenges nobody, so the page links here.
-        None if name == "login" && caller.must_log_in() && caller.principal().identity.name().is_none() => HttpResponse::challenge(),
-        None if name == "login" => HttpResponse::text("303 See Other", "logged in").with_headers("Location: /#keys\r\n"),
-        None => HttpResponse::text("404 Not Found", FOR_THE_PAGE),
-        Some(_) if !request.is_from_page => HttpResponse::text("403 Forbidden", FOR_THE_PAGE),
-        Some((_, view)) => match answer(*view, request, caller, status) {
-            Ok(view) => {
-                HttpResponse::page("application/json", view.to_string()).with_headers("Cross-Origin-Resource-Policy: same-origin\r\n")
-            }
-            Err(refusal) => refusal,
-        },
+    if !status.is_browsable {
+        return HttpResponse::text("404 Not Found", OFF);
     }
+    if name == "login" {
+        return log_in(caller);
+    }
+    let Some((_, view)) = VIEWS.iter().find(|(known, _)| *known == name) else {
+        return HttpResponse::text("404 Not Found", FOR_THE_PAGE);
+    };
+    if !request.is_from_page {
+        return HttpResponse::text("403 Forbidden", FOR_THE_PAGE);
+    }
+    match answer(*view, request, caller, status) {
+        Ok(view) => HttpResponse::page("application/json", view.to_string()).with_headers("Cross-Origin-Resource-Policy: same-origin\r\n"),
+        Err(refusal) => refusal,
+    }
+}
+
+/// A cluster with the user `default` challenges nobody, so the page links here.
+fn log_in(caller: &Caller) -> HttpResponse {
+    if caller.must_log_in() && caller.principal().identity.name().is_none() {
+        return HttpResponse::challenge();
+    }
+    HttpResponse::text("303 See Other", "logged in").with_headers("Location: /#keys\r\n")
 }
 
 fn answer(view: View, request: &HttpRequest, caller: &Caller, status: &StatusView) -> ViewResult {
     let unavailable = |reason| HttpResponse::text("503 Service Unavailable", reason);
-    let (values, age_ms) =
-        status.values.get().and_then(|values| Some((values, values.time.age()?))).ok_or_else(|| unavailable(NO_STATE))?;
+    let values = status.values.get().ok_or_else(|| unavailable(NO_STATE))?;
+    let age_ms = values.time.age().ok_or_else(|| unavailable(NO_STATE))?;
     // The permissions are looked up after the age, so they are at least as recent. An older state may lack a revocation, or the first user.
     // Root's secret is in a file, and does not depend on the state.
     let permissions = caller.permissions();
@@ -89,16 +97,22 @@ fn answer(view: View, request: &HttpRequest, caller: &Caller, status: &StatusVie
         return Err(unavailable(CHANGED));
     }
     let has_users = !matches!(permissions, Permissions::Open);
+    let principal = caller.principal();
     view["state"] = json!({
         "node": status.id,
         "leads": status.current().role == Some(RoleName::Leader),
         "applied": applied,
         "age_ms": (age_ms < u64::MAX).then_some(age_ms),
         "has_users": has_users,
-        "user": caller.principal().identity.name().filter(|_| has_users),
+        "user": if has_users { principal.identity.name() } else { None },
         "reads_all": permissions.include(Need::ReadAll(b"")),
     });
     Ok(view)
+}
+
+fn slow_view(reader: &Reader<'_>) -> ViewResult {
+    let threshold_ms = slow::limit().map(|limit| limit.as_millis() as u64);
+    Ok(json!({ "rows": slow_requests(reader.permissions), "threshold_ms": threshold_ms }))
 }
 
 /// Returns the slow requests, without the keys that the user may not read. Only the start of a key is known, so a grant must cover that.

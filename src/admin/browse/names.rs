@@ -23,11 +23,16 @@ pub(super) fn reference(keys: &Scope<'_>, name: &[u8]) -> String {
 
 /// Returns the name that a reference stands for. If it is a long one that `keys` does not have, the error is a name close to it.
 pub(super) fn resolve(keys: &Scope<'_>, reference: &str) -> Result<Vec<u8>, Vec<u8>> {
-    let (start, Some(rest)) = unescape(reference) else { return Ok(unescape(reference).0) };
-    let Some((Ok(rank), wanted)) = rest.split_once('.').map(|(rank, wanted)| (rank.parse::<u64>(), wanted)) else { return Err(start) };
+    let (start, rest) = unescape(reference);
+    let Some(rest) = rest else { return Ok(start) };
+    let Some((rank, wanted)) = rest.split_once('.') else { return Err(start) };
+    let Ok(rank) = rank.parse::<u64>() else { return Err(start) };
     let alike = keys.with_prefix(&start);
     let near = (1..=BROWSE_NEIGHBOURS_MAX).flat_map(|distance| [rank.checked_sub(distance), rank.checked_add(distance)]).flatten();
     let mut candidates = [rank].into_iter().chain(near).filter_map(|rank| alike.nth(rank));
     let found = candidates.find(|found| wanted.starts_with(&format!("{}.", found.name.len())) && fingerprint(&found.name) == wanted);
-    found.map(|found| found.name).ok_or_else(|| alike.nth(rank).map_or(start, |found| found.name))
+    match found {
+        Some(found) => Ok(found.name),
+        None => Err(alike.nth(rank).map_or(start, |found| found.name)),
+    }
 }

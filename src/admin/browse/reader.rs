@@ -36,8 +36,8 @@ pub(super) struct Reader<'a> {
 
 /// Returns a parameter that is a number, or 0 without it.
 fn number(query: &Query, name: &str) -> ViewResult<u64> {
-    let invalid = |_| HttpResponse::text("400 Bad Request", format!("`{name}` is not a number; remove it from the address"));
-    query.values(name).next().map_or(Ok(0), |text| text.parse().map_err(invalid))
+    let Some(text) = query.values(name).next() else { return Ok(0) };
+    text.parse().map_err(|_| HttpResponse::text("400 Bad Request", format!("`{name}` is not a number; remove it from the address")))
 }
 
 impl<'a> Reader<'a> {
@@ -68,26 +68,37 @@ impl<'a> Reader<'a> {
 
     /// Charges a read that verifies `bytes`. Returns false if the request cannot afford it.
     pub(super) fn spend(&self, bytes: usize) -> bool {
-        self.bytes_left.get().checked_sub(bytes).map(|left| self.bytes_left.set(left)).is_some()
+        let Some(left) = self.bytes_left.get().checked_sub(bytes) else { return false };
+        self.bytes_left.set(left);
+        true
     }
 
     /// Returns the start of a string, unless it is too large to read at every refresh.
     pub(super) fn preview(&self, Found { name, located }: &Found) -> ViewResult<Option<String>> {
-        let (length, mut start) = (located.value_bytes as usize, Vec::new());
-        if located.kind().is_head() || length > BROWSE_SMALL_VALUE_BYTES || !self.spend(located.verified_bytes()) {
+        let length = located.value_bytes as usize;
+        if located.kind().is_head() || length > BROWSE_SMALL_VALUE_BYTES {
             return Ok(None);
         }
+        if !self.spend(located.verified_bytes()) {
+            return Ok(None);
+        }
+        let mut start = Vec::new();
         self.values.read(&self.keys.stored_key(name), located, 0..length.min(BROWSE_PREVIEW_BYTES) as u32, &mut start)?;
         Ok(Some(escape_start(&start, start.len() == length, BROWSE_PREVIEW_BYTES)))
     }
 
     /// Returns the milliseconds until a key or a lease expires: null for never, and -1 if this node has not heard the leader's time yet.
     pub(super) fn ttl_ms(&self, located: &Located) -> Value {
-        let of_lease = |lease| self.values.store.lookup(&lease_key(lease)).map_or(1, |lease| lease.life);
-        match (lease_in(located.life).map_or(located.life, of_lease), self.values.time.known()) {
-            (0, _) => Value::Null,
-            (_, None) => json!(-1),
-            (deadline, Some(now)) => json!(deadline.saturating_sub(now)),
+        let deadline = match lease_in(located.life) {
+            Some(lease) => self.values.store.lookup(&lease_key(lease)).map_or(1, |lease| lease.life),
+            None => located.life,
+        };
+        if deadline == 0 {
+            return Value::Null;
+        }
+        match self.values.time.known() {
+            Some(now) => json!(deadline.saturating_sub(now)),
+            None => json!(-1),
         }
     }
 

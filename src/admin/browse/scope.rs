@@ -32,14 +32,30 @@ impl KeyRange {
     }
 
     fn intersect(&self, other: &KeyRange) -> Option<KeyRange> {
-        let (start, end) = ((&self.start).max(&other.start), self.end.iter().chain(&other.end).min());
+        let start = (&self.start).max(&other.start);
+        let end = self.end.iter().chain(&other.end).min();
         end.is_none_or(|end| start < end).then(|| KeyRange { start: start.clone(), end: end.cloned() })
     }
 }
 
 /// Returns the least key after all that start with `prefix`, if there is one.
 fn successor(prefix: &[u8]) -> Option<Vec<u8>> {
-    prefix.iter().rposition(|byte| *byte < u8::MAX).map(|last| [&prefix[..last], &[prefix[last] + 1]].concat())
+    let last = prefix.iter().rposition(|byte| *byte < u8::MAX)?;
+    let mut key = prefix[..=last].to_vec();
+    key[last] += 1;
+    Some(key)
+}
+
+/// Returns the prefixes of the keys that a user may read.
+fn readable_prefixes(permissions: &Permissions) -> Vec<&[u8]> {
+    if permissions.include(Need::ReadAll(b"")) {
+        return vec![b""];
+    }
+    let Permissions::User(record) = permissions else { return Vec::new() };
+    match &record.user {
+        Some(user) if !user.disabled => user.grants.iter().filter(|grant| grant.read).map(|grant| &grant.prefix[..]).collect(),
+        _ => Vec::new(),
+    }
 }
 
 #[derive(Clone)]
@@ -53,14 +69,7 @@ pub(super) struct Scope<'a> {
 
 impl<'a> Scope<'a> {
     pub(super) fn new(store: &'a Store, permissions: &Permissions, database: u8) -> Scope<'a> {
-        let mut prefixes: Vec<&[u8]> = match permissions {
-            _ if permissions.include(Need::ReadAll(b"")) => vec![b""],
-            Permissions::User(record) => {
-                let grants = record.user.iter().filter(|user| !user.disabled).flat_map(|user| &user.grants);
-                grants.filter(|grant| grant.read).map(|grant| &grant.prefix[..]).collect()
-            }
-            Permissions::Root | Permissions::Open | Permissions::Stranger => Vec::new(),
-        };
+        let mut prefixes = readable_prefixes(permissions);
         prefixes.sort_unstable();
         prefixes.dedup_by(|later, earlier| later.starts_with(earlier));
         let mut ranges: Vec<_> = prefixes.iter().map(|prefix| KeyRange::of_prefix(&database_key(database, prefix))).collect();
@@ -103,8 +112,10 @@ impl<'a> Scope<'a> {
 
     /// Keeps the keys after all that start with `prefix`.
     pub(super) fn after_prefix(&self, prefix: &[u8]) -> Scope<'a> {
-        let start = successor(&self.stored_key(prefix));
-        start.map_or(Scope { ranges: Vec::new(), ..*self }, |start| self.within(&KeyRange { start, end: None }))
+        match successor(&self.stored_key(prefix)) {
+            Some(start) => self.within(&KeyRange { start, end: None }),
+            None => Scope { ranges: Vec::new(), ..*self },
+        }
     }
 
     /// Whether a key of this name would be in one of its ranges.

@@ -25,11 +25,14 @@ pub(super) fn view(reader: &Reader<'_>) -> ViewResult {
     if !reader.keys.covers(&name) {
         return Err(HttpResponse::text("403 Forbidden", FORBIDDEN));
     }
-    let (key, at, known) = (reader.keys.stored_key(&name), reader.number("at")?, reader.number("known")?);
+    let key = reader.keys.stored_key(&name);
+    let at = reader.number("at")?;
+    let known = reader.number("known")?;
     let ranks = at..at.saturating_add(BROWSE_ITEMS_MAX);
     let Some(Window { head, len, elements }) = Window::read(reader.values, &key, tag_of, ranks)? else { return absent };
     let mut view = reader.describe(&name, &head, len);
-    if head.version == known || known > 0 && !head.kind().is_head() && head.value_bytes as usize > BROWSE_LIVE_VALUE_BYTES {
+    let is_large_string = !head.kind().is_head() && head.value_bytes as usize > BROWSE_LIVE_VALUE_BYTES;
+    if head.version == known || (known > 0 && is_large_string) {
         return Ok(view);
     }
     if name.len() > BROWSE_NAME_BYTES_MAX {
@@ -39,7 +42,9 @@ pub(super) fn view(reader: &Reader<'_>) -> ViewResult {
         let items = elements.into_iter().map(|element| item(reader, head.kind().value_type, element));
         view["value"] = json!({ "step": BROWSE_ITEMS_MAX, "items": items.collect::<ViewResult<Vec<_>>>()? });
     } else {
-        let [start, end] = [at, at.saturating_add(BROWSE_STRING_BYTES)].map(|offset| offset.min(head.value_bytes.into()) as u32);
+        let length = u64::from(head.value_bytes);
+        let start = at.min(length) as u32;
+        let end = at.saturating_add(BROWSE_STRING_BYTES).min(length) as u32;
         let mut bytes = Vec::new();
         reader.values.read(&key, &head, start..end, &mut bytes)?;
         view["value"] = json!({ "step": BROWSE_STRING_BYTES, "text": escape(&bytes) });
@@ -50,7 +55,7 @@ pub(super) fn view(reader: &Reader<'_>) -> ViewResult {
 fn item(reader: &Reader<'_>, value_type: ValueType, element: Element) -> ViewResult {
     let bytes = element.len();
     let is_affordable = bytes <= BROWSE_LIVE_VALUE_BYTES && reader.spend(element.verified_bytes());
-    let value = is_affordable.then(|| element.read(reader.values)).transpose()?;
+    let value = if is_affordable { Some(element.read(reader.values)?) } else { None };
     let Some(item) = items::decode(value_type, element, value.as_deref(), 2 * BROWSE_FIELDS_MAX + 1) else {
         return Err(HttpResponse::text("500 Internal Server Error", MALFORMED));
     };
