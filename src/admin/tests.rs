@@ -131,7 +131,8 @@ const ROWS: [Case; 20] = [
             drop(waiting(at));
             wait_for("a request waits again", DEADLINE, || {
                 let began = Instant::now();
-                Some(exchange(at, "GET /readyz?wait=2s HTTP/1.1\r\n\r\n")).filter(|_| began.elapsed() >= Duration::from_secs(2))
+                let answer = exchange(at, "GET /readyz?wait=2s HTTP/1.1\r\n\r\n");
+                (began.elapsed() >= Duration::from_secs(2)).then_some(answer)
             })
         },
         "HTTP/1.1 503 ",
@@ -140,7 +141,8 @@ const ROWS: [Case; 20] = [
     (
         "the seventeenth client, after four that wait and twelve silent ones",
         |at| {
-            let (waiting, opened) = (waiting(at).0, Instant::now());
+            let (waiting, _) = waiting(at);
+            let opened = Instant::now();
             let silent: Vec<TcpStream> = (0..12).map(|_| send(at, "")).collect();
             let answer = exchange(at, LIVE);
             assert_eq!(read(&silent[0]), "", "the oldest silent one is closed");
@@ -158,7 +160,8 @@ fn each_request_gets_its_response_in_time() {
     std::thread::scope(|threads| {
         for (what, act, expected, min_seconds) in ROWS {
             threads.spawn(move || {
-                let (address, began) = (started().0, Instant::now());
+                let (address, _) = started();
+                let began = Instant::now();
                 let answer = act(address);
                 let took = began.elapsed().as_secs_f32();
                 let right = if expected.is_empty() { answer.is_empty() } else { answer.starts_with(expected) };
@@ -166,7 +169,9 @@ fn each_request_gets_its_response_in_time() {
                 if answer.starts_with("HTTP") {
                     let always =
                         ["Date: ", "Content-Length: ", "Cache-Control: no-store", "X-Content-Type-Options: nosniff", "Connection: close"];
-                    always.iter().for_each(|header| assert!(answer.contains(&format!("\r\n{header}")), "{what}: {answer}"));
+                    for header in always {
+                        assert!(answer.contains(&format!("\r\n{header}")), "{what}: {answer}");
+                    }
                 }
             });
         }
@@ -289,12 +294,15 @@ fn health_checks_succeed_despite_a_hundred_silent_connections() {
 fn a_seventeenth_silent_connection_evicts_the_oldest() {
     let (address, _) = started();
     let open = || (Instant::now(), send(address, ""));
-    let (mut silent, mut evicted) = ((0..16).map(|_| open()).collect::<std::collections::VecDeque<_>>(), 0);
+    let mut silent: std::collections::VecDeque<_> = (0..16).map(|_| open()).collect();
+    let mut evicted = 0;
     wait_for("twenty connections are evicted", DEADLINE, || {
         silent.push_back(open());
         let (opened, oldest) = silent.pop_front().expect("seventeen are open");
         assert_eq!(read(&oldest), "");
-        evicted += u32::from(opened.elapsed() < HEAD_TIMEOUT);
+        if opened.elapsed() < HEAD_TIMEOUT {
+            evicted += 1;
+        }
         (evicted == 20).then_some(())
     });
 }

@@ -8,12 +8,17 @@ pub(crate) use apexkv_kit::{is_thorough, rounds, seed};
 /// Picks one case at random from every `step` consecutive ones.
 pub(crate) fn one_in<T>(step: usize, seed: u64, cases: impl IntoIterator<Item = T>) -> Vec<T> {
     let step = if is_thorough() { 1 } else { step };
-    let (mut random, mut cases) = (ChaCha8Rng::seed_from_u64(seed), cases.into_iter());
-    let draw = || {
+    let mut random = ChaCha8Rng::seed_from_u64(seed);
+    let mut cases = cases.into_iter();
+    let mut picked = Vec::new();
+    loop {
         let mut run: Vec<T> = cases.by_ref().take(step).collect();
-        (!run.is_empty()).then(|| run.swap_remove(random.random_range(0..run.len())))
-    };
-    std::iter::from_fn(draw).collect()
+        if run.is_empty() {
+            return picked;
+        }
+        let at = random.random_range(0..run.len());
+        picked.push(run.swap_remove(at));
+    }
 }
 
 /// Fails unless these frames have the bytes that a release sent. `name` is their file in `tests/fixtures`, with one frame per line in

@@ -28,7 +28,8 @@ struct Node {
 
 impl Node {
     fn new(is_browsable: bool, has_root: bool) -> Node {
-        let (storage, users) = (fixture::open(), Arc::new(Users::new(has_root.then(|| Hash::of(b"secret")), false)));
+        let storage = fixture::open();
+        let users = Arc::new(Users::new(has_root.then(|| Hash::of(b"secret")), false));
         let values = Values::new(Arc::clone(&storage.store), Arc::default(), Arc::new(|_| {}));
         users.attach(Arc::clone(&storage.store));
         values.time.publish_fresh(LEADS | (LEADS - 1));
@@ -41,16 +42,16 @@ impl Node {
     }
 
     fn put(&mut self, key: &[u8], value: &[u8], life: u64) {
+        let operation = if life == 0 { Operation::Set { key, value } } else { Operation::SetWithLife { key, value, life } };
         let mut record = Vec::new();
-        encode_operations(
-            &mut record,
-            &[if life == 0 { Operation::Set { key, value } } else { Operation::SetWithLife { key, value, life } }],
-        );
+        encode_operations(&mut record, &[operation]);
         fixture::apply(&mut self.storage, &record);
     }
 
     fn set_all(&mut self, keys: &[impl AsRef<[u8]>]) {
-        keys.iter().for_each(|key| self.put(key.as_ref(), b"v", 0));
+        for key in keys {
+            self.put(key.as_ref(), b"v", 0);
+        }
     }
 
     fn add_user(&mut self, name: &str, grants: &[(&str, &[u8])]) {
@@ -63,8 +64,9 @@ impl Node {
     }
 
     fn exchange(&self, target: &str, headers: &str) -> String {
-        let (mut stream, mut response) = (TcpStream::connect(self.address).expect("it listens"), String::new());
+        let mut stream = TcpStream::connect(self.address).expect("it listens");
         stream.write_all(format!("GET {target} HTTP/1.1\r\n{headers}\r\n").as_bytes()).expect("sent");
+        let mut response = String::new();
         stream.read_to_string(&mut response).expect("received");
         response
     }
@@ -186,7 +188,8 @@ fn a_slow_request_shows_its_key_only_to_those_who_may_read_it() {
     let hour = Duration::from_secs(3_600);
     slow::set_limit(hour);
     for key in [&b"slow-a/1"[..], b"slow-b/1", &user_key(b"x"), NEVER] {
-        let (kind, key) = (slow::SlowRequestKind::Reads { count: 1 }, slow::KeyPrefix::of(key));
+        let kind = slow::SlowRequestKind::Reads { count: 1 };
+        let key = slow::KeyPrefix::of(key);
         slow::answered(hour, || slow::SlowRequest { kind, key, arrived: Instant::now(), failure: None, version: None });
     }
     for target in ["/slow", "/browse/slow"] {
@@ -274,7 +277,9 @@ fn a_lock_lists_its_clients_in_order_and_names_no_holder_that_it_has_not_seen() 
         node.put(format!("{name}/{id:x}").as_bytes(), b"host", LEASED + id);
     }
     node.put(b"a/2", b"no part of the queue", LEASED + 0x1);
-    (1..=BROWSE_VISITS_MAX as u64).for_each(|id| node.put(format!("z/{id:x}").as_bytes(), b"", LEASED + id));
+    for id in 1..=BROWSE_VISITS_MAX as u64 {
+        node.put(format!("z/{id:x}").as_bytes(), b"", LEASED + id);
+    }
     let locks = node.view("", "locks");
     let summary = |row: &Value| json!([row["lock"], names(&json!({ "rows": row["clients"] }))]);
     let rows: Value = locks["rows"].as_array().expect("a list").iter().map(summary).collect();

@@ -6,9 +6,13 @@ fn parsed(head: &str) -> Option<std::result::Result<HttpRequest, &'static str>> 
 
 #[test]
 fn only_a_complete_head_of_a_get_or_head_is_a_request() {
-    let request = |path: &str, query: &str, host: Option<&str>, wants_body| {
-        let (path, query, host) = (path.to_owned(), Query::parse(query), host.map(str::to_owned));
-        HttpRequest { path, query, host, login: None, is_from_page: false, wants_body }
+    let request = |path: &str, query: &str, host: Option<&str>, wants_body| HttpRequest {
+        path: path.to_owned(),
+        query: Query::parse(query),
+        host: host.map(str::to_owned),
+        login: None,
+        is_from_page: false,
+        wants_body,
     };
     let whole = "GET /status?x=1&y HTTP/1.1\r\nAccept: */*\r\nhOST: n1:80\r\n\r\n";
     assert_eq!(parsed(whole), Some(Ok(request("/status", "x=1&y", Some("n1:80"), true))));

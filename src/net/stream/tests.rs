@@ -62,7 +62,8 @@ fn a_link_outlives_its_keys_although_the_receiver_never_answers() {
                     (&near).write_all(&number.to_le_bytes()).expect("an open link");
                 }
             }
-            (&near).flush().and_then(|()| near.shutdown(Shutdown::Write)).expect("an open link");
+            (&near).flush().expect("an open link");
+            near.shutdown(Shutdown::Write).expect("an open link");
         });
         let mut received = Vec::new();
         (&far).read_to_end(&mut received).expect("an orderly end");

@@ -21,10 +21,15 @@ struct Totals {
 }
 
 fn run(load: Load, commit_time: u64, gathers: bool) -> Totals {
-    let (start, mut gatherer, mut gather) = (Instant::now(), Gatherer::default(), None::<Gather>);
+    let start = Instant::now();
+    let mut gatherer = Gatherer::default();
+    let mut gather: Option<Gather> = None;
     // The arrival times of the requests in the inbox, and of those taken.
-    let (mut inbox, mut taken) = (Vec::new(), VecDeque::new());
-    let (mut totals, mut commit) = (Totals::default(), None::<(u64, usize)>);
+    let mut inbox = Vec::new();
+    let mut taken = VecDeque::new();
+    let mut totals = Totals::default();
+    // When the commit in flight is done, and its number of requests.
+    let mut commit: Option<(u64, usize)> = None;
     let mut answered = if let Load::Closed(clients) = load { clients } else { 0 };
     for now in (0..RUN).step_by(STEP as usize) {
         match load {
@@ -35,7 +40,8 @@ fn run(load: Load, commit_time: u64, gathers: bool) -> Totals {
             Load::Open(interval) if now % interval == 0 => inbox.push(now),
             _ => {}
         }
-        let (time, committed) = (start + Duration::from_micros(now), commit.take_if(|(done, _)| *done <= now));
+        let time = start + Duration::from_micros(now);
+        let committed = commit.take_if(|(done, _)| *done <= now);
         let is_due = gather.is_some_and(|gather| time >= gather.until);
         let count = if is_due || gather.is_none_or(|gather| inbox.len() >= gather.count) { inbox.len() } else { 0 };
         if committed.is_none() && count == 0 && !is_due {
@@ -43,13 +49,18 @@ fn run(load: Load, commit_time: u64, gathers: bool) -> Totals {
         }
         taken.extend(inbox.drain(..count));
         for arrived in taken.drain(..committed.map_or(0, |(_, requests)| requests)) {
-            (totals.requests, totals.latency, answered) = (totals.requests + 1, totals.latency + now - arrived, answered + 1);
+            totals.requests += 1;
+            totals.latency += now - arrived;
+            answered += 1;
         }
         if commit.is_none() && !taken.is_empty() {
-            (commit, totals.commits) = (Some((now + commit_time, taken.len())), totals.commits + 1);
+            commit = Some((now + commit_time, taken.len()));
+            totals.commits += 1;
         }
         let turn = Turn { taken: count, queued: inbox.len(), submitted: totals.requests + taken.len() as u64, answered: totals.requests };
-        gather = gatherer.after(turn, time).filter(|_| gathers);
+        if gathers {
+            gather = gatherer.after(turn, time);
+        }
     }
     totals
 }
@@ -81,7 +92,8 @@ fn requests_that_arrive_at_their_own_pace_are_hardly_delayed() {
 
 #[test]
 fn a_commit_that_never_ends_holds_no_request_for_long() {
-    let (mut gatherer, start) = (Gatherer::default(), Instant::now());
+    let mut gatherer = Gatherer::default();
+    let start = Instant::now();
     let stuck = Turn { taken: 0, queued: 0, submitted: 100, answered: 0 };
     let gather = gatherer.after(Turn { taken: 100, ..stuck }, start);
     assert_eq!(gather, Some(Gather { count: usize::MAX, until: start + COMMIT_WAIT_MAX }));
@@ -93,7 +105,8 @@ fn a_commit_that_never_ends_holds_no_request_for_long() {
 
 #[test]
 fn refused_requests_take_no_memory_while_an_entry_stays_unanswered() {
-    let (mut gatherer, start) = (Gatherer::default(), Instant::now());
+    let mut gatherer = Gatherer::default();
+    let start = Instant::now();
     let cut_off = Turn { taken: 1, queued: 0, submitted: 100, answered: 99 };
     for ms in 0..1_000 {
         gatherer.after(cut_off, start + Duration::from_millis(ms));

@@ -14,11 +14,17 @@ fn a_sleeping_receiver_misses_no_message_on_either_lane() {
     send_one_by_one([first, second], receiver);
 }
 
+fn send_all<T>(sender: &Sender<T>, messages: impl IntoIterator<Item = T>) {
+    for message in messages {
+        sender.send(message).expect("there is a receiver");
+    }
+}
+
 /// Sends one message at a time, so that the receiver parks and wakes thousands of times. It has no timeout that could hide a lost
 /// wake-up.
 fn send_one_by_one(senders: [Sender<usize>; 2], receiver: Receiver<usize>) {
     let (answers, answered) = unbounded();
-    let echo = thread::spawn(move || receiver.iter().for_each(|number| answers.send(number).expect("there is a receiver")));
+    let echo = thread::spawn(move || send_all(&answers, receiver.iter()));
     for number in 0..20_000 {
         senders[number % 2].send(number).expect("there is a receiver");
         assert_eq!(answered.recv_timeout(TIMEOUT), Ok(number));
@@ -31,16 +37,17 @@ fn send_one_by_one(senders: [Sender<usize>; 2], receiver: Receiver<usize>) {
 #[test]
 fn many_senders_wake_one_receiver() {
     let (sender, receiver) = unbounded();
-    let senders: Vec<_> = (0..4_u64)
-        .map(|_| {
-            let sender = sender.clone();
-            thread::spawn(move || (0..5_000_u64).for_each(|number| sender.send(number).expect("there is a receiver")))
-        })
-        .collect();
+    let mut senders = Vec::new();
+    for _ in 0..4 {
+        let sender = sender.clone();
+        senders.push(thread::spawn(move || send_all(&sender, 0..5_000_u64)));
+    }
     drop(sender);
     let sum: u64 = std::iter::from_fn(|| receiver.recv_timeout(TIMEOUT).ok()).sum();
     assert_eq!(sum, 4 * (0..5_000).sum::<u64>());
-    senders.into_iter().for_each(|sender| sender.join().expect("a sender ends"));
+    for sender in senders {
+        sender.join().expect("a sender ends");
+    }
 }
 
 #[test]
@@ -65,7 +72,7 @@ fn of_two_lanes_the_first_goes_first_and_the_last_sender_ends_both() {
 #[test]
 fn a_first_lane_that_is_never_empty_does_not_starve_the_second() {
     let (first, second, receiver) = two_lanes();
-    (0..3).for_each(|_| second.send(true).expect("there is a receiver"));
+    send_all(&second, [true; 3]);
     let mut waited = Vec::new();
     for taken in 0..100 {
         first.send(false).expect("there is a receiver");
@@ -95,19 +102,20 @@ fn gathering_leaves_the_second_lane_alone_until_it_has_enough_or_time_is_up() {
     let (first, second, receiver) = two_lanes();
     let take = |count, until| receiver.recv_batch(Duration::ZERO, Some(Gather { count, until })).map(Vec::from_iter);
     let later = Instant::now() + TIMEOUT;
-    (1..=2).for_each(|number| second.send(number).expect("there is a receiver"));
+    send_all(&second, [1, 2]);
     assert_eq!(take(4, later), Err(RecvTimeoutError::Timeout));
     first.send(0).expect("there is a receiver");
     assert_eq!(take(4, later), Ok(vec![0]));
-    (3..=4).for_each(|number| second.send(number).expect("there is a receiver"));
+    send_all(&second, [3, 4]);
     assert_eq!(take(4, later), Ok(vec![1, 2, 3, 4]));
-    (5..=6).for_each(|number| second.send(number).expect("there is a receiver"));
+    send_all(&second, [5, 6]);
     assert_eq!(take(4, Instant::now()), Ok(vec![5, 6]));
 }
 
 #[test]
 fn the_message_that_completes_a_batch_wakes_the_receiver() {
-    let ((_first, second, receiver), (answers, answered)) = (two_lanes(), unbounded());
+    let (_first, second, receiver) = two_lanes();
+    let (answers, answered) = unbounded();
     let gatherer = thread::spawn(move || {
         for _ in 0..2_000 {
             let gather = Some(Gather { count: 3, until: Instant::now() + 2 * TIMEOUT });
@@ -115,7 +123,7 @@ fn the_message_that_completes_a_batch_wakes_the_receiver() {
         }
     });
     for _ in 0..2_000 {
-        (0..3).for_each(|_| second.send(()).expect("there is a receiver"));
+        send_all(&second, [(); 3]);
         assert_eq!(answered.recv_timeout(TIMEOUT), Ok(Ok(3)));
     }
     gatherer.join().expect("the thread ends");

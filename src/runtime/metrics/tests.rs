@@ -45,7 +45,11 @@ fn a_histogram_loses_nothing_under_eight_threads() {
     std::thread::scope(|threads| {
         for thread in 0..8 {
             let histogram = &histogram;
-            threads.spawn(move || (0..10_000).for_each(|number| histogram.observe(Duration::from_micros(number * thread))));
+            threads.spawn(move || {
+                for number in 0..10_000 {
+                    histogram.observe(Duration::from_micros(number * thread));
+                }
+            });
         }
     });
     let counts = histogram.get();

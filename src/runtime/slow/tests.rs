@@ -10,7 +10,9 @@ fn a_key_is_shown_up_to_its_first_separator() {
         (b"a key of more than 12 bytes", "a key of mor…"),
         (b"line\n\xff/", "line\\n\u{fffd}/…"),
     ];
-    keys.iter().for_each(|(key, shown)| assert_eq!(KeyPrefix::of(key).to_string(), *shown));
+    for (key, shown) in keys {
+        assert_eq!(KeyPrefix::of(key).to_string(), shown);
+    }
 }
 
 #[test]

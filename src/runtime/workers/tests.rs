@@ -9,7 +9,8 @@ impl WorkerTask for Arc<Barrier> {
 
 #[test]
 fn tasks_that_block_hold_up_no_other() {
-    let (workers, barrier) = (WorkerPool::new("worker", 100), Arc::new(Barrier::new(21)));
+    let workers = WorkerPool::new("worker", 100);
+    let barrier = Arc::new(Barrier::new(21));
     for _ in 0..3 {
         workers.submit((0..20).map(|_| Arc::clone(&barrier)));
         barrier.wait();

@@ -5,7 +5,9 @@ fn the_oldest_cursors_are_evicted() {
     let cursors = Cursors::default();
     let first = cursors.add(b"first");
     let second = cursors.add(b"second");
-    (2..=CURSORS_MAX).for_each(|_| assert!(cursors.add(b"") > 0));
+    for _ in 2..=CURSORS_MAX {
+        assert!(cursors.add(b"") > 0);
+    }
     assert_eq!((cursors.key(first), cursors.key(second).as_deref()), (None, Some(&b"second"[..])));
     let long = cursors.add(&vec![7; CURSORS_BYTES_MAX]);
     assert_eq!((cursors.key(second), cursors.key(long).is_some()), (None, true));
@@ -14,7 +16,8 @@ fn the_oldest_cursors_are_evicted() {
 #[test]
 fn a_fast_scan_does_not_evict_the_cursor_of_a_slow_one() {
     let cursors = Cursors::default();
-    let (slow, mut busy) = (cursors.add(b"slow"), cursors.add(b"busy"));
+    let slow = cursors.add(b"slow");
+    let mut busy = cursors.add(b"busy");
     for _ in 0..3 * CURSORS_MAX {
         assert!(cursors.key(busy).is_some());
         busy = cursors.add(b"busy");

@@ -33,11 +33,15 @@ impl BlockedClient for Stuck {
 
 /// Runs the flusher while the share stays exhausted for `rounds` rounds. Returns which clients it has evicted.
 fn evicted<const N: usize>(unsent: [usize; N], rounds: u32) -> [bool; N] {
-    let (flusher, left) = (Flusher::new().expect("a descriptor"), Cell::new(rounds));
+    let flusher = Flusher::new().expect("a descriptor");
+    let left = Cell::new(rounds);
     let clients = unsent.map(|unsent| Arc::new(Stuck { unsent, is_evicted: AtomicBool::new(false) }));
-    clients.iter().for_each(|client| flusher.watch(client.clone()));
+    for client in &clients {
+        flusher.watch(client.clone());
+    }
     flusher.run(Duration::ZERO, || {
-        if left.replace(left.get() - 1) == 1 {
+        left.set(left.get() - 1);
+        if left.get() == 0 {
             flusher.stop();
         }
         true

@@ -17,7 +17,8 @@ fn patterns_match_as_in_redis() {
 fn no_pattern_takes_long() {
     assert!(!matches(&b"*a".repeat(10_000), &b"a".repeat(9_999)));
     assert!(!matches(&[&b"*a".repeat(1_000)[..], b"b"].concat(), &b"a".repeat(20_000)));
-    let (pattern, text) = ([&b"*"[..], &b"a".repeat(1_000), b"b"].concat(), b"a".repeat(1 << 20));
+    let pattern = [&b"*"[..], &b"a".repeat(1_000), b"b"].concat();
+    let text = b"a".repeat(1 << 20);
     let glob = Glob::new(&pattern);
     assert!(!glob.matches(&text));
     assert_eq!(glob.words.len(), 16, "steps for each byte");

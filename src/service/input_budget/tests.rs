@@ -11,7 +11,8 @@ fn wait_for_waiters(budget: &InputBudget, count: usize) {
 
 #[test]
 fn the_oldest_frame_always_grows_and_the_others_stay_within_the_budget() {
-    let (budget, began) = (InputBudget::new(100), Instant::now());
+    let budget = InputBudget::new(100);
+    let began = Instant::now();
     let grow = |number, held, wanted| budget.grow(&mut Some(number), held, wanted, began);
     let steps = [
         // frame, held, wanted, granted, used afterwards
@@ -38,11 +39,13 @@ fn the_oldest_frame_always_grows_and_the_others_stay_within_the_budget() {
 
 #[test]
 fn waiting_frames_get_released_memory_in_their_order() {
-    let (budget, began) = (Arc::new(InputBudget::new(100)), Instant::now());
+    let budget = Arc::new(InputBudget::new(100));
+    let began = Instant::now();
     assert!(budget.grow(&mut Some(0), 0, 100, began));
     let (done, finished) = std::sync::mpsc::channel();
     for number in (1..=8).rev() {
-        let (waiting, done) = (Arc::clone(&budget), done.clone());
+        let waiting = Arc::clone(&budget);
+        let done = done.clone();
         std::thread::spawn(move || {
             assert!(waiting.grow(&mut Some(number), 0, 100, began + NEVER));
             done.send(number).expect("the test waits");
@@ -59,8 +62,10 @@ fn waiting_frames_get_released_memory_in_their_order() {
 
 #[test]
 fn a_frame_that_asks_later_is_never_older_than_one_that_exceeds_the_budget() {
-    let (budget, now) = (InputBudget::new(100), Instant::now());
-    let (mut first, mut second) = (None, None);
+    let budget = InputBudget::new(100);
+    let now = Instant::now();
+    let mut first = None;
+    let mut second = None;
     assert!(budget.grow(&mut first, 0, 90, now) && budget.grow(&mut first, 90, 180, now));
     assert!(!budget.grow(&mut second, 0, 80, now));
     assert!(budget.grow(&mut first, 180, 360, now), "the first frame goes on");
@@ -68,7 +73,8 @@ fn a_frame_that_asks_later_is_never_older_than_one_that_exceeds_the_budget() {
 
 #[test]
 fn closing_ends_all_waits() {
-    let (budget, began) = (Arc::new(InputBudget::new(10)), Instant::now());
+    let budget = Arc::new(InputBudget::new(10));
+    let began = Instant::now();
     assert!(budget.grow(&mut None, 0, 20, began));
     let waiting = Arc::clone(&budget);
     let (done, finished) = std::sync::mpsc::channel();

@@ -9,7 +9,8 @@ use rand_chacha::rand_core::{Rng, SeedableRng};
 /// The histories start out linearizable. Random mutations then break about half of them.
 #[test]
 fn small_histories_get_the_verdict_of_brute_force() {
-    let (mut good, mut bad) = (0, 0);
+    let mut good = 0;
+    let mut bad = 0;
     for seed in 0..6_000 {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let mut below = |bound: u32| rng.next_u32() % bound;
@@ -23,7 +24,8 @@ fn small_histories_get_the_verdict_of_brute_force() {
         let mut operations = history(seed, shape);
         operations.truncate(6);
         for _ in 0..below(6) {
-            let (one, other) = (below(operations.len() as u32) as usize, below(operations.len() as u32) as usize);
+            let one = below(operations.len() as u32) as usize;
+            let other = below(operations.len() as u32) as usize;
             let answer = operations[other].returned.as_ref().map(|returned| returned.answer.clone());
             match (below(5), &mut operations[one].returned, answer) {
                 (0, Some(returned), Some(answer)) => returned.answer = answer,
@@ -75,7 +77,9 @@ fn no_history_of_a_register_is_refused() {
 #[test]
 fn swapped_responses_are_mostly_detected_and_never_undecided() {
     for (number, shape) in SHAPES.into_iter().enumerate() {
-        let (mut noticed, mut tried, mut short) = (0, 0, 0);
+        let mut noticed = 0;
+        let mut tried = 0;
+        let mut short = 0;
         for seed in 0..60 {
             let mut operations = history(seed, shape);
             let Some((one, other)) = two_of_a_kind(&operations, seed) else { continue };
@@ -89,7 +93,9 @@ fn swapped_responses_are_mostly_detected_and_never_undecided() {
             match verdict_of(&operations) {
                 Verdict::Violation { piece: counterexample, .. } => {
                     noticed += 1;
-                    short += u32::from(counterexample.len() <= 8);
+                    if counterexample.len() <= 8 {
+                        short += 1;
+                    }
                 }
                 Verdict::Linearizable => {}
                 undecided => panic!("seed {seed}, shape {number}: {undecided:?}"),
@@ -107,8 +113,8 @@ fn two_of_a_kind(operations: &[Operation], seed: u64) -> Option<(usize, usize)> 
     let mut rng = ChaCha8Rng::seed_from_u64(seed ^ 0xe0);
     let answer = |at: usize| operations[at].returned.as_ref().map(|returned| &returned.answer);
     (0..2_000).find_map(|_| {
-        let mut any = || rng.next_u32() as usize % operations.len();
-        let (one, other) = (any(), any());
+        let one = rng.next_u32() as usize % operations.len();
+        let other = rng.next_u32() as usize % operations.len();
         let kind = std::mem::discriminant(&operations[one].call) == std::mem::discriminant(&operations[other].call);
         let fits = kind && one + 40 < other && answer(one)? != answer(other)?;
         fits.then_some((one, other))

@@ -27,10 +27,10 @@ impl ReferenceRegister {
     fn apply(&mut self, call: &Call, returns_version: bool) -> Answer {
         let current = self.current.as_ref().map_or(0, |(version, _)| *version);
         match call {
-            Call::Get => self
-                .current
-                .clone()
-                .map_or(Answer::Absent, |(version, value)| Answer::Found { version: returns_version.then_some(version), value }),
+            Call::Get => match self.current.clone() {
+                Some((version, value)) => Answer::Found { version: returns_version.then_some(version), value },
+                None => Answer::Absent,
+            },
             Call::Delete if self.current.is_none() => Answer::Absent,
             Call::Delete => {
                 self.current = None;
@@ -59,7 +59,9 @@ pub(super) fn history(seed: u64, shape: HistoryShape) -> Vec<Operation> {
     let mut pending: Vec<Option<Pending>> = (0..shape.processes).map(|_| None).collect();
     // Operations that their process has abandoned but that may still take effect.
     let mut abandoned: Vec<Call> = Vec::new();
-    let (mut finished, mut time, mut started) = (Vec::new(), 0, 0);
+    let mut finished = Vec::new();
+    let mut time = 0;
+    let mut started = 0;
     while finished.len() < shape.operations {
         time += 1;
         register.index += u64::from(1 + below(3));
@@ -85,7 +87,9 @@ pub(super) fn history(seed: u64, shape: HistoryShape) -> Vec<Operation> {
                 *slot = Some(Pending { operation, answer: None });
             }
             Some(Pending { operation, answer: None }) if below(shape.unknown_every) == 0 => {
-                abandoned.extend((operation.call != Call::Get).then(|| operation.call.clone()));
+                if operation.call != Call::Get {
+                    abandoned.push(operation.call.clone());
+                }
                 finished.push(operation);
             }
             Some(Pending { operation, answer: None }) => {

@@ -52,10 +52,12 @@ fn vanished_money_and_lost_increments_are_violations() {
 #[test]
 fn a_key_that_expires_too_early_is_a_violation() {
     let node = MemoryNode::start().expect("a free port");
-    let (settings, mut ledger, mut rng) = (settings(&node), BankLedger::default(), ChaCha8Rng::seed_from_u64(1));
+    let settings = settings(&node);
+    let mut ledger = BankLedger::default();
+    let mut rng = ChaCha8Rng::seed_from_u64(1);
     let mut client = Client::builder().endpoints([node.endpoint()]).build().expect("good settings");
-    let expiring = ledger.check_expiry(&mut client, None, &settings, &mut rng).expect("written");
-    let (key, soon) = (expiring.0.clone(), Instant::now());
+    let (key, _) = ledger.check_expiry(&mut client, None, &settings, &mut rng).expect("written");
+    let soon = Instant::now();
     let expiring = (key.clone(), soon + Duration::from_secs(3600));
     client.delete(&key).expect("an answer");
     assert_eq!(ledger.check_expiry(&mut client, Some((key, soon)), &settings, &mut rng), None);

@@ -16,15 +16,15 @@ fn a_long_run_checks_its_oldest_operations_and_keeps_recording() {
     let mut client = session.client(false);
     let sets = SETS_MAX as u64 + 2;
     for set in 0..sets {
-        let (key, value) = (name(&session.settings, set * KEYS), b"v".to_vec());
+        let key = name(&session.settings, set * KEYS);
+        let value = b"v".to_vec();
         let version = client.set(&key, &value).expect("written");
         let returned = Some(Returned { at: 1, answer: Answer::Written { version } });
         session.record.lock().push(set, Operation { process: 0, key, invoked: 0, call: Call::Put { value }, returned });
     }
     client.delete(&name(&session.settings, KEYS)).expect("an answer");
-    let direct = None;
     let rng = ChaCha8Rng::seed_from_u64(1);
-    let mut mixed_client = MixedClient { session: &session, client, direct, number: 0, rng, seen: [0; KEYS as usize], key_set: 0 };
+    let mut mixed_client = MixedClient { session: &session, client, direct: None, number: 0, rng, seen: [0; KEYS as usize], key_set: 0 };
     // More than a million operations, on two new sets.
     mixed_client.call_once(sets * OPERATIONS_PER_KEY_SET);
     mixed_client.call_once((sets + 1) * OPERATIONS_PER_KEY_SET);

@@ -25,7 +25,9 @@ fn settings(mixed: u16) -> LoadSettings {
 
 fn evidence(ledger: BankLedger, writes: u64, unread: u64, wrong_keys: &[u64]) -> (Evidence, ReadBack) {
     let mut findings = WriterFindings::new();
-    (0..writes).for_each(|_| findings.record_latency(Duration::from_millis(1)));
+    for _ in 0..writes {
+        findings.record_latency(Duration::from_millis(1));
+    }
     let violation = Violation::VersionNotGrown { acknowledged: 1, certain: 2 };
     findings.violations = wrong_keys.iter().map(|key| (*key, violation.clone())).collect();
     let history = linearizability::History::default();
@@ -76,8 +78,9 @@ fn a_run_with_an_idle_workload_or_without_faults_proves_nothing() {
 fn the_findings_of_redis_clients_decide_the_exit_code() {
     let (mut evidence, read_back) = evidence(BankLedger::default(), 5, 0, &[]);
     let good = redis::findings::RedisFindings { answered: 1, watched: 1, scripted: 1, sums: 1, received: 1, ..Default::default() };
-    let (mut idle, mut undecided, mut violated) = (good.clone(), good.clone(), good.clone());
-    (idle.received, undecided.undecided) = (0, 1);
+    let idle = redis::findings::RedisFindings { received: 0, ..good.clone() };
+    let undecided = redis::findings::RedisFindings { undecided: 1, ..good.clone() };
+    let mut violated = good.clone();
     violated.violation("message 3 arrived twice".to_owned());
     for (findings, code) in [(good, 0), (idle, 4), (undecided, 4), (violated, 1)] {
         evidence.redis = Some(findings);
@@ -98,12 +101,16 @@ fn good_coordination() -> CoordinationFindings {
 }
 
 /// Returns the report, as text and as JSON, of a run that is good except for what `change` does.
-fn coordination_report(change: impl FnOnce(&mut CoordinationFindings) -> Option<()>) -> (RunReport, serde_json::Value) {
+fn coordination_report(change: impl FnOnce(&mut CoordinationFindings)) -> (RunReport, serde_json::Value) {
     let (mut evidence, read_back) = evidence(BankLedger::default(), 5, 0, &[]);
-    change(evidence.coordination.insert(good_coordination())).expect("all workloads ran");
+    change(evidence.coordination.insert(good_coordination()));
     let report = compose(&settings(0), &evidence, &read_back);
     let json = crate::load::json::render(&report, &evidence);
     (report, json)
+}
+
+fn ran<T>(workload: &mut Option<T>) -> &mut T {
+    workload.as_mut().expect("all workloads ran")
 }
 
 #[test]
@@ -111,13 +118,12 @@ fn a_violation_of_each_coordination_workload_is_in_its_row_and_in_the_verdict() 
     for label in ["Watches", "Locks", "Leases", "Counter"] {
         let (report, json) = coordination_report(|findings| {
             let violations = match label {
-                "Watches" => &mut findings.watches.as_mut()?.violations,
-                "Locks" => &mut findings.locks.as_mut()?.violations,
-                "Leases" => &mut findings.leases.as_mut()?.violations,
-                _ => &mut findings.counter.as_mut()?.violations,
+                "Watches" => &mut ran(&mut findings.watches).violations,
+                "Locks" => &mut ran(&mut findings.locks).violations,
+                "Leases" => &mut ran(&mut findings.leases).violations,
+                _ => &mut ran(&mut findings.counter).violations,
             };
             violations.record(Err("wrong".to_owned()));
-            Some(())
         });
         let bad: Vec<_> = report.rows.iter().filter(|row| row.is_bad).map(|row| (row.label, row.lines.last().cloned())).collect();
         assert_eq!(bad, [(label, Some("wrong".to_owned()))]);
@@ -128,18 +134,18 @@ fn a_violation_of_each_coordination_workload_is_in_its_row_and_in_the_verdict() 
 
 #[test]
 fn an_idle_coordination_workload_proves_nothing_but_a_skipped_one_passes() {
-    let changes: [fn(&mut CoordinationFindings) -> Option<()>; 6] = [
-        |findings| findings.watches.as_mut().map(|found| found.events = 0),
-        |findings| findings.watches.as_mut().map(|found| found.behind = 1),
-        |findings| findings.locks.as_mut().map(|found| found.held = 0),
-        |findings| findings.leases.as_mut().map(|found| found.revoked = 0),
-        |findings| findings.counter.as_mut().map(|found| found.sums.clear()),
-        |findings| findings.start_failure.replace("no leader".to_owned()).is_none().then_some(()),
+    let changes: [fn(&mut CoordinationFindings); 6] = [
+        |findings| ran(&mut findings.watches).events = 0,
+        |findings| ran(&mut findings.watches).behind = 1,
+        |findings| ran(&mut findings.locks).held = 0,
+        |findings| ran(&mut findings.leases).revoked = 0,
+        |findings| ran(&mut findings.counter).sums.clear(),
+        |findings| findings.start_failure = Some("no leader".to_owned()),
     ];
     assert_eq!(changes.map(|change| coordination_report(change).0.verdict.exit_code()), [4; 6]);
     let (report, json) = coordination_report(|findings| {
         findings.skipped.push("watches: too old".to_owned());
-        findings.watches.take().map(drop)
+        findings.watches = None;
     });
     let lines = |label| report.rows.iter().find(|row| row.label == label).map(|row| row.lines.join("\n"));
     assert_eq!((report.verdict, lines("Watches"), lines("Skipped").as_deref()), (RunVerdict::Passed, None, Some("watches: too old")));

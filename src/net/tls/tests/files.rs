@@ -46,7 +46,9 @@ impl Chain {
     fn open(&self, file: &str, content: impl AsRef<[u8]>) -> Result<Vec<String>, String> {
         let folder = tempfile::tempdir().expect("a scratch directory");
         let write = |name: &str, bytes: &[u8]| std::fs::write(folder.path().join(name), bytes).expect("the folder is writable");
-        self.files().iter().for_each(|(name, text)| write(name, text.as_bytes()));
+        for (name, text) in self.files() {
+            write(name, text.as_bytes());
+        }
         write(file, content.as_ref());
         let tls = Tls::open(folder.path(), ID, Mode::Require, &Arc::default()).map_err(|error| error.to_string())?;
         tls.valid_until().map(|_| tls.warnings())
@@ -153,7 +155,10 @@ fn a_certificate_that_nodes_would_refuse_is_explained() {
 fn a_certificate_that_lacks_a_name_works_with_a_warning() {
     let chain = Chain::new();
     for (removed, warning) in [(0, "is not valid for the host a.example"), (1, "lacks the URI apexkv://node/a.example:8001")] {
-        let warnings = chain.open("node.pem", chain.pem(|params| drop(params.subject_alt_names.remove(removed)))).expect("it can run");
+        let pem = chain.pem(|params| {
+            params.subject_alt_names.remove(removed);
+        });
+        let warnings = chain.open("node.pem", pem).expect("it can run");
         assert!(matches!(&warnings[..], [only] if only.contains(warning)), "{warnings:?}");
     }
 }

@@ -19,16 +19,20 @@ fn client_handshakes_run_one_at_a_time_and_do_not_block_peers() {
         let (mut near, mut far) = UnixStream::pair().expect("a descriptor is left");
         let session = tls.session_to("127.0.0.1").expect("an address");
         std::thread::scope(|scope| {
-            let accepted = scope.spawn(|| tls.shake_hands(callers, &mut far).map(drop));
+            let accepted = scope.spawn(|| {
+                tls.shake_hands(callers, &mut far).expect("a session");
+            });
             TlsSession::shake_hands(session, Connection::process_new_packets, &mut near).expect("a session");
-            accepted.join().expect("no panic").expect("a session");
+            accepted.join().expect("no panic");
         });
     };
     std::thread::scope(|scope| {
         let turn = tls.handshake_locks[Callers::Clients as usize].lock();
         let client = scope.spawn(|| shake(Callers::Clients));
         // Takes long enough for the client to finish if it were not blocked.
-        (0..20).for_each(|_| shake(Callers::Peers));
+        for _ in 0..20 {
+            shake(Callers::Peers);
+        }
         assert!(!client.is_finished());
         drop(turn);
         client.join().expect("its turn comes");

@@ -2,7 +2,8 @@ use super::*;
 
 #[test]
 fn a_secret_travels_only_where_no_other_machine_can_read_it() {
-    let (near, far) = (IpAddr::from([127, 0, 0, 1]), IpAddr::from([10, 0, 0, 1]));
+    let near = IpAddr::from([127, 0, 0, 1]);
+    let far = IpAddr::from([10, 0, 0, 1]);
     let cases = [(near, false, false, true), (far, false, false, false), (far, true, false, true), (far, false, true, true)];
     for (address, encrypted, insecure, may) in cases {
         let caller = Caller::new(Arc::new(Users::new(None, insecure)), address);

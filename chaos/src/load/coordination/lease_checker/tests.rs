@@ -63,6 +63,8 @@ fn keys_vanish_together_and_after_their_lease() {
 #[test]
 fn a_lease_that_never_expires_is_found() {
     let (mut checker, at) = lease();
-    (0..OVERDUE_READS_MAX).for_each(|_| assert_eq!(checker.read(ALL, at(60_000)), Ok(())));
+    for _ in 0..OVERDUE_READS_MAX {
+        assert_eq!(checker.read(ALL, at(60_000)), Ok(()));
+    }
     assert_eq!((checker.read(ALL, at(61_000)), checker.has_keys()), (violation("its keys still exist 60s after its TTL"), false));
 }

@@ -24,9 +24,13 @@ fn all() -> [Change; 5] {
 /// Returns the kind of each violation.
 fn violations<const N: usize>(deliveries: [Delivery; N]) -> Vec<String> {
     let mut checker = WatchChecker::new(5);
-    all().chunk_by(|a, b| a.version == b.version).for_each(|write| checker.written(write));
+    for write in all().chunk_by(|a, b| a.version == b.version) {
+        checker.written(write);
+    }
     checker.writes_ended();
-    deliveries.into_iter().for_each(|delivery| checker.delivered(delivery));
+    for delivery in deliveries {
+        checker.delivered(delivery);
+    }
     checker.check().iter().map(|text| text.split_once(':').expect("a kind").0.to_owned()).collect()
 }
 

@@ -7,7 +7,9 @@ fn published() -> Published {
 
 fn received(first_due: u64, numbers: &[u64]) -> Received {
     let mut received = Received::new(first_due);
-    numbers.iter().for_each(|number| received.push(*number));
+    for number in numbers {
+        received.push(*number);
+    }
     received
 }
 

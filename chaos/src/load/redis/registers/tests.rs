@@ -1,6 +1,5 @@
 use super::RegisterCommand::{Del, Exec, Get, Incr, Set, SetNx};
 use super::*;
-use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 
 const A: usize = 0;
@@ -40,7 +39,8 @@ fn only_one_of_two_conflicting_commands_succeeds() {
     assert!(!is_valid(&[(0, 0, A, SetNx(1), "$-1"), (1, 0, A, SetNx(2), "$-1")]));
     assert!(!is_valid(&[(0, 0, N, Incr, ":1"), (1, 0, N, Incr, ":1")]));
     assert!(!is_valid(&[(0, 0, A, Set(1), "+OK"), (0, 10, A, Del, ":1"), (1, 10, A, Del, ":1")]));
-    let (first, second) = (Exec { read: 1, value: 2 }, Exec { read: 1, value: 3 });
+    let first = Exec { read: 1, value: 2 };
+    let second = Exec { read: 1, value: 3 };
     assert!(!is_valid(&[(0, 0, A, Set(1), "+OK"), (0, 10, A, first, "*1|+OK"), (1, 10, A, second, "*1|+OK")]));
     assert!(is_valid(&[(0, 0, A, Set(1), "+OK"), (0, 10, A, first, "*1|+OK"), (1, 10, A, second, "*-1")]));
 }
@@ -79,7 +79,8 @@ fn a_reply_that_does_not_fit_its_command_is_rejected() {
 #[test]
 fn what_a_correct_store_answers_is_accepted() {
     for seed in 0..200 {
-        let (mut random, mut values) = (ChaCha8Rng::seed_from_u64(seed), [ABSENT; KEYS.len()]);
+        let mut random = ChaCha8Rng::seed_from_u64(seed);
+        let mut values = [ABSENT; KEYS.len()];
         let mut histories = vec![Vec::new(); 3];
         for now in 1..100 {
             let key = random.random_range(0..KEYS.len());
@@ -98,7 +99,8 @@ fn what_a_correct_store_answers_is_accepted() {
                 _ => (reply, new),
             };
             values[key] = new;
-            let (sent, answered) = (now.unsigned_abs() / 8 * 8, now.unsigned_abs() / 8 * 8 + 10);
+            let sent = now.unsigned_abs() / 8 * 8;
+            let answered = sent + 10;
             assert!(record(&mut histories[random.random_range(0..3usize)], key, command, &reply, sent, answered));
         }
         assert_eq!(order::check(&histories, STATES_MAX), OrderVerdict::Linearizable, "seed {seed}");

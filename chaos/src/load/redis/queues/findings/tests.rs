@@ -10,8 +10,10 @@ fn an_anomaly_is_a_violation_unless_a_fault_or_its_aftermath_overlaps_it() {
         for is_injected in [false, true] {
             let anomalies = vec![Anomaly { text: "repeated".to_owned(), during: seconds(10..12) }];
             let mut findings = QueueFindings { anomalies, ..QueueFindings::default() };
-            findings.disruptions.extend((!is_injected).then(|| seconds(fault.clone())));
-            findings.explain_anomalies(is_injected.then(|| seconds(fault.clone())).into_iter());
+            let mut injected = Vec::new();
+            let faults = if is_injected { &mut injected } else { &mut findings.disruptions };
+            faults.push(seconds(fault.clone()));
+            findings.explain_anomalies(injected.into_iter());
             let expected: &[&str] = if is_explained { &[] } else { &["repeated, although there was no fault at 10.0 s"] };
             assert_eq!(findings.violations.list(), expected, "{fault:?}");
         }
