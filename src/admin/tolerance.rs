@@ -56,8 +56,9 @@ impl Survey {
     /// Checks whether the cluster would survive `failures` voter failures. `own` holds this node's current stats.
     pub(super) fn evaluate(&mut self, status: &StatusView, own: &NodeStats, failures: usize) -> ToleranceVerdict {
         let position = status.current();
-        let (Some(member), Some(_)) = (status.member.get(), &position.members) else {
-            return ToleranceVerdict::NotTolerated("this node does not know the members yet".to_owned());
+        let member = match status.member.get() {
+            Some(member) if position.members.is_some() => member,
+            _ => return ToleranceVerdict::NotTolerated("this node does not know the members yet".to_owned()),
         };
         let Some(leader) = position.leader else { return ToleranceVerdict::NotTolerated("no leader is known".to_owned()) };
         if voters(position.members.as_ref()) != voters(position.committed_members.as_ref()) {

@@ -119,6 +119,11 @@ impl ScratchCluster {
         self.cluster.pid(node).unwrap_or(0)
     }
 
+    /// Returns whether a node's process was started, and has neither been killed nor seen to exit.
+    pub(crate) fn is_running(&self, node: usize) -> bool {
+        self.cluster.pid(node).is_some()
+    }
+
     /// Returns the scratch directory.
     pub(crate) fn folder(&self) -> &Path {
         &self.folder

@@ -18,11 +18,11 @@ pub(crate) struct MembershipChange {
     id: String,
     /// Its member number before the change. With a new disk it gets a new number.
     number: u32,
-    stage: Stage,
+    stage: ChangeStage,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Stage {
+enum ChangeStage {
     /// The cluster is removing the node, whose process then exits on its own.
     Leaving,
     /// The process was killed, and its disk is lost.
@@ -38,7 +38,7 @@ impl MembershipChange {
         let id = scratch.id(node);
         let members = members_at_leader(scratch);
         let Some(member) = members.into_iter().find(|member| member.id == id && member.is_voter) else { return Ok(None) };
-        let stage = if leaves { Stage::Leaving } else { Stage::Down };
+        let stage = if leaves { ChangeStage::Leaving } else { ChangeStage::Down };
         if leaves {
             scratch.allow_exit(Some(node));
         } else {
@@ -50,9 +50,9 @@ impl MembershipChange {
 
     /// Restarts a node that lost its disk. Does nothing while the node is still being removed.
     pub(crate) fn restart_empty(&mut self, scratch: &mut ScratchCluster) -> Result<(), Error> {
-        if self.stage == Stage::Down {
+        if self.stage == ChangeStage::Down {
             scratch.restart(self.node)?;
-            self.stage = Stage::Rejoining { added: false };
+            self.stage = ChangeStage::Rejoining { added: false };
         }
         Ok(())
     }
@@ -60,19 +60,19 @@ impl MembershipChange {
     /// Advances the change. Returns true when it is complete: the node is a voter again, with its new disk.
     pub(crate) fn advance(&mut self, scratch: &mut ScratchCluster) -> Result<bool, Error> {
         match self.stage {
-            Stage::Leaving => {
-                if scratch.pid(self.node) == 0 {
+            ChangeStage::Leaving => {
+                if !scratch.is_running(self.node) {
                     scratch.allow_exit(None);
                     scratch.wipe(self.node)?;
                     scratch.restart(self.node)?;
-                    self.stage = Stage::Rejoining { added: true };
+                    self.stage = ChangeStage::Rejoining { added: true };
                 } else {
                     send_request(scratch, &MemberRequest::Remove { number: self.number, consent: true });
                 }
                 Ok(false)
             }
-            Stage::Down => Ok(false),
-            Stage::Rejoining { added } => {
+            ChangeStage::Down => Ok(false),
+            ChangeStage::Rejoining { added } => {
                 if added {
                     send_request(scratch, &MemberRequest::Add { id: self.id.clone(), learner: false });
                 }

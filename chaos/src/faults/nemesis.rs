@@ -17,9 +17,6 @@ const TICK: Duration = Duration::from_millis(100);
 /// Timeout for a node to become a member again once all other faults have ended.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How messages refer to the whole cluster.
-const ALL: &str = "all nodes";
-
 /// Executes one schedule.
 pub(crate) struct Nemesis<'a> {
     scratch: &'a mut ScratchCluster,
@@ -111,7 +108,7 @@ impl Nemesis<'_> {
             // Skip nodes that are down, paused or in a membership change: a node whose disk is being replaced is already down, and one that
             // is down cannot be removed.
             let changing = self.change.as_ref().map(|(change, _)| change.node);
-            victims.retain(|node| changing != Some(*node) && self.scratch.pid(*node) != 0 && !self.is_paused(*node));
+            victims.retain(|node| changing != Some(*node) && self.scratch.is_running(*node) && !self.is_paused(*node));
         }
         if victims.is_empty() {
             return Ok(());
@@ -124,7 +121,7 @@ impl Nemesis<'_> {
             let Some(change) = MembershipChange::begin(self.scratch, victims[0], leaves)? else { return Ok(()) };
             self.change = Some((change, self.injected.len()));
         }
-        let description = describe(fault.action, &self.names(&victims, leader));
+        let description = describe(fault.action, &self.names(&victims, leader), self.are_all(&victims));
         let from = self.started.elapsed();
         self.screen.line(self.screen.paint(Colour::Yellow, format!("{:>5.1} s  {description}", from.as_secs_f64())));
         match fault.action {
@@ -210,10 +207,15 @@ impl Nemesis<'_> {
         Ok(())
     }
 
+    /// Returns whether messages refer to these nodes as the whole cluster.
+    fn are_all(&self, nodes: &[usize]) -> bool {
+        nodes.len() == self.scratch.len() && nodes.len() > 1
+    }
+
     /// Formats the names of nodes for messages, marking the leader.
     fn names(&self, nodes: &[usize], leader: Option<usize>) -> String {
-        if nodes.len() == self.scratch.len() && nodes.len() > 1 {
-            return ALL.to_owned();
+        if self.are_all(nodes) {
+            return "all nodes".to_owned();
         }
         let name = |node: &usize| {
             let client = self.scratch.client(*node);
@@ -234,12 +236,12 @@ fn affected_nodes(action: FaultAction, aimed_at: Option<usize>, nodes: usize) ->
 }
 
 /// Describes a fault in one line.
-fn describe(action: FaultAction, names: &str) -> String {
+fn describe(action: FaultAction, names: &str, hits_all: bool) -> String {
     match action {
         FaultAction::Kill => format!("kill -9 {names}"),
         FaultAction::Pause => format!("pause {names}"),
         FaultAction::Partition { abrupt, .. } => {
-            let between = if names == ALL { "any two nodes".to_owned() } else { format!("{names} and others") };
+            let between = if hits_all { "any two nodes".to_owned() } else { format!("{names} and others") };
             if abrupt {
                 format!("partition: the links between {between} break")
             } else {

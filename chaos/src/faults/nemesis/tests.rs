@@ -17,10 +17,10 @@ fn faults_are_described_within_the_width_of_a_terminal() {
         FaultAction::Members { leaves: false },
     ];
     for action in actions {
-        let text = describe(action, ":29001 (leader) :29002");
+        let text = describe(action, ":29001 (leader) :29002", false);
         assert!(text.contains(":29001 (leader)") && text.len() <= 80 - "100.0 s  ".len(), "{text}");
     }
-    assert!(!describe(FaultAction::Partition { size: 1, abrupt: true }, ALL).contains("others"));
+    assert!(!describe(FaultAction::Partition { size: 1, abrupt: true }, "all nodes", true).contains("others"));
 }
 
 #[test]

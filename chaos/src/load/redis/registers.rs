@@ -94,20 +94,20 @@ pub(crate) fn keys(settings: &LoadSettings, rounds: u64) -> impl Iterator<Item =
     (0..rounds).flat_map(move |round| KEYS.map(|key| name(settings, round, key)))
 }
 
-struct Round {
+struct RegisterRound {
     number: u64,
     /// The operations of the client of each node.
     histories: Mutex<Vec<Vec<RedisOperation>>>,
 }
 
-impl Round {
-    fn new(number: u64, nodes: usize) -> Arc<Round> {
-        Arc::new(Round { number, histories: Mutex::new(vec![Vec::new(); nodes]) })
+impl RegisterRound {
+    fn new(number: u64, nodes: usize) -> Arc<RegisterRound> {
+        Arc::new(RegisterRound { number, histories: Mutex::new(vec![Vec::new(); nodes]) })
     }
 
     /// Releases this reference to the round, and checks the round if it was the last.
-    fn leave(self: Arc<Round>, findings: &Mutex<RedisFindings>) {
-        let Some(Round { number, histories }) = Arc::into_inner(self) else { return };
+    fn leave(self: Arc<RegisterRound>, findings: &Mutex<RedisFindings>) {
+        let Some(RegisterRound { number, histories }) = Arc::into_inner(self) else { return };
         let histories = histories.into_inner();
         let verdict = order::check(&histories, STATES_MAX);
         let mut findings = findings.lock();
@@ -129,13 +129,13 @@ impl Round {
 
 /// Shared by the clients of all nodes.
 pub(super) struct Registers {
-    current: Mutex<Arc<Round>>,
+    current: Mutex<Arc<RegisterRound>>,
     last_value: AtomicI64,
 }
 
 impl Registers {
     pub(super) fn new(nodes: usize) -> Registers {
-        Registers { current: Mutex::new(Round::new(0, nodes)), last_value: AtomicI64::new(ABSENT) }
+        Registers { current: Mutex::new(RegisterRound::new(0, nodes)), last_value: AtomicI64::new(ABSENT) }
     }
 
     /// Sends commands until the session ends.
@@ -146,7 +146,7 @@ impl Registers {
             let recorded: usize = round.histories.lock().iter().map(Vec::len).sum();
             let mut current = self.current.lock();
             if recorded >= ROUND_COMMANDS && current.number == round.number {
-                *current = Round::new(round.number + 1, client.session.settings.endpoints.len());
+                *current = RegisterRound::new(round.number + 1, client.session.settings.endpoints.len());
             }
             drop(current);
             round.leave(client.findings);
@@ -159,7 +159,7 @@ impl Registers {
         self.current.into_inner().leave(findings);
     }
 
-    fn step(&self, client: &mut RedisClient<'_>, connection: &mut RedisConnection, round: &Round) -> Result<()> {
+    fn step(&self, client: &mut RedisClient<'_>, connection: &mut RedisConnection, round: &RegisterRound) -> Result<()> {
         let length = match client.random.random_range(0..5u32) {
             0 => return self.transact(client, connection, round),
             1 | 2 => 1,
@@ -183,7 +183,7 @@ impl Registers {
         }
     }
 
-    fn transact(&self, client: &mut RedisClient<'_>, connection: &mut RedisConnection, round: &Round) -> Result<()> {
+    fn transact(&self, client: &mut RedisClient<'_>, connection: &mut RedisConnection, round: &RegisterRound) -> Result<()> {
         let key = client.random.random_range(0..COUNTER);
         let watching = connection.call(&[&["UNWATCH"], &["WATCH", &name(&client.session.settings, round.number, KEYS[key])]])?;
         if !watching.is_ok() {
@@ -203,7 +203,7 @@ impl Registers {
 fn exchange(
     client: &RedisClient<'_>,
     connection: &mut RedisConnection,
-    round: &Round,
+    round: &RegisterRound,
     commands: &[(usize, RegisterCommand)],
 ) -> Result<RedisReply> {
     let session = client.session;

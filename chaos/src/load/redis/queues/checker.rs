@@ -69,7 +69,7 @@ impl fmt::Display for JobId {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Stage {
+enum JobStage {
     /// No consumer has seen the job.
     Queued,
     /// It must be in the processing list of this consumer.
@@ -83,7 +83,7 @@ enum Stage {
 struct Job {
     pushed: Pushed,
     sent: u64,
-    stage: Stage,
+    stage: JobStage,
     /// From the request to the reply of the first pop that returned it.
     popped: Option<Range<u64>>,
 }
@@ -108,7 +108,7 @@ impl JobChecker {
     /// Creates the jobs of a push before it is sent, because a consumer may get them before the producer gets its reply.
     pub(super) fn create(&mut self, producer: usize, count: usize, now: u64) -> Vec<JobId> {
         let jobs = &mut self.jobs[producer];
-        jobs.extend((0..count).map(|_| Job { pushed: Pushed::Unknown, sent: now, stage: Stage::Queued, popped: None }));
+        jobs.extend((0..count).map(|_| Job { pushed: Pushed::Unknown, sent: now, stage: JobStage::Queued, popped: None }));
         (jobs.len() - count..jobs.len()).map(|number| JobId { producer, number }).collect()
     }
 
@@ -136,8 +136,8 @@ impl JobChecker {
     pub(super) fn popped(&mut self, consumer: usize, payload: &str, time: Range<u64>) -> Result<(), String> {
         let id = self.identify(payload)?;
         let job = &mut self.jobs[id.producer][id.number];
-        if job.stage == Stage::Queued {
-            job.stage = if self.pop == Pop::Blmove { Stage::Held(consumer) } else { Stage::Done };
+        if job.stage == JobStage::Queued {
+            job.stage = if self.pop == Pop::Blmove { JobStage::Held(consumer) } else { JobStage::Done };
             job.popped = Some(time);
             return Ok(());
         }
@@ -162,8 +162,8 @@ impl JobChecker {
         let id = self.identify(payload)?;
         let job = &mut self.jobs[id.producer][id.number];
         match job.stage {
-            Stage::Queued => {
-                job.stage = Stage::Held(consumer);
+            JobStage::Queued => {
+                job.stage = JobStage::Held(consumer);
                 let unanswered = self.unanswered.entry(consumer).or_default();
                 if *unanswered == 0 {
                     return Err(format!("{id} was moved by a BLMOVE that did not return it"));
@@ -171,12 +171,12 @@ impl JobChecker {
                 *unanswered -= 1;
                 Ok(())
             }
-            Stage::Held(holder) | Stage::MaybeRemoved(holder) if holder == consumer => {
+            JobStage::Held(holder) | JobStage::MaybeRemoved(holder) if holder == consumer => {
                 self.counts.repeated += 1;
                 Ok(())
             }
-            Stage::Held(_) | Stage::MaybeRemoved(_) => Err(format!("{id} was moved to two processing lists")),
-            Stage::Done => Err(format!("{id} is in a processing list after LREM removed it")),
+            JobStage::Held(_) | JobStage::MaybeRemoved(_) => Err(format!("{id} was moved to two processing lists")),
+            JobStage::Done => Err(format!("{id} is in a processing list after LREM removed it")),
         }
     }
 
@@ -185,13 +185,13 @@ impl JobChecker {
         let id = self.identify(payload)?;
         let job = &mut self.jobs[id.producer][id.number];
         let Some(copies) = count else {
-            if let Stage::Held(holder) = job.stage {
-                job.stage = Stage::MaybeRemoved(holder);
+            if let JobStage::Held(holder) = job.stage {
+                job.stage = JobStage::MaybeRemoved(holder);
             }
             return Ok(());
         };
-        let was_held = matches!(job.stage, Stage::Held(_));
-        job.stage = Stage::Done;
+        let was_held = matches!(job.stage, JobStage::Held(_));
+        job.stage = JobStage::Done;
         match copies {
             0 if was_held => Err(format!("{id} vanished from its processing list")),
             0 | 1 => Ok(()),
@@ -205,7 +205,7 @@ impl JobChecker {
     }
 
     fn undelivered(&self) -> impl Iterator<Item = JobId> {
-        self.all().filter(|(_, job)| job.pushed == Pushed::Acknowledged && job.stage == Stage::Queued).map(|(id, _)| id)
+        self.all().filter(|(_, job)| job.pushed == Pushed::Acknowledged && job.stage == JobStage::Queued).map(|(id, _)| id)
     }
 
     /// Returns whether every acknowledged job has been delivered.
@@ -219,12 +219,12 @@ impl JobChecker {
         let mut counts = JobCounts {
             acknowledged: count(|job| job.pushed == Pushed::Acknowledged),
             unknown: count(|job| job.pushed == Pushed::Unknown),
-            delivered: count(|job| job.stage != Stage::Queued),
+            delivered: count(|job| job.stage != JobStage::Queued),
             ..self.counts
         };
         let first = |wanted: fn(&Job) -> bool| self.all().find(|(_, job)| wanted(job)).map(|(id, _)| id);
         let mut violations = Vec::new();
-        if let Some(id) = first(|job| job.pushed == Pushed::Refused && job.stage != Stage::Queued) {
+        if let Some(id) = first(|job| job.pushed == Pushed::Refused && job.stage != JobStage::Queued) {
             violations.push(format!("{id} was delivered, although its push was refused"));
         }
         if is_drained {
@@ -236,7 +236,7 @@ impl JobChecker {
             {
                 violations.push(format!("{} acknowledged jobs were never delivered, such as {id}", counts.lost));
             }
-            if let Some(id) = first(|job| matches!(job.stage, Stage::Held(_))) {
+            if let Some(id) = first(|job| matches!(job.stage, JobStage::Held(_))) {
                 violations.push(format!("{id} vanished from its processing list"));
             }
         }
