@@ -3,7 +3,7 @@
 use crate::commands::errors::SYNTAX;
 use crate::commands::numbers::{integer, parse_integer};
 use crate::commands::strings::{TOO_LONG, value_and_expiry};
-use crate::keyspace::args::Args;
+use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::command::flags::{POINT, READ, WRITE};
 use crate::keyspace::command::{Command, KeySpec, check_key};
 use crate::keyspace::txn::{CommandResult, KeyEntry, Stop, Txn};
@@ -48,7 +48,10 @@ impl Field {
             Some((b'u', Some(bits @ 1..=63))) => (false, bits),
             _ => return Err("Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.".into()),
         };
-        let offset = offset.strip_prefix(b"#").map_or_else(|| bit_offset(offset, 1), |index| bit_offset(index, bits))?;
+        let offset = match offset.strip_prefix(b"#") {
+            Some(index) => bit_offset(index, bits)?,
+            None => bit_offset(offset, 1)?,
+        };
         Ok(Field { offset, bits: bits as usize, is_signed })
     }
 
@@ -63,7 +66,12 @@ impl Field {
     }
 
     fn values(self) -> RangeInclusive<i128> {
-        if self.is_signed { -1 << (self.bits - 1)..=(1 << (self.bits - 1)) - 1 } else { 0..=(1 << self.bits) - 1 }
+        if self.is_signed {
+            let half = 1 << (self.bits - 1);
+            -half..=half - 1
+        } else {
+            0..=(1 << self.bits) - 1
+        }
     }
 
     /// Reduces a number to the values of the field, modulo their count.
@@ -84,7 +92,9 @@ impl Field {
     /// The string must be long enough.
     fn set(self, string: &mut [u8], number: i64) {
         let mask = ((1 << self.bits) - 1) << self.shift();
-        let window = self.window(string) & !mask | i128::from(number) << self.shift() & mask;
+        let around = self.window(string) & !mask;
+        let inside = (i128::from(number) << self.shift()) & mask;
+        let window = around | inside;
         for (place, byte) in string[self.bytes()].iter_mut().rev().enumerate() {
             *byte = (window >> (8 * place)) as u8;
         }
@@ -106,22 +116,30 @@ fn update(txn: &mut Txn<'_>, key: &[u8], length: usize, change: impl FnOnce(&mut
     }
     let grows = length > value.len();
     value.resize(length.max(value.len()), 0);
-    if change(&mut value) || grows { txn.put(key, value, expires_at) } else { Ok(()) }
+    let has_changed = change(&mut value);
+    if has_changed || grows {
+        txn.put(key, value, expires_at)?;
+    }
+    Ok(())
 }
 
 /// Returns these bytes of a key's value, as far as it has them.
 fn read(txn: &mut Txn<'_>, key: &[u8], bytes: Range<usize>) -> Result<Vec<u8>, Stop> {
-    txn.get(key)?.map_or(Ok(Vec::new()), |entry| txn.value_part(key, &entry, bytes))
+    let Some(entry) = txn.get(key)? else { return Ok(Vec::new()) };
+    txn.value_part(key, &entry, bytes)
 }
 
 fn getbit<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let field = Field::bit(&args[2])?;
-    Ok(Reply::Int(Field { offset: field.offset % 8, ..field }.get(&read(txn, &args[1], field.bytes())?)))
+    let byte = read(txn, &args[1], field.bytes())?;
+    let within_byte = Field { offset: field.offset % 8, ..field };
+    Ok(Reply::Int(within_byte.get(&byte)))
 }
 
 fn setbit<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    let (field, mut old) = (Field::bit(&args[2])?, 0);
+    let field = Field::bit(&args[2])?;
     let new = parse_integer(&args[3]).filter(|bit| matches!(bit, 0 | 1)).ok_or("bit is not an integer or out of range")?;
+    let mut old = 0;
     update(txn, &args[1], field.bytes().end, |value| {
         old = field.get(value);
         field.set(value, new);
@@ -132,10 +150,10 @@ fn setbit<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
 
 /// Parses the optional `BYTE` or `BIT` at the end of a command into the bits of that unit.
 fn unit(args: &Args<'_>, at: usize) -> Result<i64, Fault> {
-    match () {
-        () if args.len() <= at || args.is(at, "BYTE") => Ok(8),
-        () if args.is(at, "BIT") => Ok(1),
-        () => Err(SYNTAX.into()),
+    match OptionReader::new(args, at).option().as_deref() {
+        None | Some("BYTE") => Ok(8),
+        Some("BIT") => Ok(1),
+        Some(_) => Err(SYNTAX.into()),
     }
 }
 
@@ -143,14 +161,17 @@ fn unit(args: &Args<'_>, at: usize) -> Result<i64, Fault> {
 fn bit_range(entry: &KeyEntry, first: i64, last: i64, unit: i64) -> Range<usize> {
     let length = entry.len() as i64 * 8 / unit;
     let index = |position: i64| if position < 0 { (length + position).max(0) } else { position };
-    let (start, end) = (index(first), index(last).min(length - 1) + 1);
+    let start = index(first);
+    let end = index(last).min(length - 1) + 1;
     if start < end { (start * unit) as usize..(end * unit) as usize } else { 0..0 }
 }
 
 /// Returns the bytes that a range of bits touches, XORed with `flip`, and with the bits outside the range cleared.
-fn masked(txn: &mut Txn<'_>, (key, entry): (&[u8], &KeyEntry), bits: &Range<usize>, flip: u8) -> Result<Vec<u8>, Stop> {
+fn masked(txn: &mut Txn<'_>, key: &[u8], entry: &KeyEntry, bits: &Range<usize>, flip: u8) -> Result<Vec<u8>, Stop> {
     let mut value = txn.value_part(key, entry, bits.start / 8..bits.end.div_ceil(8))?;
-    value.iter_mut().for_each(|byte| *byte ^= flip);
+    for byte in &mut value {
+        *byte ^= flip;
+    }
     if let Some(last) = value.len().checked_sub(1) {
         value[0] &= 0xff >> (bits.start % 8);
         value[last] &= 0xff << (bits.end.next_multiple_of(8) - bits.end);
@@ -167,7 +188,7 @@ fn bitcount<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
         _ => return Err(SYNTAX.into()),
     };
     let bits = if last < first && first < 0 { 0..0 } else { bit_range(&entry, first, last, unit(args, 4)?) };
-    let bytes = masked(txn, (&args[1], &entry), &bits, 0)?;
+    let bytes = masked(txn, &args[1], &entry, &bits, 0)?;
     let (words, rest) = bytes.as_chunks();
     let words = words.iter().map(|word| u64::from_le_bytes(*word)).chain(rest.iter().map(|byte| u64::from(*byte)));
     Ok(Reply::Int(words.map(|word| i64::from(word.count_ones())).sum()))
@@ -182,9 +203,13 @@ fn bitpos<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     if args.len() > 6 {
         return Err(SYNTAX.into());
     }
-    let (first, unit, last) = (args.get(3).map(integer).transpose()?, unit(args, 5)?, args.get(4).map(integer).transpose()?);
+    // As in Redis, a wrong unit is reported before a wrong last position.
+    let first = args.get(3).map(integer).transpose()?;
+    let unit = unit(args, 5)?;
+    let last = args.get(4).map(integer).transpose()?;
     let bits = bit_range(&entry, first.unwrap_or(0), last.unwrap_or(-1), unit);
-    let bytes = masked(txn, (&args[1], &entry), &bits, if seeks_zero { 0xff } else { 0 })?;
+    let flip = if seeks_zero { 0xff } else { 0 };
+    let bytes = masked(txn, &args[1], &entry, &bits, flip)?;
     Ok(match bytes.iter().position(|byte| *byte != 0) {
         Some(at) => Reply::count(8 * (bits.start / 8 + at) + bytes[at].leading_zeros() as usize),
         // Without a last position, the zeros after the string count.
@@ -193,31 +218,63 @@ fn bitpos<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     })
 }
 
+/// Combines the result of BITOP so far with a source, which may be shorter.
+type Combine = fn(&mut [u8], &[u8]);
+
+fn and_into(result: &mut [u8], source: &[u8]) {
+    for (byte, other) in result.iter_mut().zip(source) {
+        *byte &= other;
+    }
+    result[source.len()..].fill(0);
+}
+
+fn or_into(result: &mut [u8], source: &[u8]) {
+    for (byte, other) in result.iter_mut().zip(source) {
+        *byte |= other;
+    }
+}
+
+fn xor_into(result: &mut [u8], source: &[u8]) {
+    for (byte, other) in result.iter_mut().zip(source) {
+        *byte ^= other;
+    }
+}
+
 fn bitop<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    args.from(2).try_for_each(|key| check_key(key, &txn.shared.limits))?;
-    // Each takes the result so far and a source, which may be shorter.
-    let combine: fn(&mut [u8], &[u8]) = match &*args.option(1) {
-        "AND" => |result, source| {
-            result.iter_mut().zip(source).for_each(|(byte, other)| *byte &= other);
-            result[source.len()..].fill(0);
-        },
-        "OR" => |result, source| result.iter_mut().zip(source).for_each(|(byte, other)| *byte |= other),
+    for key in args.from(2) {
+        check_key(key, &txn.shared.limits)?;
+    }
+    let (combine, initial_byte): (Combine, u8) = match &*args.option(1) {
+        "AND" => (and_into, 0xff),
+        "OR" => (or_into, 0),
+        "XOR" => (xor_into, 0),
         "NOT" if args.len() > 4 => return Err("BITOP NOT must be called with a single source key.".into()),
-        "XOR" | "NOT" => |result, source| result.iter_mut().zip(source).for_each(|(byte, other)| *byte ^= other),
+        "NOT" => (xor_into, 0xff),
         _ => return Err(SYNTAX.into()),
     };
-    let sources = args.from(3).map(|key| Ok((key, txn.get(key)?))).collect::<Result<Vec<_>, Stop>>()?;
+    let mut sources = Vec::new();
+    for key in args.from(3) {
+        sources.push((key, txn.get(key)?));
+    }
     let length = sources.iter().filter_map(|(_, entry)| entry.as_ref().map(KeyEntry::len)).max().unwrap_or(0);
     if length * sources.len() > BITOP_BYTES_MAX {
         let count = sources.len();
         return Err(format!("BITOP combines at most {BITOP_BYTES_MAX} bytes, not {count} keys of up to {length}; use several steps").into());
     }
-    let mut result = vec![if args.is(1, "AND") || args.is(1, "NOT") { 0xff } else { 0 }; length];
+    let mut result = vec![initial_byte; length];
     for (key, entry) in sources {
         txn.charge(if entry.is_some() { READ_WORK } else { 0 }, 0)?;
-        combine(&mut result, &entry.map(|entry| txn.value(key, &entry)).transpose()?.unwrap_or_default());
+        let source = match entry {
+            Some(entry) => txn.value(key, &entry)?,
+            None => Vec::new(),
+        };
+        combine(&mut result, &source);
     }
-    if length == 0 { txn.remove(&args[2]) } else { txn.put(&args[2], result, 0) }?;
+    if length == 0 {
+        txn.remove(&args[2])?;
+    } else {
+        txn.put(&args[2], result, 0)?;
+    }
     Ok(Reply::count(length))
 }
 
@@ -236,26 +293,36 @@ enum Action {
 }
 
 fn parse_actions(args: &Args<'_>) -> Result<Vec<(Field, Action)>, Fault> {
-    let (mut actions, mut overflow, mut at) = (Vec::new(), Overflow::Wrap, 2);
-    while at < args.len() {
-        let field = || Field::parse(&args[at + 1], &args[at + 2]);
-        let (action, count) = match (&*args.option(at), args.len() - at) {
-            ("GET", 3..) => (Some((field()?, Action::Get)), 3),
-            ("SET", 4..) => (Some((field()?, Action::Set(integer(&args[at + 3])?, overflow))), 4),
-            ("INCRBY", 4..) => (Some((field()?, Action::Increment(integer(&args[at + 3])?, overflow))), 4),
-            ("OVERFLOW", 2..) => {
-                overflow = match &*args.option(at + 1) {
+    let mut actions = Vec::new();
+    let mut overflow = Overflow::Wrap;
+    let mut rest = OptionReader::new(args, 2);
+    while let Some(option) = rest.option() {
+        // A missing value is reported before a wrong one.
+        match &*option {
+            "GET" if rest.remaining() >= 2 => {
+                let field = Field::parse(rest.value()?, rest.value()?)?;
+                actions.push((field, Action::Get));
+            }
+            "SET" if rest.remaining() >= 3 => {
+                let field = Field::parse(rest.value()?, rest.value()?)?;
+                let number = integer(rest.value()?)?;
+                actions.push((field, Action::Set(number, overflow)));
+            }
+            "INCRBY" if rest.remaining() >= 3 => {
+                let field = Field::parse(rest.value()?, rest.value()?)?;
+                let by = integer(rest.value()?)?;
+                actions.push((field, Action::Increment(by, overflow)));
+            }
+            "OVERFLOW" => {
+                overflow = match &*rest.option().ok_or(SYNTAX)? {
                     "WRAP" => Overflow::Wrap,
                     "SAT" => Overflow::Saturate,
                     "FAIL" => Overflow::Fail,
                     _ => return Err("Invalid OVERFLOW type specified".into()),
                 };
-                (None, 2)
             }
             _ => return Err(SYNTAX.into()),
-        };
-        actions.extend(action);
-        at += count;
+        }
     }
     Ok(actions)
 }
@@ -281,7 +348,8 @@ fn perform(value: &mut [u8], field: Field, action: Action) -> Reply<'static> {
 
 /// BITFIELD and BITFIELD_RO.
 fn bitfield<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>, may_write: bool) -> CommandResult<'a> {
-    let (actions, mut replies) = (parse_actions(args)?, Vec::new());
+    let actions = parse_actions(args)?;
+    let mut replies = Vec::new();
     let mut perform_all = |value: &mut [u8]| {
         let mut has_changed = false;
         for (field, action) in &actions {
@@ -292,10 +360,15 @@ fn bitfield<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>, may_write: bool) -> Comma
         has_changed
     };
     // As in Redis, the string grows even for a change that fails.
-    match actions.iter().filter(|(_, action)| !matches!(action, Action::Get)).map(|(field, _)| field.bytes().end).max() {
+    let changes = actions.iter().filter(|(_, action)| !matches!(action, Action::Get));
+    let needed_length = changes.map(|(field, _)| field.bytes().end).max();
+    match needed_length {
         Some(_) if !may_write => return Err("BITFIELD_RO only supports the GET subcommand".into()),
         Some(length) => update(txn, &args[1], length, perform_all)?,
-        None => _ = perform_all(&mut read(txn, &args[1], 0..usize::MAX)?),
+        None => {
+            let mut value = read(txn, &args[1], 0..usize::MAX)?;
+            perform_all(&mut value);
+        }
     }
     Ok(Reply::Array(replies))
 }

@@ -40,19 +40,27 @@ impl Awaited {
     /// Returns `None` if the command does not wait, or has invalid arguments, which its function reports.
     pub(crate) fn of(command: &Command, args: &Args<'_>) -> Option<Awaited> {
         let last = args.len() - 1;
-        let (timeout, keys) = match command.name {
+        let (timeout_at, keys) = match command.name {
             "blpop" | "brpop" | "bzpopmin" | "bzpopmax" => (last, 1..last),
             "blmove" | "brpoplpush" => (last, 1..2),
             "blmpop" | "bzmpop" => {
-                (1, 3..usize::try_from(parse_integer(&args[2])?).ok().filter(|count| (1..last - 2).contains(count))? + 3)
+                let key_count = usize::try_from(parse_integer(&args[2])?).ok()?;
+                if !(1..last - 2).contains(&key_count) {
+                    return None;
+                }
+                (1, 3..3 + key_count)
             }
             _ => {
                 let read = streams::blocking_read(args).filter(|read| !read.keys.is_empty())?;
                 return Some(Awaited { timeout: read.timeout, keys: read.keys, value_type: ValueType::Stream });
             }
         };
-        let value_type = if command.name.starts_with("bz") { ValueType::SortedSet } else { ValueType::List };
-        Some(Awaited { timeout: timeout_seconds(&args[timeout]).ok()?, keys, value_type })
+        let value_type = match command.name {
+            "bzpopmin" | "bzpopmax" | "bzmpop" => ValueType::SortedSet,
+            _ => ValueType::List,
+        };
+        let timeout = timeout_seconds(&args[timeout_at]).ok()?;
+        Some(Awaited { timeout, keys, value_type })
     }
 }
 
@@ -64,7 +72,9 @@ fn unwrap_attempt<'a>(args: &'a Args<'_>) -> Option<(&'static Command, Args<'a>)
 }
 
 fn keys(args: &Args<'_>, visit: &mut dyn FnMut(&[u8])) {
-    unwrap_attempt(args).into_iter().for_each(|(command, inner)| command.for_each_key(&inner, visit));
+    if let Some((command, inner)) = unwrap_attempt(args) {
+        command.for_each_key(&inner, visit);
+    }
 }
 
 fn probe<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
@@ -81,11 +91,16 @@ fn probe<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
 fn attempt<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     const UNKNOWN_FORM: &str = "the leader does not know this blocking command in this form; upgrade all nodes";
     let (command, inner) = unwrap_attempt(args).ok_or(UNKNOWN_FORM)?;
-    let ((is_waiting, receipt), awaited) = args[2].split_first().zip(Awaited::of(command, &inner)).ok_or(UNKNOWN_FORM)?;
+    let (is_waiting, receipt) = args[2].split_first().ok_or(UNKNOWN_FORM)?;
+    let awaited = Awaited::of(command, &inner).ok_or(UNKNOWN_FORM)?;
     if command.has(WRITE) {
         // A client must not wait for an item that it may not take.
         let mut allowed = Ok(());
-        command.for_each_key(&inner, &mut |key| allowed = std::mem::replace(&mut allowed, Ok(())).and(txn.require(Need::Write(key))));
+        command.for_each_key(&inner, &mut |key| {
+            if allowed.is_ok() {
+                allowed = txn.require(Need::Write(key));
+            }
+        });
         allowed?;
     }
     let keys = || awaited.keys.clone().map(|at| &inner[at]);
@@ -93,12 +108,15 @@ fn attempt<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     if *is_waiting == 1 && command.name != "xreadgroup" && first_of_type(txn, keys(), awaited.value_type)?.is_none() {
         return Ok(Reply::NilArray);
     }
-    let run = |txn: &mut Txn<'_>| command.call(txn, &inner).and_then(|reply| txn.detach(reply));
+    let run = |txn: &mut Txn<'_>| {
+        let reply = command.call(txn, &inner)?;
+        txn.detach(reply)
+    };
     if receipt.is_empty() {
         return run(txn);
     }
     match first_of_type(txn, keys(), ValueType::List)? {
-        Some(key) => receipts::pop_with_receipt(txn, receipt, (key, command.name == "blpop"), run),
+        Some(key) => receipts::pop_with_receipt(txn, receipt, key, command.name == "blpop", run),
         None => run(txn),
     }
 }

@@ -13,7 +13,9 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 /// Replies with the log index of the state in which it read the keys.
 pub(crate) static WATCH: Command = Command::new("watch", -2, KeySpec::All, READ | DIRECT, |txn, args| {
-    Ok(Reply::Version(txn.get_all(&args.from(1).collect::<Vec<_>>())?.0))
+    let keys: Vec<&[u8]> = args.from(1).collect();
+    let (index, _) = txn.get_all(&keys)?;
+    Ok(Reply::Version(index))
 });
 
 /// Checks that the database of its arguments may be used. If not, no command of its transaction runs.

@@ -30,9 +30,10 @@ impl PinnedData {
     /// Returns a string, or the inline elements of a collection.
     pub(crate) fn read(&self, key: &[u8], located: &Located) -> Result<Vec<u8>, Fault> {
         let mut value = Vec::new();
-        let read = match located.kind().is_head() {
-            true => self.values.read_head(key, located, &mut value),
-            false => self.values.read(key, located, 0..located.value_bytes, &mut value),
+        let read = if located.kind().is_head() {
+            self.values.read_head(key, located, &mut value)
+        } else {
+            self.values.read(key, located, 0..located.value_bytes, &mut value)
         };
         read.map_err(|error| Fault::failed(format!("{error}; the node repairs its corrupt log automatically; try again")))?;
         Ok(value)
@@ -62,7 +63,8 @@ pub(crate) struct Contents {
 impl Contents {
     pub(crate) fn open(data: &PinnedData, key: &[u8], head: &Located) -> Result<Contents, Fault> {
         let kind = head.kind();
-        let mut inline: Vec<_> = inline_pairs(&data.read(key, head)?).map(|(key, value)| (key.to_vec(), value.to_vec())).collect();
+        let head_value = data.read(key, head)?;
+        let mut inline: Vec<_> = inline_pairs(&head_value).map(|(key, value)| (key.to_vec(), value.to_vec())).collect();
         // Members stay in the order of their insertion, which clients see.
         if matches!(kind.value_type, ValueType::List | ValueType::Stream) {
             inline.sort_unstable();
@@ -106,7 +108,9 @@ impl Contents {
                     return Ok(Some((key[prefix.len()..].to_vec(), data.read(&key, &located)?)));
                 }
             }
-            (self.tags, self.position, self.scan) = (later, 0, None);
+            self.tags = later;
+            self.position = 0;
+            self.scan = None;
         }
         Ok(None)
     }
@@ -114,9 +118,11 @@ impl Contents {
     /// Returns the value of an element that must exist.
     fn get(&self, data: &PinnedData, key: &[u8]) -> Result<Vec<u8>, Fault> {
         if self.kind.collection == 0 {
-            return self.inline.iter().find(|(found, _)| found == key).map(|(_, value)| value.clone()).ok_or_else(malformed);
+            let (_, value) = self.inline.iter().find(|(found, _)| found == key).ok_or_else(malformed)?;
+            return Ok(value.clone());
         }
         let key = [&element_prefix(self.kind.collection)[..], key].concat();
-        data.read(&key, &data.index.lookup(&key).map_err(too_many_changes)?.ok_or_else(malformed)?)
+        let located = data.index.lookup(&key).map_err(too_many_changes)?.ok_or_else(malformed)?;
+        data.read(&key, &located)
     }
 }

@@ -2,11 +2,13 @@
 
 use crate::commands::errors::SYNTAX;
 use crate::commands::numbers::integer;
-use crate::keyspace::args::Args;
+use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::txn::{CommandResult, KeyEntry, Stop, Txn};
 use crate::service::fault::Fault;
 use crate::service::reply::Reply;
 use apexkv_client::protocol::TXN_LIFE_MAX;
+use apexkv_client::user::Need;
+use std::ops::RangeInclusive;
 
 /// Upper bound for Unix time in ms. Like Redis, reject a TTL if now + TTL overflows.
 const NOW_MS_MAX: i64 = 1 << 41;
@@ -23,15 +25,14 @@ pub(super) enum Expiry {
 }
 
 impl Expiry {
-    /// Parses the option EX, PX, EXAT or PXAT at index `at`, and its value.
-    pub(super) fn parse(args: &Args<'_>, at: usize) -> Result<Expiry, Fault> {
-        let absolute = |unit_ms| scaled(args, at + 1, unit_ms, 1..=i64::MAX).map(Expiry::At);
-        match () {
-            () if args.is(at, "EX") => relative_ms(args, at + 1, 1000).map(Expiry::In),
-            () if args.is(at, "PX") => relative_ms(args, at + 1, 1).map(Expiry::In),
-            () if args.is(at, "EXAT") => absolute(1000),
-            () if args.is(at, "PXAT") => absolute(1),
-            () => Err(SYNTAX.into()),
+    /// Parses the option EX, PX, EXAT or PXAT of the command `args`, and its value.
+    pub(super) fn parse(args: &Args<'_>, option: &str, value: &[u8]) -> Result<Expiry, Fault> {
+        match option {
+            "EX" => relative_ms(args, value, 1000).map(Expiry::In),
+            "PX" => relative_ms(args, value, 1).map(Expiry::In),
+            "EXAT" => scaled(args, value, 1000, 1..=i64::MAX).map(Expiry::At),
+            "PXAT" => scaled(args, value, 1, 1..=i64::MAX).map(Expiry::At),
+            _ => Err(SYNTAX.into()),
         }
     }
 
@@ -54,15 +55,16 @@ impl Expiry {
     }
 }
 
-/// Parses an argument and converts it to milliseconds. Fails if the result is outside `valid`.
-fn scaled(args: &Args<'_>, at: usize, unit_ms: i64, valid: std::ops::RangeInclusive<i64>) -> Result<i64, Fault> {
-    let ms = integer(&args[at])?.checked_mul(unit_ms).filter(|ms| valid.contains(ms));
+/// Parses an argument of the command `args` and converts it to milliseconds. Fails if the result is outside `valid`.
+fn scaled(args: &Args<'_>, digits: &[u8], unit_ms: i64, valid: RangeInclusive<i64>) -> Result<i64, Fault> {
+    let ms = integer(digits)?.checked_mul(unit_ms).filter(|ms| valid.contains(ms));
     ms.ok_or_else(|| format!("invalid expire time in '{}' command", args.text(0).to_lowercase()).into())
 }
 
 /// Parses a positive TTL and converts it to milliseconds.
-pub(super) fn relative_ms(args: &Args<'_>, at: usize, unit_ms: i64) -> Result<u64, Fault> {
-    scaled(args, at, unit_ms, 1..=i64::MAX - NOW_MS_MAX).map(|ttl| (ttl as u64).min(TXN_LIFE_MAX))
+pub(super) fn relative_ms(args: &Args<'_>, digits: &[u8], unit_ms: i64) -> Result<u64, Fault> {
+    let ttl = scaled(args, digits, unit_ms, 1..=i64::MAX - NOW_MS_MAX)?;
+    Ok((ttl as u64).min(TXN_LIFE_MAX))
 }
 
 /// The options of EXPIRE.
@@ -77,33 +79,38 @@ struct Condition {
 impl Condition {
     fn parse(args: &Args<'_>) -> Result<Condition, Fault> {
         let mut condition = Condition::default();
-        for at in 3..args.len() {
-            match &*args.option(at) {
+        let mut rest = OptionReader::new(args, 3);
+        while let Some(option) = rest.option() {
+            match &*option {
                 "NX" => condition.nx = true,
                 "XX" => condition.xx = true,
                 "GT" => condition.gt = true,
                 "LT" => condition.lt = true,
-                _ => return Err(format!("Unsupported option {}", args.text(at)).into()),
+                _ => return Err(format!("Unsupported option {}", rest.last_text()).into()),
             }
         }
-        match condition {
-            Condition { nx: true, xx, gt, lt } if xx || gt || lt => {
-                Err("NX and XX, GT or LT options at the same time are not compatible".into())
-            }
-            Condition { gt: true, lt: true, .. } => Err("GT and LT options at the same time are not compatible".into()),
-            _ => Ok(condition),
+        if condition.nx && (condition.xx || condition.gt || condition.lt) {
+            return Err("NX and XX, GT or LT options at the same time are not compatible".into());
         }
+        if condition.gt && condition.lt {
+            return Err("GT and LT options at the same time are not compatible".into());
+        }
+        Ok(condition)
     }
 
     /// Whether the expiry time may change from `current` (0 for no TTL) to `new`.
     fn holds(self, current: u64, new: u64) -> bool {
-        let (has_ttl, current) = (current > 0, if current > 0 { current } else { u64::MAX });
-        !(self.nx && has_ttl || self.xx && !has_ttl || self.gt && new <= current || self.lt && new >= current)
+        let has_ttl = current > 0;
+        if (self.nx && has_ttl) || (self.xx && !has_ttl) {
+            return false;
+        }
+        let current = if has_ttl { current } else { u64::MAX };
+        (!self.gt || new > current) && (!self.lt || new < current)
     }
 }
 
 fn change(txn: &mut Txn<'_>, key: &[u8], expiry: Expiry, condition: Condition) -> CommandResult<'static> {
-    txn.require(apexkv_client::user::Need::Write(key))?;
+    txn.require(Need::Write(key))?;
     // A time in the past is earlier than every expiry.
     let new = expiry.resolve(None, txn).unwrap_or(0);
     let Some(entry) = txn.get_any(key)? else { return Ok(Reply::Int(0)) };
@@ -117,15 +124,16 @@ fn change(txn: &mut Txn<'_>, key: &[u8], expiry: Expiry, condition: Condition) -
 /// EXPIRE and PEXPIRE; `unit_ms` is 1000 for seconds.
 pub(super) fn expire<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>, unit_ms: i64) -> CommandResult<'a> {
     let condition = Condition::parse(args)?;
-    let is_past = scaled(args, 2, unit_ms, i64::MIN..=i64::MAX)? <= 0;
-    let expiry = if is_past { Expiry::At(0) } else { Expiry::In(relative_ms(args, 2, unit_ms)?) };
+    let is_past = scaled(args, &args[2], unit_ms, i64::MIN..=i64::MAX)? <= 0;
+    let expiry = if is_past { Expiry::At(0) } else { Expiry::In(relative_ms(args, &args[2], unit_ms)?) };
     change(txn, &args[1], expiry, condition)
 }
 
 /// EXPIREAT and PEXPIREAT.
 pub(super) fn expireat<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>, unit_ms: i64) -> CommandResult<'a> {
     let condition = Condition::parse(args)?;
-    change(txn, &args[1], Expiry::At(scaled(args, 2, unit_ms, i64::MIN..=i64::MAX)?), condition)
+    let unix_ms = scaled(args, &args[2], unit_ms, i64::MIN..=i64::MAX)?;
+    change(txn, &args[1], Expiry::At(unix_ms), condition)
 }
 
 pub(super) fn persist<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
@@ -134,11 +142,12 @@ pub(super) fn persist<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResul
 
 /// Replies -2 for an absent key, -1 for a key without a TTL, and otherwise `ms(expires_at)` rounded to the unit.
 fn report(txn: &mut Txn<'_>, key: &[u8], unit_ms: i64, ms: fn(&mut Txn<'_>, u64) -> i64) -> CommandResult<'static> {
-    Ok(Reply::Int(match txn.get_any(key)?.map(|entry| txn.deadline(&entry)).transpose()? {
-        None => -2,
-        Some(0) => -1,
-        Some(expires_at) => ms(txn, expires_at).saturating_add(unit_ms / 2) / unit_ms,
-    }))
+    let Some(entry) = txn.get_any(key)? else { return Ok(Reply::Int(-2)) };
+    let expires_at = txn.deadline(&entry)?;
+    if expires_at == 0 {
+        return Ok(Reply::Int(-1));
+    }
+    Ok(Reply::Int(ms(txn, expires_at).saturating_add(unit_ms / 2) / unit_ms))
 }
 
 /// TTL and PTTL.

@@ -4,7 +4,7 @@
 use crate::commands::members::random::random_members;
 use crate::commands::members::scan::{page_reply, scan};
 use crate::commands::members::{Member, MemberKey, Members};
-use crate::commands::numbers::{INFINITE, NO_FLOAT, decimal, digits, integer, parse_double, parse_integer};
+use crate::commands::numbers::{DecimalError, INFINITE, decimal, digits, integer, parse_double, parse_integer};
 use crate::keyspace::args::Args;
 use crate::keyspace::command::flags::{READ, WRITE};
 use crate::keyspace::command::{Command, KeySpec, wrong_arity};
@@ -50,19 +50,32 @@ fn set_fields(txn: &mut Txn<'_>, args: &Args<'_>, command: &str) -> Result<usize
         return Err(wrong_arity(command).into());
     }
     let hash = open(txn, args)?;
-    let mut pairs = args.from(2).step_by(2).zip(args.from(3).step_by(2));
-    pairs.try_fold(0, |added, (name, value)| Ok(added + usize::from(hash.put(txn, &MemberKey::new(name), name, value)?)))
+    let names = args.from(2).step_by(2);
+    let values = args.from(3).step_by(2);
+    let mut added = 0;
+    for (name, value) in names.zip(values) {
+        let is_new = hash.put(txn, &MemberKey::new(name), name, value)?;
+        if is_new {
+            added += 1;
+        }
+    }
+    Ok(added)
 }
 
 fn hsetnx<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    let (hash, key) = (open(txn, args)?, MemberKey::new(&args[2]));
-    let is_added = hash.get(txn, key.bytes())?.is_none() && hash.put(txn, &key, &args[2], &args[3])?;
+    let hash = open(txn, args)?;
+    let key = MemberKey::new(&args[2]);
+    if hash.get(txn, key.bytes())?.is_some() {
+        return Ok(Reply::Int(0));
+    }
+    let is_added = hash.put(txn, &key, &args[2], &args[3])?;
     Ok(Reply::Int(is_added.into()))
 }
 
 /// Replaces the value of the field of a command by the number that `add` makes of it. A missing field counts as 0.
 fn increment<T: ToString>(txn: &mut Txn<'_>, args: &Args<'_>, add: impl FnOnce(&[u8]) -> Result<T, &'static str>) -> Result<T, Stop> {
-    let (hash, key) = (open(txn, args)?, MemberKey::new(&args[2]));
+    let hash = open(txn, args)?;
+    let key = MemberKey::new(&args[2]);
     let value = hash.get(txn, key.bytes())?.map(|field| field.payload(txn)).transpose()?;
     let sum = add(value.as_deref().unwrap_or(b"0"))?;
     hash.put(txn, &key, &args[2], sum.to_string().as_bytes())?;
@@ -72,7 +85,8 @@ fn increment<T: ToString>(txn: &mut Txn<'_>, args: &Args<'_>, add: impl FnOnce(&
 fn hincrby<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let by = integer(&args[3])?;
     let add = |value: &[u8]| {
-        parse_integer(value).ok_or("hash value is not an integer")?.checked_add(by).ok_or("increment or decrement would overflow")
+        let number = parse_integer(value).ok_or("hash value is not an integer")?;
+        number.checked_add(by).ok_or("increment or decrement would overflow")
     };
     increment(txn, args, add).map(Reply::Int)
 }
@@ -83,24 +97,33 @@ fn hincrbyfloat<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> 
     }
     let by = decimal(&args[3])?;
     let add = |value: &[u8]| {
-        let value = decimal(value).map_err(|error| if error == NO_FLOAT { "hash value is not a float" } else { error })?;
+        let value = decimal(value).map_err(|error| match error {
+            DecimalError::NoFloat => "hash value is not a float",
+            DecimalError::Infinite => INFINITE,
+        })?;
         value.checked_add(by).map(digits).ok_or(INFINITE)
     };
     increment(txn, args, add).map(Reply::bytes)
 }
 
 fn hget<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    field(txn, args)?.map_or(Ok(Reply::Nil), |field| field.payload_reply(txn))
+    let Some(field) = field(txn, args)? else { return Ok(Reply::Nil) };
+    field.payload_reply(txn)
 }
 
 fn hmget<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let hash = open(txn, args)?;
-    let value = |name| {
-        let reply = hash.find(txn, name)?.map_or(Ok(Reply::Nil), |field| field.payload_reply(txn))?;
+    let mut replies = Vec::new();
+    for name in args.from(2) {
+        let reply = match hash.find(txn, name)? {
+            Some(field) => field.payload_reply(txn)?,
+            None => Reply::Nil,
+        };
         // A command may repeat a field, so the size of the hash does not bound its reply.
-        txn.charge(0, reply.memory()).map(|()| reply)
-    };
-    args.from(2).map(value).collect::<Result<_, _>>().map(Reply::Array)
+        txn.charge(0, reply.memory())?;
+        replies.push(reply);
+    }
+    Ok(Reply::Array(replies))
 }
 
 fn hstrlen<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {

@@ -43,14 +43,17 @@ impl Encoded {
     fn load(txn: &mut Txn<'_>, key: &[u8], entry: &KeyEntry) -> Result<Encoded, Stop> {
         // One more byte is enough to find a longer string invalid.
         let value = txn.value_part(key, entry, 0..HEADER_BYTES + SPARSE_BYTES_MAX + 1)?;
-        match value.split_first_chunk::<HEADER_BYTES>() {
-            Some((header, body))
-                if header.starts_with(MAGIC) && matches!((header[FORM_AT], body.len()), (DENSE, DENSE_BYTES) | (SPARSE, _)) =>
-            {
-                Ok(Encoded { header: *header, body: body.to_vec() })
-            }
-            _ => Err(Fault::coded("WRONGTYPE Key is not a valid HyperLogLog string value.").into()),
+        let invalid = || Fault::coded("WRONGTYPE Key is not a valid HyperLogLog string value.");
+        let (header, body) = value.split_first_chunk::<HEADER_BYTES>().ok_or_else(invalid)?;
+        let has_known_form = match header[FORM_AT] {
+            DENSE => body.len() == DENSE_BYTES,
+            SPARSE => true,
+            _ => false,
+        };
+        if !header.starts_with(MAGIC) || !has_known_form {
+            return Err(invalid().into());
         }
+        Ok(Encoded { header: *header, body: body.to_vec() })
     }
 
     /// Returns the count that Redis has left in the header, unless its highest bit marks it as stale.
@@ -85,7 +88,11 @@ fn sparse_registers(mut body: &[u8]) -> Option<Vec<u8>> {
             // 1rrrrrll: a run of one rank.
             0x80.. => ((opcode >> 2 & 31) + 1, usize::from(opcode & 3)),
         };
-        registers.resize(Some(registers.len() + length + 1).filter(|total| *total <= REGISTERS)?, rank);
+        let total = registers.len() + length + 1;
+        if total > REGISTERS {
+            return None;
+        }
+        registers.resize(total, rank);
     }
     (registers.len() == REGISTERS).then_some(registers)
 }
@@ -105,20 +112,26 @@ impl Sketch {
         let hash = murmur_hash_64a(element);
         let rank = ((hash >> INDEX_BITS).trailing_zeros() + 1).min(RANK_MAX as u32) as u8;
         let register = &mut self.registers[hash as usize % REGISTERS];
-        std::mem::replace(register, rank.max(*register)) < rank
+        let has_changed = rank > *register;
+        *register = rank.max(*register);
+        has_changed
     }
 
     fn merge(&mut self, other: &Sketch) {
-        self.registers.iter_mut().zip(&other.registers).for_each(|(register, other)| *register = (*register).max(*other));
+        for (register, other) in self.registers.iter_mut().zip(&other.registers) {
+            *register = (*register).max(*other);
+        }
     }
 
     /// Returns the dense form. Its cached count is marked as stale, because PFCOUNT is a read here and cannot fill it in.
     fn encode(&self) -> Vec<u8> {
         let mut value = vec![0; HEADER_BYTES + DENSE_BYTES];
         value[..FORM_AT].copy_from_slice(MAGIC);
-        (value[FORM_AT], value[HEADER_BYTES - 1]) = (DENSE, 0x80);
-        for (three, &[first, second, third, fourth]) in value[HEADER_BYTES..].as_chunks_mut().0.iter_mut().zip(self.registers.as_chunks().0)
-        {
+        value[FORM_AT] = DENSE;
+        value[HEADER_BYTES - 1] = 0x80;
+        let (threes, _) = value[HEADER_BYTES..].as_chunks_mut();
+        let (fours, _) = self.registers.as_chunks();
+        for (three, &[first, second, third, fourth]) in threes.iter_mut().zip(fours) {
             *three = [first | second << 6, second >> 2 | third << 4, third >> 4 | fourth << 2];
         }
         value
@@ -127,9 +140,16 @@ impl Sketch {
     /// The improved estimator from Otmar Ertl, "New cardinality estimation algorithms for HyperLogLog sketches" (2017), algorithm 6.
     fn estimate(&self) -> i64 {
         let mut histogram = [0_u32; 64];
-        self.registers.iter().for_each(|rank| histogram[usize::from(*rank)] += 1);
-        let (m, count) = (REGISTERS as f64, |rank: usize| f64::from(histogram[rank]));
-        let z = (1..RANK_MAX).rev().fold(m * tau(1.0 - count(RANK_MAX) / m), |z, rank| 0.5 * (z + count(rank))) + m * sigma(count(0) / m);
+        for rank in &self.registers {
+            histogram[usize::from(*rank)] += 1;
+        }
+        let count = |rank: usize| f64::from(histogram[rank]);
+        let m = REGISTERS as f64;
+        let mut z = m * tau(1.0 - count(RANK_MAX) / m);
+        for rank in (1..RANK_MAX).rev() {
+            z = 0.5 * (z + count(rank));
+        }
+        z += m * sigma(count(0) / m);
         (0.5 / std::f64::consts::LN_2 * m * m / z).round() as i64
     }
 }
@@ -139,14 +159,16 @@ fn sigma(mut x: f64) -> f64 {
     if x == 1.0 {
         return f64::INFINITY;
     }
-    let (mut weight, mut sum) = (1.0, x);
+    let mut weight = 1.0;
+    let mut sum = x;
     loop {
         x *= x;
         let next = sum + x * weight;
         if next == sum {
             return sum;
         }
-        (weight, sum) = (2.0 * weight, next);
+        weight *= 2.0;
+        sum = next;
     }
 }
 
@@ -155,14 +177,16 @@ fn tau(mut x: f64) -> f64 {
     if x == 0.0 || x == 1.0 {
         return 0.0;
     }
-    let (mut weight, mut sum) = (0.5, 1.0 - x);
+    let mut weight = 0.5;
+    let mut sum = 1.0 - x;
     loop {
         x = x.sqrt();
         let next = sum - (1.0 - x) * (1.0 - x) * weight;
         if next == sum {
             return sum / 3.0;
         }
-        (weight, sum) = (0.5 * weight, next);
+        weight *= 0.5;
+        sum = next;
     }
 }
 
@@ -186,12 +210,20 @@ fn pfadd<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let key = &args[1];
     txn.require(Need::Write(key))?;
     let entry = txn.get(key)?;
-    let mut sketch = match entry.as_ref().map(|entry| Encoded::load(txn, key, entry)).transpose()? {
-        Some(_) if args.len() == 2 => return Ok(Reply::Int(0)),
-        Some(encoded) => encoded.decode()?,
+    let mut sketch = match &entry {
+        Some(entry) => {
+            let encoded = Encoded::load(txn, key, entry)?;
+            if args.len() == 2 {
+                return Ok(Reply::Int(0));
+            }
+            encoded.decode()?
+        }
         None => Sketch::new(),
     };
-    let has_changed = args.from(2).fold(entry.is_none(), |has_changed, element| sketch.add(element) | has_changed);
+    let mut has_changed = entry.is_none();
+    for element in args.from(2) {
+        has_changed |= sketch.add(element);
+    }
     if has_changed {
         txn.put(key, sketch.encode(), entry.map_or(0, |entry| entry.expires_at))?;
     }
@@ -200,13 +232,15 @@ fn pfadd<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
 
 /// Merges the keys of a command, and returns the expiry field of the first.
 fn union(txn: &mut Txn<'_>, args: &Args<'_>) -> Result<(Sketch, u64), Stop> {
-    let (keys, mut union): (Vec<&[u8]>, _) = (args.from(1).collect(), Sketch::new());
+    let keys: Vec<&[u8]> = args.from(1).collect();
+    let mut union = Sketch::new();
     let (_, entries) = txn.get_all(&keys)?;
     let expires_at = entries[0].as_ref().map_or(0, |entry| entry.expires_at);
     for (key, entry) in keys.into_iter().zip(entries) {
         if let Some(entry) = entry {
             txn.charge(MERGE_WORK, 0)?;
-            union.merge(&Encoded::load(txn, key, &entry.string()?)?.decode()?);
+            let encoded = Encoded::load(txn, key, &entry.string()?)?;
+            union.merge(&encoded.decode()?);
         }
     }
     Ok((union, expires_at))
@@ -214,11 +248,16 @@ fn union(txn: &mut Txn<'_>, args: &Args<'_>) -> Result<(Sketch, u64), Stop> {
 
 fn pfcount<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     if args.len() > 2 {
-        return Ok(Reply::Int(union(txn, args)?.0.estimate()));
+        let (union, _) = union(txn, args)?;
+        return Ok(Reply::Int(union.estimate()));
     }
     let Some(entry) = txn.get(&args[1])? else { return Ok(Reply::Int(0)) };
     let encoded = Encoded::load(txn, &args[1], &entry)?;
-    Ok(Reply::Int(encoded.cached_count().map_or_else(|| encoded.decode().map(|sketch| sketch.estimate()), Ok)?))
+    let count = match encoded.cached_count() {
+        Some(count) => count,
+        None => encoded.decode()?.estimate(),
+    };
+    Ok(Reply::Int(count))
 }
 
 fn pfmerge<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {

@@ -3,7 +3,7 @@
 use crate::commands::arguments::KEY_AFTER_SUBCOMMAND;
 use crate::commands::errors::SYNTAX;
 use crate::commands::numbers::{integer, parse_integer};
-use crate::keyspace::args::Args;
+use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::command::flags::READ;
 use crate::keyspace::command::{Command, Subcommands, check_key};
 use crate::keyspace::txn::{CommandResult, KeyEntry, Stop, Txn};
@@ -71,10 +71,14 @@ fn memory<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     if args.is(1, "HELP") {
         return Ok(Reply::help(MEMORY_HELP));
     }
-    let (key, mut samples) = (&args[2], 5);
-    for at in (3..args.len()).step_by(2) {
-        let count = args.get(at + 1).filter(|_| args.is(at, "SAMPLES")).ok_or(SYNTAX)?;
-        samples = u64::try_from(integer(count)?).map_err(|_| SYNTAX)?;
+    let key = &args[2];
+    let mut samples = 5;
+    let mut rest = OptionReader::new(args, 3);
+    while let Some(option) = rest.option() {
+        match &*option {
+            "SAMPLES" => samples = u64::try_from(integer(rest.value()?)?).map_err(|_| SYNTAX)?,
+            _ => return Err(SYNTAX.into()),
+        }
     }
     check_key(key, &txn.shared.limits)?;
     // Looking up the type first makes the later lookups see the same state.
@@ -91,10 +95,13 @@ fn memory<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
 fn element_bytes(txn: &mut Txn<'_>, key: &[u8], value_type: ValueType, samples: u64) -> Result<usize, Stop> {
     let collection = txn.open(key, value_type)?;
     let len = collection.len(txn)?;
-    let (samples, mut bytes) = (samples.min(len), 0);
+    let samples = samples.min(len);
+    let mut bytes = 0;
     for sample in 0..samples {
-        let element = collection.select(txn, (2 * sample + 1) * len / (2 * samples))?;
-        bytes += element.map_or(0, |element| ENTRY_OVERHEAD + element.key().len() + element.len());
+        let rank = (2 * sample + 1) * len / (2 * samples);
+        if let Some(element) = collection.select(txn, rank)? {
+            bytes += ENTRY_OVERHEAD + element.key().len() + element.len();
+        }
     }
     Ok((bytes as f64 / samples.max(1) as f64 * len as f64) as usize)
 }

@@ -30,7 +30,8 @@ fn whole(bytes: impl Into<Vec<u8>>) -> Bytes {
 /// Returns the part of a member's name that its key has.
 fn name_in_key(short_name: &[u8]) -> Bytes {
     let is_whole = !members::is_long(short_name);
-    Bytes { start: if is_whole { short_name } else { &short_name[..members::NAME_PREFIX_BYTES] }.to_vec(), is_whole }
+    let start = if is_whole { short_name } else { &short_name[..members::NAME_PREFIX_BYTES] };
+    Bytes { start: start.to_vec(), is_whole }
 }
 
 /// Returns the first byte of the keys of those elements that are the items of a collection, unless all are.
@@ -46,24 +47,34 @@ pub(crate) fn tag_of(value_type: ValueType) -> Option<u8> {
 /// Decodes an element that has the tag of its type, with at most `values_max` values. `value` is the element's value, if it was read.
 /// Returns `None` for an element that no command can have written.
 pub(crate) fn decode(value_type: ValueType, element: Element, value: Option<&[u8]>, values_max: usize) -> Option<Item> {
-    let (label, values) = match value_type {
+    match value_type {
         ValueType::Hash | ValueType::Set => {
             let member = Member(element);
             let (name, payload) = match value {
-                Some(value) => member.split(value).map(|(name, payload)| (whole(name), vec![whole(payload)]))?,
+                Some(value) => {
+                    let (name, payload) = member.split(value)?;
+                    (whole(name), vec![whole(payload)])
+                }
                 None => (name_in_key(member.short_name()), Vec::new()),
             };
-            if value_type == ValueType::Hash { (Some(name), payload) } else { (None, vec![name]) }
+            if value_type == ValueType::Hash {
+                Some(Item { label: Some(name), values: payload })
+            } else {
+                Some(Item { label: None, values: vec![name] })
+            }
         }
         ValueType::SortedSet => {
             let (score, short_name) = sorted_set::split_score_key(element.key()).ok()?;
-            (Some(whole(double_text(score))), vec![name_in_key(short_name)])
+            Some(Item { label: Some(whole(double_text(score))), values: vec![name_in_key(short_name)] })
         }
         ValueType::Stream => {
             let fields = layout::decode_fields(value.unwrap_or_default()).ok()?;
-            (Some(whole(layout::id_in(element.key()).ok()?.to_string())), fields.into_iter().take(values_max).map(whole).collect())
+            let id = layout::id_in(element.key()).ok()?;
+            let values = fields.into_iter().take(values_max).map(whole).collect();
+            Some(Item { label: Some(whole(id.to_string())), values })
         }
-        ValueType::List | ValueType::String | ValueType::EtcdString => (None, value.map(whole).into_iter().collect()),
-    };
-    Some(Item { label, values })
+        ValueType::List | ValueType::String | ValueType::EtcdString => {
+            Some(Item { label: None, values: value.map(whole).into_iter().collect() })
+        }
+    }
 }

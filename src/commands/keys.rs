@@ -4,7 +4,7 @@ use crate::commands::errors::{NO_SUCH_KEY, SYNTAX};
 use crate::commands::numbers::{database, integer};
 use crate::commands::receipts;
 use crate::commands::strings::{distinct, one_or_zero};
-use crate::keyspace::args::Args;
+use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::cpu_budget::CpuBudget;
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::fault::Fault;
@@ -29,11 +29,15 @@ pub(super) fn del<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a
         return txn.write(&[Operation::Delete { key: &args[1] }], one_or_zero);
     }
     let operations: Vec<_> = distinct(args, 1)?.into_keys().map(|key| Operation::Remove { key }).collect();
-    txn.write_bulk(&operations, true, |decided| Reply::count(if let WriteResult::Written { existed, .. } = decided { existed } else { 0 }))
+    txn.write_bulk(&operations, true, |decided| match decided {
+        WriteResult::Written { existed, .. } => Reply::count(existed),
+        _ => Reply::count(0),
+    })
 }
 
 pub(super) fn exists<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    let (_, entries) = txn.get_all(&args.from(1).collect::<Vec<_>>())?;
+    let keys: Vec<&[u8]> = args.from(1).collect();
+    let (_, entries) = txn.get_all(&keys)?;
     Ok(Reply::count(entries.iter().flatten().count()))
 }
 
@@ -59,7 +63,8 @@ pub(super) fn renamenx<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResu
 
 /// MOVE.
 pub(super) fn move_key<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    let (key, target) = (&args[1], database(&args[2])?);
+    let key = &args[1];
+    let target = database(&args[2])?;
     if target == txn.database {
         return Err(SAME_OBJECT.into());
     }
@@ -73,14 +78,15 @@ pub(super) fn move_key<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResu
 }
 
 pub(super) fn copy<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    let (mut replaces, mut target, mut at) = (false, txn.database, 3);
-    while at < args.len() {
-        match (&*args.option(at), args.get(at + 1)) {
-            ("REPLACE", _) => replaces = true,
-            ("DB", Some(number)) => (target, at) = (database(number)?, at + 1),
+    let mut replaces = false;
+    let mut target = txn.database;
+    let mut rest = OptionReader::new(args, 3);
+    while let Some(option) = rest.option() {
+        match &*option {
+            "REPLACE" => replaces = true,
+            "DB" => target = database(rest.value()?)?,
             _ => return Err(SYNTAX.into()),
         }
-        at += 1;
     }
     if args[1] == args[2] && target == txn.database {
         return Err(SAME_OBJECT.into());
@@ -99,8 +105,18 @@ pub(super) fn dbsize<'a>(txn: &mut Txn<'_>, _: &'a Args<'a>) -> CommandResult<'a
 }
 
 pub(super) fn key_pattern(pattern: &[u8]) -> Result<&[u8], Fault> {
-    let fits = pattern.len() <= KEY_PATTERN_BYTES_MAX;
-    fits.then_some(pattern).ok_or_else(|| format!("a pattern has at most {KEY_PATTERN_BYTES_MAX} bytes").into())
+    if pattern.len() > KEY_PATTERN_BYTES_MAX {
+        return Err(format!("a pattern has at most {KEY_PATTERN_BYTES_MAX} bytes").into());
+    }
+    Ok(pattern)
+}
+
+/// Parses the COUNT of a scan.
+pub(super) fn scan_count(digits: &[u8]) -> Result<usize, Fault> {
+    match usize::try_from(integer(digits)?) {
+        Ok(count @ 1..) => Ok(count),
+        _ => Err(SYNTAX.into()),
+    }
 }
 
 fn names_reply(names: impl IntoIterator<Item = Box<[u8]>>) -> Reply<'static> {
@@ -108,7 +124,8 @@ fn names_reply(names: impl IntoIterator<Item = Box<[u8]>>) -> Reply<'static> {
 }
 
 fn all_matching(txn: &mut Txn<'_>, pattern: &[u8]) -> Result<Vec<Box<[u8]>>, Stop> {
-    let (glob, budget) = (Glob::new(pattern), CpuBudget::new(CPU_TIME_MAX));
+    let glob = Glob::new(pattern);
+    let budget = CpuBudget::new(CPU_TIME_MAX);
     let names = txn.all_names(literal_prefix(pattern), |name| glob.matches(name), || budget.is_used_up())?;
     let too_many = || format!("the names have more than {} MiB, or take too long to compare; use SCAN", NAMES_BYTES_MAX >> 20);
     Ok(names.ok_or_else(too_many)?)
@@ -120,34 +137,47 @@ pub(super) fn keys<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'
 
 pub(super) fn scan<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let cursor: u64 = args.text(1).parse().map_err(|_| "invalid cursor")?;
-    let (mut pattern, mut count, mut wanted_type) = (&b"*"[..], 10, None);
-    for at in (2..args.len()).step_by(2) {
-        match (&*args.option(at), args.get(at + 1)) {
-            ("MATCH", Some(value)) => pattern = key_pattern(value)?,
-            ("COUNT", Some(value)) => count = usize::try_from(integer(value)?).ok().filter(|count| *count > 0).ok_or(SYNTAX)?,
-            ("TYPE", name @ Some(_)) => wanted_type = name,
+    let mut pattern = &b"*"[..];
+    let mut count = 10;
+    let mut wanted_type = None;
+    let mut rest = OptionReader::new(args, 2);
+    while let Some(option) = rest.option() {
+        match &*option {
+            "MATCH" => pattern = key_pattern(rest.value()?)?,
+            "COUNT" => count = scan_count(rest.value()?)?,
+            "TYPE" => wanted_type = Some(rest.value()?),
             _ => return Err(SYNTAX.into()),
         }
     }
-    let page = |txn: &mut Txn<'_>, next: u64, names: Vec<Box<[u8]>>| {
-        let mut kept = Vec::with_capacity(names.len());
-        for name in names {
-            let is_wanted = match wanted_type {
-                Some(wanted) => txn.listed_type(&name)?.is_some_and(|found| wanted.eq_ignore_ascii_case(found.name().as_bytes())),
-                None => true,
-            };
-            kept.extend(is_wanted.then_some(name));
-        }
-        Ok(Reply::Array(vec![Reply::bytes(next.to_string()), names_reply(kept)]))
-    };
     // A transaction cannot follow a cursor, so it gets all names at once.
     if txn.is_nested && cursor == 0 {
-        return all_matching(txn, pattern).and_then(|names| page(txn, 0, names));
+        let names = all_matching(txn, pattern)?;
+        return scan_reply(txn, 0, names, wanted_type);
     }
     let after = if cursor == 0 { Box::default() } else { txn.shared.cursors.key(cursor).ok_or("invalid cursor")? };
-    let ((names, more), glob) = (txn.names(literal_prefix(pattern), &after, count.min(READ_KEYS_MAX))?, Glob::new(pattern));
-    let next = names.last().filter(|_| more).map_or(0, |last| txn.shared.cursors.add(last));
-    page(txn, next, names.into_iter().filter(|name| glob.matches(name)).collect())
+    let (mut names, has_more) = txn.names(literal_prefix(pattern), &after, count.min(READ_KEYS_MAX))?;
+    let next = match names.last() {
+        Some(last) if has_more => txn.shared.cursors.add(last),
+        _ => 0,
+    };
+    let glob = Glob::new(pattern);
+    names.retain(|name| glob.matches(name));
+    scan_reply(txn, next, names, wanted_type)
+}
+
+/// Builds the reply of SCAN from the next cursor and those names that have the wanted type.
+fn scan_reply(txn: &mut Txn<'_>, next: u64, names: Vec<Box<[u8]>>, wanted_type: Option<&[u8]>) -> CommandResult<'static> {
+    let mut kept = Vec::with_capacity(names.len());
+    for name in names {
+        let is_wanted = match wanted_type {
+            Some(wanted) => txn.listed_type(&name)?.is_some_and(|found| wanted.eq_ignore_ascii_case(found.name().as_bytes())),
+            None => true,
+        };
+        if is_wanted {
+            kept.push(name);
+        }
+    }
+    Ok(Reply::Array(vec![Reply::bytes(next.to_string()), names_reply(kept)]))
 }
 
 pub(super) fn randomkey<'a>(txn: &mut Txn<'_>, _: &'a Args<'a>) -> CommandResult<'a> {
@@ -155,7 +185,11 @@ pub(super) fn randomkey<'a>(txn: &mut Txn<'_>, _: &'a Args<'a>) -> CommandResult
     if names.is_empty() {
         (names, _) = txn.names(&[], &[], RANDOM_AMONG)?;
     }
-    Ok(if names.is_empty() { Reply::Nil } else { Reply::bytes(&names[rand::random_range(0..names.len())]) })
+    if names.is_empty() {
+        return Ok(Reply::Nil);
+    }
+    let chosen = rand::random_range(0..names.len());
+    Ok(Reply::bytes(&names[chosen]))
 }
 
 pub(super) fn flushdb<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
@@ -168,27 +202,36 @@ pub(super) fn flushall<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResu
 
 /// Outside a transaction, each run removes some keys, until none is left. In a transaction it removes all or none.
 fn flush(txn: &mut Txn<'_>, args: &Args<'_>, databases: Range<u8>) -> CommandResult<'static> {
-    if args.len() > 2 || args.len() == 2 && !args.is(1, "SYNC") && !args.is(1, "ASYNC") {
+    let is_valid = match args.len() {
+        1 => true,
+        2 => args.is(1, "SYNC") || args.is(1, "ASYNC"),
+        _ => false,
+    };
+    if !is_valid {
         return Err(SYNTAX.into());
     }
     let mut bytes = 0;
     for database in databases {
-        let (txn, mut after, mut has_more) = (&mut txn.in_database(database), Box::default(), true);
+        let txn = &mut txn.in_database(database);
         // Receipts go first, or an item could return to a list that was already removed.
         for key in receipts::keys(txn)? {
             bytes += Operation::End { key: &key, version: 0 }.bytes();
             if bytes > FLUSH_BYTES && !txn.is_nested {
-                return txn.run_again().map(|()| Reply::OK);
+                txn.run_again()?;
+                return Ok(Reply::OK);
             }
             receipts::cancel(txn, &key)?;
         }
+        let mut after = Box::default();
+        let mut has_more = true;
         while has_more {
             let (names, more) = txn.names(&[], &after, FLUSH_KEYS)?;
             for key in names {
                 let is_first = bytes == 0;
                 bytes += Operation::End { key: &txn.stored_key(&key)?, version: 0 }.bytes();
                 if bytes > FLUSH_BYTES && !is_first && !txn.is_nested {
-                    return txn.run_again().map(|()| Reply::OK);
+                    txn.run_again()?;
+                    return Ok(Reply::OK);
                 }
                 txn.remove(&key)?;
                 after = key;

@@ -133,7 +133,9 @@ pub(crate) fn find(name: &[u8]) -> Option<&'static Command> {
         LazyLock::new(|| all().map(|command| (command.name.as_bytes(), command)).collect());
     let mut buffer = [0; 32];
     let lowercase = buffer.get_mut(..name.len())?;
-    lowercase.iter_mut().zip(name).for_each(|(lower, byte)| *lower = byte.to_ascii_lowercase());
+    for (lower, byte) in lowercase.iter_mut().zip(name) {
+        *lower = byte.to_ascii_lowercase();
+    }
     BY_NAME.get(&*lowercase).copied()
 }
 

@@ -15,8 +15,12 @@ pub(crate) fn parse_integer(digits: &[u8]) -> Option<i64> {
         [b'-', b'1'..=b'9', ..] => (-1, &digits[1..]),
         _ => return None,
     };
-    let append = |number: i64, digit: &u8| number.checked_mul(10)?.checked_add(sign * i64::from(char::from(*digit).to_digit(10)?));
-    digits.iter().try_fold(0, append)
+    let mut number: i64 = 0;
+    for digit in digits {
+        let digit = i64::from(char::from(*digit).to_digit(10)?);
+        number = number.checked_mul(10)?.checked_add(sign * digit)?;
+    }
+    Some(number)
 }
 
 pub(crate) fn integer(digits: &[u8]) -> Result<i64, Fault> {
@@ -25,7 +29,8 @@ pub(crate) fn integer(digits: &[u8]) -> Result<i64, Fault> {
 
 /// Parses a count of at least `minimum`. Anything else, even text that is no integer, gets this error.
 pub(crate) fn at_least(digits: &[u8], minimum: u64, error: &'static str) -> Result<u64, Fault> {
-    parse_integer(digits).and_then(|count| u64::try_from(count).ok()).filter(|count| *count >= minimum).ok_or_else(|| error.into())
+    let count = parse_integer(digits).and_then(|count| u64::try_from(count).ok());
+    count.filter(|count| *count >= minimum).ok_or_else(|| error.into())
 }
 
 /// Parses the optional count of a pop.
@@ -37,7 +42,10 @@ pub(super) fn pop_count(digits: Option<&[u8]>) -> Result<Option<u64>, Fault> {
 pub(crate) fn database(digits: &[u8]) -> Result<u8, Fault> {
     let out_of_range = "value is out of range, value must between -2147483648 and 2147483647";
     let number = i32::try_from(integer(digits)?).map_err(|_| out_of_range)?;
-    u8::try_from(number).ok().filter(|number| *number < DATABASE_COUNT).ok_or_else(|| "DB index is out of range".into())
+    match u8::try_from(number) {
+        Ok(number) if number < DATABASE_COUNT => Ok(number),
+        _ => Err("DB index is out of range".into()),
+    }
 }
 
 /// Parses what C's `strtod` accepts after its leading spaces, except NaN. Also returns whether the number is in range, and so has not been
@@ -53,15 +61,24 @@ fn c_double(text: &[u8]) -> Option<(f64, bool)> {
         }
         None => (text.parse().ok()?, unsigned.split(['e', 'E']).next()?),
     };
+    if number.is_nan() {
+        return None;
+    }
     let is_exact = || unsigned.starts_with(['i', 'I']) || digits.bytes().all(|digit| matches!(digit, b'0' | b'.'));
-    (!number.is_nan()).then(|| (number, number.is_finite() && number != 0.0 || is_exact()))
+    let is_in_range = (number.is_finite() && number != 0.0) || is_exact();
+    Some((number, is_in_range))
 }
 
 /// Returns hexadecimal digits, which may have a point, times a power of two.
 fn hexadecimal(digits: &str, exponent: i32) -> Option<f64> {
     let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));
-    let append = |number: f64, digit: char| Some(number * 16.0 + f64::from(digit.to_digit(16)?));
-    let number = whole.chars().chain(fraction.chars()).try_fold(0.0, append).filter(|_| whole.len() + fraction.len() > 0)?;
+    if whole.is_empty() && fraction.is_empty() {
+        return None;
+    }
+    let mut number = 0.0;
+    for digit in whole.chars().chain(fraction.chars()) {
+        number = number * 16.0 + f64::from(digit.to_digit(16)?);
+    }
     // Two factors, because the power alone may be out of range.
     let exponent = (i64::from(exponent) - 4 * fraction.len() as i64).clamp(-2_046, 2_046) as i32;
     Some(number * 2_f64.powi(exponent / 2) * 2_f64.powi(exponent - exponent / 2))
@@ -69,7 +86,8 @@ fn hexadecimal(digits: &str, exponent: i32) -> Option<f64> {
 
 /// Parses a score or a weight. Infinity is valid, but a finite number beyond the range of a double is not.
 pub(super) fn parse_double(text: &[u8]) -> Option<f64> {
-    c_double(text).and_then(|(number, is_in_range)| is_in_range.then_some(number))
+    let (number, is_in_range) = c_double(text)?;
+    is_in_range.then_some(number)
 }
 
 /// Parses a bound of a score range. Redis also accepts leading spaces, numbers out of range, and nothing at all for 0.
@@ -104,34 +122,61 @@ pub(super) fn significant_digits(number: f64, precision: usize) -> String {
     let scientific = format!("{number:.*e}", precision - 1);
     let (digits, exponent) = scientific.split_once('e').expect("the format has an exponent");
     let exponent: i32 = exponent.parse().expect("it is a number");
-    let short = |text: &str| if text.contains('.') { text.trim_end_matches('0').trim_end_matches('.') } else { text }.to_owned();
     if (-4..precision as i32).contains(&exponent) {
-        return short(&format!("{number:.*}", (precision as i32 - 1 - exponent) as usize));
+        let decimals = (precision as i32 - 1 - exponent) as usize;
+        return without_trailing_zeros(&format!("{number:.decimals$}")).to_owned();
     }
-    format!("{}e{}{:02}", short(digits), if exponent < 0 { '-' } else { '+' }, exponent.abs())
+    let sign = if exponent < 0 { '-' } else { '+' };
+    format!("{}e{sign}{:02}", without_trailing_zeros(digits), exponent.abs())
+}
+
+/// Removes the zeros at the end of a fraction, and the point if nothing else follows it.
+fn without_trailing_zeros(text: &str) -> &str {
+    if text.contains('.') { text.trim_end_matches('0').trim_end_matches('.') } else { text }
 }
 
 pub(super) const INFINITE: &str = "increment would produce NaN or Infinity";
 pub(super) const NO_FLOAT: &str = "value is not a valid float";
 
+/// Why [`decimal`] refuses a text.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum DecimalError {
+    NoFloat,
+    /// It is infinity, or too large.
+    Infinite,
+}
+
+impl From<DecimalError> for Fault {
+    fn from(error: DecimalError) -> Fault {
+        match error {
+            DecimalError::NoFloat => NO_FLOAT.into(),
+            DecimalError::Infinite => INFINITE.into(),
+        }
+    }
+}
+
 /// Parses a decimal number into units of 10^-17, so that sums are exact: 0.1 + 0.2 = 0.3.
-pub(super) fn decimal(text: &[u8]) -> Result<i128, &'static str> {
+pub(super) fn decimal(text: &[u8]) -> Result<i128, DecimalError> {
+    use DecimalError::{Infinite, NoFloat};
     let (negative, rest) = match text {
         [b'-', rest @ ..] => (true, rest),
         [b'+', rest @ ..] => (false, rest),
         rest => (false, rest),
     };
     if rest.eq_ignore_ascii_case(b"inf") || rest.eq_ignore_ascii_case(b"infinity") {
-        return Err(INFINITE);
+        return Err(Infinite);
     }
-    let at = rest.iter().position(|byte| matches!(byte, b'e' | b'E'));
-    let (number, exponent) = at.map_or((rest, &b"0"[..]), |at| (&rest[..at], &rest[at + 1..]));
-    let exponent: i32 = std::str::from_utf8(exponent).ok().and_then(|text| text.parse().ok()).ok_or(NO_FLOAT)?;
+    let (number, exponent) = match rest.iter().position(|byte| matches!(byte, b'e' | b'E')) {
+        Some(at) => (&rest[..at], &rest[at + 1..]),
+        None => (rest, &b"0"[..]),
+    };
+    let exponent: i32 = std::str::from_utf8(exponent).ok().and_then(|text| text.parse().ok()).ok_or(NoFloat)?;
     let point = number.iter().position(|byte| *byte == b'.').unwrap_or(number.len());
-    let (whole, fraction) = (&number[..point], number.get(point + 1..).unwrap_or_default());
+    let whole = &number[..point];
+    let fraction = number.get(point + 1..).unwrap_or_default();
     let mut digits = [whole, fraction].concat();
     if digits.is_empty() || !digits.iter().all(u8::is_ascii_digit) {
-        return Err(NO_FLOAT);
+        return Err(NoFloat);
     }
     // The power of ten to scale by. If it is negative, that many digits are rounded away.
     let zeros = exponent.saturating_add(DECIMALS).saturating_sub(i32::try_from(fraction.len()).unwrap_or(i32::MAX));
@@ -140,24 +185,27 @@ pub(super) fn decimal(text: &[u8]) -> Result<i128, &'static str> {
     digits.truncate(cut.unwrap_or(0));
     let mut value: i128 = 0;
     for digit in digits {
-        value = value.checked_mul(10).and_then(|value| value.checked_add(i128::from(digit - b'0'))).ok_or(INFINITE)?;
+        value = value.checked_mul(10).and_then(|value| value.checked_add(i128::from(digit - b'0'))).ok_or(Infinite)?;
     }
     for _ in 0..zeros.max(0) {
         if value == 0 {
             break;
         }
-        value = value.checked_mul(10).ok_or(INFINITE)?;
+        value = value.checked_mul(10).ok_or(Infinite)?;
     }
-    value = value.checked_add(i128::from(rounds_up)).ok_or(INFINITE)?;
+    if rounds_up {
+        value = value.checked_add(1).ok_or(Infinite)?;
+    }
     Ok(if negative { -value } else { value })
 }
 
 /// Formats a number without an exponent or trailing zeros.
 pub(super) fn digits(number: i128) -> String {
     let unit = 10_u128.pow(DECIMALS as u32);
-    let (whole, fraction) = (number.unsigned_abs() / unit, number.unsigned_abs() % unit);
-    let text = format!("{}{whole}.{fraction:017}", if number < 0 { "-" } else { "" });
-    text.trim_end_matches('0').trim_end_matches('.').to_owned()
+    let sign = if number < 0 { "-" } else { "" };
+    let whole = number.unsigned_abs() / unit;
+    let fraction = number.unsigned_abs() % unit;
+    without_trailing_zeros(&format!("{sign}{whole}.{fraction:017}")).to_owned()
 }
 
 #[cfg(test)]

@@ -21,7 +21,9 @@ pub(super) fn publish<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResul
 }
 
 pub(super) fn pubsub<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    args.from(1).try_for_each(check_name)?;
+    for name in args.from(1) {
+        check_name(name)?;
+    }
     txn.require(Need::ReadAll(&[]))?;
     let channels = &txn.shared.channels;
     match (&*args.option(1), args.len()) {
@@ -31,7 +33,8 @@ pub(super) fn pubsub<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult
             Ok(Reply::Array(names.into_iter().map(Reply::bytes).collect()))
         }
         ("NUMSUB", _) => {
-            Ok(Reply::Array(args.from(2).flat_map(|name| [Reply::Bytes(name.into()), Reply::count(channels.subscribers(name))]).collect()))
+            let name_and_count = |name: &'a [u8]| [Reply::Bytes(name.into()), Reply::count(channels.subscribers(name))];
+            Ok(Reply::Array(args.from(2).flat_map(name_and_count).collect()))
         }
         ("NUMPAT", 2) => Ok(Reply::count(channels.patterns())),
         _ => Err(format!("unknown subcommand '{}'. Try PUBSUB HELP.", args.text(1)).into()),

@@ -49,12 +49,15 @@ impl<'a> Receipt<'a> {
     }
 
     fn decode(value: &'a [u8]) -> Result<Receipt<'a>, Fault> {
-        let mut fields = Fields::new(value);
-        let mut read = || {
-            let (is_left, expires_at, length) = (fields.flag().ok()?, fields.u64().ok()?, fields.u32().ok()?);
-            Some(Receipt { is_left, expires_at, key: fields.bytes(length as usize).ok()?, item: fields.rest() })
-        };
-        read().ok_or_else(|| Fault::failed("a pop receipt has an unknown format; upgrade all nodes"))
+        Receipt::read(Fields::new(value)).ok_or_else(|| Fault::failed("a pop receipt has an unknown format; upgrade all nodes"))
+    }
+
+    fn read(mut fields: Fields<'a>) -> Option<Receipt<'a>> {
+        let is_left = fields.flag().ok()?;
+        let expires_at = fields.u64().ok()?;
+        let key_length = fields.u32().ok()?;
+        let key = fields.bytes(key_length as usize).ok()?;
+        Some(Receipt { is_left, expires_at, key, item: fields.rest() })
     }
 }
 
@@ -71,47 +74,63 @@ fn receipt_key(id: &[u8]) -> Vec<u8> {
 /// Returns the value of a receipt, if it exists.
 fn load(txn: &mut Txn<'_>, receipt_key: &[u8]) -> Result<Option<Vec<u8>>, Stop> {
     let system = &mut txn.as_system();
-    system.get(receipt_key)?.map(|entry| system.value(receipt_key, &entry)).transpose()
+    let Some(entry) = system.get(receipt_key)? else { return Ok(None) };
+    system.value(receipt_key, &entry).map(Some)
 }
 
 /// Runs `pop`, which takes an item from one side of the list `key`, and stores a receipt for it.
 pub(super) fn pop_with_receipt(
     txn: &mut Txn<'_>,
     id: &[u8],
-    (key, is_left): (&[u8], bool),
+    key: &[u8],
+    is_left: bool,
     pop: impl FnOnce(&mut Txn<'_>) -> CommandResult<'static>,
 ) -> CommandResult<'static> {
     // The last item takes the TTL with it.
-    let expires_at = txn.get_any(key)?.map_or(Ok(0), |entry| txn.deadline(&entry))?;
+    let expires_at = match txn.get_any(key)? {
+        Some(entry) => txn.deadline(&entry)?,
+        None => 0,
+    };
     let reply = pop(txn)?;
     if let Reply::Array(fields) = &reply
         && let [_, Reply::Bytes(item)] = &fields[..]
     {
-        txn.as_system().put(&receipt_key(id), Receipt { is_left, expires_at, key, item }.encode(), 0)?;
+        let receipt = Receipt { is_left, expires_at, key, item };
+        txn.as_system().put(&receipt_key(id), receipt.encode(), 0)?;
     }
     Ok(reply)
 }
 
 fn redeliver<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     txn.require(Need::Admin)?;
-    let (receipt_key, database) = (receipt_key(&args[1]), args[1].first().copied().unwrap_or(0));
+    let receipt_key = receipt_key(&args[1]);
+    let database = args[1].first().copied().unwrap_or(0);
     let Some(value) = load(txn, &receipt_key)? else { return Ok(Reply::Int(0)) };
-    let (Receipt { is_left, expires_at, key, item }, txn) = (Receipt::decode(&value)?, &mut txn.in_database(database));
+    let Receipt { is_left, expires_at, key, item } = Receipt::decode(&value)?;
+    let txn = &mut txn.in_database(database);
     let found = txn.type_of(key)?;
-    let reason_to_drop = match found {
-        _ if (1..=txn.now().deadline(0)).contains(&expires_at) => Some("has expired"),
-        None | Some(ValueType::List) => None,
-        Some(_) => Some("has another type now"),
+    let has_expired = (1..=txn.now().deadline(0)).contains(&expires_at);
+    let reason_to_drop = if has_expired {
+        Some("has expired")
+    } else if found.is_some_and(|found| found != ValueType::List) {
+        Some("has another type now")
+    } else {
+        None
     };
     if reason_to_drop.is_none() {
-        List::open(txn, key)?.push(txn, if is_left { End::First } else { End::Last }, [item.to_vec()])?;
-        if let Some(entry) = txn.get_any(key)?.filter(|_| found.is_none() && expires_at > 0) {
+        let end = if is_left { End::First } else { End::Last };
+        List::open(txn, key)?.push(txn, end, [item.to_vec()])?;
+        let restores_ttl = found.is_none() && expires_at > 0;
+        if let Some(entry) = txn.get_any(key)?
+            && restores_ttl
+        {
             txn.move_value((key, &entry), key, expires_at)?;
         }
     }
     txn.as_system().remove(&receipt_key)?;
+    let Some(reason) = reason_to_drop else { return Ok(Reply::Int(1)) };
     let name = key[..key.len().min(128)].escape_ascii();
-    Ok(reason_to_drop.map_or(Reply::Int(1), |reason| Reply::Verbatim(format!("the list '{name}' of database {database} {reason}"))))
+    Ok(Reply::Verbatim(format!("the list '{name}' of database {database} {reason}")))
 }
 
 /// Returns the keys of the first receipts of the current database.
@@ -120,7 +139,8 @@ pub(super) fn keys(txn: &mut Txn<'_>) -> Result<Vec<Box<[u8]>>, Stop> {
         return Ok(Vec::new());
     }
     let prefix = receipt_key(&[txn.database]);
-    Ok(txn.as_system().names(&prefix, &[], READ_KEYS_MAX)?.0)
+    let (keys, _) = txn.as_system().names(&prefix, &[], READ_KEYS_MAX)?;
+    Ok(keys)
 }
 
 /// Removes a receipt together with its item, if the client may change its list.

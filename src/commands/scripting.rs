@@ -73,13 +73,19 @@ fn prepare(script: &Script, cache: &ScriptCache) -> Result<bool, Fault> {
         return Err(format!("the script has {} bytes; the limit is {SCRIPT_BYTES_MAX}", script.text.len()).into());
     }
     let prepared = script.only_reads().and_then(|only_reads| lua::check(script).map(|()| only_reads));
-    prepared.inspect_err(|_| cache.remove(&script.sha)).map_err(Fault::coded)
+    if prepared.is_err() {
+        cache.remove(&script.sha);
+    }
+    prepared.map_err(Fault::coded)
 }
 
 /// Returns the `numkeys` argument of an EVAL.
 fn key_count(args: &Args<'_>) -> Result<usize, Fault> {
     let count = usize::try_from(integer(&args[2])?).map_err(|_| "Number of keys can't be negative")?;
-    if count <= args.len() - 3 { Ok(count) } else { Err("Number of keys can't be greater than number of args".into()) }
+    if count > args.len() - 3 {
+        return Err("Number of keys can't be greater than number of args".into());
+    }
+    Ok(count)
 }
 
 /// EVAL, EVALSHA, and their forms that are `read_only`.
@@ -88,9 +94,12 @@ pub(super) fn eval<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>, read_only: bool, f
     let (keys, arguments) = rest.split_at(key_count(args)?);
     let missing = || Fault::coded("NOSCRIPT No matching script. Please use EVAL.");
     let script = args.script.as_ref().ok_or_else(missing)?;
-    // A script is cached before it is compiled. One that does not compile counts as never loaded.
-    let is_by_sha = || args.is(0, "EVALSHA") || args.is(0, "EVALSHA_RO");
-    let read_only = prepare(script, &txn.shared.scripts).map_err(|fault| if is_by_sha() { missing() } else { fault })? || read_only;
+    let read_only = match prepare(script, &txn.shared.scripts) {
+        Ok(only_reads) => read_only || only_reads,
+        // A script is cached before it is compiled. One that does not compile counts as never loaded.
+        Err(_) if args.is(0, "EVALSHA") || args.is(0, "EVALSHA_RO") => return Err(missing().into()),
+        Err(fault) => return Err(fault.into()),
+    };
     let txn = &mut txn.nested();
     txn.is_in_script = true;
     let command = &mut |parts: &[Vec<u8>]| match call(txn, Args::from_parts(parts), read_only, find) {
@@ -115,14 +124,19 @@ fn call(txn: &mut Txn<'_>, mut args: Args<'_>, read_only: bool, find: Find) -> C
     args.database = txn.database;
     let args = &args;
     let Some(command) = find(&args[0]) else { return Ok(call_without_keys(args)?) };
-    if !has_arity(args.len(), command.arity) || !has_arity(args.len(), command.subcommand(args).ok_or(UNKNOWN_COMMAND)?.1) {
+    if !has_arity(args.len(), command.arity) {
+        return Err(WRONG_ARITY.into());
+    }
+    let (_, subcommand_arity) = command.subcommand(args).ok_or(UNKNOWN_COMMAND)?;
+    if !has_arity(args.len(), subcommand_arity) {
         return Err(WRONG_ARITY.into());
     }
     if command.has(flags::NO_SCRIPT) {
         return Err(NOT_ALLOWED.into());
     }
     // GETEX without an option only reads.
-    if read_only && command.has(flags::WRITE) && (command.name, args.len()) != ("getex", 2) {
+    let is_plain_getex = || command.name == "getex" && args.len() == 2;
+    if read_only && command.has(flags::WRITE) && !is_plain_getex() {
         return Err("Write commands are not allowed from read-only scripts.".into());
     }
     let reply = command.call(txn, args)?;
@@ -159,7 +173,10 @@ pub(super) fn script<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult
         return Ok(Reply::bytes(&script.sha));
     }
     match &*args.option(1) {
-        "EXISTS" => Ok(Reply::Array((2..args.len()).map(|at| Reply::Int(cache.get(&args.text(at)).is_some().into())).collect())),
+        "EXISTS" => {
+            let is_cached = (2..args.len()).map(|at| cache.get(&args.text(at)).is_some());
+            Ok(Reply::Array(is_cached.map(|is_cached| Reply::Int(is_cached.into())).collect()))
+        }
         "FLUSH" if is_flush(args) => {
             cache.clear();
             Ok(Reply::OK)
@@ -172,5 +189,12 @@ pub(super) fn script<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult
 
 /// Whether these are the arguments of a valid SCRIPT FLUSH.
 pub(crate) fn is_flush(args: &Args<'_>) -> bool {
-    args.is(0, "SCRIPT") && args.is(1, "FLUSH") && (args.len() == 2 || args.len() == 3 && (args.is(2, "SYNC") || args.is(2, "ASYNC")))
+    if !args.is(0, "SCRIPT") || !args.is(1, "FLUSH") {
+        return false;
+    }
+    match args.len() {
+        2 => true,
+        3 => args.is(2, "SYNC") || args.is(2, "ASYNC"),
+        _ => false,
+    }
 }

@@ -6,7 +6,7 @@ use crate::commands::members::random::random_members;
 use crate::commands::members::scan::{page_reply, scan};
 use crate::commands::members::{Member, MemberKey, Members, smallest_first};
 use crate::commands::numbers::{at_least, parse_integer, pop_count};
-use crate::keyspace::args::Args;
+use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::command::flags::{READ, WRITE};
 use crate::keyspace::command::{Command, KeySpec};
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
@@ -67,7 +67,10 @@ fn set_reply(txn: &mut Txn<'_>, members: &[Member]) -> CommandResult<'static> {
 /// Adds a member unless it exists, and returns whether it is new.
 fn add(set: &Members<'_>, txn: &mut Txn<'_>, name: &[u8]) -> Result<bool, Stop> {
     let key = MemberKey::new(name);
-    Ok(set.get(txn, key.bytes())?.is_none() && set.put(txn, &key, name, &[])?)
+    if set.get(txn, key.bytes())?.is_some() {
+        return Ok(false);
+    }
+    set.put(txn, &key, name, &[])
 }
 
 fn contains(set: &Members<'_>, txn: &mut Txn<'_>, name: &[u8]) -> CommandResult<'static> {
@@ -76,11 +79,19 @@ fn contains(set: &Members<'_>, txn: &mut Txn<'_>, name: &[u8]) -> CommandResult<
 
 fn sadd<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let set = open(txn, &args[1])?;
-    args.from(2).try_fold(0, |added, name| Ok(added + usize::from(add(&set, txn, name)?))).map(Reply::count)
+    let mut added = 0;
+    for name in args.from(2) {
+        let is_new = add(&set, txn, name)?;
+        if is_new {
+            added += 1;
+        }
+    }
+    Ok(Reply::count(added))
 }
 
 fn smove<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    let (source, name) = (open(txn, &args[1])?, &args[3]);
+    let source = open(txn, &args[1])?;
+    let name = &args[3];
     if args[1] == args[2] || !source.collection.exists(txn)? {
         return contains(&source, txn, name);
     }
@@ -103,7 +114,9 @@ fn spop<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     if members.len() > 1 && members.len() as u64 == set.len(txn)? {
         set.collection.clear(txn)?;
     } else {
-        members.iter().try_for_each(|member| set.collection.remove(txn, member.key()).map(drop))?;
+        for member in &members {
+            set.collection.remove(txn, member.key())?;
+        }
     }
     Ok(if count.is_some() { Reply::Set(names) } else { names.pop().unwrap_or(Reply::Nil) })
 }
@@ -115,7 +128,8 @@ fn smismember<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
 
 fn sscan<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let page = scan(txn, args, ValueType::Set)?;
-    Ok(page_reply(page.next, replies(sort_integers(page.members.into_iter().map(|(name, _)| name).collect()))))
+    let names = page.members.into_iter().map(|(name, _)| name).collect();
+    Ok(page_reply(page.next, replies(sort_integers(names))))
 }
 
 /// Computes a set from several.
@@ -133,7 +147,8 @@ fn union(txn: &mut Txn<'_>, sets: &[&Members<'_>]) -> Result<Vec<Member>, Stop> 
 }
 
 fn intersection(txn: &mut Txn<'_>, sets: &[&Members<'_>]) -> Result<Vec<Member>, Stop> {
-    let (sets, mut members) = (smallest_first(txn, sets.to_vec(), |set| set)?, Vec::new());
+    let sets = smallest_first(txn, sets.to_vec(), |set| set)?;
+    let mut members = Vec::new();
     Members::intersect(txn, &sets, |_, mut found| {
         members.extend(found.pop());
         Ok(true)
@@ -151,7 +166,8 @@ fn combine(txn: &mut Txn<'_>, args: &Args<'_>, operation: SetOperation) -> Comma
 /// SUNIONSTORE, SINTERSTORE and SDIFFSTORE.
 fn store(txn: &mut Txn<'_>, args: &Args<'_>, operation: SetOperation) -> CommandResult<'static> {
     let sets = open_all(txn, args.from(2))?;
-    let elements: Vec<_> = operation(txn, &sets.iter().collect::<Vec<_>>())?.into_iter().map(|member| member.0).collect();
+    let members = operation(txn, &sets.iter().collect::<Vec<_>>())?;
+    let elements: Vec<_> = members.into_iter().map(|member| member.0).collect();
     txn.create(&args[1], ValueType::Set)?.put_all(txn, &elements)?;
     Ok(Reply::count(elements.len()))
 }
@@ -162,8 +178,12 @@ fn sintercard<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
         return Err("Number of keys can't be greater than number of args".into());
     }
     let mut limit = 0;
-    for at in (2 + count..args.len()).step_by(2) {
-        limit = at_least(args.get(at + 1).filter(|_| args.is(at, "LIMIT")).ok_or(SYNTAX)?, 0, NEGATIVE_LIMIT)?;
+    let mut rest = OptionReader::new(args, 2 + count);
+    while let Some(option) = rest.option() {
+        match &*option {
+            "LIMIT" => limit = at_least(rest.value()?, 0, NEGATIVE_LIMIT)?,
+            _ => return Err(SYNTAX.into()),
+        }
     }
     let sets = open_all(txn, args.from(2).take(count))?;
     let sets = smallest_first(txn, sets.iter().collect(), |set| set)?;

@@ -1,7 +1,7 @@
 //! Cluster settings. They are stored under reserved keys, so all nodes have them, and they survive restarts and restores. **A new setting
 //! is one [`ClusterSetting`] and one row of [`ALL`].** Admins change them with CONFIG SET.
 
-use crate::keyspace::args::Args;
+use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::command::flags::WRITE;
 use crate::keyspace::command::{Command, KeySpec};
 use crate::keyspace::txn::{CommandResult, Txn};
@@ -41,13 +41,18 @@ impl ClusterSetting {
     /// Returns the value in this node's applied state, which may lag behind the leader's. Costs one lookup. A corrupt value is reported,
     /// and counts as the default.
     pub(crate) fn applied(&self, values: Option<&Values>) -> Cow<'static, str> {
-        let stored = values.and_then(|values| {
-            let (key, mut value) = (setting_key(self.name), Vec::new());
-            let located = values.store.lookup(&key)?;
-            values.read(&key, &located, 0..located.value_bytes, &mut value).ok()?;
-            String::from_utf8(value).ok()
-        });
-        stored.map_or(self.default.into(), Cow::Owned)
+        match values.and_then(|values| self.stored(values)) {
+            Some(value) => Cow::Owned(value),
+            None => Cow::Borrowed(self.default),
+        }
+    }
+
+    fn stored(&self, values: &Values) -> Option<String> {
+        let key = setting_key(self.name);
+        let located = values.store.lookup(&key)?;
+        let mut value = Vec::new();
+        values.read(&key, &located, 0..located.value_bytes, &mut value).ok()?;
+        String::from_utf8(value).ok()
     }
 
     /// Validates a value, and returns it in its normal form.
@@ -76,16 +81,21 @@ fn event_classes(value: &[u8]) -> Result<String, &'static str> {
     }
     let among = |letters: &str| letters.bytes().filter(|letter| value.contains(letter)).map(char::from).collect::<String>();
     let has_all = value.contains(&b'A') || among(ALL_EVENT_CLASSES) == ALL_EVENT_CLASSES;
-    Ok(if has_all { "A".to_owned() } else { among(ALL_EVENT_CLASSES) + &among("n") } + &among("KEm"))
+    let classes = if has_all { "A".to_owned() } else { among(ALL_EVENT_CLASSES) + &among("n") };
+    Ok(classes + &among("KEm"))
 }
 
 /// Any user may set the value that a setting already has, at any feature level: many libraries do that when they connect.
 fn set<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     txn.require(Need::User)?;
-    let (system, mut changes) = (&mut txn.as_system(), Vec::new());
-    for at in (3..args.len()).step_by(2) {
-        let setting = find(&args[at - 1]).ok_or_else(|| unknown_setting(&args.text(at - 1)))?;
-        let (key, value) = (setting_key(setting.name), setting.normalize(&args[at])?.into_bytes());
+    let system = &mut txn.as_system();
+    let mut changes = Vec::new();
+    let mut rest = OptionReader::new(args, 2);
+    while rest.remaining() >= 2 {
+        let name = rest.value()?;
+        let setting = find(name).ok_or_else(|| unknown_setting(&rest.last_text()))?;
+        let key = setting_key(setting.name);
+        let value = setting.normalize(rest.value()?)?.into_bytes();
         let stored = system.get(&key)?.map(|entry| system.value(&key, &entry)).transpose()?;
         if stored.as_deref().unwrap_or(setting.default.as_bytes()) != value {
             changes.push((key, value));
@@ -96,6 +106,8 @@ fn set<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     }
     let admin = &mut txn.as_admin().map_err(|_| Fault::coded("NOPERM only admins may change this setting"))?;
     admin.require_feature(Feature::Settings)?;
-    changes.into_iter().try_for_each(|(key, value)| admin.put(&key, value, 0))?;
+    for (key, value) in changes {
+        admin.put(&key, value, 0)?;
+    }
     Ok(Reply::Version(PENDING_VERSION))
 }

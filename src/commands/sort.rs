@@ -7,7 +7,7 @@ use crate::commands::members::Members;
 use crate::commands::numbers::{integer, parse_double};
 use crate::commands::sets;
 use crate::commands::sorted_sets::SortedSet;
-use crate::keyspace::args::Args;
+use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::command::flags::{READ, WRITE};
 use crate::keyspace::command::{Command, KeySpec};
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
@@ -25,7 +25,11 @@ pub(super) static TABLE: &[Command] = &[
 
 fn visit_keys(args: &Args<'_>, visit: &mut dyn FnMut(&[u8])) {
     visit(&args[1]);
-    Options::parse(args, true).ok().and_then(|options| options.destination).into_iter().for_each(visit);
+    if let Ok(options) = Options::parse(args, true)
+        && let Some(destination) = options.destination
+    {
+        visit(destination);
+    }
 }
 
 struct Options<'a> {
@@ -40,34 +44,43 @@ struct Options<'a> {
 impl<'a> Options<'a> {
     fn parse(args: &'a Args<'_>, may_store: bool) -> Result<Options<'a>, Fault> {
         let mut options = Options { from: End::First, is_alphabetic: false, keeps_order: false, offsets: 0..u64::MAX, destination: None };
-        let mut at = 2;
-        while at < args.len() {
-            match (&*args.option(at), args.get(at + 1), args.get(at + 2)) {
-                ("ASC", ..) => options.from = End::First,
-                ("DESC", ..) => options.from = End::Last,
-                ("ALPHA", ..) => options.is_alphabetic = true,
-                ("LIMIT", Some(offset), Some(count)) => {
-                    let offset = integer(offset)?.max(0).unsigned_abs();
-                    (options.offsets, at) = (offset..u64::try_from(integer(count)?).map_or(u64::MAX, |count| offset + count), at + 2);
+        let mut rest = OptionReader::new(args, 2);
+        while let Some(option) = rest.option() {
+            match &*option {
+                "ASC" => options.from = End::First,
+                "DESC" => options.from = End::Last,
+                "ALPHA" => options.is_alphabetic = true,
+                "LIMIT" if rest.remaining() >= 2 => {
+                    let offset = integer(rest.value()?)?.max(0).unsigned_abs();
+                    let count = integer(rest.value()?)?;
+                    let end = u64::try_from(count).map_or(u64::MAX, |count| offset + count);
+                    options.offsets = offset..end;
                 }
-                ("STORE", key @ Some(_), _) if may_store => (options.destination, at) = (key, at + 1),
-                ("BY", Some(pattern), _) if !pattern.contains(&b'*') => (options.keeps_order, at) = (true, at + 1),
-                ("BY" | "GET", Some(_), _) => return Err(NO_PATTERNS.into()),
+                "STORE" if may_store => options.destination = Some(rest.value()?),
+                "BY" => {
+                    let pattern = rest.value()?;
+                    if pattern.contains(&b'*') {
+                        return Err(NO_PATTERNS.into());
+                    }
+                    options.keeps_order = true;
+                }
+                "GET" if rest.remaining() > 0 => return Err(NO_PATTERNS.into()),
                 _ => return Err(SYNTAX.into()),
             }
-            at += 1;
         }
         Ok(options)
     }
 }
 
 fn sort(txn: &mut Txn<'_>, args: &Args<'_>, may_store: bool) -> CommandResult<'static> {
-    let (key, mut options) = (&args[1], Options::parse(args, may_store)?);
+    let key = &args[1];
+    let mut options = Options::parse(args, may_store)?;
     let value_type = txn.type_of(key)?;
     if value_type == Some(ValueType::Set) && options.keeps_order {
         // A set has no order to keep or to reverse. Redis gives it one for STORE and in scripts.
         if options.destination.is_some() || txn.is_in_script {
-            (options.keeps_order, options.is_alphabetic) = (false, true);
+            options.keeps_order = false;
+            options.is_alphabetic = true;
         } else {
             options.from = End::First;
         }
@@ -95,7 +108,11 @@ fn sort(txn: &mut Txn<'_>, args: &Args<'_>, may_store: bool) -> CommandResult<'s
     }
     let items = options.from.order(items);
     match options.destination {
-        Some(key) => Ok(Reply::Int(List(txn.create(key, ValueType::List)?).push(txn, End::Last, items)? as i64)),
+        Some(key) => {
+            let list = List(txn.create(key, ValueType::List)?);
+            let len = list.push(txn, End::Last, items)?;
+            Ok(Reply::Int(len as i64))
+        }
         None => Ok(Reply::Array(items.into_iter().map(|item| Reply::Bytes(item.into())).collect())),
     }
 }
@@ -108,10 +125,13 @@ fn slice(mut items: Vec<Vec<u8>>, ranks: impl Fn(u64) -> Range<u64>) -> Vec<Vec<
 
 /// Sorts by bytes, or by numerical value and then by bytes.
 fn sorted(items: Vec<Vec<u8>>, is_alphabetic: bool) -> Result<Vec<Vec<u8>>, Stop> {
-    let number = |item: &[u8]| if is_alphabetic || item.is_empty() { Some(0.0) } else { parse_double(item.trim_ascii_start()) };
-    // Adding 0 turns -0 into 0.
-    let numbered = items.into_iter().map(|item| Some((number(&item)? + 0.0, item))).collect::<Option<Vec<(f64, _)>>>();
-    let mut numbered = numbered.ok_or("One or more scores can't be converted into double")?;
+    let mut numbered: Vec<(f64, Vec<u8>)> = Vec::with_capacity(items.len());
+    for item in items {
+        let number = if is_alphabetic || item.is_empty() { Some(0.0) } else { parse_double(item.trim_ascii_start()) };
+        let number = number.ok_or("One or more scores can't be converted into double")?;
+        // Adding 0 turns -0 into 0.
+        numbered.push((number + 0.0, item));
+    }
     numbered.sort_unstable_by(|one, other| one.0.total_cmp(&other.0).then_with(|| one.1.cmp(&other.1)));
     Ok(numbered.into_iter().map(|(_, item)| item).collect())
 }

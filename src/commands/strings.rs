@@ -3,7 +3,7 @@
 use crate::commands::errors::SYNTAX;
 use crate::commands::expiry::{Expiry, relative_ms};
 use crate::commands::numbers::{INFINITE, decimal, digits, integer};
-use crate::keyspace::args::Args;
+use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::blind::too_many_operations;
 use crate::keyspace::txn::{CommandResult, KeyEntry, Stop, Txn};
 use crate::service::limits::{BULK_OPERATIONS_MAX, REPLY_BYTES_MAX};
@@ -28,7 +28,9 @@ pub(super) fn one_or_zero(decided: WriteResult) -> Reply<'static> {
 
 /// Returns a copy of a key's value, and its expiry time.
 pub(super) fn value_and_expiry(txn: &mut Txn<'_>, key: &[u8]) -> Result<Option<(Vec<u8>, u64)>, Stop> {
-    txn.get(key)?.map(|entry| Ok((txn.value(key, &entry)?, entry.expires_at))).transpose()
+    let Some(entry) = txn.get(key)? else { return Ok(None) };
+    let value = txn.value(key, &entry)?;
+    Ok(Some((value, entry.expires_at)))
 }
 
 pub(super) fn get<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
@@ -38,7 +40,12 @@ pub(super) fn get<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a
 pub(super) fn mget<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let keys: Vec<&[u8]> = args.from(1).collect();
     let (_, mut entries) = txn.get_all(&keys)?;
-    entries.iter_mut().for_each(|entry| _ = entry.take_if(|entry| entry.kind.is_head()));
+    // A collection counts as a missing key.
+    for entry in &mut entries {
+        if entry.as_ref().is_some_and(|entry| entry.kind.is_head()) {
+            *entry = None;
+        }
+    }
     let bytes: usize = entries.iter().flatten().map(KeyEntry::len).sum();
     if keys.len() > 1 && bytes > REPLY_BYTES_MAX {
         return Err(format!("the values have {bytes} bytes, and a reply holds {REPLY_BYTES_MAX}; ask for fewer keys at a time").into());
@@ -51,7 +58,8 @@ pub(super) fn strlen<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult
 }
 
 pub(super) fn getrange<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    let (from, to) = (integer(&args[2])?, integer(&args[3])?);
+    let from = integer(&args[2])?;
+    let to = integer(&args[3])?;
     let Some(entry) = txn.get(&args[1])? else { return Ok(Reply::bytes("")) };
     let range = inclusive_range(entry.len() as i64, from, to);
     Ok(entry.reply_range(&args[1], range))
@@ -63,7 +71,8 @@ fn inclusive_range(length: i64, from: i64, to: i64) -> Range<u32> {
         return 0..0;
     }
     let offset = |position: i64| if position < 0 { (length + position).max(0) } else { position };
-    let (from, to) = (offset(from), offset(to).min(length - 1));
+    let from = offset(from);
+    let to = offset(to).min(length - 1);
     if from > to { 0..0 } else { from as u32..to as u32 + 1 }
 }
 
@@ -77,34 +86,39 @@ fn set_operation<'a>(key: &'a [u8], value: &'a [u8], expires_at: Option<u64>) ->
 }
 
 pub(super) fn set<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    let (key, value) = (&args[1], &args[2]);
-    let (mut must_exist, mut returns_old, mut expiry, mut at) = (None, false, None, 3);
-    while at < args.len() {
-        match () {
-            () if args.is(at, "NX") && must_exist != Some(true) => must_exist = Some(false),
-            () if args.is(at, "XX") && must_exist != Some(false) => must_exist = Some(true),
-            () if args.is(at, "GET") => returns_old = true,
-            () if args.is(at, "KEEPTTL") && expiry.is_none() => expiry = Some(Expiry::Keep),
-            () if expiry.is_none() && at + 1 < args.len() => {
-                expiry = Some(Expiry::parse(args, at)?);
-                at += 1;
-            }
-            () => return Err(SYNTAX.into()),
+    let key = &args[1];
+    let value = &args[2];
+    let mut must_exist = None;
+    let mut returns_old = false;
+    let mut expiry = None;
+    let mut rest = OptionReader::new(args, 3);
+    while let Some(option) = rest.option() {
+        match &*option {
+            "NX" if must_exist != Some(true) => must_exist = Some(false),
+            "XX" if must_exist != Some(false) => must_exist = Some(true),
+            "GET" => returns_old = true,
+            "KEEPTTL" if expiry.is_none() => expiry = Some(Expiry::Keep),
+            option if expiry.is_none() => expiry = Some(Expiry::parse(args, option, rest.value()?)?),
+            _ => return Err(SYNTAX.into()),
         }
-        at += 1;
     }
-    let old = match () {
-        () if returns_old => txn.get(key)?,
-        () if expiry == Some(Expiry::Keep) => txn.get_any(key)?,
-        () => None,
+    let old = if returns_old {
+        txn.get(key)?
+    } else if expiry == Some(Expiry::Keep) {
+        txn.get_any(key)?
+    } else {
+        None
     };
-    let write = set_operation(key, value, expiry.unwrap_or(Expiry::Never).resolve(old.as_ref(), txn));
-    let reply = match (must_exist, write) {
-        (None, _) => txn.write(&[write], ok_or_nil),
-        (Some(false), Operation::Set { .. }) => txn.write(&[Operation::CompareAndSet { key, expected: 0, value }], ok_or_nil),
-        (Some(false), _) => txn.write(&[Operation::Check { key, version: 0 }, write], ok_or_nil),
-        (Some(true), _) => txn.write(&[Operation::Present { key }, write], ok_or_nil),
-    }?;
+    let expires_at = expiry.unwrap_or(Expiry::Never).resolve(old.as_ref(), txn);
+    let write = set_operation(key, value, expires_at);
+    let reply = match must_exist {
+        None => txn.write(&[write], ok_or_nil)?,
+        Some(false) if matches!(write, Operation::Set { .. }) => {
+            txn.write(&[Operation::CompareAndSet { key, expected: 0, value }], ok_or_nil)?
+        }
+        Some(false) => txn.write(&[Operation::Check { key, version: 0 }, write], ok_or_nil)?,
+        Some(true) => txn.write(&[Operation::Present { key }, write], ok_or_nil)?,
+    };
     Ok(if returns_old { value_or_nil(key, old) } else { reply })
 }
 
@@ -114,7 +128,7 @@ pub(super) fn setnx<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<
 
 /// SETEX and PSETEX; `unit_ms` is 1000 for seconds.
 pub(super) fn setex<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>, unit_ms: i64) -> CommandResult<'a> {
-    let expires_at = txn.now().deadline(relative_ms(args, 2, unit_ms)?);
+    let expires_at = txn.now().deadline(relative_ms(args, &args[2], unit_ms)?);
     txn.write(&[set_operation(&args[1], &args[3], Some(expires_at))], ok_or_nil)
 }
 
@@ -155,11 +169,12 @@ pub(super) fn getdel<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult
 }
 
 pub(super) fn getex<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    let expiry = match args.len() {
-        2 => Expiry::Keep,
-        3 if args.is(2, "PERSIST") => Expiry::Never,
-        4 => Expiry::parse(args, 2)?,
-        _ => return Err(SYNTAX.into()),
+    let mut rest = OptionReader::new(args, 2);
+    let expiry = match rest.option().as_deref() {
+        None => Expiry::Keep,
+        Some("PERSIST") if rest.remaining() == 0 => Expiry::Never,
+        Some(option) if rest.remaining() == 1 => Expiry::parse(args, option, rest.value()?)?,
+        Some(_) => return Err(SYNTAX.into()),
     };
     let Some(entry) = txn.get(&args[1])? else { return Ok(Reply::Nil) };
     if expiry.resolve(Some(&entry), txn) != Some(entry.expires_at) {
@@ -181,7 +196,8 @@ pub(super) fn append<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult
 
 pub(super) fn setrange<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let offset = usize::try_from(integer(&args[2])?).map_err(|_| "offset is out of range")?;
-    let (key, part) = (&args[1], &args[3]);
+    let key = &args[1];
+    let part = &args[3];
     if part.is_empty() {
         return strlen(txn, args);
     }
@@ -213,7 +229,8 @@ pub(super) fn incrby<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult
 }
 
 pub(super) fn decrby<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    add(txn, &args[1], integer(&args[2])?.checked_neg().ok_or("decrement would overflow")?)
+    let by = integer(&args[2])?.checked_neg().ok_or("decrement would overflow")?;
+    add(txn, &args[1], by)
 }
 
 pub(super) fn incrbyfloat<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {

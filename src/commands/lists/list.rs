@@ -17,11 +17,16 @@ impl<'a> List<'a> {
     /// Adds items at one end, one after the other, and returns the new length.
     pub(crate) fn push(&self, txn: &mut Txn<'_>, end: End, items: impl IntoIterator<Item = Vec<u8>>) -> Result<u64, Stop> {
         let mut len = self.0.len(txn)?;
-        let outermost = if len == 0 { None } else { self.0.select(txn, if end == End::First { 0 } else { len - 1 })? };
-        let mut position = outermost.map_or_else(Position::first, |item| Position::from_key(item.key()).beyond(end));
+        let outermost_rank = if end == End::First { 0 } else { len.saturating_sub(1) };
+        let outermost = if len == 0 { None } else { self.0.select(txn, outermost_rank)? };
+        let mut position = match outermost {
+            Some(item) => Position::from_key(item.key()).beyond(end),
+            None => Position::first(),
+        };
         for item in items {
             self.0.put(txn, &position.key(), item)?;
-            (position, len) = (position.beyond(end), len + 1);
+            position = position.beyond(end);
+            len += 1;
         }
         Ok(len)
     }
@@ -53,12 +58,14 @@ impl<'a> List<'a> {
     /// Returns the item with an index. A negative one counts from the end.
     pub(super) fn at(&self, txn: &mut Txn<'_>, index: i64) -> Result<Option<Element>, Stop> {
         let rank = if index < 0 { self.0.len(txn)?.checked_add_signed(index) } else { Some(index.unsigned_abs()) };
-        rank.map_or(Ok(None), |rank| self.0.select(txn, rank))
+        let Some(rank) = rank else { return Ok(None) };
+        self.0.select(txn, rank)
     }
 
     /// Returns the ranks of the first `count` items among `ranks` that equal `wanted`, in the order in which they are met from one end.
     pub(super) fn find(&self, txn: &mut Txn<'_>, wanted: &[u8], ranks: Range<u64>, from: End, count: u64) -> Result<Vec<u64>, Stop> {
-        let (mut cursor, mut found) = (self.0.cursor(ranks.clone(), from == End::Last), Vec::new());
+        let mut cursor = self.0.cursor(ranks.clone(), from == End::Last);
+        let mut found = Vec::new();
         let mut visited = 0;
         while (found.len() as u64) < count
             && let Some(item) = cursor.next(txn)?
@@ -73,16 +80,22 @@ impl<'a> List<'a> {
 
     /// Inserts an item so that it has this rank.
     pub(super) fn insert(&self, txn: &mut Txn<'_>, rank: u64, item: Vec<u8>) -> Result<(), Stop> {
-        let [previous, next] = &self.0.range(txn, rank.saturating_sub(1)..rank + 1)?[..] else {
-            return self.push(txn, if rank == 0 { End::First } else { End::Last }, [item]).map(drop);
+        let neighbours = self.0.range(txn, rank.saturating_sub(1)..rank + 1)?;
+        let [previous, next] = &neighbours[..] else {
+            let end = if rank == 0 { End::First } else { End::Last };
+            self.push(txn, end, [item])?;
+            return Ok(());
         };
         if let Some(position) = Position::from_key(previous.key()).before(&Position::from_key(next.key())) {
-            return self.0.put(txn, &position.key(), item).map(drop);
+            self.0.put(txn, &position.key(), item)?;
+            return Ok(());
         }
         // Renumber the list.
-        let mut items = self.0.range(txn, 0..u64::MAX)?.iter().map(|item| item.value(txn)).collect::<Result<Vec<_>, _>>()?;
+        let elements = self.0.range(txn, 0..u64::MAX)?;
+        let mut items = elements.into_iter().map(|element| element.value(txn)).collect::<Result<Vec<_>, _>>()?;
         items.insert(rank as usize, item);
         self.0.clear(txn)?;
-        self.push(txn, End::Last, items).map(drop)
+        self.push(txn, End::Last, items)?;
+        Ok(())
     }
 }

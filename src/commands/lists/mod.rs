@@ -15,7 +15,7 @@ pub(crate) use list::List;
 use crate::commands::arguments::{COUNTED_KEYS, Indexes, KEYS_BEFORE_TIMEOUT, MultiPop, TIMEOUT_AND_COUNTED_KEYS};
 use crate::commands::errors::{NO_SUCH_KEY, SYNTAX};
 use crate::commands::numbers::{at_least, integer, pop_count, timeout_seconds};
-use crate::keyspace::args::Args;
+use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::collection::Element;
 use crate::keyspace::command::flags::{BLOCKS, READ, WRITE};
 use crate::keyspace::command::{Command, KeySpec, wrong_arity};
@@ -58,12 +58,18 @@ fn items_reply(items: Vec<Element>) -> Reply<'static> {
 
 /// LPUSH and RPUSH.
 fn push(txn: &mut Txn<'_>, args: &Args<'_>, end: End) -> CommandResult<'static> {
-    Ok(Reply::Int(List::open(txn, &args[1])?.push(txn, end, args.from(2).map(<[u8]>::to_vec))? as i64))
+    let list = List::open(txn, &args[1])?;
+    let len = list.push(txn, end, args.from(2).map(<[u8]>::to_vec))?;
+    Ok(Reply::Int(len as i64))
 }
 
 /// LPUSHX and RPUSHX.
 fn push_if_exists(txn: &mut Txn<'_>, args: &Args<'_>, end: End) -> CommandResult<'static> {
-    if List::open(txn, &args[1])?.0.exists(txn)? { push(txn, args, end) } else { Ok(Reply::Int(0)) }
+    let list = List::open(txn, &args[1])?;
+    if !list.0.exists(txn)? {
+        return Ok(Reply::Int(0));
+    }
+    push(txn, args, end)
 }
 
 /// LPOP and RPOP.
@@ -108,8 +114,11 @@ fn blmpop<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
 
 /// LMOVE, and BLMOVE, which has a timeout too.
 fn lmove<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    let (from, to) = (End::parse(args, 3, SIDES)?, End::parse(args, 4, SIDES)?);
-    args.get(5).map(timeout_seconds).transpose()?;
+    let from = End::parse(args, 3, SIDES)?;
+    let to = End::parse(args, 4, SIDES)?;
+    if let Some(timeout) = args.get(5) {
+        timeout_seconds(timeout)?;
+    }
     move_item(txn, args, from, to)
 }
 
@@ -122,7 +131,8 @@ fn brpoplpush<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
 fn move_item(txn: &mut Txn<'_>, args: &Args<'_>, from: End, to: End) -> CommandResult<'static> {
     let source = List::open(txn, &args[1])?;
     let Some(item) = source.outermost(txn, from)? else { return Ok(Reply::Nil) };
-    let (destination, value) = (List::open(txn, &args[2])?, item.value(txn)?);
+    let destination = List::open(txn, &args[2])?;
+    let value = item.value(txn)?;
     source.0.remove(txn, item.key())?;
     destination.push(txn, to, [value.clone()])?;
     Ok(Reply::Bytes(value.into()))
@@ -142,17 +152,23 @@ fn linsert<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let side = End::parse(args, 2, ["BEFORE", "AFTER"])?;
     let list = List::open(txn, &args[1])?;
     let len = list.0.len(txn)?;
-    let Some(pivot) = list.find(txn, &args[3], 0..len, End::First, 1)?.pop() else { return Ok(Reply::Int(if len == 0 { 0 } else { -1 })) };
-    list.insert(txn, pivot + u64::from(side == End::Last), args[4].to_vec())?;
+    let Some(pivot) = list.find(txn, &args[3], 0..len, End::First, 1)?.pop() else {
+        return Ok(Reply::Int(if len == 0 { 0 } else { -1 }));
+    };
+    let rank = if side == End::Last { pivot + 1 } else { pivot };
+    list.insert(txn, rank, args[4].to_vec())?;
     Ok(Reply::Int(len as i64 + 1))
 }
 
 fn lrem<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let count = integer(&args[2])?;
-    let (list, from) = (List::open(txn, &args[1])?, if count < 0 { End::Last } else { End::First });
+    let list = List::open(txn, &args[1])?;
     let len = list.0.len(txn)?;
-    let ranks = from.order(list.find(txn, &args[3], 0..len, from, if count == 0 { len } else { count.unsigned_abs() })?);
-    let runs: Vec<Range<u64>> = ranks.chunk_by(|one, next| one + 1 == *next).map(|run| run[0]..run[0] + run.len() as u64).collect();
+    let from = if count < 0 { End::Last } else { End::First };
+    let count = if count == 0 { len } else { count.unsigned_abs() };
+    let ranks = from.order(list.find(txn, &args[3], 0..len, from, count)?);
+    let consecutive = ranks.chunk_by(|one, next| one + 1 == *next);
+    let runs: Vec<Range<u64>> = consecutive.map(|run| run[0]..run[0] + run.len() as u64).collect();
     list.0.remove_ranges(txn, &runs)?;
     Ok(Reply::count(ranks.len()))
 }
@@ -182,17 +198,27 @@ fn lrange<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
 }
 
 fn lpos<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    let (mut rank, mut count, mut compared) = (1, None, 0);
-    for at in (3..args.len()).step_by(2) {
-        match (&*args.option(at), args.get(at + 1)) {
-            ("RANK", Some(value)) => rank = Some(integer(value)?).filter(|rank| *rank != 0).ok_or(ZERO_RANK)?,
-            ("COUNT", Some(value)) => count = Some(at_least(value, 0, "COUNT can't be negative")?),
-            ("MAXLEN", Some(value)) => compared = at_least(value, 0, "MAXLEN can't be negative")?,
+    let mut rank = 1;
+    let mut count = None;
+    let mut compared = 0;
+    let mut rest = OptionReader::new(args, 3);
+    while let Some(option) = rest.option() {
+        match &*option {
+            "RANK" => {
+                rank = integer(rest.value()?)?;
+                if rank == 0 {
+                    return Err(ZERO_RANK.into());
+                }
+            }
+            "COUNT" => count = Some(at_least(rest.value()?, 0, "COUNT can't be negative")?),
+            "MAXLEN" => compared = at_least(rest.value()?, 0, "MAXLEN can't be negative")?,
             _ => return Err(SYNTAX.into()),
         }
     }
-    let (list, from) = (List::open(txn, &args[1])?, if rank < 0 { End::Last } else { End::First });
-    let (len, skipped) = (list.0.len(txn)?, rank.unsigned_abs() - 1);
+    let list = List::open(txn, &args[1])?;
+    let len = list.0.len(txn)?;
+    let from = if rank < 0 { End::Last } else { End::First };
+    let skipped = rank.unsigned_abs() - 1;
     let all_if_zero = |count: u64| if count == 0 { len } else { count };
     let ranks = from.slice(0..len, 0..all_if_zero(compared));
     let found = list.find(txn, &args[2], ranks, from, skipped + count.map_or(1, all_if_zero))?;

@@ -43,8 +43,10 @@ impl Position {
         // Whether the digits so far are those of `next`, which then limits the following one.
         let mut is_limited = true;
         for depth in 0..DIGITS_MAX - 1 {
-            let (low, high) = (self.0.get(depth), next.0.get(depth).filter(|_| is_limited));
-            let (floor, ceiling) = (low.map_or(0, |low| u128::from(*low)), high.map_or(1 << 64, |high| u128::from(*high)));
+            let low = self.0.get(depth);
+            let high = if is_limited { next.0.get(depth) } else { None };
+            let floor = low.map_or(0, |low| u128::from(*low));
+            let ceiling = high.map_or(1 << 64, |high| u128::from(*high));
             let gap = ceiling - floor;
             if gap < 2 {
                 digits.push(floor as u64);

@@ -38,7 +38,9 @@ fn pack(frame: &Frame<'_>) -> Results {
         return Err(frame.bad_argument(0, "MessagePack pack needs input."));
     }
     let mut packer = Packer { frame, output: frame.buffer() };
-    frame.args.iter().try_for_each(|value| packer.value(value, 0))?;
+    for value in frame.args {
+        packer.value(value, 0)?;
+    }
     frame.results(packer.output.finish(frame.lua)?)
 }
 
@@ -83,15 +85,26 @@ impl Packer<'_> {
 
     /// A table is an array if its keys are 1 to n, so an empty one is, too.
     fn table(&mut self, table: &Table, depth: usize) -> Result<()> {
-        let (mut count, mut last) = (0, 0);
+        let mut count = 0;
+        let mut last = 0;
         for pair in table.pairs::<Value, Value>() {
             self.frame.check_time()?;
-            (count, last) = (count + 1, last.max(as_index(&pair?.0).unwrap_or(usize::MAX)));
+            let (key, _) = pair?;
+            count += 1;
+            last = last.max(as_index(&key).unwrap_or(usize::MAX));
         }
-        let (short, long) = if last == count { (FIXARRAY, ARRAY16) } else { (FIXMAP, MAP16) };
-        if count < 16 { self.output.push(&[short | count as u8]) } else { self.shortest(long, 2, count as u64) }?;
-        if last == count {
-            return (1..=count).try_for_each(|index| self.value(&table.raw_get(index)?, depth));
+        let is_array = last == count;
+        let (short, long) = if is_array { (FIXARRAY, ARRAY16) } else { (FIXMAP, MAP16) };
+        if count < 16 {
+            self.output.push(&[short | count as u8])?;
+        } else {
+            self.shortest(long, 2, count as u64)?;
+        }
+        if is_array {
+            for index in 1..=count {
+                self.value(&table.raw_get(index)?, depth)?;
+            }
+            return Ok(());
         }
         for pair in table.pairs::<Value, Value>() {
             let (key, value) = pair?;
@@ -126,7 +139,8 @@ fn unpack(frame: &Frame<'_>, limit: i32, offset: i32) -> Results {
     }
     let beyond = || frame.error(format!("Start offset {offset} greater than input length {}.", input.len()));
     let mut unpacker = Unpacker { frame, rest: input.get(offset as usize..).ok_or_else(beyond)? };
-    let (is_all, mut values) = (limit == 0 && offset == 0, MultiValue::new());
+    let is_all = limit == 0 && offset == 0;
+    let mut values = MultiValue::new();
     while !unpacker.rest.is_empty() && (is_all || values.len() < limit as usize) {
         if values.len() == RESULTS_MAX {
             return Err(frame.error("stack overflow (too many return values at once; use unpack_one or unpack_limit instead.)"));
@@ -134,7 +148,8 @@ fn unpack(frame: &Frame<'_>, limit: i32, offset: i32) -> Results {
         values.push_back(unpacker.value()?);
     }
     if !is_all {
-        values.push_front(Value::Integer(if unpacker.rest.is_empty() { -1 } else { (input.len() - unpacker.rest.len()) as i64 }));
+        let next_offset = if unpacker.rest.is_empty() { -1 } else { (input.len() - unpacker.rest.len()) as i64 };
+        values.push_front(Value::Integer(next_offset));
     }
     Ok(values)
 }
@@ -145,7 +160,7 @@ struct Unpacker<'a> {
 }
 
 /// A scalar, or the header of a table.
-enum Item {
+enum Unpacked {
     Scalar(Value),
     Table { length: u64, is_map: bool },
 }
@@ -169,11 +184,11 @@ impl<'a> Unpacker<'a> {
             let value = match open.pop_if(|innermost| innermost.filled == innermost.length) {
                 Some(complete) => Value::Table(complete.table),
                 None => match self.item()? {
-                    Item::Scalar(value) => value,
-                    Item::Table { .. } if open.len() == SCRIPT_NESTING_MAX => {
+                    Unpacked::Scalar(value) => value,
+                    Unpacked::Table { .. } if open.len() == SCRIPT_NESTING_MAX => {
                         return Err(self.frame.error(format!("the input is nested more than {SCRIPT_NESTING_MAX} deep")));
                     }
-                    Item::Table { length, is_map } => {
+                    Unpacked::Table { length, is_map } => {
                         // No capacity: the length is not to be trusted, and the order of the keys depends on how a table has grown.
                         open.push(OpenTable { table: self.frame.lua.create_table()?, length, is_map, filled: 0, key: None });
                         continue;
@@ -195,12 +210,12 @@ impl<'a> Unpacker<'a> {
         }
     }
 
-    fn item(&mut self) -> Result<Item> {
+    fn item(&mut self) -> Result<Unpacked> {
         let marker = self.take(1)?[0];
-        Ok(Item::Scalar(match marker {
+        Ok(Unpacked::Scalar(match marker {
             ..FIXMAP | 0xe0.. => Value::Integer((marker as i8).into()),
-            FIXMAP..FIXSTR => return Ok(Item::Table { length: (marker & 0xf).into(), is_map: marker < FIXARRAY }),
-            ARRAY16..0xe0 => return Ok(Item::Table { length: self.number(2 << (marker & 1))?, is_map: marker >= MAP16 }),
+            FIXMAP..FIXSTR => return Ok(Unpacked::Table { length: (marker & 0xf).into(), is_map: marker < FIXARRAY }),
+            ARRAY16..0xe0 => return Ok(Unpacked::Table { length: self.number(2 << (marker & 1))?, is_map: marker >= MAP16 }),
             FIXSTR..NIL => self.frame.new_string(self.take((marker - FIXSTR).into())?)?,
             STR8..ARRAY16 => {
                 let length = self.number(1 << (marker - STR8))?;

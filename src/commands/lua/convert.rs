@@ -9,7 +9,6 @@ use crate::service::fault::Fault;
 use crate::service::limits::{REPLY_BYTES_MAX, SCRIPT_DEPTH_MAX, SCRIPT_VALUES_MAX};
 use crate::service::reply::Reply;
 use mlua::{Lua, Table, Value as LuaValue};
-use std::string::FromUtf8Error;
 use std::time::Duration;
 
 /// Reading a result may take this many times the script's own time limit, which is about what the largest honest one needs.
@@ -66,10 +65,12 @@ pub(super) fn to_lua(lua: &Lua, watchdog: &Watchdog, reply: Reply<'_>, resp3: bo
             Ok(LuaValue::Table(list))
         }
         Reply::Map(pairs) | Reply::Pairs(pairs) if !resp3 => {
-            to_lua(lua, watchdog, Reply::Array(pairs.into_iter().flat_map(|(name, value)| [name, value]).collect()), resp3)
+            let items = pairs.into_iter().flat_map(|(name, value)| [name, value]);
+            to_lua(lua, watchdog, Reply::Array(items.collect()), resp3)
         }
         Reply::Map(pairs) | Reply::Pairs(pairs) | Reply::Keyed(pairs) => {
-            to_lua(lua, watchdog, Reply::Array(pairs.into_iter().map(|(name, value)| Reply::Array(vec![name, value])).collect()), resp3)
+            let items = pairs.into_iter().map(|(name, value)| Reply::Array(vec![name, value]));
+            to_lua(lua, watchdog, Reply::Array(items.collect()), resp3)
         }
         Reply::Stored(stored) => unreachable!("a script gets detached replies, not {stored:?}"),
     }
@@ -102,28 +103,36 @@ impl ResultReader {
     pub(super) fn read(value: &LuaValue, resp3: bool, limit: Duration) -> Reply<'static> {
         let mut reader = ResultReader { budget: CpuBudget::new(RESULT_TIME_FACTOR * limit), resp3, values: 0, bytes: 0 };
         let reply = reader.value(value, 0);
-        if reader.is_full(0) { Fault::from("the result of the script is too large").into() } else { reply }
+        if reader.is_full() { Fault::from("the result of the script is too large").into() } else { reply }
     }
 
-    /// Whether a limit is reached. Depth has a limit, too, because a table may contain itself.
-    fn is_full(&mut self, depth: usize) -> bool {
-        if depth > SCRIPT_DEPTH_MAX {
-            self.values = SCRIPT_VALUES_MAX + 1;
-        }
+    /// Whether a limit is reached.
+    fn is_full(&self) -> bool {
         self.values > SCRIPT_VALUES_MAX || self.bytes > REPLY_BYTES_MAX
+    }
+
+    /// Makes the result count as too large, which ends the reading at every level.
+    fn give_up(&mut self) {
+        self.values = SCRIPT_VALUES_MAX + 1;
     }
 
     fn value(&mut self, value: &LuaValue, depth: usize) -> Reply<'static> {
         self.values += 1;
+        // Depth has a limit, too, because a table may contain itself.
+        if depth > SCRIPT_DEPTH_MAX {
+            self.give_up();
+        }
+        if self.is_full() {
+            return Reply::Nil;
+        }
         match value {
-            _ if self.is_full(depth) => Reply::Nil,
             LuaValue::Integer(number) => Reply::Int(*number),
             LuaValue::Number(number) => Reply::Int(*number as i64),
             LuaValue::String(text) => self.text(text),
             LuaValue::Boolean(truth) if self.resp3 => Reply::Bool(*truth),
             LuaValue::Boolean(true) => Reply::Int(1),
             LuaValue::Table(_) if self.budget.is_used_up() => {
-                self.values = SCRIPT_VALUES_MAX + 1;
+                self.give_up();
                 Reply::Nil
             }
             LuaValue::Table(table) => self.table(table, depth),
@@ -141,15 +150,25 @@ impl ResultReader {
         self.bytes += text.as_bytes().len();
         let mut line = text.as_bytes().to_vec();
         if line.contains(&b'\r') || line.contains(&b'\n') {
-            line.iter_mut().filter(|byte| matches!(byte, b'\r' | b'\n')).for_each(|byte| *byte = b' ');
+            for byte in &mut line {
+                if matches!(byte, b'\r' | b'\n') {
+                    *byte = b' ';
+                }
+            }
         }
         line
     }
 
     /// Calls `read` for each entry of a table. A table may contain itself, so every level stops once the limit is reached.
     fn entries<T>(&mut self, table: &Table, mut read: impl FnMut(&mut Self, &LuaValue, &LuaValue) -> T) -> Vec<T> {
-        let entries = table.pairs::<LuaValue, LuaValue>().filter_map(Result::ok);
-        entries.map_while(|(key, value)| (self.values <= SCRIPT_VALUES_MAX).then(|| read(self, &key, &value))).collect()
+        let mut entries = Vec::new();
+        for (key, value) in table.pairs::<LuaValue, LuaValue>().filter_map(Result::ok) {
+            if self.values > SCRIPT_VALUES_MAX {
+                break;
+            }
+            entries.push(read(self, &key, &value));
+        }
+        entries
     }
 
     /// Converts a table. Sets, big numbers and verbatim strings get their RESP2 form even in RESP3, because a relaying node of release
@@ -162,8 +181,10 @@ impl ResultReader {
             return Fault::coded(one_line(&text.to_string_lossy())).into();
         }
         if let LuaValue::String(text) = field("ok") {
-            let binary = |text: FromUtf8Error| Reply::Encoded([b"+", text.as_bytes(), b"\r\n"].concat());
-            return String::from_utf8(self.line(&text)).map_or_else(binary, |text| Reply::Simple(text.into()));
+            return match String::from_utf8(self.line(&text)) {
+                Ok(text) => Reply::Simple(text.into()),
+                Err(binary) => Reply::Encoded([b"+", binary.as_bytes(), b"\r\n"].concat()),
+            };
         }
         match field("double") {
             LuaValue::Number(number) => return Reply::Double(number),
@@ -174,7 +195,8 @@ impl ResultReader {
             return Reply::Bytes(self.line(&digits).into());
         }
         if let LuaValue::Table(verbatim) = field("verbatim_string")
-            && let (LuaValue::String(_), LuaValue::String(text)) = (field_of(&verbatim, "format"), field_of(&verbatim, "string"))
+            && let LuaValue::String(_) = field_of(&verbatim, "format")
+            && let LuaValue::String(text) = field_of(&verbatim, "string")
         {
             return self.text(&text);
         }

@@ -51,11 +51,17 @@ pub(crate) fn run(script: &Script, call: Invocation<'_>) -> CommandResult<'stati
 
 /// Compiles a script. The error is for the client, and begins with its code.
 pub(crate) fn check(script: &Script) -> Result<(), String> {
-    with_engine(|engine| engine.load(script).map(drop))
+    with_engine(|engine| {
+        engine.load(script)?;
+        Ok(())
+    })
 }
 
 fn with_engine<T>(act: impl FnOnce(&LuaEngine) -> T) -> T {
-    ENGINE.with_borrow_mut(|engine| act(engine.get_or_insert_with(|| LuaEngine::new().expect("Lua starts with its prelude"))))
+    ENGINE.with_borrow_mut(|engine| {
+        let engine = engine.get_or_insert_with(|| LuaEngine::new().expect("Lua starts with its prelude"));
+        act(engine)
+    })
 }
 
 struct LuaEngine {
@@ -80,13 +86,21 @@ impl LuaEngine {
         let lua = Lua::new_with(StdLib::STRING | StdLib::TABLE | StdLib::MATH, LuaOptions::new())?;
         // CVE-2025-49844: Lua 5.1 may free the chunk name while it compiles. Strings are interned, so these registry keys keep the names
         // alive.
-        [NAME, PRELUDE_NAME].iter().try_for_each(|name| lua.set_named_registry_value(name, true))?;
-        let (watchdog, random, json_settings) = (Rc::new(Watchdog::new()), Rc::default(), Rc::default());
-        let build = |define: &dyn Fn(&Library<'_>) -> mlua::Result<()>| {
+        for name in [NAME, PRELUDE_NAME] {
+            lua.set_named_registry_value(name, true)?;
+        }
+        let watchdog = Rc::new(Watchdog::new());
+        let random = Rc::default();
+        let json_settings = Rc::default();
+        let build = |define: &dyn Fn(&Library<'_>) -> mlua::Result<()>| -> mlua::Result<Table> {
             let library = Library::new(&lua, &watchdog)?;
-            define(&library).map(|()| library.table)
+            define(&library)?;
+            Ok(library.table)
         };
-        let native = build(&|native| library::define(native, &random).and_then(|()| native.define("next_match", string::next_match)))?;
+        let native = build(&|native| {
+            library::define(native, &random)?;
+            native.define("next_match", string::next_match)
+        })?;
         native.raw_set("string", build(&string::define)?)?;
         native.raw_set("bit", build(&bit::define)?)?;
         native.raw_set("cjson", build(&|library| cjson::define(library, &json_settings))?)?;
@@ -97,11 +111,25 @@ impl LuaEngine {
         let watching = Rc::clone(&watchdog);
         let sha1hex = lua.create_function(move |lua, args: Variadic<LuaValue>| {
             watching.check(lua)?;
-            Ok(library::hashed_text(lua, &args)?.map_or_else(|| sha1hex(b""), |text| sha1hex(&text.as_bytes())))
+            Ok(match library::hashed_text(lua, &args)? {
+                Some(text) => sha1hex(&text.as_bytes()),
+                None => sha1hex(b""),
+            })
         })?;
-        let (empty_environment, (compiled, compiled_bytes)) = (lua.create_table()?, Default::default());
+        let empty_environment = lua.create_table()?;
         lua.set_memory_limit(SCRIPT_MEMORY_MAX)?;
-        Ok(LuaEngine { lua, run, explain, sha1hex, watchdog, random, json_settings, compiled, compiled_bytes, empty_environment })
+        Ok(LuaEngine {
+            lua,
+            run,
+            explain,
+            sha1hex,
+            watchdog,
+            random,
+            json_settings,
+            compiled: RefCell::default(),
+            compiled_bytes: Cell::new(0),
+            empty_environment,
+        })
     }
 
     fn load(&self, script: &Script) -> Result<Function, String> {
@@ -117,14 +145,17 @@ impl LuaEngine {
         }
         // Pause the collector to measure the memory of the compiled script.
         self.lua.gc_stop();
-        let (before, function) = (self.lua.used_memory(), self.compile(script));
+        let before = self.lua.used_memory();
+        let function = self.compile(script);
         let bytes = self.lua.used_memory().saturating_sub(before);
         self.lua.gc_restart();
-        compiled.insert(script.sha.clone(), self.lua.create_registry_value(function.clone()?).map_err(|error| not_compiled(&error))?);
+        let function = function?;
+        let key = self.lua.create_registry_value(function.clone()).map_err(|error| not_compiled(&error))?;
+        compiled.insert(script.sha.clone(), key);
         self.compiled_bytes.set(self.compiled_bytes.get() + bytes);
         // Ignore errors: this interpreter has a limit already.
         let _ = self.lua.set_memory_limit(SCRIPT_MEMORY_MAX + self.compiled_bytes.get());
-        function
+        Ok(function)
     }
 
     fn collect_garbage(&self) {
@@ -136,7 +167,8 @@ impl LuaEngine {
         let mut text = script.text.clone();
         if text.starts_with(b"#!") {
             // Blank the shebang line instead of removing it, so that line numbers in messages stay correct.
-            text.iter_mut().take_while(|byte| **byte != b'\n').for_each(|byte| *byte = b' ');
+            let line_end = memchr::memchr(b'\n', &text).unwrap_or(text.len());
+            text[..line_end].fill(b' ');
         }
         // Never accept bytecode: Lua does not verify it, and crafted bytecode can corrupt memory.
         let loaded = self.lua.load(text).set_name(NAME).set_mode(ChunkMode::Text).into_function();
@@ -150,7 +182,8 @@ impl LuaEngine {
         };
         self.random.reseed();
         self.json_settings.take();
-        let (halted, limit) = (RefCell::new(None), call.limit);
+        let halted = RefCell::new(None);
+        let limit = call.limit;
         let started = self.watchdog.start(&self.lua, limit, self.compiled_bytes.get());
         let result = started.and_then(|()| self.call(&function, call, &halted));
         self.lua.remove_global_hook();
@@ -163,28 +196,25 @@ impl LuaEngine {
             self.collect_garbage();
         }
         let refused = |why: &str| Err(Stop::Abort(format!("{why}; nothing was written").into()));
-        match (halted.into_inner(), result) {
-            (Some(halt), _) => Err(halt),
-            (None, _) if self.watchdog.has_fired() => refused(&format!("script stopped after {} ms", limit.as_millis())),
-            (None, Err(Error::MemoryError(_))) => refused(NO_MEMORY),
-            (None, Ok((false, error))) if lacks_memory(&error) => refused(NO_MEMORY),
-            (None, Ok((done, value))) => Ok(if done { value } else { failed(value, script) }),
-            (None, Err(error)) => Ok(failed(Reply::bytes(message(&error)), script)),
+        if let Some(halt) = halted.into_inner() {
+            return Err(halt);
+        }
+        if self.watchdog.has_fired() {
+            return refused(&format!("script stopped after {} ms", limit.as_millis()));
+        }
+        match result {
+            Ok((true, value)) => Ok(value),
+            Ok((false, error)) if lacks_memory(&error) => refused(NO_MEMORY),
+            Ok((false, error)) => Ok(failed(error, script)),
+            Err(Error::MemoryError(_)) => refused(NO_MEMORY),
+            Err(error) => Ok(failed(Reply::bytes(message(&error)), script)),
         }
     }
 
     /// Runs a loaded script. Returns whether it succeeded, and its result or error.
     fn call(&self, function: &Function, call: Invocation<'_>, halted: &RefCell<Option<Stop>>) -> mlua::Result<(bool, Reply<'static>)> {
-        let (resp3, command) = (Cell::new(false), RefCell::new(call.command));
-        let list = |items: &[&[u8]]| {
-            let list = self.lua.create_table_with_capacity(items.len(), 0)?;
-            for item in items {
-                self.watchdog.check(&self.lua)?;
-                // Push one at a time: Lua's stack holds only 8,000 values.
-                list.raw_push(self.lua.create_string(item)?)?;
-            }
-            Ok::<_, Error>(list)
-        };
+        let resp3 = Cell::new(false);
+        let command = RefCell::new(call.command);
         let run_command = |lua: &Lua, args: &[LuaValue]| {
             if halted.borrow().is_some() {
                 return Err(Error::runtime("the script was stopped"));
@@ -194,11 +224,14 @@ impl LuaEngine {
                 Ok(args) => (command.borrow_mut())(&args),
                 Err(text) => Ok(Fault::coded(text).into()),
             };
-            value.or_else(|halt| {
-                *halted.borrow_mut() = Some(halt);
-                self.watchdog.stop(lua)?;
-                Err(Error::runtime("the script was stopped"))
-            })
+            match value {
+                Ok(reply) => Ok(reply),
+                Err(halt) => {
+                    *halted.borrow_mut() = Some(halt);
+                    self.watchdog.stop(lua)?;
+                    Err(Error::runtime("the script was stopped"))
+                }
+            }
         };
         self.lua.scope(|scope| {
             // Not a wrapper in Lua: a tail call to one would take the script's line off the stack.
@@ -206,16 +239,32 @@ impl LuaEngine {
                 Reply::Error(fault) => Err(reply_error(error_line(&fault))),
                 value => to_lua(lua, &self.watchdog, value, resp3.get()),
             })?;
-            let protected = scope
-                .create_function(|lua, args: Variadic<LuaValue>| to_lua(lua, &self.watchdog, run_command(lua, &args)?, resp3.get()))?;
-            let setresp = scope.create_function(|lua, args: Variadic<LuaValue>| {
-                library::resp_version(lua, &args).map(|version| resp3.set(version == 3))
+            let protected = scope.create_function(|lua, args: Variadic<LuaValue>| {
+                let reply = run_command(lua, &args)?;
+                to_lua(lua, &self.watchdog, reply, resp3.get())
             })?;
-            let (keys, arguments) = (list(call.keys)?, list(call.arguments)?);
+            let setresp = scope.create_function(|lua, args: Variadic<LuaValue>| {
+                let version = library::resp_version(lua, &args)?;
+                resp3.set(version == 3);
+                Ok(())
+            })?;
+            let keys = self.list(call.keys)?;
+            let arguments = self.list(call.arguments)?;
             let inputs = (function, keys, arguments, raising, protected, setresp, &self.sha1hex, &self.explain);
             let (done, value): (bool, LuaValue) = self.run.call(inputs)?;
             Ok((done, ResultReader::read(&value, resp3.get(), call.limit)))
         })
+    }
+
+    /// Builds the table `KEYS` or `ARGV`.
+    fn list(&self, items: &[&[u8]]) -> mlua::Result<Table> {
+        let list = self.lua.create_table_with_capacity(items.len(), 0)?;
+        for item in items {
+            self.watchdog.check(&self.lua)?;
+            // Push one at a time: Lua's stack holds only 8,000 values.
+            list.raw_push(self.lua.create_string(item)?)?;
+        }
+        Ok(list)
     }
 }
 
@@ -223,7 +272,8 @@ fn not_compiled(error: &Error) -> String {
     format!("ERR Error compiling script (new function): {}", message(error))
 }
 
-/// Whether a script failed for lack of memory. `explain` wraps text and line in a list only if it can still allocate.
+/// Whether a script failed for lack of memory. Inside Lua, only the text of the error tells. `explain` wraps text and
+/// line in a list only if it can still allocate.
 fn lacks_memory(explained: &Reply<'_>) -> bool {
     let text = if let Reply::Array(list) = explained { list.first() } else { Some(explained) };
     matches!(text, Some(Reply::Bytes(text)) if text.ends_with(NO_MEMORY.as_bytes()))
@@ -252,9 +302,12 @@ fn failed(explained: Reply<'_>, script: &Script) -> Reply<'static> {
     Fault::coded(format!("{text} script: {}, on {NAME}{line_suffix}.", script.sha)).into()
 }
 
-/// Strips the position from an error that was raised in the prelude. Returns `None` for other errors.
+/// Strips the position from an error that was raised in the prelude. Returns `None` for other errors. Lua records the
+/// position only in the text.
 fn without_prelude_position(text: &str) -> Option<&str> {
-    Some(text.strip_prefix("ERR ")?.strip_prefix(&PRELUDE_NAME[1..])?.split_once(": ")?.1)
+    let after_name = text.strip_prefix("ERR ")?.strip_prefix(&PRELUDE_NAME[1..])?;
+    let (_line, rest) = after_name.split_once(": ")?;
+    Some(rest)
 }
 
 /// The error handler of a script. Returns a list of the text for the client and the line in the script.

@@ -99,11 +99,15 @@ impl<'a> Frame<'a> {
 
     /// As `luaL_optinteger`.
     pub(super) fn integer_or(&self, position: usize, default: i64) -> Result<i64> {
-        self.optional(position).map_or(Ok(default), |_| Ok(self.number(position)? as i64))
+        match self.optional(position) {
+            Some(_) => Ok(self.number(position)? as i64),
+            None => Ok(default),
+        }
     }
 
     fn wrong_type(&self, position: usize, expected: &str) -> Error {
-        self.bad_argument(position, format!("{expected} expected, got {}", self.args.get(position - 1).map_or("no value", type_name)))
+        let found = self.args.get(position - 1).map_or("no value", type_name);
+        self.bad_argument(position, format!("{expected} expected, got {found}"))
     }
 
     /// As `luaL_argerror`.
@@ -123,8 +127,12 @@ impl<'a> Frame<'a> {
     /// As `luaL_error`: the message begins with the position of the caller. Functions of the prelude count as part of the library.
     pub(super) fn error(&self, text: impl Display) -> Error {
         let is_prelude = |level| self.lua.inspect_stack(level, |debug| debug.source().source.as_deref() == Some(PRELUDE_NAME));
-        let line = (1..).find(|level| is_prelude(*level) != Some(true)).and_then(|caller| script_line(self.lua, caller)).flatten();
-        Error::runtime(line.map_or_else(|| text.to_string(), |line| format!("{SCRIPT_NAME}:{line}: {text}")))
+        let caller = (1..).find(|level| is_prelude(*level) != Some(true));
+        let line = caller.and_then(|caller| script_line(self.lua, caller)).flatten();
+        match line {
+            Some(line) => Error::runtime(format!("{SCRIPT_NAME}:{line}: {text}")),
+            None => Error::runtime(text),
+        }
     }
 }
 
@@ -133,7 +141,7 @@ impl<'a> Frame<'a> {
 pub(super) fn script_line(lua: &Lua, level: usize) -> Option<Option<usize>> {
     lua.inspect_stack(level, |debug| {
         let of_script = debug.source().source.is_some_and(|source| source.strip_prefix('@') == Some(SCRIPT_NAME));
-        debug.current_line().filter(|_| of_script)
+        if of_script { debug.current_line() } else { None }
     })
 }
 

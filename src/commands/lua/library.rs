@@ -5,6 +5,7 @@
 use crate::commands::lua::frame::{Frame, Library};
 use mlua::{Error, Lua, LuaString, Result, Value};
 use std::cell::Cell;
+use std::fmt;
 use std::rc::Rc;
 
 /// The name of the registry slot that holds the value of an error while it passes through Rust, and the text of that error.
@@ -12,6 +13,18 @@ const THROWN: &str = "thrown value";
 const WRONG_ARGUMENTS: &[u8] = b"ERR wrong number or type of arguments";
 /// This many moves within a list are quick enough even if each rebuilds the table.
 const FEW_MOVES: usize = 4;
+
+/// The error that stands for the value in the registry slot [`THROWN`].
+#[derive(Debug)]
+struct Thrown;
+
+impl fmt::Display for Thrown {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(THROWN)
+    }
+}
+
+impl std::error::Error for Thrown {}
 
 /// The generator of `math.random`: POSIX `lrand48`, as in Redis, so that the same seed gives the same numbers.
 #[derive(Debug, Default)]
@@ -52,29 +65,42 @@ impl Lrand48 {
 
 /// Defines the functions that `prelude.lua` installs or uses.
 pub(super) fn define(library: &Library<'_>, random: &Rc<Lrand48>) -> Result<()> {
-    let (drawn, seeded) = (Rc::clone(random), Rc::clone(random));
-    library.define("random", move |frame| frame.results(drawn.draw(frame)?))?;
-    library.define("randomseed", move |frame| frame.int(1).map(|seed| seeded.seed(seed)).and_then(|()| frame.results(())))?;
+    let generator = Rc::clone(random);
+    library.define("random", move |frame| frame.results(generator.draw(frame)?))?;
+    let generator = Rc::clone(random);
+    library.define("randomseed", move |frame| {
+        generator.seed(frame.int(1)?);
+        frame.results(())
+    })?;
     library.define("position_among_holes", |frame| frame.results(position_among_holes(frame)?))?;
     library.define("register", |frame| {
-        frame.results(frame.lua.set_named_registry_value(&frame.string(1)?.to_str()?, frame.optional(2).cloned())?)
+        let name = frame.string(1)?;
+        frame.lua.set_named_registry_value(&name.to_str()?, frame.optional(2).cloned())?;
+        frame.results(())
     })?;
-    let mut unary = [("error_reply", error_reply as fn(&Lua, Value) -> _), ("status_reply", status_reply), ("caught", caught)].into_iter();
-    unary.try_for_each(|(name, body)| {
-        library.define(name, move |frame| frame.results(body(frame.lua, frame.optional(1).cloned().unwrap_or_default())?))
+    define_unary(library, "error_reply", error_reply)?;
+    define_unary(library, "status_reply", status_reply)?;
+    define_unary(library, "caught", caught)
+}
+
+/// Defines a function of one argument, which is nil if it is missing.
+fn define_unary(library: &Library<'_>, name: &str, body: fn(&Lua, Value) -> Result<Value>) -> Result<()> {
+    library.define(name, move |frame| {
+        let argument = frame.optional(1).cloned().unwrap_or_default();
+        frame.results(body(frame.lua, argument)?)
     })
 }
 
 /// Takes the list and the position of a `table.insert` or `table.remove`. Returns that position as Lua reads it, if the call has many
 /// elements to move and the list has holes.
 fn position_among_holes(frame: &Frame<'_>) -> Result<Option<usize>> {
-    let (Some(Value::Table(list)), Ok(Ok(position @ 1..))) = (frame.optional(1), frame.int(2).map(usize::try_from)) else {
-        return Ok(None);
-    };
-    let (length, mut before_hole) = (list.raw_len(), 0);
+    let Ok(Ok(position @ 1..)) = frame.int(2).map(usize::try_from) else { return Ok(None) };
+    let Some(Value::Table(list)) = frame.optional(1) else { return Ok(None) };
+    let length = list.raw_len();
     if length < position + FEW_MOVES {
         return Ok(None);
     }
+    let mut before_hole = 0;
     list.for_each_value(|_: bool| {
         before_hole += 1;
         Ok(())
@@ -87,10 +113,14 @@ fn error_reply(lua: &Lua, text: Value) -> Result<Value> {
     let Value::String(text) = text else { return reply_table(lua, "err", WRONG_ARGUMENTS) };
     let text = text.as_bytes();
     let text = text.strip_prefix(b"-").unwrap_or(&text);
-    let (code, message) = text.iter().position(|byte| *byte == b' ').map_or((&b"ERR"[..], text), |at| (&text[..at], &text[at + 1..]));
+    let (code, message) = match memchr::memchr(b' ', text) {
+        Some(space) => (&text[..space], &text[space + 1..]),
+        None => (&b"ERR"[..], text),
+    };
     let is_text = |byte: &u8| !matches!(byte, b'\r' | b'\n');
-    let trimmed = message.iter().position(is_text).zip(message.iter().rposition(is_text));
-    reply_table(lua, "err", &[code, b" ", trimmed.map_or(&[], |(first, last)| &message[first..=last])].concat())
+    let start = message.iter().position(is_text).unwrap_or(0);
+    let end = message.iter().rposition(is_text).map_or(0, |last| last + 1);
+    reply_table(lua, "err", &[code, b" ", &message[start..end]].concat())
 }
 
 /// `redis.status_reply`.
@@ -117,7 +147,8 @@ pub(super) fn resp_version(lua: &Lua, args: &[Value]) -> Result<i32> {
 
 /// Returns the text that `redis.sha1hex` hashes, or `None` (treated as empty) for values other than strings and numbers.
 pub(super) fn hashed_text(lua: &Lua, args: &[Value]) -> Result<Option<LuaString>> {
-    lua.coerce_string(args.first().ok_or_else(|| reply_error("ERR wrong number of arguments"))?.clone())
+    let value = args.first().ok_or_else(|| reply_error("ERR wrong number of arguments"))?;
+    lua.coerce_string(value.clone())
 }
 
 /// An error that Redis raises as the table `{err = text}`. The text begins with an error code.
@@ -127,9 +158,12 @@ pub(super) fn reply_error(text: impl Into<String>) -> Error {
 
 /// Raises a value that a function in Rust has caught from the script. It may be a table, which no error of `mlua` can hold.
 pub(super) fn rethrow(lua: &Lua, error: Value) -> Error {
-    match error {
-        Value::Error(error) => cause(&error).clone(),
-        value => lua.set_named_registry_value(THROWN, value).err().unwrap_or_else(|| Error::external(THROWN)),
+    if let Value::Error(error) = error {
+        return cause(&error).clone();
+    }
+    match lua.set_named_registry_value(THROWN, error) {
+        Ok(()) => Error::external(Thrown),
+        Err(failure) => failure,
     }
 }
 
@@ -142,7 +176,7 @@ pub(super) fn forget_thrown(lua: &Lua) -> Result<()> {
 pub(super) fn caught(lua: &Lua, error: Value) -> Result<Value> {
     let Value::Error(error) = error else { return Ok(error) };
     match cause(&error) {
-        Error::ExternalError(text) if text.to_string() == THROWN => lua.named_registry_value(THROWN),
+        Error::ExternalError(error) if error.is::<Thrown>() => lua.named_registry_value(THROWN),
         Error::ExternalError(text) => reply_table(lua, "err", text.to_string().as_bytes()),
         other => lua.create_string(message(other)).map(Value::String),
     }

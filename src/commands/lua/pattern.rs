@@ -17,7 +17,8 @@ struct ByteSet([u64; 4]);
 impl ByteSet {
     /// From pairs of a first and a last byte.
     const fn of_ranges(ranges: &[u8]) -> ByteSet {
-        let (mut words, mut at) = ([0; 4], 0);
+        let mut words = [0; 4];
+        let mut at = 0;
         while at < ranges.len() {
             let mut byte = ranges[at] as usize;
             while byte <= ranges[at + 1] as usize {
@@ -56,7 +57,9 @@ impl ByteSet {
     }
 
     fn add(&mut self, other: ByteSet) {
-        self.0.iter_mut().zip(other.0).for_each(|(word, other)| *word |= other);
+        for (word, other) in self.0.iter_mut().zip(other.0) {
+            *word |= other;
+        }
     }
 
     fn contains(&self, byte: u8) -> bool {
@@ -64,7 +67,7 @@ impl ByteSet {
     }
 }
 
-enum Item {
+enum PatternItem {
     One(ByteSet),
     /// Up to this many bytes, as many as possible: `?` and `*`.
     Greedy(ByteSet, usize),
@@ -101,54 +104,54 @@ pub(super) enum Capture<'a> {
 
 struct Parser<'a> {
     rest: &'a [u8],
-    items: Vec<Item>,
+    items: Vec<PatternItem>,
     captures: Vec<CaptureKind>,
 }
 
 type Parsed<T> = std::result::Result<T, &'static str>;
 
 impl Parser<'_> {
-    fn item(&mut self) -> Parsed<Item> {
+    fn item(&mut self) -> Parsed<PatternItem> {
         let (item, length) = match *self.rest {
             [b'(', ..] if self.captures.len() == CAPTURES_MAX => return Err("too many captures"),
             [b'(', ..] => {
                 let is_position = self.rest.starts_with(b"()");
                 self.captures.push(if is_position { CaptureKind::Position } else { CaptureKind::Unfinished });
-                (Item::Open(self.captures.len() - 1), 1 + usize::from(is_position))
+                (PatternItem::Open(self.captures.len() - 1), if is_position { 2 } else { 1 })
             }
             [b')', ..] => {
                 let index = self.captures.iter().rposition(|kind| *kind == CaptureKind::Unfinished).ok_or("invalid pattern capture")?;
                 self.captures[index] = CaptureKind::Text;
-                (Item::Close(index), 1)
+                (PatternItem::Close(index), 1)
             }
-            [b'$'] => (Item::End, 1),
-            [b'%', b'b', open, close, ..] => (Item::Balanced(open, close), 4),
+            [b'$'] => (PatternItem::End, 1),
+            [b'%', b'b', open, close, ..] => (PatternItem::Balanced(open, close), 4),
             [b'%', b'b', ..] => return Err("unbalanced pattern"),
             [b'%', b'f', b'[', ..] => {
                 self.rest = &self.rest[2..];
-                (Item::Frontier(self.class()?), 0)
+                (PatternItem::Frontier(self.class()?), 0)
             }
             [b'%', b'f', ..] => return Err("missing '[' after '%f' in pattern"),
             [b'%', digit @ b'0'..=b'9', ..] => {
                 let index = usize::from(digit.wrapping_sub(b'1'));
                 match self.captures.get(index) {
-                    Some(CaptureKind::Text) => (Item::BackReference(index), 2),
+                    Some(CaptureKind::Text) => (PatternItem::BackReference(index), 2),
                     // A position matches no text.
-                    Some(CaptureKind::Position) => (Item::One(ByteSet::default()), 2),
+                    Some(CaptureKind::Position) => (PatternItem::One(ByteSet::default()), 2),
                     _ => return Err("invalid capture index"),
                 }
             }
             _ => {
                 let set = self.class()?;
                 match self.rest.first() {
-                    Some(b'?') => (Item::Greedy(set, 1), 1),
-                    Some(b'*') => (Item::Greedy(set, usize::MAX), 1),
+                    Some(b'?') => (PatternItem::Greedy(set, 1), 1),
+                    Some(b'*') => (PatternItem::Greedy(set, usize::MAX), 1),
                     Some(b'+') => {
-                        self.items.push(Item::One(set));
-                        (Item::Greedy(set, usize::MAX), 1)
+                        self.items.push(PatternItem::One(set));
+                        (PatternItem::Greedy(set, usize::MAX), 1)
                     }
-                    Some(b'-') => (Item::Lazy(set), 1),
-                    _ => (Item::One(set), 0),
+                    Some(b'-') => (PatternItem::Lazy(set), 1),
+                    _ => (PatternItem::One(set), 0),
                 }
             }
         };
@@ -175,9 +178,11 @@ impl Parser<'_> {
 fn bracketed(text: &[u8]) -> Parsed<(ByteSet, usize)> {
     let mut end = 0;
     while end == 0 || text.get(end) != Some(&b']') {
-        end += if *text.get(end).ok_or("malformed pattern (missing ']')")? == b'%' { 2 } else { 1 };
+        let byte = *text.get(end).ok_or("malformed pattern (missing ']')")?;
+        end += if byte == b'%' { 2 } else { 1 };
     }
-    let (mut set, mut at) = (ByteSet::default(), 0);
+    let mut set = ByteSet::default();
+    let mut at = 0;
     while at < end {
         let (members, length) = match text[at..end] {
             // After a range that ends in `%`, this may escape the closing bracket, as in Lua.
@@ -191,6 +196,22 @@ fn bracketed(text: &[u8]) -> Parsed<(ByteSet, usize)> {
     Ok((set, end + 1))
 }
 
+/// Returns the position of the delimiter that balances an opening one just before `text`.
+fn closing_position(text: &[u8], open: u8, close: u8) -> Option<usize> {
+    let mut depth = 1_usize;
+    for (at, &byte) in text.iter().enumerate() {
+        if byte == close {
+            depth -= 1;
+            if depth == 0 {
+                return Some(at);
+            }
+        } else if byte == open {
+            depth += 1;
+        }
+    }
+    None
+}
+
 /// A repetition that could match differently: the index of its item, and the bytes that it matches at present.
 struct Choice {
     item: usize,
@@ -201,7 +222,7 @@ struct Choice {
 pub(super) struct Matcher<'a> {
     frame: &'a Frame<'a>,
     subject: &'a [u8],
-    items: Vec<Item>,
+    items: Vec<PatternItem>,
     is_anchored: bool,
     kinds: Vec<CaptureKind>,
     /// A pattern has no alternatives, so every match sets all captures, and backtracking need not undo them.
@@ -219,9 +240,10 @@ impl<'a> Matcher<'a> {
             return Err(frame.error(format!("the pattern has {} bytes; the limit is {SCRIPT_PATTERN_BYTES_MAX}", pattern.len())));
         }
         let is_anchored = may_anchor && pattern.starts_with(b"^");
-        let mut parser = Parser { rest: &pattern[usize::from(is_anchored)..], items: Vec::new(), captures: Vec::new() };
-        while !parser.rest.is_empty() && !matches!(parser.items.last(), Some(Item::Malformed(_))) {
-            let item = parser.item().unwrap_or_else(Item::Malformed);
+        let rest = if is_anchored { &pattern[1..] } else { pattern };
+        let mut parser = Parser { rest, items: Vec::new(), captures: Vec::new() };
+        while !parser.rest.is_empty() && !matches!(parser.items.last(), Some(PatternItem::Malformed(_))) {
+            let item = parser.item().unwrap_or_else(PatternItem::Malformed);
             parser.items.push(item);
         }
         let Parser { items, captures: kinds, .. } = parser;
@@ -234,7 +256,8 @@ impl<'a> Matcher<'a> {
 
     /// Returns the first match that begins at `from` or later.
     pub(super) fn find(&mut self, from: usize) -> Result<Option<Range<usize>>> {
-        for start in from..=if self.is_anchored { from } else { self.subject.len() } {
+        let last_start = if self.is_anchored { from } else { self.subject.len() };
+        for start in from..=last_start {
             if let Some(end) = self.match_at(start)? {
                 return Ok(Some(start..end));
             }
@@ -271,58 +294,63 @@ impl<'a> Matcher<'a> {
     fn match_at(&mut self, start: usize) -> Result<Option<usize>> {
         self.choices.clear();
         self.charge(1)?;
-        let (mut item, mut at) = (0, start);
+        let mut item = 0;
+        let mut at = start;
         while item < self.items.len() {
-            let Some((matched, end)) = self.advance(item, at)?.map(|end| (item, end)).or_else(|| self.backtrack()) else { return Ok(None) };
-            (item, at) = (matched + 1, end);
+            if let Some(end) = self.advance(item, at)? {
+                item += 1;
+                at = end;
+                continue;
+            }
+            let Some((revised, end)) = self.backtrack() else { return Ok(None) };
+            item = revised + 1;
+            at = end;
         }
         Ok(Some(at))
     }
 
     /// Matches one item at `at`, and returns where it ends.
     fn advance(&mut self, item: usize, at: usize) -> Result<Option<usize>> {
-        let (rest, mut steps) = (&self.subject[at..], 1);
+        let rest = &self.subject[at..];
+        let mut steps = 1;
         let length = match &self.items[item] {
-            Item::One(set) => rest.first().is_some_and(|byte| set.contains(*byte)).then_some(1),
-            Item::Greedy(set, max) => {
+            PatternItem::One(set) => rest.first().is_some_and(|byte| set.contains(*byte)).then_some(1),
+            PatternItem::Greedy(set, max) => {
                 let length = rest.iter().take(*max).take_while(|byte| set.contains(**byte)).count();
                 self.choices.push(Choice { item, matched: at..at + length });
                 steps += length;
                 Some(length)
             }
-            Item::Lazy(_) => {
+            PatternItem::Lazy(_) => {
                 self.choices.push(Choice { item, matched: at..at });
                 Some(0)
             }
-            Item::Open(index) => {
+            PatternItem::Open(index) => {
                 self.captures[*index].start = at;
                 Some(0)
             }
-            Item::Close(index) => {
+            PatternItem::Close(index) => {
                 self.captures[*index].end = at;
                 Some(0)
             }
-            Item::BackReference(index) => {
+            PatternItem::BackReference(index) => {
                 let captured = &self.subject[self.captures[*index].clone()];
                 steps += captured.len();
                 rest.starts_with(captured).then_some(captured.len())
             }
-            Item::Balanced(open, close) if rest.first() == Some(open) => {
-                let mut depth = 1;
-                let last = rest[1..].iter().position(|byte| {
-                    depth += if byte == close { -1 } else { i64::from(byte == open) };
-                    depth == 0
-                });
+            PatternItem::Balanced(open, close) if rest.first() == Some(open) => {
+                let last = closing_position(&rest[1..], *open, *close);
                 steps += last.unwrap_or(rest.len());
                 last.map(|last| last + 2)
             }
-            Item::Balanced(..) => None,
-            Item::Frontier(set) => {
-                let (before, after) = (self.subject[..at].last().unwrap_or(&0), rest.first().unwrap_or(&0));
+            PatternItem::Balanced(..) => None,
+            PatternItem::Frontier(set) => {
+                let before = self.subject[..at].last().unwrap_or(&0);
+                let after = rest.first().unwrap_or(&0);
                 (!set.contains(*before) && set.contains(*after)).then_some(0)
             }
-            Item::End => rest.is_empty().then_some(0),
-            Item::Malformed(reason) => return Err(self.frame.error(reason)),
+            PatternItem::End => rest.is_empty().then_some(0),
+            PatternItem::Malformed(reason) => return Err(self.frame.error(reason)),
         };
         self.charge(steps)?;
         Ok(length.map(|length| at + length))
@@ -333,8 +361,8 @@ impl<'a> Matcher<'a> {
         loop {
             let Choice { item, matched } = self.choices.last_mut()?;
             match &self.items[*item] {
-                Item::Lazy(set) if self.subject.get(matched.end).is_some_and(|byte| set.contains(*byte)) => matched.end += 1,
-                Item::Greedy(..) if matched.end > matched.start => matched.end -= 1,
+                PatternItem::Lazy(set) if self.subject.get(matched.end).is_some_and(|byte| set.contains(*byte)) => matched.end += 1,
+                PatternItem::Greedy(..) if matched.end > matched.start => matched.end -= 1,
                 _ => {
                     self.choices.pop();
                     continue;

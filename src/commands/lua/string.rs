@@ -26,17 +26,20 @@ fn transform(frame: &Frame<'_>, change: fn(&mut [u8])) -> Results {
 }
 
 fn rep(frame: &Frame<'_>) -> Results {
-    let (text, count) = (frame.string(1)?.as_bytes(), frame.number(2)? as usize);
+    let text = frame.string(1)?.as_bytes();
+    let count = frame.number(2)? as usize;
     if text.len().saturating_mul(count) > SCRIPT_MEMORY_MAX {
         return Err(no_memory());
     }
-    frame.results(frame.new_string(&text.repeat(if text.is_empty() { 0 } else { count }))?)
+    let count = if text.is_empty() { 0 } else { count };
+    frame.results(frame.new_string(&text.repeat(count))?)
 }
 
 /// Returns the offset at which `find` and `match` begin. A negative position counts from the end.
 fn start_offset(frame: &Frame<'_>, length: usize) -> Result<usize> {
     let position = frame.integer_or(3, 1)?;
-    Ok(if position < 0 { position + length as i64 } else { position - 1 }.clamp(0, length as i64) as usize)
+    let offset = if position < 0 { position + length as i64 } else { position - 1 };
+    Ok(offset.clamp(0, length as i64) as usize)
 }
 
 fn capture_value(frame: &Frame<'_>, capture: Capture<'_>) -> Result<Value> {
@@ -52,7 +55,8 @@ fn captures(frame: &Frame<'_>, matcher: &Matcher<'_>, whole: &Range<usize>, coun
 }
 
 fn find(frame: &Frame<'_>) -> Results {
-    let (subject, pattern) = (frame.string(1)?.as_bytes(), frame.string(2)?.as_bytes());
+    let subject = frame.string(1)?.as_bytes();
+    let pattern = frame.string(2)?.as_bytes();
     let from = start_offset(frame, subject.len())?;
     let is_plain = frame.optional(4).is_some_and(|plain| plain.as_boolean() != Some(false));
     if is_plain || !until_nul(&pattern).iter().any(|byte| b"^$*+?.([%-".contains(byte)) {
@@ -62,11 +66,13 @@ fn find(frame: &Frame<'_>) -> Results {
     }
     let mut matcher = Matcher::new(frame, &subject, &pattern, true)?;
     let Some(whole) = matcher.find(from)? else { return frame.results(Value::Nil) };
-    frame.results((whole.start + 1, whole.end, captures(frame, &matcher, &whole, matcher.capture_count())?))
+    let captures = captures(frame, &matcher, &whole, matcher.capture_count())?;
+    frame.results((whole.start + 1, whole.end, captures))
 }
 
 fn first_match(frame: &Frame<'_>) -> Results {
-    let (subject, pattern) = (frame.string(1)?.as_bytes(), frame.string(2)?.as_bytes());
+    let subject = frame.string(1)?.as_bytes();
+    let pattern = frame.string(2)?.as_bytes();
     let from = start_offset(frame, subject.len())?;
     let mut matcher = Matcher::new(frame, &subject, &pattern, true)?;
     let Some(whole) = matcher.find(from)? else { return frame.results(Value::Nil) };
@@ -80,22 +86,29 @@ fn gmatch(frame: &Frame<'_>) -> Results {
 
 /// One step of `gmatch`, from an offset. Returns the offset for the next step and the captures, or nothing.
 pub(super) fn next_match(frame: &Frame<'_>) -> Results {
-    let (subject, pattern) = (frame.string(1)?.as_bytes(), frame.string(2)?.as_bytes());
+    let subject = frame.string(1)?.as_bytes();
+    let pattern = frame.string(2)?.as_bytes();
     let mut matcher = Matcher::new(frame, &subject, &pattern, false)?;
     let Some(whole) = matcher.find(frame.number(3)? as usize)? else { return frame.results(()) };
-    frame.results((whole.end.max(whole.start + 1), captures(frame, &matcher, &whole, matcher.capture_count().max(1))?))
+    let next_offset = whole.end.max(whole.start + 1);
+    let captures = captures(frame, &matcher, &whole, matcher.capture_count().max(1))?;
+    frame.results((next_offset, captures))
 }
 
 fn gsub(frame: &Frame<'_>) -> Results {
-    let (subject, pattern) = (frame.string(1)?.as_bytes(), frame.string(2)?.as_bytes());
+    let subject = frame.string(1)?.as_bytes();
+    let pattern = frame.string(2)?.as_bytes();
     let count_max = frame.integer_or(4, i32::MAX.into())? as i32;
     let replacement = match frame.optional(3) {
         Some(Value::String(_) | Value::Integer(_) | Value::Number(_)) => Value::String(frame.string(3)?),
         Some(value @ (Value::Table(_) | Value::Function(_))) => value.clone(),
         _ => return Err(frame.bad_argument(3, "string/function/table expected")),
     };
-    let (mut matcher, mut output) = (Matcher::new(frame, &subject, &pattern, true)?, frame.buffer());
-    let (mut count, mut from, mut copied) = (0, 0, 0);
+    let mut matcher = Matcher::new(frame, &subject, &pattern, true)?;
+    let mut output = frame.buffer();
+    let mut count = 0;
+    let mut from = 0;
+    let mut copied = 0;
     while count < count_max
         && (count == 0 || !matcher.is_anchored())
         && let Some(whole) = matcher.find(from)?
@@ -105,7 +118,9 @@ fn gsub(frame: &Frame<'_>) -> Results {
             Value::String(template) => expand(&mut matcher, &subject, &whole, &template.as_bytes(), &mut output)?,
             _ => substitute(frame, &matcher, &subject, &whole, &replacement, &mut output)?,
         }
-        (count, from, copied) = (count + 1, whole.end.max(whole.start + 1), whole.end);
+        count += 1;
+        from = whole.end.max(whole.start + 1);
+        copied = whole.end;
     }
     output.push(&subject[copied..])?;
     frame.results((output.finish(frame.lua)?, count))
@@ -139,7 +154,8 @@ fn substitute(
     source: &Value,
     output: &mut Buffer<'_>,
 ) -> Result<()> {
-    let mut args: MultiValue = captures(frame, matcher, whole, if source.is_table() { 1 } else { matcher.capture_count().max(1) })?;
+    let count = if source.is_table() { 1 } else { matcher.capture_count().max(1) };
+    let mut args: MultiValue = captures(frame, matcher, whole, count)?;
     args.push_front(source.clone());
     match frame.helper("replacer")?.call(args)? {
         (false, error) => Err(rethrow(frame.lua, error)),

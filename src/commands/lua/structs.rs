@@ -55,7 +55,8 @@ impl<'a> Format<'a> {
     }
 
     fn count(&mut self, default: usize) -> Result<usize> {
-        let (digits, rest) = self.rest.split_at(self.rest.iter().take_while(|byte| byte.is_ascii_digit()).count());
+        let digit_count = self.rest.iter().take_while(|byte| byte.is_ascii_digit()).count();
+        let (digits, rest) = self.rest.split_at(digit_count);
         self.rest = rest;
         let count = digits.iter().try_fold(0_i32, |count, digit| count.checked_mul(10)?.checked_add(i32::from(digit - b'0')));
         let count = count.ok_or_else(|| self.frame.error("integral size overflow"))?;
@@ -99,28 +100,37 @@ fn pack(frame: &Frame<'_>) -> Results {
     let text = frame.string(1)?.as_bytes();
     // Redis reports a missing value as nil.
     let frame = &Frame { args: &[frame.args, &[Value::Nil]].concat(), ..*frame };
-    let (mut format, mut record, mut position) = (Format::new(frame, &text), frame.buffer(), 1);
-    let mut next_position = || {
-        position += 1;
-        position
-    };
+    let mut format = Format::new(frame, &text);
+    let mut record = frame.buffer();
+    // The argument that has the next value.
+    let mut position = 2;
     while let Some(Field { letter, size, padding }) = format.next(record.len())? {
         record.push(&[0; INTEGER_BYTES_MAX][..padding])?;
         match letter {
             b'x' => record.push(&[0])?,
-            b'f' => record.push(&format.encode((frame.number(next_position())? as f32).to_bits().into(), size))?,
-            b'd' => record.push(&format.encode(frame.number(next_position())?.to_bits(), size))?,
+            b'f' => {
+                let number = frame.number(position)? as f32;
+                record.push(&format.encode(number.to_bits().into(), size))?;
+                position += 1;
+            }
+            b'd' => {
+                let number = frame.number(position)?;
+                record.push(&format.encode(number.to_bits(), size))?;
+                position += 1;
+            }
             b'c' | b's' => {
-                let position = next_position();
                 let string = frame.string(position)?.as_bytes();
                 let part = if size == 0 { Some(&*string) } else { string.get(..size) };
                 // Redis names the argument after it.
                 record.push(part.ok_or_else(|| frame.bad_argument(position + 1, "string too short"))?)?;
                 record.push(if letter == b's' { &[0] } else { &[] })?;
+                position += 1;
             }
             _ if is_integer(letter) => {
-                let number = frame.number(next_position())?;
-                record.push(&format.encode(if number < 0.0 { number as i64 as u64 } else { number as u64 }, size))?;
+                let number = frame.number(position)?;
+                let bits = if number < 0.0 { number as i64 as u64 } else { number as u64 };
+                record.push(&format.encode(bits, size))?;
+                position += 1;
             }
             _ => format.set(letter)?,
         }
@@ -129,11 +139,13 @@ fn pack(frame: &Frame<'_>) -> Results {
 }
 
 fn unpack(frame: &Frame<'_>) -> Results {
-    let (text, data) = (frame.string(1)?.as_bytes(), frame.string(2)?.as_bytes());
+    let text = frame.string(1)?.as_bytes();
+    let data = frame.string(2)?.as_bytes();
     // As in C, a negative position is a very large one.
     let offset = (frame.integer_or(3, 1)? as usize).checked_sub(1);
     let mut offset = offset.ok_or_else(|| frame.bad_argument(3, "offset must be 1 or greater"))?;
-    let (mut format, mut values) = (Format::new(frame, &text), MultiValue::new());
+    let mut format = Format::new(frame, &text);
+    let mut values = MultiValue::new();
     let too_short = || -> Error { frame.bad_argument(2, "data string too short") };
     while let Some(Field { letter, mut size, padding }) = format.next(offset)? {
         offset = offset.saturating_add(padding);
@@ -148,7 +160,10 @@ fn unpack(frame: &Frame<'_>) -> Results {
             b'd' => values.push_back(Value::Number(f64::from_bits(format.decode(bytes)))),
             b'c' => {
                 if size == 0 {
-                    let length = values.pop_back().map(|length| frame.lua.coerce_number(length)).transpose()?.flatten();
+                    let length = match values.pop_back() {
+                        Some(previous) => frame.lua.coerce_number(previous)?,
+                        None => None,
+                    };
                     let length = length.ok_or_else(|| frame.error("format 'c0' needs a previous size"))?;
                     size = if length > -1.0 { length as usize } else { usize::MAX };
                 }
@@ -161,8 +176,10 @@ fn unpack(frame: &Frame<'_>) -> Results {
             }
             _ if is_integer(letter) && letter.is_ascii_uppercase() => values.push_back(Value::Number(format.decode(bytes) as f64)),
             _ if is_integer(letter) => {
-                let (bits, sign) = (format.decode(bytes), u64::MAX.wrapping_shl((size as u32 * 8).wrapping_sub(1)));
-                values.push_back(Value::Integer(if bits & sign == 0 { bits } else { bits | sign } as i64));
+                let bits = format.decode(bytes);
+                let sign = u64::MAX.wrapping_shl((size as u32 * 8).wrapping_sub(1));
+                let extended = if bits & sign == 0 { bits } else { bits | sign };
+                values.push_back(Value::Integer(extended as i64));
             }
             _ => format.set(letter)?,
         }
@@ -174,11 +191,12 @@ fn unpack(frame: &Frame<'_>) -> Results {
 
 fn size(frame: &Frame<'_>) -> Results {
     let text = frame.string(1)?.as_bytes();
-    let (mut format, mut total) = (Format::new(frame, &text), 0);
+    let mut format = Format::new(frame, &text);
+    let mut total = 0;
     while let Some(Field { letter, size, padding }) = format.next(total)? {
-        match (letter, size) {
-            (b's', _) => return Err(frame.bad_argument(1, "option 's' has no fixed size")),
-            (b'c', 0) => return Err(frame.bad_argument(1, "option 'c0' has no fixed size")),
+        match letter {
+            b's' => return Err(frame.bad_argument(1, "option 's' has no fixed size")),
+            b'c' if size == 0 => return Err(frame.bad_argument(1, "option 'c0' has no fixed size")),
             _ if !letter.is_ascii_alphanumeric() => format.set(letter)?,
             _ => total += padding + size,
         }

@@ -30,8 +30,13 @@ pub(super) struct Watchdog {
 
 impl Watchdog {
     pub(super) fn new() -> Watchdog {
-        let (has_fired, compiled_bytes, collect_above, buffered) = Default::default();
-        Watchdog { budget: Cell::new(CpuBudget::new(Duration::ZERO)), has_fired, compiled_bytes, collect_above, buffered }
+        Watchdog {
+            budget: Cell::new(CpuBudget::new(Duration::ZERO)),
+            has_fired: Cell::new(false),
+            compiled_bytes: Cell::new(0),
+            collect_above: Cell::new(0),
+            buffered: Cell::new(0),
+        }
     }
 
     pub(super) fn start(self: &Rc<Self>, lua: &Lua, limit: Duration, compiled_bytes: usize) -> Result<()> {

@@ -70,7 +70,8 @@ pub(super) fn split_member<'a>(key: &'a [u8], value: &'a [u8]) -> Option<(&'a [u
     if !is_long(short_name) {
         return Some((short_name, value));
     }
-    value.split_first_chunk().and_then(|(length, rest)| rest.split_at_checked(u32::from_le_bytes(*length) as usize))
+    let (length, rest) = value.split_first_chunk()?;
+    rest.split_at_checked(u32::from_le_bytes(*length) as usize)
 }
 
 /// The element of a member.
@@ -93,7 +94,8 @@ impl Member {
         if !is_long(self.short_name()) {
             return Ok((self.short_name().to_vec(), value));
         }
-        self.split(&value).map(|(name, payload)| (name.to_vec(), payload.to_vec())).ok_or_else(malformed)
+        let (name, payload) = self.split(&value).ok_or_else(malformed)?;
+        Ok((name.to_vec(), payload.to_vec()))
     }
 
     /// Returns the name and the payload, given the value of the element.
@@ -111,7 +113,8 @@ impl Member {
 
     /// Returns the length of the payload, given the member's name.
     pub(super) fn payload_len(&self, name: &[u8]) -> usize {
-        self.0.len().saturating_sub(if is_long(name) { size_of::<u32>() + name.len() } else { 0 })
+        let name_bytes = if is_long(name) { size_of::<u32>() + name.len() } else { 0 };
+        self.0.len().saturating_sub(name_bytes)
     }
 
     pub(super) fn name_reply(&self, txn: &mut Txn<'_>) -> CommandResult<'static> {
@@ -143,7 +146,8 @@ impl<'a> Members<'a> {
 
     pub(super) fn len(&self, txn: &mut Txn<'_>) -> Result<u64, Stop> {
         // A sorted set has a second element for each member, which sorts after all members.
-        Ok(self.collection.len(txn)? / if self.value_type == ValueType::SortedSet { 2 } else { 1 })
+        let elements_per_member = if self.value_type == ValueType::SortedSet { 2 } else { 1 };
+        Ok(self.collection.len(txn)? / elements_per_member)
     }
 
     pub(super) fn get(&self, txn: &mut Txn<'_>, key: &[u8]) -> Result<Option<Member>, Stop> {
@@ -160,8 +164,9 @@ impl<'a> Members<'a> {
 
     /// Returns the members of an inline collection, in the order in which they were added.
     fn inline(&self, txn: &mut Txn<'_>) -> Result<Option<Vec<Member>>, Stop> {
-        let members = |elements: Vec<Element>| elements.into_iter().filter(|element| element.key()[0] == TAG).map(Member).collect();
-        Ok(self.collection.inline_elements(txn)?.map(members))
+        let Some(elements) = self.collection.inline_elements(txn)? else { return Ok(None) };
+        let members = elements.into_iter().filter(|element| element.key()[0] == TAG).map(Member);
+        Ok(Some(members.collect()))
     }
 
     /// Returns all members. Those of an inline collection come in the order in which they were added.
@@ -179,8 +184,15 @@ impl<'a> Members<'a> {
     }
 
     /// Removes members of a hash or a set, and returns how many existed.
-    pub(super) fn remove_all<'n>(&self, txn: &mut Txn<'_>, mut names: impl Iterator<Item = &'n [u8]>) -> Result<usize, Stop> {
-        names.try_fold(0, |removed, name| Ok(removed + usize::from(self.collection.remove(txn, MemberKey::new(name).bytes())?)))
+    pub(super) fn remove_all<'n>(&self, txn: &mut Txn<'_>, names: impl Iterator<Item = &'n [u8]>) -> Result<usize, Stop> {
+        let mut removed = 0;
+        for name in names {
+            let existed = self.collection.remove(txn, MemberKey::new(name).bytes())?;
+            if existed {
+                removed += 1;
+            }
+        }
+        Ok(removed)
     }
 
     /// Calls `visit` for each member of the first collection that is in all others, until it returns false. It gets the member's elements

@@ -19,8 +19,9 @@ pub(in crate::commands) fn random_members(
     option: Option<PayloadOption>,
 ) -> CommandResult<'static> {
     let Some(count) = args.get(2) else {
-        let members = Members::open(txn, &args[1], value_type)?.distinct_sample(txn, 1)?;
-        return members.first().map_or(Ok(Reply::Nil), |member| member.name_reply(txn));
+        let sample = Members::open(txn, &args[1], value_type)?.distinct_sample(txn, 1)?;
+        let Some(member) = sample.first() else { return Ok(Reply::Nil) };
+        return member.name_reply(txn);
     };
     if option.is_none() && args.len() > 3 {
         return Err(SYNTAX.into());
@@ -29,21 +30,30 @@ pub(in crate::commands) fn random_members(
     if count == i64::MIN {
         return Err(format!("value is out of range, value must between -{0} and {0}", i64::MAX).into());
     }
-    let payload = match option {
-        _ if args.len() == 3 => None,
-        Some((word, _)) if args.len() > 4 || !args.is(3, word) => return Err(SYNTAX.into()),
-        _ if count.abs() > i64::MAX / 2 => return Err("value is out of range".into()),
-        option => option.map(|(_, payload)| payload),
-    };
+    let mut payload = None;
+    if let Some((word, convert)) = option
+        && args.len() > 3
+    {
+        if args.len() > 4 || !args.is(3, word) {
+            return Err(SYNTAX.into());
+        }
+        if count.abs() > i64::MAX / 2 {
+            return Err("value is out of range".into());
+        }
+        payload = Some(convert);
+    }
     let members = Members::open(txn, &args[1], value_type)?;
     let sample = if count < 0 { members.sample(txn, count.unsigned_abs())? } else { members.distinct_sample(txn, count.unsigned_abs())? };
-    let sample = sample.into_iter();
-    Ok(match payload {
-        Some(payload) => {
-            Reply::Pairs(sample.map(|member| Ok((member.name_reply(txn)?, payload(member, txn)?))).collect::<Result<_, Stop>>()?)
-        }
-        None => Reply::Array(sample.map(|member| member.name_reply(txn)).collect::<Result<_, _>>()?),
-    })
+    let Some(payload) = payload else {
+        let names = sample.into_iter().map(|member| member.name_reply(txn));
+        return Ok(Reply::Array(names.collect::<Result<_, _>>()?));
+    };
+    let mut pairs = Vec::with_capacity(sample.len());
+    for member in sample {
+        let name = member.name_reply(txn)?;
+        pairs.push((name, payload(member, txn)?));
+    }
+    Ok(Reply::Pairs(pairs))
 }
 
 impl Members<'_> {
@@ -56,7 +66,9 @@ impl Members<'_> {
         txn.charge(count as usize, 0)?;
         let mut sample = Vec::with_capacity(count as usize);
         for rank in rand::seq::index::sample(&mut rand::rng(), len as usize, count as usize) {
-            sample.extend(self.collection.select(txn, rank as u64)?.map(Member));
+            if let Some(element) = self.collection.select(txn, rank as u64)? {
+                sample.push(Member(element));
+            }
         }
         Ok(sample)
     }

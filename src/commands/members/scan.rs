@@ -4,10 +4,9 @@
 //! member of a large collection at most once. A page never splits members with equal hashes. An inline collection is one page.
 
 use crate::commands::errors::SYNTAX;
-use crate::commands::keys::key_pattern;
+use crate::commands::keys::{key_pattern, scan_count};
 use crate::commands::members::{HASH_BYTES, Member, Members, TAG};
-use crate::commands::numbers::integer;
-use crate::keyspace::args::Args;
+use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::txn::{Stop, Txn};
 use crate::service::glob::Glob;
 use crate::service::limits::READ_KEYS_MAX;
@@ -36,11 +35,13 @@ pub(in crate::commands) fn scan(txn: &mut Txn<'_>, args: &Args<'_>, value_type: 
     if !members.collection.exists(txn)? {
         return Ok(Page::default());
     }
-    let (mut pattern, mut count) = (None, 10);
-    for at in (3..args.len()).step_by(2) {
-        match (&*args.option(at), args.get(at + 1)) {
-            ("MATCH", Some(value)) => pattern = Some(key_pattern(value)?),
-            ("COUNT", Some(value)) => count = usize::try_from(integer(value)?).ok().filter(|count| *count > 0).ok_or(SYNTAX)?,
+    let mut pattern = None;
+    let mut count = 10;
+    let mut rest = OptionReader::new(args, 3);
+    while let Some(option) = rest.option() {
+        match &*option {
+            "MATCH" => pattern = Some(key_pattern(rest.value()?)?),
+            "COUNT" => count = scan_count(rest.value()?)?,
             _ => return Err(SYNTAX.into()),
         }
     }
@@ -48,7 +49,8 @@ pub(in crate::commands) fn scan(txn: &mut Txn<'_>, args: &Args<'_>, value_type: 
         Some(all) => (0, all),
         None => members.page(txn, cursor, count.min(READ_KEYS_MAX))?,
     };
-    let (glob, mut page) = (pattern.map(Glob::new), Page { next, members: Vec::new() });
+    let glob = pattern.map(Glob::new);
+    let mut page = Page { next, members: Vec::new() };
     for member in found {
         let name = member.name(txn)?;
         txn.charge(name.len() * pattern.map_or(0, <[u8]>::len) / MATCH_WORK_PER_ELEMENT, 0)?;
@@ -61,8 +63,10 @@ pub(in crate::commands) fn scan(txn: &mut Txn<'_>, args: &Args<'_>, value_type: 
 
 /// Parses like C's `strtoul`, since clients with signed integers send negative cursors.
 fn parse_cursor(text: &str) -> Option<u64> {
+    if text.is_empty() {
+        return Some(0);
+    }
     match text.strip_prefix('-') {
-        _ if text.is_empty() => Some(0),
         Some(digits) => digits.parse().ok().map(u64::wrapping_neg),
         None => text.parse().ok(),
     }
@@ -80,7 +84,8 @@ impl Members<'_> {
         if cursor >> (8 * HASH_BYTES) > 0 {
             return Ok((0, page));
         }
-        let start = self.collection.rank(txn, &[&[TAG], &cursor.to_be_bytes()[size_of::<u64>() - HASH_BYTES..]].concat())?;
+        let hash = &cursor.to_be_bytes()[size_of::<u64>() - HASH_BYTES..];
+        let start = self.collection.rank(txn, &[&[TAG], hash].concat())?;
         let mut rest = self.collection.cursor(start..self.len(txn)?, false);
         while let Some(member) = rest.next(txn)?.map(Member) {
             if page.len() >= count && page.last().is_some_and(|last| hash_of(last) < hash_of(&member)) {

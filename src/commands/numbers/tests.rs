@@ -18,10 +18,10 @@ fn decimal_numbers_are_added_exactly() {
         assert_eq!(sum(one, other), expected, "{one} + {other}");
     }
     for wrong in ["", ".", "-", "1 ", " 1", "nan", "0x1", "1e", "1e5.0", "--1", "1.2.3"] {
-        assert_eq!(decimal(wrong.as_bytes()), Err(NO_FLOAT), "{wrong:?}");
+        assert_eq!(decimal(wrong.as_bytes()), Err(DecimalError::NoFloat), "{wrong:?}");
     }
     for infinite in ["inf", "-Infinity", "1e300", "1e2000000000", "1701411834604692317316.873037158841057275"] {
-        assert_eq!(decimal(infinite.as_bytes()), Err(INFINITE), "{infinite:?}");
+        assert_eq!(decimal(infinite.as_bytes()), Err(DecimalError::Infinite), "{infinite:?}");
     }
 }
 

@@ -5,7 +5,7 @@ use crate::commands::errors::SYNTAX;
 use crate::commands::members::{Member, Members, smallest_first};
 use crate::commands::numbers::{at_least, integer, parse_double};
 use crate::commands::sorted_sets::sorted_set::{Scored, SortedSet, members_reply, score_of};
-use crate::keyspace::args::Args;
+use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::reply::Reply;
 use crate::storage::files::value_type::ValueType;
@@ -29,6 +29,8 @@ pub(super) enum Output {
 type Aggregate = fn(f64, f64) -> f64;
 
 const SUM: Aggregate = |total, score| zero_if_nan(total + score);
+const MIN: Aggregate = |least, score| if score < least { score } else { least };
+const MAX: Aggregate = |greatest, score| if score > greatest { score } else { greatest };
 
 /// Infinity times 0, and the sum of both infinities, count as 0.
 fn zero_if_nan(score: f64) -> f64 {
@@ -42,12 +44,16 @@ struct Input<'a> {
 
 impl<'a> Input<'a> {
     fn open(txn: &mut Txn<'_>, key: &'a [u8]) -> Result<Input<'a>, Stop> {
-        let value_type = txn.type_of(key)?.filter(|found| *found == ValueType::Set).unwrap_or(ValueType::SortedSet);
+        let value_type = match txn.type_of(key)? {
+            Some(ValueType::Set) => ValueType::Set,
+            _ => ValueType::SortedSet,
+        };
         Ok(Input { members: Members::open(txn, key, value_type)?, weight: 1.0 })
     }
 
     fn weighted_score(&self, txn: &mut Txn<'_>, member: &Member) -> Result<f64, Stop> {
-        Ok(self.weight * if self.members.value_type == ValueType::Set { 1.0 } else { score_of(member, txn)? })
+        let score = if self.members.value_type == ValueType::Set { 1.0 } else { score_of(member, txn)? };
+        Ok(self.weight * score)
     }
 }
 
@@ -62,50 +68,42 @@ pub(super) fn combine(txn: &mut Txn<'_>, args: &Args<'_>, operation: Operation, 
     }
     let mut inputs = args.from(first_key).take(count).map(|key| Input::open(txn, key)).collect::<Result<Vec<_>, _>>()?;
     let is_weighted = operation != Operation::Difference && output != Output::Count;
-    let (mut aggregate, mut has_scores, mut limit, mut at) = (SUM, false, 0, first_key + count);
-    while at < args.len() {
-        let values = args.len() - at - 1;
-        at += 1 + match &*args.option(at) {
-            "WEIGHTS" if is_weighted && values >= count => {
-                for (input, weight) in inputs.iter_mut().zip(args.from(at + 1)) {
-                    input.weight = parse_double(weight).ok_or("weight value is not a float")?;
+    let mut aggregate = SUM;
+    let mut has_scores = false;
+    let mut limit = 0;
+    let mut rest = OptionReader::new(args, first_key + count);
+    while let Some(option) = rest.option() {
+        match &*option {
+            "WEIGHTS" if is_weighted && rest.remaining() >= count => {
+                for input in &mut inputs {
+                    input.weight = parse_double(rest.value()?).ok_or("weight value is not a float")?;
                 }
-                count
             }
-            "AGGREGATE" if is_weighted && values >= 1 => {
-                aggregate = match &*args.option(at + 1) {
-                    "SUM" => SUM,
-                    "MIN" => |least, score| if score < least { score } else { least },
-                    "MAX" => |greatest, score| if score > greatest { score } else { greatest },
+            "AGGREGATE" if is_weighted => {
+                aggregate = match rest.option().as_deref() {
+                    Some("SUM") => SUM,
+                    Some("MIN") => MIN,
+                    Some("MAX") => MAX,
                     _ => return Err(SYNTAX.into()),
                 };
-                1
             }
-            "WITHSCORES" if output == Output::Reply => {
-                has_scores = true;
-                0
-            }
-            "LIMIT" if output == Output::Count && values >= 1 => {
-                limit = at_least(&args[at + 1], 0, NEGATIVE_LIMIT)?;
-                1
-            }
+            "WITHSCORES" if output == Output::Reply => has_scores = true,
+            "LIMIT" if output == Output::Count => limit = at_least(rest.value()?, 0, NEGATIVE_LIMIT)?,
             _ => return Err(SYNTAX.into()),
-        };
+        }
     }
     // Redis adds scores in this order too, so sums are rounded alike.
     if operation != Operation::Difference {
         inputs = smallest_first(txn, inputs, |input| &input.members)?;
     }
     let sets: Vec<&Members<'_>> = inputs.iter().map(|input| &input.members).collect();
+    if output == Output::Count {
+        return Ok(Reply::Int(Members::count_common(txn, &sets, limit)? as i64));
+    }
     let mut result = match operation {
-        _ if output == Output::Count => return Ok(Reply::Int(Members::count_common(txn, &sets, limit)? as i64)),
         Operation::Union => union(txn, &inputs, aggregate)?,
         Operation::Intersection => intersection(txn, &inputs, &sets, aggregate)?,
-        Operation::Difference => {
-            let members = Members::difference(txn, &sets)?;
-            let scored = |member: &Member| Ok(Scored { name: member.name(txn)?, score: inputs[0].weighted_score(txn, member)? });
-            members.iter().map(scored).collect::<Result<_, Stop>>()?
-        }
+        Operation::Difference => difference(txn, &inputs[0], &sets)?,
     };
     if output == Output::Store {
         SortedSet::store(txn, &args[1], &result)?;
@@ -126,10 +124,21 @@ fn union(txn: &mut Txn<'_>, inputs: &[Input<'_>], aggregate: Aggregate) -> Resul
     }
     // The sort is stable, so the scores of a member stay in the order of the inputs.
     all.sort_by(|(_, one), (_, other)| one.key().cmp(other.key()));
-    let scored = |same: &[(f64, Member)]| {
-        Ok(Scored { name: same[0].1.name(txn)?, score: same[1..].iter().map(|(score, _)| *score).fold(same[0].0, aggregate) })
-    };
-    all.chunk_by(|(_, one), (_, other)| one.key() == other.key()).map(scored).collect()
+    let mut result = Vec::new();
+    for same in all.chunk_by(|(_, one), (_, other)| one.key() == other.key()) {
+        let (first_score, member) = &same[0];
+        let score = same[1..].iter().map(|(score, _)| *score).fold(*first_score, aggregate);
+        result.push(Scored { name: member.name(txn)?, score });
+    }
+    Ok(result)
+}
+
+fn difference(txn: &mut Txn<'_>, first: &Input<'_>, sets: &[&Members<'_>]) -> Result<Vec<Scored>, Stop> {
+    let mut result = Vec::new();
+    for member in Members::difference(txn, sets)? {
+        result.push(Scored { name: member.name(txn)?, score: first.weighted_score(txn, &member)? });
+    }
+    Ok(result)
 }
 
 fn intersection(txn: &mut Txn<'_>, inputs: &[Input<'_>], sets: &[&Members<'_>], aggregate: Aggregate) -> Result<Vec<Scored>, Stop> {

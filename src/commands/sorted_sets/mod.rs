@@ -25,7 +25,7 @@ use crate::commands::sorted_sets::algebra::Operation::{Difference, Intersection,
 use crate::commands::sorted_sets::algebra::{Output, combine};
 use crate::commands::sorted_sets::ranges::By;
 use crate::commands::sorted_sets::sorted_set::{Scored, members_reply, score_of};
-use crate::keyspace::args::Args;
+use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::command::flags::{BLOCKS, READ, WRITE};
 use crate::keyspace::command::{Command, KeySpec, wrong_arity};
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
@@ -91,60 +91,82 @@ struct AddOptions {
 impl AddOptions {
     /// Adds the options among the arguments, and returns the position of the first score.
     fn parse(&mut self, args: &Args<'_>) -> Result<usize, Fault> {
-        let mut at = 2;
-        let mut flags = [
-            ("NX", &mut self.only_new),
-            ("XX", &mut self.only_existing),
-            ("GT", &mut self.only_greater),
-            ("LT", &mut self.only_less),
-            ("CH", &mut self.counts_changes),
-            ("INCR", &mut self.increments),
-        ];
-        while let Some((_, flag)) = flags.iter_mut().find(|(word, _)| args.is(at, word)) {
-            (**flag, at) = (true, at + 1);
+        let mut rest = OptionReader::new(args, 2);
+        let mut first_score = rest.position();
+        while let Some(option) = rest.option() {
+            match &*option {
+                "NX" => self.only_new = true,
+                "XX" => self.only_existing = true,
+                "GT" => self.only_greater = true,
+                "LT" => self.only_less = true,
+                "CH" => self.counts_changes = true,
+                "INCR" => self.increments = true,
+                _ => break,
+            }
+            first_score = rest.position();
+        }
+        let remaining = args.len() - first_score;
+        if remaining == 0 || !remaining.is_multiple_of(2) {
+            return Err(SYNTAX.into());
+        }
+        if self.only_new && self.only_existing {
+            return Err("XX and NX options at the same time are not compatible".into());
         }
         let conditions = u8::from(self.only_new) + u8::from(self.only_greater) + u8::from(self.only_less);
-        match args.len() - at {
-            rest if rest == 0 || !rest.is_multiple_of(2) => Err(SYNTAX.into()),
-            _ if self.only_new && self.only_existing => Err("XX and NX options at the same time are not compatible".into()),
-            _ if conditions > 1 => Err("GT, LT, and/or NX options at the same time are not compatible".into()),
-            4.. if self.increments => Err("INCR option supports a single increment-element pair".into()),
-            _ => Ok(at),
+        if conditions > 1 {
+            return Err("GT, LT, and/or NX options at the same time are not compatible".into());
         }
+        if self.increments && remaining > 2 {
+            return Err("INCR option supports a single increment-element pair".into());
+        }
+        Ok(first_score)
     }
 
     /// Returns the score that a member gets, or `None` if a condition does not hold.
     fn score(self, before: Option<f64>, given: f64) -> Result<Option<f64>, Fault> {
         let Some(before) = before else { return Ok((!self.only_existing).then_some(given)) };
-        match if self.increments { before + given } else { given } {
-            _ if self.only_new => Ok(None),
-            score if score.is_nan() => Err("resulting score is not a number (NaN)".into()),
-            score if self.only_greater && score <= before || self.only_less && score >= before => Ok(None),
-            score => Ok(Some(score)),
+        if self.only_new {
+            return Ok(None);
         }
+        let score = if self.increments { before + given } else { given };
+        if score.is_nan() {
+            return Err("resulting score is not a number (NaN)".into());
+        }
+        if (self.only_greater && score <= before) || (self.only_less && score >= before) {
+            return Ok(None);
+        }
+        Ok(Some(score))
     }
 }
 
 /// ZADD and ZINCRBY.
 fn add(txn: &mut Txn<'_>, args: &Args<'_>, mut options: AddOptions) -> CommandResult<'static> {
-    let at = options.parse(args)?;
-    let scores = args.from(at).step_by(2).map(parse_double).collect::<Option<Vec<_>>>().ok_or(NO_FLOAT)?;
-    let (set, mut count, mut last) = (SortedSet::open(txn, &args[1])?, 0, None);
-    for (given, name) in scores.into_iter().zip(args.from(at + 1).step_by(2)) {
+    let first_score = options.parse(args)?;
+    let scores = args.from(first_score).step_by(2).map(parse_double).collect::<Option<Vec<_>>>().ok_or(NO_FLOAT)?;
+    let names = args.from(first_score + 1).step_by(2);
+    let set = SortedSet::open(txn, &args[1])?;
+    let mut count = 0;
+    let mut last = None;
+    for (given, name) in scores.into_iter().zip(names) {
         let key = MemberKey::new(name);
         let before = set.score(txn, &key)?;
         // Only an increment can fail, and it has a single member.
         last = options.score(before, given)?;
-        if let Some(score) = last.filter(|_| last != before) {
+        if let Some(score) = last
+            && last != before
+        {
             set.set(txn, &key, name, before, score)?;
-            count += usize::from(before.is_none() || options.counts_changes);
+            if before.is_none() || options.counts_changes {
+                count += 1;
+            }
         }
     }
     Ok(if options.increments { last.map_or(Reply::Nil, Reply::Double) } else { Reply::count(count) })
 }
 
 fn zrem<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    let (set, mut removed) = (SortedSet::open(txn, &args[1])?, 0);
+    let set = SortedSet::open(txn, &args[1])?;
+    let mut removed = 0;
     for key in args.from(2).map(MemberKey::new) {
         if let Some(score) = set.score(txn, &key)? {
             set.remove(txn, &key, score)?;
@@ -214,7 +236,8 @@ fn rank(txn: &mut Txn<'_>, args: &Args<'_>, from: End) -> CommandResult<'static>
         4 => return Err(SYNTAX.into()),
         _ => return Err(wrong_arity(&args.text(0).to_ascii_lowercase()).into()),
     };
-    let (set, key) = (SortedSet::open(txn, &args[1])?, MemberKey::new(&args[2]));
+    let set = SortedSet::open(txn, &args[1])?;
+    let key = MemberKey::new(&args[2]);
     let Some(score) = set.score(txn, &key)? else { return Ok(if has_score { Reply::NilArray } else { Reply::Nil }) };
     let set = set.ranked(txn)?;
     let rank = set.rank(txn, &key, score)?;
@@ -228,8 +251,10 @@ fn zrandmember<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
 
 fn zscan<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let page = scan(txn, args, ValueType::SortedSet)?;
-    let scored = page.members.into_iter().map(|(name, member)| Ok(Scored { name, score: score_of(&member, txn)? }));
-    let mut members = scored.collect::<Result<Vec<_>, Stop>>()?;
+    let mut members = Vec::with_capacity(page.members.len());
+    for (name, member) in page.members {
+        members.push(Scored { name, score: score_of(&member, txn)? });
+    }
     // Redis returns a small set in order. The scores are strings in RESP3 too.
     members.sort_unstable_by(Scored::compare);
     let items = members.into_iter().flat_map(|Scored { name, score }| [Reply::Bytes(name.into()), Reply::bytes(double_text(score))]);

@@ -4,7 +4,7 @@ use crate::commands::arguments::{End, Indexes};
 use crate::commands::errors::SYNTAX;
 use crate::commands::numbers::{integer, parse_lenient_double};
 use crate::commands::sorted_sets::sorted_set::{Ranked, Scored, SortedSet, members_reply};
-use crate::keyspace::args::Args;
+use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::fault::Fault;
 use crate::service::reply::Reply;
@@ -28,8 +28,12 @@ enum Bound<'a> {
 
 impl<'a> Bound<'a> {
     fn score(text: &[u8], is_max: bool) -> Result<Bound<'a>, Fault> {
-        let (digits, is_inclusive) = text.strip_prefix(b"(").map_or((text, true), |digits| (digits, false));
-        Ok(Bound::Score { score: parse_lenient_double(digits).ok_or("min or max is not a float")?, is_after: is_inclusive == is_max })
+        let (digits, is_inclusive) = match text.strip_prefix(b"(") {
+            Some(digits) => (digits, false),
+            None => (text, true),
+        };
+        let score = parse_lenient_double(digits).ok_or("min or max is not a float")?;
+        Ok(Bound::Score { score, is_after: is_inclusive == is_max })
     }
 
     fn name(text: &'a [u8], is_max: bool) -> Result<Bound<'a>, Fault> {
@@ -95,32 +99,35 @@ impl<'a> Query<'a> {
     /// Parses `key start stop options...` from argument `at` on. Options decide the kind of bounds and the direction unless the command's
     /// name does, in `fixed`.
     fn parse(args: &'a Args<'_>, at: usize, fixed: Option<(By, End)>, allows_scores: bool) -> Result<Query<'a>, Fault> {
-        let ((mut by, mut from), mut has_scores, mut offset, mut count) = (fixed.unzip(), false, 0, -1);
-        let mut next = at + 3;
-        while next < args.len() {
-            match &*args.option(next) {
+        let (mut by, mut from) = fixed.unzip();
+        let mut has_scores = false;
+        let mut offset = 0;
+        let mut count = -1;
+        let mut rest = OptionReader::new(args, at + 3);
+        while let Some(option) = rest.option() {
+            match &*option {
                 "WITHSCORES" if allows_scores => has_scores = true,
-                "LIMIT" if next + 2 < args.len() => {
-                    (offset, count, next) = (integer(&args[next + 1])?, integer(&args[next + 2])?, next + 2)
+                "LIMIT" if rest.remaining() >= 2 => {
+                    offset = integer(rest.value()?)?;
+                    count = integer(rest.value()?)?;
                 }
                 "REV" if from.is_none() => from = Some(End::Last),
                 "BYSCORE" if by.is_none() => by = Some(By::Score),
                 "BYLEX" if by.is_none() => by = Some(By::Name),
                 _ => return Err(SYNTAX.into()),
             }
-            next += 1;
         }
-        let (by, from) = (by.unwrap_or(By::Rank), from.unwrap_or(End::First));
-        let offsets = match (by, u64::try_from(offset)) {
-            (By::Rank, _) if count != -1 => {
-                return Err("syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX".into());
-            }
-            (By::Name, _) if has_scores => return Err("syntax error, WITHSCORES not supported in combination with BYLEX".into()),
-            (By::Rank, _) => 0..u64::MAX,
-            (_, Ok(offset)) => offset..u64::try_from(count).map_or(u64::MAX, |count| offset + count),
-            (_, Err(_)) => 0..0,
-        };
-        Ok(Query { key: &args[at], bounds: Bounds::parse(args, at + 1, by, from)?, from, offsets, has_scores })
+        let by = by.unwrap_or(By::Rank);
+        let from = from.unwrap_or(End::First);
+        if by == By::Rank && count != -1 {
+            return Err("syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX".into());
+        }
+        if by == By::Name && has_scores {
+            return Err("syntax error, WITHSCORES not supported in combination with BYLEX".into());
+        }
+        let offsets = if by == By::Rank { 0..u64::MAX } else { limit_offsets(offset, count) };
+        let bounds = Bounds::parse(args, at + 1, by, from)?;
+        Ok(Query { key: &args[at], bounds, from, offsets, has_scores })
     }
 
     fn run(&self, txn: &mut Txn<'_>) -> Result<Vec<Scored>, Stop> {
@@ -129,6 +136,13 @@ impl<'a> Query<'a> {
         let ranks = self.from.slice(self.bounds.ranks(txn, &set)?, self.offsets.clone());
         Ok(self.from.order(set.range(txn, ranks)?))
     }
+}
+
+/// Returns what LIMIT selects: nothing for a negative offset, and all the rest for a negative count.
+fn limit_offsets(offset: i64, count: i64) -> Range<u64> {
+    let Ok(offset) = u64::try_from(offset) else { return 0..0 };
+    let end = u64::try_from(count).map_or(u64::MAX, |count| offset + count);
+    offset..end
 }
 
 /// ZRANGE, and with `fixed` the five older commands that it replaces.

@@ -62,7 +62,8 @@ fn score_key(sortable: u64, short_name: &[u8]) -> Vec<u8> {
 #[expect(clippy::big_endian_bytes, reason = "keys sort as bytes")]
 pub(in crate::commands) fn split_score_key(key: &[u8]) -> Result<(f64, &[u8]), Stop> {
     let sortable = u64::from_be_bytes(*key[1..].first_chunk().ok_or_else(malformed)?);
-    Ok((f64::from_bits(if sortable & SIGN == 0 { !sortable } else { sortable ^ SIGN }), &key[NAME_OFFSET..]))
+    let bits = if sortable & SIGN == 0 { !sortable } else { sortable ^ SIGN };
+    Ok((f64::from_bits(bits), &key[NAME_OFFSET..]))
 }
 
 pub(super) fn score_of(member: &Member, txn: &mut Txn<'_>) -> Result<f64, Stop> {
@@ -79,11 +80,15 @@ impl<'a> SortedSet<'a> {
     /// Replaces whatever the key holds by these members, which are all different.
     pub(super) fn store(txn: &mut Txn<'_>, key: &'a [u8], members: &[Scored]) -> Result<(), Stop> {
         let value_type = ValueType::SortedSet;
-        SortedSet(Members { collection: txn.create(key, value_type)?, value_type }).add_all(txn, members)
+        let set = SortedSet(Members { collection: txn.create(key, value_type)?, value_type });
+        set.add_all(txn, members)
     }
 
     fn add_all(&self, txn: &mut Txn<'_>, members: &[Scored]) -> Result<(), Stop> {
-        members.iter().try_for_each(|Scored { name, score }| self.set(txn, &MemberKey::new(name), name, None, *score))
+        for Scored { name, score } in members {
+            self.set(txn, &MemberKey::new(name), name, None, *score)?;
+        }
+        Ok(())
     }
 
     pub(super) fn score(&self, txn: &mut Txn<'_>, key: &MemberKey) -> Result<Option<f64>, Stop> {
@@ -96,13 +101,15 @@ impl<'a> SortedSet<'a> {
             self.0.collection.remove(txn, &score_key(sortable(before), key.short_name()))?;
         }
         self.0.put(txn, key, name, &(score + 0.0).to_le_bytes())?;
-        self.0.collection.put(txn, &score_key(sortable(score), key.short_name()), Vec::new()).map(drop)
+        self.0.collection.put(txn, &score_key(sortable(score), key.short_name()), Vec::new())?;
+        Ok(())
     }
 
     /// Removes a member that has this score.
     pub(super) fn remove(&self, txn: &mut Txn<'_>, key: &MemberKey, score: f64) -> Result<(), Stop> {
         self.0.collection.remove(txn, key.bytes())?;
-        self.0.collection.remove(txn, &score_key(sortable(score), key.short_name())).map(drop)
+        self.0.collection.remove(txn, &score_key(sortable(score), key.short_name()))?;
+        Ok(())
     }
 
     /// Returns access by rank, which is valid until the next change.
@@ -125,7 +132,12 @@ impl Ranked<'_> {
     /// Returns the scores and shortened names of the members with these ranks.
     fn keys(&self, txn: &mut Txn<'_>, ranks: Range<u64>) -> Result<Vec<Scored>, Stop> {
         let elements = self.set.0.collection.range(txn, self.len + ranks.start..self.len + ranks.end)?;
-        elements.iter().map(|element| split_score_key(element.key()).map(|(score, name)| Scored { name: name.to_vec(), score })).collect()
+        let mut keys = Vec::with_capacity(elements.len());
+        for element in &elements {
+            let (score, name) = split_score_key(element.key())?;
+            keys.push(Scored { name: name.to_vec(), score });
+        }
+        Ok(keys)
     }
 
     fn key(&self, txn: &mut Txn<'_>, rank: u64) -> Result<Scored, Stop> {
@@ -136,7 +148,9 @@ impl Ranked<'_> {
     pub(in crate::commands) fn range(&self, txn: &mut Txn<'_>, ranks: Range<u64>) -> Result<Vec<Scored>, Stop> {
         let mut members = self.keys(txn, ranks)?;
         for Scored { name, .. } in members.iter_mut().filter(|member| is_long(&member.name)) {
-            *name = self.set.0.get(txn, MemberKey::from_short_name(name).bytes())?.ok_or_else(malformed)?.name(txn)?;
+            let key = MemberKey::from_short_name(name);
+            let member = self.set.0.get(txn, key.bytes())?.ok_or_else(malformed)?;
+            *name = member.name(txn)?;
         }
         Ok(members)
     }
@@ -164,7 +178,10 @@ impl Ranked<'_> {
         let end = self.count_below_short_name(txn, &[prefix, &[u8::MAX; 33]].concat())?;
         let members = self.range(txn, start..end)?;
         let below = members.iter().take_while(|member| member.name < bound).count();
-        if members[below..].iter().any(|member| member.name < bound) { Err(AMBIGUOUS_BOUND.into()) } else { Ok(start + below as u64) }
+        if members[below..].iter().any(|member| member.name < bound) {
+            return Err(AMBIGUOUS_BOUND.into());
+        }
+        Ok(start + below as u64)
     }
 
     fn count_below_short_name(&self, txn: &mut Txn<'_>, bound: &[u8]) -> Result<u64, Stop> {
@@ -176,10 +193,15 @@ impl Ranked<'_> {
             return self.rank_of_key(txn, &score_key(sortable(score), bound));
         }
         // Redis promises nothing for different scores, but its search works if the names ascend with them. So does this one.
-        let (mut low, mut high) = (0, self.len);
+        let mut low = 0;
+        let mut high = self.len;
         while low < high {
             let middle = low.midpoint(high);
-            (low, high) = if *self.key(txn, middle)?.name < *bound { (middle + 1, high) } else { (low, middle) };
+            if *self.key(txn, middle)?.name < *bound {
+                low = middle + 1;
+            } else {
+                high = middle;
+            }
         }
         Ok(low)
     }
@@ -193,7 +215,10 @@ impl Ranked<'_> {
             self.set.0.collection.clear(txn)?;
             return self.set.add_all(txn, &kept);
         }
-        self.keys(txn, ranks)?.iter().try_for_each(|Scored { name, score }| self.set.remove(txn, &MemberKey::from_short_name(name), *score))
+        for Scored { name, score } in self.keys(txn, ranks)? {
+            self.set.remove(txn, &MemberKey::from_short_name(&name), score)?;
+        }
+        Ok(())
     }
 
     /// Removes up to `count` members at one end, and returns them from that end on.

@@ -5,7 +5,7 @@ use crate::commands::numbers::integer;
 use crate::commands::streams::id::{NewId, StreamId};
 use crate::commands::streams::layout::{Counters, ENTRIES, encode_fields, id_key};
 use crate::commands::streams::stream::{Stream, UNLIMITED, entries_reply, now_ms};
-use crate::keyspace::args::Args;
+use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::command::wrong_arity;
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::fault::Fault;
@@ -36,44 +36,66 @@ struct Options {
 
 impl Options {
     fn parse(args: &Args<'_>, is_xadd: bool) -> Result<Options, Fault> {
-        let (mut options, mut at) = (Options::default(), 2);
-        while at < args.len() && options.entry.is_none() {
-            let (has_value, is_maxlen) = (at + 1 < args.len(), args.is(at, "MAXLEN"));
-            if has_value && (is_maxlen || args.is(at, "MINID")) {
-                if options.threshold.is_some() {
-                    return Err("syntax error, MAXLEN and MINID options at the same time are not compatible".into());
+        let mut options = Options::default();
+        let mut rest = OptionReader::new(args, 2);
+        while let Some(option) = rest.option() {
+            let has_value = rest.remaining() > 0;
+            match &*option {
+                "MAXLEN" if has_value => {
+                    let length = integer(options.read_threshold(&mut rest)?)?;
+                    let length = u64::try_from(length).map_err(|_| "The MAXLEN argument must be >= 0.")?;
+                    options.threshold = Some(Threshold::MaxLen(length));
                 }
-                let has_sign = at + 2 < args.len() && matches!(&args[at + 1], b"~" | b"=");
-                options.is_approximate = has_sign && args.is(at + 1, "~");
-                at += 1 + usize::from(has_sign);
-                options.threshold = Some(if is_maxlen {
-                    Threshold::MaxLen(u64::try_from(integer(&args[at])?).map_err(|_| "The MAXLEN argument must be >= 0.")?)
-                } else {
-                    Threshold::MinId(StreamId::parse(&args[at])?)
-                });
-            } else if has_value && args.is(at, "LIMIT") {
-                at += 1;
-                options.limit = Some(u64::try_from(integer(&args[at])?).map_err(|_| "The LIMIT argument must be >= 0.")?);
-            } else if !is_xadd {
-                return Err(SYNTAX.into());
-            } else if args.is(at, "NOMKSTREAM") {
-                options.must_exist = true;
-            } else {
-                options.entry = Some((NewId::parse(&args[at])?, at + 1));
+                "MINID" if has_value => {
+                    let id = StreamId::parse(options.read_threshold(&mut rest)?)?;
+                    options.threshold = Some(Threshold::MinId(id));
+                }
+                "LIMIT" if has_value => {
+                    let limit = integer(rest.value()?)?;
+                    options.limit = Some(u64::try_from(limit).map_err(|_| "The LIMIT argument must be >= 0.")?);
+                }
+                "NOMKSTREAM" if is_xadd => options.must_exist = true,
+                _ if is_xadd => {
+                    let first_field = rest.position();
+                    let id = NewId::parse(&args[first_field - 1])?;
+                    options.entry = Some((id, first_field));
+                    break;
+                }
+                _ => return Err(SYNTAX.into()),
             }
-            at += 1;
         }
-        match (options.threshold, options.limit) {
-            (None, Some(1..)) => Err("syntax error, LIMIT cannot be used without specifying a trimming strategy".into()),
-            (None, _) if !is_xadd => Err("syntax error, XTRIM must be called with a trimming strategy".into()),
-            (_, Some(_)) if !options.is_approximate => Err("syntax error, LIMIT cannot be used without the special ~ option".into()),
-            _ => Ok(options),
+        if options.threshold.is_none() {
+            if options.limit.is_some_and(|limit| limit > 0) {
+                return Err("syntax error, LIMIT cannot be used without specifying a trimming strategy".into());
+            }
+            if !is_xadd {
+                return Err("syntax error, XTRIM must be called with a trimming strategy".into());
+            }
         }
+        if options.limit.is_some() && !options.is_approximate {
+            return Err("syntax error, LIMIT cannot be used without the special ~ option".into());
+        }
+        Ok(options)
+    }
+
+    /// Reads what follows MAXLEN or MINID: an optional `~` or `=`, and the threshold, which it returns.
+    fn read_threshold<'a>(&mut self, rest: &mut OptionReader<'a>) -> Result<&'a [u8], Fault> {
+        if self.threshold.is_some() {
+            return Err("syntax error, MAXLEN and MINID options at the same time are not compatible".into());
+        }
+        let first = rest.value()?;
+        let is_sign = matches!(first, b"~" | b"=") && rest.remaining() > 0;
+        if !is_sign {
+            return Ok(first);
+        }
+        self.is_approximate = first == b"~";
+        rest.value()
     }
 
     /// Removes the oldest entries, and returns their number. The caller must save the counters.
     fn trim(&self, txn: &mut Txn<'_>, stream: &mut Stream<'_>) -> Result<u64, Stop> {
-        let (collection, length) = (&stream.collection, stream.counters.length);
+        let collection = &stream.collection;
+        let length = stream.counters.length;
         let excess = match self.threshold {
             None => 0,
             Some(Threshold::MaxLen(kept)) => length.saturating_sub(kept),
@@ -92,19 +114,25 @@ impl Options {
 /// Returns how many entries trimming with `~` removes, if exact trimming would remove `excess` of `length`.
 fn approximate_count(excess: u64, length: u64, limit: Option<u64>) -> u64 {
     let limit = limit.filter(|limit| *limit > 0).unwrap_or(UNLIMITED).min(APPROXIMATE_TRIM_MAX);
-    match excess {
-        _ if excess == length && excess <= limit => excess,
-        ..TRIM_STEP => 0,
+    if excess == length && excess <= limit {
+        excess
+    } else if excess < TRIM_STEP {
+        0
+    } else if limit < TRIM_STEP {
         // Otherwise a stream with such a limit would grow for ever.
-        _ if limit < TRIM_STEP => limit,
-        _ => excess.min(limit) / TRIM_STEP * TRIM_STEP,
+        limit
+    } else {
+        excess.min(limit) / TRIM_STEP * TRIM_STEP
     }
 }
 
 pub(super) fn xadd<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let options = Options::parse(args, true)?;
-    let entry = options.entry.map(|(id, at)| (id, args.from(at)));
-    let (id, fields) = entry.filter(|(_, fields)| fields.len() > 0 && fields.len().is_multiple_of(2)).ok_or_else(|| wrong_arity("xadd"))?;
+    let (id, first_field) = options.entry.ok_or_else(|| wrong_arity("xadd"))?;
+    let fields = args.from(first_field);
+    if fields.len() == 0 || !fields.len().is_multiple_of(2) {
+        return Err(wrong_arity("xadd").into());
+    }
     if id == NewId::Exactly(StreamId::ZERO) {
         return Err("The ID specified in XADD must be greater than 0-0".into());
     }
@@ -132,12 +160,15 @@ pub(super) fn xtrim<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<
 }
 
 pub(super) fn xdel<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    let (mut stream, mut removed) = (Stream::open(txn, &args[1])?, 0);
+    let mut stream = Stream::open(txn, &args[1])?;
     if !stream.exists {
         return Ok(Reply::Int(0));
     }
-    for id in args.from(2).map(StreamId::parse).collect::<Result<Vec<_>, _>>()? {
-        if stream.collection.remove(txn, &id_key(ENTRIES, id))? {
+    let ids = args.from(2).map(StreamId::parse).collect::<Result<Vec<_>, _>>()?;
+    let mut removed = 0;
+    for id in ids {
+        let existed = stream.collection.remove(txn, &id_key(ENTRIES, id))?;
+        if existed {
             stream.counters.max_deleted_id = stream.counters.max_deleted_id.max(id);
             removed += 1;
         }
@@ -150,13 +181,17 @@ pub(super) fn xdel<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'
 }
 
 pub(super) fn xsetid<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    let (last_id, mut entries_added, mut max_deleted_id) = (StreamId::parse(&args[2])?, None, StreamId::ZERO);
-    for at in (3..args.len()).step_by(2) {
-        match (&*args.option(at), args.get(at + 1)) {
-            ("ENTRIESADDED", Some(count)) => {
-                entries_added = Some(u64::try_from(integer(count)?).map_err(|_| "entries_added must be positive")?);
+    let last_id = StreamId::parse(&args[2])?;
+    let mut entries_added = None;
+    let mut max_deleted_id = StreamId::ZERO;
+    let mut rest = OptionReader::new(args, 3);
+    while let Some(option) = rest.option() {
+        match &*option {
+            "ENTRIESADDED" => {
+                let count = integer(rest.value()?)?;
+                entries_added = Some(u64::try_from(count).map_err(|_| "entries_added must be positive")?);
             }
-            ("MAXDELETEDID", Some(id)) => max_deleted_id = StreamId::parse(id)?,
+            "MAXDELETEDID" => max_deleted_id = StreamId::parse(rest.value()?)?,
             _ => return Err(SYNTAX.into()),
         }
         if max_deleted_id > last_id {
@@ -190,9 +225,14 @@ pub(super) fn xlen<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'
 /// XRANGE and XREVRANGE.
 pub(super) fn xrange<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>, is_reversed: bool) -> CommandResult<'a> {
     let (start, end) = if is_reversed { (&args[3], &args[2]) } else { (&args[2], &args[3]) };
-    let (ids, mut count) = (StreamId::parse_interval(start, end)?, UNLIMITED);
-    for at in (4..args.len()).step_by(2) {
-        count = integer(args.get(at + 1).filter(|_| args.is(at, "COUNT")).ok_or(SYNTAX)?)?.max(0) as u64;
+    let ids = StreamId::parse_interval(start, end)?;
+    let mut count = UNLIMITED;
+    let mut rest = OptionReader::new(args, 4);
+    while let Some(option) = rest.option() {
+        match &*option {
+            "COUNT" => count = integer(rest.value()?)?.max(0) as u64,
+            _ => return Err(SYNTAX.into()),
+        }
     }
     let stream = Stream::open(txn, &args[1])?;
     if count == 0 && stream.exists {

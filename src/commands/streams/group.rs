@@ -37,7 +37,8 @@ pub(super) struct Group<'a> {
 
 impl<'a> Group<'a> {
     pub(super) fn find(txn: &mut Txn<'_>, stream: &'a Stream<'a>, name: &[u8]) -> Result<Option<Group<'a>>, Stop> {
-        stream.collection.get(txn, &Label::new(name).group_key())?.map(|element| Group::read(txn, stream, &element)).transpose()
+        let Some(element) = stream.collection.get(txn, &Label::new(name).group_key())? else { return Ok(None) };
+        Group::read(txn, stream, &element).map(Some)
     }
 
     /// Returns the groups of a stream, ordered by name.
@@ -55,7 +56,8 @@ impl<'a> Group<'a> {
 
     /// Adds a group that does not exist.
     pub(super) fn create(txn: &mut Txn<'_>, stream: &Stream<'_>, name: &[u8], position: Position) -> Result<(), Stop> {
-        stream.collection.put(txn, &Label::new(name).group_key(), position.encode(name)).map(drop)
+        stream.collection.put(txn, &Label::new(name).group_key(), position.encode(name))?;
+        Ok(())
     }
 
     fn collection(&self) -> &Collection<'a> {
@@ -63,7 +65,8 @@ impl<'a> Group<'a> {
     }
 
     pub(super) fn move_to(&mut self, txn: &mut Txn<'_>, position: Position) -> Result<(), Stop> {
-        if std::mem::replace(&mut self.position, position) != position {
+        if self.position != position {
+            self.position = position;
             self.collection().put(txn, &self.label.group_key(), position.encode(&self.name))?;
         }
         Ok(())
@@ -100,19 +103,24 @@ impl<'a> Group<'a> {
             return Ok(Reply::bytes(name));
         }
         let element = self.collection().get(txn, &self.label.consumer_key(consumer))?.ok_or_else(malformed)?;
-        Ok(Reply::Bytes(Consumer::decode(&element.key()[self.label.consumers().len()..], &element.value(txn)?)?.name.into()))
+        let label = &element.key()[self.label.consumers().len()..];
+        let consumer = Consumer::decode(label, &element.value(txn)?)?;
+        Ok(Reply::Bytes(consumer.name.into()))
     }
 
     /// Records that a consumer was seen, which creates it if necessary.
     pub(super) fn see(&self, txn: &mut Txn<'_>, name: &[u8], now: u64) -> Result<(), Stop> {
         let consumer = Consumer { name: name.to_vec(), seen_at: now };
-        self.collection().put(txn, &self.label.consumer_key(&Label::new(name)), consumer.encode()).map(drop)
+        self.collection().put(txn, &self.label.consumer_key(&Label::new(name)), consumer.encode())?;
+        Ok(())
     }
 
     /// Removes a consumer, and returns the number of its pending entries, which go with it.
     pub(super) fn remove_consumer(&self, txn: &mut Txn<'_>, consumer: &Label) -> Result<usize, Stop> {
         let elements = with_prefix(txn, self.collection(), &self.label.pending(Some(consumer)))?;
-        elements.iter().try_for_each(|element| self.release(txn, id_in(element.key())?, consumer))?;
+        for element in &elements {
+            self.release(txn, id_in(element.key())?, consumer)?;
+        }
         self.collection().remove(txn, &self.label.consumer_key(consumer))?;
         Ok(elements.len())
     }
@@ -130,8 +138,14 @@ impl<'a> Group<'a> {
     /// Returns the least and the greatest pending id.
     pub(super) fn pending_bounds(&self, txn: &mut Txn<'_>) -> Result<Option<[StreamId; 2]>, Stop> {
         let ranks = self.collection().ranks(txn, &self.label.pending(None))?;
-        let mut id_at = |rank| id_in(self.collection().select(txn, rank)?.ok_or_else(malformed)?.key());
-        Ok(if ranks.is_empty() { None } else { Some([id_at(ranks.start)?, id_at(ranks.end - 1)?]) })
+        if ranks.is_empty() {
+            return Ok(None);
+        }
+        let mut id_at = |rank| {
+            let element = self.collection().select(txn, rank)?.ok_or_else(malformed)?;
+            id_in(element.key())
+        };
+        Ok(Some([id_at(ranks.start)?, id_at(ranks.end - 1)?]))
     }
 
     /// Visits the pending entries with these ids, of the group or of one consumer, until `visit` returns false. It must change nothing.
@@ -142,7 +156,8 @@ impl<'a> Group<'a> {
         ids: RangeInclusive<StreamId>,
         mut visit: impl FnMut(&mut Txn<'_>, Pending) -> Result<bool, Stop>,
     ) -> Result<(), Stop> {
-        let mut cursor = self.collection().cursor(self.stream.ranks(txn, &self.label.pending(consumer), ids)?, false);
+        let ranks = self.stream.ranks(txn, &self.label.pending(consumer), ids)?;
+        let mut cursor = self.collection().cursor(ranks, false);
         while let Some(element) = cursor.next(txn)? {
             let id = id_in(element.key())?;
             let pending = match consumer {
@@ -168,7 +183,9 @@ impl<'a> Group<'a> {
         let mut found = Vec::new();
         if count > 0 {
             self.scan_pending(txn, consumer, ids, |_, pending| {
-                found.extend(Some(pending).filter(&filter));
+                if filter(&pending) {
+                    found.push(pending);
+                }
                 Ok((found.len() as u64) < count)
             })?;
         }
@@ -184,14 +201,16 @@ impl<'a> Group<'a> {
             }
             self.collection().put(txn, &key(Some(&pending.consumer)), Vec::new())?;
         }
-        self.collection().put(txn, &key(None), pending.encode()).map(drop)
+        self.collection().put(txn, &key(None), pending.encode())?;
+        Ok(())
     }
 
     /// Removes a pending entry of the consumer `owner`.
     pub(super) fn release(&self, txn: &mut Txn<'_>, id: StreamId, owner: &Label) -> Result<(), Stop> {
-        [None, Some(owner)]
-            .into_iter()
-            .try_for_each(|consumer| self.collection().remove(txn, &id_key(&self.label.pending(consumer), id)).map(drop))
+        for consumer in [None, Some(owner)] {
+            self.collection().remove(txn, &id_key(&self.label.pending(consumer), id))?;
+        }
+        Ok(())
     }
 }
 

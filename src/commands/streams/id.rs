@@ -38,10 +38,12 @@ impl StreamId {
 
     fn parse_with_default(text: &[u8], default_sequence: u64) -> Result<StreamId, Fault> {
         let mut parts = text.splitn(2, |byte| *byte == b'-').map(number);
-        match (parts.next().flatten(), parts.next().unwrap_or(Some(default_sequence))) {
-            (Some(ms), Some(sequence)) if text.len() <= TEXT_BYTES_MAX => Ok(StreamId::new(ms, sequence)),
-            _ => Err(INVALID.into()),
+        let ms = parts.next().flatten().ok_or(INVALID)?;
+        let sequence = parts.next().unwrap_or(Some(default_sequence)).ok_or(INVALID)?;
+        if text.len() > TEXT_BYTES_MAX {
+            return Err(INVALID.into());
         }
+        Ok(StreamId::new(ms, sequence))
     }
 
     /// Also accepts `-` and `+` for the least and the greatest id.
@@ -94,8 +96,10 @@ pub(super) enum NewId {
 
 impl NewId {
     pub(super) fn parse(text: &[u8]) -> Result<NewId, Fault> {
+        if text == b"*" {
+            return Ok(NewId::Now);
+        }
         match text.strip_suffix(b"-*").and_then(number) {
-            _ if text == b"*" => Ok(NewId::Now),
             Some(ms) if text.len() <= TEXT_BYTES_MAX => Ok(NewId::Within(ms)),
             _ => StreamId::parse(text).map(NewId::Exactly),
         }

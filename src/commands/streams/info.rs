@@ -70,7 +70,8 @@ fn consumers(txn: &mut Txn<'_>, group: &Group<'_>) -> CommandResult<'static> {
 fn groups(txn: &mut Txn<'_>, stream: &Stream<'_>) -> CommandResult<'static> {
     let extent = stream.extent(txn)?;
     list(Group::all(txn, stream)?, |group| {
-        let (consumers, pending) = (group.consumer_count(txn)?, group.pending_count(txn, None)?);
+        let consumers = group.consumer_count(txn)?;
+        let pending = group.pending_count(txn, None)?;
         let counts = [("name", Reply::bytes(&group.name)), ("consumers", number(consumers)), ("pending", number(pending))];
         Ok(map(counts.into_iter().chain(progress(&group, &extent))))
     })
@@ -111,16 +112,23 @@ fn overview(txn: &mut Txn<'_>, stream: &Stream<'_>) -> CommandResult<'static> {
 
 /// XINFO STREAM FULL. Each list of entries has at most `count` items.
 fn full(txn: &mut Txn<'_>, stream: &Stream<'_>, count: u64) -> CommandResult<'static> {
-    let (extent, entries) = (stream.extent(txn)?, stream.entries(txn, StreamId::ALL, count, false)?);
-    let groups = list(Group::all(txn, stream)?, |group| {
-        let consumers = list(group.consumers(txn)?, |Consumer { name, seen_at }| {
-            let pending = pending(txn, &group, Some(&Label::new(&name)), count)?;
-            Ok(map([("name", Reply::bytes(name)), ("seen-time", number(seen_at))].into_iter().chain(pending)))
-        })?;
-        let fields = [("name", Reply::bytes(&group.name))].into_iter().chain(progress(&group, &extent));
-        Ok(map(fields.chain(pending(txn, &group, None, count)?).chain([("consumers", consumers)])))
+    let extent = stream.extent(txn)?;
+    let entries = stream.entries(txn, StreamId::ALL, count, false)?;
+    let groups = list(Group::all(txn, stream)?, |group| full_group(txn, &group, &extent, count))?;
+    let rest = [("entries", entries_reply(txn, &entries)?), ("groups", groups)];
+    Ok(map(counters(stream, &extent).into_iter().chain(rest)))
+}
+
+/// Describes a group for XINFO STREAM FULL.
+fn full_group(txn: &mut Txn<'_>, group: &Group<'_>, extent: &Extent, count: u64) -> CommandResult<'static> {
+    let consumers = list(group.consumers(txn)?, |Consumer { name, seen_at }| {
+        let pending = pending(txn, group, Some(&Label::new(&name)), count)?;
+        let fields = [("name", Reply::bytes(name)), ("seen-time", number(seen_at))];
+        Ok(map(fields.into_iter().chain(pending)))
     })?;
-    Ok(map(counters(stream, &extent).into_iter().chain([("entries", entries_reply(txn, &entries)?), ("groups", groups)])))
+    let pending = pending(txn, group, None, count)?;
+    let fields = [("name", Reply::bytes(&group.name))].into_iter().chain(progress(group, extent));
+    Ok(map(fields.chain(pending).chain([("consumers", consumers)])))
 }
 
 /// Describes the pending entries of a group, or of one of its consumers.

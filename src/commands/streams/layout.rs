@@ -98,8 +98,12 @@ impl Label {
 
 /// Splits off the label that `bytes` begin with.
 pub(super) fn split_label(bytes: &[u8]) -> Option<(Label, &[u8])> {
-    let length = bytes.first().map(|length| if *length == LONG { Sha256::output_size() } else { usize::from(*length) })?;
-    bytes.split_at_checked(1 + length).map(|(label, rest)| (Label(label.to_vec()), rest))
+    let length = match *bytes.first()? {
+        LONG => Sha256::output_size(),
+        length => usize::from(length),
+    };
+    let (label, rest) = bytes.split_at_checked(1 + length)?;
+    Some((Label(label.to_vec()), rest))
 }
 
 fn is_long(name: &[u8]) -> bool {
@@ -107,7 +111,8 @@ fn is_long(name: &[u8]) -> bool {
 }
 
 fn short_name(label: &[u8]) -> Option<&[u8]> {
-    label.split_first().filter(|(length, _)| **length != LONG).map(|(_, name)| name)
+    let (&length, name) = label.split_first()?;
+    (length != LONG).then_some(name)
 }
 
 fn long_name(name: &[u8]) -> &[u8] {
@@ -152,9 +157,11 @@ impl Counters {
     }
 
     pub(super) fn decode(mut value: &[u8]) -> Result<Counters, Stop> {
-        let value = &mut value;
-        let (last_id, max_deleted_id) = (take_id(value)?, take_id(value)?);
-        Ok(Counters { last_id, max_deleted_id, entries_added: i64::from_le_bytes(take(value)?), length: u64::from_le_bytes(take(value)?) })
+        let last_id = take_id(&mut value)?;
+        let max_deleted_id = take_id(&mut value)?;
+        let entries_added = i64::from_le_bytes(take(&mut value)?);
+        let length = u64::from_le_bytes(take(&mut value)?);
+        Ok(Counters { last_id, max_deleted_id, entries_added, length })
     }
 }
 
@@ -174,8 +181,9 @@ impl Position {
 
     /// Also returns the name of the group, given its label.
     pub(super) fn decode(label: &[u8], mut value: &[u8]) -> Result<(Position, Vec<u8>), Stop> {
-        let (last_delivered, entries_read) = (take_id(&mut value)?, i64::from_le_bytes(take(&mut value)?));
-        let position = Position { last_delivered, entries_read: Some(entries_read).filter(|count| *count != UNKNOWN) };
+        let last_delivered = take_id(&mut value)?;
+        let entries_read = i64::from_le_bytes(take(&mut value)?);
+        let position = Position { last_delivered, entries_read: (entries_read != UNKNOWN).then_some(entries_read) };
         Ok((position, short_name(label).unwrap_or(value).to_vec()))
     }
 }
@@ -213,7 +221,8 @@ impl Pending {
     }
 
     pub(super) fn decode(id: StreamId, mut value: &[u8]) -> Result<Pending, Stop> {
-        let (delivered_at, deliveries) = (u64::from_le_bytes(take(&mut value)?), i64::from_le_bytes(take(&mut value)?));
+        let delivered_at = u64::from_le_bytes(take(&mut value)?);
+        let deliveries = i64::from_le_bytes(take(&mut value)?);
         Ok(Pending { id, consumer: Label(value.to_vec()), delivered_at, deliveries })
     }
 }

@@ -5,7 +5,7 @@ use crate::commands::streams::group::{Group, invalid_options, no_such_group};
 use crate::commands::streams::id::StreamId;
 use crate::commands::streams::layout::{Label, Position};
 use crate::commands::streams::stream::{Stream, now_ms};
-use crate::keyspace::args::Args;
+use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::command::Subcommands;
 use crate::keyspace::txn::{CommandResult, Txn};
 use crate::service::fault::Fault;
@@ -30,14 +30,19 @@ pub(super) fn xgroup<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult
     if subcommand == "HELP" {
         return Ok(Reply::help(&HELP));
     }
-    let (mut makes_stream, mut entries_read, mut at) = (false, None, 5);
-    while at < args.len() {
-        match (&*args.option(at), args.get(at + 1)) {
-            ("MKSTREAM", _) if subcommand == "CREATE" => (makes_stream, at) = (true, at + 1),
-            ("ENTRIESREAD", Some(count)) => match integer(count)? {
-                ..-1 => return Err("value for ENTRIESREAD must be positive or -1".into()),
-                count => (entries_read, at) = ((count >= 0).then_some(count), at + 2),
-            },
+    let mut makes_stream = false;
+    let mut entries_read = None;
+    let mut rest = OptionReader::new(args, 5);
+    while let Some(option) = rest.option() {
+        match &*option {
+            "MKSTREAM" if subcommand == "CREATE" => makes_stream = true,
+            "ENTRIESREAD" if rest.remaining() > 0 => {
+                entries_read = match integer(rest.value()?)? {
+                    ..-1 => return Err("value for ENTRIESREAD must be positive or -1".into()),
+                    -1 => None,
+                    count => Some(count),
+                };
+            }
             _ => return Err(invalid_options(args).into()),
         }
     }
@@ -45,27 +50,46 @@ pub(super) fn xgroup<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult
     if !stream.exists && !makes_stream {
         return Err(NO_STREAM.into());
     }
-    let last_id = args.is(4, "$").then_some(stream.counters.last_id);
-    match (subcommand, Group::find(txn, &stream, &args[3])?) {
-        ("CREATE", group) if args.len() <= 8 => {
-            let last_delivered = last_id.map_or_else(|| StreamId::parse(&args[4]), Ok)?;
+    let last_id = stream.counters.last_id;
+    let group = Group::find(txn, &stream, &args[3])?;
+    match subcommand {
+        "CREATE" if args.len() <= 8 => {
+            let last_delivered = if args.is(4, "$") { last_id } else { StreamId::parse(&args[4])? };
             if group.is_some() {
                 return Err(Fault::coded("BUSYGROUP Consumer Group name already exists").into());
             }
             if !stream.exists {
                 stream.save(txn)?;
             }
-            Group::create(txn, &stream, &args[3], Position { last_delivered, entries_read }).map(|()| Reply::OK)
+            Group::create(txn, &stream, &args[3], Position { last_delivered, entries_read })?;
+            Ok(Reply::OK)
         }
-        ("SETID", Some(mut group)) if args.len() <= 7 => {
-            let last_delivered = last_id.map_or_else(|| StreamId::parse_bound(&args[4], 0), Ok)?;
-            group.move_to(txn, Position { last_delivered, entries_read }).map(|()| Reply::OK)
+        "SETID" => {
+            let mut group = group.ok_or_else(|| no_such_group(args))?;
+            if args.len() > 7 {
+                return Err(invalid_options(args).into());
+            }
+            let last_delivered = if args.is(4, "$") { last_id } else { StreamId::parse_bound(&args[4], 0)? };
+            group.move_to(txn, Position { last_delivered, entries_read })?;
+            Ok(Reply::OK)
         }
-        ("DESTROY", group) => group.map_or(Ok(Reply::Int(0)), |group| group.destroy(txn).map(|()| Reply::Int(1))),
-        ("CREATECONSUMER", Some(group)) if group.has_consumer(txn, &Label::new(&args[4]))? => Ok(Reply::Int(0)),
-        ("CREATECONSUMER", Some(group)) => group.see(txn, &args[4], now_ms()).map(|()| Reply::Int(1)),
-        ("DELCONSUMER", Some(group)) => group.remove_consumer(txn, &Label::new(&args[4])).map(Reply::count),
-        ("SETID" | "CREATECONSUMER" | "DELCONSUMER", None) => Err(no_such_group(args).into()),
+        "DESTROY" => {
+            let Some(group) = group else { return Ok(Reply::Int(0)) };
+            group.destroy(txn)?;
+            Ok(Reply::Int(1))
+        }
+        "CREATECONSUMER" => {
+            let group = group.ok_or_else(|| no_such_group(args))?;
+            if group.has_consumer(txn, &Label::new(&args[4]))? {
+                return Ok(Reply::Int(0));
+            }
+            group.see(txn, &args[4], now_ms())?;
+            Ok(Reply::Int(1))
+        }
+        "DELCONSUMER" => {
+            let group = group.ok_or_else(|| no_such_group(args))?;
+            group.remove_consumer(txn, &Label::new(&args[4])).map(Reply::count)
+        }
         _ => Err(invalid_options(args).into()),
     }
 }

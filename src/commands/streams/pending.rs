@@ -6,7 +6,7 @@ use crate::commands::streams::group::{Group, quoted};
 use crate::commands::streams::id::StreamId;
 use crate::commands::streams::layout::{Label, Pending, Position};
 use crate::commands::streams::stream::{Entry, Stream, now_ms};
-use crate::keyspace::args::Args;
+use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::fault::Fault;
 use crate::service::reply::Reply;
@@ -29,9 +29,11 @@ pub(super) fn idle_ms(pending: &Pending, now: u64) -> i64 {
 }
 
 pub(super) fn xack<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    let (stream, mut acknowledged) = (Stream::open(txn, &args[1])?, 0);
+    let stream = Stream::open(txn, &args[1])?;
     let Some(group) = Group::find(txn, &stream, &args[2])? else { return Ok(Reply::Int(0)) };
-    for id in args.from(3).map(StreamId::parse).collect::<Result<Vec<_>, _>>()? {
+    let ids = args.from(3).map(StreamId::parse).collect::<Result<Vec<_>, _>>()?;
+    let mut acknowledged = 0;
+    for id in ids {
         if let Some(pending) = group.pending(txn, id)? {
             group.release(txn, id, &pending.consumer)?;
             acknowledged += 1;
@@ -41,16 +43,22 @@ pub(super) fn xack<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'
 }
 
 pub(super) fn xpending<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    let (min_idle, at) = match args.len() {
+    let (min_idle, range_at) = match args.len() {
         3 => return summary(txn, args),
         6..=9 if args.is(3, "IDLE") => (integer(&args[4])?, 5),
         6..=9 => (0, 3),
         _ => return Err(SYNTAX.into()),
     };
-    let count = integer(args.get(at + 2).ok_or(SYNTAX)?)?.max(0) as u64;
-    let (ids, consumer) = (StreamId::parse_interval(&args[at], &args[at + 1])?, args.get(at + 3).map(Label::new));
+    let mut rest = OptionReader::new(args, range_at);
+    let start = rest.value()?;
+    let end = rest.value()?;
+    let count = integer(rest.value()?)?.max(0) as u64;
+    let consumer = rest.optional_value().map(Label::new);
+    let ids = StreamId::parse_interval(start, end)?;
     let stream = Stream::open(txn, &args[1])?;
-    let (group, now, mut replies) = (required_group(txn, &stream, args)?, now_ms(), Vec::new());
+    let group = required_group(txn, &stream, args)?;
+    let now = now_ms();
+    let mut replies = Vec::new();
     for pending in group.list_pending(txn, consumer.as_ref(), ids, count, |pending| idle_ms(pending, now) >= min_idle)? {
         let name = group.consumer_name(txn, &pending.consumer)?;
         replies.push(Reply::Array(vec![pending.id.reply(), name, Reply::Int(idle_ms(&pending, now)), Reply::Int(pending.deliveries)]));
@@ -61,12 +69,14 @@ pub(super) fn xpending<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResu
 /// XPENDING without a range.
 fn summary(txn: &mut Txn<'_>, args: &Args<'_>) -> CommandResult<'static> {
     let stream = Stream::open(txn, &args[1])?;
-    let (group, mut owners) = (required_group(txn, &stream, args)?, Vec::new());
+    let group = required_group(txn, &stream, args)?;
     let Some([first, last]) = group.pending_bounds(txn)? else {
         return Ok(Reply::Array(vec![Reply::Int(0), Reply::Nil, Reply::Nil, Reply::NilArray]));
     };
+    let mut owners = Vec::new();
     for consumer in group.consumers(txn)? {
-        if let count @ 1.. = group.pending_count(txn, Some(&Label::new(&consumer.name)))? {
+        let count = group.pending_count(txn, Some(&Label::new(&consumer.name)))?;
+        if count > 0 {
             owners.push(Reply::Array(vec![Reply::Bytes(consumer.name.into()), Reply::bytes(count.to_string())]));
         }
     }
@@ -90,9 +100,14 @@ impl Claim {
 
     /// Claims an entry, and returns its part of the reply. One that was not pending counts as delivered once before.
     fn take(&self, txn: &mut Txn<'_>, group: &Group<'_>, entry: &Entry, before: Option<&Pending>) -> CommandResult<'static> {
-        let counted = before.map_or(1, |pending| pending.deliveries).wrapping_add((!self.omits_fields).into());
-        let (consumer, deliveries) = (self.consumer.clone(), self.deliveries.unwrap_or(counted));
-        let pending = Pending { id: entry.id, consumer, delivered_at: self.delivered_at, deliveries };
+        let so_far = before.map_or(1, |pending| pending.deliveries);
+        let counted = if self.omits_fields { so_far } else { so_far.wrapping_add(1) };
+        let pending = Pending {
+            id: entry.id,
+            consumer: self.consumer.clone(),
+            delivered_at: self.delivered_at,
+            deliveries: self.deliveries.unwrap_or(counted),
+        };
         group.assign(txn, &pending, before.map(|pending| &pending.consumer))?;
         if self.omits_fields { Ok(entry.id.reply()) } else { entry.reply(txn) }
     }
@@ -100,35 +115,48 @@ impl Claim {
 
 pub(super) fn xclaim<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let stream = Stream::open(txn, &args[1])?;
-    let (mut group, now) = (required_group(txn, &stream, args)?, now_ms());
+    let mut group = required_group(txn, &stream, args)?;
+    let now = now_ms();
     let min_idle = parse_integer(&args[4]).ok_or("Invalid min-idle-time argument for XCLAIM")?;
     let ids: Vec<StreamId> = args.from(5).map_while(|id| StreamId::parse(id).ok()).collect();
-    let (mut claim, mut is_forced, mut last_id, mut at) = (Claim::new(&args[3], now), false, StreamId::ZERO, 5 + ids.len());
+    let mut claim = Claim::new(&args[3], now);
+    let mut is_forced = false;
+    let mut last_id = StreamId::ZERO;
     // The client's clock may differ from ours, so a time in the future is no error.
     let in_past = |time: i64| u64::try_from(time).map_or(now, |time| time.min(now));
-    while at < args.len() {
-        let option = &*args.option(at);
+    let mut rest = OptionReader::new(args, 5 + ids.len());
+    while let Some(option) = rest.option() {
+        let option = &*option;
+        let has_value = rest.remaining() > 0;
         let number = |text| parse_integer(text).ok_or_else(|| format!("Invalid {option} option argument for XCLAIM"));
-        match (option, args.get(at + 1)) {
-            ("FORCE", _) => is_forced = true,
-            ("JUSTID", _) => claim.omits_fields = true,
-            ("IDLE", Some(ms)) => (claim.delivered_at, at) = (in_past((now as i64).saturating_sub(number(ms)?)), at + 1),
-            ("TIME", Some(time)) => (claim.delivered_at, at) = (in_past(number(time)?), at + 1),
-            ("RETRYCOUNT", Some(count)) => (claim.deliveries, at) = (Some(number(count)?).filter(|count| *count >= 0), at + 1),
-            ("LASTID", Some(id)) => (last_id, at) = (StreamId::parse(id)?, at + 1),
-            _ => return Err(format!("Unrecognized XCLAIM option '{}'", args.text(at)).into()),
+        match option {
+            "FORCE" => is_forced = true,
+            "JUSTID" => claim.omits_fields = true,
+            "IDLE" if has_value => {
+                let idle_ms = number(rest.value()?)?;
+                claim.delivered_at = in_past((now as i64).saturating_sub(idle_ms));
+            }
+            "TIME" if has_value => claim.delivered_at = in_past(number(rest.value()?)?),
+            "RETRYCOUNT" if has_value => {
+                let count = number(rest.value()?)?;
+                claim.deliveries = (count >= 0).then_some(count);
+            }
+            "LASTID" if has_value => last_id = StreamId::parse(rest.value()?)?,
+            _ => return Err(format!("Unrecognized XCLAIM option '{}'", rest.last_text()).into()),
         }
-        at += 1;
     }
     group.move_to(txn, Position { last_delivered: last_id.max(group.position.last_delivered), ..group.position })?;
     let mut claimed = Vec::new();
     for id in ids {
-        match (stream.entry(txn, id)?, group.pending(txn, id)?) {
-            (None, Some(pending)) => group.release(txn, id, &pending.consumer)?,
-            (Some(entry), pending) if pending.as_ref().map_or(is_forced, |pending| idle_ms(pending, now) >= min_idle) => {
+        let entry = stream.entry(txn, id)?;
+        let pending = group.pending(txn, id)?;
+        if let Some(entry) = entry {
+            let may_claim = pending.as_ref().map_or(is_forced, |pending| idle_ms(pending, now) >= min_idle);
+            if may_claim {
                 claimed.push(claim.take(txn, &group, &entry, pending.as_ref())?);
             }
-            _ => {}
+        } else if let Some(pending) = pending {
+            group.release(txn, id, &pending.consumer)?;
         }
     }
     if !claimed.is_empty() {
@@ -139,21 +167,26 @@ pub(super) fn xclaim<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult
 
 pub(super) fn xautoclaim<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let min_idle = parse_integer(&args[4]).ok_or("Invalid min-idle-time argument for XAUTOCLAIM")?;
-    let (start, now) = (StreamId::parse_start(&args[5])?, now_ms());
-    let (mut claim, mut count, mut at) = (Claim::new(&args[3], now), AUTOCLAIM_DEFAULT_COUNT, 6);
-    while at < args.len() {
-        match (&*args.option(at), args.get(at + 1)) {
-            ("COUNT", Some(text)) => {
-                let valid = parse_integer(text).filter(|count| (1..=AUTOCLAIM_COUNT_MAX).contains(count));
-                (count, at) = (valid.ok_or("COUNT must be > 0")? as u64, at + 2);
+    let start = StreamId::parse_start(&args[5])?;
+    let now = now_ms();
+    let mut claim = Claim::new(&args[3], now);
+    let mut count = AUTOCLAIM_DEFAULT_COUNT;
+    let mut rest = OptionReader::new(args, 6);
+    while let Some(option) = rest.option() {
+        match &*option {
+            "COUNT" => {
+                let valid = parse_integer(rest.value()?).filter(|count| (1..=AUTOCLAIM_COUNT_MAX).contains(count));
+                count = valid.ok_or("COUNT must be > 0")? as u64;
             }
-            ("JUSTID", _) => (claim.omits_fields, at) = (true, at + 1),
+            "JUSTID" => claim.omits_fields = true,
             _ => return Err(SYNTAX.into()),
         }
     }
     let stream = Stream::open(txn, &args[1])?;
     let group = required_group(txn, &stream, args)?;
-    let (mut found, mut attempts, mut next) = (Vec::new(), count * ATTEMPTS_PER_CLAIM, StreamId::ZERO);
+    let mut found = Vec::new();
+    let mut attempts = count * ATTEMPTS_PER_CLAIM;
+    let mut next = StreamId::ZERO;
     group.scan_pending(txn, None, start..=StreamId::MAX, |txn, pending| {
         if attempts == 0 || found.len() as u64 == count {
             next = pending.id;
@@ -166,7 +199,8 @@ pub(super) fn xautoclaim<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandRe
         }
         Ok(true)
     })?;
-    let (mut claimed, mut deleted) = (Vec::new(), Vec::new());
+    let mut claimed = Vec::new();
+    let mut deleted = Vec::new();
     for (pending, entry) in found {
         if let Some(entry) = entry {
             claimed.push(claim.take(txn, &group, &entry, Some(&pending))?);

@@ -6,7 +6,7 @@ use crate::commands::streams::group::{Group, quoted};
 use crate::commands::streams::id::StreamId;
 use crate::commands::streams::layout::{Label, Pending};
 use crate::commands::streams::stream::{Entry, Stream, UNLIMITED, entries_reply, now_ms};
-use crate::keyspace::args::Args;
+use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::txn::{CommandResult, Stop, Txn};
 use crate::service::fault::Fault;
 use crate::service::limits::DELIVERED_ENTRIES_MAX;
@@ -32,7 +32,11 @@ pub(crate) struct BlockingRead {
 /// Returns `None` if the command has no BLOCK, or invalid options.
 pub(crate) fn blocking_read(args: &Args<'_>) -> Option<BlockingRead> {
     let Options { block_ms, keys, .. } = Options::parse(args, false).ok()?;
-    Some(BlockingRead { timeout: Some(Duration::from_millis(block_ms?)).filter(|timeout| !timeout.is_zero()), keys })
+    let timeout = match block_ms? {
+        0 => None,
+        ms => Some(Duration::from_millis(ms)),
+    };
+    Some(BlockingRead { timeout, keys })
 }
 
 /// Returns the id that `$` stands for.
@@ -41,7 +45,10 @@ pub(crate) fn last_id(txn: &mut Txn<'_>, key: &[u8]) -> Result<String, Stop> {
 }
 
 pub(super) fn visit_keys(args: &Args<'_>, visit: &mut dyn FnMut(&[u8])) {
-    Options::parse(args, false).map_or(0..0, |options| options.keys).for_each(|at| visit(&args[at]));
+    let Ok(options) = Options::parse(args, false) else { return };
+    for at in options.keys {
+        visit(&args[at]);
+    }
 }
 
 struct Options {
@@ -55,32 +62,47 @@ struct Options {
 
 impl Options {
     fn parse(args: &Args<'_>, is_in_script: bool) -> Result<Options, Fault> {
-        let (mut options, mut at) = (Options { block_ms: None, count: UNLIMITED, group_at: 0, needs_ack: true, keys: 0..0 }, 1);
+        let mut options = Options { block_ms: None, count: UNLIMITED, group_at: 0, needs_ack: true, keys: 0..0 };
         let has_group = args.is(0, "XREADGROUP");
-        while options.keys.is_empty() {
-            match (&*args.option(at), args.len().saturating_sub(at + 1)) {
-                ("BLOCK", 1..) if is_in_script => {
-                    return Err(format!("{} command is not allowed with BLOCK option from scripts", args.text(0)).into());
+        let only_with_group = |name: &str| format!("The {name} option is only supported by XREADGROUP. You called XREAD instead.");
+        let mut rest = OptionReader::new(args, 1);
+        loop {
+            let option = rest.option().ok_or(SYNTAX)?;
+            match &*option {
+                "BLOCK" => {
+                    let timeout = rest.value()?;
+                    if is_in_script {
+                        return Err(format!("{} command is not allowed with BLOCK option from scripts", args.text(0)).into());
+                    }
+                    let timeout = parse_integer(timeout).ok_or("timeout is not an integer or out of range")?;
+                    options.block_ms = Some(u64::try_from(timeout).map_err(|_| "timeout is negative")?);
                 }
-                ("BLOCK", 1..) => {
-                    let timeout = parse_integer(&args[at + 1]).ok_or("timeout is not an integer or out of range")?;
-                    (options.block_ms, at) = (Some(u64::try_from(timeout).map_err(|_| "timeout is negative")?), at + 2);
+                "COUNT" => {
+                    let count = integer(rest.value()?)?;
+                    options.count = if count > 0 { count as u64 } else { UNLIMITED };
                 }
-                ("COUNT", 1..) => {
-                    let count = integer(&args[at + 1])?;
-                    (options.count, at) = (if count > 0 { count as u64 } else { UNLIMITED }, at + 2);
+                "GROUP" => {
+                    options.group_at = rest.position();
+                    let _group = rest.value()?;
+                    let _consumer = rest.value()?;
+                    if !has_group {
+                        return Err(only_with_group("GROUP").into());
+                    }
                 }
-                ("STREAMS", rest @ 1..) if rest.is_multiple_of(2) => options.keys = at + 1..at + 1 + rest / 2,
-                ("STREAMS", 1..) => return Err(UNBALANCED.into()),
-                (name @ "GROUP", 2..) | (name @ "NOACK", _) if !has_group => {
-                    return Err(format!("The {name} option is only supported by XREADGROUP. You called XREAD instead.").into());
-                }
-                ("GROUP", 2..) => (options.group_at, at) = (at + 1, at + 3),
-                ("NOACK", _) => (options.needs_ack, at) = (false, at + 1),
+                "NOACK" if has_group => options.needs_ack = false,
+                "NOACK" => return Err(only_with_group("NOACK").into()),
+                "STREAMS" if rest.remaining() > 0 => break,
                 _ => return Err(SYNTAX.into()),
             }
         }
-        if has_group && options.group_at == 0 { Err("Missing GROUP option for XREADGROUP".into()) } else { Ok(options) }
+        if !rest.remaining().is_multiple_of(2) {
+            return Err(UNBALANCED.into());
+        }
+        if has_group && options.group_at == 0 {
+            return Err("Missing GROUP option for XREADGROUP".into());
+        }
+        options.keys = rest.position()..rest.position() + rest.remaining() / 2;
+        Ok(options)
     }
 }
 
@@ -90,7 +112,8 @@ fn streams_reply<'a>(results: Vec<(Reply<'a>, Reply<'a>)>) -> Reply<'a> {
 }
 
 pub(super) fn xread<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    let (Options { count, keys, .. }, mut results) = (Options::parse(args, txn.is_in_script)?, Vec::new());
+    let Options { count, keys, .. } = Options::parse(args, txn.is_in_script)?;
+    let mut results = Vec::new();
     for (key, id) in args.from(keys.start).zip(args.from(keys.end)) {
         let stream = Stream::open(txn, key)?;
         let entries = match id {
@@ -108,7 +131,8 @@ pub(super) fn xread<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<
 pub(super) fn xreadgroup<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let Options { count, group_at, needs_ack, keys, .. } = Options::parse(args, txn.is_in_script)?;
     let no_group = |at: usize| {
-        let (key, group) = (quoted(&args[at]), quoted(&args[group_at]));
+        let key = quoted(&args[at]);
+        let group = quoted(&args[group_at]);
         Fault::coded(format!("NOGROUP No such key {key} or consumer group {group} in XREADGROUP with GROUP option"))
     };
     // All errors come before the first change. As in Redis, the greatest id means the same as `>`.
@@ -125,7 +149,8 @@ pub(super) fn xreadgroup<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandRe
     }
     let name = &args[group_at + 1];
     let reader = Reader { name, label: Label::new(name), needs_ack, now: now_ms() };
-    let (mut results, mut deliverable) = (Vec::new(), DELIVERED_ENTRIES_MAX);
+    let mut results = Vec::new();
+    let mut deliverable = DELIVERED_ENTRIES_MAX;
     for (at, stream, history_start) in &streams {
         // A key may be named twice, so its group is read after the earlier changes.
         let group = &mut Group::find(txn, stream, &args[group_at])?.ok_or_else(|| no_group(*at))?;
@@ -157,11 +182,15 @@ impl Reader<'_> {
     /// Records the delivery of the group's next entries.
     fn deliver(&self, txn: &mut Txn<'_>, stream: &Stream<'_>, group: &mut Group<'_>, entries: &[Entry]) -> Result<(), Stop> {
         let extent = stream.extent(txn)?;
-        group.move_to(txn, entries.iter().fold(group.position, |position, entry| extent.advance(position, entry.id)))?;
-        for Entry { id, .. } in entries.iter().filter(|_| self.needs_ack) {
-            // It is pending already if XGROUP SETID has moved the group back, or after XCLAIM FORCE.
-            let owner = group.pending(txn, *id)?.map(|pending| pending.consumer);
-            group.assign(txn, &Pending { id: *id, consumer: self.label.clone(), delivered_at: self.now, deliveries: 1 }, owner.as_ref())?;
+        let position = entries.iter().fold(group.position, |position, entry| extent.advance(position, entry.id));
+        group.move_to(txn, position)?;
+        if self.needs_ack {
+            for &Entry { id, .. } in entries {
+                // It is pending already if XGROUP SETID has moved the group back, or after XCLAIM FORCE.
+                let owner = group.pending(txn, id)?.map(|pending| pending.consumer);
+                let pending = Pending { id, consumer: self.label.clone(), delivered_at: self.now, deliveries: 1 };
+                group.assign(txn, &pending, owner.as_ref())?;
+            }
         }
         group.see(txn, self.name, self.now)
     }

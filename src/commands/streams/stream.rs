@@ -1,5 +1,6 @@
 //! A stream's entries and counters, and what they tell about the progress of a group.
 
+use crate::commands::errors::NO_SUCH_KEY;
 use crate::commands::streams::id::StreamId;
 use crate::commands::streams::layout::{COUNTERS, Counters, ENTRIES, Position, decode_fields, id_in, id_key};
 use crate::keyspace::collection::{Collection, Element};
@@ -29,18 +30,26 @@ impl<'a> Stream<'a> {
     /// Opens a stream. One that does not exist is empty.
     pub(super) fn open(txn: &mut Txn<'_>, key: &'a [u8]) -> Result<Stream<'a>, Stop> {
         let collection = txn.open(key, ValueType::Stream)?;
-        let counters = collection.get(txn, COUNTERS)?.map(|element| Counters::decode(&element.value(txn)?)).transpose()?;
-        Ok(Stream { collection, counters: counters.unwrap_or_default(), exists: counters.is_some() })
+        let Some(element) = collection.get(txn, COUNTERS)? else {
+            return Ok(Stream { collection, counters: Counters::default(), exists: false });
+        };
+        let counters = Counters::decode(&element.value(txn)?)?;
+        Ok(Stream { collection, counters, exists: true })
     }
 
     /// Opens a stream that must exist.
     pub(super) fn existing(txn: &mut Txn<'_>, key: &'a [u8]) -> Result<Stream<'a>, Stop> {
-        Some(Stream::open(txn, key)?).filter(|stream| stream.exists).ok_or_else(|| "no such key".into())
+        let stream = Stream::open(txn, key)?;
+        if !stream.exists {
+            return Err(NO_SUCH_KEY.into());
+        }
+        Ok(stream)
     }
 
     /// Stores the counters, which creates the stream if necessary.
     pub(super) fn save(&self, txn: &mut Txn<'_>) -> Result<(), Stop> {
-        self.collection.put(txn, COUNTERS, self.counters.encode()).map(drop)
+        self.collection.put(txn, COUNTERS, self.counters.encode())?;
+        Ok(())
     }
 
     /// Returns the ranks of the elements whose keys are `prefix` and one of these ids.
@@ -65,7 +74,8 @@ impl<'a> Stream<'a> {
     ) -> Result<Vec<Entry>, Stop> {
         let Range { start, end } = self.ranks(txn, ENTRIES, ids)?;
         let count = count.min(end - start);
-        let mut elements = self.collection.range(txn, if is_reversed { end - count..end } else { start..start + count })?;
+        let ranks = if is_reversed { end - count..end } else { start..start + count };
+        let mut elements = self.collection.range(txn, ranks)?;
         if is_reversed {
             elements.reverse();
         }
@@ -131,22 +141,33 @@ impl Extent {
     /// Returns how many entries were ever added up to `id`, if the counters tell.
     fn added_up_to(&self, id: StreamId) -> Option<i64> {
         let Counters { last_id, entries_added, length, .. } = self.counters;
-        if entries_added == 0 || id == last_id || length == 0 && id < last_id {
+        if entries_added == 0 || id == last_id || (length == 0 && id < last_id) {
             return Some(entries_added);
         }
         let is_known = id < last_id && id <= self.first_id && !self.has_gap_from(StreamId::ZERO);
-        is_known.then(|| entries_added.wrapping_sub(length as i64).wrapping_add((id == self.first_id).into()))
+        if !is_known {
+            return None;
+        }
+        let before_first = entries_added.wrapping_sub(length as i64);
+        Some(if id == self.first_id { before_first.wrapping_add(1) } else { before_first })
     }
 
     /// Returns the position of a group after it has got its next entry, `id`.
     pub(super) fn advance(&self, position: Position, id: StreamId) -> Position {
-        let counted = position.entries_read.filter(|_| !self.has_gap_from(id)).map(|count| count.wrapping_add(1));
-        Position { last_delivered: id, entries_read: counted.or_else(|| self.added_up_to(id)) }
+        let entries_read = match position.entries_read {
+            Some(count) if !self.has_gap_from(id) => Some(count.wrapping_add(1)),
+            _ => self.added_up_to(id),
+        };
+        Position { last_delivered: id, entries_read }
     }
 
     /// Returns how many entries a group has yet to get, if that is known.
     pub(super) fn lag(&self, Position { last_delivered, entries_read }: Position) -> Option<i64> {
-        let counted = entries_read.filter(|_| self.counters.entries_added != 0 && !self.has_gap_from(last_delivered));
-        counted.or_else(|| self.added_up_to(last_delivered)).map(|read| self.counters.entries_added.wrapping_sub(read))
+        let entries_added = self.counters.entries_added;
+        let read = match entries_read {
+            Some(count) if entries_added != 0 && !self.has_gap_from(last_delivered) => count,
+            _ => self.added_up_to(last_delivered)?,
+        };
+        Some(entries_added.wrapping_sub(read))
     }
 }

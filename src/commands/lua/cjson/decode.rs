@@ -44,16 +44,22 @@ struct Decoder<'a> {
 impl Decoder<'_> {
     /// Reads one value. It does not recurse, because the input decides the depth.
     fn value(&mut self) -> Result<Value> {
-        let (mut open, mut token) = (Vec::<OpenTable>::new(), self.token()?);
+        let mut open: Vec<OpenTable> = Vec::new();
+        let mut token = self.token()?;
         loop {
             let mut value = match token {
                 Token::Scalar(value) => value,
                 Token::Punctuation(bracket @ (b'[' | b'{')) => {
                     let table = self.new_table(open.len() + 1)?;
                     token = self.token()?;
-                    if !matches!((bracket, &token), (b'[', Token::Punctuation(b']')) | (b'{', Token::Punctuation(b'}'))) {
-                        let key;
-                        (key, token) = if bracket == b'[' { (Value::Integer(1), token) } else { (self.key(token)?, self.token()?) };
+                    let closing = if bracket == b'[' { b']' } else { b'}' };
+                    let is_empty = matches!(token, Token::Punctuation(found) if found == closing);
+                    if !is_empty {
+                        let mut key = Value::Integer(1);
+                        if bracket == b'{' {
+                            key = self.key(token)?;
+                            token = self.token()?;
+                        }
                         open.push(OpenTable { table, key });
                         continue;
                     }
@@ -71,7 +77,10 @@ impl Decoder<'_> {
                         continue;
                     }
                     (Some(index), Token::Punctuation(b',')) => Value::Integer(index + 1),
-                    (None, Token::Punctuation(b',')) => self.token().and_then(|token| self.key(token))?,
+                    (None, Token::Punctuation(b',')) => {
+                        let token = self.token()?;
+                        self.key(token)?
+                    }
                     (Some(_), other) => return Err(self.expected("comma or array end", &other)),
                     (None, other) => return Err(self.expected("comma or object end", &other)),
                 };
@@ -120,7 +129,8 @@ impl Decoder<'_> {
         self.frame.check_time()?;
         self.at += self.text[self.at..].iter().take_while(|byte| matches!(byte, b' ' | b'\t' | b'\n' | b'\r')).count();
         self.token_at = self.at;
-        let (rest, is_lenient) = (&self.text[self.at..], self.settings.decodes_invalid_numbers == Switch::On);
+        let rest = &self.text[self.at..];
+        let is_lenient = self.settings.decodes_invalid_numbers == Switch::On;
         let (token, length) = match rest {
             [] => (Token::End, 0),
             [byte @ (b'{' | b'}' | b'[' | b']' | b':' | b','), ..] => (Token::Punctuation(*byte), 1),
@@ -143,7 +153,11 @@ impl Decoder<'_> {
             None => self.frame.lua.coerce_number(self.frame.new_string(digits)?)?,
             decimal => decimal,
         };
-        Ok((number.map_or(Token::Invalid("invalid number"), |number| Token::Scalar(Value::Number(number))), digits.len()))
+        let token = match number {
+            Some(number) => Token::Scalar(Value::Number(number)),
+            None => Token::Invalid("invalid number"),
+        };
+        Ok((token, digits.len()))
     }
 
     fn string(&mut self) -> Result<Token> {
@@ -183,10 +197,18 @@ impl Decoder<'_> {
 
 /// Reads `\uXXXX`, or two of them that are a surrogate pair.
 fn unicode_escape(text: &[u8]) -> Option<char> {
-    let unit = |escape: &[u8; 6]| {
-        escape.strip_prefix(b"\\u")?.iter().try_fold(0, |unit: u16, digit| Some(unit << 4 | char::from(*digit).to_digit(16)? as u16))
-    };
-    char::decode_utf16(text.as_chunks().0.iter().map_while(unit)).next()?.ok()
+    let (escapes, _) = text.as_chunks();
+    let units = escapes.iter().map_while(code_unit);
+    char::decode_utf16(units).next()?.ok()
+}
+
+/// Reads one `\uXXXX`.
+fn code_unit(escape: &[u8; 6]) -> Option<u16> {
+    let mut unit = 0;
+    for digit in escape.strip_prefix(b"\\u")? {
+        unit = unit << 4 | char::from(*digit).to_digit(16)? as u16;
+    }
+    Some(unit)
 }
 
 fn starts_with_word(text: &[u8], word: &str) -> bool {
@@ -204,24 +226,45 @@ fn is_invalid_number(text: &[u8]) -> bool {
 
 /// Returns the length of the number at the start of a text, as C's `strtod` reads it, or 0.
 fn number_length(text: &[u8]) -> usize {
-    let skip = |from: usize, accepts: fn(&u8) -> bool| from + text[from..].iter().take_while(|byte| accepts(byte)).count();
-    let skip_sign = |from: usize| from + usize::from(matches!(text.get(from), Some(b'+' | b'-')));
-    let unsigned = |from: usize, is_digit: fn(&u8) -> bool, exponent: &str| {
-        let point = skip(from, is_digit);
-        let end = if text.get(point) == Some(&b'.') { skip(point + 1, is_digit) } else { point };
-        if point == from && end <= point + 1 {
-            return None;
-        }
-        let digits = starts_with_word(&text[end..], exponent).then(|| skip_sign(end + 1));
-        Some(digits.filter(|at| text.get(*at).is_some_and(u8::is_ascii_digit)).map_or(end, |at| skip(at, u8::is_ascii_digit)))
-    };
-    let start = skip_sign(0);
-    let has = |word| starts_with_word(&text[start..], word);
-    if has("nan(") {
-        let end = skip(start + 4, |byte| byte.is_ascii_alphanumeric() || *byte == b'_');
+    let start = skip_sign(text, 0);
+    let unsigned = &text[start..];
+    if starts_with_word(unsigned, "nan(") {
+        let end = skip_while(text, start + 4, |byte| byte.is_ascii_alphanumeric() || *byte == b'_');
         return if text.get(end) == Some(&b')') { end + 1 } else { start + 3 };
     }
-    let word = ["infinity", "inf", "nan"].into_iter().find(|word| has(word)).map(|word| start + word.len());
-    let hexadecimal = || has("0x").then(|| unsigned(start + 2, u8::is_ascii_hexdigit, "p")).flatten();
-    word.or_else(hexadecimal).or_else(|| unsigned(start, u8::is_ascii_digit, "e")).unwrap_or(0)
+    for word in ["infinity", "inf", "nan"] {
+        if starts_with_word(unsigned, word) {
+            return start + word.len();
+        }
+    }
+    if starts_with_word(unsigned, "0x")
+        && let Some(end) = unsigned_end(text, start + 2, u8::is_ascii_hexdigit, "p")
+    {
+        return end;
+    }
+    unsigned_end(text, start, u8::is_ascii_digit, "e").unwrap_or(0)
+}
+
+/// Returns the end of the digits, the fraction and the exponent that begin at `from`, or `None` if there is no digit.
+fn unsigned_end(text: &[u8], from: usize, is_digit: fn(&u8) -> bool, exponent_letter: &str) -> Option<usize> {
+    let point = skip_while(text, from, is_digit);
+    let end = if text.get(point) == Some(&b'.') { skip_while(text, point + 1, is_digit) } else { point };
+    if point == from && end <= point + 1 {
+        return None;
+    }
+    if starts_with_word(&text[end..], exponent_letter) {
+        let exponent = skip_sign(text, end + 1);
+        if text.get(exponent).is_some_and(u8::is_ascii_digit) {
+            return Some(skip_while(text, exponent, u8::is_ascii_digit));
+        }
+    }
+    Some(end)
+}
+
+fn skip_while(text: &[u8], from: usize, accepts: fn(&u8) -> bool) -> usize {
+    from + text[from..].iter().take_while(|byte| accepts(byte)).count()
+}
+
+fn skip_sign(text: &[u8], from: usize) -> usize {
+    if matches!(text.get(from), Some(b'+' | b'-')) { from + 1 } else { from }
 }

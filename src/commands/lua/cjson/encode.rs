@@ -65,10 +65,12 @@ impl Encoder<'_> {
                     return self.output.push(b"}");
                 }
                 self.output.push(if last_key.is_nil() { b"\"" } else { b",\"" })?;
-                match (&key, as_number(&key)) {
-                    (Value::String(text), _) => self.escaped(&text.as_bytes())?,
-                    (_, Some(number)) => self.number(number)?,
-                    _ => return Err(self.refuse(type_name(&key), "table key must be a number or string")),
+                if let Value::String(text) = &key {
+                    self.escaped(&text.as_bytes())?;
+                } else if let Some(number) = as_number(&key) {
+                    self.number(number)?;
+                } else {
+                    return Err(self.refuse(type_name(&key), "table key must be a number or string"));
                 }
                 self.output.push(b"\":")?;
                 self.open.push(OpenTable::Object { table, last_key: key });
@@ -79,29 +81,36 @@ impl Encoder<'_> {
 
     /// Returns the last index of a table that is an array, and 0 for an object. An empty table is an object.
     fn array_length(&self, table: &Table) -> Result<usize> {
-        let (mut count, mut last) = (0, 0);
+        let mut count = 0;
+        let mut last = 0;
         for pair in table.pairs::<Value, Value>() {
             self.frame.check_time()?;
             let Some(index) = as_index(&pair?.0) else { return Ok(0) };
-            (count, last) = (count + 1, last.max(index));
+            count += 1;
+            last = last.max(index);
         }
         let Settings { sparse_ratio, sparse_safe, converts_sparse, .. } = *self.settings;
-        match converts_sparse {
-            _ if sparse_ratio == 0 || last <= count * sparse_ratio || last <= sparse_safe => Ok(last),
-            Switch::On => Ok(0),
-            _ => Err(self.refuse("table", "excessively sparse array")),
+        let is_too_sparse = sparse_ratio > 0 && last > count * sparse_ratio && last > sparse_safe;
+        if !is_too_sparse {
+            Ok(last)
+        } else if converts_sparse == Switch::On {
+            Ok(0)
+        } else {
+            Err(self.refuse("table", "excessively sparse array"))
         }
     }
 
     fn scalar(&mut self, value: &Value) -> Result<()> {
-        match (value, as_number(value)) {
-            (_, Some(number)) => self.number(number),
-            (Value::String(text), _) => {
+        if let Some(number) = as_number(value) {
+            return self.number(number);
+        }
+        match value {
+            Value::String(text) => {
                 self.output.push(b"\"")?;
                 self.escaped(&text.as_bytes())?;
                 self.output.push(b"\"")
             }
-            (Value::Boolean(truth), _) => self.output.push(if *truth { b"true" } else { b"false" }),
+            Value::Boolean(truth) => self.output.push(if *truth { b"true" } else { b"false" }),
             _ if value.is_nil() || value.is_null() => self.output.push(b"null"),
             _ => Err(self.refuse(type_name(value), "type not supported")),
         }
@@ -120,14 +129,14 @@ impl Encoder<'_> {
             self.frame.check_time()?;
             self.output.push(&text[..at])?;
             match text[at] {
-                byte @ (b'"' | b'\\' | b'/') => self.output.push(&[b'\\', byte]),
-                0x08 => self.output.push(b"\\b"),
-                b'\t' => self.output.push(b"\\t"),
-                b'\n' => self.output.push(b"\\n"),
-                0x0c => self.output.push(b"\\f"),
-                b'\r' => self.output.push(b"\\r"),
-                byte => self.output.push(format!("\\u{byte:04x}").as_bytes()),
-            }?;
+                byte @ (b'"' | b'\\' | b'/') => self.output.push(&[b'\\', byte])?,
+                0x08 => self.output.push(b"\\b")?,
+                b'\t' => self.output.push(b"\\t")?,
+                b'\n' => self.output.push(b"\\n")?,
+                0x0c => self.output.push(b"\\f")?,
+                b'\r' => self.output.push(b"\\r")?,
+                byte => self.output.push(format!("\\u{byte:04x}").as_bytes())?,
+            }
             text = &text[at + 1..];
         }
         self.output.push(text)

@@ -51,7 +51,8 @@ pub(super) fn encode_sparse_array(frame: &Frame<'_>, settings: &mut Settings) ->
     at_most(frame, 3)?;
     let converts = update_switch(frame, &mut settings.converts_sparse, false)?;
     let ratio = update_number(frame, 2, &mut settings.sparse_ratio, 0, i32::MAX)?;
-    frame.results((converts, ratio, update_number(frame, 3, &mut settings.sparse_safe, 0, i32::MAX)?))
+    let safe = update_number(frame, 3, &mut settings.sparse_safe, 0, i32::MAX)?;
+    frame.results((converts, ratio, safe))
 }
 
 /// The function of a setting from 1 to `max`.
