@@ -96,7 +96,7 @@ pub(super) fn copy<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'
     if !replaces && txn.get_any(&args[2])?.is_some() {
         return Ok(Reply::Int(0));
     }
-    txn.copy_value((&args[1], &entry), &args[2])?;
+    txn.copy_value(&args[1], &entry, &args[2])?;
     Ok(Reply::Int(1))
 }
 

@@ -35,11 +35,12 @@ impl<'a> Args<'a> {
     /// Builds arguments that did not come from a client. Their [`Args::wire`] bytes are not a valid request.
     pub(crate) fn from_parts(parts: &[impl AsRef<[u8]>]) -> Args<'static> {
         let mut bytes = Vec::with_capacity(parts.iter().map(|part| part.as_ref().len()).sum());
-        let mut append = |part: &[u8]| {
-            bytes.extend_from_slice(part);
-            (bytes.len() - part.len()) as u32..bytes.len() as u32
-        };
-        let spans = parts.iter().map(|part| append(part.as_ref())).collect();
+        let mut spans = Spans::with_capacity(parts.len());
+        for part in parts {
+            let start = bytes.len() as u32;
+            bytes.extend_from_slice(part.as_ref());
+            spans.push(start..bytes.len() as u32);
+        }
         Args::new(bytes, spans)
     }
 

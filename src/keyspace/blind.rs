@@ -52,7 +52,8 @@ impl<'a> BlindView<'a> {
         if let Err(stop) = check(operations) {
             return stop;
         }
-        let guards = if session.is_some() || operations.iter().any(|operation| matches!(operation, Operation::SetWithLife { .. })) {
+        let sets_ttl = || operations.iter().any(|operation| matches!(operation, Operation::SetWithLife { .. }));
+        let guards = if session.is_some() || sets_ttl() {
             let now = self.now();
             self.timed = now.timed();
             encode_guarded(&mut self.records, operations, session, now)
@@ -79,11 +80,11 @@ impl KeyspaceView for BlindView<'_> {
         if is_bulk && check(operations).is_err() {
             return Err(Stop::NeedsExecutor);
         }
-        let before = || TransactionReads {
-            before: operations.iter().map(|operation| operation.key().into()).collect(),
-            ..TransactionReads::default()
-        };
-        Err(self.propose(operations, session, Some(reply), counts.then(|| Box::new(before()))))
+        let looks = counts.then(|| {
+            let before = operations.iter().map(|operation| operation.key().into()).collect();
+            Box::new(TransactionReads { before, ..TransactionReads::default() })
+        });
+        Err(self.propose(operations, session, Some(reply), looks))
     }
 
     fn write_and_read(
@@ -99,8 +100,12 @@ impl KeyspaceView for BlindView<'_> {
 fn check(operations: &[Operation<'_>]) -> Result<(), Stop> {
     let mut size = WriteSize::default();
     for operation in operations {
-        let changed = operation.change().map(|change| if let Change::Stored { value, .. } = change { value.len() } else { 0 });
-        size.add(1, operation.bytes(), changed.map(|value| operation.key().len() + value));
+        let changed = match operation.change() {
+            Some(Change::Stored { value, .. }) => Some(operation.key().len() + value.len()),
+            Some(Change::Removed) => Some(operation.key().len()),
+            None => None,
+        };
+        size.add(1, operation.bytes(), changed);
     }
     size.check()
 }
@@ -120,9 +125,11 @@ impl WriteSize {
     pub(crate) fn add(&mut self, operations: usize, record_bytes: usize, changed: Option<usize>) {
         self.operations += operations;
         self.record_bytes += record_bytes;
-        self.changed_keys += usize::from(changed.is_some());
-        self.changed_bytes += changed.unwrap_or(0);
-        self.longest_change = self.longest_change.max(changed.unwrap_or(0));
+        if let Some(bytes) = changed {
+            self.changed_keys += 1;
+            self.changed_bytes += bytes;
+            self.longest_change = self.longest_change.max(bytes);
+        }
     }
 
     pub(crate) fn check(&self) -> Result<(), Stop> {
@@ -130,7 +137,7 @@ impl WriteSize {
         if operations > OPERATIONS_MAX {
             return Err(too_many_keys());
         }
-        let is_too_long = changed_keys > 1 && changed_bytes > WRITE_BYTES_MAX || record_bytes > MAX_BODY;
+        let is_too_long = (changed_keys > 1 && changed_bytes > WRITE_BYTES_MAX) || record_bytes > MAX_BODY;
         if is_too_long { Err(too_many_bytes(WRITE_BYTES_MAX)) } else { Ok(()) }
     }
 

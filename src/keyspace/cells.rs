@@ -62,7 +62,7 @@ pub(crate) struct CellState {
 impl Cell {
     /// Whether the entry changes the key. An expired key may be reported as absent only after its removal has committed.
     pub(crate) fn writes(&self) -> bool {
-        self.state.is_changed || self.is_expired && self.state.is_read
+        self.state.is_changed || (self.is_expired && self.state.is_read)
     }
 
     pub(crate) fn ops(&self, encoding: Encoding) -> SmallVec<[Op<'_>; 2]> {
@@ -70,23 +70,32 @@ impl Cell {
     }
 
     fn ops_in<'a>(&'a self, state: &'a CellState, Encoding { is_typed, shrinks }: Encoding) -> SmallVec<[Op<'a>; 2]> {
-        let (key, version, mut ops) = (&*self.key, self.version, SmallVec::new());
+        let key = &*self.key;
+        let version = self.version;
+        let mut ops = SmallVec::new();
         let check = state.is_read.then_some(Op::from(Operation::Check { key, version }));
         match state.entry {
-            Some(KeyEntry { value: EntryValue::InMemory(ref value), expires_at, kind, .. }) if state.is_changed => match expires_at {
-                _ if is_typed || kind.is_head() => {
-                    ops.extend(check.into_iter().chain([Op::Typed(TypedPut { key, value, expires_at, kind, shrinks })]));
+            Some(KeyEntry { value: EntryValue::InMemory(ref value), expires_at, kind, .. }) if state.is_changed => {
+                if is_typed || kind.is_head() {
+                    ops.extend(check);
+                    ops.push(Op::Typed(TypedPut { key, value, expires_at, kind, shrinks }));
+                } else if expires_at != 0 {
+                    ops.extend(check);
+                    ops.push(Operation::SetWithLife { key, value, life: expires_at }.into());
+                } else if state.is_read {
+                    ops.push(Operation::CompareAndSet { key, expected: version, value }.into());
+                } else {
+                    ops.push(Operation::Set { key, value }.into());
                 }
-                0 if state.is_read => ops.push(Operation::CompareAndSet { key, expected: version, value }.into()),
-                0 => ops.push(Operation::Set { key, value }.into()),
-                life => ops.extend(check.into_iter().chain([Operation::SetWithLife { key, value, life }.into()])),
-            },
+            }
             // With version 0 this removes nothing, but tells watchers that the key was set and removed again.
-            None if state.is_changed || self.is_expired && state.is_read => ops.push(Operation::End { key, version }.into()),
+            None if state.is_changed || (self.is_expired && state.is_read) => ops.push(Operation::End { key, version }.into()),
             _ => ops.extend(check),
         }
         // If the lease is gone, the command runs again until the key is gone too. Otherwise a busy key could outlive its lease.
-        ops.extend(state.lease.iter().map(|key| Op::from(Operation::Present { key })));
+        if let Some(lease) = &state.lease {
+            ops.push(Operation::Present { key: lease }.into());
+        }
         ops
     }
 
@@ -161,18 +170,23 @@ impl Cells {
 
     /// Returns the key if a solo entry of the batch has claimed it.
     pub(crate) fn claimed(&self, key: &[u8]) -> Option<Key> {
-        self.solo_entries.first()?;
-        self.find(key).map(|number| &self.all[number]).filter(|cell| cell.is_claimed).map(|cell| Arc::clone(&cell.key))
+        if self.solo_entries.is_empty() {
+            return None;
+        }
+        let cell = &self.all[self.find(key)?];
+        cell.is_claimed.then(|| Arc::clone(&cell.key))
     }
 
     /// Adds the cell of a key with its stored state, or an anchor if the key is empty. Returns its index.
     pub(crate) fn add(&mut self, key: &[u8], stored: Option<KeyEntry>, is_expired: bool) -> usize {
-        let (key, number) = (Key::from(key), self.all.len());
+        let key = Key::from(key);
+        let number = self.all.len();
         if !key.is_empty() {
             self.numbers.insert(Arc::clone(&key), number);
         }
         let version = stored.as_ref().map_or(0, |entry| entry.version);
-        let state = CellState { entry: stored.filter(|_| !is_expired), ..CellState::default() };
+        let entry = if is_expired { None } else { stored };
+        let state = CellState { entry, ..CellState::default() };
         if let Some(id @ 1..) = state.entry.as_ref().map(|entry| entry.kind.collection) {
             self.collections.insert(id, OpenCollection { cell: number, is_stored: true, delta: Delta::default() });
         }
@@ -201,22 +215,29 @@ impl Cells {
         groups.sort_unstable();
         groups.dedup();
         let before: usize = groups.iter().map(|group| self.all[*group].group_bytes).sum();
-        let (mut bytes, mut grows) = (before.strict_add_signed(elements.bytes), groups.len() > 1);
-        grows |= elements.bytes > 0 || elements.operations > 0;
+        let mut bytes = before.strict_add_signed(elements.bytes);
+        let mut grows = groups.len() > 1 || elements.bytes > 0 || elements.operations > 0;
         for (cell, old) in touched {
             let cell = &self.all[*cell];
-            let (was, is) = (cell.bytes_in(old, self.encoding()), cell.bytes_in(&cell.state, self.encoding()));
-            bytes = bytes + is - was;
+            let old_bytes = cell.bytes_in(old, self.encoding());
+            let new_bytes = cell.bytes_in(&cell.state, self.encoding());
+            bytes = bytes + new_bytes - old_bytes;
             // A large group that only reads may have more keys than fit into an entry.
-            grows |= is > was || cell.state.is_changed && !old.is_changed;
+            grows |= new_bytes > old_bytes || (cell.state.is_changed && !old.is_changed);
         }
-        if let Some(shared) = cells().find(|cell| self.all[*cell].is_used).filter(|_| grows && bytes > self.group_bytes_max()) {
+        let is_too_long = grows && bytes > self.group_bytes_max();
+        if is_too_long && let Some(shared) = cells().find(|cell| self.all[*cell].is_used) {
             return Err(shared);
         }
-        groups.iter().for_each(|group| self.all[*group].group = groups[0]);
-        self.all[groups[0]].group_bytes = bytes;
+        let root = groups[0];
+        for group in groups {
+            self.all[group].group = root;
+        }
+        self.all[root].group_bytes = bytes;
         self.bytes = self.bytes + bytes - before;
-        touched.iter().for_each(|(cell, _)| self.all[*cell].is_used = true);
+        for (cell, _) in touched {
+            self.all[*cell].is_used = true;
+        }
         Ok(())
     }
 }

@@ -73,11 +73,15 @@ pub(crate) struct Command {
 
 impl Command {
     pub(crate) const fn new(name: &'static str, arity: isize, keys: KeySpec, flags: u16, run: CommandFn) -> Command {
-        let metric = match keys {
-            _ if flags & flags::POINT == flags::POINT => Metric::Get,
-            KeySpec::First if flags & flags::BLIND == flags::BLIND => Metric::Set,
-            _ if flags & flags::READ != 0 || flags & flags::BLIND == flags::BLIND => Metric::Txn,
-            _ => Metric::Update,
+        let is_blind = flags & flags::BLIND == flags::BLIND;
+        let metric = if flags & flags::POINT == flags::POINT {
+            Metric::Get
+        } else if is_blind && matches!(keys, KeySpec::First) {
+            Metric::Set
+        } else if is_blind || flags & flags::READ != 0 {
+            Metric::Txn
+        } else {
+            Metric::Update
         };
         Command { name, arity, keys, subcommands: &[], flags, run, metric }
     }
@@ -127,7 +131,9 @@ impl Command {
             KeySpec::All => (usize::MAX, 1),
             KeySpec::Pairs => (usize::MAX, 2),
         };
-        args.from(1).step_by(step).take(count).for_each(visit);
+        for key in args.from(1).step_by(step).take(count) {
+            visit(key);
+        }
     }
 
     /// Validates the keys and runs the command, so an invalid key is found before the first change.
@@ -138,13 +144,15 @@ impl Command {
             _ => {
                 let mut checked = Ok(());
                 self.for_each_key(args, &mut |key| {
-                    checked = std::mem::replace(&mut checked, Ok(())).and(check_key(key, &txn.shared.limits))
+                    if checked.is_ok() {
+                        checked = check_key(key, &txn.shared.limits);
+                    }
                 });
                 checked?;
             }
         }
         txn.database = args.database;
-        txn.counts_lookups = self.flags & (flags::READ | flags::DIRECT) == flags::READ && !txn.is_probe;
+        txn.counts_lookups = self.has(flags::READ) && !self.has(flags::DIRECT) && !txn.is_probe;
         (self.run)(txn, args)
     }
 }
@@ -185,7 +193,10 @@ impl Call<'_> {
 
     /// Returns the first argument, which is usually a key.
     pub(crate) fn subject(&self) -> &[u8] {
-        self.args.get(1).filter(|_| !self.command.has(flags::NO_SCRIPT)).unwrap_or_default()
+        if self.command.has(flags::NO_SCRIPT) {
+            return &[];
+        }
+        self.args.get(1).unwrap_or_default()
     }
 
     /// Whether it names a script that this node lacks.

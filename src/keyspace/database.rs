@@ -26,8 +26,11 @@ pub(crate) fn stored_keys(store: &Store, prefix: &[u8], after: &[u8], limit: usi
         let page = store.scan(prefix, after, limit, bytes_max, true);
         return (page.entries.into_iter().map(|(key, _)| key).collect(), page.more);
     }
-    let (index, mut keys, mut bytes) = (store.index(), Vec::new(), 0);
-    for entry in index.range(index.rank(prefix.max(after))..u64::MAX).skip_while(|entry| entry.key() == after) {
+    let index = store.index();
+    let first = index.rank(prefix.max(after));
+    let mut keys = Vec::new();
+    let mut bytes = 0;
+    for entry in index.range(first..u64::MAX).skip_while(|entry| entry.key() == after) {
         let is_match = entry.key().starts_with(prefix);
         if !is_match || keys.len() >= limit.max(1) || bytes >= bytes_max {
             return (keys, is_match);

@@ -76,9 +76,11 @@ impl KeyEntry {
     }
 
     pub(crate) fn reply_range<'a>(self, key: impl Into<Cow<'a, [u8]>>, range: Range<u32>) -> Reply<'a> {
+        if self.kind.is_head() {
+            return Reply::bytes("");
+        }
         let key = if self.database == 0 { key.into() } else { database_key(self.database, &key.into()).into_owned().into() };
         match self.value {
-            _ if self.kind.is_head() => Reply::bytes(""),
             EntryValue::Stored(located) => Reply::Stored(StoredValue { key, located, range }),
             EntryValue::InMemory(bytes) => Reply::bytes(&bytes[range.start as usize..range.end as usize]),
         }

@@ -31,7 +31,8 @@ pub(crate) fn encode_guarded(
     session: Option<SessionWrite>,
     now: LeaderTimeSample,
 ) -> Guards {
-    let (leases, record) = (leases(operations), session.map(|session| (session, session_key(session.id), session.record(&[]))));
+    let leases = leases(operations);
+    let record = session.map(|session| (session, session_key(session.id), session.record(&[])));
     let mut all = SmallVec::<[Operation<'_>; 4]>::new();
     if let Some((session, key, value)) = &record {
         // The session comes first, so that a duplicate is reported as such even if the original has made another condition false.

@@ -17,7 +17,8 @@ pub(crate) struct Meter {
 
 impl Meter {
     fn add(&mut self, elements: usize, bytes: usize) {
-        (self.elements, self.bytes) = (self.elements.saturating_add(elements), self.bytes.saturating_add(bytes));
+        self.elements = self.elements.saturating_add(elements);
+        self.bytes = self.bytes.saturating_add(bytes);
     }
 
     /// Counts work on a client's thread. Large reads move to the executor, which runs one at a time and so bounds their memory.
@@ -31,14 +32,20 @@ impl Meter {
         let checks = self.elements / ELEMENTS_PER_CHECK;
         self.add(elements, bytes);
         let is_due = self.elements / ELEMENTS_PER_CHECK > checks;
-        let exceeded = match () {
-            () if self.elements > ELEMENT_ACCESSES_MAX => format!("visits more than {ELEMENT_ACCESSES_MAX} elements"),
-            () if self.bytes > WORKING_BYTES_MAX => format!("reads more than {} MiB", WORKING_BYTES_MAX >> 20),
-            () if is_due && self.budget.get_or_insert_with(|| CpuBudget::new(CPU_TIME_MAX)).is_used_up() => {
-                format!("takes more than {} ms", CPU_TIME_MAX.as_millis())
-            }
-            () => return Ok(()),
+        let exceeded = if self.elements > ELEMENT_ACCESSES_MAX {
+            format!("visits more than {ELEMENT_ACCESSES_MAX} elements")
+        } else if self.bytes > WORKING_BYTES_MAX {
+            format!("reads more than {} MiB", WORKING_BYTES_MAX >> 20)
+        } else if is_due && self.budget().is_used_up() {
+            format!("takes more than {} ms", CPU_TIME_MAX.as_millis())
+        } else {
+            return Ok(());
         };
         Err(Stop::beyond_limit(format_args!("the command {exceeded}; use smaller ranges, or HSCAN, SSCAN and ZSCAN")))
+    }
+
+    /// Returns the CPU budget, which starts at the first call.
+    fn budget(&mut self) -> &CpuBudget {
+        self.budget.get_or_insert_with(|| CpuBudget::new(CPU_TIME_MAX))
     }
 }

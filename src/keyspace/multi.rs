@@ -66,11 +66,17 @@ impl Multi {
             return Err(Stop::Abort(Fault::coded(text)));
         }
         for WatchedKey { database, key, since } in &self.watched {
-            if !since.map_or(Ok(false), |since| txn.in_database(*database).is_unchanged(key, since))? {
+            let is_unchanged = match since {
+                Some(since) => txn.in_database(*database).is_unchanged(key, *since)?,
+                None => false,
+            };
+            if !is_unchanged {
                 return Ok(Reply::NilArray);
             }
         }
-        let (mut replies, mut bytes, budget) = (Vec::with_capacity(self.commands.len()), 0, CpuBudget::new(CPU_TIME_MAX));
+        let mut replies = Vec::with_capacity(self.commands.len());
+        let mut bytes = 0;
+        let budget = CpuBudget::new(CPU_TIME_MAX);
         let txn = &mut txn.nested();
         for command in &self.commands {
             if budget.is_used_up() {

@@ -107,33 +107,34 @@ pub(crate) struct Overlay<'a, 'b> {
 impl<'a, 'b> Overlay<'a, 'b> {
     pub(crate) fn new(cells: &'a mut Cells, base: &'a mut Base<'b>, earlier: Option<usize>) -> Overlay<'a, 'b> {
         cells.runs += 1;
-        let (touched, replaced, elements, meter, effects) = Default::default();
-        let (longest_element, value_bytes, message_bytes, deliveries) = (0, 0, 0, 0);
         Overlay {
             cells,
             base,
             earlier,
-            touched,
-            replaced,
-            elements,
-            longest_element,
-            meter,
+            touched: Vec::new(),
+            replaced: Vec::new(),
+            elements: ElementsSize::default(),
+            longest_element: 0,
+            meter: Meter::default(),
             anchor: None,
-            value_bytes,
+            value_bytes: 0,
             key_bytes: 0,
-            message_bytes,
-            deliveries,
-            effects,
+            message_bytes: 0,
+            deliveries: 0,
+            effects: RunEffects::default(),
         }
     }
 
     /// Finishes the run. Its changes are kept if the command produced a reply, and rolled back otherwise. Fails with the key to wait for if
     /// the command must run again later.
-    pub(crate) fn finish<T>(mut self, result: Result<T, Stop>) -> Result<(Result<T, Stop>, RunEffects), Key> {
-        let result = match result {
-            Ok(_) | Err(Stop::Error(_)) => self.check_size().or_else(|stop| self.remove_expired_first().ok_or(stop)).and(result),
-            stopped => stopped,
-        };
+    pub(crate) fn finish<T>(mut self, mut result: Result<T, Stop>) -> Result<(Result<T, Stop>, RunEffects), Key> {
+        let has_reply = matches!(result, Ok(_) | Err(Stop::Error(_)));
+        if has_reply && let Err(too_large) = self.check_size() {
+            let runs_again = self.remove_expired_first();
+            if !runs_again {
+                result = Err(too_large);
+            }
+        }
         match &result {
             Ok(_) | Err(Stop::Error(_)) => {}
             Err(Stop::KeyBusy(key)) => {
@@ -159,31 +160,55 @@ impl<'a, 'b> Overlay<'a, 'b> {
     }
 
     /// Handles a read-only run that has read more keys than fit into an entry, but needs an entry to remove expired keys. Keeps only some
-    /// of these removals, and has the command run again after them.
-    fn remove_expired_first(&mut self) -> Option<()> {
-        let cells = self.touched.iter().map(|(number, _)| (*number, &self.cells.all[*number]));
-        let expired = cells.filter(|(_, cell)| !self.effects.changes && cell.is_expired && cell.writes() && !cell.state.is_changed);
-        let mut bytes = 0;
-        let fits = |(_, cell): &(usize, &Cell)| {
-            bytes += cell.key.len();
-            bytes - cell.key.len() < WRITE_BYTES_MAX / 4
-        };
-        let keys: Vec<Key> = expired.take_while(fits).take(OPERATIONS_MAX).map(|(_, cell)| Arc::clone(&cell.key)).collect();
-        keys.first()?;
+    /// of these removals, and has the command run again after them. Returns false for any other run.
+    fn remove_expired_first(&mut self) -> bool {
+        if self.effects.changes {
+            return false;
+        }
+        let keys = self.first_expired_keys();
+        if keys.is_empty() {
+            return false;
+        }
         self.undo();
         // Start a new run, so that the cells are recorded as touched again.
         self.cells.runs += 1;
-        keys.iter().try_for_each(|key| self.read(key).map(drop)).ok()?;
+        for key in &keys {
+            if self.read(key).is_err() {
+                return false;
+            }
+        }
         self.effects.runs_again = true;
-        Some(())
+        true
+    }
+
+    /// Returns as many of the expired keys that this run has read as one entry can remove.
+    fn first_expired_keys(&self) -> Vec<Key> {
+        let mut keys = Vec::new();
+        let mut bytes = 0;
+        for (number, _) in &self.touched {
+            if bytes >= WRITE_BYTES_MAX / 4 || keys.len() == OPERATIONS_MAX {
+                break;
+            }
+            let cell = &self.cells.all[*number];
+            if cell.is_expired && cell.writes() && !cell.state.is_changed {
+                bytes += cell.key.len();
+                keys.push(Arc::clone(&cell.key));
+            }
+        }
+        keys
     }
 
     fn undo(&mut self) {
-        self.touched.drain(..).for_each(|(cell, before)| self.cells.all[cell].state = before);
+        for (cell, before) in self.touched.drain(..) {
+            self.cells.all[cell].state = before;
+        }
         while let Some((id, key, before)) = self.replaced.pop() {
             self.delta(id).replace(&key, before);
         }
-        (self.anchor, self.elements, self.key_bytes, self.effects) = Default::default();
+        self.anchor = None;
+        self.elements = ElementsSize::default();
+        self.key_bytes = 0;
+        self.effects = RunEffects::default();
     }
 
     fn delta(&mut self, id: u64) -> &mut Delta {
@@ -197,7 +222,10 @@ impl<'a, 'b> Overlay<'a, 'b> {
     /// Counts the bytes of a value that has replaced another one in memory.
     fn hold(&mut self, replaced: usize, added: usize) -> Result<(), Stop> {
         self.value_bytes = self.value_bytes.saturating_sub(replaced) + added;
-        if self.value_bytes > WORKING_BYTES_MAX { Err(Stop::beyond_limit("too many bytes for one transaction; split it")) } else { Ok(()) }
+        if self.value_bytes > WORKING_BYTES_MAX {
+            return Err(Stop::beyond_limit("too many bytes for one transaction; split it"));
+        }
+        Ok(())
     }
 
     fn check_size(&self) -> Result<(), Stop> {
@@ -205,49 +233,64 @@ impl<'a, 'b> Overlay<'a, 'b> {
         if self.base.can_confirm && !cells().any(Cell::writes) {
             return Ok(());
         }
-        let (mut size, encoding) = (WriteSize::default(), self.cells.encoding());
+        let mut size = WriteSize::default();
+        let encoding = self.cells.encoding();
         for cell in cells() {
             // A session does not make a write one of several keys, which has a lower limit.
             let is_changed = cell.state.is_changed && !cell.key.starts_with(SESSIONS);
             let changed = is_changed.then(|| cell.key.len() + cell.state.entry.as_ref().map_or(0, KeyEntry::len));
             size.add(cell.ops(encoding).len(), cell.bytes_in(&cell.state, encoding), changed);
         }
-        let [operations, bytes] = [self.elements.operations, self.elements.bytes].map(|count| count.max(0) as usize);
+        let operations = self.elements.operations.max(0) as usize;
+        let bytes = self.elements.bytes.max(0) as usize;
         size.add(operations, bytes, (bytes > 0).then_some(self.longest_element.min(bytes)));
         if self.cells.has_bulk_records() { size.check_bulk() } else { size.check_in_group() }
     }
 
     fn touch(&mut self, key: &[u8]) -> Result<&mut Cell, Stop> {
-        let has_bulk_records = self.cells.has_bulk_records();
         let number = match self.cells.find(key) {
             Some(number) if self.cells.all[number].is_claimed => return Err(Stop::KeyBusy(key.into())),
             Some(number) => number,
-            None => {
-                if let Some(key) = (self.base.busy)(key) {
-                    return Err(Stop::KeyBusy(key));
-                }
-                let stored = self.base.source.lookup(key)?;
-                // A RENAME was applied during this batch, which has already met the collection under its old name.
-                if stored.as_ref().is_some_and(|entry| self.cells.collections.contains_key(&entry.kind.collection)) {
-                    return Err(Stop::KeyBusy(key.into()));
-                }
-                let is_expired = stored.as_ref().is_some_and(|entry| (1..=self.base.expired_at).contains(&entry.expires_at));
-                self.cells.add(key, stored, is_expired)
-            }
+            None => self.add_cell(key)?,
         };
         let cell = &mut self.cells.all[number];
-        if std::mem::replace(&mut cell.run, self.cells.runs) != self.cells.runs {
+        if cell.run != self.cells.runs {
+            cell.run = self.cells.runs;
             self.touched.push((number, cell.state.clone()));
             self.key_bytes += key.len();
         }
-        match self.touched.len() {
-            keys if has_bulk_records && keys > BULK_OPERATIONS_MAX => Err(too_many_operations()),
-            keys if !has_bulk_records && keys > READ_KEYS_MAX => Err(too_many_keys()),
-            _ if self.key_bytes > KEYS_BYTES_MAX => {
-                Err(Stop::beyond_limit(format_args!("the keys of one transaction may have {} MiB; split it", KEYS_BYTES_MAX >> 20)))
-            }
-            _ => Ok(cell),
+        self.check_touched()?;
+        Ok(&mut self.cells.all[number])
+    }
+
+    /// Looks up a key that the batch has not met yet, and returns the index of its new cell.
+    fn add_cell(&mut self, key: &[u8]) -> Result<usize, Stop> {
+        if let Some(key) = (self.base.busy)(key) {
+            return Err(Stop::KeyBusy(key));
         }
+        let stored = self.base.source.lookup(key)?;
+        // A RENAME was applied during this batch, which has already met the collection under its old name.
+        if stored.as_ref().is_some_and(|entry| self.cells.collections.contains_key(&entry.kind.collection)) {
+            return Err(Stop::KeyBusy(key.into()));
+        }
+        let is_expired = stored.as_ref().is_some_and(|entry| (1..=self.base.expired_at).contains(&entry.expires_at));
+        Ok(self.cells.add(key, stored, is_expired))
+    }
+
+    /// Checks the number and the bytes of the keys that this run has used.
+    fn check_touched(&self) -> Result<(), Stop> {
+        if self.cells.has_bulk_records() {
+            if self.touched.len() > BULK_OPERATIONS_MAX {
+                return Err(too_many_operations());
+            }
+        } else if self.touched.len() > READ_KEYS_MAX {
+            return Err(too_many_keys());
+        }
+        if self.key_bytes > KEYS_BYTES_MAX {
+            let limit = KEYS_BYTES_MAX >> 20;
+            return Err(Stop::beyond_limit(format_args!("the keys of one transaction may have {limit} MiB; split it")));
+        }
+        Ok(())
     }
 
     fn read(&mut self, key: &[u8]) -> Result<&mut Cell, Stop> {
@@ -259,11 +302,15 @@ impl<'a, 'b> Overlay<'a, 'b> {
 
     /// Gives the run a cell, so that its result is confirmed although it may use no key.
     fn anchor(&mut self) -> &mut CellState {
-        let cell = *self.anchor.get_or_insert_with(|| {
-            let cell = self.cells.add(&[], None, false);
-            self.touched.push((cell, CellState::default()));
-            cell
-        });
+        let cell = match self.anchor {
+            Some(cell) => cell,
+            None => {
+                let cell = self.cells.add(&[], None, false);
+                self.touched.push((cell, CellState::default()));
+                self.anchor = Some(cell);
+                cell
+            }
+        };
         &mut self.cells.all[cell].state
     }
 
@@ -272,13 +319,11 @@ impl<'a, 'b> Overlay<'a, 'b> {
     fn presence(&self, database: u8) -> impl Iterator<Item = (&Cell, bool)> {
         let cells = self.touched.iter().map(|(cell, _)| *cell).chain(self.earlier);
         let groups: BTreeSet<usize> = cells.map(|cell| self.cells.group(cell)).collect();
-        let own = self
-            .cells
-            .all
-            .iter()
-            .enumerate()
-            .filter(move |(number, cell)| !cell.key.is_empty() && groups.contains(&self.cells.group(*number)));
-        let own = own.filter(move |(_, cell)| split_database(&cell.key).is_some_and(|(found, _)| found == database));
+        let is_own = move |number: usize, cell: &Cell| {
+            let is_joined = !cell.key.is_empty() && groups.contains(&self.cells.group(number));
+            is_joined && split_database(&cell.key).is_some_and(|(found, _)| found == database)
+        };
+        let own = self.cells.all.iter().enumerate().filter(move |(number, cell)| is_own(*number, cell));
         own.map(|(_, cell)| (cell, cell.state.entry.is_some()))
     }
 }
@@ -322,8 +367,11 @@ impl KeyspaceView for Overlay<'_, '_> {
     }
 
     fn create_elements(&mut self, key: &[u8], ids: &CollectionIds) -> Result<u64, Stop> {
-        let is_unused = |id: &u64| *id > 0 && !self.cells.collections.contains_key(id) && stored_len(&self.applied().index(), *id) == 0;
-        let id = std::iter::repeat_with(|| ids.next()).find(is_unused).expect("the sequence has no end");
+        let is_unused = |id: u64| id > 0 && !self.cells.collections.contains_key(&id) && stored_len(&self.applied().index(), id) == 0;
+        let mut id = ids.next();
+        while !is_unused(id) {
+            id = ids.next();
+        }
         let cell = self.cells.find(key).expect("the command has read the head");
         self.cells.collections.insert(id, OpenCollection { cell, is_stored: false, delta: Delta::default() });
         Ok(id)
@@ -334,10 +382,13 @@ impl KeyspaceView for Overlay<'_, '_> {
         if change.value.is_none() && length_before.is_none() {
             return Ok(None);
         }
+        let key = Arc::clone(&change.stored_key);
         // An element that is added and removed again needs no operation.
-        let (key, after) = (Arc::clone(&change.stored_key), Some(change).filter(|change| change.is_stored || change.value.is_some()));
+        let needs_operation = change.is_stored || change.value.is_some();
+        let after = needs_operation.then_some(change);
         let bytes = |change: &Option<ElementChange>| change.as_ref().map_or(0, |change| change.op(false).bytes());
-        let (added, before) = (bytes(&after), self.delta(id).replace(&key, after));
+        let added = bytes(&after);
+        let before = self.delta(id).replace(&key, after);
         let replaced = bytes(&before);
         self.replaced.push((id, key, before));
         self.elements.operations += isize::from(added > 0) - isize::from(replaced > 0);
@@ -347,7 +398,8 @@ impl KeyspaceView for Overlay<'_, '_> {
             return Err(too_many_operations());
         }
         // A replaced value stays in memory, for a rollback.
-        self.hold(0, added).map(|()| length_before)
+        self.hold(0, added)?;
+        Ok(length_before)
     }
 
     fn charge(&mut self, elements: usize, bytes: usize) -> Result<(), Stop> {
@@ -368,8 +420,12 @@ impl KeyspaceView for Overlay<'_, '_> {
         if value.is_none() && state.entry.is_none() {
             return Ok(());
         }
-        let replaced = state.entry.as_ref().filter(|_| state.is_changed).map_or(0, |entry| entry.value.len());
-        let (added, growth) = value.as_ref().map_or((0, Growth::Shrinks), |value| (value.bytes.len(), value.growth));
+        let replaced = match &state.entry {
+            Some(entry) if state.is_changed => entry.value.len(),
+            _ => 0,
+        };
+        let added = value.as_ref().map_or(0, |value| value.bytes.len());
+        let growth = value.as_ref().map_or(Growth::Shrinks, |value| value.growth);
         state.is_changed = true;
         // A receipt replaces the item that was popped.
         state.has_grown |= growth == Growth::Grows && !key.starts_with(RECEIPTS);
@@ -400,10 +456,12 @@ impl KeyspaceView for Overlay<'_, '_> {
             };
             let current = self.read(operation.key())?.state.entry.as_ref().map_or(0, |entry| entry.version);
             let must_exist = matches!(operation, Operation::Delete { .. } | Operation::Present { .. });
-            if expected.is_some_and(|expected| expected != current) || must_exist && current == 0 {
+            if expected.is_some_and(|expected| expected != current) || (must_exist && current == 0) {
                 return Ok(reply(WriteResult::Refused { operation: number as u16, current }));
             }
-            existed += usize::from(current > 0);
+            if current > 0 {
+                existed += 1;
+            }
         }
         for operation in operations {
             match operation.change() {
@@ -418,7 +476,9 @@ impl KeyspaceView for Overlay<'_, '_> {
     fn names(&mut self, prefix: &[u8], after: &[u8], limit: usize) -> Result<Names, Stop> {
         self.anchor().is_timed = true;
         let database = split_database(prefix).map_or(0, |(database, _)| database);
-        let (mut names, mut last, mut more) = (BTreeSet::<Box<[u8]>>::new(), Box::from(after), true);
+        let mut names = BTreeSet::<Box<[u8]>>::new();
+        let mut last = Box::from(after);
+        let mut more = true;
         let absent: BTreeSet<Key> = self.presence(database).filter(|(_, exists)| !exists).map(|(cell, _)| Arc::clone(&cell.key)).collect();
         let page_size = limit.saturating_add(1 + absent.len().min(SKIPPED_NAMES_PER_PAGE));
         while more && names.len() <= limit && names.iter().map(|name| name.len()).sum::<usize>() < NAMES_BYTES_MAX {
@@ -428,7 +488,11 @@ impl KeyspaceView for Overlay<'_, '_> {
             names.extend(page.into_iter().filter(|name| !absent.contains(&**name)));
         }
         let is_next = |key: &[u8]| key.starts_with(prefix) && *key > *after && (!more || *key <= *last);
-        names.extend(self.presence(database).filter(|(cell, exists)| *exists && is_next(&cell.key)).map(|(cell, _)| Box::from(&*cell.key)));
+        for (cell, exists) in self.presence(database) {
+            if exists && is_next(&cell.key) {
+                names.insert(Box::from(&*cell.key));
+            }
+        }
         let more = more || names.len() > limit;
         Ok((names.into_iter().take(limit).collect(), more))
     }
@@ -436,8 +500,8 @@ impl KeyspaceView for Overlay<'_, '_> {
     fn count(&mut self, database: u8) -> Result<u64, Stop> {
         self.anchor().is_timed = true;
         let stored = if database == 0 { self.base.source.count() } else { key_count(self.applied(), database) };
-        Ok(stored
-            .saturating_add_signed(self.presence(database).map(|(cell, exists)| i64::from(exists) - i64::from(cell.version > 0)).sum()))
+        let added = self.presence(database).map(|(cell, exists)| i64::from(exists) - i64::from(cell.version > 0)).sum();
+        Ok(stored.saturating_add_signed(added))
     }
 
     fn publish(&mut self, ChannelMessage { channel, payload }: ChannelMessage<'_>, shared: &SharedState) -> Result<usize, Stop> {
@@ -447,7 +511,8 @@ impl KeyspaceView for Overlay<'_, '_> {
         self.message_bytes += channel.len() + payload.len();
         self.effects.messages.push((channel.to_vec(), payload.to_vec()));
         let count = self.effects.messages.len();
-        if count > MESSAGES_MAX || self.message_bytes > MESSAGES_BYTES_MAX || count > 1 && self.deliveries > DELIVERIES_MAX {
+        let has_too_many_deliveries = count > 1 && self.deliveries > DELIVERIES_MAX;
+        if count > MESSAGES_MAX || self.message_bytes > MESSAGES_BYTES_MAX || has_too_many_deliveries {
             return Err(Stop::beyond_limit("too many messages or subscribers for one transaction; publish them outside it"));
         }
         Ok(receivers)
@@ -487,7 +552,8 @@ impl KeyspaceView for Overlay<'_, '_> {
             }
         }
         self.cells.bytes += entry.record.len();
-        self.cells.solo_entries.push((self.touched[0].0, entry));
+        let (first_cell, _) = self.touched[0];
+        self.cells.solo_entries.push((first_cell, entry));
         self.effects.changes = true;
         Ok(())
     }

@@ -62,7 +62,11 @@ impl<'a> SnapshotView<'a> {
 
     /// Allows only one lookup per command, because a second one could see a later state.
     fn look_up_once(&mut self) -> Result<(), Stop> {
-        if std::mem::replace(&mut self.has_looked_up, true) { Err(Stop::NeedsExecutor) } else { Ok(()) }
+        if self.has_looked_up {
+            return Err(Stop::NeedsExecutor);
+        }
+        self.has_looked_up = true;
+        Ok(())
     }
 }
 
@@ -81,17 +85,20 @@ impl KeyspaceView for SnapshotView<'_> {
             return Ok(head.clone());
         }
         // An earlier `get` may have seen another state.
-        if std::mem::replace(&mut self.has_looked_up, true) && opened.heads.is_empty() {
+        if self.has_looked_up && opened.heads.is_empty() {
             return Err(Stop::NeedsExecutor);
         }
-        let (key, mut head) = (Key::from(key), self.values.store.lookup(key).map(KeyEntry::from));
+        self.has_looked_up = true;
+        let mut head = self.values.store.lookup(key).map(KeyEntry::from);
+        let key = Key::from(key);
         if let Some(head) = &mut head {
             load_inline(&key, head, |stored| load(self.values, stored))?;
             if head.kind.collection > 0 {
                 opened.large.insert(head.kind.collection, (Arc::clone(&key), head.version, Delta::default()));
             }
         }
-        opened.meter.charge_direct(1, head.as_ref().filter(|head| head.kind.is_head()).map_or(0, |head| head.value.len()))?;
+        let head_bytes = head.as_ref().filter(|head| head.kind.is_head()).map_or(0, |head| head.value.len());
+        opened.meter.charge_direct(1, head_bytes)?;
         opened.heads.insert(key, head.clone());
         Ok(head)
     }
@@ -158,8 +165,10 @@ pub(super) fn load_inline(
     entry: &mut KeyEntry,
     load: impl FnOnce(&StoredValue<'_>) -> Result<Vec<u8>, Stop>,
 ) -> Result<(), Stop> {
-    if let (EntryValue::Stored(located), true) = (&entry.value, entry.kind.is_head() && entry.kind.collection == 0) {
-        entry.value = EntryValue::InMemory(Arc::new(load(&StoredValue { key: key.into(), located: located.clone(), range: 0..0 })?));
+    let is_inline = entry.kind.is_head() && entry.kind.collection == 0;
+    if is_inline && let EntryValue::Stored(located) = &entry.value {
+        let bytes = load(&StoredValue { key: key.into(), located: located.clone(), range: 0..0 })?;
+        entry.value = EntryValue::InMemory(Arc::new(bytes));
     }
     Ok(())
 }

@@ -18,16 +18,21 @@ pub(crate) struct SoloEntry {
 impl SoloEntry {
     /// Encodes the operations. Fails if they exceed the limits of an entry.
     pub(super) fn new(ops: &[Op<'_>]) -> Result<SoloEntry, Stop> {
-        let (mut size, mut entry) = (WriteSize::default(), SoloEntry { record: Vec::new(), ranges: Vec::new() });
+        let mut size = WriteSize::default();
+        let mut entry = SoloEntry { record: Vec::new(), ranges: Vec::new() };
         for op in ops {
-            size.add(1, op.bytes(), matches!(op.untyped().change(), Some(Change::Stored { .. })).then(|| op.bytes()));
+            let stores = matches!(op.untyped().change(), Some(Change::Stored { .. }));
+            size.add(1, op.bytes(), stores.then(|| op.bytes()));
             if let Op::RangeCount { start, end, .. } = *op {
                 entry.ranges.push(KeyRange::Span { start: start.into(), end: (!end.is_empty()).then(|| end.into()) });
             }
         }
         size.check_bulk()?;
         let is_valid = encode_ops_if_valid(&mut entry.record, ops, MAX_OPERATIONS_LEVEL_2);
-        if is_valid { Ok(entry) } else { Err(Stop::beyond_limit("a key is too long for the log; use a shorter one")) }
+        if !is_valid {
+            return Err(Stop::beyond_limit("a key is too long for the log; use a shorter one"));
+        }
+        Ok(entry)
     }
 }
 

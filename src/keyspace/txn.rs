@@ -268,15 +268,21 @@ impl<'t> Txn<'t> {
         if keys.len() > READ_KEYS_MAX {
             return Err(format!("one command reads at most {READ_KEYS_MAX} keys here: send several; nothing was done").into());
         }
-        keys.iter().try_for_each(|key| self.require(Need::Read(key)))?;
+        for key in keys {
+            self.require(Need::Read(key))?;
+        }
         let (index, mut entries) = if self.database == 0 {
             self.view.get_all(keys)?
         } else {
             let stored: Vec<_> = keys.iter().map(|key| self.stored_key(key)).collect::<Result<_, _>>()?;
             self.view.get_all(&stored.iter().map(|key| &**key).collect::<Vec<_>>())?
         };
-        entries.iter().for_each(|entry| self.count_lookup(entry.is_some()));
-        entries.iter_mut().flatten().for_each(|entry| entry.database = self.database);
+        for entry in &mut entries {
+            self.count_lookup(entry.is_some());
+            if let Some(entry) = entry {
+                entry.database = self.database;
+            }
+        }
         Ok((index, entries))
     }
 
@@ -321,10 +327,13 @@ impl<'t> Txn<'t> {
     /// Returns a copy of a string's bytes in `range`, as far as it has them. They count against the limits of the command, so a read that
     /// copies many moves to the executor, and must not have the flag `POINT`.
     pub(crate) fn value_part(&mut self, key: &[u8], entry: &KeyEntry, range: Range<usize>) -> Result<Vec<u8>, Stop> {
-        let [start, end] = [range.start, range.end].map(|at| at.min(entry.len()));
+        let start = range.start.min(entry.len());
+        let end = range.end.min(entry.len());
         self.charge(0, end - start)?;
+        if start == end {
+            return Ok(Vec::new());
+        }
         match &entry.value {
-            _ if start == end => Ok(Vec::new()),
             EntryValue::Stored(located) => {
                 let key = database_key(entry.database, key);
                 self.view.load(&StoredValue { key, located: located.clone(), range: start as u32..end as u32 })
@@ -376,7 +385,7 @@ impl<'t> Txn<'t> {
     /// two keys may be the same. The elements of a large collection stay where they are.
     pub(crate) fn move_value(&mut self, (from, entry): (&[u8], &KeyEntry), to: &[u8], expires_at: u64) -> Result<(), Stop> {
         let value = NewValue { kind: entry.kind, ..NewValue::string(self.load(from, entry)?, expires_at) };
-        if (entry.database, from) != (self.database, to) {
+        if entry.database != self.database || from != to {
             // Fail before the first change.
             self.stored_key(to)?;
             self.in_database(entry.database).remove(from)?;
@@ -431,16 +440,19 @@ impl<'t> Txn<'t> {
     fn require_operations(&self, operations: &[Operation<'_>]) -> Result<(), Stop> {
         for operation in operations {
             // A failed condition reveals the version, so it needs read permission. Learning that a deleted key existed does not.
-            if !matches!(
+            let is_unconditional = matches!(
                 operation,
                 Operation::Set { .. } | Operation::SetWithLife { .. } | Operation::Delete { .. } | Operation::Remove { .. }
-            ) {
+            );
+            if !is_unconditional {
                 self.require(Need::Read(operation.key()))?;
             }
             let Some(change) = operation.change() else { continue };
             self.require_write(operation.key())?;
             // Arguments built by a script have not passed the parser's length check.
-            if let (true, Change::Stored { value, .. }) = (self.is_nested, change) {
+            if self.is_nested
+                && let Change::Stored { value, .. } = change
+            {
                 self.check_value(operation.key(), value)?;
             }
         }
@@ -452,11 +464,16 @@ impl<'t> Txn<'t> {
     pub(crate) fn names(&mut self, prefix: &[u8], after: &[u8], limit: usize) -> Result<Names, Stop> {
         self.require(Need::ReadAll(prefix))?;
         if self.database == 0 {
-            return if is_reserved(prefix) && !self.is_system { Ok(Names::default()) } else { self.view.names(prefix, after, limit) };
+            if is_reserved(prefix) && !self.is_system {
+                return Ok(Names::default());
+            }
+            return self.view.names(prefix, after, limit);
         }
-        let (stored_prefix, after) = (self.stored_key(prefix)?, self.stored_key(after)?);
-        let (keys, more) = self.view.names(&stored_prefix, &after, limit)?;
-        Ok((keys.iter().map(|key| key[stored_prefix.len() - prefix.len()..].into()).collect(), more))
+        let stored_prefix = self.stored_key(prefix)?;
+        let stored_after = self.stored_key(after)?;
+        let (keys, more) = self.view.names(&stored_prefix, &stored_after, limit)?;
+        let name_start = stored_prefix.len() - prefix.len();
+        Ok((keys.iter().map(|key| key[name_start..].into()).collect(), more))
     }
 
     /// Returns all keys that start with `prefix` and pass `filter`. Returns `None` if they do not fit into one reply, or once `is_late`.
@@ -466,13 +483,18 @@ impl<'t> Txn<'t> {
         filter: impl Fn(&[u8]) -> bool,
         is_late: impl Fn() -> bool,
     ) -> Result<Option<Vec<Box<[u8]>>>, Stop> {
-        let (mut all, mut bytes, mut after) = (Vec::new(), 0, Box::default());
+        let mut all = Vec::new();
+        let mut bytes = 0;
+        let mut after = Box::default();
         loop {
             let (page, more) = self.names(prefix, &after, READ_KEYS_MAX)?;
             after = page.last().cloned().unwrap_or_default();
-            // The 7 bytes estimate the length prefix and line end of a name in the reply.
-            all.extend(page.into_iter().filter(|name| filter(name)).inspect(|name| bytes += name.len() + 7));
-            if bytes > NAMES_BYTES_MAX || more && is_late() {
+            for name in page.into_iter().filter(|name| filter(name)) {
+                // The 7 bytes estimate the length prefix and line end of a name in the reply.
+                bytes += name.len() + 7;
+                all.push(name);
+            }
+            if bytes > NAMES_BYTES_MAX || (more && is_late()) {
                 return Ok(None);
             }
             if !more {
@@ -523,7 +545,8 @@ impl<'t> Txn<'t> {
     /// read. If one fails, the job runs again.
     pub(crate) fn write_alone(&mut self, ops: &[Op<'_>]) -> Result<(), Stop> {
         let Permissions::User(user) = self.permissions else { return self.view.write_alone(ops) };
-        self.view.write_alone(&[&[Operation::Check { key: &user.key, version: user.version }.into()], ops].concat())
+        let user_is_unchanged = Op::from(Operation::Check { key: &user.key, version: user.version });
+        self.view.write_alone(&[&[user_is_unchanged], ops].concat())
     }
 }
 

@@ -41,8 +41,10 @@ impl Element {
     /// Returns a copy of the value.
     pub(crate) fn value(&self, txn: &mut Txn<'_>) -> Result<Vec<u8>, Stop> {
         txn.charge(0, self.len())?;
+        if self.len() == 0 {
+            return Ok(Vec::new());
+        }
         match &self.value {
-            _ if self.len() == 0 => Ok(Vec::new()),
             EntryValue::InMemory(bytes) => Ok(bytes.to_vec()),
             EntryValue::Stored(located) => {
                 txn.view.load(&StoredValue { key: self.stored_key[..].into(), located: located.clone(), range: 0..located.value_bytes })
@@ -92,18 +94,21 @@ impl Txn<'_> {
 
     /// Returns the type of a key, from the same state in which [`Txn::open`] finds collections.
     pub(crate) fn type_of(&mut self, name: &[u8]) -> Result<Option<ValueType>, Stop> {
-        Ok(self.head(name)?.1.map(|head| head.kind.value_type))
+        let (_, head) = self.head(name)?;
+        Ok(head.map(|head| head.kind.value_type))
     }
 
     /// Like [`Txn::move_value`] for two different keys, but keeps the original. Heads never share an id, so elements are copied.
-    pub(crate) fn copy_value(&mut self, (from, entry): (&[u8], &KeyEntry), to: &[u8]) -> Result<(), Stop> {
+    pub(crate) fn copy_value(&mut self, from: &[u8], entry: &KeyEntry, to: &[u8]) -> Result<(), Stop> {
         let KeyEntry { kind, expires_at, .. } = *entry;
         if kind.collection == 0 {
-            return self.put_value(to, NewValue { kind, ..NewValue::string(self.load(from, entry)?, expires_at) });
+            let bytes = self.load(from, entry)?;
+            return self.put_value(to, NewValue { kind, ..NewValue::string(bytes, expires_at) });
         }
         let source = &mut self.in_database(entry.database);
         let elements = source.open(from, kind.value_type)?.range(source, 0..u64::MAX)?;
-        Collection { expires_at, ..self.create(to, kind.value_type)? }.put_all(self, &elements)
+        let copy = Collection { expires_at, ..self.create(to, kind.value_type)? };
+        copy.put_all(self, &elements)
     }
 
     fn head<'a>(&mut self, name: &'a [u8]) -> Result<(Cow<'a, [u8]>, Option<KeyEntry>), Stop> {
@@ -135,7 +140,10 @@ impl Collection<'_> {
     }
 
     pub(crate) fn exists(&self, txn: &mut Txn<'_>) -> Result<bool, Stop> {
-        Ok(!matches!(self.form(txn)?, Form::Inline(bytes) if bytes.is_empty()))
+        match self.form(txn)? {
+            Form::Inline(bytes) => Ok(!bytes.is_empty()),
+            Form::Large(_) => Ok(true),
+        }
     }
 
     pub(crate) fn get(&self, txn: &mut Txn<'_>, key: &[u8]) -> Result<Option<Element>, Stop> {
@@ -205,7 +213,8 @@ impl Collection<'_> {
     pub(crate) fn put(&self, txn: &mut Txn<'_>, key: &[u8], value: Vec<u8>) -> Result<bool, Stop> {
         assert!(key.len() <= ELEMENT_KEY_BYTES_MAX && key.first() < Some(&u8::MAX), "commands choose valid keys for elements");
         txn.check_value(self.name, &value)?;
-        Ok(!self.change(txn, key, Some(value))?)
+        let existed = self.change(txn, key, Some(value))?;
+        Ok(!existed)
     }
 
     /// Removes an element, and returns whether it existed.
@@ -224,23 +233,35 @@ impl Collection<'_> {
     pub(crate) fn remove_ranges(&self, txn: &mut Txn<'_>, ranges: &[Range<u64>]) -> Result<(), Stop> {
         let len = self.len(txn)?;
         let removed: u64 = ranges.iter().map(|ranks| ranks.end.min(len).saturating_sub(ranks.start)).sum();
-        let copies = is_copying_cheaper(removed, len - removed);
-        let starts = [0].into_iter().chain(ranges.iter().map(|ranks| ranks.end.max(ranks.start)));
-        let others = starts.zip(ranges.iter().map(|ranks| ranks.start).chain([len])).map(|(start, end)| start..end);
-        let mut elements = Vec::new();
-        for ranks in if copies { others.collect() } else { ranges.to_vec() } {
-            elements.extend(self.range(txn, ranks)?);
-        }
-        if copies {
+        if is_copying_cheaper(removed, len - removed) {
+            let mut kept = Vec::new();
+            let mut start = 0;
+            for ranks in ranges {
+                kept.extend(self.range(txn, start..ranks.start)?);
+                start = ranks.end.max(ranks.start);
+            }
+            kept.extend(self.range(txn, start..len)?);
             self.clear(txn)?;
-            return self.put_all(txn, &elements);
+            return self.put_all(txn, &kept);
         }
-        elements.iter().try_for_each(|element| self.remove(txn, element.key()).map(drop))
+        // Each removal shifts the ranks, so all elements are found first.
+        let mut elements = Vec::new();
+        for ranks in ranges {
+            elements.extend(self.range(txn, ranks.clone())?);
+        }
+        for element in &elements {
+            self.remove(txn, element.key())?;
+        }
+        Ok(())
     }
 
     /// Adds copies of these elements.
     pub(crate) fn put_all(&self, txn: &mut Txn<'_>, elements: &[Element]) -> Result<(), Stop> {
-        elements.iter().try_for_each(|element| element.value(txn).and_then(|value| self.put(txn, element.key(), value)).map(drop))
+        for element in elements {
+            let value = element.value(txn)?;
+            self.put(txn, element.key(), value)?;
+        }
+        Ok(())
     }
 
     /// Sets or removes an element, and returns whether it existed.
@@ -248,15 +269,22 @@ impl Collection<'_> {
         txn.require_write(self.name)?;
         txn.charge(1, 0)?;
         let after = value.as_ref().map(Vec::len);
-        let (before, id, bytes) = match self.form(txn)? {
-            Form::Large(id) => (txn.view.put_element(id, key, value)?, id, Vec::new()),
-            Form::Inline(bytes) => {
-                let (inline, value) = (Inline(&bytes), value.as_deref());
-                let before = inline.iter().find(|(found, _)| *found == key).map(|(_, value)| value.len());
+        // The new head has the id of a large collection, or the bytes of an inline one.
+        let mut id = 0;
+        let mut bytes = Vec::new();
+        let before = match self.form(txn)? {
+            Form::Large(large) => {
+                id = large;
+                txn.view.put_element(id, key, value)?
+            }
+            Form::Inline(old_bytes) => {
+                let inline = Inline(&old_bytes);
+                let value = value.as_deref();
                 match inline.with(key, value, INLINE_COLLECTION_BYTES_MAX) {
-                    Some(bytes) => (before, 0, bytes),
-                    None => (before, self.enlarge(txn, inline, key, value)?, Vec::new()),
+                    Some(new_bytes) => bytes = new_bytes,
+                    None => id = self.enlarge(txn, inline, key, value)?,
                 }
+                inline.iter().find(|(found, _)| *found == key).map(|(_, value)| value.len())
             }
         };
         let growth = match (before, after) {
@@ -265,7 +293,11 @@ impl Collection<'_> {
             _ if after > before => Growth::Grows,
             _ => Growth::Unchanged,
         };
-        let is_empty = after.is_none() && if id == 0 { bytes.is_empty() } else { txn.view.elements(id)?.len()? == 0 };
+        let is_empty = match after {
+            Some(_) => false,
+            None if id == 0 => bytes.is_empty(),
+            None => txn.view.elements(id)?.len()? == 0,
+        };
         let head = NewValue { bytes, expires_at: self.expires_at, kind: ValueKind { value_type: self.value_type, collection: id }, growth };
         txn.view.put(&self.stored_key, (!is_empty).then_some(head))?;
         Ok(before.is_some())
@@ -274,9 +306,10 @@ impl Collection<'_> {
     /// Writes the elements of an inline collection, with one change, under a new id. Returns that id.
     fn enlarge(&self, txn: &mut Txn<'_>, inline: Inline<'_>, key: &[u8], value: Option<&[u8]>) -> Result<u64, Stop> {
         let id = txn.view.create_elements(&self.stored_key, &txn.shared.collection_ids)?;
-        for (key, value) in inline.iter().map(|(key, value)| (key, Some(value))).chain([(key, value)]) {
-            txn.view.put_element(id, key, value.map(<[u8]>::to_vec))?;
+        for (key, value) in inline.iter() {
+            txn.view.put_element(id, key, Some(value.to_vec()))?;
         }
+        txn.view.put_element(id, key, value.map(<[u8]>::to_vec))?;
         Ok(id)
     }
 }
@@ -288,7 +321,7 @@ pub(crate) fn inline_pairs(head: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> 
 
 /// Whether it is less work to copy the `kept` elements to a new collection than to remove the others one by one.
 pub(crate) fn is_copying_cheaper(removed: u64, kept: u64) -> bool {
-    removed > 0 && kept == 0 || removed > kept.max(REMOVALS_BEFORE_COPYING)
+    (removed > 0 && kept == 0) || removed > kept.max(REMOVALS_BEFORE_COPYING)
 }
 
 /// Reads a range of elements page by page.
@@ -307,12 +340,15 @@ impl Cursor<'_> {
         if self.page.is_empty() && !self.ranks.is_empty() {
             let Range { start, end } = self.ranks;
             let size = self.page_size.min(end - start);
-            let (page, rest) =
-                if self.is_reversed { (end - size..end, start..end - size) } else { (start..start + size, start + size..end) };
-            (self.page, self.ranks, self.page_size) = (self.collection.range(txn, page)?, rest, PAGE_MAX.min(2 * self.page_size));
-            if !self.is_reversed {
+            if self.is_reversed {
+                self.page = self.collection.range(txn, end - size..end)?;
+                self.ranks.end -= size;
+            } else {
+                self.page = self.collection.range(txn, start..start + size)?;
                 self.page.reverse();
+                self.ranks.start += size;
             }
+            self.page_size = PAGE_MAX.min(2 * self.page_size);
         }
         Ok(self.page.pop())
     }

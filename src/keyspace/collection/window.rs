@@ -28,7 +28,9 @@ impl Window {
         let kind = head.kind();
         let tags = tag_of(kind.value_type).map_or(0..u8::MAX, |tag| tag..tag + 1);
         if kind.collection > 0 {
-            let [start, end] = [tags.start, tags.end].map(|tag| index.rank(&[&element_prefix(kind.collection)[..], &[tag]].concat()));
+            let rank_of_tag = |tag: u8| index.rank(&[&element_prefix(kind.collection)[..], &[tag]].concat());
+            let start = rank_of_tag(tags.start);
+            let end = rank_of_tag(tags.end);
             let found = index.range(start.saturating_add(ranks.start)..end.min(start.saturating_add(ranks.end)));
             let elements = found.map(|entry| Element { stored_key: entry.key().to_vec(), value: EntryValue::Stored(entry.pin()) });
             return Ok(Some(Window { head, len: end - start, elements: elements.collect() }));

@@ -50,17 +50,21 @@ impl StoredCache {
 
     /// Returns the ranks to read for the element at `rank`: more than that one if it continues a run.
     pub(super) fn ranks_to_read(&self, rank: u64, len: u64) -> Range<u64> {
-        let size = |run: &Run| (2 * run.elements.len() as u64).clamp(1, RUN_MAX);
-        let continued = self.runs.iter().filter(|run| !run.elements.is_empty()).find_map(|run| match () {
-            () if run.end() == rank => Some(rank..len.min(rank + size(run))),
-            () if run.first == rank + 1 => Some(run.first.saturating_sub(size(run))..run.first),
-            () => None,
-        });
-        continued.unwrap_or(rank..rank + 1)
+        for run in self.runs.iter().filter(|run| !run.elements.is_empty()) {
+            let size = (2 * run.elements.len() as u64).clamp(1, RUN_MAX);
+            if run.end() == rank {
+                return rank..len.min(rank + size);
+            }
+            if run.first == rank + 1 {
+                return run.first.saturating_sub(size)..run.first;
+            }
+        }
+        rank..rank + 1
     }
 
     /// Keeps the elements from rank `first` on, of `len` in all.
     pub(super) fn keep(&mut self, first: u64, elements: Vec<(Vec<u8>, Located)>, len: u64) {
-        self.runs[usize::from(first >= len / 2)] = Run { first, elements };
+        let half = if first < len / 2 { 0 } else { 1 };
+        self.runs[half] = Run { first, elements };
     }
 }

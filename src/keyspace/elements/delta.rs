@@ -67,11 +67,12 @@ pub(crate) struct Delta {
 impl Delta {
     /// Returns the block in which a key belongs, and the result of a binary search in it.
     fn find(&self, stored_key: &[u8]) -> (usize, Result<usize, usize>) {
-        let block = self.blocks.partition_point(|block| *block.changes[0].stored_key <= *stored_key).saturating_sub(1);
-        (
-            block,
-            self.blocks.get(block).map_or(Err(0), |block| block.changes.binary_search_by(|change| (*change.stored_key).cmp(stored_key))),
-        )
+        let number = self.blocks.partition_point(|block| *block.changes[0].stored_key <= *stored_key).saturating_sub(1);
+        let position = match self.blocks.get(number) {
+            Some(block) => block.changes.binary_search_by(|change| (*change.stored_key).cmp(stored_key)),
+            None => Err(0),
+        };
+        (number, position)
     }
 
     pub(super) fn get(&self, stored_key: &[u8]) -> Option<&ElementChange> {
@@ -97,11 +98,13 @@ impl Delta {
     /// Returns what follows the first `rank` elements: the stored rank at which to continue, and the remaining changes. All changes must
     /// have their stored ranks.
     pub(super) fn seek(&self, rank: u64) -> (u64, impl Iterator<Item = &ElementChange>) {
-        let (mut blocks, mut weight) = (&self.blocks[..], 0);
+        let mut blocks = &self.blocks[..];
+        let mut weight = 0;
         while let [block, rest @ ..] = blocks
             && block.changes.back().is_some_and(|last| last.end_rank(weight + block.weight - last.weight()) <= rank)
         {
-            (blocks, weight) = (rest, weight + block.weight);
+            blocks = rest;
+            weight += block.weight;
         }
         let mut changes = blocks.iter().flat_map(|block| &block.changes).peekable();
         while let Some(change) = changes.next_if(|change| change.end_rank(weight) <= rank) {
@@ -112,9 +115,13 @@ impl Delta {
 
     /// Sets the change of a key, or drops it. Returns the previous one.
     pub(crate) fn replace(&mut self, stored_key: &[u8], change: Option<ElementChange>) -> Option<ElementChange> {
-        let ((number, position), added) = (self.find(stored_key), change.as_ref().map_or(0, ElementChange::weight));
-        let unranked = change.as_ref().filter(|change| change.stored_rank.get().is_none());
-        self.unranked.get_mut().extend(unranked.map(|change| Arc::clone(&change.stored_key)));
+        let (number, position) = self.find(stored_key);
+        let added = change.as_ref().map_or(0, ElementChange::weight);
+        if let Some(change) = &change
+            && change.stored_rank.get().is_none()
+        {
+            self.unranked.get_mut().push(Arc::clone(&change.stored_key));
+        }
         if self.blocks.is_empty() {
             self.blocks.push(Block::default());
         }
@@ -122,13 +129,15 @@ impl Delta {
         let before = match (position, change) {
             (Ok(position), Some(change)) => Some(std::mem::replace(&mut block.changes[position], change)),
             (Ok(position), None) => block.changes.remove(position),
-            (Err(position), change) => {
-                change.into_iter().for_each(|change| block.changes.insert(position, change));
+            (Err(position), Some(change)) => {
+                block.changes.insert(position, change);
                 None
             }
+            (Err(_), None) => None,
         };
         let difference = added - before.as_ref().map_or(0, ElementChange::weight);
-        (block.weight, self.weight) = (block.weight + difference, self.weight + difference);
+        block.weight += difference;
+        self.weight += difference;
         if block.changes.len() >= BLOCK_MAX {
             let changes = block.changes.split_off(BLOCK_MAX / 2);
             let weight = changes.iter().map(ElementChange::weight).sum();

@@ -89,10 +89,12 @@ impl Elements<'_> {
 
     fn stored_len(&self) -> Result<u64, Stop> {
         let mut cache = self.delta.stored.borrow_mut();
-        match cache.len {
-            Some(len) => Ok(len),
-            None => Ok(*cache.len.insert(self.read(|index| stored_len(index, self.id))?)),
+        if let Some(len) = cache.len {
+            return Ok(len);
         }
+        let len = self.read(|index| stored_len(index, self.id))?;
+        cache.len = Some(len);
+        Ok(len)
     }
 
     /// Returns the keys and locations of the stored elements with these ranks, which must exist.
@@ -131,7 +133,8 @@ impl Elements<'_> {
 
     pub(super) fn rank(&self, key: &[u8]) -> Result<u64, Stop> {
         let stored_key = self.stored_key(key);
-        Ok(self.read(|index| stored_rank(index, self.id, &stored_key))?.strict_add_signed(self.delta.weight_before(&stored_key)))
+        let rank = self.read(|index| stored_rank(index, self.id, &stored_key))?;
+        Ok(rank.strict_add_signed(self.delta.weight_before(&stored_key)))
     }
 
     /// Gives every change its stored rank.
@@ -139,7 +142,8 @@ impl Elements<'_> {
         let mut unranked = self.delta.unranked.borrow_mut();
         while let Some(stored_key) = unranked.last() {
             if let Some(change) = self.delta.get(stored_key).filter(|change| change.stored_rank.get().is_none()) {
-                _ = change.stored_rank.set(self.read(|index| stored_rank(index, self.id, stored_key))?);
+                let rank = self.read(|index| stored_rank(index, self.id, stored_key))?;
+                change.stored_rank.get_or_init(|| rank);
             }
             unranked.pop();
         }
@@ -154,9 +158,12 @@ impl Elements<'_> {
         let mut changes = changes.peekable();
         while found.len() < count {
             if let Some(change) = changes.next_if(|change| change.stored_rank() == next_stored) {
-                let element = |value| Element { stored_key: change.stored_key.to_vec(), value: EntryValue::InMemory(value) };
-                found.extend(change.value.clone().map(element));
-                next_stored += u64::from(change.is_stored);
+                if let Some(value) = &change.value {
+                    found.push(Element { stored_key: change.stored_key.to_vec(), value: EntryValue::InMemory(Arc::clone(value)) });
+                }
+                if change.is_stored {
+                    next_stored += 1;
+                }
                 continue;
             }
             let unchanged = changes.peek().map_or(u64::MAX, |change| change.stored_rank() - next_stored);
@@ -174,9 +181,11 @@ impl Elements<'_> {
 
     /// Prepares the change that gives an element this value. Also returns the length of its present value, if it exists.
     pub(crate) fn prepare(&self, key: &[u8], value: Option<Vec<u8>>) -> Result<(ElementChange, Option<usize>), Stop> {
-        let (stored_key, value) = (self.stored_key(key), value.map(Arc::new));
+        let stored_key = self.stored_key(key);
+        let value = value.map(Arc::new);
         if let Some(change) = self.delta.get(&stored_key) {
-            return Ok((ElementChange { value, ..change.clone() }, change.value.as_ref().map(|value| value.len())));
+            let length = change.value.as_ref().map(|value| value.len());
+            return Ok((ElementChange { value, ..change.clone() }, length));
         }
         let length = |located: &Located| located.value_bytes as usize;
         let (stored_rank, length) = match self.delta.stored.borrow().find(&stored_key) {
