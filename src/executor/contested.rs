@@ -20,8 +20,14 @@ pub(crate) type ContestedRanges = BTreeMap<u64, Vec<KeyRange>>;
 pub(crate) struct Contested {
     /// The number of keys and ranges. It is usually 0, and then a write takes no lock.
     count: AtomicUsize,
-    keys: Mutex<(BTreeSet<Box<[u8]>>, ContestedRanges)>,
+    present: Mutex<ContestedSet>,
     changed: Condvar,
+}
+
+#[derive(Debug, Default)]
+struct ContestedSet {
+    keys: BTreeSet<Box<[u8]>>,
+    ranges: ContestedRanges,
 }
 
 impl Contested {
@@ -31,9 +37,9 @@ impl Contested {
         if self.count.load(Relaxed) == 0 && count == 0 {
             return;
         }
-        let mut present = self.keys.lock();
-        if (&present.0, &present.1) != (keys, ranges) {
-            *present = (keys.clone(), ranges.clone());
+        let mut present = self.present.lock();
+        if present.keys != *keys || present.ranges != *ranges {
+            *present = ContestedSet { keys: keys.clone(), ranges: ranges.clone() };
             self.count.store(count, Relaxed);
             self.changed.notify_all();
         }
@@ -46,23 +52,35 @@ impl Contested {
             return Some(timeout_ms);
         }
         let before = Instant::now();
-        let (deadline, mut keys) = (before + WAIT_MAX.min(Duration::from_millis(timeout_ms.into())), self.keys.lock());
-        while changes_any(records, &keys) && !self.changed.wait_until(&mut keys, deadline).timed_out() {}
-        Some(timeout_ms.saturating_sub(before.elapsed().as_millis() as u32)).filter(|left| *left > 0)
+        let deadline = before + WAIT_MAX.min(Duration::from_millis(timeout_ms.into()));
+        let mut present = self.present.lock();
+        while present.is_changed_by(records) {
+            let waited = self.changed.wait_until(&mut present, deadline);
+            if waited.timed_out() {
+                break;
+            }
+        }
+        let left = timeout_ms.saturating_sub(before.elapsed().as_millis() as u32);
+        (left > 0).then_some(left)
     }
 }
 
-fn changes_any(mut records: &[u8], (keys, ranges): &(BTreeSet<Box<[u8]>>, ContestedRanges)) -> bool {
-    while !records.is_empty() {
-        let (record, length) = view(records);
-        let mut changed = operations(record.payload).flatten().filter(|operation| operation.change().is_some());
-        if changed.any(|operation| keys.contains(operation.key()) || ranges.values().flatten().any(|range| range.contains(operation.key())))
-        {
-            return true;
-        }
-        records = &records[length..];
+impl ContestedSet {
+    fn contains(&self, key: &[u8]) -> bool {
+        self.keys.contains(key) || self.ranges.values().flatten().any(|range| range.contains(key))
     }
-    false
+
+    fn is_changed_by(&self, mut records: &[u8]) -> bool {
+        while !records.is_empty() {
+            let (record, length) = view(records);
+            let mut changes = operations(record.payload).flatten().filter(|operation| operation.change().is_some());
+            if changes.any(|operation| self.contains(operation.key())) {
+                return true;
+            }
+            records = &records[length..];
+        }
+        false
+    }
 }
 
 #[cfg(test)]

@@ -43,7 +43,9 @@ impl Footprint<'_> {
     pub(super) fn rely_on(&mut self, permissions: &Permissions) {
         match permissions {
             // Keep the oldest version: if the record has changed since, the first commands ran with outdated permissions.
-            Permissions::User(record) if !self.users.contains_key(&record.key) => _ = self.users.insert(record.key.clone(), record.version),
+            Permissions::User(record) if !self.users.contains_key(&record.key) => {
+                self.users.insert(record.key.clone(), record.version);
+            }
             Permissions::Open => self.is_open = true,
             _ => {}
         }
@@ -93,7 +95,8 @@ impl Footprint<'_> {
             ops.push(Operation::Check { key: NEVER, version: 0 }.into());
         }
         let start = records.len();
-        let is_valid = encode_ops_if_valid(records, &ops, if has_bulk_records { MAX_OPERATIONS_LEVEL_2 } else { MAX_OPERATIONS });
+        let operations_max = if has_bulk_records { MAX_OPERATIONS_LEVEL_2 } else { MAX_OPERATIONS };
+        let is_valid = encode_ops_if_valid(records, &ops, operations_max);
         if is_valid && self.watches_absent_key() {
             bind_index(&mut records[start..], applied);
         }
@@ -103,7 +106,10 @@ impl Footprint<'_> {
     fn ops(&self, encoding: Encoding) -> Vec<Op<'_>> {
         let users = self.users.iter().map(|(key, version)| Op::from(Operation::Check { key, version: *version }));
         let mut ops: Vec<Op<'_>> = users.chain(self.cells.iter().flat_map(|cell| cell.ops(encoding))).collect();
-        let heads = self.cells.iter().filter(|_| !self.deltas.is_empty()).filter_map(|cell| cell.state.entry.as_ref());
+        if self.deltas.is_empty() {
+            return ops;
+        }
+        let heads = self.cells.iter().filter_map(|cell| cell.state.entry.as_ref());
         let ids: BTreeSet<u64> = heads.map(|head| head.kind.collection).collect();
         for (id, delta) in &self.deltas {
             // The values of a collection that has lost its head would only be garbage.

@@ -51,7 +51,7 @@ impl Job for ClientJob {
     type Output = Reply<'static>;
 
     fn run(&self, txn: &mut Txn<'_>, term: u64) -> Result<Reply<'static>, Stop> {
-        if ![0, term].contains(&self.origin.term) {
+        if self.origin.term != 0 && self.origin.term != term {
             return Err(Stop::Abort(Fault::NO_LEADER));
         }
         match &self.work {
@@ -69,8 +69,11 @@ impl Job for ClientJob {
         if args.database > 0 {
             return None;
         }
-        // The first key of a script follows its text and the number of keys.
-        args.get(if args.script.is_some() { 3 } else { 1 }).filter(|_| args.script.is_some() || !matches!(command.keys, KeySpec::None))
+        if args.script.is_some() {
+            // The first key of a script follows its text and the number of keys.
+            return args.get(3);
+        }
+        if matches!(command.keys, KeySpec::None) { None } else { args.get(1) }
     }
 
     fn memory(reply: &Reply<'static>) -> usize {
@@ -136,7 +139,8 @@ impl Job for ExecutorJob {
 
 /// Sends a solo job to the executor, or finishes it if that has stopped.
 pub(crate) fn submit_solo(executor: &Sender<Message>, job: SoloJob, deadline: Instant) {
-    if let Err(unsent) = executor.send(Message::Commands(Commands { jobs: vec![ExecutorJob::Solo(job)], deadline, timeout_ms: 0 }))
+    let commands = Commands { jobs: vec![ExecutorJob::Solo(job)], deadline, timeout_ms: 0 };
+    if let Err(unsent) = executor.send(Message::Commands(commands))
         && let Message::Commands(Commands { mut jobs, .. }) = unsent.0
         && let Some(ExecutorJob::Solo(job)) = jobs.pop()
     {
@@ -178,8 +182,10 @@ impl ReplyTo {
     pub fn complete(&self, replies: impl IntoIterator<Item = (Slot, Outcome)>) {
         match self {
             ReplyTo::Client(queue) => queue.complete(replies),
-            // Ignore errors: the executor stops when no client waits any more.
-            ReplyTo::Evaluator(inbox) => drop(inbox.send(Message::Answered(replies.into_iter().collect()))),
+            ReplyTo::Evaluator(inbox) => {
+                // Ignore errors: the executor stops when no client waits any more.
+                let _ = inbox.send(Message::Answered(replies.into_iter().collect()));
+            }
         }
     }
 
@@ -239,8 +245,19 @@ impl RaftInbox {
             self.read_index.lease.reads.increment();
             return read.client.complete([(read.slot, Outcome::Proceed)]);
         }
-        let Err(read) = (if let Some(direct) = &self.direct { direct(read) } else { Err(read) }) else { return };
-        if self.read_index.enter(read) && self.reads.send(Event::Reads(Arc::clone(&self.read_index))).is_err() {
+        let read = match &self.direct {
+            Some(direct) => match direct(read) {
+                Ok(()) => return,
+                Err(read) => read,
+            },
+            None => read,
+        };
+        let must_notify = self.read_index.enter(read);
+        if !must_notify {
+            return;
+        }
+        let notified = self.reads.send(Event::Reads(Arc::clone(&self.read_index)));
+        if notified.is_err() {
             for read in self.read_index.take() {
                 read.client.complete([(read.slot, Outcome::NotLeader { leader: None })]);
             }

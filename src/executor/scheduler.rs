@@ -56,8 +56,14 @@ pub(crate) struct BatchStart {
     pub(crate) level: u32,
 }
 
-/// The messages of a command that committed after its timeout: the number of finished jobs that precede them, their term, and the messages.
-pub(crate) type LateMessages = (usize, u64, Vec<OwnedMessage>);
+/// The messages of a command that committed after its timeout.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct LateMessages {
+    /// The number of finished jobs that precede them.
+    pub(crate) position: usize,
+    pub(crate) term: u64,
+    pub(crate) messages: Vec<OwnedMessage>,
+}
 
 /// A job that has run. Its result is valid if its group commits.
 struct RanCommand<J: Job> {
@@ -108,9 +114,21 @@ struct BatchState<J: Job> {
 }
 
 impl<J: Job> BatchState<J> {
+    fn new(level: u32) -> BatchState<J> {
+        BatchState {
+            cells: Cells::new(level),
+            ran: Vec::new(),
+            blocked: Vec::new(),
+            users: BTreeSet::new(),
+            reply_bytes: 0,
+            has_run: false,
+            is_closed: false,
+        }
+    }
+
     fn is_full(&self, node: &dyn BatchSource) -> bool {
         let is_large = self.cells.bytes >= BATCH_BYTES_MAX || self.reply_bytes >= BATCH_REPLY_BYTES_MAX;
-        self.is_closed || is_large || self.users.len() >= USERS_PER_ENTRY_MAX || self.has_run && node.is_late()
+        self.is_closed || is_large || self.users.len() >= USERS_PER_ENTRY_MAX || (self.has_run && node.is_late())
     }
 }
 
@@ -140,19 +158,18 @@ pub(crate) struct Scheduler<J: Job> {
 
 impl<J: Job> Scheduler<J> {
     pub(crate) fn new() -> Scheduler<J> {
-        let (lines, turns, parked, starved, open, busy, contests, contested, late_messages) = Default::default();
         Scheduler {
-            queues: lines,
-            turns,
-            parked,
-            starved,
-            open,
-            busy,
-            contests,
-            contested,
+            queues: BTreeMap::new(),
+            turns: VecDeque::new(),
+            parked: Vec::new(),
+            starved: None,
+            open: BTreeMap::new(),
+            busy: HashMap::default(),
+            contests: BTreeMap::new(),
+            contested: BTreeSet::new(),
             contested_ranges: ContestedRanges::new(),
             abandoned: 0,
-            late_messages,
+            late_messages: Vec::new(),
             bytes: 0,
             last_slot: 0,
             now: 0,
@@ -165,7 +182,8 @@ impl<J: Job> Scheduler<J> {
 
     /// Returns the number of the last group, and of the last one up to which all are answered.
     pub(crate) fn progress(&self) -> (u64, u64) {
-        (self.last_slot, self.open.first_key_value().map_or(self.last_slot, |(slot, _)| slot - 1))
+        let answered = self.open.first_key_value().map_or(self.last_slot, |(slot, _)| slot - 1);
+        (self.last_slot, answered)
     }
 
     /// Whether any client is parked. No message wakes those, so the caller must call [`Scheduler::unpark`] periodically.
@@ -223,15 +241,15 @@ impl<J: Job> Scheduler<J> {
         if self.starved.is_some() && !self.open.is_empty() {
             return None;
         }
-        self.starved.take().into_iter().for_each(|client| self.turns.push_front(client));
-        let (ran, blocked, users) = Default::default();
-        let mut batch =
-            BatchState { cells: Cells::new(start.level), ran, blocked, users, reply_bytes: 0, has_run: false, is_closed: false };
+        if let Some(client) = self.starved.take() {
+            self.turns.push_front(client);
+        }
+        let mut batch = BatchState::new(start.level);
         while self.bytes < IN_FLIGHT_BYTES_MAX
             && !batch.is_full(node)
             && let Some(client) = self.turns.pop_front()
         {
-            self.run_client(client, &mut batch, (node, start, shared), finished);
+            self.run_client(client, &mut batch, node, start, shared, finished);
         }
         let has_run = batch.has_run;
         let entries = self.commit(batch, node, start, finished);
@@ -243,20 +261,24 @@ impl<J: Job> Scheduler<J> {
         &mut self,
         client: u64,
         batch: &mut BatchState<J>,
-        (node, start, shared): (&mut dyn BatchSource, BatchStart, &SharedState),
+        node: &mut dyn BatchSource,
+        start: BatchStart,
+        shared: &SharedState,
         finished: &mut Finished<J>,
     ) {
-        let Some(queue) = self.queues.get_mut(&client).filter(|line| !line.in_flight) else { return };
+        let Some(queue) = self.queues.get_mut(&client).filter(|queue| !queue.in_flight) else { return };
         if queue.waiting.front().is_some_and(|task| !task.job.may_run()) {
             queue.progress = self.now;
-            return self.parked.push(client);
+            self.parked.push(client);
+            return;
         }
         let busy = |key: &[u8]| self.busy.get_key_value(key).map(|(key, _)| Arc::clone(key));
-        let (mut group, mut has_answered) = (None, false);
+        let mut group = None;
+        let mut has_answered = false;
         while let Some(task) = queue.waiting.front()
             && group.is_none_or(|cell| batch.cells.has_capacity(cell))
         {
-            if batch.is_full(node) || task.retry > Retry::Together && batch.has_run {
+            if batch.is_full(node) || (task.retry > Retry::Together && batch.has_run) {
                 batch.is_closed = true;
                 if group.is_none() {
                     self.turns.push_front(client);
@@ -264,9 +286,9 @@ impl<J: Job> Scheduler<J> {
                 break;
             }
             let permissions = task.job.permissions();
-            let likely_key = task.job.likely_key().and_then(|key| busy(key).or_else(|| batch.cells.claimed(key)));
-            let runs = likely_key.is_none();
-            let ran = match likely_key {
+            let busy_key = task.job.likely_key().and_then(|key| busy(key).or_else(|| batch.cells.claimed(key)));
+            let runs = busy_key.is_none();
+            let ran = match busy_key {
                 Some(key) => Err(key),
                 None => {
                     let expired_at = if task.retry == Retry::WithoutExpiry { 0 } else { start.expired_at };
@@ -282,8 +304,15 @@ impl<J: Job> Scheduler<J> {
                 // If the client already has commands in a group, it continues when that group is answered.
                 Err(_) if group.is_some() => break,
                 Err(key) => {
-                    let waits = queue.waits.take().map_or(1, |(last, waits)| waits + u32::from(last != key));
-                    self.starved = self.starved.or((waits > WAITS_MAX || runs && node.is_late()).then_some(client));
+                    let waits = match queue.waits.take() {
+                        None => 1,
+                        Some((last, waits)) if last == key => waits,
+                        Some((_, waits)) => waits + 1,
+                    };
+                    let is_starved = waits > WAITS_MAX || (runs && node.is_late());
+                    if is_starved && self.starved.is_none() {
+                        self.starved = Some(client);
+                    }
                     queue.waits = Some((Arc::clone(&key), waits));
                     batch.blocked.push((key, client));
                     break;
@@ -299,7 +328,8 @@ impl<J: Job> Scheduler<J> {
             });
             let ran = RanCommand { client, task: Some(task), result, effects };
             if ran.effects.cell.is_none() {
-                (has_answered, queue.progress) = (true, self.now);
+                has_answered = true;
+                queue.progress = self.now;
                 ran.finish(&Outcome::Proceed, start.term, finished);
                 continue;
             }
@@ -328,52 +358,45 @@ impl<J: Job> Scheduler<J> {
     /// Turns each group into an entry or a ReadIndex confirmation.
     fn commit(&mut self, batch: BatchState<J>, node: &dyn BatchSource, start: BatchStart, finished: &mut Finished<J>) -> BatchEntries {
         let BatchState { cells, ran, blocked, .. } = batch;
-        let (mut entries, is_alone, mut deadline) = (BatchEntries::default(), ran.len() == 1, 0);
-        let mut groups: BTreeMap<usize, (Vec<RanCommand<J>>, Footprint<'_>)> = BTreeMap::new();
-        for (command, permissions) in ran {
-            let progress = self.queues[&command.client].progress;
-            deadline = command.task.iter().map(|task| task.deadline_after(progress)).fold(deadline, u64::max);
-            if command.owes_messages() {
-                // Subscribers must get the messages if the entry commits, however late. A leader change ends the wait and closes the
-                // subscribers.
-                deadline = u64::MAX;
-            }
-            let group = cells.group(command.effects.cell.expect("only commands with a cell wait"));
-            let (commands, footprint) = groups.entry(group).or_insert_with(|| (Vec::new(), Footprint::default()));
-            footprint.rely_on(&permissions);
-            commands.push(command);
-        }
-        entries.timeout_ms = deadline.saturating_sub(self.now).clamp(1, u32::MAX.into()) as u32;
-        for (number, cell) in cells.all.iter().enumerate().filter(|(_, cell)| cell.is_used) {
-            groups.get_mut(&cells.group(number)).expect("a command has used the cell").1.cells.push(cell);
-        }
-        for (id, open) in cells.collections.iter().filter(|(_, open)| open.delta.iter().next().is_some()) {
-            groups.get_mut(&cells.group(open.cell)).expect("a command has changed the collection").1.deltas.push((*id, &open.delta));
-        }
-        for (cell, entry) in &cells.solo_entries {
-            groups.get_mut(&cells.group(*cell)).expect("a job has proposed the entry").1.solo = Some(entry);
-        }
+        let is_alone = ran.len() == 1;
+        let mut entries = BatchEntries { timeout_ms: self.timeout_ms(&ran), ..BatchEntries::default() };
+        let groups = into_groups(ran, &cells);
         let mut failed = Vec::new();
-        for (commands, footprint) in groups.into_values() {
+        for GroupDraft { commands, footprint } in groups.into_values() {
             self.last_slot += 1;
-            let (slot, has_entry, before) = (self.last_slot, footprint.writes() || start.term == 0, entries.records.len());
-            if !has_entry {
-                match node.validate(&footprint.versions(), footprint.watches_absent_key().then_some(start.applied), footprint.is_open) {
-                    true => entries.confirmations.push(slot),
-                    false => failed.push((slot, Outcome::Refused { operation: 0, current: 0 })),
+            let slot = self.last_slot;
+            let has_entry = footprint.writes() || start.term == 0;
+            let before = entries.records.len();
+            if has_entry {
+                let fits = footprint.encode(&mut entries.records, start.applied, cells.has_bulk_records());
+                if fits {
+                    entries.requests.push(Request::Write { slot });
+                    if footprint.is_open {
+                        entries.permissions = Permissions::Open;
+                    }
+                    // A node has the leader time of a term only once it has applied all earlier writes, so this rejects
+                    // results from an older state.
+                    if footprint.is_timed() {
+                        entries.timed = start.time.timed();
+                    }
+                } else {
+                    // The limits should prevent this. Such an entry would stop the cluster if it reached the log.
+                    failed.push((slot, Outcome::Busy(TOO_LARGE.into())));
                 }
-            } else if footprint.encode(&mut entries.records, start.applied, cells.has_bulk_records()) {
-                entries.requests.push(Request::Write { slot });
-                entries.permissions = if footprint.is_open { Permissions::Open } else { entries.permissions };
-                // A node has the leader time of a term only once it has applied all earlier writes, so this rejects results from an older
-                // state.
-                entries.timed = if footprint.is_timed() { start.time.timed() } else { entries.timed };
             } else {
-                // The limits should prevent this. Such an entry would stop the cluster if it reached the log.
-                failed.push((slot, Outcome::Busy(TOO_LARGE.into())));
+                let absent_since = footprint.watches_absent_key().then_some(start.applied);
+                if node.validate(&footprint.versions(), absent_since, footprint.is_open) {
+                    entries.confirmations.push(slot);
+                } else {
+                    failed.push((slot, Outcome::Refused { operation: 0, current: 0 }));
+                }
             }
             let keys: Arc<[Key]> = footprint.keys().into();
-            self.busy.extend(keys.iter().filter(|_| has_entry).map(|key| (Arc::clone(key), Vec::new())));
+            if has_entry {
+                for key in keys.iter() {
+                    self.busy.insert(Arc::clone(key), Vec::new());
+                }
+            }
             let replies: usize = commands.iter().filter_map(|command| command.result.as_ref().ok()).map(J::memory).sum();
             let bytes = entries.records.len() - before + replies;
             self.bytes += bytes;
@@ -386,51 +409,79 @@ impl<J: Job> Scheduler<J> {
                 None => self.turns.push_back(client),
             }
         }
-        failed.iter().for_each(|(slot, outcome)| self.answered(*slot, outcome, finished));
+        for (slot, outcome) in failed {
+            self.answered(slot, &outcome, finished);
+        }
         entries
+    }
+
+    /// Returns the time until the last deadline of these commands.
+    fn timeout_ms(&self, ran: &[(RanCommand<J>, Permissions)]) -> u32 {
+        let mut deadline = 0;
+        for (command, _) in ran {
+            if let Some(task) = &command.task {
+                let progress = self.queues[&command.client].progress;
+                deadline = task.deadline_after(progress).max(deadline);
+            }
+            if command.owes_messages() {
+                // Subscribers must get the messages if the entry commits, however late. A leader change ends the wait
+                // and closes the subscribers.
+                deadline = u64::MAX;
+            }
+        }
+        deadline.saturating_sub(self.now).clamp(1, u32::MAX.into()) as u32
     }
 
     /// Handles the Raft thread's outcome for the entry or confirmation of a group.
     pub(crate) fn answered(&mut self, slot: Slot, outcome: &Outcome, finished: &mut Finished<J>) {
         let group = self.open.remove(&slot).unwrap_or_else(|| panic!("group {slot} is answered with {outcome:?} and is not in flight"));
         self.bytes -= group.bytes;
-        for key in group.keys.iter().filter(|_| group.has_entry) {
-            self.busy.remove(key).into_iter().flatten().rev().for_each(|client| self.turns.push_front(client));
+        if group.has_entry {
+            for key in group.keys.iter() {
+                let waiting = self.busy.remove(key).unwrap_or_default();
+                for client in waiting.into_iter().rev() {
+                    self.turns.push_front(client);
+                }
+            }
         }
         let is_conflict = matches!(outcome, Outcome::Refused { .. });
+        let has_succeeded = matches!(outcome, Outcome::Written { .. } | Outcome::Proceed);
         let is_full = matches!(outcome, Outcome::Busy(busy) if matches!(busy.cause, Cause::Disk | Cause::Index | Cause::Majority));
         let clients: BTreeSet<u64> = group.commands.iter().map(|command| command.client).collect();
         let mut again = Vec::new();
         for mut command in group.commands {
             let Some(task) = &mut command.task else {
-                self.abandoned -= usize::from(command.owes_messages());
-                if matches!(outcome, Outcome::Written { .. }) && command.owes_messages() {
-                    self.late_messages.push((finished.len(), group.term, command.effects.messages));
+                if command.owes_messages() {
+                    self.abandoned -= 1;
+                    if matches!(outcome, Outcome::Written { .. }) {
+                        let late = LateMessages { position: finished.len(), term: group.term, messages: command.effects.messages };
+                        self.late_messages.push(late);
+                    }
                 }
                 continue;
             };
-            let retry = match task.retry {
-                _ if is_conflict => Some(task.retry),
-                Retry::Together if is_full && !group.is_alone => Some(Retry::Alone),
-                Retry::Together | Retry::Alone if is_full && !command.effects.changes => Some(Retry::WithoutExpiry),
-                _ if command.effects.runs_again && matches!(outcome, Outcome::Written { .. } | Outcome::Proceed) => {
-                    task.has_begun = true;
-                    Some(task.retry)
-                }
-                _ => None,
-            };
-            match retry {
-                Some(retry) => again.extend(command.task.map(|task| (command.client, ScheduledJob { retry, ..task }))),
-                None => command.finish(outcome, group.term, finished),
+            if is_conflict {
+                // It runs again in the same way.
+            } else if is_full && task.retry == Retry::Together && !group.is_alone {
+                task.retry = Retry::Alone;
+            } else if is_full && task.retry != Retry::WithoutExpiry && !command.effects.changes {
+                task.retry = Retry::WithoutExpiry;
+            } else if has_succeeded && command.effects.runs_again {
+                task.has_begun = true;
+            } else {
+                command.finish(outcome, group.term, finished);
+                continue;
             }
+            again.extend(command.task.map(|task| (command.client, task)));
         }
         for (client, task) in again.into_iter().rev() {
             self.queues.get_mut(&client).expect("it has commands in flight").waiting.push_front(task);
         }
         for client in clients {
             let queue = self.queues.get_mut(&client).expect("it had commands in flight");
-            (queue.in_flight, queue.conflicts) = (false, if is_conflict { queue.conflicts + 1 } else { 0 });
-            if matches!(outcome, Outcome::Written { .. } | Outcome::Proceed) {
+            queue.in_flight = false;
+            queue.conflicts = if is_conflict { queue.conflicts + 1 } else { 0 };
+            if has_succeeded {
                 queue.progress = self.now;
             }
             let is_contested = queue.conflicts >= 2 && !queue.waiting.is_empty();
@@ -445,7 +496,9 @@ impl<J: Job> Scheduler<J> {
             // A new key in a range is not busy, so other commands could add one before each attempt.
             if is_contested && !group.ranges.is_empty() {
                 self.contested_ranges.insert(client, group.ranges.clone());
-                self.starved = self.starved.or(Some(client));
+                if self.starved.is_none() {
+                    self.starved = Some(client);
+                }
             }
         }
     }
@@ -461,25 +514,29 @@ impl<J: Job> Scheduler<J> {
             let mut groups: Vec<&Arc<[Key]>> = self.contests.values().collect();
             groups.dedup_by(|one, other| Arc::ptr_eq(one, other));
             self.contested = groups.into_iter().flat_map(|keys| keys.iter()).map(|key| Box::from(&**key)).collect();
-        } else {
-            self.contested.extend(keys.into_iter().flat_map(|keys| keys.iter()).map(|key| Box::from(&**key)));
+        } else if let Some(keys) = keys {
+            self.contested.extend(keys.iter().map(|key| Box::from(&**key)));
         }
     }
 
     /// Fails the commands whose deadline has passed. They never run again.
     pub(crate) fn expire(&mut self, finished: &mut Finished<J>) {
-        let (now, mut ended) = (self.now, Vec::new());
+        let now = self.now;
+        let mut ended = Vec::new();
         for (client, queue) in &mut self.queues {
             let progress = queue.progress;
-            if queue.waiting.iter().any(|task| task.deadline_after(progress) <= now) {
-                let (late, waiting): (VecDeque<_>, _) = queue.waiting.drain(..).partition(|task| task.deadline_after(progress) <= now);
-                let outcome =
-                    |task: &ScheduledJob<J>| if task.has_begun { Outcome::Unknown(PARTLY) } else { Outcome::Busy(TIMEOUT.into()) };
-                finished.extend(
-                    late.into_iter().map(|task| (outcome(&task), task)).map(|(outcome, task)| (task.job, JobOutcome::Failed(outcome))),
-                );
-                queue.waiting = waiting;
-                ended.extend((queue.waiting.is_empty() && !queue.in_flight).then_some(*client));
+            let is_late = |task: &ScheduledJob<J>| task.deadline_after(progress) <= now;
+            if !queue.waiting.iter().any(is_late) {
+                continue;
+            }
+            let (late, waiting): (VecDeque<_>, _) = queue.waiting.drain(..).partition(is_late);
+            queue.waiting = waiting;
+            for task in late {
+                let outcome = if task.has_begun { Outcome::Unknown(PARTLY) } else { Outcome::Busy(TIMEOUT.into()) };
+                finished.push((task.job, JobOutcome::Failed(outcome)));
+            }
+            if queue.waiting.is_empty() && !queue.in_flight {
+                ended.push(*client);
             }
         }
         for client in ended {
@@ -488,13 +545,50 @@ impl<J: Job> Scheduler<J> {
         }
         for command in self.open.values_mut().flat_map(|group| &mut group.commands) {
             let progress = self.queues[&command.client].progress;
-            if let Some(task) = command.task.take_if(|task| task.deadline_after(progress) <= now) {
-                self.abandoned += usize::from(command.owes_messages());
-                let outcome = if command.effects.changes { Outcome::Unknown(UNKNOWN) } else { Outcome::Busy(TIMEOUT.into()) };
-                finished.push((task.job, JobOutcome::Failed(if task.has_begun { Outcome::Unknown(PARTLY) } else { outcome })));
+            let Some(task) = command.task.take_if(|task| task.deadline_after(progress) <= now) else { continue };
+            if command.owes_messages() {
+                self.abandoned += 1;
             }
+            let outcome = if task.has_begun {
+                Outcome::Unknown(PARTLY)
+            } else if command.effects.changes {
+                Outcome::Unknown(UNKNOWN)
+            } else {
+                Outcome::Busy(TIMEOUT.into())
+            };
+            finished.push((task.job, JobOutcome::Failed(outcome)));
         }
     }
+}
+
+/// A group before it has its entry or confirmation.
+struct GroupDraft<'a, J: Job> {
+    commands: Vec<RanCommand<J>>,
+    footprint: Footprint<'a>,
+}
+
+/// Sorts the commands of a batch, and all that they have used, into their groups. The key of a group is its root cell.
+fn into_groups<J: Job>(ran: Vec<(RanCommand<J>, Permissions)>, cells: &Cells) -> BTreeMap<usize, GroupDraft<'_, J>> {
+    let mut groups = BTreeMap::new();
+    for (command, permissions) in ran {
+        let root = cells.group(command.effects.cell.expect("only commands with a cell wait"));
+        let group = groups.entry(root).or_insert_with(|| GroupDraft { commands: Vec::new(), footprint: Footprint::default() });
+        group.footprint.rely_on(&permissions);
+        group.commands.push(command);
+    }
+    for (number, cell) in cells.all.iter().enumerate().filter(|(_, cell)| cell.is_used) {
+        let group = groups.get_mut(&cells.group(number)).expect("a command has used the cell");
+        group.footprint.cells.push(cell);
+    }
+    for (id, open) in cells.collections.iter().filter(|(_, open)| open.delta.iter().next().is_some()) {
+        let group = groups.get_mut(&cells.group(open.cell)).expect("a command has changed the collection");
+        group.footprint.deltas.push((*id, &open.delta));
+    }
+    for (cell, entry) in &cells.solo_entries {
+        let group = groups.get_mut(&cells.group(*cell)).expect("a job has proposed the entry");
+        group.footprint.solo = Some(entry);
+    }
+    groups
 }
 
 impl<J: Job> RanCommand<J> {
@@ -507,16 +601,15 @@ impl<J: Job> RanCommand<J> {
     fn finish(self, outcome: &Outcome, term: u64, finished: &mut Finished<J>) {
         let Some(task) = self.task else { return };
         let version = if let Outcome::Written { version } = outcome { *version } else { 0 };
-        let verdict = match (outcome, self.result) {
-            (Outcome::Written { .. } | Outcome::Proceed, Ok(output)) => {
-                JobOutcome::Done { output, version, term, messages: self.effects.messages }
-            }
-            (Outcome::Written { .. } | Outcome::Proceed, Err(fault)) if !(task.has_begun && fault.lacks_leader()) => {
-                JobOutcome::Error(fault)
-            }
-            _ if task.has_begun => JobOutcome::Failed(Outcome::Unknown(PARTLY)),
-            (Outcome::Unknown(text), _) if !self.effects.changes => JobOutcome::Failed(Outcome::Busy((*text).into())),
-            (other, _) => JobOutcome::Failed(other.clone()),
+        let has_succeeded = matches!(outcome, Outcome::Written { .. } | Outcome::Proceed);
+        let verdict = match self.result {
+            Ok(output) if has_succeeded => JobOutcome::Done { output, version, term, messages: self.effects.messages },
+            Err(fault) if has_succeeded && !(task.has_begun && fault.lacks_leader()) => JobOutcome::Error(fault),
+            _ => JobOutcome::Failed(match outcome {
+                _ if task.has_begun => Outcome::Unknown(PARTLY),
+                Outcome::Unknown(text) if !self.effects.changes => Outcome::Busy((*text).into()),
+                other => other.clone(),
+            }),
         };
         finished.push((task.job, verdict));
     }

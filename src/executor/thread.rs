@@ -23,7 +23,6 @@ use crate::service::slots::fault;
 use crate::service::values::Values;
 use crate::storage::files::record::bind_term;
 use crate::storage::index::store::Store;
-use std::cmp::Ordering;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -50,23 +49,33 @@ pub(crate) struct Executor {
 impl Executor {
     /// Runs until [`Message::Stop`].
     pub(crate) fn run(self) {
-        let (mut scheduler, started) = (Scheduler::<ExecutorJob>::new(), Instant::now());
+        let (_, inbox) = &self.inbox;
+        let mut scheduler = Scheduler::<ExecutorJob>::new();
+        let started = Instant::now();
         let clock = |time: Instant| time.saturating_duration_since(started).as_millis() as u64;
-        let (mut next_check, mut has_more, mut owed) = (0, false, 0);
-        let (mut gatherer, mut gather) = (Gatherer::default(), None);
+        let mut next_check = 0;
+        let mut has_more = false;
+        let mut owes_messages = false;
+        let mut gatherer = Gatherer::default();
+        let mut gather = None;
         loop {
-            let wait = match () {
-                () if has_more => Duration::ZERO,
-                () if scheduler.has_parked() => UNPARK_EVERY,
-                () if scheduler.is_idle() => IDLE,
-                () => CHECK_EVERY,
+            let wait = if has_more {
+                Duration::ZERO
+            } else if scheduler.has_parked() {
+                UNPARK_EVERY
+            } else if scheduler.is_idle() {
+                IDLE
+            } else {
+                CHECK_EVERY
             };
-            let messages = match self.inbox.1.recv_batch(wait, gather) {
+            let messages = match inbox.recv_batch(wait, gather) {
                 Ok(messages) => Some(messages),
                 Err(RecvTimeoutError::Timeout) => None,
                 Err(RecvTimeoutError::Disconnected) => return,
             };
-            let (now, mut finished, mut taken) = (clock(Instant::now()), Vec::new(), 0);
+            let now = clock(Instant::now());
+            let mut finished = Vec::new();
+            let mut taken = 0;
             scheduler.set_now(now);
             for message in messages.into_iter().flatten() {
                 match message {
@@ -77,7 +86,9 @@ impl Executor {
                         }
                     }
                     Message::Answered(answers) => {
-                        answers.iter().for_each(|(slot, outcome)| scheduler.answered(*slot, outcome, &mut finished))
+                        for (slot, outcome) in answers {
+                            scheduler.answered(slot, &outcome, &mut finished);
+                        }
                     }
                     Message::Stop => return,
                 }
@@ -91,15 +102,16 @@ impl Executor {
             self.contested.publish(scheduler.contested(), scheduler.contested_ranges());
             self.publish(&finished, &scheduler.take_late_messages());
             // A drain must not complete while messages are still to be published.
-            let (admission, owed_before) =
-                (&self.outlet.memory.in_flight, std::mem::replace(&mut owed, usize::from(scheduler.owes_messages())));
-            match owed.cmp(&owed_before) {
-                Ordering::Greater => admission.extend(1),
-                Ordering::Less => admission.release(1),
-                Ordering::Equal => {}
+            if scheduler.owes_messages() != owes_messages {
+                owes_messages = scheduler.owes_messages();
+                if owes_messages {
+                    self.outlet.memory.in_flight.extend(1);
+                } else {
+                    self.outlet.memory.in_flight.release(1);
+                }
             }
             let (submitted, answered) = scheduler.progress();
-            gather = gatherer.after(Turn { taken, queued: self.inbox.1.second_len(), submitted, answered }, Instant::now());
+            gather = gatherer.after(Turn { taken, queued: inbox.second_len(), submitted, answered }, Instant::now());
             self.answer(finished);
         }
     }
@@ -110,31 +122,39 @@ impl Executor {
             return false;
         }
         // Read the term first: all lookups must come after it.
-        let (term, applied, time) = (self.raft.read_index.serving(), self.values.store.applied(), self.values.time.moment());
-        let overdue = self.raft.read_index.overdue().filter(|(of_term, _)| *of_term == time.term).map_or(0, |(_, overdue)| overdue);
+        let term = self.raft.read_index.serving();
+        let applied = self.values.store.applied();
+        let time = self.values.time.moment();
+        let overdue = match self.raft.read_index.overdue() {
+            Some((of_term, overdue)) if of_term == time.term => overdue,
+            _ => 0,
+        };
         let start = BatchStart { term, applied, time, expired_at: time.time.max(overdue), level: self.raft.read_index.level() };
         let mut node = StoreSource { values: &self.values, began: Instant::now() };
         let Some(entries) = scheduler.run(&mut node, start, &self.shared, finished) else { return false };
         let BatchEntries { requests, mut records, confirmations, timed, timeout_ms: deadline_ms, permissions } = entries;
-        let client = || ReplyTo::Evaluator(self.inbox.0.clone());
+        let (answers, _) = &self.inbox;
+        let client = || ReplyTo::Evaluator(answers.clone());
         if !requests.is_empty() {
             bind_term(&mut records, term);
             self.raft.submit(ClientBatch { client: client(), requests, records, barrier: None, deadline_ms, timed, rights: permissions });
         }
-        confirmations.into_iter().for_each(|slot| self.raft.confirm(EarlyRead { client: client(), slot, term, deadline_ms }));
+        for slot in confirmations {
+            self.raft.confirm(EarlyRead { client: client(), slot, term, deadline_ms });
+        }
         true
     }
 
     /// Publishes the messages of all commands that have committed, in their order.
     fn publish(&self, finished: &Finished<ExecutorJob>, late: &[LateMessages]) {
         let send = |term: u64, messages: &[OwnedMessage]| {
-            messages
-                .iter()
-                .for_each(|(channel, payload)| _ = self.shared.channels.publish(term, pubsub::ChannelMessage { channel, payload }));
+            for (channel, payload) in messages {
+                self.shared.channels.publish(term, pubsub::ChannelMessage { channel, payload });
+            }
         };
         let mut late = late.iter().peekable();
         for at in 0..=finished.len() {
-            while let Some((_, term, messages)) = late.next_if(|(before, ..)| *before == at) {
+            while let Some(LateMessages { term, messages, .. }) = late.next_if(|late| late.position == at) {
                 send(*term, messages);
             }
             if let Some((_, JobOutcome::Done { term, messages, .. })) = finished.get(at) {
@@ -147,13 +167,13 @@ impl Executor {
     fn answer(&self, all: Finished<ExecutorJob>) {
         let mut finished = Vec::new();
         for (job, verdict) in all {
-            match (job, verdict) {
-                (ExecutorJob::Client(job), verdict) => finished.push((job, verdict)),
-                (ExecutorJob::Solo(job), JobOutcome::Done { version, .. }) => job.finish(Ok(version)),
-                (ExecutorJob::Solo(job), JobOutcome::Error(fault)) => job.finish(Err(fault)),
-                (ExecutorJob::Solo(job), JobOutcome::Failed(outcome)) => {
-                    job.finish(Err(fault(&outcome, true, self.outlet.cluster.as_ref())));
-                }
+            match job {
+                ExecutorJob::Client(job) => finished.push((job, verdict)),
+                ExecutorJob::Solo(job) => job.finish(match verdict {
+                    JobOutcome::Done { version, .. } => Ok(version),
+                    JobOutcome::Error(fault) => Err(fault),
+                    JobOutcome::Failed(outcome) => Err(fault(&outcome, true, self.outlet.cluster.as_ref())),
+                }),
             }
         }
         finished.sort_by_key(|(job, _)| Arc::as_ptr(&job.origin.replies));
@@ -164,7 +184,7 @@ impl Executor {
             queue.executed(own.map(|(job, verdict)| match verdict {
                 JobOutcome::Done { mut output, version, .. } => {
                     output.resolve_version(version);
-                    (job.slot, output, Some(version).filter(|version| *version > 0))
+                    (job.slot, output, (version > 0).then_some(version))
                 }
                 JobOutcome::Error(fault @ Fault { kind: FaultKind::Forbidden, .. }) => {
                     (job.slot, job.origin.principal.denial_for(fault).into(), None)
