@@ -53,11 +53,13 @@ pub(crate) fn request_membership_change(node: &NodeContext, action: MemberAction
 /// Pins the state for a backup. Like a read, it includes all earlier writes of the client.
 pub(crate) fn pin_state(pipeline: &mut Pipeline, deadline_ms: u32) -> Result<Result<StateAt, Fault>, Closed> {
     pipeline.wait_for_replies()?;
-    let (node, replies) = (&pipeline.node, &pipeline.replies);
-    let Some(attached) = node.attached.get() else { return Ok(Err(Fault::NO_LEADER)) };
-    let (slot, (state, pinned)) = (replies.next_slot(), bounded(1));
+    let Some(attached) = pipeline.node.attached.get() else { return Ok(Err(Fault::NO_LEADER)) };
+    let replies = &pipeline.replies;
+    let slot = replies.next_slot();
+    let (state, pinned) = bounded(1);
     replies.push([ReplySlot::Awaited { cost: 0 }], |_| ());
-    if attached.raft.events.send(Event::Backup(BackupRequest { client: pipeline.reply_to(), slot, deadline_ms, state })).is_err() {
+    let request = BackupRequest { client: pipeline.reply_to(), slot, deadline_ms, state };
+    if attached.raft.events.send(Event::Backup(request)).is_err() {
         // The process is stopping.
         replies.complete([(slot, Outcome::NotLeader { leader: None })]);
     }
@@ -68,6 +70,6 @@ pub(crate) fn pin_state(pipeline: &mut Pipeline, deadline_ms: u32) -> Result<Res
     });
     Ok(match outcome {
         Outcome::Proceed => Ok(pinned.try_recv().expect("the Raft thread pins the state before it answers")),
-        failed => Err(fault(&failed, false, node.outlet.cluster.as_ref())),
+        failed => Err(fault(&failed, false, pipeline.node.outlet.cluster.as_ref())),
     })
 }

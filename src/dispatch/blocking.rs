@@ -61,8 +61,8 @@ impl<'a> Blocking<'a> {
         timeout_ms: u32,
     ) -> Result<Blocking<'a>, Failure> {
         pipeline.wait_for_replies()?;
-        let (attached, deadline) =
-            (node.attached.get().ok_or(Fault::NO_LEADER)?, Instant::now() + Duration::from_millis(timeout_ms.into()));
+        let attached = node.attached.get().ok_or(Fault::NO_LEADER)?;
+        let deadline = Instant::now() + Duration::from_millis(timeout_ms.into());
         let mut request = Blocking { pipeline, node, attached, principal, deadline };
         request.check(|_, _| Feature::Leases.require(node.level()).map_err(Fault::from))?;
         Ok(request)
@@ -84,13 +84,18 @@ impl<'a> Blocking<'a> {
 
     fn evaluate<T>(&self, read: &impl Fn(&Self, &Permissions) -> Result<T, Fault>) -> Result<(T, Permissions), Fault> {
         let permissions = self.principal.permissions();
-        if permissions.include(Need::User) { Ok((read(self, &permissions)?, permissions)) } else { Err(self.principal.denial()) }
+        if !permissions.include(Need::User) {
+            return Err(self.principal.denial());
+        }
+        let result = read(self, &permissions)?;
+        Ok((result, permissions))
     }
 
     /// Returns the version and the value of a key in this node's state.
     pub(super) fn get(&self, key: &[u8]) -> Result<Option<(u64, Vec<u8>)>, Fault> {
         let Some(located) = self.attached.values.store.lookup(key) else { return Ok(None) };
-        let (version, range) = (located.version, 0..located.value_bytes);
+        let version = located.version;
+        let range = 0..located.value_bytes;
         match load(&self.attached.values, &StoredValue { key: key.into(), located, range }) {
             Ok(value) => Ok(Some((version, value))),
             Err(Stop::Abort(fault)) => Err(fault),
@@ -101,7 +106,8 @@ impl<'a> Blocking<'a> {
     /// Stores a key with a TTL if it has the version `expected`. Returns its new version, or `None` if it has another one.
     pub(super) fn put(
         &mut self,
-        (key, expected): (&[u8], u64),
+        key: &[u8],
+        expected: u64,
         value: &[u8],
         ttl_ms: u64,
         permissions: Permissions,
@@ -114,13 +120,15 @@ impl<'a> Blocking<'a> {
     /// Stores a key with a TTL if it has been absent ever since the entry `since`. Returns its version, or `None` if it may have existed.
     pub(super) fn create(
         &mut self,
-        (key, since): (&[u8], u64),
+        key: &[u8],
+        since: u64,
         value: &[u8],
         ttl_ms: u64,
         permissions: Permissions,
     ) -> Result<Option<u64>, Failure> {
-        let (now, mut records) = (self.node.shared.time.moment(), Vec::new());
+        let now = self.node.shared.time.moment();
         let operations = [Operation::Check { key, version: 0 }, Operation::SetWithLife { key, value, life: now.deadline(ttl_ms) }];
+        let mut records = Vec::new();
         encode_operations(&mut records, &operations);
         bind_index(&mut records, since);
         self.commit_record(records, Some(now), permissions)
@@ -139,10 +147,17 @@ impl<'a> Blocking<'a> {
     }
 
     fn commit_record(&mut self, records: Vec<u8>, now: Option<LeaderTimeSample>, rights: Permissions) -> Result<Option<u64>, Failure> {
-        let (cost, timed) = (REQUEST_OVERHEAD + records.len(), now.map_or(0, |now| now.timed()));
+        let cost = REQUEST_OVERHEAD + records.len();
         let submit = |pipeline: &Pipeline, attached: &Attached, slot, ticket: &Ticket| {
-            let (client, requests) = (pipeline.reply_to(), vec![event::Request::Write { slot }]);
-            attached.raft.submit(ClientBatch { client, requests, records, barrier: None, deadline_ms: ticket.timeout_ms, timed, rights });
+            attached.raft.submit(ClientBatch {
+                client: pipeline.reply_to(),
+                requests: vec![event::Request::Write { slot }],
+                records,
+                barrier: None,
+                deadline_ms: ticket.timeout_ms,
+                timed: now.map_or(0, |now| now.timed()),
+                rights,
+            });
         };
         match self.exchange(cost, true, submit)? {
             Outcome::Written { version } => Ok(Some(version)),
@@ -168,23 +183,28 @@ impl<'a> Blocking<'a> {
         self.pipeline.push([ReplySlot::Awaited { cost: cost as u32 }]);
         submit(self.pipeline, self.attached, slot, &ticket);
         self.pipeline.replies.wait(Wait::Writes)?;
-        Ok(self.pipeline.replies.with(|slots| {
+        let (_, outcome) = self.pipeline.replies.with(|slots| {
             slots.fill(slot, Encoded::default());
-            slots.take_outcomes().pop().expect("the slot is answered").1
-        }))
+            slots.take_outcomes().pop().expect("the slot is answered")
+        });
+        Ok(outcome)
     }
 
     /// Returns what is left of the timeout, or `None` if it has passed or the connection is closed.
     pub(super) fn time_left(&self) -> Option<Duration> {
-        let is_open = self.pipeline.replies.with(|slots| !slots.is_closed());
-        self.deadline.checked_duration_since(Instant::now()).filter(|_| is_open)
+        if self.pipeline.replies.with(|slots| slots.is_closed()) {
+            return None;
+        }
+        self.deadline.checked_duration_since(Instant::now())
     }
 
     /// Checks that the client may create a lease or a session. Both take memory as keys do, so it must be allowed to write some key. If the
     /// cluster already has `maximum` of them, `full` makes the error.
     pub(super) fn may_create(&self, permissions: &Permissions, maximum: usize, full: fn(String) -> Fault) -> Result<(), Fault> {
         let writes = |user: &User| user.admin || user.grants.iter().any(|grant| grant.write);
-        if matches!(permissions, Permissions::User(record) if !record.user.as_ref().is_some_and(writes)) {
+        if let Permissions::User(record) = permissions
+            && !record.user.as_ref().is_some_and(writes)
+        {
             return Err(self.principal.denial());
         }
         let store = &self.attached.values.store;

@@ -45,7 +45,11 @@ impl<'a> Emitter<'a> {
 
     /// Passes the complete slots to the queue.
     pub(super) fn finish(&mut self) {
-        self.pipeline.replies.with(|slots| self.complete.drain(..).for_each(|(slot, replies)| slots.fill(slot, replies)));
+        self.pipeline.replies.with(|slots| {
+            for (slot, replies) in self.complete.drain(..) {
+                slots.fill(slot, replies);
+            }
+        });
         self.pipeline.note_output();
         self.bytes = 0;
     }

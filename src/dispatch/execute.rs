@@ -31,7 +31,10 @@ fn may_piggyback(request: &Request<'_>, Piggybacked { count, bytes }: Piggybacke
 /// Whether the client's next request goes to the executor.
 pub(super) fn takes(pipeline: &Pipeline, request: &Request<'_>) -> bool {
     let is_busy = || !pipeline.replies.with(|slots| slots.satisfies(Wait::Writes));
-    needs_executor(request) || pipeline.path == WritePath::Executor && may_piggyback(request, pipeline.piggybacked) && is_busy()
+    if needs_executor(request) {
+        return true;
+    }
+    pipeline.path == WritePath::Executor && may_piggyback(request, pipeline.piggybacked) && is_busy()
 }
 
 /// Submits the first request to the executor, with the following ones that can join it. Returns their number.
@@ -42,37 +45,46 @@ pub(super) fn run(
     sender: &Requester<'_>,
 ) -> Result<usize, Interrupt> {
     let mut piggybacked = if pipeline.path == WritePath::Executor { pipeline.piggybacked } else { Piggybacked::default() };
-    let (mut slots, mut works, mut cost, arrived) = (Vec::new(), Vec::new(), 0, Instant::now());
+    let arrived = Instant::now();
+    let mut slots = Vec::new();
+    let mut works = Vec::new();
+    let mut cost = 0;
     let mut count = 0;
     for request in requests {
         if let Some(reply) = request.done() {
             push_done(&mut slots, request, reply);
-        } else if count == 0 || cost < EXECUTOR_WINDOW_BYTES && (needs_executor(request) || may_piggyback(request, piggybacked)) {
-            let bytes = request.memory();
-            // A write that turns out to read, like SET with GET, gets here even if it may not piggyback.
-            let is_piggybacked = !needs_executor(request) && may_piggyback(request, piggybacked);
-            piggybacked = if is_piggybacked {
-                Piggybacked { count: piggybacked.count + 1, bytes: piggybacked.bytes + bytes }
-            } else {
-                Piggybacked::default()
-            };
-            // Charge the bytes twice: for the command and for its entry.
-            let pending = PendingRequest { cost: (REQUEST_OVERHEAD + 2 * bytes) as u32, arrived, key: KeyPrefix::of(request.subject()) };
-            cost += pending.cost as usize;
-            works.extend(request.work().map(|work| (slots.len() as u64, work)));
-            slots.push(ReplySlot::Executed(pending, request.format));
-        } else {
+            count += 1;
+            continue;
+        }
+        let is_piggybacked = !needs_executor(request) && may_piggyback(request, piggybacked);
+        let may_join = cost < EXECUTOR_WINDOW_BYTES && (needs_executor(request) || is_piggybacked);
+        // A write that turns out to read, like SET with GET, comes first and is taken even if it may not piggyback.
+        if count > 0 && !may_join {
             break;
         }
+        let bytes = request.memory();
+        if is_piggybacked {
+            piggybacked.count += 1;
+            piggybacked.bytes += bytes;
+        } else {
+            piggybacked = Piggybacked::default();
+        }
+        // Charge the bytes twice: for the command and for its entry.
+        let pending = PendingRequest { cost: (REQUEST_OVERHEAD + 2 * bytes) as u32, arrived, key: KeyPrefix::of(request.subject()) };
+        cost += pending.cost as usize;
+        if let Some(work) = request.work() {
+            works.push((slots.len() as u64, work));
+        }
+        slots.push(ReplySlot::Executed(pending, request.format));
         count += 1;
     }
-    let (requests, timeout_ms) = (&requests[..count], requests[0].timeout_ms);
+    let timeout_ms = requests[0].timeout_ms;
+    let requests = &requests[..count];
     pipeline.switch_to(WritePath::Executor)?;
-    let admitted = match pipeline.wait_for_memory(timeout_ms)? {
-        Ok(()) => pipeline.admit(cost, requests.iter().any(Request::writes), timeout_ms)?,
-        Err(fault) => Err(fault),
-    };
-    let ticket = match admitted {
+    if let Err(fault) = pipeline.wait_for_memory(timeout_ms)? {
+        return Ok(pipeline.answer(requests, fault));
+    }
+    let ticket = match pipeline.admit(cost, requests.iter().any(Request::writes), timeout_ms)? {
         Ok(ticket) => ticket,
         Err(fault) => return Ok(pipeline.answer(requests, fault)),
     };

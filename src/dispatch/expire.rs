@@ -29,21 +29,30 @@ const UNANSWERED: ReplyFormat = ReplyFormat::new(|_, _, _| Status::Ok, 0);
 /// Proposes the removal of the overdue keys that newly arrived requests name. Costs one atomic load while no key is overdue.
 pub(super) fn remove_overdue(pipeline: &mut Pipeline, attached: &Attached, requests: &[Request<'_>]) -> Result<(), Interrupt> {
     let Some((term, time)) = attached.raft.read_index.overdue() else { return Ok(()) };
-    if std::mem::replace(&mut pipeline.has_checked_expiry, true) {
+    if pipeline.has_checked_expiry {
         return Ok(());
     }
+    pipeline.has_checked_expiry = true;
     let mut overdue: BTreeMap<Box<[u8]>, u64> = BTreeMap::new();
-    for call in requests.iter().filter(|request| request.has(BLIND) || request.has(READ) && !request.has(STALE)).filter_map(Request::call) {
+    let takes_direct_path = |request: &&Request<'_>| request.has(BLIND) || (request.has(READ) && !request.has(STALE));
+    for call in requests.iter().filter(takes_direct_path).filter_map(Request::call) {
         call.command.for_each_key(&call.args, &mut |key| {
             let stored_key = database_key(call.args.database, key);
-            let found = attached.values.store.lookup(&stored_key).filter(|found| (1..=time).contains(&found.life) && !is_reserved(key));
-            overdue.extend(found.map(|found| (stored_key.into(), found.version)));
+            if let Some(found) = attached.values.store.lookup(&stored_key)
+                && (1..=time).contains(&found.life)
+                && !is_reserved(key)
+            {
+                overdue.insert(stored_key.into(), found.version);
+            }
         });
     }
     if overdue.is_empty() {
         return Ok(());
     }
-    let (mut records, mut slots, mut cost, arrived) = (Vec::new(), Vec::new(), 0, Instant::now());
+    let arrived = Instant::now();
+    let mut records = Vec::new();
+    let mut slots = Vec::new();
+    let mut cost = 0;
     for (key, version) in &overdue {
         let end = Operation::End { key, version: *version };
         encode_operation(&mut records, &end);
@@ -60,8 +69,15 @@ pub(super) fn remove_overdue(pipeline: &mut Pipeline, attached: &Attached, reque
         pipeline.path = WritePath::Direct;
     }
     pipeline.push(slots);
-    // Leader time may go backwards between terms, so the removals are valid only in the term of `time`.
-    let (client, deadline_ms) = (pipeline.reply_to(), ticket.timeout_ms);
-    attached.raft.submit(ClientBatch { client, requests, records, barrier: None, deadline_ms, timed: term, rights: Permissions::Root });
+    attached.raft.submit(ClientBatch {
+        client: pipeline.reply_to(),
+        requests,
+        records,
+        barrier: None,
+        deadline_ms: ticket.timeout_ms,
+        // Leader time may go backwards between terms, so the removals are valid only in the term of `time`.
+        timed: term,
+        rights: Permissions::Root,
+    });
     Ok(())
 }

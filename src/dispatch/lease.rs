@@ -38,8 +38,10 @@ struct Lease {
 pub(crate) fn grant(request: &mut Blocking<'_>, ttl_ms: u64) -> Result<u64, Failure> {
     loop {
         let ((), permissions) = request.check(may_grant)?;
-        let (id, value) = (rand::random_range(1..LEASED), [&ttl_ms.to_le_bytes(), owner_name(request)].concat());
-        if request.put((&lease_key(id), 0), &value, ttl_ms, permissions)?.is_some() {
+        let id = rand::random_range(1..LEASED);
+        let value = lease_value(request, ttl_ms);
+        let stored = request.put(&lease_key(id), 0, &value, ttl_ms, permissions)?;
+        if stored.is_some() {
             return Ok(id);
         }
     }
@@ -47,20 +49,30 @@ pub(crate) fn grant(request: &mut Blocking<'_>, ttl_ms: u64) -> Result<u64, Fail
 
 /// Grants a lease with this id. Returns false if the lease exists, or a key of an earlier one, which it would otherwise inherit.
 pub(crate) fn grant_with_id(request: &mut Blocking<'_>, id: u64, ttl_ms: u64) -> Result<bool, Failure> {
-    let (key, store) = (lease_key(id), &request.attached.values.store);
+    let key = lease_key(id);
+    let store = &request.attached.values.store;
     let is_taken = || store.lookup(&key).is_some() || store.has_leased_keys(id);
     loop {
         // Only an existing lease gains keys, so it still has none if it stays absent from here to the entry.
         let since = store.applied();
         let ((), permissions) = request.check(may_grant)?;
-        let value = [&ttl_ms.to_le_bytes(), owner_name(request)].concat();
-        if !is_taken() && request.create((&key, since), &value, ttl_ms, permissions)?.is_some() {
-            return Ok(true);
+        let value = lease_value(request, ttl_ms);
+        if !is_taken() {
+            let created = request.create(&key, since, &value, ttl_ms, permissions)?;
+            if created.is_some() {
+                return Ok(true);
+            }
         }
-        if request.read(|_, _| Ok(is_taken()))?.0 {
+        let (is_confirmed_taken, _) = request.read(|_, _| Ok(is_taken()))?;
+        if is_confirmed_taken {
             return Ok(false);
         }
     }
+}
+
+/// Returns the value of a new lease of this client.
+fn lease_value(request: &Blocking<'_>, ttl_ms: u64) -> Vec<u8> {
+    [&ttl_ms.to_le_bytes(), owner_name(request)].concat()
 }
 
 fn may_grant(request: &Blocking<'_>, permissions: &Permissions) -> Result<(), Fault> {
@@ -72,14 +84,20 @@ fn may_grant(request: &Blocking<'_>, permissions: &Permissions) -> Result<(), Fa
 /// Concurrent renewals do not each need an entry. If the lease changes twice within this term, the second writer has seen the first change.
 /// So it has read the clock after this request arrived, and its TTL lasts long enough for both.
 pub(crate) fn renew(request: &mut Blocking<'_>, id: u64) -> Result<u64, Failure> {
-    let (term, mut seen, mut changes) = (request.node.serving(), None, 0);
+    let term = request.node.serving();
+    let mut seen = None;
+    let mut changes = 0;
     loop {
         let (lease, permissions) = request.check(|request, permissions| find(request, id, permissions))?;
-        changes += u32::from(seen.replace(lease.version).is_some_and(|seen| seen != lease.version));
+        if seen.is_some_and(|seen| seen != lease.version) {
+            changes += 1;
+        }
+        seen = Some(lease.version);
         if changes >= 2 && term > 0 && term == request.node.serving() {
             return Ok(lease.ttl_ms);
         }
-        if request.put((&lease_key(id), lease.version), &lease.value, lease.ttl_ms, permissions)?.is_some() {
+        let stored = request.put(&lease_key(id), lease.version, &lease.value, lease.ttl_ms, permissions)?;
+        if stored.is_some() {
             return Ok(lease.ttl_ms);
         }
     }
@@ -92,8 +110,11 @@ pub(crate) fn revoke(request: &mut Blocking<'_>, id: u64) -> Result<(), Failure>
     if let Ok(()) | Err(Failure::Fault(Fault { kind: FaultKind::LeaseGone, .. })) = result {
         let mut pause = POLL_MIN;
         while request.attached.values.store.has_leased_keys(id) {
-            let left = request.time_left().filter(|_| request.node.serving() > 0);
-            std::thread::sleep(pause.min(left.ok_or(Fault::new(FaultKind::Unknown, KEYS_REMAIN))?));
+            let left = match request.time_left() {
+                Some(left) if request.node.serving() > 0 => left,
+                _ => return Err(Fault::new(FaultKind::Unknown, KEYS_REMAIN).into()),
+            };
+            std::thread::sleep(pause.min(left));
             pause = POLL_MAX.min(pause * 3 / 2);
         }
     }
@@ -103,7 +124,9 @@ pub(crate) fn revoke(request: &mut Blocking<'_>, id: u64) -> Result<(), Failure>
 fn remove(request: &mut Blocking<'_>, id: u64) -> Result<(), Failure> {
     loop {
         let (lease, permissions) = request.check(|request, permissions| find(request, id, permissions))?;
-        if request.commit(&[Operation::End { key: &lease_key(id), version: lease.version }], None, permissions)?.is_some() {
+        let end = Operation::End { key: &lease_key(id), version: lease.version };
+        let committed = request.commit(&[end], None, permissions)?;
+        if committed.is_some() {
             return Ok(());
         }
     }
@@ -121,7 +144,8 @@ fn find(request: &Blocking<'_>, id: u64, permissions: &Permissions) -> Result<Le
 
 /// Returns the TTL and the owner in the value of a lease.
 pub(crate) fn split(value: &[u8]) -> Result<(u64, &[u8]), Fault> {
-    value.split_first_chunk().map(|(ttl_ms, owner)| (u64::from_le_bytes(*ttl_ms), owner)).ok_or(Fault::failed(MALFORMED))
+    let (ttl_ms, owner) = value.split_first_chunk().ok_or(Fault::failed(MALFORMED))?;
+    Ok((u64::from_le_bytes(*ttl_ms), owner))
 }
 
 /// The times of a lease, in milliseconds.
@@ -135,21 +159,26 @@ pub(crate) fn times(request: &mut Blocking<'_>, id: u64) -> Result<LeaseTimes, F
     let key = lease_key(id);
     let read = |request: &Blocking<'_>, _: &Permissions| {
         let expires_at = request.attached.values.store.lookup(&key).ok_or(Fault::LEASE_GONE)?.life;
-        let (granted, _) = split(&request.get(&key)?.ok_or(Fault::LEASE_GONE)?.1)?;
-        Ok(LeaseTimes { granted, left: request.node.shared.time.moment().left(expires_at).min(granted) })
+        let (_, value) = request.get(&key)?.ok_or(Fault::LEASE_GONE)?;
+        let (granted, _) = split(&value)?;
+        let left = request.node.shared.time.moment().left(expires_at);
+        Ok(LeaseTimes { granted, left: left.min(granted) })
     };
-    Ok(request.read(read)?.0)
+    let (times, _) = request.read(read)?;
+    Ok(times)
 }
 
 /// Lists the keys of a lease in byte order, and charges them to `memory`. The client must be allowed to read each. It follows [`times`],
 /// which confirms the leader.
 pub(crate) fn keys(request: &mut Blocking<'_>, id: u64, memory: &mut Reservation) -> Result<Vec<Vec<u8>>, Failure> {
-    let (mut keys, mut cursor) = (Vec::new(), Some(0));
+    let mut keys = Vec::new();
+    let mut cursor = Some(0);
     while let Some(from) = cursor {
         let listed = keys.len();
         cursor = request.attached.values.store.page_of_leased_keys(id, from, PAGE_KEYS, &mut keys);
         // Each key is copied once more, into the reply.
-        if !memory.try_grow(keys[listed..].iter().map(|key| ITEM_BYTES + 2 * key.len()).sum()) {
+        let bytes = keys[listed..].iter().map(|key| ITEM_BYTES + 2 * key.len()).sum();
+        if !memory.try_grow(bytes) {
             return Err(Fault::overload(NO_MEMORY).into());
         }
     }
@@ -165,9 +194,12 @@ pub(crate) fn keys(request: &mut Blocking<'_>, id: u64, memory: &mut Reservation
 /// Lists the ids of the client's leases, or of all leases for an admin, and charges them to `memory`.
 pub(crate) fn list(request: &mut Blocking<'_>, memory: &mut Reservation) -> Result<Vec<u64>, Failure> {
     let ((), permissions) = request.read(|_, _| Ok(()))?;
-    let (mut ids, mut from) = (Vec::new(), LEASES.to_vec());
+    let mut ids = Vec::new();
+    let mut from = LEASES.to_vec();
     loop {
-        request.time_left().ok_or(Fault::overload("listing the leases has timed out; try again"))?;
+        if request.time_left().is_none() {
+            return Err(Fault::overload("listing the leases has timed out; try again").into());
+        }
         let index = request.attached.values.store.index();
         let first = index.rank(&from);
         let page: Vec<u64> = index.range(first..first + PAGE_KEYS as u64).map_while(|entry| lease_of_key(entry.key())).collect();

@@ -48,8 +48,11 @@ pub(crate) fn confirm(
     wake: &Waker,
 ) -> Result<Arc<Promise<Result<(), Fault>>>, Fault> {
     admit(node, term, REQUEST_OVERHEAD, false)?;
-    let (replies, promise, arrived) = (ReplyQueue::detached(&node.outlet), Promise::new(wake), Instant::now());
-    let (slot, pending) = (replies.next_slot(), PendingRequest { cost: REQUEST_OVERHEAD as u32, arrived, key: KeyPrefix::of(&[]) });
+    let replies = ReplyQueue::detached(&node.outlet);
+    let promise = Promise::new(wake);
+    let arrived = Instant::now();
+    let slot = replies.next_slot();
+    let pending = PendingRequest { cost: REQUEST_OVERHEAD as u32, arrived, key: KeyPrefix::of(&[]) };
     replies.push([ReplySlot::Polled(pending, Arc::clone(&promise))], |_| ());
     let deadline_ms = timeout_ms(deadline.saturating_duration_since(arrived));
     attached.raft.confirm(EarlyRead { client: ReplyTo::Client(replies), slot, term, deadline_ms });

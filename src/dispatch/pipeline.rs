@@ -38,6 +38,17 @@ pub(crate) enum Scope {
     Forwarded(u64),
 }
 
+impl Scope {
+    /// Whether requests may run while this node serves in `term`, which is 0 if it does not serve.
+    fn allows(self, term: u64) -> bool {
+        match self {
+            Scope::Redirected => true,
+            Scope::Forwardable | Scope::Forwarded(0) => term > 0,
+            Scope::Forwarded(wanted) => term == wanted,
+        }
+    }
+}
+
 /// Why requests did not run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Interrupt {
@@ -118,7 +129,8 @@ impl Pipeline {
     /// Starts on newly arrived requests. `received` is their arrival time, if their timeouts count from it.
     pub(crate) fn begin(&mut self, received: Option<Instant>) {
         self.since = received.map(|received| self.since.map_or(received, |since| since.max(received)));
-        (self.arrival, self.has_checked_expiry) = (self.replies.next_slot(), false);
+        self.arrival = self.replies.next_slot();
+        self.has_checked_expiry = false;
     }
 
     /// Restarts the timeouts of later requests, because an earlier one got its reply at `time`.
@@ -128,7 +140,9 @@ impl Pipeline {
 
     /// Restarts the timeouts of later requests, because the client's thread has just answered some successfully.
     pub(super) fn note_answered(&mut self) {
-        self.since = self.since.map(|_| Instant::now());
+        if self.since.is_some() {
+            self.since = Some(Instant::now());
+        }
     }
 
     /// Returns when the client's last requests arrived or were answered, if its timeouts count from then.
@@ -138,7 +152,8 @@ impl Pipeline {
 
     /// Returns what is left of a timeout.
     pub(crate) fn time_left(&self, timeout_ms: u32) -> Duration {
-        Duration::from_millis(timeout_ms.into()).saturating_sub(self.since.map_or(Duration::ZERO, |since| since.elapsed()))
+        let used = self.since.map_or(Duration::ZERO, |since| since.elapsed());
+        Duration::from_millis(timeout_ms.into()).saturating_sub(used)
     }
 
     /// Returns the cost of the requests that were in flight after the last batch.
@@ -148,9 +163,10 @@ impl Pipeline {
 
     /// Waits for the client. The timeouts are suspended meanwhile.
     pub(crate) fn pause(&mut self, wait: Wait) -> Result<(), Closed> {
-        let began = self.since.map(|_| Instant::now());
+        let Some(since) = self.since else { return self.replies.wait(wait) };
+        let began = Instant::now();
         self.replies.wait(wait)?;
-        self.since = self.since.zip(began).map(|(since, began)| since + began.elapsed());
+        self.since = Some(since + began.elapsed());
         Ok(())
     }
 
@@ -161,7 +177,8 @@ impl Pipeline {
 
     /// Switches to the path `next`. If the client has writes on the other path, first waits until they are answered.
     pub(super) fn switch_to(&mut self, next: WritePath) -> Result<(), Closed> {
-        if ![WritePath::None, next].contains(&self.path) {
+        let uses_other_path = self.path != WritePath::None && self.path != next;
+        if uses_other_path {
             self.replies.wait(Wait::Writes)?;
             // A long pipeline has no overall timeout while it succeeds. An unresponsive leader costs one timeout, not one per command.
             if self.since.is_some() && !self.has_failed() {
@@ -187,42 +204,44 @@ impl Pipeline {
     /// Reserves `cost` bytes of the in-flight share, waiting if necessary. The inner error is the reply to the batch.
     pub(super) fn admit(&mut self, cost: usize, writes: bool, timeout_ms: u32) -> Result<Result<Ticket, Fault>, Interrupt> {
         let node = Arc::clone(&self.node);
-        let (admission, metrics) = (&node.outlet.memory.in_flight, &node.outlet.metrics);
-        let mut waits: Option<(Instant, SlotId)> = None;
+        let admission = &node.outlet.memory.in_flight;
+        let metrics = &node.outlet.metrics;
+        let mut waiting_since: Option<Instant> = None;
+        // While it waits: the client's oldest slot without a reply.
+        let mut front: SlotId = 0;
         loop {
-            let waited = waits.filter(|_| self.since.is_none()).map_or(Duration::ZERO, |(began, _)| began.elapsed());
+            let waited = match waiting_since {
+                Some(began) if self.since.is_none() => began.elapsed(),
+                _ => Duration::ZERO,
+            };
             let left = self.time_left(timeout_ms).saturating_sub(waited);
             if left.is_zero() {
                 metrics.client_batches_busy.increment();
-                return Ok(Err(Fault::overload(if waits.is_some() { CROWDED } else { LATE })));
+                return Ok(Err(Fault::overload(if waiting_since.is_some() { CROWDED } else { LATE })));
             }
-            let blocked = match admission.try_enter(cost, writes) {
+            let Err(blocked) = admission.try_enter(cost, writes) else {
                 // Read the term after admission: only then does it last until the batch is answered, unless the leader fails.
-                Ok(()) => match (self.scope, node.serving()) {
-                    (Scope::Redirected, term) | (Scope::Forwardable | Scope::Forwarded(0), term @ 1..) => Ok(term),
-                    (Scope::Forwarded(wanted @ 1..), term) if term == wanted => Ok(term),
-                    _ => {
-                        admission.release(cost);
-                        return Err(Interrupt::NotLeading);
-                    }
-                },
-                Err(Blocked::Draining) if matches!(self.scope, Scope::Forwarded(_)) => return Err(Interrupt::NotLeading),
-                Err(blocked) => Err(blocked),
+                let term = node.serving();
+                if !self.scope.allows(term) {
+                    admission.release(cost);
+                    return Err(Interrupt::NotLeading);
+                }
+                metrics.client_batches.increment();
+                return Ok(Ok(Ticket { term, timeout_ms: left.as_micros().div_ceil(1000) as u32 }));
             };
-            match blocked {
-                Ok(term) => {
-                    metrics.client_batches.increment();
-                    return Ok(Ok(Ticket { term, timeout_ms: left.as_micros().div_ceil(1000) as u32 }));
-                }
-                Err(blocked) => {
-                    let (_, front) = waits.get_or_insert_with(|| (Instant::now(), self.replies.with(|slots| slots.front())));
-                    admission.wait(blocked, writes, Instant::now() + left.min(5 * POLL_INTERVAL));
-                    let now = self.replies.with(|slots| (!slots.is_closed()).then(|| slots.front())).ok_or(Closed)?;
-                    if std::mem::replace(front, now) < now {
-                        self.note_progress(Instant::now());
-                    }
-                }
+            if matches!(blocked, Blocked::Draining) && matches!(self.scope, Scope::Forwarded(_)) {
+                return Err(Interrupt::NotLeading);
             }
+            if waiting_since.is_none() {
+                waiting_since = Some(Instant::now());
+                front = self.replies.with(|slots| slots.front());
+            }
+            admission.wait(blocked, writes, Instant::now() + left.min(5 * POLL_INTERVAL));
+            let new_front = self.replies.with(|slots| if slots.is_closed() { Err(Closed) } else { Ok(slots.front()) })?;
+            if new_front > front {
+                self.note_progress(Instant::now());
+            }
+            front = new_front;
         }
     }
 
@@ -230,12 +249,14 @@ impl Pipeline {
     pub(crate) fn wait_for_memory(&mut self, timeout_ms: u32) -> Result<Result<(), Fault>, Closed> {
         let mut deadline = None;
         while self.node.outlet.memory.output.is_exhausted() {
-            let left =
-                deadline.get_or_insert_with(|| Instant::now() + self.time_left(timeout_ms)).saturating_duration_since(Instant::now());
+            let deadline = deadline.get_or_insert_with(|| Instant::now() + self.time_left(timeout_ms));
+            let left = deadline.saturating_duration_since(Instant::now());
             if left.is_zero() {
                 return Ok(Err(Fault::overload(UNREAD_REPLIES)));
             }
-            self.replies.with(|slots| (!slots.is_closed()).then_some(())).ok_or(Closed)?;
+            if self.replies.with(|slots| slots.is_closed()) {
+                return Err(Closed);
+            }
             std::thread::sleep(left.min(POLL_INTERVAL));
         }
         Ok(Ok(()))
@@ -245,13 +266,17 @@ impl Pipeline {
     /// without checking the limits.
     pub(super) fn push(&mut self, slots: impl IntoIterator<Item = ReplySlot>) {
         let capacity = self.capacity();
-        self.unchecked_pushes = match self.replies.push(slots, |slots| (!slots.is_closed() && slots.satisfies(capacity), slots.cost())) {
+        let seen = self.replies.push(slots, |slots| {
+            let has_capacity = !slots.is_closed() && slots.satisfies(capacity);
+            (has_capacity, slots.cost())
+        });
+        match seen {
             Some((has_capacity, cost)) => {
                 self.in_flight_bytes = cost;
-                if has_capacity { 0 } else { UNCHECKED_PUSHES_MAX + 1 }
+                self.unchecked_pushes = if has_capacity { 0 } else { UNCHECKED_PUSHES_MAX + 1 };
             }
-            None => self.unchecked_pushes + 1,
-        };
+            None => self.unchecked_pushes += 1,
+        }
     }
 
     /// Notes that replies were added outside [`Pipeline::push`], so the limits must be checked again.
@@ -277,8 +302,11 @@ impl Pipeline {
     /// Answers requests with `reply` instead of running them, and returns their number. Requests that their protocol has answered keep that
     /// reply.
     pub(crate) fn answer(&mut self, requests: &[Request<'_>], reply: impl Into<Reply<'static>>) -> usize {
-        let (mut encoded, reply) = (Encoded::default(), reply.into());
-        requests.iter().for_each(|request| request.answer(&reply, &mut encoded));
+        let reply = reply.into();
+        let mut encoded = Encoded::default();
+        for request in requests {
+            request.answer(&reply, &mut encoded);
+        }
         self.push([ReplySlot::Ready(Box::new(encoded))]);
         requests.len()
     }

@@ -20,6 +20,7 @@ use crate::replica::PERMISSIONS_CHANGED;
 use crate::replica::admission::AdmissionControl;
 use crate::replica::event::{ClientBatch, Slot as SlotId};
 use crate::replica::outcome::Outcome;
+use crate::replica::permissions::Permissions;
 use crate::replica::reads::EarlyRead;
 use crate::runtime::slow::KeyPrefix;
 use crate::service::clock::machine_time;
@@ -56,17 +57,20 @@ impl ReadContext<'_> {
         let permissions = &self.sender.permissions;
         // The Raft thread has already checked the permissions for what it supplies. PUBLISH cannot be undone, so it is checked first. Other
         // reads are checked after the lookup, because the value may have been written after the client lost its permission.
-        let (is_checked, has_side_effect) = (supplied.is_some(), request.has(PUBLISH));
+        let is_checked = supplied.is_some();
+        let has_side_effect = request.has(PUBLISH);
         let have_changed = || !is_checked && !permissions.hold_in(&self.values.store);
         if has_side_effect && have_changed() {
             return Some(Fault::overload(PERMISSIONS_CHANGED).into());
         }
-        let answer = match request.call().filter(|call| permissions.include(Need::User) || call.command.has(LOGIN)) {
-            Some(call) => self.run(call, supplied)?,
-            None => Err(Stop::Abort(Fault::FORBIDDEN)),
+        let answer = match request.call() {
+            Some(call) if permissions.include(Need::User) || call.command.has(LOGIN) => self.run(call, supplied)?,
+            _ => Err(Stop::Abort(Fault::FORBIDDEN)),
         };
+        if !has_side_effect && have_changed() {
+            return Some(Fault::overload(PERMISSIONS_CHANGED).into());
+        }
         Some(match answer {
-            _ if !has_side_effect && have_changed() => Fault::overload(PERMISSIONS_CHANGED).into(),
             Ok(reply) => reply,
             Err(Stop::Abort(fault @ Fault { kind: FaultKind::Forbidden, .. })) => self.sender.principal.denial_for(fault).into(),
             Err(Stop::Error(fault) | Stop::Abort(fault)) => fault.into(),
@@ -77,8 +81,11 @@ impl ReadContext<'_> {
     fn run<'r>(self, call: &'r Call<'_>, mut supplied: Option<Outcome>) -> Option<CommandResult<'r>> {
         for _ in 0..ATTEMPTS {
             let mut view = SnapshotView::new(self.values, self.term, self.node.level(), supplied.take());
-            match call.run(&mut Txn::new(&mut view, &self.sender.permissions, &self.node.shared)) {
-                answer if !view.has_opened_collections() => return Some(answer),
+            let answer = call.run(&mut Txn::new(&mut view, &self.sender.permissions, &self.node.shared));
+            if !view.has_opened_collections() {
+                return Some(answer);
+            }
+            match answer {
                 Err(Stop::NeedsExecutor) => break,
                 // The executor refuses such a reply, unless it is a single value.
                 Ok(reply) if reply.stored_bytes() > REPLY_BYTES_MAX => break,
@@ -101,7 +108,8 @@ pub(super) fn run(
 ) -> Result<usize, Interrupt> {
     let first = &requests[0];
     let is_alike = |request: &&Request<'_>| request.has(READ) && !request.has(STALE) && request.has(WRITE) == first.has(WRITE);
-    let reads = &requests[..if is_alike(&first) { requests.iter().take_while(is_alike).count() } else { 1 }];
+    let count = if is_alike(&first) { requests.iter().take_while(is_alike).count() } else { 1 };
+    let reads = &requests[..count];
     let node = Arc::clone(&pipeline.node);
     let reader = ReadContext { node: &node, values: &attached.values, sender, term: 0 };
     let pending = PendingRequest { cost: REQUEST_OVERHEAD as u32, arrived: Instant::now(), key: KeyPrefix::of(first.subject()) };
@@ -118,7 +126,9 @@ pub(super) fn run(
         return emit(pipeline, slot, reader, pending, [(first, reply)].into_iter());
     }
     // PUBLISH must be admitted, so that a drain waits for its messages.
-    if let Some(term) = leased_term(pipeline.scope, attached).filter(|_| !first.has(PUBLISH)) {
+    if let Some(term) = leased_term(pipeline.scope, attached)
+        && !first.has(PUBLISH)
+    {
         let count = answer_confirmed(pipeline, ReadContext { term, ..reader }, pending, reads)?;
         attached.raft.read_index.lease.reads.add(count as u64);
         return Ok(count);
@@ -138,7 +148,8 @@ pub(super) fn run(
         Ok(ticket) => ticket,
         Err(fault) => return Ok(pipeline.answer(reads, fault)),
     };
-    let (_kept, reader) = (Release(&node.outlet.memory.in_flight, kept), ReadContext { term: ticket.term, ..reader });
+    let _kept = HeldAdmission { admission: &node.outlet.memory.in_flight, bytes: kept };
+    let reader = ReadContext { term: ticket.term, ..reader };
     let slot = pipeline.replies.next_slot();
     if let Some(early) = look_up_early(reader, reads) {
         pipeline.push([ReplySlot::Reads(pending, Box::new(early))]);
@@ -148,9 +159,10 @@ pub(super) fn run(
     pipeline.push([ReplySlot::Awaited { cost: pending.cost }]);
     confirm(pipeline, attached, slot, &ticket);
     pipeline.replies.wait(Wait::Writes)?;
-    match pipeline.replies.with(|slots| slots.take_outcomes()).pop().expect("the slot is answered") {
-        (_, Outcome::Proceed) => emit(pipeline, slot, reader, pending, evaluate_all(reader, reads)),
-        (_, outcome) => {
+    let (_, outcome) = pipeline.replies.with(|slots| slots.take_outcomes()).pop().expect("the slot is answered");
+    match outcome {
+        Outcome::Proceed => emit(pipeline, slot, reader, pending, evaluate_all(reader, reads)),
+        outcome => {
             let error = Reply::from(fault(&outcome, false, node.outlet.cluster.as_ref()));
             let record = |count| pending.record_reads(Instant::now(), count, outcome.failure(), &node.outlet.metrics);
             fill(pipeline, slot, reader, reads.iter().map(|read| (read, error.clone())), record)
@@ -189,12 +201,15 @@ fn evaluate_all<'r>(reader: ReadContext<'_>, reads: &'r [Request<'r>]) -> impl I
 }
 
 /// Releases bytes of the in-flight share when it is dropped.
-struct Release<'a>(&'a AdmissionControl, usize);
+struct HeldAdmission<'a> {
+    admission: &'a AdmissionControl,
+    bytes: usize,
+}
 
-impl Drop for Release<'_> {
+impl Drop for HeldAdmission<'_> {
     fn drop(&mut self) {
-        if self.1 > 0 {
-            self.0.release(self.1);
+        if self.bytes > 0 {
+            self.admission.release(self.bytes);
         }
     }
 }
@@ -216,11 +231,12 @@ fn look_up_early(reader: ReadContext<'_>, reads: &[Request<'_>]) -> Option<Uncon
         if early.replies.bytes.len() + bytes > EARLY_BYTES_MAX {
             return None;
         }
-        early
-            .replies
-            .bytes
-            .reserve((bytes + 32) * if early.formats.is_empty() { reads.len().min(EARLY_BYTES_MAX / (bytes + 32)) } else { 1 });
-        if early.replies.push_stored(read.format, &reply, reader.values).is_some() || early.replies.bytes.len() > 2 * EARLY_BYTES_MAX {
+        // The first reply stands for the size of all.
+        let estimate = bytes + 32;
+        let expected = if early.formats.is_empty() { reads.len().min(EARLY_BYTES_MAX / estimate) } else { 1 };
+        early.replies.bytes.reserve(expected * estimate);
+        let streamed = early.replies.push_stored(read.format, &reply, reader.values);
+        if streamed.is_some() || early.replies.bytes.len() > 2 * EARLY_BYTES_MAX {
             return None;
         }
         early.formats.push(read.format);
@@ -235,8 +251,15 @@ pub(super) fn confirm(pipeline: &Pipeline, attached: &Attached, slot: SlotId, &T
         return attached.raft.confirm(EarlyRead { client, slot, term, deadline_ms });
     }
     // The barrier also waits until a new leader has applied the entries of earlier terms. On a follower it names the leader.
-    let (requests, records, rights) = Default::default();
-    attached.raft.submit(ClientBatch { client, requests, records, barrier: Some(slot), deadline_ms, timed: 0, rights });
+    attached.raft.submit(ClientBatch {
+        client,
+        requests: Vec::new(),
+        records: Vec::new(),
+        barrier: Some(slot),
+        deadline_ms,
+        timed: 0,
+        rights: Permissions::default(),
+    });
 }
 
 fn emit<'r>(
@@ -246,7 +269,8 @@ fn emit<'r>(
     pending: PendingRequest,
     replies: impl Iterator<Item = (&'r Request<'r>, Reply<'r>)>,
 ) -> Result<usize, Interrupt> {
-    let (now, metrics) = (Instant::now(), &reader.node.outlet.metrics);
+    let now = Instant::now();
+    let metrics = &reader.node.outlet.metrics;
     let count = fill(pipeline, slot, reader, replies, |count| pending.record_reads(now, count, None, metrics))?;
     if count > 0 {
         pipeline.note_answered();
@@ -262,7 +286,8 @@ fn fill<'r>(
     replies: impl Iterator<Item = (&'r Request<'r>, Reply<'r>)>,
     record: impl FnOnce(usize),
 ) -> Result<usize, Interrupt> {
-    let (mut count, mut emitter) = (0, Emitter::new(pipeline, reader.values));
+    let mut emitter = Emitter::new(pipeline, reader.values);
+    let mut count = 0;
     for (request, reply) in replies {
         emitter.reply(slot, request.format, &reply)?;
         count += 1;

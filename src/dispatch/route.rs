@@ -22,12 +22,15 @@ pub(crate) fn dispatch(pipeline: &mut Pipeline, requests: &[Request<'_>], princi
     }
     // A batch has one timeout.
     let alike = requests.iter().take_while(|request| request.timeout_ms == first.timeout_ms || request.done().is_some()).count();
-    let (arrived, requests, node) = (requests, &requests[..alike], Arc::clone(&pipeline.node));
+    let arrived = requests;
+    let requests = &arrived[..alike];
+    let node = Arc::clone(&pipeline.node);
     let sender = &Requester { principal, permissions: principal.permissions() };
     let is_user = sender.permissions.include(Need::User);
     // The root secret is a file on this node, so this denial is final. Any other depends on a user record, which may be stale here.
     if let Permissions::Stranger = sender.permissions {
-        return Ok(pipeline.answer(&requests[..1], if first.has(LOGIN) { Fault::WRONG_SECRET } else { principal.denial() }));
+        let fault = if first.has(LOGIN) { Fault::WRONG_SECRET } else { principal.denial() };
+        return Ok(pipeline.answer(&requests[..1], fault));
     }
     let Some(attached) = node.attached.get() else {
         let fault =
@@ -41,7 +44,9 @@ pub(crate) fn dispatch(pipeline: &mut Pipeline, requests: &[Request<'_>], princi
     if execute::takes(pipeline, first) {
         return execute::run(pipeline, attached, requests, sender);
     }
-    if requests.iter().find(|request| !request.has(POINT) && request.done().is_none()).is_some_and(|request| request.has(BLIND)) {
+    // Point reads before a blind write join its batch.
+    let after_point_reads = requests.iter().find(|request| !request.has(POINT) && request.done().is_none());
+    if after_point_reads.is_some_and(|request| request.has(BLIND)) {
         match WriteBatch::build(&node.shared, node.level(), requests, &sender.permissions) {
             Ok(batch) => return batch.submit(pipeline, attached, sender),
             Err(_) if first.has(READ) => {}

@@ -13,7 +13,7 @@ pub(crate) fn open(request: &mut Blocking<'_>, ttl_seconds: u16) -> Result<(u64,
     loop {
         let ((), permissions) = request.check(|request, permissions| request.may_create(permissions, NEW_SESSIONS_BELOW, Fault::failed))?;
         let id = SessionWrite::new_id(ttl_seconds, rand::random());
-        match request.put((&session_key(id), 0), &[0; 8], SessionWrite::ttl_ms(id), permissions) {
+        match request.put(&session_key(id), 0, &[0; 8], SessionWrite::ttl_ms(id), permissions) {
             Ok(Some(version)) => return Ok((id, version)),
             Ok(None) => {}
             Err(Failure::Fault(Fault { kind: FaultKind::Busy(Cause::Disk | Cause::Index | Cause::Majority), text })) => {
@@ -26,5 +26,6 @@ pub(crate) fn open(request: &mut Blocking<'_>, ttl_seconds: u16) -> Result<(u64,
 
 /// Returns the version and the value of a session, linearizably.
 pub(crate) fn query(request: &mut Blocking<'_>, id: u64) -> Result<(u64, Vec<u8>), Failure> {
-    request.read(|request, _| request.get(&session_key(id))?.ok_or(Fault::repeated(0))).map(|(session, _)| session)
+    let (session, _) = request.read(|request, _| request.get(&session_key(id))?.ok_or(Fault::repeated(0)))?;
+    Ok(session)
 }

@@ -8,6 +8,7 @@ use crate::dispatch::pipeline::{Interrupt, LATE, Pipeline, Requester, Scope, Wri
 use crate::dispatch::read::ReadContext;
 use crate::dispatch::request::Request;
 use crate::keyspace::blind::{BlindProposal, BlindView};
+use crate::keyspace::command::Call;
 use crate::keyspace::command::flags::{BLIND, POINT};
 use crate::keyspace::txn::{Stop, Txn};
 use crate::replica::event::{self, ClientBatch};
@@ -44,16 +45,21 @@ impl<'a> WriteBatch<'a> {
         requests: &'a [Request<'a>],
         permissions: &Permissions,
     ) -> Result<WriteBatch<'a>, Stop> {
-        let (slots, events) = (Vec::with_capacity(requests.len()), Vec::with_capacity(requests.len()));
-        let (awaited, records, arrived) = (Vec::new(), Vec::new(), Instant::now());
-        let mut batch = WriteBatch { requests: &[], slots, events, awaited, records, timed: 0, cost: 0, arrived };
+        let mut batch = WriteBatch {
+            requests: &[],
+            slots: Vec::with_capacity(requests.len()),
+            events: Vec::with_capacity(requests.len()),
+            awaited: Vec::new(),
+            records: Vec::new(),
+            timed: 0,
+            cost: 0,
+            arrived: Instant::now(),
+        };
         let mut blind = BlindView::new(&shared.time);
         blind.level = level;
-        let is_batched = |request: &&Request<'_>| request.has(BLIND) || request.has(POINT) || request.done().is_some();
-        let writes = || requests.iter().take_while(is_batched).enumerate().filter_map(|(at, request)| Some((at, request.call()?)));
-        let writes = || writes().filter(|(_, call)| call.command.has(BLIND));
-        blind.records.reserve(writes().map(|(_, call)| call.args.wire().len() + 64).sum());
-        for (at, call) in writes() {
+        let estimate = blind_writes(requests).map(|(_, call)| call.args.wire().len() + 64).sum();
+        blind.records.reserve(estimate);
+        for (at, call) in blind_writes(requests) {
             let start = blind.records.len();
             let stop = call.run(&mut Txn::new(&mut blind, permissions, shared)).err().unwrap_or(Stop::NeedsExecutor);
             let Some(proposal) = blind.proposal.take() else {
@@ -62,7 +68,9 @@ impl<'a> WriteBatch<'a> {
                 }
                 break;
             };
-            requests[batch.requests.len()..at].iter().for_each(|request| batch.add_before_write(request));
+            for request in &requests[batch.requests.len()..at] {
+                batch.add_before_write(request);
+            }
             batch.add_write(&requests[at], proposal, blind.records.len() - start);
             batch.requests = &requests[..=at];
         }
@@ -73,13 +81,16 @@ impl<'a> WriteBatch<'a> {
         if let Some(reply) = request.done() {
             return push_done(&mut self.slots, request, reply);
         }
-        let (slot, key) = (self.slots.len() as u64, database_key(request.call().map_or(0, |call| call.args.database), request.subject()));
+        let slot = self.slots.len() as u64;
+        let database = request.call().map_or(0, |call| call.args.database);
+        let key = database_key(database, request.subject());
         self.add_awaited(request, REQUEST_OVERHEAD + key.len());
         self.events.push(event::Request::Lookup { slot, key: key.into() });
     }
 
     fn add_write(&mut self, request: &'a Request<'a>, BlindProposal { reply, looks, guards }: BlindProposal, record_bytes: usize) {
-        let (slot, cost) = (self.slots.len() as u64, REQUEST_OVERHEAD + record_bytes + looks.as_ref().map_or(0, |looks| looks.bytes()));
+        let slot = self.slots.len() as u64;
+        let cost = REQUEST_OVERHEAD + record_bytes + looks.as_ref().map_or(0, |looks| looks.bytes());
         self.events.push(match looks {
             Some(looks) => event::Request::Transaction { slot, looks },
             None => event::Request::Write { slot },
@@ -122,8 +133,15 @@ impl<'a> WriteBatch<'a> {
             *slot += first;
         }
         pipeline.push(slots);
-        let (client, rights) = (pipeline.reply_to(), sender.permissions.clone());
-        attached.raft.submit(ClientBatch { client, requests: events, records, barrier: None, deadline_ms, timed, rights });
+        attached.raft.submit(ClientBatch {
+            client: pipeline.reply_to(),
+            requests: events,
+            records,
+            barrier: None,
+            deadline_ms,
+            timed,
+            rights: sender.permissions.clone(),
+        });
         if is_oversized {
             pipeline.switch_to(WritePath::None)?;
         }
@@ -132,6 +150,13 @@ impl<'a> WriteBatch<'a> {
         }
         Ok(requests.len())
     }
+}
+
+/// Returns the blind writes, with their positions, up to the first request that cannot share their batch.
+fn blind_writes<'a>(requests: &'a [Request<'a>]) -> impl Iterator<Item = (usize, &'a Call<'a>)> {
+    let batched = requests.iter().take_while(|request| request.has(BLIND) || request.has(POINT) || request.done().is_some());
+    let calls = batched.enumerate().filter_map(|(at, request)| Some((at, request.call()?)));
+    calls.filter(|(_, call)| call.command.has(BLIND))
 }
 
 /// Answers the requests whose replies contain values, from what the Raft thread has looked up for them.
@@ -143,15 +168,19 @@ fn answer_awaited(
     arrived: Instant,
 ) -> Result<(), Interrupt> {
     pipeline.replies.wait(Wait::Writes)?;
-    let (node, outcomes, now) = (Arc::clone(&pipeline.node), pipeline.replies.with(|slots| slots.take_outcomes()), Instant::now());
-    let (reader, metrics) = (ReadContext { node: &node, values: &attached.values, sender, term: 0 }, &node.outlet.metrics);
+    let node = Arc::clone(&pipeline.node);
+    let outcomes = pipeline.replies.with(|slots| slots.take_outcomes());
+    let now = Instant::now();
+    let reader = ReadContext { node: &node, values: &attached.values, sender, term: 0 };
+    let metrics = &node.outlet.metrics;
     let has_succeeded = outcomes.iter().all(|(_, outcome)| outcome.failure().is_none());
     let mut emitter = Emitter::new(pipeline, &attached.values);
     for (request, (slot, outcome)) in awaited.iter().zip(outcomes) {
         let pending = PendingRequest { cost: 0, arrived, key: KeyPrefix::of(request.subject()) };
-        match request.writes() {
-            true => pending.record_write(now, None, outcome.failure(), metrics),
-            false => pending.record_reads(now, 1, outcome.failure(), metrics),
+        if request.writes() {
+            pending.record_write(now, None, outcome.failure(), metrics);
+        } else {
+            pending.record_reads(now, 1, outcome.failure(), metrics);
         }
         let reply = match outcome {
             Outcome::Found(_) | Outcome::NotFound | Outcome::Transacted(_) => {
