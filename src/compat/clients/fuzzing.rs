@@ -31,7 +31,8 @@ pub struct Walked {
 #[doc(hidden)]
 pub fn walk_requests(bytes: &[u8], limits: &ClientLimits, view: &dyn NodeView, inspect: &mut dyn FnMut(&[u8])) -> Walked {
     with_context(limits, view, |context| {
-        let (mut protocol, mut walked) = (Native::default(), Walked::default());
+        let mut protocol = Native::default();
+        let mut walked = Walked::default();
         loop {
             let (frames, used, pause) = decode_and_encode(&mut protocol, &bytes[walked.consumed..], context, &mut |records| {
                 walked.records_max = walked.records_max.max(records.len());
@@ -67,7 +68,9 @@ pub struct Heard {
 pub fn hear_redis(bytes: &[u8], step: usize, limits: &ClientLimits, view: &dyn NodeView) -> Heard {
     with_context(limits, view, |context| {
         let connect = || Resp::new(0, None, &RespOptions::default());
-        let (mut protocol, mut heard, mut arrived) = (connect(), Heard::default(), 0_usize);
+        let mut protocol = connect();
+        let mut heard = Heard::default();
+        let mut arrived = 0_usize;
         while arrived < bytes.len() {
             arrived = arrived.saturating_add(step.max(1)).min(bytes.len());
             loop {
@@ -94,14 +97,13 @@ pub fn hear_redis(bytes: &[u8], step: usize, limits: &ClientLimits, view: &dyn N
 }
 
 fn with_context<T>(limits: &ClientLimits, cluster: &dyn NodeView, act: impl FnOnce(&Context<'_>) -> T) -> T {
-    let (shared, metrics, caller, session_memory) = (&limits.shared(), &Metrics::default(), &Caller::default(), &limits.memory().session);
     act(&Context {
-        shared,
+        shared: &limits.shared(),
         cluster,
-        metrics,
+        metrics: &Metrics::default(),
         users: &limits.users,
-        caller,
-        session_memory,
+        caller: &Caller::default(),
+        session_memory: &limits.memory().session,
         is_remote: false,
         host: None,
         level: 2,
@@ -117,10 +119,19 @@ fn decode_and_encode(
     inspect: &mut dyn FnMut(&[u8]),
 ) -> (usize, usize, Pause) {
     let (requests, used, pause) = decode(protocol, input, context);
-    let (mut rest, permissions) = (&requests[..], context.caller.permissions());
+    let permissions = context.caller.permissions();
+    let mut rest = &requests[..];
     while let Some(write) = rest.iter().position(|request| request.has(BLIND)) {
-        let batch = WriteBatch::build(context.shared, 1, &rest[write..], &permissions);
-        rest = &rest[write + batch.inspect(|batch| inspect(&batch.records)).map_or(1, |batch| batch.requests.len())..];
+        let taken = match WriteBatch::build(context.shared, 1, &rest[write..], &permissions) {
+            Ok(batch) => {
+                inspect(&batch.records);
+                batch.requests.len()
+            }
+            Err(_) => 1,
+        };
+        rest = &rest[write + taken..];
     }
-    (requests.len() + usize::from(matches!(pause, Pause::Local | Pause::Last(..))), used, pause)
+    // These pauses follow a request that is not among the others.
+    let count = if matches!(pause, Pause::Local | Pause::Last(..)) { requests.len() + 1 } else { requests.len() };
+    (count, used, pause)
 }

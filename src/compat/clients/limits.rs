@@ -99,8 +99,13 @@ impl ClientLimits {
             unanswered_bytes: self.unanswered_bytes,
             stop_time: self.stop_time,
         };
-        let (time, channels, scripts) = (Arc::clone(&self.time), Arc::clone(&self.channels), Arc::clone(&self.scripts));
-        SharedState { limits, time, channels, scripts, ..SharedState::default() }
+        SharedState {
+            limits,
+            time: Arc::clone(&self.time),
+            channels: Arc::clone(&self.channels),
+            scripts: Arc::clone(&self.scripts),
+            ..SharedState::default()
+        }
     }
 
     pub(super) fn memory(&self) -> ClientMemory {

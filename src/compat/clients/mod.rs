@@ -70,7 +70,8 @@ impl ClientPort {
     /// Starts to serve. Until [`ClientPort::attach`], only requests that need no leader succeed, like PING and STATUS.
     pub fn start(config: ClientPortConfig, view: Arc<dyn NodeView>) -> Result<ClientPort> {
         let ClientPortConfig { listeners, limits, tls, metrics } = config;
-        let (shared, memory) = (limits.shared(), limits.memory());
+        let shared = limits.shared();
+        let memory = limits.memory();
         let ClientLimits { sentinel, users, members, .. } = limits;
         let protocols = Protocols::new(sentinel, false);
         Frontend::start(FrontendConfig {

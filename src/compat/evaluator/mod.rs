@@ -82,9 +82,9 @@ impl<C: Clone> Evaluator<C> {
 
     /// Adds a command.
     pub fn ask(&mut self, pending: PendingCommand<C>) {
-        let (connection, deadline, has_begun) = (pending.connection, pending.deadline, pending.begun);
+        let PendingCommand { connection, deadline, begun, .. } = pending;
         let mut task = ScheduledJob::new(CommandJob { pending, value_bytes_max: self.value_bytes_max }, deadline, 0);
-        task.has_begun = has_begun;
+        task.has_begun = begun;
         self.scheduler.add(connection, task);
     }
 
@@ -99,8 +99,8 @@ impl<C: Clone> Evaluator<C> {
     ) -> Option<ExecutionBatch> {
         // With term 0 every group becomes an entry, since the caller has no ReadIndex. No removal can follow the highest index, so versions
         // alone decide an entry.
-        let (start, mut finished) =
-            (BatchStart { term: 0, applied: u64::MAX, time: *moment, expired_at: moment.time, level: 1 }, Vec::new());
+        let start = BatchStart { term: 0, applied: u64::MAX, time: *moment, expired_at: moment.time, level: 1 };
+        let mut finished = Vec::new();
         self.scheduler.set_now(now);
         let BatchEntries { requests, records, timed, timeout_ms, permissions, .. } =
             self.scheduler.run(&mut Adapter(source), start, &self.shared, &mut finished)?;
@@ -131,8 +131,10 @@ fn reply<C>(finished: Finished<CommandJob<C>>, replies: &mut Vec<Reply<C>>) {
 
 impl<C> fmt::Debug for Evaluator<C> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (is_idle, contested) = (self.scheduler.is_idle(), self.scheduler.contested());
-        f.debug_struct("Evaluator").field("is_idle", &is_idle).field("contested", contested).finish_non_exhaustive()
+        f.debug_struct("Evaluator")
+            .field("is_idle", &self.scheduler.is_idle())
+            .field("contested", self.scheduler.contested())
+            .finish_non_exhaustive()
     }
 }
 

@@ -110,8 +110,18 @@ impl Keys<'_> {
         let mut txn = txn.nested();
         // The caller decides whether reserved keys are allowed.
         txn.is_system = true;
-        let (moment, used) = (txn.now(), BTreeMap::new());
-        Keys { txn, moment, value_bytes_max, used, read_bytes: 0, last: None, runs_again: false, messages: 0, deliveries: 0 }
+        let moment = txn.now();
+        Keys {
+            txn,
+            moment,
+            value_bytes_max,
+            used: BTreeMap::new(),
+            read_bytes: 0,
+            last: None,
+            runs_again: false,
+            messages: 0,
+            deliveries: 0,
+        }
     }
 
     pub(super) fn has_changed(&self) -> bool {
@@ -121,7 +131,10 @@ impl Keys<'_> {
     pub(super) fn update(&mut self, key: &[u8], update: &Update<'_>) -> Result<Answer, Halt> {
         self.txn.require(Need::Write(key)).map_err(Halt::of)?;
         let (version, mut state) = self.read(key)?.unzip();
-        let version = Some(version.unwrap_or(0)).filter(|version| *version != PENDING_VERSION);
+        let version = match version {
+            Some(PENDING_VERSION) => None,
+            stored => Some(stored.unwrap_or(0)),
+        };
         let answer = update.run(&mut state, version, &self.moment, self.value_bytes_max(key));
         if answer.changes() {
             self.write(key, state)?;
@@ -135,23 +148,27 @@ impl Keys<'_> {
             self.used.insert(key.into(), false);
             self.read_bytes += entry.map_or(0, KeyEntry::len);
         }
-        if self.read_bytes > WORKING_BYTES_MAX { Err(beyond_limit("too many bytes for one transaction; split it")) } else { Ok(()) }
+        if self.read_bytes > WORKING_BYTES_MAX {
+            return Err(beyond_limit("too many bytes for one transaction; split it"));
+        }
+        Ok(())
     }
 
     fn read(&mut self, key: &[u8]) -> Result<Option<(u64, State)>, Halt> {
         let entry = self.txn.get(key).map_err(Halt::of)?;
         self.note(key, entry.as_ref())?;
         let Some(entry) = entry else { return Ok(None) };
-        Ok(Some((entry.version, State { value: self.txn.value(key, &entry).map_err(Halt::of)?, life: entry.expires_at })))
+        let value = self.txn.value(key, &entry).map_err(Halt::of)?;
+        Ok(Some((entry.version, State { value, life: entry.expires_at })))
     }
 
     fn write(&mut self, key: &[u8], state: Option<State>) -> Result<(), Halt> {
         self.used.insert(key.into(), true);
-        match state {
+        let written = match state {
             Some(State { value, life }) => self.txn.put(key, value, life),
             None => self.txn.remove(key),
-        }
-        .map_err(Halt::of)
+        };
+        written.map_err(Halt::of)
     }
 
     /// Returns the value of a key, with its expiry time.
@@ -167,7 +184,8 @@ impl Keys<'_> {
         let mut root = self.txn.nested();
         root.permissions = &Permissions::Root;
         let entry = root.get(key).map_err(Halt::of)?;
-        self.note(key, entry.as_ref()).map(|()| exists)
+        self.note(key, entry.as_ref())?;
+        Ok(exists)
     }
 
     /// Sets or removes the value of a key.
@@ -197,9 +215,11 @@ impl Keys<'_> {
     /// Returns the keys that start with `prefix`, in byte order. They are not a condition of the entry, so others may appear before it is
     /// applied.
     pub fn names(&mut self, prefix: &[u8]) -> Result<BTreeSet<Box<[u8]>>, Halt> {
-        let (mut names, mut bytes) = (BTreeSet::<Box<[u8]>>::new(), 0);
+        let mut names = BTreeSet::<Box<[u8]>>::new();
+        let mut bytes = 0;
         loop {
-            let (page, more) = self.txn.names(prefix, names.last().map_or(&[], |last| last), NAMES_PAGE).map_err(Halt::of)?;
+            let after: &[u8] = names.last().map_or(&[], |last| last);
+            let (page, more) = self.txn.names(prefix, after, NAMES_PAGE).map_err(Halt::of)?;
             bytes += page.iter().map(|name| name.len() + size_of::<Box<[u8]>>()).sum::<usize>();
             if bytes > NAMES_BYTES_MAX {
                 return Err(Halt::Refused("ERR the names have more than 4 MiB; use SCAN".to_owned()));
@@ -236,9 +256,12 @@ impl Keys<'_> {
     /// limit.
     pub fn publish(&mut self, channel: &[u8], message: &[u8], listeners: usize) -> Result<(), Halt> {
         self.txn.publish(channel, message).map_err(Halt::of)?;
-        (self.messages, self.deliveries) = (self.messages + 1, self.deliveries.saturating_add(listeners));
-        let is_many = self.messages > 1 && self.deliveries > DELIVERIES_MAX;
-        if is_many { Err(beyond_limit("too many subscribers for one transaction; publish outside it")) } else { Ok(()) }
+        self.messages += 1;
+        self.deliveries = self.deliveries.saturating_add(listeners);
+        if self.messages > 1 && self.deliveries > DELIVERIES_MAX {
+            return Err(beyond_limit("too many subscribers for one transaction; publish outside it"));
+        }
+        Ok(())
     }
 
     /// Has the procedure run again after its changes have taken effect. Only the last result is returned.

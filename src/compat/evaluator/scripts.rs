@@ -31,9 +31,11 @@ pub struct Call<'a> {
 /// Runs a script. A script error is returned as a value. After a [`Halt`], from a command or from a limit, the caller must discard all
 /// effects of the script.
 pub fn run(script: &Script, call: Call<'_>) -> Result<Value, Halt> {
-    let [keys, arguments] = &[call.keys, call.arguments].map(|items| items.iter().map(Vec::as_slice).collect::<Vec<_>>());
+    let keys: Vec<&[u8]> = call.keys.iter().map(Vec::as_slice).collect();
+    let arguments: Vec<&[u8]> = call.arguments.iter().map(Vec::as_slice).collect();
     let command = &mut |args: &[Vec<u8>]| (call.command)(args).map(reply_of).map_err(Halt::into_stop);
-    lua::run(&rehashed(script), Invocation { keys, arguments, limit: call.limit, command }).map(value_of).map_err(Halt::of)
+    let invocation = Invocation { keys: &keys, arguments: &arguments, limit: call.limit, command };
+    lua::run(&rehashed(script), invocation).map(value_of).map_err(Halt::of)
 }
 
 /// Compiles a script. The error is for the client.
