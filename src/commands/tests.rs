@@ -11,7 +11,10 @@ use crate::storage::files::feature::Feature;
 use std::sync::Arc;
 
 /// A view with the limits of a client's thread, in which every key has the same string, except that no collection exists.
-struct OneString(KeyEntry, Meter);
+struct OneString {
+    entry: KeyEntry,
+    meter: Meter,
+}
 
 impl KeyspaceView for OneString {
     fn now(&mut self) -> LeaderTimeSample {
@@ -23,11 +26,11 @@ impl KeyspaceView for OneString {
     }
 
     fn get(&mut self, _: &[u8]) -> Result<Option<KeyEntry>, Stop> {
-        Ok(Some(self.0.clone()))
+        Ok(Some(self.entry.clone()))
     }
 
     fn get_all(&mut self, keys: &[&[u8]]) -> Result<(u64, Vec<Option<KeyEntry>>), Stop> {
-        Ok((1, vec![Some(self.0.clone()); keys.len()]))
+        Ok((1, vec![Some(self.entry.clone()); keys.len()]))
     }
 
     fn head(&mut self, _: &[u8]) -> Result<Option<KeyEntry>, Stop> {
@@ -35,7 +38,7 @@ impl KeyspaceView for OneString {
     }
 
     fn charge(&mut self, elements: usize, bytes: usize) -> Result<(), Stop> {
-        self.1.charge_direct(elements, bytes)
+        self.meter.charge_direct(elements, bytes)
     }
 }
 
@@ -43,7 +46,8 @@ impl KeyspaceView for OneString {
 fn number_within_limits(value: &[u8], line: &str) -> Option<i64> {
     let NewValue { bytes, expires_at, kind, .. } = NewValue::string(value.to_vec(), 0);
     let entry = KeyEntry { version: 1, expires_at, kind, database: 0, value: EntryValue::InMemory(Arc::new(bytes)) };
-    let (mut view, shared) = (OneString(entry, Meter::default()), SharedState::default());
+    let mut view = OneString { entry, meter: Meter::default() };
+    let shared = SharedState::default();
     let args = Args::from_parts(&line.split(' ').collect::<Vec<_>>());
     match find(&args[0]).expect("a command").call(&mut Txn::new(&mut view, &Permissions::Root, &shared), &args) {
         Ok(Reply::Int(number)) => Some(number),

@@ -1,6 +1,6 @@
 //! What the dispatcher hands to the Raft thread and the executor, neither of which answers here.
 
-use crate::dispatch::node::{Attached, NodeContext};
+use crate::dispatch::node::{Attached, Backups, NodeContext};
 use crate::dispatch::pipeline::{Interrupt, Pipeline, Scope};
 use crate::dispatch::request::{Action, Request};
 use crate::dispatch::route::dispatch;
@@ -63,7 +63,8 @@ fn store_with(operation: &Operation<'_>) -> Arc<Store> {
 /// expired.
 fn leader() -> (Pipeline, Receiver<Event<ReplyTo>>, Receiver<Message>) {
     let store = store_with(&Operation::SetWithLife { key: b"overdue", value: b"", life: 900 });
-    let ((events, raft_inbox), (executor, executor_inbox)) = (unbounded(), unbounded());
+    let (events, raft_inbox) = unbounded();
+    let (executor, executor_inbox) = unbounded();
     let raft = RaftInbox { reads: events.clone(), events, read_index: Arc::default(), direct: None };
     raft.read_index.set_serving(1);
     raft.read_index.set_overdue(1_000);
@@ -72,8 +73,15 @@ fn leader() -> (Pipeline, Receiver<Event<ReplyTo>>, Receiver<Message>) {
     let flusher = Flusher::new().expect("a descriptor");
     let outlet = Arc::new(Outlet { metrics: Arc::default(), cluster: Arc::new(NoCluster), memory: ClientMemory::new(1 << 30), flusher });
     let replies = Arc::new(ReplyQueue::new(1, Arc::new(Collected::default()), Arc::clone(&outlet)));
-    let (shared, users, backups, is_stopping) = Default::default();
-    let node = Arc::new(NodeContext { shared, outlet, users, tls: None, attached, backups, is_stopping });
+    let node = Arc::new(NodeContext {
+        shared: Arc::default(),
+        outlet,
+        users: Arc::default(),
+        tls: None,
+        attached,
+        backups: Backups::default(),
+        is_stopping: false.into(),
+    });
     let mut pipeline = Pipeline::new(node, replies, Scope::Redirected);
     pipeline.begin(None);
     (pipeline, raft_inbox, executor_inbox)
@@ -96,7 +104,8 @@ fn a_long_pipeline_of_writes_that_read_reaches_the_executor_in_few_messages() {
     let requests = vec![request(&SET_GET, "key", 5_000); 3_000];
     let mut rest = &requests[..];
     while !rest.is_empty() {
-        rest = &rest[dispatch(&mut pipeline, rest, &Caller::default().principal()).expect("it leads")..];
+        let count = dispatch(&mut pipeline, rest, &Caller::default().principal()).expect("it leads");
+        rest = &rest[count..];
     }
     assert_eq!(executor.try_iter().count(), 3);
 }

@@ -145,7 +145,8 @@ fn nesting_is_limited_whatever_the_settings_say() {
     let nested = |depth| {
         format!("cjson.encode_max_depth(1e9) cjson.decode_max_depth(1e9) local n, t = {depth}, 1 for _ = 1, n do t = {{a = t}} end")
     };
-    let (deepest, deeper) = (nested(1_000), nested(1_001));
+    let deepest = nested(1_000);
+    let deeper = nested(1_001);
     assert_returns(&format!("{deepest} return #cjson.encode(cjson.decode(cjson.encode(t)))"), 6_001);
     assert_returns(&format!(r"{deepest} return #cmsgpack.unpack(('\145'):rep(n) .. '\1')"), 1);
     assert_fails(&format!("{deeper} cjson.encode(t)"), "excessive nesting (1001)");

@@ -18,7 +18,8 @@ fn args(line: &str) -> Args<'static> {
 
 #[test]
 fn the_keys_have_the_stored_format() {
-    let (group, consumer) = (Label::new(b"mail"), Label::new(b"w1"));
+    let group = Label::new(b"mail");
+    let consumer = Label::new(b"w1");
     assert_eq!(COUNTERS, b"i");
     assert_eq!(id_key(ENTRIES, ID), [b"e", ID_BYTES].concat());
     assert_eq!(group.group_key(), b"g\x04mail");
@@ -30,39 +31,53 @@ fn the_keys_have_the_stored_format() {
 
 #[test]
 fn the_values_have_the_stored_format() {
-    let (fields, stored) = (vec![&b"job"[..], b""], b"\x03\0\0\0job\0\0\0\0");
-    assert_eq!((encode_fields(fields.iter().copied()), decode_fields(stored)), (stored.to_vec(), Ok(fields)));
+    let fields = vec![&b"job"[..], b""];
+    let stored = b"\x03\0\0\0job\0\0\0\0";
+    assert_eq!(encode_fields(fields.iter().copied()), stored);
+    assert_eq!(decode_fields(stored), Ok(fields));
 
     let counters = Counters { last_id: ID, max_deleted_id: StreamId::new(0, 1), entries_added: 7, length: 5 };
     let stored = [ID_BYTES, &[0; 15], b"\x01", b"\x07\0\0\0\0\0\0\0", b"\x05\0\0\0\0\0\0\0"].concat();
-    assert_eq!((Counters::decode(&stored), counters.encode()), (Ok(counters), stored));
+    assert_eq!(counters.encode(), stored);
+    assert_eq!(Counters::decode(&stored), Ok(counters));
 
     for (entries_read, bytes) in [(Some(9), b"\x09\0\0\0\0\0\0\0"), (None, &[0xff; 8])] {
-        let (position, stored) = (Position { last_delivered: ID, entries_read }, [ID_BYTES, bytes].concat());
-        assert_eq!((Position::decode(b"\x04mail", &stored), position.encode(b"mail")), (Ok((position, b"mail".to_vec())), stored));
+        let position = Position { last_delivered: ID, entries_read };
+        let stored = [ID_BYTES, bytes].concat();
+        assert_eq!(position.encode(b"mail"), stored);
+        assert_eq!(Position::decode(b"\x04mail", &stored), Ok((position, b"mail".to_vec())));
     }
 
-    let (consumer, stored) = (Consumer { name: b"w1".to_vec(), seen_at: 0x0102 }, b"\x02\x01\0\0\0\0\0\0");
-    assert_eq!((consumer.encode(), Consumer::decode(b"\x02w1", stored)), (stored.to_vec(), Ok(consumer)));
+    let consumer = Consumer { name: b"w1".to_vec(), seen_at: 0x0102 };
+    let stored = b"\x02\x01\0\0\0\0\0\0";
+    assert_eq!(consumer.encode(), stored);
+    assert_eq!(Consumer::decode(b"\x02w1", stored), Ok(consumer));
 
     let pending = Pending { id: ID, consumer: Label::new(b"w1"), delivered_at: 0x0102, deliveries: 3 };
     let stored = b"\x02\x01\0\0\0\0\0\0\x03\0\0\0\0\0\0\0\x02w1";
-    assert_eq!((pending.encode(), Pending::decode(ID, stored)), (stored.to_vec(), Ok(pending)));
+    assert_eq!(pending.encode(), stored);
+    assert_eq!(Pending::decode(ID, stored), Ok(pending));
 }
 
 #[test]
 fn a_long_name_is_a_digest_in_keys_and_complete_in_the_value() {
-    let (longest_short, name) = (Label::new(&[b'a'; 254]), [b'a'; 255]);
+    let longest_short = Label::new(&[b'a'; 254]);
     assert_eq!(longest_short.group_key(), [&b"g\xfe"[..], &[b'a'; 254]].concat());
     assert!(id_key(&longest_short.pending(Some(&longest_short)), ID).len() <= ELEMENT_KEY_BYTES_MAX);
 
+    let name = [b'a'; 255];
     let key = Label::new(&name).group_key();
     let hex: String = key.iter().map(|byte| format!("{byte:02x}")).collect();
     assert_eq!(hex, "67ffb0f3323e7a3cad8ae6778340cc2a17ae0cb31c818df3767cda7c3dd423725e90");
-    let (position, stored) = (Position { last_delivered: ID, entries_read: Some(0) }, [ID_BYTES, &[0; 8], &name].concat());
-    assert_eq!((Position::decode(&key[1..], &stored), position.encode(&name)), (Ok((position, name.to_vec())), stored));
-    let (consumer, stored) = (Consumer { name: name.to_vec(), seen_at: 0 }, [&[0; 8][..], &name].concat());
-    assert_eq!((consumer.encode(), Consumer::decode(&key[1..], &stored)), (stored, Ok(consumer)));
+    let position = Position { last_delivered: ID, entries_read: Some(0) };
+    let stored = [ID_BYTES, &[0; 8], &name].concat();
+    assert_eq!(position.encode(&name), stored);
+    assert_eq!(Position::decode(&key[1..], &stored), Ok((position, name.to_vec())));
+
+    let consumer = Consumer { name: name.to_vec(), seen_at: 0 };
+    let stored = [&[0; 8][..], &name].concat();
+    assert_eq!(consumer.encode(), stored);
+    assert_eq!(Consumer::decode(&key[1..], &stored), Ok(consumer));
 }
 
 #[test]
@@ -115,7 +130,8 @@ fn keys_are_found_among_any_arguments() {
         ("xinfo help", ""),
     ];
     for (line, expected) in cases {
-        let (args, mut keys) = (args(line), Vec::new());
+        let args = args(line);
+        let mut keys = Vec::new();
         let command = TABLE.iter().find(|command| args.is(0, command.name)).expect("a stream command");
         command.for_each_key(&args, &mut |key| keys.extend_from_slice(key));
         assert_eq!(keys, expected.as_bytes(), "{line}");

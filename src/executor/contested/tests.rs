@@ -4,7 +4,8 @@ use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
 #[test]
 fn only_writes_of_contested_keys_wait_and_they_go_on_afterwards() {
-    let (contested, released) = (Contested::default(), AtomicBool::new(false));
+    let contested = Contested::default();
+    let released = AtomicBool::new(false);
     let mut records = Vec::new();
     for key in [b"a", b"b"] {
         encode_operations(&mut records, &[Operation::Check { key: b"c", version: 1 }, Operation::Set { key, value: b"1" }]);
@@ -38,7 +39,8 @@ fn only_writes_of_contested_keys_wait_and_they_go_on_afterwards() {
 
 #[test]
 fn only_writes_inside_a_contested_range_wait() {
-    let (contested, range) = (Contested::default(), KeyRange::Span { start: b"b"[..].into(), end: Some(b"d"[..].into()) });
+    let contested = Contested::default();
+    let range = KeyRange::Span { start: b"b"[..].into(), end: Some(b"d"[..].into()) };
     contested.publish(&BTreeSet::new(), &ContestedRanges::from([(1, vec![range])]));
     let wait = |key, timeout_ms| {
         let mut record = Vec::new();

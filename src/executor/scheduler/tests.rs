@@ -2,7 +2,7 @@
 
 use crate::executor::entries::BatchEntries;
 use crate::executor::job::{Finished, Job, JobOutcome, ScheduledJob};
-use crate::executor::scheduler::{BatchSource, BatchStart, Scheduler};
+use crate::executor::scheduler::{BatchSource, BatchStart, LateMessages, Scheduler};
 use crate::keyspace::overlay::KeySource;
 use crate::keyspace::txn::{KeyEntry, Stop, Txn};
 use crate::replica::outcome::Outcome;
@@ -78,7 +78,8 @@ impl BatchSource for Empty {
 
 /// Runs one command, which then waits for its entry or its confirmation.
 fn start(job: TestJob, mut node: Empty) -> (Scheduler<TestJob>, BatchEntries) {
-    let (mut scheduler, mut finished) = (Scheduler::new(), Vec::new());
+    let mut scheduler = Scheduler::new();
+    let mut finished = Vec::new();
     scheduler.add(1, ScheduledJob::new(job, DEADLINE, 0));
     let start = BatchStart { term: TERM, applied: APPLIED, ..BatchStart::default() };
     let entries = scheduler.run(&mut node, start, &SharedState::default(), &mut finished).expect("the command runs");
@@ -91,15 +92,23 @@ fn set(txn: &mut Txn<'_>) -> Result<(), Stop> {
 }
 
 fn publish(txn: &mut Txn<'_>) -> Result<(), Stop> {
-    txn.publish(b"channel", b"payload").map(drop)
+    txn.publish(b"channel", b"payload")?;
+    Ok(())
 }
 
 fn set_and_publish(txn: &mut Txn<'_>) -> Result<(), Stop> {
-    set(txn).and_then(|()| publish(txn))
+    set(txn)?;
+    publish(txn)
 }
 
 fn watch(txn: &mut Txn<'_>) -> Result<(), Stop> {
-    txn.is_unchanged(b"watched", APPLIED).map(|is_unchanged| assert!(is_unchanged))
+    assert!(txn.is_unchanged(b"watched", APPLIED)?);
+    Ok(())
+}
+
+fn watch_and_set(txn: &mut Txn<'_>) -> Result<(), Stop> {
+    watch(txn)?;
+    set(txn)
 }
 
 fn time_out(scheduler: &mut Scheduler<TestJob>) -> Finished<TestJob> {
@@ -111,7 +120,7 @@ fn time_out(scheduler: &mut Scheduler<TestJob>) -> Finished<TestJob> {
 
 #[test]
 fn a_change_that_commits_after_its_timeout_still_has_its_messages_published() {
-    let late = vec![(0, TERM, vec![(b"channel".to_vec(), b"payload".to_vec())])];
+    let late = vec![LateMessages { position: 0, term: TERM, messages: vec![(b"channel".to_vec(), b"payload".to_vec())] }];
     let ends = [
         (Outcome::Written { version: APPLIED + 1 }, late),
         (Outcome::Refused { operation: 0, current: 1 }, Vec::new()),
@@ -133,7 +142,8 @@ fn a_change_that_commits_after_its_timeout_still_has_its_messages_published() {
 
 #[test]
 fn late_messages_keep_their_order_within_their_group() {
-    let (mut scheduler, mut finished) = (Scheduler::new(), Vec::new());
+    let mut scheduler = Scheduler::new();
+    let mut finished = Vec::new();
     for (client, deadline) in [(1, 2 * DEADLINE), (2, DEADLINE), (3, 2 * DEADLINE)] {
         scheduler.add(client, ScheduledJob::new(TestJob(set_and_publish), deadline, 0));
     }
@@ -142,7 +152,7 @@ fn late_messages_keep_their_order_within_their_group() {
     assert_eq!((entries.requests.len(), time_out(&mut scheduler).len()), (1, 1));
     scheduler.answered(entries.requests[0].slot(), &Outcome::Written { version: APPLIED + 1 }, &mut finished);
     assert_eq!(finished.len(), 2);
-    assert!(matches!(scheduler.take_late_messages()[..], [(1, TERM, _)]));
+    assert!(matches!(scheduler.take_late_messages()[..], [LateMessages { position: 1, term: TERM, .. }]));
 }
 
 #[test]
@@ -158,7 +168,7 @@ fn a_change_or_a_message_alone_ends_with_its_timeout() {
 #[test]
 fn an_entry_that_relies_on_a_watched_absent_key_is_bound_to_the_index_of_its_run() {
     let bound = |job| bound_index(&start(job, Empty::default()).1.records);
-    assert_eq!(bound(TestJob(|txn| watch(txn).and_then(|()| set(txn)))), Some(APPLIED));
+    assert_eq!(bound(TestJob(watch_and_set)), Some(APPLIED));
     assert_eq!(bound(TestJob(set)), None);
 }
 

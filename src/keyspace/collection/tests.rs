@@ -58,25 +58,28 @@ fn job(run: impl Fn(&mut Txn<'_>) -> Result<(), Stop> + 'static) -> TestJob {
     TestJob(Box::new(run))
 }
 
-/// The store, and the number of pages of names that were taken from it.
-struct Source(Values, Rc<Cell<usize>>);
+struct Source {
+    values: Values,
+    /// The number of pages of names that were taken from the store.
+    pages: Rc<Cell<usize>>,
+}
 
 impl KeySource for Source {
     fn lookup(&mut self, key: &[u8]) -> Result<Option<KeyEntry>, Stop> {
-        Ok(self.0.store.lookup(key).map(KeyEntry::from))
+        Ok(self.values.store.lookup(key).map(KeyEntry::from))
     }
 
     fn load(&self, stored: &StoredValue<'_>) -> Result<Vec<u8>, Stop> {
-        load(&self.0, stored)
+        load(&self.values, stored)
     }
 
     fn names(&mut self, prefix: &[u8], after: &[u8], limit: usize) -> Vec<Box<[u8]>> {
-        self.1.set(self.1.get() + 1);
-        stored_keys(&self.0.store, prefix, after, limit, usize::MAX).0
+        self.pages.set(self.pages.get() + 1);
+        stored_keys(&self.values.store, prefix, after, limit, usize::MAX).0
     }
 
     fn store(&self) -> Option<&Store> {
-        Some(&self.0.store)
+        Some(&self.values.store)
     }
 
     fn count(&mut self) -> u64 {
@@ -94,7 +97,7 @@ impl BatchSource for Source {
     }
 
     fn validate(&self, versions: &[(&[u8], u64)], _: Option<u64>, _: bool) -> bool {
-        self.0.store.is_unchanged(versions, None)
+        self.values.store.is_unchanged(versions, None)
     }
 }
 
@@ -132,15 +135,20 @@ impl Node {
 
     /// Runs the jobs of one client to their end, and returns the texts of their errors.
     fn run(&self, jobs: impl IntoIterator<Item = TestJob>) -> Vec<String> {
-        let (mut scheduler, mut finished, mut source) =
-            (Scheduler::new(), Finished::new(), Source(self.values.clone(), Rc::clone(&self.pages)));
-        jobs.into_iter().for_each(|job| scheduler.add(1, ScheduledJob::new(job, u64::MAX, 0)));
+        let mut scheduler = Scheduler::new();
+        let mut finished = Finished::new();
+        let mut source = Source { values: self.values.clone(), pages: Rc::clone(&self.pages) };
+        for job in jobs {
+            scheduler.add(1, ScheduledJob::new(job, u64::MAX, 0));
+        }
         let start = BatchStart { term: 1, level: 2, ..BatchStart::default() };
         while let Some(entries) = scheduler.run(&mut source, start, &self.shared, &mut finished) {
             for (request, record) in entries.requests.iter().zip(record::split(&entries.records)) {
                 scheduler.answered(request.slot(), &self.apply(record), &mut finished);
             }
-            entries.confirmations.iter().for_each(|slot| scheduler.answered(*slot, &Outcome::Proceed, &mut finished));
+            for slot in entries.confirmations {
+                scheduler.answered(slot, &Outcome::Proceed, &mut finished);
+            }
         }
         assert!(scheduler.is_idle());
         let error = |(_, outcome)| match outcome {
@@ -154,7 +162,8 @@ impl Node {
     /// Runs a read on a client's thread. Also returns whether it has seen one state.
     fn read<T>(&self, read: impl FnOnce(&mut Txn<'_>) -> Result<T, Stop>) -> (Result<T, Stop>, bool) {
         let mut view = SnapshotView::new(&self.values, 1, 2, None);
-        (read(&mut Txn::new(&mut view, &Permissions::Root, &self.shared)), view.is_consistent())
+        let result = read(&mut Txn::new(&mut view, &Permissions::Root, &self.shared));
+        (result, view.is_consistent())
     }
 
     /// Adds the elements with these numbers as keys.
@@ -179,20 +188,25 @@ fn key(number: usize) -> Vec<u8> {
     format!("{number:05}").into_bytes()
 }
 
-fn put_numbers(txn: &mut Txn<'_>, name: &[u8], mut numbers: std::ops::Range<usize>) -> Result<(), Stop> {
+fn put_numbers(txn: &mut Txn<'_>, name: &[u8], numbers: std::ops::Range<usize>) -> Result<(), Stop> {
     let collection = open(txn, name)?;
-    numbers.try_for_each(|number| collection.put(txn, &key(number), b"value".to_vec()).map(drop))
+    for number in numbers {
+        collection.put(txn, &key(number), b"value".to_vec())?;
+    }
+    Ok(())
 }
 
 /// Compares every way to read the collection with the model.
 fn compare(txn: &mut Txn<'_>, model: &Model, random: &mut ChaCha8Rng) -> Result<(), Stop> {
-    let (collection, len) = (open(txn, NAME)?, model.len() as u64);
+    let collection = open(txn, NAME)?;
+    let len = model.len() as u64;
     let pair = |txn: &mut Txn<'_>, element: Element| Ok::<_, Stop>((element.key().to_vec(), element.value(txn)?));
     assert_eq!((collection.len(txn)?, collection.exists(txn)?), (len, len > 0));
     let probe = key(random.random_range(0..70));
     assert_eq!(collection.rank(txn, &probe)?, model.range(..probe.clone()).count() as u64);
     assert_eq!(collection.get(txn, &probe)?.map(|element| element.value(txn)).transpose()?.as_ref(), model.get(&probe));
-    let (start, end) = (random.random_range(0..=len + 1), random.random_range(0..=len + 1));
+    let start = random.random_range(0..=len + 1);
+    let end = random.random_range(0..=len + 1);
     let expected: Vec<_> = model.clone().into_iter().take(end as usize).skip(start as usize).collect();
     let found: Result<Vec<_>, _> = collection.range(txn, start..end)?.into_iter().map(|element| pair(txn, element)).collect();
     assert_eq!(found?, expected);
@@ -210,20 +224,26 @@ fn compare(txn: &mut Txn<'_>, model: &Model, random: &mut ChaCha8Rng) -> Result<
 
 /// Makes a random change to the collection and to the model.
 fn change(txn: &mut Txn<'_>, model: &mut Model, random: &mut ChaCha8Rng) -> Result<(), Stop> {
-    let (collection, key) = (open(txn, NAME)?, key(random.random_range(0..64)));
+    let collection = open(txn, NAME)?;
+    let key = key(random.random_range(0..64));
     match random.random_range(0..100) {
         0 => {
             collection.clear(txn)?;
             model.clear();
         }
         1..4 if !model.is_empty() => {
-            let (from, to) = (random.random_range(0..model.len()), random.random_range(0..model.len()));
+            let from = random.random_range(0..model.len());
+            let to = random.random_range(0..model.len());
             collection.remove_ranges(txn, &[0..from.min(to) as u64 / 4, from.max(to) as u64..u64::MAX])?;
             *model = std::mem::take(model).into_iter().take(from.max(to)).skip(from.min(to) / 4).collect();
         }
         4..8 if let Some(entry) = txn.get_any(NAME)? => {
             let other = &mut txn.in_database(1);
-            if random.random() { other.move_value((NAME, &entry), NAME, 0) } else { other.copy_value((NAME, &entry), NAME) }?;
+            if random.random() {
+                other.move_value((NAME, &entry), NAME, 0)?;
+            } else {
+                other.copy_value(NAME, &entry, NAME)?;
+            }
             let entry = other.get_any(NAME)?.expect("it was just written");
             txn.move_value((NAME, &entry), NAME, 0)?;
         }
@@ -238,12 +258,17 @@ fn change(txn: &mut Txn<'_>, model: &mut Model, random: &mut ChaCha8Rng) -> Resu
 
 #[test]
 fn a_collection_is_an_ordered_map_in_every_batch_and_after_it() {
-    let (mut random, node, model) = (ChaCha8Rng::seed_from_u64(seed()), Node::new(), Rc::new(RefCell::new(Model::new())));
+    let mut random = ChaCha8Rng::seed_from_u64(seed());
+    let node = Node::new();
+    let model = Rc::new(RefCell::new(Model::new()));
     for _ in 0..rounds(150, 600) {
         let jobs = (0..random.random_range(1..6)).map(|_| {
-            let (model, seed, aborts) = (Rc::clone(&model), random.random(), random.random_ratio(1, 5));
+            let model = Rc::clone(&model);
+            let seed = random.random();
+            let aborts = random.random_ratio(1, 5);
             job(move |txn| {
-                let (mut changed, mut random) = (model.borrow().clone(), ChaCha8Rng::seed_from_u64(seed));
+                let mut changed = model.borrow().clone();
+                let mut random = ChaCha8Rng::seed_from_u64(seed);
                 for _ in 0..random.random_range(0..8) {
                     change(txn, &mut changed, &mut random)?;
                     compare(txn, &changed, &mut random)?;
@@ -267,13 +292,15 @@ fn a_read_notices_a_change_between_its_lookups() {
     let (found, _) = node.read(|txn| {
         let collection = open(txn, NAME)?;
         node.fill(NAME, 1_000..1_001);
-        collection.select(txn, 0).map(drop)
+        collection.select(txn, 0)?;
+        Ok(())
     });
     assert_eq!(found, Err(Stop::KeyBusy(NAME.into())));
     let (_, is_consistent) = node.read(|txn| {
         open(txn, b"first")?;
         node.fill(b"first", 0..1);
-        open(txn, b"second").map(drop)
+        open(txn, b"second")?;
+        Ok(())
     });
     assert!(!is_consistent);
 }
@@ -282,17 +309,20 @@ fn a_read_notices_a_change_between_its_lookups() {
 fn a_command_runs_again_if_a_direct_write_removes_its_collection() {
     let node = Node::new();
     node.fill(NAME, 0..1_000);
-    let (other, runs) = (Rc::clone(&node), Rc::new(Cell::new(0)));
+    let other = Rc::clone(&node);
+    let runs = Rc::new(Cell::new(0));
     let counter = Rc::clone(&runs);
     let errors = node.run([job(move |txn| {
         let collection = open(txn, NAME)?;
         collection.put(txn, b"early", Vec::new())?;
-        if counter.replace(counter.get() + 1) == 0 {
+        counter.set(counter.get() + 1);
+        if counter.get() == 1 {
             let mut record = Vec::new();
             record::encode_operation(&mut record, &Operation::Delete { key: NAME });
             other.apply(&record);
         }
-        collection.put(txn, b"late", Vec::new()).map(drop)
+        collection.put(txn, b"late", Vec::new())?;
+        Ok(())
     })]);
     assert_eq!((errors.len(), runs.get(), node.len(NAME)), (0, 2, 2));
 }
@@ -304,7 +334,10 @@ fn a_change_writes_only_the_head_and_its_elements() {
     node.fill(NAME, 1_000..1_001);
     assert_eq!(node.last_ops(), 3, "the condition, the head and the element");
     let before = node.values.store.applied();
-    node.run([job(|txn| open(txn, NAME)?.remove(txn, b"absent").map(drop))]);
+    node.run([job(|txn| {
+        open(txn, NAME)?.remove(txn, b"absent")?;
+        Ok(())
+    })]);
     assert_eq!(node.values.store.applied(), before);
 }
 
@@ -316,8 +349,13 @@ fn a_full_disk_would_accept_only_entries_that_add_nothing() {
         let may_add = |removed: Option<usize>, put: Option<(usize, &'static [u8])>| {
             node.run([job(move |txn| {
                 let collection = open(txn, name)?;
-                removed.map(|number| collection.remove(txn, &key(number))).transpose()?;
-                put.map(|(number, value)| collection.put(txn, &key(number), value.to_vec())).transpose().map(drop)
+                if let Some(number) = removed {
+                    collection.remove(txn, &key(number))?;
+                }
+                if let Some((number, value)) = put {
+                    collection.put(txn, &key(number), value.to_vec())?;
+                }
+                Ok(())
             })]);
             record::may_add_values(&node.last.borrow())
         };
@@ -335,7 +373,8 @@ fn a_command_beyond_the_limit_has_no_effect_and_a_large_trim_copies_the_rest() {
     let errors = node.run([job(|txn| put_numbers(txn, NAME, 0..BULK_OPERATIONS_MAX))]);
     assert!(errors[0].starts_with("too many keys for one transaction") && node.values.store.applied() == 0, "{errors:?}");
     node.fill(NAME, 0..10_000);
-    assert_eq!(node.read(|txn| open(txn, NAME)?.range(txn, 0..10_000).map(drop)).0, Err(Stop::NeedsExecutor));
+    let (elements, _) = node.read(|txn| open(txn, NAME)?.range(txn, 0..10_000));
+    assert_eq!(elements.err(), Some(Stop::NeedsExecutor));
     node.run([job(|txn| open(txn, NAME)?.remove_ranges(txn, &[0..5_000, 5_010..10_000]))]);
     assert_eq!((node.len(NAME), node.last_ops()), (10, 2));
 }
@@ -344,7 +383,10 @@ fn a_command_beyond_the_limit_has_no_effect_and_a_large_trim_copies_the_rest() {
 fn strings_in_a_long_record_get_their_own_crc() {
     let node = Node::new();
     for (bytes, is_typed) in [(10, false), (10_000, true)] {
-        node.run([job(move |txn| [b"a", b"b"].iter().try_for_each(|key| txn.put(*key, vec![0; bytes], 0)))]);
+        node.run([job(move |txn| {
+            txn.put(b"a", vec![0; bytes], 0)?;
+            txn.put(b"b", vec![0; bytes], 0)
+        })]);
         let last = node.last.borrow();
         assert!(record::ops(record::view(&last).0.payload).all(|op| matches!(op, Some(Op::Typed(_))) == is_typed));
     }
@@ -353,9 +395,16 @@ fn strings_in_a_long_record_get_their_own_crc() {
 #[test]
 fn a_short_page_of_names_skips_the_removed_ones_in_few_steps() {
     let node = Node::new();
-    node.run([job(|txn| (0..3_002).try_for_each(|number| txn.put(&key(number), Vec::new(), 0)))]);
+    node.run([job(|txn| {
+        for number in 0..3_002 {
+            txn.put(&key(number), Vec::new(), 0)?;
+        }
+        Ok(())
+    })]);
     let errors = node.run([job(|txn| {
-        (0..3_000).try_for_each(|number| txn.remove(&key(number)))?;
+        for number in 0..3_000 {
+            txn.remove(&key(number))?;
+        }
         assert_eq!(txn.names(b"", b"", 1)?, (vec![key(3_000).into()], true));
         Ok(())
     })]);
@@ -367,7 +416,12 @@ fn the_keys_that_a_command_only_reads_are_limited_in_size() {
     const KEY_BYTES: usize = 64 << 10;
     let read = |count: usize| {
         let long_key = |number| [&key(number)[..], &[0; KEY_BYTES - 5]].concat();
-        Node::new().run([job(move |txn| (0..count).try_for_each(|number| txn.get(&long_key(number)).map(drop)))])
+        Node::new().run([job(move |txn| {
+            for number in 0..count {
+                txn.get(&long_key(number))?;
+            }
+            Ok(())
+        })])
     };
     assert_eq!(read(KEYS_BYTES_MAX / KEY_BYTES), [""; 0]);
     assert_eq!(read(KEYS_BYTES_MAX / KEY_BYTES + 1), ["the keys of one transaction may have 64 MiB; split it; nothing was done"]);

@@ -21,17 +21,26 @@ fn a_run_of_insertions_at_one_place_keeps_positions_short() {
         for _ in 0..100_000 {
             let new = left.before(&right).expect("there is space");
             assert!(left < new && new < right && new.0.len() == 2, "{new:?}");
-            *if moves_left_neighbour { &mut left } else { &mut right } = new;
+            if moves_left_neighbour {
+                left = new;
+            } else {
+                right = new;
+            }
         }
     }
 }
 
 #[test]
 fn insertions_between_the_last_two_end_below_256_bytes() {
-    let ((mut left, mut right), mut count) = (neighbours(), 0);
+    let (mut left, mut right) = neighbours();
+    let mut count = 0;
     while let Some(new) = left.before(&right) {
         assert!(left < new && new < right && new.key().len() < 256, "{new:?}");
-        *if count % 2 == 0 { &mut right } else { &mut left } = new;
+        if count % 2 == 0 {
+            right = new;
+        } else {
+            left = new;
+        }
         count += 1;
     }
     // The test of the renumbering, against Redis, makes 1,698 such insertions.

@@ -1,7 +1,8 @@
 use super::*;
 
 fn run_with(script: &Script, answer: Result<Value, Halt>, limit_ms: u64) -> Result<Value, Halt> {
-    let (keys, arguments) = (&[b"k".to_vec()], &[b"a".to_vec()]);
+    let keys = &[b"k".to_vec()];
+    let arguments = &[b"a".to_vec()];
     let command = &mut |args: &[Vec<u8>]| {
         assert_eq!(args, [b"k", b"a"]);
         answer.clone()

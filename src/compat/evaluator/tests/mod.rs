@@ -70,7 +70,9 @@ impl ModelStore {
                     let stored = Stored { version: self.index, state: Ok(State { value: value.to_vec(), life }) };
                     self.values.insert(operation.key().to_vec(), stored);
                 }
-                Some(Change::Removed) => drop(self.values.remove(operation.key())),
+                Some(Change::Removed) => {
+                    self.values.remove(operation.key());
+                }
                 None => {}
             }
         }
@@ -96,14 +98,16 @@ struct TestWorld {
     answered: BTreeSet<Slot>,
     /// For each connection its last command that took effect.
     last: BTreeMap<u64, Slot>,
-    counts: [u64; 2],
+    entries_with_effect: u64,
+    entries_without_effect: u64,
 }
 
 const KEYS: [&[u8]; 4] = [b"a", b"b", b"c", b"d"];
 
 impl TestWorld {
     fn submit(&mut self) {
-        let (connection, key) = (self.random.random_range(0..5), KEYS[self.random.random_range(0..KEYS.len())]);
+        let connection = self.random.random_range(0..5);
+        let key = KEYS[self.random.random_range(0..KEYS.len())];
         let whens = [When::Always, When::Endless, When::Ending, When::Later, When::Earlier, When::EndingEarlier];
         let when = whens[self.random.random_range(0..whens.len())];
         let update = match self.random.random_range(0..9) {
@@ -149,7 +153,8 @@ impl TestWorld {
             self.interfere();
         }
         let list: Vec<Operation<'_>> = operations(&payload).flatten().collect();
-        let (before, mut replies) = (self.log.values.clone(), Vec::new());
+        let before = self.log.values.clone();
+        let mut replies = Vec::new();
         let outcome = match self.random.random_range(0..20) {
             0 if self.faulty => Outcome::Busy("full".into()),
             1 if self.faulty => Outcome::Unknown("the leader has changed"),
@@ -182,7 +187,9 @@ impl TestWorld {
 
     /// Runs the answered commands of an entry one after another, and compares the results.
     fn check(&mut self, before: BTreeMap<Vec<u8>, Stored>, moment: &LeaderTimeSample, replies: impl Iterator<Item = Reply<u64>>) {
-        let (mut state, version, mut answered) = (before, self.log.index, 0);
+        let mut state = before;
+        let version = self.log.index;
+        let mut answered = 0;
         for reply in replies {
             let (key, update) = &self.commands[reply.slot as usize];
             if state.get(*key).is_some_and(|stored| stored.state.as_ref().is_ok_and(|state| moment.is_over(state.life))) {
@@ -192,15 +199,23 @@ impl TestWorld {
             let mut value = state.get(*key).map(|stored| stored.state.clone().expect("it was read"));
             let answer = update.run(&mut value, Some(current), moment, 50);
             match value {
-                Some(value) if answer.changes() => drop(state.insert(key.to_vec(), Stored { version, state: Ok(value) })),
-                None => drop(state.remove(*key)),
+                Some(value) if answer.changes() => {
+                    state.insert(key.to_vec(), Stored { version, state: Ok(value) });
+                }
+                None => {
+                    state.remove(*key);
+                }
                 Some(_) => {}
             }
             assert_eq!(format!("{:?}", reply.outcome), format!("{:?}", answer.outcome(version)), "{update:?} of {key:?}");
             answered += 1;
         }
-        self.counts[usize::from(answered == 0)] += 1;
-        assert!(answered == 0 || state == self.log.values, "the entry leaves {:?}, its commands {state:?}", self.log.values);
+        if answered == 0 {
+            self.entries_without_effect += 1;
+            return;
+        }
+        self.entries_with_effect += 1;
+        assert!(state == self.log.values, "the entry leaves {:?}, its commands {state:?}", self.log.values);
     }
 }
 
@@ -222,13 +237,18 @@ fn every_reply_matches_the_order_of_the_log() {
             now: 0,
             answered: BTreeSet::new(),
             last: BTreeMap::new(),
-            counts: [0; 2],
+            entries_with_effect: 0,
+            entries_without_effect: 0,
         };
         for _ in 0..300 {
-            (0..world.random.random_range(0..8)).for_each(|_| world.submit());
+            for _ in 0..world.random.random_range(0..8) {
+                world.submit();
+            }
             world.moment.time += world.random.random_range(0..50);
             world.run_batch();
-            (0..world.random.random_range(0..4)).for_each(|_| world.apply());
+            for _ in 0..world.random.random_range(0..4) {
+                world.apply();
+            }
             world.expire();
         }
         while !world.evaluator.is_idle() {
@@ -237,7 +257,10 @@ fn every_reply_matches_the_order_of_the_log() {
         }
         assert!(world.evaluator.contested().is_empty() && world.entries_max > 2, "{} entries at a time", world.entries_max);
         assert_eq!(world.answered.len(), world.commands.len());
-        assert!(world.faulty || world.counts.iter().all(|count| *count > 10), "entries with and without effect: {:?}", world.counts);
+        if !world.faulty {
+            assert!(world.entries_with_effect > 10, "{} entries with effect", world.entries_with_effect);
+            assert!(world.entries_without_effect > 10, "{} entries without effect", world.entries_without_effect);
+        }
     }
 }
 
@@ -263,7 +286,8 @@ const REFUSED: Outcome = Outcome::Refused { operation: 0, current: 7 };
 
 #[test]
 fn a_command_that_has_waited_too_long_is_answered_and_never_runs_again() {
-    let (mut evaluator, mut replies) = (Evaluator::new(100), Vec::new());
+    let mut evaluator = Evaluator::new(100);
+    let mut replies = Vec::new();
     evaluator.ask(pending(1, b"k", Update::Add(1), 10));
     evaluator.ask(pending(2, b"k", Update::Add(1), 1_000));
     let batch =
@@ -348,8 +372,8 @@ fn a_value_that_cannot_be_read_is_an_error_only_at_the_leader() {
     for (outcome, expected) in [(Outcome::Written { version: 2 }, "Impossible"), (Outcome::NotLeader { leader: None }, "NotLeader")] {
         evaluator.ask(pending(1, b"k", Update::Add(1), 1_000));
         let look = |_: &[u8]| Some(Stored { version: 1, state: Err("corrupt".to_owned()) });
-        let (batch, mut replies) =
-            (evaluator.burst(&mut FnSource(look), &LeaderTimeSample::default(), 0, &mut Vec::new()).expect("a command waits"), Vec::new());
+        let batch = evaluator.burst(&mut FnSource(look), &LeaderTimeSample::default(), 0, &mut Vec::new()).expect("a command waits");
+        let mut replies = Vec::new();
         evaluator.answered(batch.requests[0].slot(), &outcome, &mut replies);
         assert!(format!("{:?}", replies[0].outcome).starts_with(expected), "{replies:?}");
     }
@@ -359,7 +383,8 @@ fn a_value_that_cannot_be_read_is_an_error_only_at_the_leader() {
 fn only_plain_decimal_numbers_are_added_to() {
     let add = |value: &[u8], by| {
         let mut state = Some(State { value: value.to_vec(), life: 5 });
-        (Update::Add(by).run(&mut state, Some(1), &LeaderTimeSample::default(), 100), state.expect("it stays"))
+        let answer = Update::Add(by).run(&mut state, Some(1), &LeaderTimeSample::default(), 100);
+        (answer, state.expect("it stays"))
     };
     assert_eq!(add(b"-3", 5), (Answer::Number(2), State { value: b"2".to_vec(), life: 5 }));
     for wrong in [&b""[..], b"+1", b"01", b"-0", b" 1", b"1 ", b"1.0", b"9223372036854775808", b"\xff"] {
@@ -386,12 +411,18 @@ fn a_procedure_takes_effect_once_and_atomically() {
     let seed: u64 = rand::random();
     eprintln!("seed {seed}");
     let mut random = ChaCha8Rng::seed_from_u64(seed);
-    let (mut log, mut evaluator, mut replies) = (ModelStore::default(), Evaluator::new(50), Vec::new());
-    let (mut entries, mut submitted, mut refused) = (VecDeque::new(), 0, 0);
+    let mut log = ModelStore::default();
+    let mut evaluator = Evaluator::new(50);
+    let mut replies = Vec::new();
+    let mut entries = VecDeque::new();
+    let mut submitted = 0;
+    let mut refused = 0;
     while submitted < 2_000 || !evaluator.is_idle() {
-        for _ in 0..if submitted < 2_000 { random.random_range(0..6) } else { 0 } {
+        let new_commands = if submitted < 2_000 { random.random_range(0..6) } else { 0 };
+        for _ in 0..new_commands {
             submitted += 1;
-            let [from, to] = [0, 1].map(|_| KEYS[random.random_range(0..KEYS.len())]);
+            let from = KEYS[random.random_range(0..KEYS.len())];
+            let to = KEYS[random.random_range(0..KEYS.len())];
             let connection = random.random_range(0..5);
             // Only some declare their keys in advance.
             let keys = if submitted % 2 == 0 { vec![from.into(), to.into()] } else { Vec::new() };
@@ -425,7 +456,9 @@ fn a_procedure_takes_effect_once_and_atomically() {
                 log.write(&[Operation::Set { key, value: &value }]);
             }
             let outcome = log.write(&operations(&payload).flatten().collect::<Vec<_>>());
-            refused += u64::from(matches!(outcome, Outcome::Refused { .. }));
+            if matches!(outcome, Outcome::Refused { .. }) {
+                refused += 1;
+            }
             evaluator.answered(slot, &outcome, &mut replies);
         }
     }
@@ -439,16 +472,21 @@ fn a_procedure_takes_effect_once_and_atomically() {
 #[test]
 fn a_procedure_beyond_the_limits_changes_nothing() {
     let many = Procedure::new(|keys| {
-        (0..=OPERATIONS_MAX as u32).try_for_each(|number| keys.put(&number.to_le_bytes(), Some(State { value: vec![1], life: 0 })))?;
+        for number in 0..=OPERATIONS_MAX as u32 {
+            keys.put(&number.to_le_bytes(), Some(State { value: vec![1], life: 0 }))?;
+        }
         Ok(Value::Null)
     });
     // The names that it has set itself count, too.
     let names = Procedure::new(|keys| {
-        (0..65).try_for_each(|number| keys.put(&[number; 64 << 10], Some(State { value: Vec::new(), life: 0 })))?;
+        for number in 0..65 {
+            keys.put(&[number; 64 << 10], Some(State { value: Vec::new(), life: 0 }))?;
+        }
         keys.names(&[]).map(|_| Value::Null)
     });
     for (procedure, reason) in [(many, "too many keys"), (names, "the names have more than 4 MiB")] {
-        let (mut evaluator, mut replies) = (Evaluator::new(100), Vec::new());
+        let mut evaluator = Evaluator::new(100);
+        let mut replies = Vec::new();
         let command = Command::Program(procedure);
         evaluator.ask(PendingCommand {
             client: (),
@@ -494,7 +532,8 @@ fn procedures_of_many_users_on_the_same_keys_fill_exactly_one_record() {
             }
             Ok(Value::Null)
         });
-        let (command, holder) = (Command::Program(procedure), Some(Arc::new(NumberedUser(slot)) as Arc<dyn Holder>));
+        let command = Command::Program(procedure);
+        let holder = Some(Arc::new(NumberedUser(slot)) as Arc<dyn Holder>);
         evaluator.ask(PendingCommand {
             client: (),
             connection: slot,
@@ -515,7 +554,8 @@ fn procedures_of_many_users_on_the_same_keys_fill_exactly_one_record() {
 
 #[test]
 fn what_other_nodes_would_refuse_never_enters_the_log() {
-    let (mut evaluator, mut replies) = (Evaluator::new(100), Vec::new());
+    let mut evaluator = Evaluator::new(100);
+    let mut replies = Vec::new();
     // No protocol lets an empty key through.
     let procedure = Procedure::new(|keys| keys.put(b"", None).map(|()| Value::Null));
     evaluator.ask(PendingCommand { command: Command::Program(procedure), keys: Vec::new(), ..pending(1, b"", Update::Add(1), 1_000) });
@@ -536,7 +576,8 @@ fn a_partly_applied_procedure_never_reports_that_nothing_was_done() {
         Ok(Value::Null)
     };
     for end in [Some(Outcome::NotLeader { leader: None }), Some(Outcome::Busy("overload".into())), None] {
-        let (mut evaluator, mut replies) = (Evaluator::new(100), Vec::new());
+        let mut evaluator = Evaluator::new(100);
+        let mut replies = Vec::new();
         let command = Command::Program(Procedure::new(put));
         evaluator.ask(PendingCommand {
             client: (),
@@ -574,9 +615,11 @@ impl Holder for Changing {
 
 #[test]
 fn an_entry_fails_if_its_first_command_ran_with_outdated_permissions() {
-    let (mut evaluator, holder) = (Evaluator::new(100), Arc::new(Changing::default()));
+    let mut evaluator = Evaluator::new(100);
+    let holder = Arc::new(Changing::default());
     for slot in 1..=2 {
-        let (command, holder) = (Command::Update(Update::Add(1)), Some(Arc::clone(&holder) as Arc<dyn Holder>));
+        let command = Command::Update(Update::Add(1));
+        let holder = Some(Arc::clone(&holder) as Arc<dyn Holder>);
         let keys = vec![(*b"k").into()];
         evaluator.ask(PendingCommand { client: (), connection: 1, slot, keys, command, deadline: 1_000, begun: false, holder });
     }
@@ -589,7 +632,8 @@ fn an_entry_fails_if_its_first_command_ran_with_outdated_permissions() {
 
 #[test]
 fn all_connections_of_a_user_count_together() {
-    let (mut evaluator, holder) = (Evaluator::new(100), Arc::new(Changing::default()));
+    let mut evaluator = Evaluator::new(100);
+    let holder = Arc::new(Changing::default());
     for slot in 1..=1_000 {
         let holder = Some(Arc::clone(&holder) as Arc<dyn Holder>);
         evaluator.ask(PendingCommand { holder, ..pending(slot, b"k", Update::Add(1), 1_000) });
@@ -618,7 +662,8 @@ fn a_procedure_without_permission_does_not_even_look_up_the_key() {
         Procedure::new(|keys| keys.publish(b"k", b"message", 1).map(|()| Value::Null)),
     ];
     for procedure in uses {
-        let (mut evaluator, mut replies) = (Evaluator::new(100), Vec::new());
+        let mut evaluator = Evaluator::new(100);
+        let mut replies = Vec::new();
         let command = Command::Program(procedure);
         evaluator.ask(PendingCommand {
             command,

@@ -60,7 +60,8 @@ fn a_result_that_depends_on_all_keys_is_valid_only_in_its_term() {
     ];
     for (number, procedure) in procedures.into_iter().enumerate() {
         for term in [0, 7] {
-            let (mut evaluator, moment) = (Evaluator::new(100), LeaderTimeSample { term, time: 5, age: 0 });
+            let mut evaluator = Evaluator::new(100);
+            let moment = LeaderTimeSample { term, time: 5, age: 0 };
             let procedure = procedure.clone();
             submit(&mut evaluator, 1, move |keys| procedure.run(keys));
             let batch = evaluator.burst(&mut &Present::default(), &moment, 0, &mut Vec::new()).expect("a procedure waits");
@@ -76,7 +77,10 @@ fn changes(random: &mut ChaCha8Rng) -> Vec<([u8; 2], bool)> {
 }
 
 fn carry_out(changes: &[([u8; 2], bool)], keys: &mut Keys<'_>) -> Result<(), Halt> {
-    changes.iter().try_for_each(|(key, there)| keys.put(key, there.then(|| State { value: vec![1], life: 0 })))
+    for (key, there) in changes {
+        keys.put(key, there.then(|| State { value: vec![1], life: 0 }))?;
+    }
+    Ok(())
 }
 
 /// An earlier procedure of the same batch changes keys. So does another connection, whose entry may still fail.
@@ -86,21 +90,35 @@ fn a_procedure_sees_the_keys_that_its_connection_has_written() {
     eprintln!("seed {seed}");
     let mut random = ChaCha8Rng::seed_from_u64(seed);
     for _ in 0..500 {
-        let (mut evaluator, mut replies) = (Evaluator::new(100), Vec::new());
-        let [stored, before, within, mut others] = [(); 4].map(|()| changes(&mut random));
+        let mut evaluator = Evaluator::new(100);
+        let mut replies = Vec::new();
+        let stored = changes(&mut random);
+        let before = changes(&mut random);
+        let within = changes(&mut random);
+        let mut others = changes(&mut random);
         let present = Present(stored.iter().map(|(key, _)| key.to_vec()).collect());
         let mut expected = present.0.clone();
         for (key, there) in before.iter().chain(&within) {
-            _ = if *there { expected.insert(key.to_vec()) } else { expected.remove(&key[..]) };
+            if *there {
+                expected.insert(key.to_vec());
+            } else {
+                expected.remove(&key[..]);
+            }
         }
         // Commands that share a key share an entry.
-        others.iter_mut().for_each(|(key, there)| (key[1], *there) = (key[1] + 100, true));
-        let (after, limit) = ([b'a', random.random_range(0..20)], random.random_range(1..30));
+        for (key, there) in &mut others {
+            key[1] += 100;
+            *there = true;
+        }
+        let after = [b'a', random.random_range(0..20)];
+        let limit = random.random_range(1..30);
         submit(&mut evaluator, 2, move |keys| carry_out(&others, keys).map(|()| Value::Null));
         submit(&mut evaluator, 1, move |keys| carry_out(&before, keys).map(|()| Value::Null));
         submit(&mut evaluator, 1, move |keys| {
             carry_out(&within, keys)?;
-            let (all, some, count) = (keys.names(b"")?, keys.names(b"b")?, keys.count()?);
+            let all = keys.names(b"")?;
+            let some = keys.names(b"b")?;
+            let count = keys.count()?;
             assert!(
                 all.iter().filter(|name| name.starts_with(b"b")).eq(&some) && count == all.len() as u64,
                 "{count}: {some:?} of {all:?}"
@@ -110,7 +128,9 @@ fn a_procedure_sees_the_keys_that_its_connection_has_written() {
             Ok(Value::List(all.into_iter().map(|name| Value::Bytes(name.into())).collect()))
         });
         let batch = evaluator.burst(&mut &present, &LeaderTimeSample::default(), 0, &mut replies).expect("procedures wait");
-        batch.requests.iter().for_each(|request| evaluator.answered(request.slot(), &Outcome::Written { version: 9 }, &mut replies));
+        for request in &batch.requests {
+            evaluator.answered(request.slot(), &Outcome::Written { version: 9 }, &mut replies);
+        }
         let expected = Value::List(expected.into_iter().map(Value::Bytes).collect());
         let told = |reply: &Reply<()>| matches!(&reply.outcome, Outcome::Told(value) if **value == expected);
         assert!(replies.iter().any(told), "{expected:?} is not in {replies:?}");
@@ -119,7 +139,9 @@ fn a_procedure_sees_the_keys_that_its_connection_has_written() {
 
 #[test]
 fn a_procedure_that_ends_without_an_entry_leaves_no_key_contested() {
-    let (mut evaluator, mut replies, runs) = (Evaluator::new(100), Vec::new(), AtomicU64::new(0));
+    let mut evaluator = Evaluator::new(100);
+    let mut replies = Vec::new();
+    let runs = AtomicU64::new(0);
     submit(&mut evaluator, 1, move |keys| {
         keys.put(b"k", None)?;
         if runs.fetch_add(1, Relaxed) < 2 { Ok(Value::Null) } else { Err(Halt::Refused("it took too long".to_owned())) }
@@ -136,14 +158,21 @@ fn a_procedure_that_ends_without_an_entry_leaves_no_key_contested() {
 /// One of its keys is always busy, like a counter that many clients increment.
 #[test]
 fn a_procedure_on_busy_keys_gets_its_turn() {
-    let (mut evaluator, mut replies, mut open) = (Evaluator::new(100), Vec::new(), VecDeque::new());
+    let mut evaluator = Evaluator::new(100);
+    let mut replies = Vec::new();
+    let mut open = VecDeque::new();
     for round in 0..100 {
         let key = [b"a", b"b"][round % 2];
         submit(&mut evaluator, 1 + round as u64, move |keys| keys.put(key, None).map(|()| Value::Null));
-        let batch = evaluator.burst(&mut &Present::default(), &LeaderTimeSample::default(), 0, &mut replies);
-        open.extend(batch.into_iter().flat_map(|burst| burst.requests));
+        if let Some(batch) = evaluator.burst(&mut &Present::default(), &LeaderTimeSample::default(), 0, &mut replies) {
+            open.extend(batch.requests);
+        }
         if round == 0 {
-            submit(&mut evaluator, 0, |keys| keys.put(b"a", None).and_then(|()| keys.put(b"b", None)).map(|()| Value::Truth(true)));
+            submit(&mut evaluator, 0, |keys| {
+                keys.put(b"a", None)?;
+                keys.put(b"b", None)?;
+                Ok(Value::Truth(true))
+            });
         } else if let Some(request) = open.pop_front() {
             evaluator.answered(request.slot(), &Outcome::Written { version: 1 }, &mut replies);
         }
@@ -154,18 +183,22 @@ fn a_procedure_on_busy_keys_gets_its_turn() {
 
 /// Runs one procedure on a store with the key `k`, and returns its result.
 fn result(run: impl Fn(&mut Keys<'_>) -> Result<Value, Halt> + Send + Sync + 'static) -> Value {
-    let (mut evaluator, mut replies) = (Evaluator::new(100), Vec::new());
+    let mut evaluator = Evaluator::new(100);
+    let mut replies = Vec::new();
     submit(&mut evaluator, 1, run);
     let batch =
         evaluator.burst(&mut &Present([b"k".to_vec()].into()), &LeaderTimeSample::default(), 0, &mut replies).expect("a procedure waits");
-    batch.requests.iter().for_each(|request| evaluator.answered(request.slot(), &Outcome::Written { version: 9 }, &mut replies));
+    for request in &batch.requests {
+        evaluator.answered(request.slot(), &Outcome::Written { version: 9 }, &mut replies);
+    }
     let Some(Reply { outcome: Outcome::Told(value), .. }) = replies.pop() else { panic!("the procedure has no result") };
     Arc::unwrap_or_clone(value)
 }
 
 #[test]
 fn a_key_has_its_stored_version_until_the_batch_changes_it() {
-    let (mut evaluator, mut replies) = (Evaluator::new(100), Vec::new());
+    let mut evaluator = Evaluator::new(100);
+    let mut replies = Vec::new();
     submit(&mut evaluator, 1, |keys| keys.put(b"removed", None).map(|()| Value::Null));
     submit(&mut evaluator, 1, |keys| {
         assert!(!keys.has_met(b"k"));
@@ -182,7 +215,13 @@ fn a_key_has_its_stored_version_until_the_batch_changes_it() {
 
 #[test]
 fn messages_leave_with_the_result_unless_they_reach_too_many() {
-    let publish = |listeners| result(move |keys| (0..2).try_for_each(|_| keys.publish(b"c", b"m", listeners)).map(|()| Value::Number(1)));
+    let publish = |listeners| {
+        result(move |keys| {
+            keys.publish(b"c", b"m", listeners)?;
+            keys.publish(b"c", b"m", listeners)?;
+            Ok(Value::Number(1))
+        })
+    };
     assert_eq!(publish(5), Value::Publishing(Box::new(Value::Number(1)), vec![(b"c".to_vec(), b"m".to_vec()); 2]));
     assert!(matches!(publish(100_000), Value::Error(text) if text.starts_with("ERR too many subscribers")));
 }
