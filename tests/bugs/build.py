@@ -47,20 +47,21 @@ class Copy:
     def cargo(self, *arguments: str) -> str:
         """Runs cargo in the copy, and returns its output. The finished programs go to a folder of their own."""
         environment = {"CARGO_BUILD_BUILD_DIR": str(self.target), **os.environ, "CARGO_TARGET_DIR": str(self.tree.parent)}
-        command = [os.environ.get("CARGO", "cargo"), *arguments, "--package=apexkv", *OWN_PROFILE]
+        command = [os.environ.get("CARGO", "cargo"), *arguments, *OWN_PROFILE]
         done = subprocess.run(command, cwd=self.tree, env=environment, stdout=subprocess.PIPE, text=True)
         if done.returncode != 0:
             raise SystemExit(f"bugbank: the copy in {self.tree} does not compile")
         return done.stdout
 
     def check(self) -> None:
-        self.cargo("check", "-j1", "--quiet", "--lib")
+        # With the whole workspace, the dependencies have the same features as for clippy.
+        self.cargo("check", "-j1", "--quiet", "--workspace", "--bin=apexkv")
 
     def build_tests(self, targets: set[str]) -> dict[str, Path]:
         """Builds test programs. A target is `lib`, or the name of an integration test."""
         flags = ["--lib" if target == "lib" else f"--test={target}" for target in sorted(targets)]
         programs = {}
-        for line in self.cargo("test", "--no-run", "--message-format=json-render-diagnostics", *flags).splitlines():
+        for line in self.cargo("test", "--package=apexkv", "--no-run", "--message-format=json-render-diagnostics", *flags).splitlines():
             message = json.loads(line)
             if message.get("executable") and message["profile"]["test"]:
                 target = message["target"]
