@@ -47,15 +47,27 @@ impl<const GROUP: usize> BlockSizes<GROUP> {
     }
 
     /// The block that holds the position `rank`, and the position within it; `None` beyond the end.
-    pub(super) fn locate(&self, mut rank: u64) -> Option<(usize, usize)> {
-        let mut holds = |size: &u32| rank.checked_sub(u64::from(*size)).map(|rest| rank = rest).is_none();
-        let first = self.groups.iter().position(&mut holds)? * GROUP;
-        let block = first + self.sizes[first..].iter().position(&mut holds)?;
-        Some((block, rank as usize))
+    pub(super) fn locate(&self, rank: u64) -> Option<(usize, usize)> {
+        let (group, rank_in_group) = locate_among(&self.groups, rank)?;
+        let first = group * GROUP;
+        let (block, rank_in_block) = locate_among(&self.sizes[first..], rank_in_group)?;
+        Some((first + block, rank_in_block as usize))
     }
 
     /// Approximate memory use in bytes.
     pub(super) fn bytes(&self) -> usize {
         (self.sizes.len() + self.groups.len()) * size_of::<u32>()
     }
+}
+
+/// Which of the consecutive ranges with these sizes holds the position `rank`, and the position within it.
+fn locate_among(sizes: &[u32], mut rank: u64) -> Option<(usize, u64)> {
+    for (position, size) in sizes.iter().enumerate() {
+        let size = u64::from(*size);
+        if rank < size {
+            return Some((position, rank));
+        }
+        rank -= size;
+    }
+    None
 }

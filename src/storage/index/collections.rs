@@ -50,7 +50,11 @@ impl Collections {
 
     /// Records that the collection `id` has gained an element, or lost one.
     pub(super) fn count_element(&mut self, id: u64, is_added: bool) {
-        self.update(id, |counts| counts.elements = if is_added { counts.elements + 1 } else { counts.elements - 1 });
+        if is_added {
+            self.update(id, |counts| counts.elements += 1);
+        } else {
+            self.update(id, |counts| counts.elements -= 1);
+        }
     }
 
     fn update(&mut self, id: u64, change: impl FnOnce(&mut Counts)) {
@@ -62,8 +66,10 @@ impl Collections {
             self.counts.remove(&id);
         }
         self.orphaned_elements = self.orphaned_elements - before + after;
-        if (before > 0) != (after > 0) {
-            _ = if after > 0 { self.orphans.insert(id) } else { self.orphans.remove(&id) };
+        if before == 0 && after > 0 {
+            self.orphans.insert(id);
+        } else if before > 0 && after == 0 {
+            self.orphans.remove(&id);
         }
     }
 

@@ -9,6 +9,13 @@ use std::collections::{BTreeMap, BTreeSet};
 const BY_SLOT_BYTES: usize = 22;
 const BY_DEADLINE_BYTES: usize = 26;
 
+/// The keys of one database that expire by themselves.
+#[derive(Clone, Copy, Debug, Default)]
+struct ExpiringKeys {
+    count: usize,
+    deadline_sum: u128,
+}
+
 /// The expiry fields of all values that have one.
 #[derive(Debug, Default)]
 pub(in crate::storage) struct Expiry {
@@ -16,8 +23,8 @@ pub(in crate::storage) struct Expiry {
     by_slot: BTreeMap<u32, u64>,
     /// Deadline and slot of each value that expires by itself, including leases and sessions.
     by_deadline: BTreeSet<(u64, u32)>,
-    /// For each database: the number of its keys in `by_deadline`, and the sum of their deadlines.
-    expiring: [(usize, u128); DATABASE_COUNT as usize],
+    /// For each database: its keys in `by_deadline`.
+    expiring: [ExpiringKeys; DATABASE_COUNT as usize],
     pub(in crate::storage) leases: Leases,
     pub(in crate::storage) sessions: usize,
 }
@@ -48,12 +55,22 @@ impl Expiry {
     /// Adds an expiry field to the indexes, or removes it.
     fn index(&mut self, slot: u32, key: &[u8], expires_at: u64, add: bool) {
         if let Some(id) = lease_in(expires_at) {
-            return self.leases.set_attached(id, slot, add);
+            self.leases.set_attached(id, slot, add);
+            return;
         }
-        _ = if add { self.by_deadline.insert((expires_at, slot)) } else { self.by_deadline.remove(&(expires_at, slot)) };
-        if let Some(expiring) = split_database(key).and_then(|(database, _)| self.expiring.get_mut(usize::from(database))) {
-            let ((count, sum), deadline) = (*expiring, u128::from(expires_at));
-            *expiring = if add { (count + 1, sum + deadline) } else { (count - 1, sum - deadline) };
+        if add {
+            self.by_deadline.insert((expires_at, slot));
+        } else {
+            self.by_deadline.remove(&(expires_at, slot));
+        }
+        let Some((database, _)) = split_database(key) else { return };
+        let Some(expiring) = self.expiring.get_mut(usize::from(database)) else { return };
+        if add {
+            expiring.count += 1;
+            expiring.deadline_sum += u128::from(expires_at);
+        } else {
+            expiring.count -= 1;
+            expiring.deadline_sum -= u128::from(expires_at);
         }
     }
 
@@ -69,13 +86,13 @@ impl Expiry {
 
     /// The mean deadline of a database's keys with a TTL; `None` if there are none.
     pub(in crate::storage) fn mean_deadline(&self, database: u8) -> Option<u64> {
-        let (count, sum) = self.expiring[usize::from(database)];
-        sum.checked_div(count as u128).map(|mean| mean as u64)
+        let ExpiringKeys { count, deadline_sum } = self.expiring[usize::from(database)];
+        deadline_sum.checked_div(count as u128).map(|mean| mean as u64)
     }
 
     /// Number of a database's keys with a TTL.
     pub(in crate::storage) fn expiring(&self, database: u8) -> usize {
-        self.expiring[usize::from(database)].0
+        self.expiring[usize::from(database)].count
     }
 
     /// Approximate memory use in bytes.

@@ -51,8 +51,12 @@ impl Chunk {
     fn changes_from(&self, position: usize) -> impl Iterator<Item = Change<'_>> {
         let mut rest = &self.changes[position..];
         std::iter::from_fn(move || {
+            if rest.is_empty() {
+                return None;
+            }
             let position = self.changes.len() - rest.len();
-            (!rest.is_empty()).then(|| Change { chunk: self, position, encoded: EncodedChange::take(&mut rest, self.first) })
+            let encoded = EncodedChange::take(&mut rest, self.first);
+            Some(Change { chunk: self, position, encoded })
         })
     }
 }
@@ -107,9 +111,11 @@ impl<'a> Change<'a> {
     }
 
     fn pin(&self, state: KeyState) -> Option<Located> {
-        let ((value, expires_at), files) = (state?, &self.chunk.files);
-        let file = files.binary_search_by_key(&value.location.segment, |file| file.id());
-        Some(Located::new(&value, expires_at, Arc::clone(&files[file.expect("a chunk pins the files of its changes")])))
+        let (value, expires_at) = state?;
+        let files = &self.chunk.files;
+        let position =
+            files.binary_search_by_key(&value.location.segment, |file| file.id()).expect("a chunk pins the files of its changes");
+        Some(Located::new(&value, expires_at, Arc::clone(&files[position])))
     }
 }
 
@@ -130,7 +136,7 @@ pub(super) struct Recorder {
 impl Recorder {
     /// Records that the entry `revision` changed a key.
     pub(super) fn record(&mut self, revision: u64, key: &[u8], before: KeyState, after: KeyState) {
-        if split_database(key).is_none() || before.is_none() && after.is_none() {
+        if split_database(key).is_none() || (before.is_none() && after.is_none()) {
             return;
         }
         for (value, _) in before.iter().chain(&after) {
@@ -139,7 +145,9 @@ impl Recorder {
                 self.files.push(value.location.segment);
             }
         }
-        self.expired += u64::from(after.is_none() && before.is_some_and(|(_, expires_at)| (1..=self.time).contains(&expires_at)));
+        if after.is_none() && before.is_some_and(|(_, expires_at)| (1..=self.time).contains(&expires_at)) {
+            self.expired += 1;
+        }
         let first = self.revisions.map_or(revision, |(first, _)| first);
         self.revisions = Some((first, revision));
         encode(&mut self.changes, first, revision, key, [before, after]);
@@ -149,7 +157,8 @@ impl Recorder {
     pub(super) fn publish(&mut self, state: &mut AppliedState, history: &History) {
         let Some((first, last)) = self.revisions.take() else { return };
         if self.expired > 0 {
-            history.expired.fetch_add(std::mem::take(&mut self.expired), Relaxed);
+            history.expired.fetch_add(self.expired, Relaxed);
+            self.expired = 0;
         }
         self.files.sort_unstable();
         self.files.dedup();
@@ -172,8 +181,11 @@ struct Chunks {
 impl Chunks {
     /// The chunks with changes from `revision` on.
     fn since(&self, revision: u64) -> Result<impl Iterator<Item = &(u64, Arc<Chunk>)>, Compacted> {
+        if revision < self.oldest {
+            return Err(Compacted);
+        }
         let first = self.list.partition_point(|(last, _)| *last < revision);
-        if revision < self.oldest { Err(Compacted) } else { Ok(self.list.range(first..)) }
+        Ok(self.list.range(first..))
     }
 }
 
@@ -192,8 +204,14 @@ pub(crate) struct History {
 
 impl Default for History {
     fn default() -> History {
-        let (chunks, bytes, has_compacted, pins_dropped, expired) = Default::default();
-        History { chunks, bytes, limit: AtomicU64::new(HISTORY_BYTES), has_compacted, pins_dropped, expired }
+        History {
+            chunks: RwLock::default(),
+            bytes: AtomicU64::new(0),
+            limit: AtomicU64::new(HISTORY_BYTES),
+            has_compacted: AtomicBool::new(false),
+            pins_dropped: AtomicU64::new(0),
+            expired: AtomicU64::new(0),
+        }
     }
 }
 
@@ -240,8 +258,10 @@ impl History {
 
     /// Returns the bytes that a [`History::read`] from `first` on passes over. It stops counting once they exceed `enough`.
     pub(crate) fn bytes_from(&self, first: u64, enough: usize) -> usize {
-        let (chunks, mut bytes) = (self.chunks.read(), 0);
-        for (_, chunk) in chunks.since(first).into_iter().flatten() {
+        let chunks = self.chunks.read();
+        let Ok(later) = chunks.since(first) else { return 0 };
+        let mut bytes = 0;
+        for (_, chunk) in later {
             bytes += chunk.changes.len();
             if bytes > enough {
                 break;
@@ -272,7 +292,8 @@ impl History {
                 return false;
             }
             let mut chunks = self.chunks.write();
-            let (must_shrink, oldest) = (is_over_limit && chunks.list.len() > 1, chunks.oldest);
+            let must_shrink = is_over_limit && chunks.list.len() > 1;
+            let oldest = chunks.oldest;
             let Some((last, chunk)) = chunks.list.pop_front_if(|(last, _)| must_shrink || *last < oldest) else {
                 self.has_compacted.store(false, Relaxed);
                 return false;

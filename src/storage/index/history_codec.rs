@@ -50,22 +50,33 @@ pub(super) struct EncodedChange<'a> {
 impl<'a> EncodedChange<'a> {
     /// Takes the change with which `bytes` start.
     pub(super) fn take(bytes: &mut &'a [u8], base: u64) -> EncodedChange<'a> {
-        let (revision, key_bytes, states_bytes) = (base + take_varint(bytes), take_varint(bytes) as usize, take_varint(bytes) as usize);
-        let (key, states);
-        (key, *bytes) = bytes.split_at(key_bytes);
-        (states, *bytes) = bytes.split_at(states_bytes);
+        let revision = base + take_varint(bytes);
+        let key_bytes = take_varint(bytes) as usize;
+        let states_bytes = take_varint(bytes) as usize;
+        let (key, rest) = bytes.split_at(key_bytes);
+        let (states, rest) = rest.split_at(states_bytes);
+        *bytes = rest;
         EncodedChange { revision, key, states }
     }
 
     /// The states before and after.
     pub(super) fn states(&self) -> [KeyState; 2] {
         let mut bytes = self.states;
-        [(); 2].map(|()| {
-            let version = self.revision - take_varint(&mut bytes).checked_sub(1)?;
-            let [segment, offset, length, packed] = [(); 4].map(|()| take_varint(&mut bytes) as u32);
-            Some((ValueEntry { version, location: Location { segment, offset, bytes: length }, packed }, take_varint(&mut bytes)))
-        })
+        let before = take_state(&mut bytes, self.revision);
+        let after = take_state(&mut bytes, self.revision);
+        [before, after]
     }
+}
+
+fn take_state(bytes: &mut &[u8], revision: u64) -> KeyState {
+    let age = take_varint(bytes).checked_sub(1)?;
+    let segment = take_varint(bytes) as u32;
+    let offset = take_varint(bytes) as u32;
+    let length = take_varint(bytes) as u32;
+    let packed = take_varint(bytes) as u32;
+    let expires_at = take_varint(bytes);
+    let location = Location { segment, offset, bytes: length };
+    Some((ValueEntry { version: revision - age, location, packed }, expires_at))
 }
 
 fn put_varint(out: &mut Vec<u8>, mut number: u64) {
@@ -77,7 +88,8 @@ fn put_varint(out: &mut Vec<u8>, mut number: u64) {
 }
 
 fn take_varint(bytes: &mut &[u8]) -> u64 {
-    let (mut number, mut shift) = (0, 0);
+    let mut number = 0;
+    let mut shift = 0;
     loop {
         let byte = *bytes.split_off_first().expect("only whole changes are encoded");
         number |= u64::from(byte & !MORE) << shift;

@@ -54,7 +54,10 @@ fn is_before(key: &[u8], end: Option<&[u8]>) -> bool {
 
 /// Returns the longest prefix of all keys in a span: `/a/` for the one from `/a/` to `/a0`.
 fn covering_prefix<'a>(start: &'a [u8], end: Option<&[u8]>) -> &'a [u8] {
-    let with_highest_bytes = |length: usize| &start[..length + start[length..].iter().take_while(|byte| **byte == u8::MAX).count()];
+    let with_highest_bytes = |length: usize| {
+        let highest = start[length..].iter().take_while(|byte| **byte == u8::MAX).count();
+        &start[..length + highest]
+    };
     let Some(end) = end else { return with_highest_bytes(0) };
     let common = start.iter().zip(end).take_while(|(one, other)| one == other).count();
     match (start.get(common), &end[common..]) {
@@ -86,8 +89,15 @@ pub(crate) struct RangeAt {
 impl RangeAt {
     /// Starts a read at `revision`, which must be applied.
     pub(crate) fn new(revision: u64) -> RangeAt {
-        let (ahead, cursor, undo) = Default::default();
-        RangeAt { revision, ahead, wanted: usize::MAX, cursor, undo, undo_bytes: 0, undone: revision }
+        RangeAt {
+            revision,
+            ahead: Vec::new(),
+            wanted: usize::MAX,
+            cursor: Box::default(),
+            undo: BTreeMap::new(),
+            undo_bytes: 0,
+            undone: revision,
+        }
     }
 
     /// Reads the keys in `ahead` at the next revision, which must be applied. That shows the state in the middle of a transaction.
@@ -102,12 +112,13 @@ impl RangeAt {
 
     /// Whether the read shows what the entry `revision` did to a key.
     fn shows(&self, key: &[u8], revision: u64) -> bool {
-        revision <= self.revision || revision == self.revision + 1 && self.ahead.iter().any(|range| range.contains(key))
+        revision <= self.revision || (revision == self.revision + 1 && self.ahead.iter().any(|range| range.contains(key)))
     }
 
     /// Returns the number of clients' keys from `start` up to `end`. It comes from ranks, so it costs nothing for unchanged keys.
     pub(crate) fn count(&self, store: &Store, start: &[u8], end: Option<&[u8]>) -> Result<u64, Compacted> {
-        let ((applied, count), mut added) = (store.count_between(start, end), 0);
+        let (applied, count) = store.count_between(start, end);
+        let mut added = 0;
         store.history().read(self.revision + 1, applied, |change| {
             let key = change.key();
             if key >= start && is_before(key, end) && !is_reserved(key) && !self.shows(key, change.revision()) {
@@ -138,7 +149,10 @@ impl RangeAt {
         keys_only: bool,
     ) -> Result<(Page, PageEnd), Compacted> {
         let current = match range {
-            KeyRange::Key(key) => Page { entries: store.lookup(key).map(|found| (key.clone(), found)).into_iter().collect(), more: false },
+            KeyRange::Key(key) => match store.lookup(key) {
+                Some(found) => Page { entries: vec![(key.clone(), found)], more: false },
+                None => Page::default(),
+            },
             KeyRange::Prefix(prefix) => store.scan(prefix, &self.cursor, max_keys, max_bytes, keys_only),
             KeyRange::Span { start, end } => {
                 store.scan_while(start, |key| is_before(key, end.as_deref()), &self.cursor, max_keys, max_bytes, keys_only)
@@ -147,24 +161,32 @@ impl RangeAt {
         // After the scan, so that every change that it has seen is undone.
         self.extend_undo(store, range)?;
         // The scan says nothing about the keys after this one.
-        let end = current.entries.last().filter(|_| current.more).map(|(key, _)| key.clone());
+        let end = if current.more { current.entries.last().map(|(key, _)| key.clone()) } else { None };
         let mut unchanged = current.entries.into_iter().filter(|(key, found)| self.shows(key, found.version)).peekable();
         let mut changed = self.undo.iter().take_while(|(key, _)| end.as_ref().is_none_or(|end| *key <= end)).peekable();
-        let (mut page, mut bytes) = (Page { entries: Vec::new(), more: current.more }, 0);
+        let mut page = Page { entries: Vec::new(), more: current.more };
+        let mut bytes = 0;
         loop {
-            // A key that has changed after the scan is in both lists, with the same value.
-            let (key, found) = match unchanged.next_if(|(key, _)| changed.peek().is_none_or(|(changed, _)| key <= *changed)) {
-                Some(entry) => {
-                    changed.next_if(|(key, _)| **key == entry.0);
-                    entry
+            let next_changed = changed.peek().map(|(key, _)| *key);
+            let next_unchanged = unchanged.next_if(|(key, _)| next_changed.is_none_or(|changed| key <= changed));
+            let (key, found) = match next_unchanged {
+                Some((key, found)) => {
+                    // A key that has changed after the scan is in both lists, with the same value.
+                    if next_changed == Some(&key) {
+                        changed.next();
+                    }
+                    (key, found)
                 }
                 None => {
                     let Some((key, change)) = changed.next() else { break };
-                    (key.clone(), store.history().before(*change)?.expect("only changes of existing keys are undone"))
+                    let found = store.history().before(*change)?.expect("only changes of existing keys are undone");
+                    (key.clone(), found)
                 }
             };
-            bytes += 16 + key.len() + if keys_only { 0 } else { found.value_bytes as usize };
-            if let Some((last, _)) = page.entries.last().filter(|_| page.entries.len() >= max_keys || bytes > max_bytes) {
+            let value_bytes = if keys_only { 0 } else { found.value_bytes as usize };
+            bytes += 16 + key.len() + value_bytes;
+            let is_full = page.entries.len() >= max_keys || bytes > max_bytes;
+            if is_full && let Some((last, _)) = page.entries.last() {
                 let end = PageEnd(last.clone());
                 return Ok((Page { more: true, ..page }, end));
             }
@@ -176,7 +198,8 @@ impl RangeAt {
     /// Moves past the page that [`RangeAt::peek`] has just returned.
     pub(crate) fn advance(&mut self, PageEnd(end): PageEnd) {
         while let Some(entry) = self.undo.first_entry().filter(|entry| *entry.key() <= end) {
-            self.undo_bytes -= UNDO_ENTRY_BYTES + entry.remove_entry().0.len();
+            let (key, _) = entry.remove_entry();
+            self.undo_bytes -= UNDO_ENTRY_BYTES + key.len();
         }
         self.cursor = end;
     }
@@ -199,8 +222,10 @@ impl RangeAt {
                 self.undo.insert(key.into(), change.id());
                 self.undo_bytes += UNDO_ENTRY_BYTES + key.len();
             }
-            if self.undo.len() > self.wanted {
-                self.undo_bytes -= self.undo.pop_last().map_or(0, |(key, _)| UNDO_ENTRY_BYTES + key.len());
+            if self.undo.len() > self.wanted
+                && let Some((last, _)) = self.undo.pop_last()
+            {
+                self.undo_bytes -= UNDO_ENTRY_BYTES + last.len();
             }
             ControlFlow::Continue(())
         })?;

@@ -24,19 +24,31 @@ pub(in crate::storage) struct Leases {
 impl Leases {
     /// Records whether the lease `id` exists.
     pub(super) fn set_granted(&mut self, id: u64, exists: bool) {
-        _ = if exists { self.granted.insert(id) } else { self.granted.remove(&id) };
+        if exists {
+            self.granted.insert(id);
+        } else {
+            self.granted.remove(&id);
+        }
         self.update_orphaned(id);
     }
 
     /// Records whether the key in `slot` belongs to the lease `id`.
     pub(super) fn set_attached(&mut self, id: u64, slot: u32, is_attached: bool) {
-        _ = if is_attached { self.keys.insert((id, slot)) } else { self.keys.remove(&(id, slot)) };
+        if is_attached {
+            self.keys.insert((id, slot));
+        } else {
+            self.keys.remove(&(id, slot));
+        }
         self.update_orphaned(id);
     }
 
     fn update_orphaned(&mut self, id: u64) {
         let is_orphaned = !self.granted.contains(&id) && self.slots_of(id).next().is_some();
-        _ = if is_orphaned { self.orphaned.insert(id) } else { self.orphaned.remove(&id) };
+        if is_orphaned {
+            self.orphaned.insert(id);
+        } else {
+            self.orphaned.remove(&id);
+        }
     }
 
     /// The keydir slots of a lease's keys.
@@ -71,6 +83,12 @@ pub(crate) struct Orphans {
     pub(crate) keys: Vec<(Box<[u8]>, u64)>,
 }
 
+impl Orphans {
+    fn new(lease: u64, keys: &[(&[u8], u64)]) -> Orphans {
+        Orphans { lease, keys: keys.iter().map(|&(key, version)| (key.into(), version)).collect() }
+    }
+}
+
 /// Chooses the orphans of one round of deletions: at most `keys_max` keys of `bytes_max` bytes in total. Each result becomes one entry. A
 /// key that is longer than `bytes_max` is skipped.
 ///
@@ -81,15 +99,20 @@ pub(super) fn choose_orphans<'a>(
     keys_max: usize,
     bytes_max: usize,
 ) -> Vec<Orphans> {
-    let orphans =
-        |lease, keys: &[(&[u8], u64)]| Orphans { lease, keys: keys.iter().map(|&(key, version)| (key.into(), version)).collect() };
-    let (mut round, mut keys_left, mut bytes_left, mut oversized, mut skipped) = (Vec::new(), keys_max, bytes_max, None, 0);
+    let mut round = Vec::new();
+    let mut keys_left = keys_max;
+    let mut bytes_left = bytes_max;
+    let mut oversized = None;
+    let mut skipped = 0;
     for (lease, keys) in leases {
         let keys: Vec<_> = keys.filter(|(key, _)| key.len() <= bytes_max).take(keys_max + 1).collect();
         let bytes: usize = keys.iter().map(|(key, _)| key.len()).sum();
         if keys.len() <= keys_left && bytes <= bytes_left {
-            (keys_left, bytes_left) = (keys_left - keys.len(), bytes_left - bytes);
-            round.extend((!keys.is_empty()).then(|| orphans(lease, &keys)));
+            keys_left -= keys.len();
+            bytes_left -= bytes;
+            if !keys.is_empty() {
+                round.push(Orphans::new(lease, &keys));
+            }
             continue;
         }
         skipped += keys.len();
@@ -101,9 +124,15 @@ pub(super) fn choose_orphans<'a>(
         }
     }
     if let Some((lease, keys)) = oversized {
-        let fits = |(key, _): &&(&[u8], u64)| bytes_left.checked_sub(key.len()).map(|left| bytes_left = left).is_some();
-        let count = keys.iter().take(keys_left).take_while(fits).count();
-        round.extend(keys[..count].chunks(SPLIT_KEYS_MAX).map(|keys| orphans(lease, keys)));
+        let mut count = 0;
+        for (key, _) in keys.iter().take(keys_left) {
+            if key.len() > bytes_left {
+                break;
+            }
+            bytes_left -= key.len();
+            count += 1;
+        }
+        round.extend(keys[..count].chunks(SPLIT_KEYS_MAX).map(|keys| Orphans::new(lease, keys)));
     }
     round
 }

@@ -46,19 +46,21 @@ impl<'a> Loader<'a> {
     }
 
     fn load(&mut self, more: usize) {
-        self.store.load(hint::newest(&self.hints).map(index_entry), more);
-        (self.hints, self.bytes) = (Vec::new(), 0);
+        self.store.load(hint::newest(&self.hints).map(|(segment, key)| index_entry(segment, key)), more);
+        self.hints = Vec::new();
+        self.bytes = 0;
         self.rounds += 1;
     }
 }
 
 /// Applies the tombstones of a hint, except where the index has a newer value.
 pub(in crate::storage) fn apply_tombstones(store: &Store, hint: &Hint) {
-    store.load(hint.keys().filter(|key| key.value_bytes.is_none()).map(|key| index_entry((0, key))), 0);
+    let tombstones = hint.keys().filter(|key| key.value_bytes.is_none());
+    store.load(tombstones.map(|key| index_entry(0, key)), 0);
 }
 
 /// Converts a key of a hint to its form in the index: key, version, and the value (`None` for a tombstone).
-fn index_entry((segment, key): (u32, HintKey<'_>)) -> (&[u8], u64, Option<IndexedValue>) {
+fn index_entry(segment: u32, key: HintKey<'_>) -> (&[u8], u64, Option<IndexedValue>) {
     let HintKey { key, version, offset, record_bytes, value_bytes, expires_at, typed } = key;
     let value = value_bytes.map(|value_bytes| {
         let entry = ValueEntry::new(version, Location { segment, offset, bytes: record_bytes }, value_bytes, expires_at > 0);

@@ -5,7 +5,7 @@
 //! writes made meanwhile, not on the amount of data.
 
 use crate::storage::index::state::{AppliedState, Located};
-use crate::storage::index::store::Store;
+use crate::storage::index::store::{Store, prefix_end};
 use crate::storage::index::undo::Undo;
 use std::ops::Bound::{Included, Unbounded};
 use std::sync::Arc;
@@ -41,9 +41,10 @@ impl PinnedIndex {
                 drop(store.index());
                 continue;
             }
-            let (id, index) = ((0..pins_max as u64).find(|id| state.undos.iter().all(|undo| undo.id != *id))?, store.applied());
-            let (position, saved) = Default::default();
-            state.undos.push(Undo { id, index, prefix: prefix.into(), position, saved, bytes_left: Some(bytes_max) });
+            let is_unused = |id: &u64| state.undos.iter().all(|undo| undo.id != *id);
+            let id = (0..pins_max as u64).find(is_unused)?;
+            let index = store.applied();
+            state.undos.push(Undo::new(id, index, prefix, bytes_max));
             return Some(PinnedIndex { store: Arc::clone(store), id, index });
         }
     }
@@ -54,7 +55,10 @@ impl PinnedIndex {
 
     pub(crate) fn lookup(&self, key: &[u8]) -> Result<Option<Located>, TooManyChanges> {
         let state = self.store.index().0;
-        Ok(self.undo(&state)?.saved.get(key).cloned().or_else(|| state.lookup(key).filter(|located| located.version <= self.index)))
+        if let Some(saved) = self.undo(&state)?.saved.get(key) {
+            return Ok(Some(saved.clone()));
+        }
+        Ok(state.lookup(key).filter(|located| located.version <= self.index))
     }
 
     /// Promises to read no key of an earlier database, and none of this one below `name`. Their changes then cost no memory.
@@ -71,19 +75,33 @@ impl PinnedIndex {
         let saved = self.undo(&state)?.saved.range::<[u8], _>((Included(start), Unbounded));
         let mut saved = saved.take_while(|(key, _)| is_inside(key)).peekable();
         let mut current = state.keydir().onwards(start, b"").take_while(|(key, _)| is_inside(key)).peekable();
-        let (mut page, mut visited, mut bytes) = (Vec::new(), 0, 0);
+        let mut page = Vec::new();
+        let mut visited = 0;
+        let mut bytes = 0;
         let next = loop {
-            let saved_key = saved.peek().map(|&(key, _)| &**key);
-            let Some(key) = current.peek().map(|(key, _)| *key).into_iter().chain(saved_key).min() else { break None };
+            let key = match (current.peek(), saved.peek()) {
+                (Some(&(current_key, _)), Some(&(saved_key, _))) => current_key.min(&**saved_key),
+                (Some(&(current_key, _)), None) => current_key,
+                (None, Some(&(saved_key, _))) => &**saved_key,
+                (None, None) => break None,
+            };
             if visited >= PAGE_KEYS || bytes >= PAGE_BYTES {
                 break Some(key.to_vec());
             }
-            (visited, bytes) = (visited + 1, bytes + key.len());
-            let unchanged = current.next_if(|(found, _)| *found == key).filter(|(_, value)| value.version <= self.index);
-            let changed = saved.next_if(|(found, _)| ***found == *key).map(|(_, located)| located.clone());
-            page.extend(changed.or_else(|| unchanged.map(|(_, value)| state.pin(key, value))).map(|located| (key.into(), located)));
+            visited += 1;
+            bytes += key.len();
+            let in_keydir = current.next_if(|(found, _)| *found == key);
+            let in_undo = saved.next_if(|(found, _)| ***found == *key);
+            if let Some((_, located)) = in_undo {
+                page.push((key.into(), located.clone()));
+            } else if let Some((_, value)) = in_keydir
+                && value.version <= self.index
+            {
+                page.push((key.into(), state.pin(key, value)));
+            }
         };
-        (scan.page, scan.next) = (page.into_iter(), next);
+        scan.page = page.into_iter();
+        scan.next = next;
         Ok(())
     }
 }
@@ -91,7 +109,8 @@ impl PinnedIndex {
 impl Drop for PinnedIndex {
     fn drop(&mut self) {
         let mut state = self.store.write();
-        let undo = state.undos.iter().position(|undo| undo.id == self.id).map(|position| state.undos.swap_remove(position));
+        let Some(position) = state.undos.iter().position(|undo| undo.id == self.id) else { return };
+        let undo = state.undos.swap_remove(position);
         // Freeing a large map takes long.
         drop(state);
         drop(undo);
@@ -125,9 +144,4 @@ impl PinnedScan {
         }
         Ok(self.page.next())
     }
-}
-
-/// Returns the least key above all that start with `prefix`, if there is one.
-pub(crate) fn prefix_end(prefix: &[u8]) -> Option<Vec<u8>> {
-    prefix.iter().rposition(|byte| *byte < u8::MAX).map(|last| [&prefix[..last], &[prefix[last] + 1]].concat())
 }

@@ -28,7 +28,11 @@ impl Subset {
 pub(crate) fn lock_prefix(key: &[u8], lease: u64) -> Option<&[u8]> {
     let digits = lease.checked_ilog(16)? as usize + 1;
     let (prefix, id) = key.split_at(key.len().checked_sub(digits)?);
-    (prefix.ends_with(b"/") && u64::from_str_radix(str::from_utf8(id).ok()?, 16) == Ok(lease)).then_some(prefix)
+    if !prefix.ends_with(b"/") {
+        return None;
+    }
+    let id = u64::from_str_radix(str::from_utf8(id).ok()?, 16).ok()?;
+    (id == lease).then_some(prefix)
 }
 
 /// The keydir slots of each subset, in the order of their keys.

@@ -20,6 +20,11 @@ pub(super) struct Undo<L> {
 }
 
 impl<L> Undo<L> {
+    /// Creates an empty map that may take up to `bytes_max`.
+    pub(super) fn new(id: u64, index: u64, prefix: &[u8], bytes_max: u64) -> Undo<L> {
+        Undo { id, index, prefix: prefix.into(), position: (0, Box::default()), saved: BTreeMap::new(), bytes_left: Some(bytes_max) }
+    }
+
     /// Whether [`Undo::save`] must be called before a key with this version changes.
     pub(super) fn needs(&self, key: &[u8], version: u64) -> bool {
         let is_wanted = || match split_database(key) {

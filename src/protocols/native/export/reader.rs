@@ -5,8 +5,9 @@ use crate::protocols::native::export::lines::{self, KeyFields};
 use crate::replica::time::LeaderTimeSample;
 use crate::service::fault::Fault;
 use crate::storage::files::reserved::{DATABASE_COUNT, PREFIX, database_key, is_reserved, lease_in, lease_key, split_database};
-use crate::storage::index::pinned::{PinnedScan, prefix_end};
+use crate::storage::index::pinned::PinnedScan;
 use crate::storage::index::state::Located;
+use crate::storage::index::store::prefix_end;
 use std::collections::VecDeque;
 
 /// A line of a collection ends with the item that reaches one of these.
