@@ -30,8 +30,14 @@ fn has_nocow(file: impl AsFd) -> bool {
 /// directory `path` that includes a remedy.
 pub(crate) fn turn_off(file: impl AsFd, path: &Path) -> Result<(), String> {
     let Ok(system) = fstatfs(&file) else { return Ok(()) };
-    let set = || Ok(ioctl_setflags(&file, ioctl_getflags(&file)? | IFlags::NOCOW)?);
-    turn_off_or_warn(system.f_type, path, || if has_nocow(&file) { Ok(()) } else { set() })
+    let set_nocow = || {
+        if !has_nocow(&file) {
+            let flags = ioctl_getflags(&file)?;
+            ioctl_setflags(&file, flags | IFlags::NOCOW)?;
+        }
+        Ok(())
+    };
+    turn_off_or_warn(system.f_type, path, set_nocow)
 }
 
 fn turn_off_or_warn(file_system: FsWord, path: &Path, set_nocow: impl FnOnce() -> io::Result<()>) -> Result<(), String> {
@@ -46,7 +52,10 @@ fn turn_off_or_warn(file_system: FsWord, path: &Path, set_nocow: impl FnOnce() -
         let remedy = |error| format!("NOCOW cannot be set ({error}): turn compression off and NOCOW on with `chattr -c +C {path}`");
         return set_nocow().map_err(|error| warning("btrfs", &remedy(error)));
     }
-    ALWAYS_COPY_ON_WRITE.iter().find(|(number, ..)| *number == file_system).map_or(Ok(()), |(_, name, remedy)| Err(warning(name, remedy)))
+    match ALWAYS_COPY_ON_WRITE.iter().find(|(number, ..)| *number == file_system) {
+        Some((_, name, remedy)) => Err(warning(name, remedy)),
+        None => Ok(()),
+    }
 }
 
 /// Whether overwriting `file` needs new space, while overwriting a fresh copy in `directory` would not. That is the case if the file

@@ -37,7 +37,10 @@ pub(in crate::storage::disk) fn shares_blocks(file: BorrowedFd<'_>) -> bool {
         map.capacity = map.extents.len() as u32;
         // SAFETY: the descriptor is open, `map` has the layout that the request expects, and the kernel writes at most `capacity` extents.
         let failed = unsafe { libc::ioctl(file.as_raw_fd(), FS_IOC_FIEMAP as _, &raw mut map) } != 0;
-        let extents = map.extents.get(..map.mapped as usize).filter(|_| !failed).unwrap_or_default();
+        if failed {
+            return false;
+        }
+        let extents = map.extents.get(..map.mapped as usize).unwrap_or_default();
         if extents.iter().any(|extent| extent.flags & FIEMAP_EXTENT_SHARED != 0) {
             return true;
         }

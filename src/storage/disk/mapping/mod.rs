@@ -60,7 +60,8 @@ impl Mapping for FileMapping {
     fn prefetch(&self, offset: u64, length: usize) {
         use std::arch::x86_64::{_MM_HINT_T0, _mm_prefetch};
         const CACHE_LINE: usize = 64;
-        for at in (offset as usize / CACHE_LINE * CACHE_LINE..offset as usize + length).step_by(CACHE_LINE) {
+        let first_line = offset as usize / CACHE_LINE * CACHE_LINE;
+        for at in (first_line..offset as usize + length).step_by(CACHE_LINE) {
             // SAFETY: every x86-64 CPU has this instruction. It accepts any address, and neither reads nor faults.
             unsafe { _mm_prefetch::<_MM_HINT_T0>(self.map.as_ptr().wrapping_add(at).cast()) };
         }

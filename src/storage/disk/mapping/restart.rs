@@ -57,7 +57,9 @@ fn schedule_like_main_thread() {
     // SAFETY: all zeros are valid parameters and a valid set of CPUs, and each call gets the size of its set. These are plain system calls.
     // The process id names the main thread, and 0 the calling one.
     unsafe {
-        let (main, mut parameters, mut cpus) = (libc::getpid(), std::mem::zeroed(), std::mem::zeroed());
+        let main = libc::getpid();
+        let mut parameters = std::mem::zeroed();
+        let mut cpus = std::mem::zeroed();
         if libc::sched_getparam(main, &mut parameters) == 0 {
             libc::sched_setscheduler(0, libc::sched_getscheduler(main), &parameters);
         }

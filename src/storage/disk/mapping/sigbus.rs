@@ -45,9 +45,19 @@ impl MappingEntry {
         fence(Ordering::Release);
         self.start.store(start, Ordering::Relaxed);
         self.length.store(length, Ordering::Relaxed);
-        self.name.iter().zip(name).for_each(|(to, from)| to.store(*from, Ordering::Relaxed));
+        for (to, from) in self.name.iter().zip(name) {
+            to.store(*from, Ordering::Relaxed);
+        }
         self.name_length.store(name.len(), Ordering::Relaxed);
         self.version.fetch_add(1, Ordering::Release);
+    }
+
+    /// Takes this entry for a new map, and returns whether it was free.
+    fn claim(&self) -> bool {
+        if self.claimed.load(Ordering::Relaxed) {
+            return false;
+        }
+        !self.claimed.swap(true, Ordering::Acquire)
     }
 
     /// Frees this entry for another map.
@@ -59,19 +69,25 @@ impl MappingEntry {
     /// The offset of `address` in the mapped file, if this entry covers it.
     pub(super) fn offset_of(&self, address: usize) -> Option<usize> {
         let version = self.version.load(Ordering::Acquire);
-        let (start, length) = (self.start.load(Ordering::Relaxed), self.length.load(Ordering::Relaxed));
+        let start = self.start.load(Ordering::Relaxed);
+        let length = self.length.load(Ordering::Relaxed);
         fence(Ordering::Acquire);
         let stable = version.is_multiple_of(2) && version == self.version.load(Ordering::Relaxed);
-        (stable && address.wrapping_sub(start) < length).then(|| address - start)
+        let offset = address.wrapping_sub(start);
+        (stable && offset < length).then_some(offset)
     }
 }
 
 /// Registers a map in a free entry of the table. Returns `None` if the table is full.
 pub(super) fn register(start: usize, length: usize, path: &Path) -> Option<&'static MappingEntry> {
     let name = path.as_os_str().as_encoded_bytes();
-    let entry = TABLE.iter().find(|entry| !entry.claimed.load(Ordering::Relaxed) && !entry.claimed.swap(true, Ordering::Acquire))?;
-    entry.set(start, length, &name[name.len().saturating_sub(NAME_BYTES)..]);
-    Some(entry)
+    for entry in &TABLE {
+        if entry.claim() {
+            entry.set(start, length, &name[name.len().saturating_sub(NAME_BYTES)..]);
+            return Some(entry);
+        }
+    }
+    None
 }
 
 /// Installs the SIGBUS handler. Call this once, before the first map is read.

@@ -43,9 +43,9 @@ impl Content {
         let mut rest = bytes;
         let mut at = offset;
         while !rest.is_empty() {
-            let (start, page) = (at % PAGE, &mut self.pages[at / PAGE]);
+            let start = at % PAGE;
             let (now, later) = rest.split_at(rest.len().min(PAGE - start));
-            let page = page.get_or_insert_with(|| Arc::new([0; PAGE]));
+            let page = self.pages[at / PAGE].get_or_insert_with(|| Arc::new([0; PAGE]));
             Arc::make_mut(page)[start..start + now.len()].copy_from_slice(now);
             at += now.len();
             rest = later;

@@ -2,7 +2,7 @@
 //! its process still runs.
 
 use super::image::{InodeNumber, SECTOR};
-use super::state::{Hold, OperationKind, OperationRef, SharedDevice, next_random, powered_off};
+use super::state::{Hold, OperationKind, OperationRef, SharedDevice, next_random};
 use crate::storage::disk::{Disk, DiskFile, Mapping};
 use std::{fmt, io, sync::Arc};
 
@@ -34,7 +34,9 @@ impl Disk for ProcessDisk {
     fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
         let state = self.shared.state.lock();
         state.check_alive(self.process_id)?;
-        if let Some((_, errno)) = state.open_fault.as_ref().filter(|(part, _)| name.contains(part.as_str())) {
+        if let Some((part, errno)) = &state.open_fault
+            && name.contains(part.as_str())
+        {
             return Err((*errno).into());
         }
         let number = state.image.find(name)?;
@@ -160,7 +162,8 @@ impl DiskFile for SimulatedFile {
         self.operate(OperationKind::Write, offset, &bytes, |state, outcome| match outcome {
             Ok(()) => state.image.write(self.number, &bytes, offset),
             Err(error) => {
-                let written = partial_write_length(offset, next_random(&mut state.random) % (bytes.len() as u64 + 1));
+                let copied = next_random(&mut state.random) % (bytes.len() as u64 + 1);
+                let written = partial_write_length(offset, copied);
                 state.image.write(self.number, &bytes[..written], offset)?;
                 Err(error)
             }
@@ -172,7 +175,9 @@ impl DiskFile for SimulatedFile {
         state.check_alive(self.process.process_id)?;
         let outcome = state.image.inode(self.number).read(buffer, offset);
         state.bytes_read += buffer.len() as u64;
-        state.failed_reads += u64::from(outcome.is_err());
+        if outcome.is_err() {
+            state.failed_reads += 1;
+        }
         outcome
     }
 
@@ -248,8 +253,9 @@ impl Mapping for SimulatedMapping {
         let end = offset.checked_add(length as u64);
         assert!(end.is_some_and(|end| end <= self.length), "{length} bytes at offset {offset} exceed a mapping of {} bytes", self.length);
         let mut bytes = vec![0; length];
-        let read = self.file.read_at(&mut bytes, offset);
-        assert!(read.is_ok(), "SIGBUS in {:?} at offset {offset}: {}", self.file, read.err().unwrap_or_else(powered_off));
+        if let Err(error) = self.file.read_at(&mut bytes, offset) {
+            panic!("SIGBUS in {:?} at offset {offset}: {error}", self.file);
+        }
         visit(&bytes);
     }
 }

@@ -111,7 +111,7 @@ pub(super) fn next_random(state: &mut u64) -> u64 {
     mix(*state)
 }
 
-pub(super) fn powered_off() -> io::Error {
+fn powered_off() -> io::Error {
     io::Error::other("disk was powered off")
 }
 
@@ -131,8 +131,10 @@ impl DeviceState {
             if fits && fault.nth > 0 {
                 fault.nth -= 1;
                 if fault.nth == 0 {
-                    fault.nth = u64::from(fault.lasting);
-                    hit = hit.or(Some(fault.effect));
+                    if fault.lasting {
+                        fault.nth = 1;
+                    }
+                    hit.get_or_insert(fault.effect);
                 }
             }
         }
