@@ -37,7 +37,10 @@ impl Marker {
     /// Writes both copies. The caller syncs the file.
     pub(in crate::storage) fn write(&self, file: &dyn DiskFile, segment: &SegmentHeader) -> io::Result<()> {
         let bytes = self.encode(segment);
-        offsets(segment).into_iter().try_for_each(|offset| file.write_at(&[&bytes], offset))
+        for offset in offsets(segment) {
+            file.write_at(&[&bytes], offset)?;
+        }
+        Ok(())
     }
 
     fn encode(&self, segment: &SegmentHeader) -> [u8; BYTES] {

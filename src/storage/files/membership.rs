@@ -20,7 +20,7 @@
 
 use crate::raft::{Config, EntryId, NodeId};
 use crate::storage::files::fields::{Fields, Malformed, Put};
-use crate::storage::files::identity::BootstrapRecord;
+use crate::storage::files::identity::{BootstrapRecord, InitialMember};
 use std::sync::Arc;
 
 /// Maximum number of members, learners included.
@@ -91,7 +91,7 @@ pub struct Membership {
 impl Membership {
     /// The initial membership of a cluster: the members of the bootstrap record, numbered in order, all of them voters.
     pub fn founded(bootstrap: &BootstrapRecord) -> Membership {
-        let member = |(number, member): (u32, &crate::storage::files::identity::InitialMember)| Member {
+        let member = |(number, member): (u32, &InitialMember)| Member {
             number: NodeId(number),
             role: Role::Voter,
             plan: Plan::Stay,
@@ -171,7 +171,10 @@ impl Membership {
             });
         }
         fields.end()?;
-        membership.fault().map_or(Ok(membership), |fault| Err(Malformed(fault.to_owned())))
+        match membership.fault() {
+            Some(fault) => Err(Malformed(fault.to_owned())),
+            None => Ok(membership),
+        }
     }
 
     /// Returns the first rule of the format that the membership violates, if any.
@@ -222,7 +225,8 @@ impl MembershipEntry {
 
     /// Decodes what [`MembershipEntry::encode`] wrote.
     pub fn decode(fields: &mut Fields<'_>) -> Result<MembershipEntry, Malformed> {
-        let (id, record) = (fields.entry_id()?, fields.blob(RECORD_MAX)?);
+        let id = fields.entry_id()?;
+        let record = fields.blob(RECORD_MAX)?;
         Ok(MembershipEntry { id, membership: Arc::new(Membership::decode(record)?) })
     }
 }

@@ -58,7 +58,8 @@ pub(crate) fn element_prefix(collection: u64) -> IdKey {
 
 /// Returns the id of the collection and the element's key within it, if this is the key of an element.
 pub(crate) fn split_element(key: &[u8]) -> Option<(u64, &[u8])> {
-    key.strip_prefix(ELEMENTS)?.split_first_chunk().map(|(id, rest)| (u64::from_le_bytes(*id), rest))
+    let (id, rest) = key.strip_prefix(ELEMENTS)?.split_first_chunk()?;
+    Some((u64::from_le_bytes(*id), rest))
 }
 
 /// Returns the key under which `name` is stored in a database.
@@ -68,7 +69,11 @@ pub(crate) fn database_key(database: u8, name: &[u8]) -> Cow<'_, [u8]> {
 
 /// Returns the database and the name of a client's key, or `None` for a key of the system.
 pub(crate) fn split_database(key: &[u8]) -> Option<(u8, &[u8])> {
-    if is_reserved(key) { key.strip_prefix(DATABASES)?.split_first().map(|(database, name)| (*database, name)) } else { Some((0, key)) }
+    if !is_reserved(key) {
+        return Some((0, key));
+    }
+    let (database, name) = key.strip_prefix(DATABASES)?.split_first()?;
+    Some((*database, name))
 }
 
 pub(crate) fn setting_key(name: &str) -> Box<[u8]> {

@@ -40,7 +40,8 @@ pub(crate) struct TypedPut<'a> {
 
 /// The size of a typed put with a key and a value of these lengths.
 pub(in crate::storage) fn typed_put_bytes(value_type: ValueType, key: usize, value: usize) -> usize {
-    METADATA_AT + if value_type.is_head() { 8 } else { 0 } + key + value
+    let collection_bytes = if value_type.is_head() { 8 } else { 0 };
+    METADATA_AT + collection_bytes + key + value
 }
 
 fn crc_of(operation: &[u8]) -> u32 {
@@ -72,7 +73,8 @@ impl<'a> TypedPut<'a> {
         out.put_u32(self.key.len() as u32);
         out.put_u32(self.value.len() as u32);
         out.put_u64(self.expires_at);
-        out.push(self.kind.value_type as u8 | if self.shrinks { SHRINKS } else { 0 });
+        let shrinks = if self.shrinks { SHRINKS } else { 0 };
+        out.push(self.kind.value_type as u8 | shrinks);
         out.put_u32(0);
         if self.kind.is_head() {
             out.put_u64(self.kind.collection);
@@ -87,22 +89,33 @@ impl<'a> TypedPut<'a> {
     pub(super) fn parse(bytes: &'a [u8], key_length: usize, value_length: usize) -> Option<(TypedPut<'a>, &'a [u8])> {
         let (fixed, rest) = bytes.split_at_checked(METADATA_AT)?;
         let value_type = ValueType::from_number(fixed[TAG_AT] & !SHRINKS)?;
-        let (collection, rest) = match value_type {
-            _ if value_length < value_type.hidden_bytes() => return None,
-            ValueType::String | ValueType::EtcdString => (0, rest),
-            _ => rest.split_first_chunk().map(|(id, rest)| (u64::from_le_bytes(*id), rest))?,
+        if value_length < value_type.hidden_bytes() {
+            return None;
+        }
+        let (collection, rest) = if value_type.is_head() {
+            let (id, rest) = rest.split_first_chunk()?;
+            (u64::from_le_bytes(*id), rest)
+        } else {
+            (0, rest)
         };
         let (key, rest) = rest.split_at_checked(key_length)?;
         let (value, rest) = rest.split_at_checked(value_length)?;
-        let (expires_at, shrinks) = (LE::read_u64(&fixed[9..]), fixed[TAG_AT] & SHRINKS != 0);
-        Some((TypedPut { key, value, expires_at, kind: ValueKind { value_type, collection }, shrinks }, rest))
+        let put = TypedPut {
+            key,
+            value,
+            expires_at: LE::read_u64(&fixed[9..]),
+            kind: ValueKind { value_type, collection },
+            shrinks: fixed[TAG_AT] & SHRINKS != 0,
+        };
+        Some((put, rest))
     }
 
     /// Parses and verifies `bytes` as exactly one typed put of this key and type. The error says what was found instead.
     pub(in crate::storage) fn verified(bytes: &'a [u8], key: &[u8], value_type: ValueType) -> Result<TypedPut<'a>, String> {
         let length_at = |at: usize| LE::read_u32(&bytes[at..]) as usize;
-        let fits = bytes.len() >= METADATA_AT && bytes[0] == CODE;
-        let Some((put, [])) = fits.then(|| TypedPut::parse(bytes, length_at(1), length_at(5))).flatten() else {
+        let has_header = bytes.len() >= METADATA_AT && bytes[0] == CODE;
+        let parsed = if has_header { TypedPut::parse(bytes, length_at(1), length_at(5)) } else { None };
+        let Some((put, [])) = parsed else {
             return Err(format!("expected a typed put of {} bytes", bytes.len()));
         };
         if crc_of(bytes) != LE::read_u32(&bytes[CRC_AT..]) {
