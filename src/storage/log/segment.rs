@@ -30,8 +30,16 @@ pub(in crate::storage) struct LogSegment {
 impl LogSegment {
     /// Creates an empty segment whose first entry will be `first`.
     pub(in crate::storage) fn new(segment: Arc<Segment>, first: u64) -> LogSegment {
-        let (offsets, batch_offsets, hash) = (Vec::new(), Vec::new(), StateHash::UNKNOWN);
-        LogSegment { segment, first, offsets, batch_offsets, end: HEADER_BLOCK, sealed: None, hinted: false, hash }
+        LogSegment {
+            segment,
+            first,
+            offsets: Vec::new(),
+            batch_offsets: Vec::new(),
+            end: HEADER_BLOCK,
+            sealed: None,
+            hinted: false,
+            hash: StateHash::UNKNOWN,
+        }
     }
 
     /// One more than the index of the last entry.

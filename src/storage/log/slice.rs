@@ -43,7 +43,8 @@ impl LogSlice {
         let position = |offset: u64| (offset - chunk.offset()) as usize;
         // Records of a chunk are contiguous, so one ends where the next begins. The chunk may hold superseded records after the last one.
         let next = offsets.get((after - from) as usize).map_or(holder.end, |offset| u64::from(*offset));
-        (LogSlice::Staged { start: position(u64::from(offsets[0])), end: position(next.min(chunk.end())), chunk }, after)
+        let slice = LogSlice::Staged { start: position(u64::from(offsets[0])), end: position(next.min(chunk.end())), chunk };
+        (slice, after)
     }
 
     /// Returns the entries of `from .. end` that are in the file and no longer staged, and the first index after the slice.

@@ -53,22 +53,17 @@ impl Log {
     /// or a leader with free space would use them all up.
     pub fn spare_takes(&self, bytes: usize, purpose: Purpose, after_truncation: bool) -> bool {
         let whole = bytes as u64 + batch::overhead(bytes as u64);
-        let need = whole + if purpose == Purpose::Lead { 0 } else { self.half_spare() };
-        let active = self.segments.back().filter(|_| self.active && !after_truncation);
+        let need = if purpose == Purpose::Lead { whole } else { whole + self.half_spare() };
+        let active = if after_truncation { None } else { self.active_segment() };
         let is_spare = active.is_some_and(|active| self.is_usable_spare(&active.segment));
         let fits_active = active.is_some_and(|active| batch::align(active.end) + need <= active.segment.limit());
         let next_takes = |need| self.spares.front().is_some_and(|spare| need <= spare.capacity());
         match purpose {
             Purpose::Lead => fits_active || next_takes(need),
             // Deletes may fill the next spare segment if another one is left for a new leader.
-            Purpose::Remove => fits_active || self.may_start_spare() && next_takes(whole) || active.is_none() && next_takes(need),
-            Purpose::Add => {
-                if is_spare {
-                    fits_active
-                } else {
-                    next_takes(need)
-                }
-            }
+            Purpose::Remove => fits_active || (self.may_start_spare() && next_takes(whole)) || (active.is_none() && next_takes(need)),
+            Purpose::Add if is_spare => fits_active,
+            Purpose::Add => next_takes(need),
         }
     }
 
@@ -103,20 +98,24 @@ impl Log {
     /// segment to continue in, and all earlier segments must have hints.
     pub fn end_early(&mut self) -> bool {
         let earlier_hinted = self.segments.iter().rev().nth(1).is_none_or(|before| before.hinted);
-        let holds_entries = self.segments.back().is_some_and(|last| !last.offsets.is_empty());
-        if !self.active || !holds_entries || !earlier_hinted || self.prepared.is_empty() && !self.may_start_spare() {
+        let holds_entries = self.active_segment().is_some_and(|active| !active.offsets.is_empty());
+        if !holds_entries || !earlier_hinted {
+            return false;
+        }
+        if self.prepared.is_empty() && !self.may_start_spare() {
             return false;
         }
         self.close_batch();
-        let edit = self.seal_of_last();
-        self.stage.push_seal(edit.into_iter().collect());
-        (self.active, self.needs_closing_batch) = (false, false);
+        let seal = self.seal_of_last().expect("there is an active segment");
+        self.stage.push_seal(vec![seal]);
+        self.active = false;
+        self.needs_closing_batch = false;
         true
     }
 
     /// The manifest edit that seals the active segment at its current end.
     pub(super) fn seal_of_last(&self) -> Option<Edit> {
-        let full = self.segments.back().filter(|_| self.active)?;
+        let full = self.active_segment()?;
         Some(Edit::Seal { id: full.segment.id(), extent: full.extent() })
     }
 
