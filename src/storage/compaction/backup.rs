@@ -37,7 +37,8 @@ impl StateAt {
 impl Log {
     /// Pins the state after the last applied entry. All applied entries must be frozen.
     pub fn state_at(&self, applier: &Applier) -> StateAt {
-        let (applied, hinted) = (applier.applied(), self.hinted());
+        let applied = applier.applied();
+        let hinted = self.hinted();
         assert!(hinted <= applied, "hints cover the entries up to {hinted}, but only {applied} is applied");
         let mut slices = Vec::new();
         let mut next = hinted + 1;
@@ -47,7 +48,8 @@ impl Log {
             next += count;
         }
         let effects = if applied > hinted { applier.effects(hinted + 1, applied) } else { Vec::new() };
-        let (last, level) = (EntryId { term: self.term_of(applied), index: applied }, self.membership_at(applied).membership.level);
+        let last = EntryId { term: self.term_of(applied), index: applied };
+        let level = self.membership_at(applied).membership.level;
         StateAt { last, level, snapshot: self.snapshot(), slices, effects }
     }
 }
@@ -103,7 +105,8 @@ impl StateReader {
     fn append_effective_ops(&mut self, slice: &LogSlice, out: &mut Vec<u8>) -> Result<u32> {
         self.entries.clear();
         slice.write_to(&mut self.entries)?;
-        let (mut rest, mut count) = (&self.entries[..], 0);
+        let mut rest = &self.entries[..];
+        let mut count = 0;
         while !rest.is_empty() {
             let (entry, bytes) = record::view(rest);
             rest = &rest[bytes..];
