@@ -25,22 +25,28 @@ pub(in crate::storage) fn last_held(
     node: u128,
     hard_state: &HardState,
 ) -> Result<EntryId> {
-    let (mut last, mut unknown) = (manifest.base, 0);
+    let mut last = manifest.base;
+    let mut unknown = 0;
     for listed in &manifest.segments {
-        let end = listed.state.in_log().map(|extent| extent.last);
-        if end.is_none() && listed.state != FileState::Open {
+        let seal = listed.state.in_log();
+        if seal.is_none() && listed.state != FileState::Open {
             continue;
         }
-        let found = open_listed(disk, listed, cluster, node).and_then(|segment| end_of(&segment, end.is_some()));
-        match (end, found) {
-            // A seal can fall inside a batch. The batch's last term is at least that of the last entry before the seal.
-            (Some(end), Ok(Some(found))) if found.index >= end => last = last.max(EntryId { index: end, ..found }),
-            (Some(end), _) => last = last.max(EntryId { term: hard_state.term, index: end }),
-            // No real log reaches such an index, so this header is corrupt too.
-            (None, Ok(Some(found))) if found.index > NUMBER_MAX => unknown += listed.length / record::HEADER_BYTES as u64,
-            (None, Ok(Some(found))) => last = last.max(found),
-            (None, Ok(None)) => {}
-            (None, Err(_)) => unknown += listed.length / record::HEADER_BYTES as u64,
+        let found = open_listed(disk, listed, cluster, node).and_then(|segment| end_of(&segment, seal.is_some()));
+        if let Some(seal) = seal {
+            let term = match found {
+                // A seal can fall inside a batch. The batch's last term is at least that of the last entry before the seal.
+                Ok(Some(found)) if found.index >= seal.last => found.term,
+                _ => hard_state.term,
+            };
+            last = last.max(EntryId { term, index: seal.last });
+            continue;
+        }
+        match found {
+            Ok(None) => {}
+            Ok(Some(found)) if found.index <= NUMBER_MAX => last = last.max(found),
+            // No real log reaches a higher index, so such a header is corrupt too.
+            Ok(Some(_)) | Err(_) => unknown += listed.length / record::HEADER_BYTES as u64,
         }
     }
     check_term(last, hard_state)?;
@@ -63,7 +69,8 @@ fn last_index(manifest: &Manifest) -> u64 {
 ///
 /// Fails if another batch may have followed the last valid one, unless the manifest or a marker says where the segment ends.
 fn end_of(segment: &Segment, sealed: bool) -> Result<Option<EntryId>> {
-    let (mut at, mut last) = (HEADER_BLOCK, None);
+    let mut at = HEADER_BLOCK;
+    let mut last = None;
     loop {
         if let Some(header) = header_at(segment, at)? {
             last = Some(EntryId { term: header.last_term, index: header.last_index }).max(last);
@@ -78,7 +85,8 @@ fn end_of(segment: &Segment, sealed: bool) -> Result<Option<EntryId>> {
         return Ok(last);
     }
     if let Some(marker) = tail::marker_of(segment)? {
-        return Ok(last.max((marker.end > HEADER_BLOCK).then_some(marker.last)));
+        let last_durable = (marker.end > HEADER_BLOCK).then_some(marker.last);
+        return Ok(last.max(last_durable));
     }
     tail::classify(segment, at.min(segment.length()), None)?;
     Ok(last)

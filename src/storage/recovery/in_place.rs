@@ -21,17 +21,21 @@ pub(in crate::storage) fn copy_on_write(disk: &dyn Disk, slot_files: &[&str]) ->
 
 /// Replaces these files by copies. A power cut leaves either the file or its identical copy. A file that cannot be copied is left as it is.
 pub(in crate::storage) fn replace(disk: &dyn Disk, names: &[String]) -> Result<()> {
-    let (path, mut failure) = (disk.path(), None);
+    let path = disk.path();
+    let mut failure = None;
     for name in names {
         let doing = |what: &str| format!("{what} {path}/{name}");
         // Copy what is on disk, not what a killed process left in the page cache.
         let file = disk.open(name).map_err(Error::io(doing("open")))?;
-        file.sync().and_then(|()| file.drop_cache(0)).map_err(Error::io(doing("sync")))?;
+        file.sync().map_err(Error::io(doing("sync")))?;
+        file.drop_cache(0).map_err(Error::io(doing("sync")))?;
         let copied = retry_without_reserve(disk, || copy(disk, &*file, name).map_err(Error::io(doing("copy"))));
         // The old file's space is free for the next copy only once it is closed and its removal is durable.
         drop(file);
         disk.sync_directory().map_err(Error::io(format!("sync directory {path}")))?;
-        failure = failure.or(copied.err());
+        if let Err(error) = copied {
+            failure.get_or_insert(error);
+        }
     }
     if let Some(error) = failure {
         let effect = "the file stays copy-on-write, so this node exits if the disk fills up. The next start tries again";
@@ -44,7 +48,8 @@ pub(in crate::storage) fn replace(disk: &dyn Disk, names: &[String]) -> Result<(
 fn copy(disk: &dyn Disk, file: &dyn DiskFile, name: &str) -> io::Result<()> {
     let temporary = format!("{name}.tmp");
     let write = || {
-        let (copy, length) = (disk.create(&temporary)?, file.length()?);
+        let copy = disk.create(&temporary)?;
+        let length = file.length()?;
         copy.allocate(length)?;
         let mut buffer = vec![0; READ_AHEAD as usize];
         for at in (0..length).step_by(READ_AHEAD as usize) {
@@ -55,8 +60,10 @@ fn copy(disk: &dyn Disk, file: &dyn DiskFile, name: &str) -> io::Result<()> {
         copy.sync()?;
         disk.rename(&temporary, name)
     };
-    write().inspect_err(|_| {
+    let written = write();
+    if written.is_err() {
         // If this fails, the next start removes the file.
         let _ = disk.remove(&temporary);
-    })
+    }
+    written
 }

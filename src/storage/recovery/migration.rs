@@ -39,7 +39,8 @@ pub(in crate::storage) fn reserved_key(disk: &dyn Disk, cluster: u128, manifest:
             Err(error) => return Err(error),
         }
         if let Some(key) = &search.reserved {
-            let (path, key) = (disk.path(), escape(&key[..key.len().min(KEY_SHOWN)]));
+            let path = disk.path();
+            let key = escape(&key[..key.len().min(KEY_SHOWN)]);
             return Ok(Some(format!(
                 "data directory {path} was written by commit 5e1ee27 and cannot be migrated: a client has written the key {key}, whose \
                  prefix is now reserved for the system. Nothing was changed. Run `apexkv backup {path} FILE` and make a new cluster with \
@@ -106,36 +107,52 @@ impl Visitor for ReservedKeySearch {
 /// Returns false for a hinted segment that recovery could not read in full.
 fn is_intact(disk: &dyn Disk, cluster: u128, listed: &ManifestEntry) -> Result<bool> {
     let FileState::Hinted(extent) = listed.state else { return Ok(true) };
-    let (seal, last, mut search) = (Some(extent), EntryId { term: 0, index: extent.first - 1 }, ReservedKeySearch::default());
-    let walked = open_listed(disk, listed, cluster, listed.node)
-        .and_then(|segment| Walk { segment: &segment, cluster, seal, last, sequence: 0, previous: None }.run(&mut search).map(drop));
+    let last = EntryId { term: 0, index: extent.first - 1 };
+    let mut search = ReservedKeySearch::default();
+    let walked = open_listed(disk, listed, cluster, listed.node).and_then(|segment| {
+        let walk = Walk { segment: &segment, cluster, seal: Some(extent), last, sequence: 0, previous: None };
+        walk.run(&mut search)
+    });
     match walked {
+        Ok(_) => Ok(!search.is_corrupt),
         Err(Error::Corrupt { .. }) => Ok(false),
-        walked => walked.map(|()| !search.is_corrupt),
+        Err(error) => Err(error),
     }
+}
+
+/// Whether recovery can replay every entry since the start of the state hash.
+fn can_recompute_hash(disk: &dyn Disk, cluster: u128, manifest: &Manifest) -> Result<bool> {
+    let needs_hint =
+        |listed: &ManifestEntry| matches!(listed.state, FileState::Hinted(extent) if extent.first <= manifest.hints_required_through);
+    if !manifest.base_hash.is_known() || manifest.segments.iter().any(needs_hint) {
+        return Ok(false);
+    }
+    for listed in &manifest.segments {
+        if !is_intact(disk, cluster, listed)? {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 /// Rewrites the hints and the manifest of a directory that still has a legacy manifest.
 pub(in crate::storage) fn finish(writer: &mut LogWriter) -> Result<()> {
-    let (path, manifest) = (writer.disk.path(), &mut writer.manifest);
+    let path = writer.disk.path();
+    let manifest = &mut writer.manifest;
     for listed in manifest.segments.iter().filter(|listed| listed.state.has_hint()) {
         hint::migrate(&*writer.disk, listed.id)?;
     }
-    // Legacy state hashes are invalid. Recovery recomputes them if it can replay every entry since the start of the hash.
-    let is_needed =
-        |listed: &ManifestEntry| matches!(listed.state, FileState::Hinted(extent) if extent.first <= manifest.hints_required_through);
-    let mut has_hash = manifest.base_hash.is_known() && !manifest.segments.iter().any(is_needed);
-    for listed in &manifest.segments {
-        has_hash = has_hash && is_intact(&*writer.disk, writer.cluster, listed)?;
-    }
-    if !has_hash {
+    // Legacy state hashes are invalid. Recovery recomputes them for the segments that it finds without a hint.
+    let has_hash = can_recompute_hash(&*writer.disk, writer.cluster, manifest)?;
+    if has_hash {
+        for listed in &mut manifest.segments {
+            if let FileState::Hinted(extent) = listed.state {
+                listed.state = FileState::Sealed(extent);
+            }
+        }
+    } else {
         // With a known base hash, recovery would scan the hinted segments and stop at corruption that their hints avoid.
         manifest.base_hash = StateHash::UNKNOWN;
-    }
-    for listed in manifest.segments.iter_mut().filter(|_| has_hash) {
-        if let FileState::Hinted(extent) = listed.state {
-            listed.state = FileState::Sealed(extent);
-        }
     }
     writer.write_manifest()?;
     log::info!(target: "migrated", "data directory {path} was migrated from the format of commit 5e1ee27, which cannot open it any more");

@@ -17,7 +17,7 @@ use crate::storage::recovery::floor;
 /// The file name of a list whose files the next start reinstates.
 pub(in crate::storage) const REINSTATE_NAME: &str = "manifest.back";
 
-fn is_quarantined(listed: &&ManifestEntry) -> bool {
+fn is_quarantined(listed: &ManifestEntry) -> bool {
     listed.state == FileState::Quarantined
 }
 
@@ -25,7 +25,7 @@ fn is_quarantined(listed: &&ManifestEntry) -> bool {
 pub(in crate::storage) fn save(disk: &dyn Disk, manifest: &Manifest) -> Result<()> {
     let names = disk.list().map_err(Error::io(format!("list {}", disk.path())))?;
     let has = |name: &str| names.iter().any(|other| other == name);
-    if has(BEFORE_QUARANTINE) && manifest.segments.iter().any(|listed| is_quarantined(&listed)) {
+    if has(BEFORE_QUARANTINE) && manifest.segments.iter().any(is_quarantined) {
         return Ok(());
     }
     // Clear the corruption flag, which must not apply once the files are repaired.
@@ -47,9 +47,8 @@ pub(in crate::storage) fn reinstate(writer: &mut LogWriter, node: u128, hard_sta
     }
     let before = read(&*writer.disk)?;
     let state_of = |id| writer.manifest.segments.iter().find(|listed| listed.id == id).map_or(FileState::Dropped, |listed| listed.state);
-    let mut missing =
-        before.segments.iter().filter(|listed| listed.state != FileState::Dropped && state_of(listed.id) == FileState::Dropped);
-    if let Some(listed) = missing.next() {
+    let is_missing = |listed: &&ManifestEntry| listed.state != FileState::Dropped && state_of(listed.id) == FileState::Dropped;
+    if let Some(listed) = before.segments.iter().find(is_missing) {
         let gone = format!("it lists file number {:x}, which the node has removed", listed.id);
         return Err(Error::Directory(format!(
             "{path}/{REINSTATE_NAME} cannot be put back: {gone}; remove {REINSTATE_NAME} to go on without it"
@@ -75,18 +74,22 @@ fn swapped_manifest(writer: &LogWriter, mut manifest: Manifest, node: u128, hard
     let position = floor::last_held(&*writer.disk, current, writer.cluster, node, hard_state)?;
     let is_reinstated = |listed: &ManifestEntry| manifest.segments.iter().any(|back| back.id == listed.id);
     // The current floor is the end of the reinstated log, unless more files were quarantined later.
-    let more = current.segments.iter().filter(is_quarantined).any(|listed| !is_reinstated(listed));
+    let more = current.segments.iter().any(|listed| is_quarantined(listed) && !is_reinstated(listed));
     let floor = position.max(if more { current.floor } else { manifest.floor });
     // A log without any acknowledged entry can be dropped.
     let new_state = if floor == EntryId::default() { FileState::Dropped } else { FileState::Quarantined };
-    let others = current.segments.iter().filter(|listed| !is_reinstated(listed));
-    let others: Vec<ManifestEntry> = others
-        .map(|listed| ManifestEntry { state: if listed.state == FileState::Dropped { listed.state } else { new_state }, ..*listed })
-        .collect();
+    let mut others: Vec<ManifestEntry> = current.segments.iter().filter(|listed| !is_reinstated(listed)).copied().collect();
+    for listed in &mut others {
+        if listed.state != FileState::Dropped {
+            listed.state = new_state;
+        }
+    }
     manifest.segments.extend(others);
     manifest.last_id = manifest.last_id.max(current.last_id);
     manifest.floor = floor;
-    current.seen.iter().for_each(|seen| manifest.record_seen(seen));
+    if let Some(seen) = &current.seen {
+        manifest.record_seen(seen);
+    }
     Ok(manifest)
 }
 

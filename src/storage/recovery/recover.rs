@@ -154,7 +154,8 @@ impl UnopenedLog {
     /// Reads only the log. All its entries must be intact.
     fn read_log(&mut self) -> Result<ScanResult> {
         let sorted = open_segments(&self.writer, self.identity.uuid, false)?;
-        let (store, &Manifest { base, applied, .. }) = (Arc::new(Store::default()), &self.writer.manifest);
+        let Manifest { base, applied, .. } = self.writer.manifest;
+        let store = Arc::new(Store::default());
         let applier = Applier::new(Arc::clone(&store), base.index, StateHash::UNKNOWN);
         let mut scan = LogScan::new(self.writer.cluster, base, applied, store, applier);
         for (segment, listed) in &sorted.sealed {
@@ -192,7 +193,7 @@ impl UnopenedLog {
         let mut active = false;
         if let Some(segment) = &sorted.tail {
             match scan.tail(segment)?.expect("recovery stops at corruption") {
-                Tail::Untouched => active = true,
+                Tail::Untouched => active = !scan.segments.is_empty(),
                 Tail::Torn => {
                     edits.push(torn_write_edit(scan.segments.back(), segment));
                     let last_batch = scan.chain.sequence;
@@ -202,7 +203,6 @@ impl UnopenedLog {
                 }
             }
         }
-        active &= scan.segments.back().is_some();
         check_commit(&scan, &self.writer.manifest)?;
         check_term(scan.last, &self.hard_state)?;
         Ok(ScanResult { sorted, scan, edits, active })
@@ -212,9 +212,10 @@ impl UnopenedLog {
     fn assemble(self, found: ScanResult, unlisted: &UnlistedFiles) -> Result<OpenedStorage> {
         let UnopenedLog { lock, identity, bootstrap, admission, hard_state, options, mut writer } = self;
         let ScanResult { sorted, scan, edits, active } = found;
-        let (base, base_hash) = (writer.manifest.base, writer.manifest.base_hash);
-        let (last, store) = (scan.last, Arc::clone(scan.store()));
-        let LogScan { segments, terms, memberships, applier, chain, commit, needs_closing_batch, .. } = scan;
+        let base = writer.manifest.base;
+        let base_hash = writer.manifest.base_hash;
+        let store = Arc::clone(scan.store());
+        let LogScan { last, segments, terms, memberships, applier, chain, commit, needs_closing_batch, .. } = scan;
         writer.chain = chain;
         let base_membership = writer.manifest.base_membership.clone();
         let base_membership = base_membership.unwrap_or_else(|| MembershipEntry::founded(&bootstrap));
@@ -226,7 +227,9 @@ impl UnopenedLog {
         }
         remove_unused_files(&mut writer, &unlisted.removable)?;
         let next_id = writer.manifest.last_id.max(unlisted.highest) + 1;
-        let (disk, cluster, numbers) = (Arc::clone(&writer.disk), writer.cluster, Arc::new(FileNumbers::new(next_id)));
+        let disk = Arc::clone(&writer.disk);
+        let cluster = writer.cluster;
+        let numbers = Arc::new(FileNumbers::new(next_id));
         let reserve = Reserve::open(Arc::clone(&disk), options.reserve_bytes)?;
         let mut log = Log {
             store: Arc::clone(&store),
@@ -250,11 +253,15 @@ impl UnopenedLog {
             spare_length: spare_length(options.segment_bytes),
             stage: Stage::default(),
         };
-        sorted.prepared.into_iter().for_each(|segment| log.add_prepared(segment));
-        let (node, segment_bytes) = (identity.uuid, options.segment_bytes);
+        for segment in sorted.prepared {
+            log.add_prepared(segment);
+        }
+        let node = identity.uuid;
+        let segment_bytes = options.segment_bytes;
         let owner = FileOwner { disk: Arc::clone(&disk), cluster, node, numbers: Arc::clone(&numbers) };
         let snapshots = SnapshotMaker { owner: owner.clone(), reserve: Arc::clone(&reserve), file_bytes: segment_bytes };
-        let (floor, seen) = (writer.manifest.floor, writer.manifest.seen(&bootstrap));
+        let floor = writer.manifest.floor;
+        let seen = writer.manifest.seen(&bootstrap);
         let workers = Workers {
             hinter: Hinter { disk: Arc::clone(&disk), reserve: Arc::clone(&reserve) },
             merger: Merger { owner, store: Arc::clone(&store), reserve: Arc::clone(&reserve) },
@@ -289,10 +296,11 @@ impl UnopenedLog {
 /// committed at its index, or it makes this node (`own`) the only voter, so that only this node could have committed it.
 fn newest_seen(manifest: &Manifest, memberships: &[MembershipEntry], commit: u64, own: NodeId) -> Option<MembershipEntry> {
     let is_lost = |seen: &MembershipEntry| memberships.iter().all(|entry| entry.id != seen.id);
-    let is_obsolete = |seen: &&MembershipEntry| is_lost(seen) && (seen.id.index <= commit || seen.membership.is_sole_voter(own));
+    let is_obsolete = |seen: &MembershipEntry| is_lost(seen) && (seen.id.index <= commit || seen.membership.is_sole_voter(own));
     let seen = manifest.seen.iter().filter(|seen| !is_obsolete(seen));
     // The initial membership follows from the bootstrap record, unless a restore has given it a higher level.
-    seen.chain(memberships).filter(|entry| !entry.is_first() || entry.membership.level > LEVEL).max_by_key(|entry| entry.id).cloned()
+    let candidates = seen.chain(memberships).filter(|entry| !entry.is_first() || entry.membership.level > LEVEL);
+    candidates.max_by_key(|entry| entry.id).cloned()
 }
 
 /// Recovers the log up to the open segment: from hints as long as they are usable, then from the segments. Also returns the number of hints
@@ -367,7 +375,8 @@ fn load_hints(disk: &dyn Disk, manifest: &Manifest, sorted: &mut SegmentsByState
     }
     let rest = sorted.sealed[loaded.logs.len()..].iter().map(|(segment, _)| segment).chain(&sorted.tail);
     let unread = rest.map(|segment| segment.length()).sum();
-    if loader.finish(entries_in(unread, &loaded.logs)) {
+    let needs_tombstones_again = loader.finish(entries_in(unread, &loaded.logs));
+    if needs_tombstones_again {
         // Rereading these hints takes less memory than remembering the deleted keys. The log's hints need no second pass, because all older
         // values are loaded before them.
         for file in with_tombstones {
@@ -379,7 +388,8 @@ fn load_hints(disk: &dyn Disk, manifest: &Manifest, sorted: &mut SegmentsByState
 
 /// Estimates the number of entries in `bytes` of log from the hinted segments, in order to presize the hash tables.
 fn entries_in(bytes: u64, logs: &[HintLog]) -> usize {
-    let (entries, taken) = logs.iter().fold((0, 0), |(entries, taken), log| (entries + log.offsets.len() as u64, taken + log.end));
+    let entries: u64 = logs.iter().map(|log| log.offsets.len() as u64).sum();
+    let taken: u64 = logs.iter().map(|log| log.end).sum();
     (bytes.saturating_mul(entries) / taken.max(1)) as usize
 }
 
@@ -397,7 +407,9 @@ fn open_segments(writer: &LogWriter, node: u128, files: bool) -> Result<Segments
     let open = |listed: &ManifestEntry| -> Result<Arc<Segment>> {
         let mut segment = open_listed(&*writer.disk, listed, writer.cluster, node)?;
         // An unreadable page in one of these files may have killed the previous process, so avoid the memory maps.
-        if let Some(segment) = Arc::get_mut(&mut segment).filter(|_| writer.manifest.distrusted) {
+        if writer.manifest.distrusted
+            && let Some(segment) = Arc::get_mut(&mut segment)
+        {
             segment.avoid_map();
         }
         if listed.state.has_hint() {
@@ -410,10 +422,9 @@ fn open_segments(writer: &LogWriter, node: u128, files: bool) -> Result<Segments
             continue;
         }
         if let Some(extent) = listed.state.outside_log() {
-            if !files {
-                continue;
+            if files {
+                sorted.files.push(ValueFile::new(open(listed)?, extent));
             }
-            sorted.files.push(ValueFile::new(open(listed)?, extent));
             continue;
         }
         let segment = open(listed)?;
@@ -525,8 +536,9 @@ fn remove_unused_files(writer: &mut LogWriter, unlisted: &[String]) -> Result<()
     let stray = |name: &String| hint::id_of(name).is_some_and(|id| !hinted(id));
     // The list was removed together with the quarantined files, but a power cut may have undone that.
     let outdated = |name: &String| name == manifest::BEFORE_QUARANTINE && writer.manifest.floor == EntryId::default();
-    let present = names.iter().filter(|name| dropped.contains(name) || unlisted.contains(name) || stray(name) || outdated(name));
-    remove_all(&*writer.disk, &present.map(String::as_str).collect::<Vec<_>>())?;
+    let is_unused = |name: &&String| dropped.contains(name) || unlisted.contains(name) || stray(name) || outdated(name);
+    let unused: Vec<&str> = names.iter().filter(is_unused).map(String::as_str).collect();
+    remove_all(&*writer.disk, &unused)?;
     if !dropped.is_empty() {
         writer.manifest.segments.retain(|listed| listed.state != FileState::Dropped);
         writer.write_manifest()?;

@@ -64,7 +64,8 @@ impl Walk<'_> {
     pub(in crate::storage) fn run(mut self, visitor: &mut impl Visitor) -> Result<Option<Tail>> {
         let segment = self.segment;
         let limit = self.seal.map_or(segment.length(), |seal| seal.end);
-        let (mut window, mut at) = (ReadWindow::until(segment, limit), HEADER_BLOCK);
+        let mut window = ReadWindow::until(segment, limit);
+        let mut at = HEADER_BLOCK;
         while at < limit && at + HEADER_BYTES <= segment.length() {
             let decoded = BatchHeader::decode(window.get(at, HEADER_BYTES)?, segment.seed());
             let step = match decoded.filter(|(header, _)| self.belongs(at, header)) {
@@ -95,7 +96,7 @@ impl Walk<'_> {
         let entries = last_index.checked_add(1).and_then(|next| next.checked_sub(first_index));
         let fits = entries.is_some_and(|count| (count == 0) == (body == 0) && count <= u64::from(body) / record::HEADER_BYTES as u64);
         let inside = at + HEADER_BYTES + u64::from(body) <= self.segment.length();
-        let is_here = (header.cluster, header.segment, u64::from(header.offset)) == (self.cluster, self.segment.id(), at);
+        let is_here = header.cluster == self.cluster && header.segment == self.segment.id() && u64::from(header.offset) == at;
         is_here && numbers && fits && inside && commit <= last_index
     }
 
@@ -109,13 +110,15 @@ impl Walk<'_> {
         visitor: &mut impl Visitor,
     ) -> Result<WalkStep> {
         self.check_chain(at, header, visitor)?;
-        let (start, end) = (at + HEADER_BYTES, at + HEADER_BYTES + u64::from(header.body));
+        let start = at + HEADER_BYTES;
+        let end = start + u64::from(header.body);
         // If the seal falls inside the batch, its CRC also covers discarded records, so a mismatch is not corruption by itself.
         let inner_seal = self.seal.filter(|seal| seal.end < end);
         let next = batch::align(end).min(self.seal.map_or(u64::MAX, |seal| seal.end));
         let (body, padding) = window.get(start, next.max(end) - start)?.split_at(header.body as usize);
         let matches = crc32fast::hash(body) == header.body_crc;
-        let is_padded = batch::padding(self.segment.seed(), end).0.starts_with(padding);
+        let (expected_padding, _) = batch::padding(self.segment.seed(), end);
+        let is_padded = expected_padding.starts_with(padding);
         let corrupt = inner_seal.is_none() && !matches;
         // Without fill, records that end in zeros match their CRC even if their last sector was never written.
         let may_be_torn = !is_padded && self.segment.has_marker() && self.seal.is_none();
@@ -124,7 +127,8 @@ impl Walk<'_> {
         {
             return Ok(Break(Some(tail)));
         }
-        let (last, stop) = inner_seal.map_or((header.last_index, end), |seal| (seal.last, seal.end));
+        let last = inner_seal.map_or(header.last_index, |seal| seal.last);
+        let stop = inner_seal.map_or(end, |seal| seal.end);
         let reached = self.records(window, start, stop, last, true, visitor)?;
         let ends_well = reached == stop && self.last.index == last && (inner_seal.is_some() || self.last.term == header.last_term);
         if !ends_well {
@@ -138,8 +142,11 @@ impl Walk<'_> {
         if !is_padded {
             visitor.corruption(self.corrupt(end, "the padding after this batch has changed"))?;
         }
-        self.last.term = self.last.term.max(if inner_seal.is_none() { header.last_term } else { 0 });
-        (self.previous, self.sequence) = (Some(crc), header.sequence);
+        if inner_seal.is_none() {
+            self.last.term = self.last.term.max(header.last_term);
+        }
+        self.previous = Some(crc);
+        self.sequence = header.sequence;
         visitor.batch(header, crc, WalkedBatch { end: next, corrupt })?;
         Ok(Continue(next))
     }
@@ -151,7 +158,9 @@ impl Walk<'_> {
         }
         let Some(previous) = self.previous else {
             // A closing batch repeats the term of the last entry, which is lost.
-            self.last.term = self.last.term.max(if header.body == 0 { header.last_term } else { 0 });
+            if header.body == 0 {
+                self.last.term = self.last.term.max(header.last_term);
+            }
             return Ok(());
         };
         let first = at == HEADER_BLOCK;
@@ -171,8 +180,12 @@ impl Walk<'_> {
             None => tail::classify(self.segment, at, header),
         };
         match classified {
-            Err(corruption @ Error::Corrupt { .. }) => visitor.corruption(corruption).map(|()| None),
-            classified => classified.map(Some),
+            Ok(tail) => Ok(Some(tail)),
+            Err(corruption @ Error::Corrupt { .. }) => {
+                visitor.corruption(corruption)?;
+                Ok(None)
+            }
+            Err(error) => Err(error),
         }
     }
 
@@ -195,16 +208,7 @@ impl Walk<'_> {
             }
             let length = (record::length_unchecked(header) as u64).min(stop - at);
             let bytes = window.get(at, length)?;
-            let parsed = record::parse(bytes);
-            let found = match &parsed {
-                Ok((record, _)) => match record::check_payload(record) {
-                    Err(BadRecord::Unknown) => Err(BadRecord::Unknown),
-                    checked => Ok((record.id, checked.is_ok())),
-                },
-                Err(BadRecord::PayloadCrc) => record::parse_header(bytes).map(|(_, id)| (id, false)),
-                Err(bad) => Err(*bad),
-            };
-            match found {
+            match identify(bytes) {
                 Err(BadRecord::Unknown) => {
                     let what = "a record that this version does not know: start a newer apexkv";
                     return Err(Error::Directory(format!("{} holds at offset {at} {what}", self.segment.name())));
@@ -244,7 +248,10 @@ impl Walk<'_> {
                 _ => return Ok(Break(None)),
             },
             // Records never equal the fill. If only fill follows, the corrupt header therefore belonged to an empty closing batch.
-            (None, None) => return Ok(Break(self.segment.is_blank_from(at + HEADER_BYTES)?.then_some(Tail::Untouched))),
+            (None, None) => {
+                let only_fill_follows = self.segment.is_blank_from(at + HEADER_BYTES)?;
+                return Ok(Break(only_fill_follows.then_some(Tail::Untouched)));
+            }
         };
         if last.saturating_sub(self.last.index) > (stop - at) / record::HEADER_BYTES as u64 {
             return Err(self.corrupt(at, format!("the entries up to {last} do not fit between here and {stop}")));
@@ -275,5 +282,17 @@ impl Walk<'_> {
         }
         self.last.index = next - 1;
         visitor.lost(next, at)
+    }
+}
+
+/// Returns the id of a record whose header is intact, and whether its payload is too.
+fn identify(bytes: &[u8]) -> std::result::Result<(EntryId, bool), BadRecord> {
+    match record::parse(bytes) {
+        Ok((record, _)) => match record::check_payload(&record) {
+            Err(BadRecord::Unknown) => Err(BadRecord::Unknown),
+            checked => Ok((record.id, checked.is_ok())),
+        },
+        Err(BadRecord::PayloadCrc) => record::parse_header(bytes).map(|(_, id)| (id, false)),
+        Err(bad) => Err(bad),
     }
 }
