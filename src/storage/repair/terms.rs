@@ -26,13 +26,16 @@ impl KnownTerms {
     pub(super) fn note(&mut self, id: EntryId) -> bool {
         let EntryId { term, index } = id;
         let at = self.runs.partition_point(|run| run.term < term);
-        let known = self.runs.get(at).filter(|run| run.term == term);
-        let run = known.map_or(KnownTermRun { term, first: index, last: index }, |run| KnownTermRun {
-            first: run.first.min(index),
-            last: run.last.max(index),
-            ..*run
-        });
-        let after = at + usize::from(known.is_some());
+        // The new run replaces the runs in `at..after`: the known one of this term, or none.
+        let mut run = KnownTermRun { term, first: index, last: index };
+        let mut after = at;
+        if let Some(known) = self.runs.get(at)
+            && known.term == term
+        {
+            run.first = known.first.min(index);
+            run.last = known.last.max(index);
+            after += 1;
+        }
         let follows = at == 0 || self.runs[at - 1].last < run.first;
         let precedes = self.runs.get(after).is_none_or(|next| run.last < next.first);
         if !follows || !precedes || term == 0 {
@@ -53,7 +56,10 @@ impl KnownTerms {
     pub(super) fn proofs(&self, index: u64, max: usize) -> Vec<u64> {
         let later = &self.runs[self.runs.partition_point(|run| run.last < index)..];
         let mut terms: Vec<u64> = later.iter().map(|run| run.term).take(max).collect();
-        if let (true, Some(newest), Some(last)) = (later.len() > max, later.last(), terms.last_mut()) {
+        if later.len() > max
+            && let Some(newest) = later.last()
+            && let Some(last) = terms.last_mut()
+        {
             *last = newest.term;
         }
         terms
@@ -66,7 +72,8 @@ impl KnownTerms {
             Some(run) if run.first <= index => run.term,
             _ => at.checked_sub(1).map_or(1, |before| self.runs[before].term),
         };
-        (lowest, self.runs.get(at).map_or(u64::MAX, |run| run.term))
+        let highest = self.runs.get(at).map_or(u64::MAX, |run| run.term);
+        (lowest, highest)
     }
 
     /// Returns the index of the last known entry of this term, or 0 if there is none.
