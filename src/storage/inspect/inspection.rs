@@ -1,6 +1,6 @@
 //! An inspection in progress, which collects its findings in a [`Report`].
 
-use crate::error::Error;
+use crate::error::{Error, Result};
 use crate::storage::REMEDY;
 use crate::storage::disk::Disk;
 use crate::storage::disk::read_only::ReadOnlyDisk;
@@ -29,6 +29,17 @@ impl Inspection<'_> {
         let known = |other: &Finding| other.file == finding.file && other.offset == finding.offset && finding.offset.is_some();
         if !self.report.damage.iter().any(known) {
             self.report.damage.push(finding);
+        }
+    }
+
+    /// Returns the value, or reports the error like [`Inspection::corruption`].
+    pub(super) fn ok_or_report<T>(&mut self, file: &str, outcome: Result<T>) -> Option<T> {
+        match outcome {
+            Ok(value) => Some(value),
+            Err(error) => {
+                self.corruption(file, error);
+                None
+            }
         }
     }
 
