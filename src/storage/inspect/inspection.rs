@@ -1,11 +1,11 @@
 //! An inspection in progress, which collects its findings in a [`Report`].
 
 use crate::error::{Error, Result};
-use crate::storage::REMEDY;
 use crate::storage::disk::Disk;
 use crate::storage::disk::read_only::ReadOnlyDisk;
 use crate::storage::files::manifest::Manifest;
 use crate::storage::inspect::report::{Finding, InspectHooks, Report};
+use crate::storage::without_remedy;
 use std::io;
 
 pub(super) struct Inspection<'a> {
@@ -63,8 +63,7 @@ fn finding(file: &str, error: Error) -> Finding {
     match error {
         Error::Corrupt { file, offset, reason } => {
             let name = file.rsplit('/').next().unwrap_or(&file).to_owned();
-            let text = reason.trim_end_matches(REMEDY).trim_end_matches("; ").to_owned();
-            Finding { file: name, offset: Some(offset), text }
+            Finding { file: name, offset: Some(offset), text: without_remedy(&reason) }
         }
         Error::Io { source, .. } if source.kind() == io::ErrorKind::NotFound => {
             Finding { file: file.to_owned(), offset: None, text: "the file is missing".to_owned() }
