@@ -22,7 +22,8 @@ pub(crate) fn open_with(segment_bytes: u64) -> OpenedStorage {
     directory.found(&BootstrapRecord { cluster: 1, members }).expect("the disk works");
     let opened = directory.open_log(&Options { segment_bytes, reserve_bytes: 0 }).and_then(OpenOutcome::or_quarantine);
     let mut storage = opened.expect("the disk works");
-    let (segment, writer) = (storage.workers.preparer.prepare(0).expect("space on the disk"), &mut storage.workers.writer);
+    let segment = storage.workers.preparer.prepare(0).expect("space on the disk");
+    let writer = &mut storage.workers.writer;
     writer.run(Job::HardState { ticket: 1, state: HardState { term: 1, vote: None } }).expect("the disk works");
     let Ok(Completion::Listed(segment)) = writer.run(Job::List(segment)) else { panic!("the segment is not listed") };
     storage.log.add_prepared(segment);
@@ -30,11 +31,13 @@ pub(crate) fn open_with(segment_bytes: u64) -> OpenedStorage {
 }
 
 /// Appends an unsealed record as the next entry, and applies it.
-pub(crate) fn apply(OpenedStorage { log, applier, store, .. }: &mut OpenedStorage, record: &[u8]) -> Applied {
+pub(crate) fn apply(storage: &mut OpenedStorage, record: &[u8]) -> Applied {
+    let OpenedStorage { log, applier, store, .. } = storage;
     let mut record = record.to_vec();
     record::seal(&mut record, EntryId { term: 1, index: store.applied() + 1 });
     applier.stage(&record);
-    applier.place(&log.append(record));
+    let locations = log.append(record);
+    applier.place(&locations);
     log.freeze();
     applier.slice().apply_next()
 }

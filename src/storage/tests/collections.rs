@@ -33,7 +33,9 @@ fn apply_op(model: &mut Model, version: u64, op: &Op<'_>) {
             let stored = Stored { version, value: value.to_vec(), expires_at: life, kind: op.typed().unwrap_or_default() };
             model.insert(op.key().to_vec(), stored);
         }
-        Some(Change::Removed) => drop(model.remove(op.key())),
+        Some(Change::Removed) => {
+            model.remove(op.key());
+        }
         None => {}
     }
 }
@@ -63,10 +65,12 @@ fn restart(device: &SimulatedDisk, engine: Engine) -> Engine {
 impl Engine {
     /// Makes an entry durable without applying it, and returns its index.
     fn append(&mut self, ops: &[Op<'_>]) -> u64 {
-        let (mut bytes, index) = (Vec::new(), self.last().index + 1);
+        let mut bytes = Vec::new();
+        let index = self.last().index + 1;
         assert!(record::encode_ops_if_valid(&mut bytes, ops, MAX_OPERATIONS_LEVEL_2));
         record::seal(&mut bytes, EntryId { term: self.hard_state.term, index });
-        self.stage(&bytes).and_then(|_| self.flush()).expect("written");
+        self.stage(&bytes).expect("staged");
+        self.flush().expect("written");
         index
     }
 
@@ -87,8 +91,11 @@ impl Engine {
     }
 
     fn stored(&self, key: &[u8], located: &Located) -> Stored {
-        let (mut value, mut shown, mut copied) = (Vec::new(), Vec::new(), Vec::new());
-        self.store.read_head(key, located, &mut value).and_then(|()| self.store.read(key, located, &mut shown)).expect("intact");
+        let mut value = Vec::new();
+        let mut shown = Vec::new();
+        let mut copied = Vec::new();
+        self.store.read_head(key, located, &mut value).expect("intact");
+        self.store.read(key, located, &mut shown).expect("intact");
         let checked = self.store.check(key, located).expect("intact");
         checked.copy(0, usize::MAX, &mut copied);
         let expected = match located.typed {
@@ -107,7 +114,8 @@ impl Engine {
 
     /// Compares the keys, their ranks, the statistics and the orphans with the model.
     fn check_model(&self, model: &Model) {
-        let (index, mut live) = (self.store.index(), 0);
+        let index = self.store.index();
+        let mut live = 0;
         assert!(index.range(0..u64::MAX).map(|entry| entry.key()).eq(model.keys()));
         for ((rank, entry), (key, stored)) in (0..).zip(index.range(0..u64::MAX)).zip(model) {
             assert_eq!(self.stored(key, &entry.pin()), *stored);
@@ -132,23 +140,30 @@ impl Engine {
 
     /// Returns the state that a backup holds.
     fn backup(&mut self) -> Model {
-        let (mut reader, mut bytes) = (self.snapshots.read_state(self.log.state_at(&self.applier)), Vec::new());
+        let mut reader = self.snapshots.read_state(self.log.state_at(&self.applier));
+        let mut bytes = Vec::new();
         while reader.read(1 << 20, &mut bytes).expect("intact") > 0 {}
         let mut records: Vec<_> = record::split(&bytes).map(|bytes| record::parse(bytes).expect("valid").0).collect();
         records.sort_by_key(|record| record.id.index);
         let mut model = Model::new();
-        records.iter().for_each(|record| apply_op(&mut model, record.id.index, &only_op(record).expect("one effect")));
+        for record in &records {
+            apply_op(&mut model, record.id.index, &only_op(record).expect("one effect"));
+        }
         model
     }
 
     /// Returns another node that has installed the snapshot of this one.
     fn replicate(&self) -> Engine {
-        let (device, snapshot) = (SimulatedDisk::new(2), self.log.snapshot().expect("there are hints"));
+        let device = SimulatedDisk::new(2);
+        let snapshot = self.log.snapshot().expect("there are hints");
         let mut other = open(&device);
-        let (mut writer, membership) = (other.snapshots.begin(snapshot.last, snapshot.hash), snapshot.membership.clone());
-        let (mut reader, mut bytes) = (self.snapshots.read(snapshot, Default::default()), Vec::new());
+        let mut writer = other.snapshots.begin(snapshot.last, snapshot.hash);
+        let membership = snapshot.membership.clone();
+        let mut reader = self.snapshots.read(snapshot, Default::default());
+        let mut bytes = Vec::new();
         while let Some((from, _)) = reader.read(1 << 20, &mut bytes).expect("intact") {
-            writer.take(from, &std::mem::take(&mut bytes)).expect("valid");
+            writer.take(from, &bytes).expect("valid");
+            bytes.clear();
         }
         other.set_term(self.hard_state.term).expect("stored");
         other.install(writer.finish(membership).expect("received")).expect("installed");
@@ -171,7 +186,8 @@ fn write_random(engine: &mut Engine, model: &mut Model, random: &mut ChaCha8Rng)
     }
     let mut ops = Vec::new();
     for (key, value) in &changes {
-        let (expires_at, shrinks) = (random.random_range(0..3) * 100, random.random());
+        let expires_at = random.random_range(0..3) * 100;
+        let shrinks = random.random();
         let typed =
             |value_type, collection| Op::Typed(TypedPut { key, value, expires_at, kind: ValueKind { value_type, collection }, shrinks });
         ops.push(match random.random_range(0..8) {
@@ -183,14 +199,18 @@ fn write_random(engine: &mut Engine, model: &mut Model, random: &mut ChaCha8Rng)
         });
     }
     let version = engine.write(&ops);
-    ops.iter().for_each(|op| apply_op(model, version, op));
+    for op in &ops {
+        apply_op(model, version, op);
+    }
 }
 
 #[test]
 fn types_ranks_and_orphans_survive_hints_merges_restarts_snapshots_and_backups() {
     let mut random = ChaCha8Rng::seed_from_u64(seed());
     let device = SimulatedDisk::new(1);
-    let (mut engine, mut model, mut merges) = (open(&device), Model::new(), 0);
+    let mut engine = open(&device);
+    let mut model = Model::new();
+    let mut merges = 0;
     for round in 0..rounds(24, 600) {
         for _ in 0..20 {
             write_random(&mut engine, &mut model, &mut random);
@@ -198,7 +218,9 @@ fn types_ranks_and_orphans_survive_hints_merges_restarts_snapshots_and_backups()
         }
         while engine.hint().expect("hinted") {}
         while engine.retire(SMALL).expect("retired") {}
-        merges += (0..).take_while(|_| engine.merge().expect("merged")).count();
+        while engine.merge().expect("merged") {
+            merges += 1;
+        }
         engine.check_model(&model);
         assert_eq!(engine.backup(), model);
         if round % 3 == 1 {
@@ -213,7 +235,8 @@ fn types_ranks_and_orphans_survive_hints_merges_restarts_snapshots_and_backups()
 
 #[test]
 fn a_rename_makes_no_orphan_in_either_order() {
-    let (mut engine, item) = (open(&SimulatedDisk::new(1)), element(7, 0));
+    let mut engine = open(&SimulatedDisk::new(1));
+    let item = element(7, 0);
     engine.write(&[put(&item, b"item", ValueType::String, 0), put(b"a", b"", ValueType::List, 7)]);
     engine.write(&[Operation::Remove { key: b"a" }.into(), put(b"b", b"", ValueType::List, 7)]);
     assert_eq!(engine.store.orphaned_elements(), 0);
@@ -235,7 +258,8 @@ fn a_read_of_a_typed_put_verifies_the_header_and_that_operation_only() {
     for at in 0..second + ops[1].bytes() {
         device.rot(&file, start + at as u64, 1).expect("rotted");
         let is_corrupt = |key: &[u8]| {
-            let (located, mut out) = (engine.store.lookup(key).expect("just written"), Vec::new());
+            let located = engine.store.lookup(key).expect("just written");
+            let mut out = Vec::new();
             let errors =
                 [engine.store.read_head(key, &located, &mut out).err(), Store::read_from_file(key, &located, &mut Vec::new()).err()];
             assert!(errors.iter().flatten().all(|error| corrupt_offset(error, &file) == start), "byte {at}");
@@ -264,18 +288,26 @@ fn a_scrub_and_a_merge_report_a_corrupt_typed_put() {
 
 #[test]
 fn a_large_record_is_read_only_a_few_times_whatever_the_order_of_its_keys() {
-    let (device, count, value) = (SimulatedDisk::new(1), rounds(16_000, 65_535) as u32, [7; 212]);
+    let device = SimulatedDisk::new(1);
+    let count = rounds(16_000, 65_535) as u32;
+    let value = [7; 212];
     let mut engine = Engine::open_with(device.boot(), 1 << 20).expect("opened");
     engine.set_term(1).expect("stored");
     let keys: Vec<Vec<u8>> = (0..count).map(|number| element(1, number)).collect();
     let ops: Vec<Op<'_>> = keys.iter().map(|key| put(key, &value, ValueType::String, 0)).collect();
-    let (version, mut model) = (engine.write(&ops), Model::new());
-    ops.iter().for_each(|op| apply_op(&mut model, version, op));
+    let version = engine.write(&ops);
+    let mut model = Model::new();
+    for op in &ops {
+        apply_op(&mut model, version, op);
+    }
     let removals: Vec<Op<'_>> = keys.iter().step_by(2).map(|key| Operation::Remove { key }.into()).collect();
     engine.write(&removals);
-    removals.iter().for_each(|op| apply_op(&mut model, 0, op));
+    for op in &removals {
+        apply_op(&mut model, 0, op);
+    }
     engine.retire_all();
-    let (before, bytes) = (device.bytes_read(), ops.iter().map(Op::bytes).sum::<usize>() as u64);
+    let before = device.bytes_read();
+    let bytes = ops.iter().map(Op::bytes).sum::<usize>() as u64;
     let (_, job) = engine.log.next_scrub(0).expect("there is a file");
     engine.scrubber.scrub(&job, &mut |_| {}).expect("intact");
     drop(job);
@@ -287,7 +319,9 @@ fn a_large_record_is_read_only_a_few_times_whatever_the_order_of_its_keys() {
 
 #[test]
 fn the_history_has_the_keys_of_other_databases_but_no_prefix_covers_them() {
-    let (mut engine, elsewhere, item) = (open(&SimulatedDisk::new(1)), database_key(3, b"k"), element(7, 0));
+    let mut engine = open(&SimulatedDisk::new(1));
+    let elsewhere = database_key(3, b"k");
+    let item = element(7, 0);
     let revision = engine.write(&[put(&elsewhere, b"", ValueType::Set, 7), put(&item, b"", ValueType::String, 0)]);
     engine.write(&[Operation::Remove { key: &elsewhere }.into()]);
     let mut changes = Vec::new();
@@ -309,8 +343,10 @@ fn with_large_entry(device: &SimulatedDisk, last: Operation<'_>) -> (Engine, u64
     engine.write(&[Operation::Set { key: b"old", value: b"value" }.into()]);
     engine.retire_all();
     let keys: Vec<[u8; 2]> = (0..5_000_u16).map(u16::to_le_bytes).collect();
-    let sets = keys.iter().map(|key| put(key, b"v", ValueType::String, 0));
-    let index = engine.append(&[Operation::Remove { key: b"old" }.into()].into_iter().chain(sets).chain([last.into()]).collect::<Vec<_>>());
+    let mut ops = vec![Op::from(Operation::Remove { key: b"old" })];
+    ops.extend(keys.iter().map(|key| put(key, b"v", ValueType::String, 0)));
+    ops.push(last.into());
+    let index = engine.append(&ops);
     assert!(engine.applier.is_next_large());
     (engine, index)
 }
@@ -320,7 +356,10 @@ fn an_entry_has_the_same_outcome_and_state_hash_in_parts_of_any_size() {
     for last in [Operation::Present { key: b"old" }, Operation::Check { key: b"old", version: 0 }] {
         let outcomes = [1, 512, 5_002, 5_003, usize::MAX].map(|steps| {
             let (mut engine, _) = with_large_entry(&SimulatedDisk::new(1), last);
-            let applied = std::iter::repeat_with(|| engine.applier.slice().apply_part(steps)).flatten().next();
+            let mut applied = None;
+            while applied.is_none() {
+                applied = engine.applier.slice().apply_part(steps);
+            }
             (applied.map(|applied| applied.effect), engine.applier.hash(), engine.store.keys())
         });
         assert!(outcomes.iter().all(|outcome| *outcome == outcomes[0]), "{outcomes:?}");
@@ -416,7 +455,8 @@ fn versions_that_are_checked_in_parts_hold_for_one_state() {
 #[test]
 fn a_range_count_counts_the_keys_of_clients_and_is_evaluated_again_after_a_restart() {
     let device = SimulatedDisk::new(1);
-    let (mut engine, reserved) = (open(&device), [element(1, 0), database_key(2, b"a").to_vec()]);
+    let mut engine = open(&device);
+    let reserved = [element(1, 0), database_key(2, b"a").to_vec()];
     let keys: [&[u8]; 4] = [b"a", b"b", b"\xffapexkv", b"\xffapexkv\x01"];
     let all = keys.iter().copied().chain(reserved.iter().map(Vec::as_slice));
     engine.write(&all.map(|key| put(key, b"", ValueType::String, 0)).collect::<Vec<_>>());
@@ -428,7 +468,9 @@ fn a_range_count_counts_the_keys_of_clients_and_is_evaluated_again_after_a_resta
             let index = engine.append(&[Op::RangeCount { start, end, count }, Operation::Set { key: b"a", value: b"" }.into()]);
             let effect = if count == found { Effect::Written } else { Effect::Refused { operation: 0, current: found } };
             assert_eq!(engine.apply()[0].effect, effect, "{count} from {start:?} to {end:?}");
-            last_written = if count == found { index } else { last_written };
+            if count == found {
+                last_written = index;
+            }
         }
     }
     let hash = engine.applier.hash();

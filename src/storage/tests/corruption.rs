@@ -152,7 +152,8 @@ fn a_misdirected_write_is_refused() {
     let (name, end) = sample.ends.last().expect("there is a tail").clone();
     let opened = sample.open_after(|device| {
         let bytes = device.durable(&name).expect("there");
-        let (from, to) = (HEADER_BLOCK as usize, (end - 512) / 16 * 16);
+        let from = HEADER_BLOCK as usize;
+        let to = (end - 512) / 16 * 16;
         device.overwrite(&name, to, &bytes[from..from + 96]).expect("overwritten");
     });
     corrupt_offset(&opened.err().expect("a batch at the wrong offset"), &name);

@@ -53,7 +53,8 @@ fn with_a_hint_due(device: &SimulatedDisk, reserve: u64) -> Engine {
 fn make_hint(engine: &Engine) -> std::result::Result<(), PrepareError> {
     let job = engine.log.next_hint(engine.applier.applied()).expect("one is due");
     let (first, last) = job.range();
-    engine.hinter.make(&job.with_effects(engine.applier.effects(first, last), engine.applier.hash_after(last))).map(|_| ())
+    engine.hinter.make(&job.with_effects(engine.applier.effects(first, last), engine.applier.hash_after(last)))?;
+    Ok(())
 }
 
 /// Checks that a restart recovers everything that was acknowledged, and leaves no temporary file.
@@ -78,7 +79,8 @@ fn at_every_call(
         loop {
             let device = SimulatedDisk::new(nth);
             let mut engine = prepare(&device);
-            let (contents, last) = (engine.contents(), engine.last().index);
+            let contents = engine.contents();
+            let last = engine.last().index;
             fail(&device, nth, errno);
             let what = format!("operation {nth} fails with {errno}");
             let noticed = work(&device, &mut engine, errno, &what);
@@ -226,7 +228,8 @@ fn a_node_starts_votes_and_serves_on_a_full_disk() {
         let mut engine = with_a_hint_due(&device, reserve);
         engine.ensure_capacity(|log| log.room_after_truncation(100)).expect("there is space");
         for start in 0..3 {
-            let (contents, last) = (engine.contents(), engine.last().index);
+            let contents = engine.contents();
+            let last = engine.last().index;
             drop(engine);
             // A restart must work with no free byte, not even the few that were free before.
             device.crash(if start == 1 { &CrashPolicy::KeepAll } else { &CrashPolicy::LoseAll });

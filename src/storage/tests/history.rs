@@ -39,7 +39,8 @@ struct Run {
 
 impl Run {
     fn key(&mut self) -> Vec<u8> {
-        let (group, number) = (self.random.random_range(0..3), self.random.random_range(0..12));
+        let group = self.random.random_range(0..3);
+        let number = self.random.random_range(0..12);
         if self.random.random_bool(0.05) { user_key(b"user").into() } else { format!("{group}/{number}").into_bytes() }
     }
 
@@ -60,7 +61,8 @@ impl Run {
                     _ => Operation::Set { key, value },
                 }
             };
-            let (operations, mut bytes): (Vec<_>, _) = (keys.iter().map(|key| operation(key)).collect(), Vec::new());
+            let operations: Vec<_> = keys.iter().map(|key| operation(key)).collect();
+            let mut bytes = Vec::new();
             record::encode_operations(&mut bytes, &operations);
             record::seal(&mut bytes, EntryId { term: self.engine.hard_state.term, index: self.states.len() as u64 });
             self.engine.stage(&bytes).expect("staged");
@@ -108,7 +110,8 @@ impl Run {
 
     fn check_changes(&mut self) {
         let first = self.revision().max(1);
-        let (last, history) = (self.random.random_range(first..self.states.len() as u64), self.engine.store.history());
+        let last = self.random.random_range(first..self.states.len() as u64);
+        let history = self.engine.store.history();
         let mut found: Vec<ModelChange> = Vec::new();
         let read = history.read(first, last, |change| {
             let [before, after] = [change.before(), change.after()].map(|side| side.map(|located| self.stored(change.key(), &located)));
@@ -116,11 +119,13 @@ impl Run {
             ControlFlow::Continue(())
         });
         if first < history.oldest() {
-            return assert_eq!(read, Err(Compacted));
+            assert_eq!(read, Err(Compacted));
+            return;
         }
         let mut expected: Vec<ModelChange> = Vec::new();
         for revision in first..=last {
-            let (before, after) = (&self.states[revision as usize - 1], &self.states[revision as usize]);
+            let before = &self.states[revision as usize - 1];
+            let after = &self.states[revision as usize];
             let keys: BTreeSet<_> = before.keys().chain(after.keys()).filter(|key| before.get(*key) != after.get(*key)).collect();
             expected.extend(keys.into_iter().map(|key| (revision, key.clone(), before.get(key).cloned(), after.get(key).cloned())));
         }
@@ -139,7 +144,9 @@ impl Run {
 
     fn continue_reads(&mut self) {
         for mut read in std::mem::take(&mut self.reads) {
-            let (keys, bytes, revision) = (self.random.random_range(1..6), self.random.random_range(1..2000), read.at.revision());
+            let keys = self.random.random_range(1..6);
+            let bytes = self.random.random_range(1..2000);
+            let revision = read.at.revision();
             let Ok(page) = read.at.page(&self.engine.store, &read.range, keys, bytes, false) else {
                 assert!(revision + 1 < self.engine.store.history().oldest(), "revision {revision} is not compacted");
                 continue;
@@ -162,11 +169,20 @@ impl Run {
 fn ranges_and_changes_equal_the_model_at_every_revision() {
     let mut random = ChaCha8Rng::seed_from_u64(seed());
     for round in 0..rounds(6, 200) {
-        let (device, limit) = (SimulatedDisk::new(round), [HISTORY_BYTES, 8 << 10, 1 << 10][round as usize % 3]);
+        let device = SimulatedDisk::new(round);
+        let limit = [HISTORY_BYTES, 8 << 10, 1 << 10][round as usize % 3];
         let engine = ModeledEngine::open(&device, Contents::new()).engine;
         engine.store.history().set_limit(limit);
-        let (states, model, random) = (vec![Contents::new()], Contents::new(), ChaCha8Rng::seed_from_u64(random.next_u64()));
-        let mut run = Run { device, engine, random, states, model, reads: Vec::new(), limit, completed_reads: 0 };
+        let mut run = Run {
+            device,
+            engine,
+            random: ChaCha8Rng::seed_from_u64(random.next_u64()),
+            states: vec![Contents::new()],
+            model: Contents::new(),
+            reads: Vec::new(),
+            limit,
+            completed_reads: 0,
+        };
         for _ in 0..300 {
             run.write();
             match run.random.random_range(0..100) {

@@ -15,7 +15,9 @@ const CHANGE: EntryId = EntryId { term: 1, index: 4 };
 fn changing(device: &SimulatedDisk) -> Result<Engine> {
     let mut engine = Engine::open(device.boot())?;
     engine.set_term(1)?;
-    (1..CHANGE.index).try_for_each(|index| engine.set(&[index as u8], b"before").map(drop))?;
+    for index in 1..CHANGE.index {
+        engine.set(&[index as u8], b"before")?;
+    }
     engine.flush()?;
     engine.apply();
     engine.stage(&sealed(CHANGE, Kind::Config, &members(3, CHANGE).membership.encode()))?;
@@ -60,7 +62,8 @@ fn a_compacted_log_keeps_the_membership_of_its_retired_entries() {
         device.clear_faults();
         device.crash(&CrashPolicy::LoseAll);
         let engine = Engine::open(device.boot()).expect("reopened");
-        let (first, newest) = (&engine.log.memberships()[0], engine.log.memberships().last());
+        let first = &engine.log.memberships()[0];
+        let newest = engine.log.memberships().last();
         assert_eq!(newest, Some(&members(3, CHANGE)), "operation {nth}, the log begins at {}", engine.log.first());
         assert_eq!(first.is_first(), engine.log.first() <= CHANGE.index, "operation {nth}");
         if done {
@@ -111,11 +114,15 @@ fn becoming_sole_voter(learners: usize, device: &SimulatedDisk) -> Engine {
     bootstrap_as_one_of_three(device);
     let mut engine = Engine::open(device.boot()).expect("opened");
     engine.set_term(1).expect("stored");
-    (1..CHANGE.index).try_for_each(|index| engine.set(&[index as u8], b"before").map(drop)).expect("staged");
+    for index in 1..CHANGE.index {
+        engine.set(&[index as u8], b"before").expect("staged");
+    }
     engine.flush().expect("flushed");
     let mut membership = (*members(3, CHANGE).membership).clone();
     membership.members.truncate(1 + learners);
-    membership.members[1..].iter_mut().for_each(|member| member.role = Role::Learner);
+    for member in &mut membership.members[1..] {
+        member.role = Role::Learner;
+    }
     engine.stage(&sealed(CHANGE, Kind::Config, &membership.encode())).expect("staged");
     engine
 }
@@ -161,11 +168,16 @@ fn the_only_voter_asks_learners_for_lost_entries_and_refuses_if_entries_do_not_h
         engine.log.close_when_idle();
         engine.flush().expect("closed");
         let tail = engine.log.segments.back().expect("it has entries");
-        let (name, record) = (tail.segment.name().to_owned(), u64::from(tail.offsets[1]));
+        let name = tail.segment.name().to_owned();
+        let record = u64::from(tail.offsets[1]);
         drop(engine);
         device.crash(&CrashPolicy::LoseAll);
-        // Without the last segment, the end of the log is unknown.
-        if lose_segment { device.delete(&name) } else { device.rot(&name, record + 9, 1) }.expect("it is there");
+        if lose_segment {
+            // Without the last segment, the end of the log is unknown.
+            device.delete(&name).expect("it is there");
+        } else {
+            device.rot(&name, record + 9, 1).expect("it is there");
+        }
         match start(&device) {
             Ok(OpenOutcome::Damaged(corrupt)) if !lose_segment => assert!(corrupt.obstacle().is_none() && !corrupt.wanted().is_empty()),
             Err(Error::Corrupt { .. }) if lose_segment => {}

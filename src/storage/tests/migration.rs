@@ -14,7 +14,9 @@ const CLUSTERS: [(&str, usize); 4] = [("whole", 3), ("compacted", 3), ("small", 
 
 fn device(name: &str, number: usize) -> Arc<SimulatedDisk> {
     let device = SimulatedDisk::new(1);
-    fixtures::directory(&format!("5e1ee27/{name}.{number}")).iter().for_each(|(name, content)| device.put(name, content));
+    for (name, content) in fixtures::directory(&format!("5e1ee27/{name}.{number}")).iter() {
+        device.put(name, content);
+    }
     device
 }
 
@@ -58,7 +60,8 @@ fn keys_keep_values_and_versions_and_a_full_disk_suffices() {
     for (name, count) in CLUSTERS {
         let newest = leader(name, count);
         for number in 1..=count {
-            let (device, what) = (device(name, number), format!("{name}.{number}"));
+            let device = device(name, number);
+            let what = format!("{name}.{number}");
             drop(device.boot().lock("lock").expect("locked"));
             device.set_free_bytes(Some(0));
             let first = state(open(&device, number).expect("migrated"));
@@ -78,13 +81,15 @@ fn the_state_hash_is_that_of_a_node_that_applies_the_whole_log_or_is_unknown() {
     let number = leader("whole", 3);
     let device = device("whole", number);
     assert!(device.list().expect("listed").iter().any(|name| hint::id_of(name).is_some()), "legacy hashes are in hints");
-    let (mut migrated, mut fresh) = (open(&device, number).expect("migrated"), Engine::open(SimulatedDisk::new(1).boot()).expect("new"));
+    let mut migrated = open(&device, number).expect("migrated");
+    let mut fresh = Engine::open(SimulatedDisk::new(1).boot()).expect("new");
     fresh.set_term(migrated.hard_state.term).expect("stored");
     for record in migrated.records() {
         fresh.stage(&record).expect("staged");
     }
     fresh.flush().expect("flushed");
-    let (migrated, fresh) = (state(migrated).3, state(fresh).3);
+    let migrated = state(migrated).3;
+    let fresh = state(fresh).3;
     assert!(migrated == fresh && migrated.is_known(), "{migrated} and {fresh}");
 
     let hash = |name: &str, number: usize| state(open(&self::device(name, number), number).expect("migrated")).3;
@@ -120,7 +125,8 @@ fn a_power_cut_a_kill_or_a_failed_sync_at_any_operation_loses_nothing() {
             device.power_off_at(nth);
             let done = open(&device, number).is_ok();
             device.clear_faults();
-            let (off, unsynced) = (device.snapshot(), device.unsynced());
+            let off = device.snapshot();
+            let unsynced = device.unsynced();
             let policies = match unsynced.len() {
                 0 => Vec::new(),
                 1 => vec![CrashPolicy::LoseAll, CrashPolicy::KeepAll],

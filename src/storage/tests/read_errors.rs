@@ -28,7 +28,7 @@ fn member(device: &SimulatedDisk) -> ModeledEngine {
     bootstrap(device);
     let mut random = ChaCha8Rng::seed_from_u64(7);
     let mut pair = ModeledEngine::open(device, Contents::new());
-    (0..200).for_each(|_| pair.write_random(&mut random, 20).expect("written"));
+    pair.write_many(200, &mut random, 20);
     pair.settle(2 * SMALL).expect("merged");
     pair
 }
@@ -76,7 +76,7 @@ fn merges_wait_for_descriptors() {
     let device = SimulatedDisk::new(1);
     let mut pair = member(&device);
     let mut random = ChaCha8Rng::seed_from_u64(8);
-    (0..100).for_each(|_| pair.write_random(&mut random, 20).expect("written"));
+    pair.write_many(100, &mut random, 20);
     while pair.engine.hint().expect("hinted") {}
     while pair.engine.retire(0).expect("retired") {}
     let job = pair.engine.log.next_merge(false).expect("there is garbage");
@@ -142,7 +142,8 @@ fn an_unreadable_sector_is_corruption_and_is_quarantined() {
         pair.engine.flush().expect("flushed");
     }
     let segment = pair.engine.log.segments.iter().rfind(|holder| holder.sealed.is_some()).expect("one is sealed");
-    let (name, end) = (segment.segment.name().to_owned(), pair.engine.last());
+    let name = segment.segment.name().to_owned();
+    let end = pair.engine.last();
     drop(pair.engine);
     device.crash(&CrashPolicy::LoseAll);
     device.make_unreadable(&name, 4096).expect("it exists");
@@ -162,7 +163,8 @@ fn recovery_reads_an_unreadable_sector_only_a_few_times() {
     }
     engine.apply();
     let located = engine.store.lookup(&[99]).expect("applied");
-    let (name, offset) = (located.segment.name().to_owned(), u64::from(located.offset));
+    let name = located.segment.name().to_owned();
+    let offset = u64::from(located.offset);
     drop((located, engine));
     device.crash(&CrashPolicy::LoseAll);
     device.make_unreadable(&name, offset).expect("it exists");
@@ -184,7 +186,8 @@ fn a_single_node_loses_only_the_value_on_an_unreadable_page() {
     engine.apply();
     while engine.hint().expect("made") {}
     let located = engine.store.lookup(&[1]).expect("applied");
-    let (name, sector) = (located.segment.name().to_owned(), u64::from(located.offset) + 1_000);
+    let name = located.segment.name().to_owned();
+    let sector = u64::from(located.offset) + 1_000;
     drop((located, engine));
     device.kill();
     device.make_unreadable(&name, sector).expect("it exists");
@@ -218,7 +221,9 @@ fn a_node_without_further_file_numbers_can_still_start() {
         let mut engine = Engine::open(device.boot()).expect("it can be read");
         let made: Vec<_> = (0..2).map_while(|_| engine.preparer.prepare(0).ok()).collect();
         assert_eq!(made.len(), left);
-        made.into_iter().for_each(|segment| drop(engine.writer.run(Job::List(segment)).expect("listed")));
+        for segment in made {
+            engine.writer.run(Job::List(segment)).expect("listed");
+        }
         let outcome = engine.preparer.prepare(0);
         assert!(matches!(&outcome, Err(PrepareError::Full(reason)) if reason.contains("numbers are used up")), "{outcome:?}");
         drop(engine);
@@ -235,9 +240,11 @@ fn corruption_in_a_received_snapshot_is_not_blamed_on_the_local_log() {
         let pair = ModeledEngine::open(&device, Contents::new());
         let before = device.boot().list().expect("listed");
         let mut writer = pair.engine.snapshots.begin(sender.snapshot.last, sender.snapshot.hash);
-        sent.iter().for_each(|(from, bytes)| writer.take(*from, bytes).expect("taken"));
+        for (from, bytes) in &sent {
+            writer.take(*from, bytes).expect("taken");
+        }
         harm(&device);
-        let outcome = writer.finish(sender.snapshot.membership.clone()).map(drop);
+        let outcome = writer.finish(sender.snapshot.membership.clone()).map(|received| received.last);
         assert_eq!(device.boot().list().expect("listed"), before, "nothing of it stays");
         outcome
     };
@@ -275,8 +282,11 @@ fn a_stale_quarantine_list_that_a_power_cut_brings_back_is_removed() {
 fn an_unreadable_sector_after_the_end_of_a_segment_is_not_corruption() {
     let device = SimulatedDisk::new(1);
     let mut pair = ModeledEngine::open(&device, Contents::new());
-    (0..3).for_each(|number| pair.write(&[Operation::Set { key: &[number], value: b"value" }]).expect("written"));
-    let (name, last) = (pair.engine.store.lookup(&[0]).expect("it is there").file_and_offset().0, pair.engine.last().index);
+    for number in 0..3 {
+        pair.write(&[Operation::Set { key: &[number], value: b"value" }]).expect("written");
+    }
+    let name = pair.engine.store.lookup(&[0]).expect("it is there").file_and_offset().0;
+    let last = pair.engine.last().index;
     // Another leader's entry replaces the last one.
     pair.engine.set(b"superseded", b"").expect("staged");
     pair.engine.flush().expect("flushed");

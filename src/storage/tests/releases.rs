@@ -9,7 +9,9 @@ fn entries() -> Vec<Vec<u8>> {
     let membership = members(1, EntryId { term: 1, index: 2 }).membership;
     entries.push(sealed(EntryId { term: 1, index: 2 }, Kind::Config, &membership.encode()));
     for index in 3..120_u64 {
-        let (key, other, value) = ([b'a' + (index % 11) as u8], [b'z', index as u8], vec![index as u8; 10 * (index % 40) as usize]);
+        let key = [b'a' + (index % 11) as u8];
+        let other = [b'z', index as u8];
+        let value = vec![index as u8; 10 * (index % 40) as usize];
         let before = index.saturating_sub(11);
         let operations = match index % 9 {
             0 => vec![Operation::CompareAndSet { key: &key, expected: before, value: &value }],
@@ -36,7 +38,9 @@ fn this_release_opens_the_data_directory_of_0_1_0() {
         assert!(files.iter().any(|(name, _)| name.ends_with(ending)), "a file {ending}");
     }
     let device = SimulatedDisk::new(1);
-    files.iter().for_each(|(name, content)| device.put(name, content));
+    for (name, content) in &files {
+        device.put(name, content);
+    }
     let mut engine = Engine::open_with(device.boot(), SMALL).expect("it is opened");
     let entries = entries();
     engine.apply_to(entries.len() as u64);

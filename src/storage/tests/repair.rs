@@ -100,7 +100,8 @@ fn member_with(regular_request: u64, closed: bool, hints: Hints) -> SampleMember
         engine.writer.run(Job::Distrust).expect("remembered");
     }
     let ends = engine.log.segments.iter().map(|held| (held.segment.name().to_owned(), held.end)).collect();
-    let (records, contents) = (engine.records(), engine.contents());
+    let records = engine.records();
+    let contents = engine.contents();
     drop(engine);
     device.kill();
     SampleMember { image: device.snapshot(), records, contents, ends }
@@ -137,6 +138,15 @@ impl SampleMember {
             let EntryResponse::Records(records) = self.respond(&wanted) else { panic!("{wanted:?} is there") };
             assert_eq!(corrupt.take(&wanted, &records).expect("the right records"), wanted.last + 1);
         }
+    }
+
+    /// Fetches the lost entries and repairs the log, on a disk that may fail.
+    fn fill_and_repair(&self, mut corrupt: Box<CorruptLog>) -> Result<OpenOutcome> {
+        for wanted in corrupt.wanted() {
+            let EntryResponse::Records(records) = self.respond(&wanted) else { panic!("{wanted:?} is there") };
+            corrupt.take(&wanted, &records)?;
+        }
+        corrupt.repair()
     }
 
     /// Checks that the log is the same as before the corruption, and that the node can continue.
@@ -188,7 +198,8 @@ fn any_flipped_bit_in_the_batches_of_segments_without_fill_is_repaired() {
             let headers = (HEADER_BLOCK..*end).step_by(16).filter(|at| content[*at as usize..].starts_with(b"AKVB"));
             // Offset 8 is the version, which says that there is no fill.
             for offset in fixture::one_in(40, seed, offsets).into_iter().chain(headers).chain([8]) {
-                let (device, what) = (member.device(), format!("closed {closed}, {name} at {offset} of {end}"));
+                let device = member.device();
+                let what = format!("closed {closed}, {name} at {offset} of {end}");
                 device.rot(name, offset, 1 << (offset % 8)).expect("rotted");
                 assert!(try_repair(&member, &device, &what), "{what}: an obstacle");
                 member.check(&device, &what);
@@ -303,13 +314,9 @@ fn a_power_cut_at_any_operation_of_a_repair_leaves_a_repaired_log_or_a_repairabl
             device.overwrite(name, *end - 500, &[9; 300]).expect("overwritten");
         }
         device.delete(&member.ends[1].0).expect("deleted");
-        let OpenOutcome::Damaged(mut corrupt) = open_log(&device).expect("surveyed") else { panic!("it is corrupt") };
+        let corrupt = open_corrupt(&device);
         device.power_off_at(nth);
-        let filled = corrupt.wanted().into_iter().try_for_each(|wanted| match member.respond(&wanted) {
-            EntryResponse::Records(records) => corrupt.take(&wanted, &records).map(drop),
-            other => panic!("{other:?}"),
-        });
-        let done = filled.and_then(|()| corrupt.repair().map(drop)).is_ok();
+        let done = member.fill_and_repair(corrupt).is_ok();
         device.clear_faults();
         let off = device.snapshot();
         for policy in [CrashPolicy::LoseAll, CrashPolicy::KeepAll, CrashPolicy::Random, CrashPolicy::Random] {
@@ -438,7 +445,8 @@ fn an_unreadable_sector_is_repaired_even_where_nothing_was_written() {
         }
         // Obstacles: the header block of the tail, and the last header of the log.
         let last_header = tail.1 - 96..tail.1;
-        assert!(*name == tail.0 && (offset == 0 || offset < last_header.end && offset + 512 > last_header.start), "{what}: an obstacle");
+        let hits_last_header = offset < last_header.end && offset + 512 > last_header.start;
+        assert!(*name == tail.0 && (offset == 0 || hits_last_header), "{what}: an obstacle");
     }
 }
 
@@ -468,14 +476,10 @@ fn new_corruption_after_interrupted_repairs_is_repaired() {
         for part in [0, 1, 2].map(|_| random.random_range(0..member.ends.len())) {
             // Ignore errors: an earlier repair may have replaced the file.
             let _ = device.overwrite(&member.ends[part].0, HEADER_BLOCK + 40, &[round as u8; 600]);
-            let Some(mut corrupt) = open_or_mark_corrupt(&device) else { continue };
+            let Some(corrupt) = open_or_mark_corrupt(&device) else { continue };
             assert!(corrupt.obstacle().is_none(), "{what}: {:?}", corrupt.obstacle());
             device.power_off_at(random.random_range(1..40));
-            let filled = corrupt.wanted().into_iter().try_for_each(|wanted| match member.respond(&wanted) {
-                EntryResponse::Records(records) => corrupt.take(&wanted, &records).map(drop),
-                other => panic!("{what}: {other:?}"),
-            });
-            let _ = filled.and_then(|()| corrupt.repair().map(drop));
+            let _ = member.fill_and_repair(corrupt);
             device.clear_faults();
             device.crash(&CrashPolicy::Random);
         }
@@ -513,15 +517,11 @@ fn a_full_disk_is_repaired_in_the_space_of_the_reserve() {
             for (name, _) in &member.ends {
                 device.overwrite(name, HEADER_BLOCK + 40, &[0; 600]).expect("overwritten");
             }
-            let OpenOutcome::Damaged(mut corrupt) = open_log(&device).expect("surveyed") else { panic!("it is corrupt") };
+            let corrupt = open_corrupt(&device);
             // A repair needs space only for temporary files; slot files are preallocated.
             let effect = Effect::Fail(rustix::io::Errno::NOSPC);
             device.inject(Fault { kind: Some(kind), name: ".tmp".to_owned(), nth, lasting: false, effect });
-            let filled = corrupt.wanted().into_iter().try_for_each(|wanted| match member.respond(&wanted) {
-                EntryResponse::Records(records) => corrupt.take(&wanted, &records).map(drop),
-                other => panic!("{other:?}"),
-            });
-            let repaired = filled.and_then(|()| corrupt.repair());
+            let repaired = member.fill_and_repair(corrupt);
             let what = format!("{kind:?} {nth}, reserve {reserve}");
             match repaired {
                 Ok(OpenOutcome::Opened(_)) => {}
@@ -567,7 +567,8 @@ fn a_node_with_a_corrupt_value_outside_its_log_serves_all_other_values() {
     engine.writer.run(Job::Distrust).expect("remembered");
     let merged = engine.store.scan(b"", b"", usize::MAX, usize::MAX, false).entries;
     let (lost, located) = merged.into_iter().find(|(_, located)| located.segment.name().ends_with(".data")).expect("a merge has run");
-    let (name, sector) = (located.segment.name().to_owned(), u64::from(located.offset) + 1_000);
+    let name = located.segment.name().to_owned();
+    let sector = u64::from(located.offset) + 1_000;
     drop((located, engine));
     device.kill();
     device.make_unreadable(&name, sector).expect("there");

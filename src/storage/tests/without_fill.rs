@@ -31,7 +31,9 @@ fn write(engine: &mut Engine, bytes: usize) -> Result<()> {
 fn begin(device: &SimulatedDisk) -> Engine {
     let mut engine = open(device).expect("opened");
     engine.set_term(1).expect("stored");
-    [100, 0, 1_500].into_iter().for_each(|bytes| write(&mut engine, bytes).expect("written"));
+    for bytes in [100, 0, 1_500] {
+        write(&mut engine, bytes).expect("written");
+    }
     assert!(engine.log.is_without_fill());
     engine
 }
@@ -194,11 +196,16 @@ fn a_lost_write_of_the_marker_loses_no_batch() {
         let device = SimulatedDisk::new(1);
         let mut engine = begin(&device);
         let before = device.durable(TAIL).expect("there");
-        [700, 700].into_iter().for_each(|bytes| write(&mut engine, bytes).expect("written"));
+        for bytes in [700, 700] {
+            write(&mut engine, bytes).expect("written");
+        }
         let fourth = u64::from(engine.log.segments[0].offsets[3]);
         device.kill();
-        lost.iter().for_each(|copy| device.overwrite(TAIL, *copy, &before[*copy as usize..][..512]).expect("overwritten"));
-        let (corrupt, torn) = (copy_of(&device.snapshot()), copy_of(&device.snapshot()));
+        for copy in lost {
+            device.overwrite(TAIL, *copy, &before[*copy as usize..][..512]).expect("overwritten");
+        }
+        let corrupt = copy_of(&device.snapshot());
+        let torn = copy_of(&device.snapshot());
         assert_eq!(open(&device).expect("opened").last().index, 5, "{lost:?}");
         corrupt.rot(TAIL, fourth + 100, 1).expect("rotted");
         assert!(refused_at(&corrupt, "a valid batch follows") <= fourth);
@@ -212,26 +219,34 @@ fn a_lost_write_of_the_marker_loses_no_batch() {
 /// A start acknowledges every batch that it finds, so it must also make sure that later corruption there is noticed.
 #[test]
 fn a_batch_that_survives_a_power_cut_at_any_step_is_protected_from_then_on() {
-    let (mut kept, mut lost) = (0, 0);
+    let mut kept = 0;
+    let mut lost = 0;
     for nth in 1..=BATCH_OPERATIONS {
         let device = SimulatedDisk::new(nth);
         let mut engine = begin(&device);
         device.power_off_at(nth);
         write(&mut engine, 1_001).expect_err("the power is off");
-        let (fourth, off) = (u64::from(engine.log.segments[0].offsets[3]), device.snapshot());
+        let fourth = u64::from(engine.log.segments[0].offsets[3]);
+        let off = device.snapshot();
         for policy in policies(&device.unsynced()) {
             let what = format!("operation {nth}, {policy:?}");
             device.restore(off.clone());
             device.crash(&policy);
             checked_report_of(&device, &what);
             let last = open(&device).unwrap_or_else(|error| panic!("{what}: {error}")).last().index;
-            assert!(last == 4 || last == 3 && nth <= 2, "{what}: {last} entries");
-            *(if last == 4 { &mut kept } else { &mut lost }) += 1;
+            assert!(last == 4 || (last == 3 && nth <= 2), "{what}: {last} entries");
+            if last == 3 {
+                lost += 1;
+                continue;
+            }
+            kept += 1;
             device.crash(&CrashPolicy::LoseAll);
             let image = device.snapshot();
-            for copy in COPIES.into_iter().filter(|_| last == 4) {
+            for copy in COPIES {
                 let device = copy_of(&image);
-                [copy, fourth + 100].into_iter().for_each(|offset| device.rot(TAIL, offset, 1).expect("rotted"));
+                for offset in [copy, fourth + 100] {
+                    device.rot(TAIL, offset, 1).expect("rotted");
+                }
                 assert!(refused_at(&device, &what) <= fourth, "{what}");
             }
         }

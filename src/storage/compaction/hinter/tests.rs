@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 fn the_newest_operation_of_each_key_survives_any_sort_interval() {
     let keys: [&[u8]; 8] = [b"", b"a", b"a\0", b"a\0\0\0\0\0\0\0", b"a\0\0\0\0\0\0\0b", b"b", b"12345678", b"123456789"];
     for sort_every in [1, 3, 50, 1000] {
-        let (mut effects, mut expected) = (EffectiveOps::new(), BTreeMap::new());
+        let mut effects = EffectiveOps::new();
+        let mut expected = BTreeMap::new();
         for version in 0..200_u64 {
             let key = keys[(version * version % 13 % 8) as usize];
             let value_bytes = (version % 3 > 0).then_some(version as u32);

@@ -2,7 +2,8 @@ use super::*;
 
 #[test]
 fn a_warning_names_the_file_system_and_the_remedy_where_copy_on_write_stays() {
-    let (path, ext4) = (Path::new("/data"), 0xef53);
+    let path = Path::new("/data");
+    let ext4 = 0xef53;
     assert_eq!(turn_off_or_warn(ext4, path, || panic!("only btrfs has the attribute")), Ok(()));
     assert_eq!(turn_off_or_warn(BTRFS, path, || Ok(())), Ok(()));
     for (file_system, name, remedy) in

@@ -68,11 +68,13 @@ fn sigbus_child() {
         // SAFETY: the call takes no pointer.
         let policy = unsafe { libc::sched_getscheduler(0) };
         eprintln!("scheduled with policy {policy} on {} CPUs", sched_getaffinity(None).expect("it is this thread").count());
-        let (note, older) = (notes.join(NOTE), notes.join("older"));
-        match (note.exists(), older.exists()) {
-            (true, true) => return,
-            (true, false) => std::fs::rename(&note, &older).expect("the directory is writable"),
-            _ => {}
+        let note = notes.join(NOTE);
+        let older = notes.join("older");
+        if note.exists() {
+            if older.exists() {
+                return;
+            }
+            std::fs::rename(&note, &older).expect("the directory is writable");
         }
         keep_arguments(std::env::args_os()).expect("arguments hold no zero byte");
     }

@@ -42,7 +42,9 @@ fn a_power_cut_keeps_what_was_synced_and_only_that() {
 #[test]
 fn a_synced_file_without_a_synced_directory_is_lost() {
     let (device, disk) = machine();
-    disk.create("a").and_then(|file| file.write_at(&[b"x"], 0).and_then(|()| file.sync())).expect("synced");
+    let file = disk.create("a").expect("created");
+    file.write_at(&[b"x"], 0).expect("written");
+    file.sync().expect("synced");
     device.crash(&CrashPolicy::LoseAll);
     assert!(device.list().expect("listed").is_empty());
 }
@@ -208,7 +210,8 @@ fn the_power_goes_off_right_before_the_chosen_operation() {
 #[test]
 fn faults_choose_by_kind_name_and_number_and_may_last() {
     let (device, disk) = machine();
-    let (a, b) = (durable_file(&disk, "a", b""), durable_file(&disk, "b", b""));
+    let a = durable_file(&disk, "a", b"");
+    let b = durable_file(&disk, "b", b"");
     let kind = Some(OperationKind::Sync);
     device.inject(Fault { kind, name: "b".into(), nth: 2, lasting: true, effect: Effect::Fail(Errno::IO) });
     assert!(a.sync().is_ok() && b.sync().is_ok() && a.sync().is_ok());
@@ -326,7 +329,8 @@ fn an_old_copy_of_the_disk_can_be_put_back() {
     let (device, disk) = machine();
     let file = durable_file(&disk, "a", b"old");
     let copy = device.snapshot();
-    file.write_at(&[b"new"], 0).and_then(|()| file.sync()).expect("synced");
+    file.write_at(&[b"new"], 0).expect("written");
+    file.sync().expect("synced");
     device.restore(copy);
     assert_eq!(content(&device.boot(), "a"), b"old");
 }

@@ -27,7 +27,8 @@ fn one_unwritten_unit_is_found() {
 
 #[test]
 fn padding_never_equals_the_fill() {
-    let (mut pad, mut plain) = ([0; 64], [0; 64]);
+    let mut pad = [0; 64];
+    let mut plain = [0; 64];
     padding(9, 13, &mut pad);
     fill(9, 13, &mut plain);
     assert!(pad.iter().zip(&plain).all(|(pad, plain)| pad != plain));

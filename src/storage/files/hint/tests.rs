@@ -54,7 +54,8 @@ fn a_hint_reads_back_and_no_changed_byte_passes() {
 #[test]
 fn a_record_is_checked_once_while_its_bytes_are_in_memory() {
     let device = SimulatedDisk::new(1);
-    let (a, b) = (Operation::Set { key: b"a", value: b"1" }, Operation::Set { key: b"b", value: b"2" });
+    let a = Operation::Set { key: b"a", value: b"1" };
+    let b = Operation::Set { key: b"b", value: b"2" };
     let mut bytes = Vec::new();
     record::encode_operations(&mut bytes, &[a, b]);
     record::seal(&mut bytes, EntryId { term: 1, index: 10 });

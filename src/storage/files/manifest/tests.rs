@@ -41,6 +41,7 @@ fn a_manifest_reads_back() {
         assert!(Manifest::decode(&payload[..length]).is_err(), "truncated to {length}");
     }
 }
+
 #[test]
 fn a_full_manifest_can_still_list_a_snapshot_of_the_same_size() {
     let mut manifest = Manifest::default();
@@ -51,7 +52,9 @@ fn a_full_manifest_can_still_list_a_snapshot_of_the_same_size() {
     }
     let files = manifest.segments.len();
     assert!(!manifest.fits(files), "the snapshot does not fit until the current files are dropped");
-    manifest.segments.iter_mut().for_each(|listed| listed.state = FileState::Dropped);
+    for listed in &mut manifest.segments {
+        listed.state = FileState::Dropped;
+    }
     assert!(manifest.fits(files));
     let payload = manifest.encode();
     assert!(payload.len() + files * ENTRY_BYTES <= CAPACITY);

@@ -88,7 +88,8 @@ fn typed_puts_match_the_golden_bytes_and_read_as_plain_ones() {
 
 #[test]
 fn an_invalid_typed_put_is_refused_and_an_unknown_type_is_from_a_newer_release() {
-    let (payload, id) = (record_of(&[Op::Typed(HEAD)]).split_off(HEADER_BYTES), EntryId { term: 1, index: 1 });
+    let payload = record_of(&[Op::Typed(HEAD)]).split_off(HEADER_BYTES);
+    let id = EntryId { term: 1, index: 1 };
     let check = |payload: &[u8]| check_payload(&Record { kind: Kind::Command, id, payload });
     assert_eq!(check(&payload), Ok(()));
     assert!((0..payload.len()).all(|length| check(&payload[..length]) == Err(BadRecord::Malformed)));
@@ -113,7 +114,8 @@ fn only_puts_that_shrink_are_exempt_from_shortages() {
 
 #[test]
 fn etcd_strings_and_range_counts_match_the_golden_bytes_and_read_as_plain_operations() {
-    let (value, kind) = (Counters { created: 3, writes: 2 }.before(b"v"), ValueKind { value_type: ValueType::EtcdString, collection: 0 });
+    let value = Counters { created: 3, writes: 2 }.before(b"v");
+    let kind = ValueKind { value_type: ValueType::EtcdString, collection: 0 };
     let put = TypedPut { value: &value, kind, ..ELEMENT };
     let both = [Op::RangeCount { start: b"a", end: b"b", count: 7 }, Op::Typed(put)];
     let payload = &record_of(&both)[HEADER_BYTES..];

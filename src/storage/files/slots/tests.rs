@@ -108,7 +108,7 @@ fn crash_while_opening(device: &SimulatedDisk, capacity: usize, done: bool) -> V
             device.crash(&policy);
             let (mut slots, second) = SlotFile::open(&device.boot(), NAME).expect("a crash is not corruption");
             assert!(first.is_none_or(|first| first == second), "operation {operation}, {policy:?}");
-            assert!(second == payload(5, capacity) || !done && second == payload(4, capacity));
+            assert!(second == payload(5, capacity) || (!done && second == payload(4, capacity)));
             slots.write(&payload(6, capacity)).expect("written");
             assert_eq!(reopen(device).expect("intact"), payload(6, capacity));
         }

@@ -10,7 +10,9 @@ fn a_slot_has_one_expiry_time_and_appears_once_in_the_order() {
     expiry.set(5, CLOCK, 1);
     assert!(expiry.by_deadline().eq([(10, 1), (20, 2)]));
     assert_eq!([1, 2, 3, 4, 5].map(|slot| expiry.expires_at(slot)), [10, 20, 0, LEASED + 7, 1]);
-    assert!([1, 2, 4].iter().map(|slot| expiry.set(*slot, b"key", 0)).eq([10, 20, LEASED + 7]));
+    for (slot, before) in [(1, 10), (2, 20), (4, LEASED + 7)] {
+        assert_eq!(expiry.set(slot, b"key", 0), before);
+    }
     expiry.set(5, CLOCK, 0);
     assert_eq!(expiry.bytes(), 0);
 }

@@ -50,15 +50,20 @@ fn a_key_takes_little_more_than_its_bytes() {
     for version in 0..200_000 {
         keydir.put(&random.random::<[u8; 16]>(), value(version));
     }
-    let (bytes, ordered) = ((keydir.bytes() - empty) / 200_000, keydir.ordered.bytes() / 200_000);
+    let bytes = (keydir.bytes() - empty) / 200_000;
+    let ordered = keydir.ordered.bytes() / 200_000;
     assert!(bytes - 16 <= 56, "seed {seed}: {bytes} bytes for a key of 16");
     assert!(ordered <= 12, "seed {seed}: {ordered} bytes of them for the order");
     let mut again = Keydir::from_sorted(keydir.page(b"", b"").map(|(key, value)| (key, self::value(value.version))), 0);
     assert!(again.bytes() <= keydir.bytes(), "seed {seed}: {} bytes after a start", again.bytes());
     let keys: Vec<Vec<u8>> = keydir.page(b"", b"").map(|(key, _)| key.to_vec()).collect();
     let full = again.bytes();
-    keys.iter().for_each(|key| assert!(again.remove(key).is_some()));
-    keys.iter().for_each(|key| assert!(again.put(key, value(1)).is_none()));
+    for key in &keys {
+        assert!(again.remove(key).is_some());
+    }
+    for key in &keys {
+        assert!(again.put(key, value(1)).is_none());
+    }
     assert!(again.bytes() <= full + full / 5, "seed {seed}: {full} bytes became {}", again.bytes());
 }
 
@@ -66,7 +71,8 @@ fn a_key_takes_little_more_than_its_bytes() {
 fn expected_keys_reserve_no_more_capacity_than_growing_would_take() {
     let keys: Vec<[u8; 4]> = (0..20_000_u32).map(|number| std::array::from_fn(|digit| (number >> (24 - 8 * digit)) as u8)).collect();
     let pairs = || keys.iter().map(|key| (&key[..], value(1)));
-    let (alone, expecting) = (Keydir::from_sorted(pairs(), 0), Keydir::from_sorted(pairs(), usize::MAX));
+    let alone = Keydir::from_sorted(pairs(), 0);
+    let expecting = Keydir::from_sorted(pairs(), usize::MAX);
     assert!(expecting.table_bytes <= 3 * alone.table_bytes, "{} bytes, and {}", expecting.table_bytes, alone.table_bytes);
     assert!(expecting.get(&keys[19_999]).is_some() && expecting.len() == 20_000);
 }

@@ -6,7 +6,8 @@ use rand_chacha::ChaCha8Rng;
 fn keys_read_back_unchanged_after_random_adds_and_removes() {
     let seed: u64 = rand::random();
     let mut random = ChaCha8Rng::seed_from_u64(seed);
-    let (mut keys, mut model) = (KeyBytes::default(), Vec::<(KeyRef, Vec<u8>)>::new());
+    let mut keys = KeyBytes::default();
+    let mut model = Vec::<(KeyRef, Vec<u8>)>::new();
     let empty = keys.bytes();
     for _ in 0..20_000 {
         if random.random_bool(0.4) && !model.is_empty() {
@@ -36,7 +37,9 @@ fn memory_of_removed_keys_is_free_for_keys_of_other_lengths() {
     let mut keys = KeyBytes::default();
     let names: Vec<KeyRef> = (0..10_000u128).map(|key| keys.add(&key.to_le_bytes())).collect();
     let full = keys.bytes();
-    names[1..].iter().for_each(|name| keys.remove(*name));
+    for name in &names[1..] {
+        keys.remove(*name);
+    }
     assert_eq!(keys.packed[16].blocks.iter().filter(|block| !block.bytes.is_empty()).count(), 1);
     assert_eq!(full - keys.bytes(), 39 * 4096, "one block is still in use");
     let names: Vec<KeyRef> = (0..10_000u128).map(|key| keys.add(&key.to_le_bytes())).collect();

@@ -16,7 +16,9 @@ impl<const N: usize> SortedRun<N> {
 
 impl<const BLOCK_MAX: usize, const GROUP: usize> Ordered<BLOCK_MAX, GROUP> {
     fn check<'a>(&self, seed: u64, key_of: &impl Fn(u32) -> &'a [u8]) {
-        self.blocks.iter().for_each(|block| block.check(seed, key_of));
+        for block in &self.blocks {
+            block.check(seed, key_of);
+        }
         self.heads.check(seed, key_of);
         assert!(self.blocks.iter().all(|block| (1..BLOCK_MAX).contains(&block.elements.len())), "seed {seed}");
         assert!(self.heads.elements.iter().map(|head| head.number).eq(self.blocks.iter().map(SortedRun::first)), "seed {seed}");
@@ -26,7 +28,8 @@ impl<const BLOCK_MAX: usize, const GROUP: usize> Ordered<BLOCK_MAX, GROUP> {
 /// Similar keys: they share prefixes, some are a prefix of another, and they contain zero bytes.
 fn random_keys(random: &mut ChaCha8Rng) -> Vec<Vec<u8>> {
     let families = [&b""[..], b"a", b"user:000", b"user:000000", b"user:001", b"user:0000000000000000000000000"];
-    let (first, count) = (random.random_range(0..families.len()), random.random_range(1..4));
+    let first = random.random_range(0..families.len());
+    let count = random.random_range(1..4);
     let key = |random: &mut ChaCha8Rng| {
         let family = families[(first + random.random_range(0..count)) % families.len()];
         let tail: Vec<u8> = (0..random.random_range(0..7)).map(|_| [0, 1, b'0', 255][random.random_range(0..4)]).collect();
@@ -52,11 +55,14 @@ fn insert_and_remove(seed: u64, random: &mut ChaCha8Rng) {
         assert!(there[number as usize].get(), "seed {seed}: the key of {number} is asked for, which is not in the list");
         &*keys[number as usize]
     };
-    let (mut ordered, mut model) = (Ordered::<16, 3>::default(), BTreeSet::new());
-    let (mut ends, mut growth) = (false, 0.9);
+    let mut ordered = Ordered::<16, 3>::default();
+    let mut model = BTreeSet::new();
+    let mut ends = false;
+    let mut growth = 0.9;
     for step in 0..1_500 {
         if step % 100 == 0 {
-            (ends, growth) = (random.random_bool(0.3), [0.1, 0.5, 0.9][random.random_range(0..3)]);
+            ends = random.random_bool(0.3);
+            growth = [0.1, 0.5, 0.9][random.random_range(0..3)];
         }
         let inserts = random.random_bool(growth);
         let anywhere = random.next_u32() % keys.len() as u32;
@@ -65,10 +71,12 @@ fn insert_and_remove(seed: u64, random: &mut ChaCha8Rng) {
             Some(first) if ends => *first,
             _ => anywhere,
         };
-        if inserts && model.insert(number) {
+        if inserts && !model.contains(&number) {
+            model.insert(number);
             there[number as usize].set(true);
             ordered.insert(number, &key_of);
-        } else if !inserts && model.remove(&number) {
+        } else if !inserts && model.contains(&number) {
+            model.remove(&number);
             ordered.remove(&keys[number as usize], &key_of);
             there[number as usize].set(false);
         }
@@ -78,7 +86,8 @@ fn insert_and_remove(seed: u64, random: &mut ChaCha8Rng) {
             let first = keys.partition_point(|key| *key < from) as u32;
             assert!(ordered.range(&from, &key_of).eq(model.range(first..).copied()), "seed {seed}, step {step}, from {from:?}");
             assert_eq!(ordered.rank(&from, &key_of), model.range(..first).count() as u64, "seed {seed}, step {step}, rank of {from:?}");
-            let [start, end] = [(); 2].map(|()| random.random_range(0..model.len() + 3));
+            let start = random.random_range(0..model.len() + 3);
+            let end = random.random_range(0..model.len() + 3);
             let expected: Vec<u32> = model.iter().copied().take(end).skip(start).collect();
             let selected = || ordered.select(start as u64..end as u64);
             assert!(selected().eq(expected.iter().copied()), "seed {seed}, step {step}, ranks {start}..{end}");
@@ -97,7 +106,9 @@ fn ascending_keys_fill_their_blocks_whether_inserted_or_bulk_loaded() {
     let keys: Vec<String> = (0..100_000).map(|number| format!("key:{number:08}")).collect();
     let key_of = |number: u32| keys[number as usize].as_bytes();
     let mut ordered = Ordered::<512>::default();
-    (0..100_000).for_each(|number| ordered.insert(number, &key_of));
+    for number in 0..100_000 {
+        ordered.insert(number, &key_of);
+    }
     assert!(ordered.blocks.len() < 220, "{} blocks", ordered.blocks.len());
     let bulk_loaded = Ordered::<512>::from_sorted(100_000, &key_of);
     for ordered in [ordered, bulk_loaded] {
@@ -115,7 +126,9 @@ fn sparse_blocks_are_joined() {
     let keys: Vec<String> = (0..20_000).map(|number| format!("key:{number:08}")).collect();
     let key_of = |number: u32| keys[number as usize].as_bytes();
     let mut ordered = Ordered::<512, 4>::from_sorted(20_000, &key_of);
-    (0..20_000).filter(|number| number % 100 > 0).for_each(|number| ordered.remove(key_of(number), &key_of));
+    for number in (0..20_000).filter(|number| number % 100 > 0) {
+        ordered.remove(key_of(number), &key_of);
+    }
     ordered.check(0, &key_of);
     assert!(ordered.blocks.len() <= 2, "{} blocks for 200 keys", ordered.blocks.len());
     assert!(ordered.select(0..200).eq((0..20_000).step_by(100)));
@@ -133,7 +146,9 @@ fn a_search_fetches_few_keys_whether_they_are_alike_or_not() {
         };
         let mut ordered = Ordered::<512>::default();
         // Every number once, scattered.
-        (0..100_000).for_each(|step| ordered.insert((step * 7_919) % 100_000, &key_of));
+        for step in 0..100_000 {
+            ordered.insert((step * 7_919) % 100_000, &key_of);
+        }
         let of_inserting = fetched.replace(0);
         for step in 0..1_000 {
             assert_eq!(ordered.range(keys[step * 100].as_bytes(), &key_of).next(), Some(step as u32 * 100));

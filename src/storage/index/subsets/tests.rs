@@ -31,18 +31,24 @@ fn the_subsets_follow_every_change_of_a_key_and_survive_a_reload() {
         (value(Some(ValueType::List), 0), Some(Subset::Queues)),
         (value(Some(ValueType::Stream), LEASED + 1), Some(Subset::Queues)),
     ];
-    let (mut keydir, mut model) = (Keydir::default(), BTreeMap::new());
+    let mut keydir = Keydir::default();
+    let mut model = BTreeMap::new();
     for (number, pair) in states.iter().flat_map(|first| states.iter().map(move |second| [first, second])).enumerate() {
         let key = format!("{number}/1").into_bytes();
         for (value, subset) in pair {
-            _ = if let Some(value) = value { keydir.put(&key, *value) } else { keydir.remove(&key) };
+            match value {
+                Some(value) => keydir.put(&key, *value),
+                None => keydir.remove(&key),
+            };
             model.insert(key.clone(), (*value, *subset));
         }
     }
     let reloaded = Keydir::from_sorted(model.iter().filter_map(|(key, (value, _))| Some((&key[..], (*value)?))), 0);
-    for (keydir, subset) in [&keydir, &reloaded].into_iter().flat_map(|keydir| [(keydir, Subset::Queues), (keydir, Subset::Locks)]) {
-        let expected: Vec<_> = model.iter().filter(|(_, state)| state.1 == Some(subset)).map(|(key, _)| &key[..]).collect();
-        assert_eq!(keydir.select_in(Some(subset), 0..u64::MAX).map(|(key, _)| key).collect::<Vec<_>>(), expected);
-        assert_eq!(keydir.rank_in(Some(subset), None), 2 * states.len() as u64);
+    for keydir in [&keydir, &reloaded] {
+        for subset in [Subset::Queues, Subset::Locks] {
+            let expected: Vec<_> = model.iter().filter(|(_, (_, found))| *found == Some(subset)).map(|(key, _)| &key[..]).collect();
+            assert_eq!(keydir.select_in(Some(subset), 0..u64::MAX).map(|(key, _)| key).collect::<Vec<_>>(), expected);
+            assert_eq!(keydir.rank_in(Some(subset), None), 2 * states.len() as u64);
+        }
     }
 }

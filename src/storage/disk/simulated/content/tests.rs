@@ -2,7 +2,8 @@ use super::*;
 
 #[test]
 fn content_behaves_like_a_vector_and_copies_do_not_change() {
-    let (mut content, mut plain) = (Content::new(b"abc"), b"abc".to_vec());
+    let mut content = Content::new(b"abc");
+    let mut plain = b"abc".to_vec();
     content.resize(10_000);
     plain.resize(10_000, 0);
     for (at, byte) in [(1, 1), (4090, 2), (8000, 3), (9000, 4)] {
