@@ -35,7 +35,8 @@ pub(in crate::storage) fn last_held(
         let found = open_listed(disk, listed, cluster, node).and_then(|segment| end_of(&segment, seal.is_some()));
         if let Some(seal) = seal {
             let term = match found {
-                // A seal can fall inside a batch. The batch's last term is at least that of the last entry before the seal.
+                // A seal can fall inside a batch. The batch's last term is at least that of the last entry
+                // before the seal.
                 Ok(Some(found)) if found.index >= seal.last => found.term,
                 _ => hard_state.term,
             };
