@@ -185,9 +185,7 @@ impl ConnectedClient {
                         return Ok(self.pipeline.answer(&requests[..1], fault));
                     }
                     let encode = |request: &Request<'_>, with_scripts, out: &mut Vec<u8>| protocol.encode(request, with_scripts, out);
-                    if let Some(batch) =
-                        ForwardedBatch::send((link, term), &mut self.pipeline, (requests, principal), self.history, &encode)
-                    {
+                    if let Some(batch) = ForwardedBatch::send(link, term, &mut self.pipeline, requests, principal, self.history, &encode) {
                         return Ok(self.forwarded.insert((batch, Arc::clone(principal))).0.len());
                     }
                 }

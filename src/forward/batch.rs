@@ -65,13 +65,17 @@ pub(crate) struct ForwardedBatch {
 impl ForwardedBatch {
     /// Sends as many of `requests` as fit, at least one. The client must have nothing else in flight. Returns `None` if the link is closed.
     pub(crate) fn send(
-        (link, term): (Arc<Outbound>, u64),
+        link: Arc<Outbound>,
+        term: u64,
         pipeline: &mut Pipeline,
-        (requests, principal): (&[Request<'_>], &Principal),
+        requests: &[Request<'_>],
+        principal: &Principal,
         history: BatchHistory,
         encode: EncodeRequest<'_>,
     ) -> Option<ForwardedBatch> {
-        let (context, timeout_ms, left) = (requests[0].format.tag, requests[0].timeout_ms, pipeline.time_left(requests[0].timeout_ms));
+        let context = requests[0].format.tag;
+        let timeout_ms = requests[0].timeout_ms;
+        let left = pipeline.time_left(timeout_ms);
         let header = BatchHeader {
             client: pipeline.replies.id(),
             term,
@@ -81,20 +85,26 @@ impl ForwardedBatch {
             follows_gap: history.has_gap,
             is_call: false,
         };
-        let (mut payload, mut taken) = (Vec::with_capacity(128 + requests[0].memory()), Vec::new());
+        let mut payload = Vec::with_capacity(128 + requests[0].memory());
+        let mut taken = Vec::new();
         header.write(&principal.identity, &mut payload);
         for request in requests {
             if request.done().is_none() {
-                if payload.len() >= BATCH_BYTES || (request.format.tag, request.timeout_ms) != (context, timeout_ms) {
+                if payload.len() >= BATCH_BYTES || request.format.tag != context || request.timeout_ms != timeout_ms {
                     break;
                 }
                 encode(request, header.has_scripts, &mut payload);
             }
             taken.push(request.to_static());
         }
-        let (queue, unsent_bytes) = (Arc::clone(&pipeline.replies), pipeline.node.shared.limits.unsent_bytes);
-        let replies =
-            Arc::new(BatchReplies { requests: taken, slot: queue.reserve_slot(), queue, unsent_bytes, term, state: Mutex::default() });
+        let replies = Arc::new(BatchReplies {
+            requests: taken,
+            queue: Arc::clone(&pipeline.replies),
+            slot: pipeline.replies.reserve_slot(),
+            unsent_bytes: pipeline.node.shared.limits.unsent_bytes,
+            term,
+            state: Mutex::default(),
+        });
         pipeline.note_output();
         let Some(id) = link.send(&[&payload], Arc::clone(&replies) as Arc<dyn Recipient>) else {
             replies.queue.with(|slots| slots.fill(replies.slot, Encoded::default()));
@@ -121,10 +131,13 @@ impl ForwardedBatch {
         history: &mut BatchHistory,
         is_deposed: impl Fn(u64) -> bool,
     ) -> Result<Vec<Request<'static>>, Closed> {
-        let (replies, mut deposed_since) = (&self.replies, None);
+        let replies = &self.replies;
+        let mut deposed_since = None;
         let mut state = loop {
             let mut state = replies.state.lock();
-            state.progress.into_iter().for_each(|progress| pipeline.note_progress(progress));
+            if let Some(progress) = state.progress {
+                pipeline.note_progress(progress);
+            }
             if state.is_complete || state.end.is_some() {
                 break state;
             }
@@ -159,7 +172,8 @@ impl ForwardedBatch {
             history.latency = (7 * history.latency + answered.saturating_duration_since(self.sent)) / 8;
         }
         history.has_gap = state.end == Some(BatchEnd::Broken) || history.has_gap && state.progress.is_none();
-        (history.is_resend, history.is_congested) = (!rest.is_empty(), state.end == Some(BatchEnd::Congested));
+        history.is_resend = !rest.is_empty();
+        history.is_congested = state.end == Some(BatchEnd::Congested);
         Ok(rest)
     }
 }
@@ -202,6 +216,29 @@ struct ReplyProgress {
     waiter: Option<Thread>,
 }
 
+impl ReplyProgress {
+    /// Consumes bytes of the next reply's envelope, and returns how many. Sets `envelope` once it is complete.
+    fn take_envelope(&mut self, bytes: &[u8]) -> usize {
+        let head = &bytes[..bytes.len().min(ReplyEnvelope::BYTES - self.partial.len())];
+        if let Some(whole) = head.first_chunk() {
+            self.envelope = Some(ReplyEnvelope::read(whole));
+            return head.len();
+        }
+        self.partial.extend_from_slice(head);
+        if let Some(whole) = self.partial.first_chunk() {
+            self.envelope = Some(ReplyEnvelope::read(whole));
+            self.partial.clear();
+        }
+        head.len()
+    }
+
+    fn wake_waiter(&mut self) {
+        if let Some(waiter) = self.waiter.take() {
+            waiter.unpark();
+        }
+    }
+}
+
 impl BatchReplies {
     /// Answers the unanswered requests before `end`, with their protocol's reply or with an error. Those from `sent` on may have run.
     fn answer_until(&self, state: &mut ReplyProgress, end: usize, sent: usize, out: &mut Encoded) {
@@ -216,7 +253,8 @@ impl BatchReplies {
     fn take(&self, state: &mut ReplyProgress, mut envelope: ReplyEnvelope, bytes: &[u8], out: &mut Encoded) -> usize {
         let part = &bytes[..bytes.len().min(envelope.length)];
         envelope.length -= part.len();
-        let (next, is_last) = (state.next, envelope.length == 0);
+        let next = state.next;
+        let is_last = envelope.length == 0;
         let was_executed = envelope.summary.status != Status::NotLeader;
         if was_executed {
             state.progress = Some(Instant::now());
@@ -253,9 +291,11 @@ impl BatchReplies {
             self.queue.evict(format_args!("the leader did not send all of its replies"));
             return Err(Closed);
         }
-        let (mut out, sent) = (Encoded::default(), state.next);
-        let last_write = self.requests[sent..].iter().rposition(Request::writes).filter(|_| state.end == Some(BatchEnd::Broken));
-        if let Some(last) = last_write {
+        let mut out = Encoded::default();
+        let sent = state.next;
+        if state.end == Some(BatchEnd::Broken)
+            && let Some(last) = self.requests[sent..].iter().rposition(Request::writes)
+        {
             self.answer_until(state, sent + last + 1, sent, &mut out);
         }
         self.queue.with(|slots| slots.fill(self.slot, out));
@@ -265,7 +305,8 @@ impl BatchReplies {
 
 impl Recipient for BatchReplies {
     fn receive(&self, mut bytes: &[u8]) -> Result<(bool, usize), Malformed> {
-        let (state, mut out) = (&mut *self.state.lock(), Encoded::default());
+        let state = &mut *self.state.lock();
+        let mut out = Encoded::default();
         if state.end.is_some() {
             return Ok((false, 0));
         }
@@ -275,17 +316,12 @@ impl Recipient for BatchReplies {
                 return Err(Malformed("more replies than requests".to_owned()));
             }
             if state.envelope.is_none() {
-                let (head, rest) = bytes.split_at(bytes.len().min(ReplyEnvelope::BYTES - state.partial.len()));
-                bytes = rest;
-                state.envelope = if state.partial.is_empty() { head.first_chunk().map(ReplyEnvelope::read) } else { None };
-                if state.envelope.is_none() {
-                    state.partial.extend_from_slice(head);
-                    state.envelope = state.partial.first_chunk().map(ReplyEnvelope::read);
-                    state.envelope.iter().for_each(|_| state.partial.clear());
-                }
+                let taken = state.take_envelope(bytes);
+                bytes = &bytes[taken..];
             }
             if let Some(envelope) = state.envelope {
-                bytes = &bytes[self.take(state, envelope, bytes, &mut out)..];
+                let taken = self.take(state, envelope, bytes, &mut out);
+                bytes = &bytes[taken..];
             }
         }
         state.is_complete = state.next == self.requests.len();
@@ -299,15 +335,16 @@ impl Recipient for BatchReplies {
         });
         let needs_credit = state.consumed >= CREDIT_BYTES / 2;
         if state.is_complete || needs_credit && !has_space {
-            state.waiter.take().into_iter().for_each(|waiter| waiter.unpark());
+            state.wake_waiter();
         }
-        Ok((state.is_complete, if needs_credit && has_space { std::mem::take(&mut state.consumed) } else { 0 }))
+        let credit = if needs_credit && has_space { std::mem::take(&mut state.consumed) } else { 0 };
+        Ok((state.is_complete, credit))
     }
 
     fn end(&self, end: BatchEnd) {
         let mut state = self.state.lock();
-        state.end = state.end.or(Some(end));
-        state.waiter.take().into_iter().for_each(|waiter| waiter.unpark());
+        state.end.get_or_insert(end);
+        state.wake_waiter();
     }
 
     fn term(&self) -> u64 {

@@ -72,6 +72,13 @@ pub(crate) enum CallEnd {
     Lost,
 }
 
+/// The encoded request of a call.
+pub(crate) struct CallRequest<'a> {
+    /// What the protocol needs to decode it.
+    pub(crate) context: u64,
+    pub(crate) bytes: &'a [u8],
+}
+
 /// A call in flight, at the client's node. Dropping it tells the leader to send no more of the reply.
 pub(crate) struct ForwardedCall {
     id: u64,
@@ -84,18 +91,20 @@ pub(crate) struct ForwardedCall {
 impl ForwardedCall {
     /// Sends a call to the leader of `term`. Its reply is charged to `memory`. Returns `None`, with nothing sent, if the link is closed.
     pub(crate) fn send(
-        (link, term): (Arc<Outbound>, u64),
-        (context, request): (u64, &[u8]),
+        link: Arc<Outbound>,
+        term: u64,
+        CallRequest { context, bytes }: CallRequest<'_>,
         principal: &Principal,
         time_left: Duration,
         memory: Reservation,
         wake: &Waker,
     ) -> Option<ForwardedCall> {
-        let (timeout_ms, mut head) = (leader_timeout_ms(time_left), Vec::with_capacity(128));
+        let timeout_ms = leader_timeout_ms(time_left);
         let header = BatchHeader { client: NO_CLIENT, term, timeout_ms, context, has_scripts: false, follows_gap: false, is_call: true };
+        let mut head = Vec::with_capacity(128);
         header.write(&principal.identity, &mut head);
         let reply = Arc::new(CallReply::new(term, memory, wake));
-        let id = link.send(&[&head, request], Arc::clone(&reply) as Arc<dyn Recipient>)?;
+        let id = link.send(&[&head, bytes], Arc::clone(&reply) as Arc<dyn Recipient>)?;
         Some(ForwardedCall { id, link, reply, deposed_since: None })
     }
 
@@ -148,6 +157,7 @@ struct CallReply {
     state: Mutex<Collected>,
 }
 
+#[derive(Default)]
 struct Collected {
     envelope: Option<ReplyEnvelope>,
     /// The start of the envelope until that is complete, then the start of the reply.
@@ -166,7 +176,11 @@ impl Collected {
     /// wait for each other.
     fn credit(&mut self) -> usize {
         let (Some(envelope), Some(memory)) = (self.envelope, &mut self.memory) else { return 0 };
-        if self.is_complete || self.consumed < CREDIT_BYTES / 2 || memory.bytes() == 0 && !memory.grow_unless_exhausted(envelope.length) {
+        if self.is_complete || self.consumed < CREDIT_BYTES / 2 {
+            return 0;
+        }
+        let is_reserved = memory.bytes() > 0 || memory.grow_unless_exhausted(envelope.length);
+        if !is_reserved {
             return 0;
         }
         self.bytes.reserve_exact(envelope.length - self.bytes.len());
@@ -176,15 +190,15 @@ impl Collected {
 
 impl CallReply {
     fn new(term: u64, memory: Reservation, wake: &Waker) -> CallReply {
-        let (envelope, bytes, consumed, progress, is_complete, end) = Default::default();
-        let state = Mutex::new(Collected { envelope, bytes, memory: Some(memory), consumed, progress, is_complete, end });
+        let state = Mutex::new(Collected { memory: Some(memory), ..Collected::default() });
         CallReply { term, wake: Arc::clone(wake), state }
     }
 
     /// Returns the end if it has come, and the credit to grant.
     fn poll(&self) -> (Option<CallEnd>, usize) {
         let state = &mut *self.state.lock();
-        if let Some(envelope) = state.envelope.filter(|_| state.is_complete)
+        if state.is_complete
+            && let Some(envelope) = state.envelope
             && let Some(mut memory) = state.memory.take()
         {
             memory.resize(envelope.length);
@@ -202,22 +216,25 @@ impl CallReply {
 impl Recipient for CallReply {
     fn receive(&self, mut bytes: &[u8]) -> Result<(bool, usize), Malformed> {
         let mut state = self.state.lock();
-        (state.consumed, state.progress) = (state.consumed + bytes.len(), Some(Instant::now()));
+        state.consumed += bytes.len();
+        state.progress = Some(Instant::now());
         if state.envelope.is_none() {
             let (head, rest) = bytes.split_at(bytes.len().min(ReplyEnvelope::BYTES - state.bytes.len()));
             state.bytes.reserve(bytes.len());
             state.bytes.extend_from_slice(head);
             let Some(envelope) = state.bytes.first_chunk().map(ReplyEnvelope::read) else { return Ok((false, 0)) };
             state.bytes.clear();
-            (state.envelope, bytes) = (Some(envelope), rest);
+            state.envelope = Some(envelope);
+            bytes = rest;
         }
         let missing = state.envelope.map_or(0, |envelope| envelope.length) - state.bytes.len();
         if bytes.len() > missing {
             return Err(Malformed("a reply is longer than its envelope says".to_owned()));
         }
         state.bytes.extend_from_slice(bytes);
-        state.is_complete = bytes.len() == missing;
-        let (is_complete, credit) = (state.is_complete, state.credit());
+        let is_complete = bytes.len() == missing;
+        state.is_complete = is_complete;
+        let credit = state.credit();
         drop(state);
         if is_complete {
             (self.wake)();

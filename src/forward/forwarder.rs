@@ -50,8 +50,15 @@ impl Forwarder {
         decode: DecodeBatch,
         serve_calls: ServeCalls,
     ) -> Arc<Forwarder> {
-        let (server, (links, last_link)) = (ForwardServer::new(Arc::clone(&node), decode, serve_calls), Default::default());
-        let forwarder = Arc::new(Forwarder { node, position, peers: Arc::downgrade(peers), links, last_link, server });
+        let server = ForwardServer::new(Arc::clone(&node), decode, serve_calls);
+        let forwarder = Arc::new(Forwarder {
+            node,
+            position,
+            peers: Arc::downgrade(peers),
+            links: RwLock::default(),
+            last_link: AtomicU64::new(0),
+            server,
+        });
         peers.serve_forwarding(Arc::clone(&forwarder) as Arc<dyn LinkService>);
         forwarder
     }

@@ -78,7 +78,9 @@ impl ChunkHeader {
         out.put_u32(self.frame_bytes as u32);
         out.put_u32(parts.iter().map(|part| part.len() as u32).sum());
         out.put_u32(0);
-        parts.iter().for_each(|part| out.extend_from_slice(part));
+        for part in parts {
+            out.extend_from_slice(part);
+        }
         let crc = crc(&out[start..]);
         LE::write_u32(&mut out[start + HEADER_BYTES - 4..], crc);
     }
@@ -89,7 +91,8 @@ impl ChunkHeader {
             Batch, Cancel, Credit, EndMarker, EtcdUrl, Evicted, Interest, Lost, Message, Ping, Rejected, Replies, Sync, Synced,
         };
         let Some(header) = bytes.get(..HEADER_BYTES) else { return Ok(None) };
-        let (frame_bytes, length) = (LE::read_u32(&header[9..]) as usize, LE::read_u32(&header[13..]) as usize);
+        let frame_bytes = LE::read_u32(&header[9..]) as usize;
+        let length = LE::read_u32(&header[13..]) as usize;
         if length > CHUNK_BYTES.min(frame_bytes) || frame_bytes > FRAME_BYTES_MAX {
             return Err(Malformed(format!("a chunk of {length} bytes in a frame of {frame_bytes}")));
         }
@@ -129,7 +132,9 @@ pub(super) struct BatchHeader {
 
 impl BatchHeader {
     pub(super) fn write(self, identity: &ClientIdentity, out: &mut Vec<u8>) {
-        [self.client, self.term, self.context].into_iter().for_each(|number| out.put_u64(number));
+        out.put_u64(self.client);
+        out.put_u64(self.term);
+        out.put_u64(self.context);
         out.put_u32(self.timeout_ms);
         out.extend([u8::from(self.has_scripts), u8::from(self.follows_gap), u8::from(self.is_call)]);
         match identity {
@@ -148,16 +153,24 @@ impl BatchHeader {
 
     /// Parses the header and the client's identity. Only the leader derives permissions from the identity.
     pub(super) fn read(fields: &mut Fields<'_>) -> Result<(BatchHeader, ClientIdentity), Malformed> {
-        let (client, term, context, timeout_ms) = (fields.u64()?, fields.u64()?, fields.u64()?, fields.u32()?);
-        let (has_scripts, follows_gap, is_call) = (fields.flag()?, fields.flag()?, fields.flag()?);
-        let header = BatchHeader { client, term, timeout_ms, context, has_scripts, follows_gap, is_call };
+        let header = BatchHeader {
+            client: fields.u64()?,
+            term: fields.u64()?,
+            context: fields.u64()?,
+            timeout_ms: fields.u32()?,
+            has_scripts: fields.flag()?,
+            follows_gap: fields.flag()?,
+            is_call: fields.flag()?,
+        };
         let identity = match fields.u8()? {
             0 => ClientIdentity::Anonymous,
-            1 => Some(fields.text(CHUNK_BYTES)?)
-                .filter(|name| is_certifiable(name))
-                .map_or(ClientIdentity::Anonymous, ClientIdentity::Certified),
+            1 => {
+                let name = fields.text(CHUNK_BYTES)?;
+                if is_certifiable(&name) { ClientIdentity::Certified(name) } else { ClientIdentity::Anonymous }
+            }
             2 => {
-                let (name, hash) = (fields.text(CHUNK_BYTES)?, fields.bytes(32)?.try_into().expect("32 bytes"));
+                let name = fields.text(CHUNK_BYTES)?;
+                let hash = fields.bytes(32)?.try_into().expect("32 bytes");
                 ClientIdentity::LoggedIn { name, secret: Vec::new(), hash: Hash::from_bytes(hash) }
             }
             kind => return Err(Malformed(format!("an identity of kind {kind}"))),

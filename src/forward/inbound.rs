@@ -65,7 +65,9 @@ impl RemoteNode for Inbound {
             self.outbox.send(FrameKind::Lost, SUBSCRIPTIONS_LANE, &[]);
             return;
         }
-        let (term, users, length) = (term.to_le_bytes(), self.node.users.last_change().to_le_bytes(), (channel.len() as u32).to_le_bytes());
+        let term = term.to_le_bytes();
+        let users = self.node.users.last_change().to_le_bytes();
+        let length = (channel.len() as u32).to_le_bytes();
         self.outbox.send(FrameKind::Message, SUBSCRIPTIONS_LANE, &[&term, &users, &length, channel, payload]);
     }
 }
@@ -86,11 +88,18 @@ impl ForwardServer {
         let cause = link::run(stream, &link.outbox, &self.node.outlet.memory.input, &mut reader);
         self.links.lock().remove(&id);
         self.node.shared.channels.remove_remote(id);
-        let open: Vec<_> =
-            self.running.lock().iter().filter(|((link, _), _)| *link == id).map(|(_, (queue, _))| Arc::clone(queue)).collect();
-        open.iter().for_each(ReplyQueue::close);
+        for replies in self.reply_queues_of(id) {
+            replies.close();
+        }
         reader.caught_up();
         cause
+    }
+
+    /// Returns the reply queues of a link's unfinished batches.
+    fn reply_queues_of(&self, link_id: u64) -> Vec<Arc<ReplyQueue>> {
+        let running = self.running.lock();
+        let of_link = running.iter().filter(|((link, _), _)| *link == link_id);
+        of_link.map(|(_, (replies, _))| Arc::clone(replies)).collect()
     }
 
     /// Sends the end marker on all links. This node has drained and stepped down from `term`: all its messages are in the outboxes, and it
@@ -121,47 +130,74 @@ struct InboundReader<'a> {
 
 impl InboundReader<'_> {
     fn principal(&mut self, identity: ClientIdentity) -> Arc<Principal> {
-        let at = self.principals.iter().position(|principal| principal.identity == identity);
-        let principal = at.map_or_else(|| Principal::new(&self.server.node.users, identity), |at| self.principals.remove(at));
+        let principal = match self.principals.iter().position(|principal| principal.identity == identity) {
+            Some(at) => self.principals.remove(at),
+            None => Principal::new(&self.server.node.users, identity),
+        };
         self.principals.truncate(PRINCIPALS_MAX);
         self.principals.insert(0, Arc::clone(&principal));
         principal
     }
 
     fn batch(&mut self, id: u64, mut payload: Vec<u8>, reserved: Option<Reserved>) -> Result<(), Malformed> {
-        let (ForwardServer { node, decode, running, .. }, link) = (self.server, self.link);
+        let ForwardServer { node, decode, running, .. } = self.server;
+        let link = self.link;
         let mut fields = Fields::new(&payload);
         let (header, identity) = BatchHeader::read(&mut fields)?;
         let start = payload.len() - fields.rest().len();
         link.last_batch.fetch_max(id, SeqCst);
-        let (credit, is_cancelled) = (AtomicUsize::new(CREDIT_BYTES), AtomicBool::new(false));
-        let sink =
-            Arc::new(BatchSink { link: Arc::clone(link), id, client: header.client, credit, is_cancelled, running: Arc::clone(running) });
+        let sink = Arc::new(BatchSink {
+            link: Arc::clone(link),
+            id,
+            client: header.client,
+            credit: AtomicUsize::new(CREDIT_BYTES),
+            is_cancelled: AtomicBool::new(false),
+            running: Arc::clone(running),
+        });
         let replies = Arc::new(ReplyQueue::new(header.client, Arc::clone(&sink) as Arc<dyn ReplySink>, Arc::clone(&node.outlet)));
         let mut running = running.lock();
-        let is_earlier = |other: &BatchSink| other.link.peer == link.peer && other.client == header.client;
-        let earlier = header
-            .follows_gap
-            .then(|| running.values().filter(|(_, other)| is_earlier(other)).map(|(_, other)| Arc::clone(other)).collect());
+        let earlier = if header.follows_gap {
+            let sinks = running.values().map(|(_, sink)| sink);
+            sinks.filter(|other| other.link.peer == link.peer && other.client == header.client).cloned().collect()
+        } else {
+            Vec::new()
+        };
         running.insert((link.id, id), (Arc::clone(&replies), sink));
         drop(running);
+        let principal = self.principal(identity);
         if header.is_call {
             payload.drain(..start);
-            let (principal, deadline) = (self.principal(identity), Instant::now() + Duration::from_millis(header.timeout_ms.into()));
-            let (peer, term, context, path) = (link.peer, header.term, header.context, ReturnPath { replies, _reserved: reserved });
-            self.calls.push(InboundCall { peer, term, context, deadline, principal, request: payload, path });
+            self.calls.push(InboundCall {
+                peer: link.peer,
+                term: header.term,
+                context: header.context,
+                deadline: Instant::now() + Duration::from_millis(header.timeout_ms.into()),
+                principal,
+                request: payload,
+                path: ReturnPath { replies, _reserved: reserved },
+            });
             return Ok(());
         }
-        let (principal, pipeline) = (self.principal(identity), Pipeline::new(Arc::clone(node), replies, Scope::Forwarded(header.term)));
-        let (earlier, arrived, decode) = (earlier.unwrap_or_default(), Instant::now(), *decode);
-        self.tasks.push(BatchTask { header, payload, start, _reserved: reserved, principal, pipeline, earlier, arrived, decode });
+        let pipeline = Pipeline::new(Arc::clone(node), replies, Scope::Forwarded(header.term));
+        self.tasks.push(BatchTask {
+            header,
+            payload,
+            start,
+            _reserved: reserved,
+            principal,
+            pipeline,
+            earlier,
+            arrived: Instant::now(),
+            decode: *decode,
+        });
         Ok(())
     }
 }
 
 impl FrameHandler for InboundReader<'_> {
     fn frame(&mut self, Frame { kind, lane, payload, reserved }: Frame<'_>) -> Result<(), Malformed> {
-        let (node, link) = (&self.server.node, self.link);
+        let node = &self.server.node;
+        let link = self.link;
         let Some(payload) = payload else {
             link.outbox.send(FrameKind::Rejected, lane, &[]);
             return Ok(());
@@ -184,7 +220,8 @@ impl FrameHandler for InboundReader<'_> {
                 }
             }
             FrameKind::Interest => {
-                let (kind, count) = (if fields.flag()? { pubsub::TopicKind::Pattern } else { pubsub::TopicKind::Channel }, fields.u32()?);
+                let kind = if fields.flag()? { pubsub::TopicKind::Pattern } else { pubsub::TopicKind::Channel };
+                let count = fields.u32()?;
                 node.shared.channels.set_remote((link.id, Arc::clone(link) as Arc<dyn RemoteNode>), kind, fields.rest(), count as usize);
             }
             FrameKind::EtcdUrl => node.shared.etcd_urls.learn(link.peer, &payload),
@@ -227,8 +264,12 @@ impl ReplySink for BatchSink {
     fn offer(&self, bytes: &[u8]) -> io::Result<(usize, bool)> {
         let taken = &bytes[..bytes.len().min(self.credit.load(SeqCst))];
         self.credit.fetch_sub(taken.len(), SeqCst);
-        let is_open = taken.chunks(CHUNK_BYTES).all(|chunk| self.link.outbox.send(FrameKind::Replies, self.id, &[chunk]));
-        if is_open { Ok((taken.len(), !taken.is_empty())) } else { Err(io::ErrorKind::BrokenPipe.into()) }
+        for chunk in taken.chunks(CHUNK_BYTES) {
+            if !self.link.outbox.send(FrameKind::Replies, self.id, &[chunk]) {
+                return Err(io::ErrorKind::BrokenPipe.into());
+            }
+        }
+        Ok((taken.len(), !taken.is_empty()))
     }
 
     fn close(&self) {
@@ -270,18 +311,23 @@ impl BatchTask {
         let BatchTask { header, pipeline, .. } = self;
         let mut requests = (self.decode)(&self.payload[self.start..], header.context, &pipeline.node.shared);
         for request in &mut requests {
-            (request.format.enveloped, request.timeout_ms) = (true, header.timeout_ms);
-            request.metric().into_iter().for_each(|metric| pipeline.node.outlet.metrics.count_request(metric));
+            request.format.enveloped = true;
+            request.timeout_ms = header.timeout_ms;
+            if let Some(metric) = request.metric() {
+                pipeline.node.outlet.metrics.count_request(metric);
+            }
         }
         pipeline.begin(Some(self.arrived));
         let must_wait = || self.earlier.iter().any(|earlier| earlier.is_running());
         while must_wait() && !pipeline.time_left(header.timeout_ms).is_zero() {
             std::thread::sleep(Duration::from_millis(1));
         }
-        let runnable = match () {
-            () if must_wait() => 0,
-            () if header.has_scripts => requests.len(),
-            () => requests.iter().take_while(|request| !request.lacks_script()).count(),
+        let runnable = if must_wait() {
+            0
+        } else if header.has_scripts {
+            requests.len()
+        } else {
+            requests.iter().take_while(|request| !request.lacks_script()).count()
         };
         let mut done = 0;
         while done < runnable {

@@ -48,7 +48,8 @@ pub(super) trait FrameHandler {
 
 /// Runs a link until it closes, and returns the cause. Batches of several chunks are charged to `input`.
 pub(super) fn run(stream: &Arc<Stream>, outbox: &Arc<Outbox>, input: &Arc<InputBudget>, handler: &mut dyn FrameHandler) -> io::Error {
-    let (writing, frames) = (Arc::clone(stream), Arc::clone(outbox));
+    let writing = Arc::clone(stream);
+    let frames = Arc::clone(outbox);
     let writer = spawn("forward-writer", move || {
         let failure = write(&writing, &frames).err();
         // Wakes the reader. Ignore errors: the link may already be closed.
@@ -61,17 +62,24 @@ pub(super) fn run(stream: &Arc<Stream>, outbox: &Arc<Outbox>, input: &Arc<InputB
     };
     outbox.close();
     let _ = stream.shutdown(Shutdown::Both);
-    writer.ok().and_then(join_thread).filter(|failure| failure.kind() == ErrorKind::TimedOut).unwrap_or(cause)
+    match writer.ok().and_then(join_thread) {
+        Some(failure) if failure.kind() == ErrorKind::TimedOut => failure,
+        _ => cause,
+    }
 }
 
 fn write(stream: &Stream, outbox: &Outbox) -> io::Result<()> {
     let mut bytes = Vec::new();
     while outbox.take(&mut bytes, PING_EVERY) {
-        let (mut rest, mut blocked_since) = (&bytes[..], None);
+        let mut rest = &bytes[..];
+        let mut blocked_since = None;
         // Never block in a write: with TLS, that would hold the lock that the reader needs.
         while let (taken, false) = stream.offer(rest)? {
             rest = &rest[taken..];
-            let since = *blocked_since.insert(blocked_since.filter(|_| taken == 0).unwrap_or_else(Instant::now));
+            if taken > 0 {
+                blocked_since = None;
+            }
+            let since = blocked_since.get_or_insert_with(Instant::now);
             if since.elapsed() > STALL_TIMEOUT {
                 return Err(io::Error::new(ErrorKind::TimedOut, format!("the other node read nothing for {STALL_TIMEOUT:?}")));
             }
@@ -90,9 +98,25 @@ struct Partial {
     reserved: Option<Reserved>,
 }
 
+impl Partial {
+    /// Begins a frame. A batch gets no payload unless `input` has room for it.
+    fn new(header: ChunkHeader, input: &Arc<InputBudget>) -> Partial {
+        let mut reserved = None;
+        if header.kind == FrameKind::Batch {
+            if !input.try_reserve(header.frame_bytes) {
+                return Partial { header, received: 0, payload: None, reserved: None };
+            }
+            reserved = Some(Reserved(Arc::clone(input), header.frame_bytes));
+        }
+        Partial { header, received: 0, payload: Some(Vec::with_capacity(header.frame_bytes)), reserved }
+    }
+}
+
 fn read(mut stream: &Stream, input: &Arc<InputBudget>, handler: &mut dyn FrameHandler) -> io::Result<()> {
     stream.socket().set_read_timeout(Some(STALL_TIMEOUT))?;
-    let (mut buffer, mut filled, mut partials) = (vec![0; RECEIVE_BYTES], 0, HashMap::new());
+    let mut buffer = vec![0; RECEIVE_BYTES];
+    let mut filled = 0;
+    let mut partials = HashMap::new();
     let malformed = |Malformed(reason)| io::Error::new(ErrorKind::InvalidData, reason);
     loop {
         filled += match stream.read(&mut buffer[filled..]) {
@@ -131,16 +155,14 @@ fn assemble<'a>(
     if chunk.len() == frame_bytes {
         return Ok((kind != FrameKind::Ping).then(|| Frame { kind, lane, payload: Some(chunk.into()), reserved: None }));
     }
-    let partial = partials.entry(lane).or_insert_with(|| {
-        let reserved = (kind == FrameKind::Batch && input.try_reserve(frame_bytes)).then(|| Reserved(Arc::clone(input), frame_bytes));
-        let payload = (kind != FrameKind::Batch || reserved.is_some()).then(|| Vec::with_capacity(frame_bytes));
-        Partial { header, received: 0, payload, reserved }
-    });
+    let partial = partials.entry(lane).or_insert_with(|| Partial::new(header, input));
     partial.received += chunk.len();
     if partial.header != header || partial.received > frame_bytes {
         return Err(Malformed(format!("a chunk of {header:?} does not continue {:?}", partial.header)));
     }
-    partial.payload.iter_mut().for_each(|payload| payload.extend_from_slice(chunk));
+    if let Some(payload) = &mut partial.payload {
+        payload.extend_from_slice(chunk);
+    }
     let complete = if partial.received == frame_bytes { partials.remove(&lane) } else { None };
     Ok(complete.map(|Partial { payload, reserved, .. }| Frame { kind, lane, payload: payload.map(Cow::Owned), reserved }))
 }

@@ -78,20 +78,28 @@ impl Voter for Outbound {
 
 impl Outbound {
     pub(super) fn new(peer: NodeId, node: Arc<NodeContext>) -> Outbound {
-        let (outbox, last_batch, batches, synced, acknowledged) = Default::default();
-        Outbound { peer, node, outbox, last_batch, batches, synced, acknowledged }
+        Outbound {
+            peer,
+            node,
+            outbox: Arc::default(),
+            last_batch: AtomicU64::new(0),
+            batches: Mutex::default(),
+            synced: Mutex::default(),
+            acknowledged: Condvar::new(),
+        }
     }
 
     /// Runs the link until it closes, and returns the cause. `id` must be unique among all links.
     pub(super) fn run(self: &Arc<Self>, id: u64, stream: &Arc<Stream>) -> io::Error {
-        let (channels, mut reader) = (&self.node.shared.channels, OutboundReader { link: self, marker: None });
+        let channels = &self.node.shared.channels;
+        let mut reader = OutboundReader { link: self, marker: None };
         self.outbox.send(FrameKind::EtcdUrl, SUBSCRIPTIONS_LANE, &[self.node.shared.etcd_urls.own().unwrap_or_default().as_bytes()]);
         channels.add_voter(id, Arc::clone(self) as Arc<dyn Voter>);
         let cause = link::run(stream, &self.outbox, &self.node.outlet.memory.input, &mut reader);
         channels.remove_voter(id);
         channels.interrupt(self.peer);
         for (id, batch) in std::mem::take(&mut *self.batches.lock()) {
-            let was_not_read = reader.marker.is_some_and(|(term, last)| batch.term() == term && id > last);
+            let was_not_read = reader.marker.is_some_and(|marker| batch.term() == marker.term && id > marker.last_batch);
             batch.end(if was_not_read { BatchEnd::NotExecuted } else { BatchEnd::Broken });
         }
         cause
@@ -101,11 +109,11 @@ impl Outbound {
     pub(super) fn send(&self, payload: &[&[u8]], recipient: Arc<dyn Recipient>) -> Option<u64> {
         let id = self.last_batch.fetch_add(1, Relaxed) + 1;
         self.batches.lock().insert(id, recipient);
-        let is_sent = self.outbox.send(FrameKind::Batch, id, payload);
-        if !is_sent {
+        if !self.outbox.send(FrameKind::Batch, id, payload) {
             self.batches.lock().remove(&id);
+            return None;
         }
-        is_sent.then_some(id)
+        Some(id)
     }
 
     pub(super) fn grant(&self, batch: u64, credit: usize) {
@@ -144,17 +152,30 @@ impl Outbound {
     /// Waits up to `timeout` until the voter has acknowledged the subscriptions up to `sequence`. Returns true if it has, and this node has
     /// also applied the voter's last user change.
     pub(crate) fn wait_until_synced(&self, sequence: u64, timeout: Duration) -> bool {
-        let (deadline, mut synced) = (Instant::now() + timeout, self.synced.lock());
-        while synced.sequence < sequence && !self.acknowledged.wait_until(&mut synced, deadline).timed_out() {}
+        let deadline = Instant::now() + timeout;
+        let mut synced = self.synced.lock();
+        while synced.sequence < sequence {
+            if self.acknowledged.wait_until(&mut synced, deadline).timed_out() {
+                break;
+            }
+        }
         synced.sequence >= sequence && self.node.users.last_change() >= synced.users
     }
+}
+
+/// What a voter sends once it has drained and stepped down.
+#[derive(Clone, Copy)]
+struct EndMarker {
+    term: u64,
+    /// The last batch that it had read then.
+    last_batch: u64,
 }
 
 /// The state of a link's reading thread.
 struct OutboundReader<'a> {
     link: &'a Outbound,
-    /// The term of the last end marker, and the last batch that the voter had read then.
-    marker: Option<(u64, u64)>,
+    /// The last one received.
+    marker: Option<EndMarker>,
 }
 
 impl OutboundReader<'_> {
@@ -162,9 +183,12 @@ impl OutboundReader<'_> {
     /// user could receive the message.
     fn message(&self, mut fields: Fields<'_>) -> Result<(), Malformed> {
         let Outbound { node, peer, .. } = self.link;
-        let (leader, users, length) = (self.link.as_leader(fields.u64()?), fields.u64()?, fields.u32()?);
+        let leader = self.link.as_leader(fields.u64()?);
+        let users = fields.u64()?;
+        let length = fields.u32()?;
         let message = ChannelMessage { channel: fields.bytes(length as usize)?, payload: fields.rest() };
-        let (channels, began) = (&node.shared.channels, Instant::now());
+        let channels = &node.shared.channels;
+        let began = Instant::now();
         while node.users.last_change() < users {
             if began.elapsed() > USERS_TIMEOUT || !channels.has_subscribers() {
                 channels.follow(Some(leader));
@@ -180,35 +204,48 @@ impl OutboundReader<'_> {
 
 impl FrameHandler for OutboundReader<'_> {
     fn frame(&mut self, Frame { kind, lane, payload, .. }: Frame<'_>) -> Result<(), Malformed> {
-        let (link, payload) = (self.link, payload.unwrap_or_default());
-        let (channels, mut fields) = (&link.node.shared.channels, Fields::new(&payload));
+        let link = self.link;
+        let channels = &link.node.shared.channels;
+        let payload = payload.unwrap_or_default();
+        let mut fields = Fields::new(&payload);
         match kind {
             FrameKind::Replies => {
                 let Some(batch) = link.batches.lock().get(&lane).cloned() else { return Ok(()) };
-                match batch.receive(&payload)? {
-                    (true, _) => drop(link.batches.lock().remove(&lane)),
-                    (false, credit) => link.grant(lane, credit),
+                let (is_complete, credit) = batch.receive(&payload)?;
+                if is_complete {
+                    link.batches.lock().remove(&lane);
+                } else {
+                    link.grant(lane, credit);
                 }
             }
             FrameKind::Rejected | FrameKind::Evicted => {
                 let batch = link.batches.lock().remove(&lane);
-                batch.iter().for_each(|batch| batch.end(if kind == FrameKind::Rejected { BatchEnd::Congested } else { BatchEnd::Evicted }));
+                if let Some(batch) = batch {
+                    batch.end(if kind == FrameKind::Rejected { BatchEnd::Congested } else { BatchEnd::Evicted });
+                }
             }
             FrameKind::Synced => {
-                let (sequence, serving, users, demands_login) = (fields.u64()?, fields.u64()?, fields.u64()?, fields.flag()?);
+                let sequence = fields.u64()?;
+                let serving = fields.u64()?;
+                let users = fields.u64()?;
+                let demands_login = fields.flag()?;
                 let mut synced = link.synced.lock();
                 if serving > synced.term {
-                    (synced.term, synced.sequence_before_term) = (serving, synced.sequence);
+                    synced.term = serving;
+                    synced.sequence_before_term = synced.sequence;
                 }
-                (synced.sequence, synced.users, synced.demands_login) = (sequence, users, Some(demands_login));
+                synced.sequence = sequence;
+                synced.users = users;
+                synced.demands_login = Some(demands_login);
                 link.acknowledged.notify_all();
             }
             FrameKind::Message => self.message(fields)?,
             FrameKind::EtcdUrl => link.node.shared.etcd_urls.learn(link.peer, &payload),
             FrameKind::Lost => channels.interrupt(link.peer),
             FrameKind::EndMarker => {
-                let (term, _) = *self.marker.insert((fields.u64()?, fields.u64()?));
-                channels.end_term(link.as_leader(term));
+                let marker = EndMarker { term: fields.u64()?, last_batch: fields.u64()? };
+                self.marker = Some(marker);
+                channels.end_term(link.as_leader(marker.term));
             }
             other => return Err(Malformed(format!("a frame of kind {other:?} from the accepting node"))),
         }

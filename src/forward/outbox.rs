@@ -54,14 +54,16 @@ impl OutboxState {
     /// On a busy link, yields so that runnable threads can add their frames first. The OS scheduler favours the writer because it sleeps
     /// often, so both ends would otherwise make one system call per frame. A single client is never delayed here.
     fn gather(state: &mut MutexGuard<'_, OutboxState>) {
-        for _ in 0..if state.busy_for > 0 { YIELDS_MAX } else { 0 } {
+        let yields = if state.busy_for > 0 { YIELDS_MAX } else { 0 };
+        for _ in 0..yields {
             let before = state.frames;
             MutexGuard::unlocked(state, std::thread::yield_now);
             if state.frames == before {
                 break;
             }
         }
-        state.busy_for = if std::mem::take(&mut state.frames) > 1 { BUSY_WRITES } else { state.busy_for.saturating_sub(1) };
+        state.busy_for = if state.frames > 1 { BUSY_WRITES } else { state.busy_for.saturating_sub(1) };
+        state.frames = 0;
     }
 
     /// Moves chunks from the lanes to `out`, round-robin.
@@ -74,13 +76,18 @@ impl OutboxState {
             let (kind, frame) = &lane.frames[0];
             let chunk = &frame[lane.taken..frame.len().min(lane.taken + CHUNK_BYTES)];
             ChunkHeader { kind: *kind, lane: id, frame_bytes: frame.len() }.write(&[chunk], out);
-            (lane.taken, lane.bytes) = (lane.taken + chunk.len(), lane.bytes - chunk.len());
+            lane.taken += chunk.len();
+            lane.bytes -= chunk.len();
             self.bytes -= chunk.len();
             if lane.taken == frame.len() {
                 lane.taken = 0;
                 lane.frames.pop_front();
             }
-            if lane.frames.is_empty() { drop(self.lanes.remove(&id)) } else { self.turns.push_back(id) }
+            if lane.frames.is_empty() {
+                self.lanes.remove(&id);
+            } else {
+                self.turns.push_back(id);
+            }
         }
     }
 }
@@ -91,7 +98,9 @@ impl Outbox {
     }
 
     fn count(&self, before: usize, now: usize) {
-        self.share.iter().for_each(|share| share.replace(before, now));
+        if let Some(share) = &self.share {
+            share.replace(before, now);
+        }
     }
 
     /// Queues a frame that consists of these parts. Returns false if the link is closed; the frame was then certainly not sent.
@@ -131,8 +140,9 @@ impl Outbox {
     /// it. The other node discards the chunks that it has received at the next [`FrameKind::Cancel`].
     pub(super) fn withdraw(&self, lane: u64) -> bool {
         let mut state = self.state.lock();
-        let Some(bytes) = state.lanes.get(&lane).filter(|lane| lane.frames[0].0 == FrameKind::Batch).map(|lane| lane.bytes) else {
-            return false;
+        let bytes = match state.lanes.get(&lane) {
+            Some(queue) if queue.frames[0].0 == FrameKind::Batch => queue.bytes,
+            _ => return false,
         };
         state.lanes.remove(&lane);
         state.turns.retain(|id| *id != lane);
@@ -148,7 +158,8 @@ impl Outbox {
 
     /// Replaces `out` with the next bytes to write, or with a ping after `idle`. Returns false if the link is closed. Only for the writer.
     pub(super) fn take(&self, out: &mut Vec<u8>, idle: Duration) -> bool {
-        let (deadline, mut state) = (Instant::now() + idle, self.state.lock());
+        let deadline = Instant::now() + idle;
+        let mut state = self.state.lock();
         state.is_writing = false;
         while state.is_empty() && !state.is_closed {
             if self.changed.wait_until(&mut state, deadline).timed_out() {

@@ -1,7 +1,7 @@
 //! A unary call from its request to its reply. It runs here if this node leads, and otherwise goes over the forwarding link. It is tried
 //! again, until its deadline, while it has had no effect. **A write without a reply is never sent again.**
 
-use crate::forward::call::{CallEnd, ForwardedCall};
+use crate::forward::call::{CallEnd, CallRequest, ForwardedCall};
 use crate::forward::forwarder::Route;
 use crate::protocols::etcd::call::{Message, Method};
 use crate::protocols::etcd::service::attempt::Attempt;
@@ -182,9 +182,9 @@ impl Unary {
                 Err(Setback::Passing(Status::TIMED_OUT))
             }
             Route::Link(link, term) => {
-                let (request, memory) =
-                    ((wire::context_of(self.method), &self.message[..]), services.node().outlet.memory.output.reservation());
-                let call = ForwardedCall::send((link, term), request, &job.principal, job.deadline - now, memory, &job.wake);
+                let request = CallRequest { context: wire::context_of(self.method), bytes: &self.message };
+                let memory = services.node().outlet.memory.output.reservation();
+                let call = ForwardedCall::send(link, term, request, &job.principal, job.deadline - now, memory, &job.wake);
                 Ok(UnaryState::Forwarded(call.ok_or(Setback::Passing(Status::NO_LEADER))?, now + CHECK_INTERVAL))
             }
             Route::Relay => Err(Status::old_leader().into()),
