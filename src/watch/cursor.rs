@@ -125,8 +125,8 @@ impl Cursor {
     fn begin_state(&mut self, watches: &Watches, failed_attempts: u8) -> Step {
         // The state covers the backlog.
         watches.take_backlog(&self.request.range, self.slot);
-        let (range, memory) = (RangeAt::new(watches.values.store.applied()), watches.memory.reservation());
-        self.phase = Phase::State(Box::new(StateTransfer { range, is_first: true, memory, failed_attempts }));
+        let range = RangeAt::new(watches.values.store.applied());
+        self.phase = Phase::State(Box::new(StateTransfer { range, is_first: true, memory: watches.memory.reservation(), failed_attempts }));
         self.next_page(watches)
     }
 
@@ -136,7 +136,8 @@ impl Cursor {
             // Watches that wait for memory while they hold some could wait for each other.
             return if state.memory.bytes() > 0 { self.restart_state(watches) } else { Step::Retry };
         }
-        let (limits, WatchRequest { range, keys_only, .. }) = (&watches.limits, &self.request);
+        let limits = &watches.limits;
+        let WatchRequest { range, keys_only, .. } = &self.request;
         let Ok((page, end)) = state.range.peek(&watches.values.store, range, limits.page_keys, limits.message_bytes, *keys_only) else {
             return self.restart_state(watches);
         };
@@ -150,14 +151,17 @@ impl Cursor {
         if memory.is_none() {
             return Step::Retry;
         }
-        let (revision, is_first, is_last) = (state.range.revision(), std::mem::take(&mut state.is_first), !page.more);
+        let revision = state.range.revision();
+        let is_first = std::mem::take(&mut state.is_first);
+        let is_last = !page.more;
         let items = match self.copy(watches, found) {
             Ok(items) => items,
             Err(fault) => return self.fail(fault),
         };
         if is_last {
             self.phase = if self.request.state_only { Phase::Done } else { Phase::Events(None) };
-            (self.request.seen, self.reports_progress) = (revision, false);
+            self.request.seen = revision;
+            self.reports_progress = false;
         }
         Step::Send(Message { id: self.id, revision, body: Body::State { is_first, is_last, items }, _memory: memory })
     }
@@ -181,13 +185,16 @@ impl Cursor {
         if memory.is_none() && !found.is_empty() {
             return Step::Retry;
         }
-        current.take_if(|_| cut.is_none());
+        if cut.is_none() {
+            *current = None;
+        }
         let items = match self.copy(watches, found) {
             Ok(items) => items,
             Err(fault) => return self.fail(fault),
         };
         self.request.seen = self.request.seen.max(cut.unwrap_or(backlog.position));
-        if !std::mem::take(&mut self.reports_progress) && items.is_empty() {
+        let reports_progress = std::mem::take(&mut self.reports_progress);
+        if !reports_progress && items.is_empty() {
             return Step::Idle;
         }
         watches.metrics.events.add(items.len() as u64);
@@ -196,22 +203,27 @@ impl Cursor {
 
     /// Copies the values. One that cannot be read ends the watch, because skipping it would be a gap.
     fn copy(&self, watches: &Watches, found: Vec<Found>) -> Result<Vec<Item>, Fault> {
-        let read = |key: &[u8], located: &Located| {
-            let mut bytes = Vec::new();
-            if !self.request.keys_only {
-                watches.values.read(key, located, 0..located.value_bytes, &mut bytes).map_err(|error| unreadable(&error))?;
-            }
-            Ok::<_, Fault>(bytes)
-        };
-        let item = |Found { key, revision, value, previous }| {
-            let counters =
-                value.as_ref().map(|value| watches.values.counters(&key, value)).transpose().map_err(|error| unreadable(&error))?;
-            let created = counters.map_or(revision, |counters| counters.created);
-            let value = value.map(|value| read(&key, &value)).transpose()?;
-            let previous = previous.map(|old| read(&key, &old).map(|bytes| Value { version: old.version, bytes })).transpose()?;
-            Ok(Item { key, revision, created, value, previous })
-        };
-        found.into_iter().map(item).collect()
+        found.into_iter().map(|found| self.copy_item(watches, found)).collect()
+    }
+
+    fn copy_item(&self, watches: &Watches, Found { key, revision, value, previous }: Found) -> Result<Item, Fault> {
+        let mut item = Item { key, revision, created: revision, value: None, previous: None };
+        if let Some(value) = value {
+            item.created = watches.values.counters(&item.key, &value).map_err(|error| unreadable(&error))?.created;
+            item.value = Some(self.copy_value(watches, &item.key, &value)?);
+        }
+        if let Some(previous) = previous {
+            item.previous = Some(Value { version: previous.version, bytes: self.copy_value(watches, &item.key, &previous)? });
+        }
+        Ok(item)
+    }
+
+    fn copy_value(&self, watches: &Watches, key: &[u8], located: &Located) -> Result<Vec<u8>, Fault> {
+        let mut bytes = Vec::new();
+        if !self.request.keys_only {
+            watches.values.read(key, located, 0..located.value_bytes, &mut bytes).map_err(|error| unreadable(&error))?;
+        }
+        Ok(bytes)
     }
 
     fn send(&self, body: Body, memory: Option<Reservation>) -> Step {

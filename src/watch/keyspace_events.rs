@@ -59,8 +59,15 @@ pub(crate) struct KeyspaceEvents {
 impl KeyspaceEvents {
     pub(crate) fn start(values: Values, channels: Arc<Channels>) -> Result<KeyspaceEvents> {
         let signals = Arc::<Signals>::default();
-        let (leadership, position, classes, setting_version) = Default::default();
-        let publisher = Publisher { values, channels, signals: Arc::clone(&signals), leadership, position, classes, setting_version };
+        let publisher = Publisher {
+            values,
+            channels,
+            signals: Arc::clone(&signals),
+            leadership: Leadership::default(),
+            position: 0,
+            classes: String::new(),
+            setting_version: 0,
+        };
         Ok(KeyspaceEvents { signals, thread: Some(spawn("keyspace-events", move || publisher.run())?) })
     }
 
@@ -68,16 +75,25 @@ impl KeyspaceEvents {
     pub(crate) fn advance(&self, now: Leadership) {
         let mut known = self.signals.leadership.lock();
         let time = if now.time == 0 && now.term == known.term { known.time } else { now.time };
-        let has_applied = std::mem::replace(&mut *known, Leadership { time, ..now }).applied < now.applied;
+        let has_applied = known.applied < now.applied;
+        *known = Leadership { time, ..now };
         drop(known);
-        self.thread.iter().filter(|_| has_applied && self.signals.is_enabled.load(SeqCst)).for_each(|thread| thread.thread().unpark());
+        if has_applied
+            && self.signals.is_enabled.load(SeqCst)
+            && let Some(thread) = &self.thread
+        {
+            thread.thread().unpark();
+        }
     }
 }
 
 impl Drop for KeyspaceEvents {
     fn drop(&mut self) {
         self.signals.is_stopping.store(true, SeqCst);
-        self.thread.take().inspect(|thread| thread.thread().unpark()).into_iter().for_each(join_thread);
+        if let Some(thread) = self.thread.take() {
+            thread.thread().unpark();
+            join_thread(thread);
+        }
     }
 }
 
@@ -115,7 +131,8 @@ impl Publisher {
                 return;
             }
             self.publish_up_to(setting.version);
-            (self.classes, self.setting_version) = (self.read_classes(setting_key, &setting), setting.version);
+            self.classes = self.read_classes(setting_key, &setting);
+            self.setting_version = setting.version;
             self.signals.is_enabled.store(!self.classes.is_empty(), SeqCst);
         }
         self.publish_up_to(applied);

@@ -36,8 +36,13 @@ pub(crate) struct WatchLimits {
 
 impl Default for WatchLimits {
     fn default() -> WatchLimits {
-        let (per_connection, per_node) = (WATCHES_PER_CONNECTION_MAX, WATCHES_MAX);
-        WatchLimits { per_connection, per_node, message_bytes: 64 << 10, page_keys: 1_000, notify_changes: 1_024 }
+        WatchLimits {
+            per_connection: WATCHES_PER_CONNECTION_MAX,
+            per_node: WATCHES_MAX,
+            message_bytes: 64 << 10,
+            page_keys: 1_000,
+            notify_changes: 1_024,
+        }
     }
 }
 
@@ -79,21 +84,20 @@ impl Watches {
     /// `memory` holds the watches and their messages. The host charges it with those that are unsent.
     pub(crate) fn new(values: Values, cluster: u128, memory: Share, limits: WatchLimits) -> Watches {
         let registered = Mutex::new(Registered { registry: Registry::default(), memory: memory.reservation() });
-        let (metrics, count, position, watchers, descriptors, fresh_before, users, wait_queues) = Default::default();
         Watches {
             values,
             cluster,
             memory,
             limits,
-            metrics,
+            metrics: WatchMetrics::default(),
             registered,
-            count,
-            position,
-            watchers,
-            descriptors,
-            fresh_before,
-            users,
-            wait_queues,
+            count: AtomicUsize::new(0),
+            position: AtomicU64::new(0),
+            watchers: Mutex::default(),
+            descriptors: AtomicUsize::new(0),
+            fresh_before: AtomicU64::new(0),
+            users: AtomicU64::new(0),
+            wait_queues: WaitQueues::default(),
         }
     }
 
@@ -124,21 +128,28 @@ impl Watches {
     pub(crate) fn notify(&self) -> bool {
         let store = &self.values.store;
         let mut registered = self.registered.lock();
-        let progress = registered.registry.advance(store.history(), || store.applied(), self.limits.notify_changes);
+        let marks = registered.registry.advance(store.history(), || store.applied(), self.limits.notify_changes);
         self.position.store(registered.registry.position, SeqCst);
         drop(registered);
-        progress.to_wake.iter().for_each(|watcher| watcher.wake());
-        self.wait_queues.notify(|range, slot| _ = self.take_backlog(range, slot));
-        progress.has_marked
+        for watcher in &marks.to_wake {
+            watcher.wake();
+        }
+        self.wait_queues.notify(|range, slot| {
+            self.take_backlog(range, slot);
+        });
+        marks.has_marked
     }
 
     /// Records the age of the node's state: the result of [`age_at`](crate::replica::age::age_at). An unknown age does not erase what was
     /// known before, so a leader whose Raft thread pauses for a moment keeps its watches.
     pub(crate) fn note_age(&self, now: u64, age: Option<u64>) {
-        match age.map(|age| (now + 1).saturating_sub(age)) {
-            None => self.fresh_before.store(0, SeqCst),
-            Some(time) if time > self.fresh_before.load(SeqCst) => _ = self.fresh_before.fetch_max(time, SeqCst),
-            Some(_) => {}
+        let Some(age) = age else {
+            self.fresh_before.store(0, SeqCst);
+            return;
+        };
+        let time = (now + 1).saturating_sub(age);
+        if time > self.fresh_before.load(SeqCst) {
+            self.fresh_before.fetch_max(time, SeqCst);
         }
     }
 
@@ -156,36 +167,50 @@ impl Watches {
     /// evicts the slowest ones while memory is exhausted.
     pub(crate) fn supervise(&self, now: u64) {
         let users = self.values.store.users();
-        let must_wake = (self.users.swap(users, SeqCst) != users || !self.may_serve(now)) && self.count() > 0;
+        let users_before = self.users.swap(users, SeqCst);
+        let must_wake = (users != users_before || !self.may_serve(now)) && self.count() > 0;
         if !must_wake && !self.memory.is_exhausted() {
             return;
         }
         let watchers: Vec<Arc<dyn Watcher>> = self.watchers.lock().values().cloned().collect();
-        watchers.iter().filter(|_| must_wake).for_each(|watcher| watcher.wake());
+        if must_wake {
+            for watcher in &watchers {
+                watcher.wake();
+            }
+        }
         let mut blocked: Vec<_> = watchers.iter().filter_map(|watcher| Some((watcher.blocked_since()?, watcher))).collect();
         blocked.sort_by_key(|(since, _)| *since);
-        let slowest = blocked.iter().take_while(|(since, _)| since + BLOCKED_MIN_MS <= now && self.memory.is_exhausted());
-        slowest.for_each(|(_, watcher)| watcher.evict());
+        for (since, watcher) in blocked {
+            if now < since + BLOCKED_MIN_MS || !self.memory.is_exhausted() {
+                break;
+            }
+            watcher.evict();
+        }
     }
 
     /// Adds a connection, and returns its number.
     pub(crate) fn connect(&self, watcher: Arc<dyn Watcher>) -> u64 {
         let mut watchers = self.watchers.lock();
         let number = watchers.last_key_value().map_or(0, |(last, _)| last + 1);
-        self.descriptors.fetch_add(watcher.has_descriptor().into(), SeqCst);
+        if watcher.has_descriptor() {
+            self.descriptors.fetch_add(1, SeqCst);
+        }
         watchers.insert(number, watcher);
         number
     }
 
     pub(crate) fn disconnect(&self, number: u64) {
         let watcher = self.watchers.lock().remove(&number);
-        self.descriptors.fetch_sub(watcher.is_some_and(|watcher| watcher.has_descriptor()).into(), SeqCst);
+        if watcher.is_some_and(|watcher| watcher.has_descriptor()) {
+            self.descriptors.fetch_sub(1, SeqCst);
+        }
     }
 
     /// Registers a watch that has everything up to `seen`.
     pub(crate) fn register(&self, range: &KeyRange, seen: u64, mailbox: &Arc<Mailbox>, id: u64) -> Result<SlotId, Fault> {
         let Registered { registry, memory } = &mut *self.registered.lock();
-        let (bytes, limit) = (memory.bytes() + bytes_of(range), self.limits.per_node);
+        let bytes = memory.bytes() + bytes_of(range);
+        let limit = self.limits.per_node;
         if registry.len() >= limit {
             return Err(Fault::overload(format!("this node has its maximum of {limit} watches; use another node, or shorter prefixes")));
         }

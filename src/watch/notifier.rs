@@ -36,14 +36,21 @@ impl Notifier {
 
     /// Wakes the thread if entries were applied while there are watches. Never blocks.
     pub(crate) fn wake_if_behind(&self) {
-        self.thread.iter().filter(|_| self.watches.has_unread()).for_each(|thread| thread.thread().unpark());
+        if self.watches.has_unread()
+            && let Some(thread) = &self.thread
+        {
+            thread.thread().unpark();
+        }
     }
 }
 
 impl Drop for Notifier {
     fn drop(&mut self) {
         self.is_stopping.store(true, SeqCst);
-        self.thread.take().inspect(|thread| thread.thread().unpark()).into_iter().for_each(join_thread);
+        if let Some(thread) = self.thread.take() {
+            thread.thread().unpark();
+            join_thread(thread);
+        }
     }
 }
 
@@ -58,7 +65,10 @@ pub(crate) fn refresh(watches: &Watches) -> u64 {
 fn run(watches: &Watches, is_stopping: &AtomicBool) {
     let mut supervise_at = 0;
     while !is_stopping.load(SeqCst) {
-        let is_unwatched = watches.has_unread() && !watches.notify();
+        let mut is_unwatched = false;
+        if watches.has_unread() {
+            is_unwatched = !watches.notify();
+        }
         let now = machine_time();
         if now >= supervise_at {
             watches.supervise(refresh(watches));

@@ -94,6 +94,15 @@ impl Slots {
     fn get(&mut self, slot: SlotId) -> &mut Slot {
         self.all[slot.0].as_mut().expect("a watch keeps its slot until it is removed")
     }
+
+    fn insert(&mut self, slot: Slot) -> SlotId {
+        if let Some(id) = self.free.pop() {
+            self.all[id.0] = Some(slot);
+            return id;
+        }
+        self.all.push(Some(slot));
+        SlotId(self.all.len() - 1)
+    }
 }
 
 #[derive(Default)]
@@ -107,13 +116,14 @@ struct Group {
 
 impl Group {
     /// Records that the revisions `first ..= last` may have changed keys of the group.
-    fn mark(&mut self, first: u64, last: u64, slots: &mut Slots, progress: &mut Progress) {
-        (self.last_change, progress.has_marked) = (self.last_change.max(last), true);
+    fn mark(&mut self, first: u64, last: u64, slots: &mut Slots, marks: &mut Marks) {
+        self.last_change = self.last_change.max(last);
+        marks.has_marked = true;
         for slot in self.idle.drain(..) {
             let slot = slots.get(slot);
             slot.mark = Mark::Pending(first);
             if slot.mailbox.post(slot.id) {
-                progress.to_wake.push(Arc::clone(&slot.mailbox.watcher));
+                marks.to_wake.push(Arc::clone(&slot.mailbox.watcher));
             }
         }
     }
@@ -129,7 +139,7 @@ pub(crate) struct Backlog {
 
 /// The result of [`Registry::advance`].
 #[derive(Default)]
-pub(super) struct Progress {
+pub(super) struct Marks {
     /// Whether a watched key has changed.
     pub(super) has_marked: bool,
     /// To be woken once the lock is released.
@@ -160,32 +170,33 @@ impl Registry {
     }
 
     fn groups_of(&mut self, range: &KeyRange) -> (&mut Groups, &mut Slots) {
-        (if let KeyRange::Key(_) = range { &mut self.keys } else { &mut self.prefixes }, &mut self.slots)
+        let groups = if let KeyRange::Key(_) = range { &mut self.keys } else { &mut self.prefixes };
+        (groups, &mut self.slots)
     }
 
     /// Adds a watch that is pending from the revision `first`.
     pub(super) fn add(&mut self, range: &KeyRange, first: u64, mailbox: Arc<Mailbox>, id: u64) -> SlotId {
-        let (name, position) = (indexed(range.prefix()), self.position);
+        let name = indexed(range.prefix());
+        let position = self.position;
         if !matches!(range, KeyRange::Key(_)) {
             *self.lengths.entry(name.len()).or_default() += 1;
         }
         let (groups, slots) = self.groups_of(range);
         // The notifier has not looked for a new group in earlier revisions.
-        groups.entry(name.into()).or_insert_with(|| Group { last_change: position, ..Group::default() }).watches += 1;
-        let slot = slots.free.pop().unwrap_or_else(|| {
-            slots.all.push(None);
-            SlotId(slots.all.len() - 1)
-        });
-        slots.all[slot.0] = Some(Slot { mailbox, id, mark: Mark::Pending(first) });
-        slot
+        let group = groups.entry(name.into()).or_insert_with(|| Group { last_change: position, ..Group::default() });
+        group.watches += 1;
+        slots.insert(Slot { mailbox, id, mark: Mark::Pending(first) })
     }
 
     pub(super) fn remove(&mut self, range: &KeyRange, slot: SlotId) {
-        let (name, (groups, slots)) = (indexed(range.prefix()), self.groups_of(range));
+        let name = indexed(range.prefix());
+        let (groups, slots) = self.groups_of(range);
         let group = groups.get_mut(name).expect("a watch has a group");
         if let Mark::Idle(at) = slots.get(slot).mark {
             group.idle.swap_remove(at);
-            group.idle.get(at).into_iter().for_each(|moved| slots.get(*moved).mark = Mark::Idle(at));
+            if let Some(moved) = group.idle.get(at) {
+                slots.get(*moved).mark = Mark::Idle(at);
+            }
         }
         slots.all[slot.0] = None;
         slots.free.push(slot);
@@ -193,7 +204,9 @@ impl Registry {
         if group.watches == 0 {
             groups.remove(name);
         }
-        if let (KeyRange::Prefix(_) | KeyRange::Span { .. }, Some(count)) = (range, self.lengths.get_mut(&name.len())) {
+        if !matches!(range, KeyRange::Key(_))
+            && let Some(count) = self.lengths.get_mut(&name.len())
+        {
             *count -= 1;
             if *count == 0 {
                 self.lengths.remove(&name.len());
@@ -216,29 +229,40 @@ impl Registry {
     }
 
     /// The notifier's step: marks the watches for about `max_changes` more changes. `applied` returns the store's applied index.
-    pub(super) fn advance(&mut self, history: &History, applied: impl Fn() -> u64, max_changes: usize) -> Progress {
+    pub(super) fn advance(&mut self, history: &History, applied: impl Fn() -> u64, max_changes: usize) -> Marks {
         let Registry { position, keys, prefixes, lengths, slots } = self;
         let lengths: SmallVec<[usize; 8]> = lengths.keys().copied().collect();
-        let (mut progress, mut reached, mut count, mut current) = (Progress::default(), applied(), 0, 0);
+        let mut marks = Marks::default();
+        let mut reached = applied();
+        let mut count = 0;
+        let mut current = 0;
         let read = history.read(*position + 1, reached, |change| {
-            let (key, revision) = (change.key(), change.revision());
-            if std::mem::replace(&mut current, revision) < revision && count >= max_changes {
+            let key = change.key();
+            let revision = change.revision();
+            if current < revision && count >= max_changes {
                 reached = revision - 1;
                 return ControlFlow::Break(());
             }
+            current = revision;
             count += 1;
-            keys.get_mut(indexed(key)).into_iter().for_each(|group| group.mark(revision, revision, slots, &mut progress));
+            if let Some(group) = keys.get_mut(indexed(key)) {
+                group.mark(revision, revision, slots, &mut marks);
+            }
             for prefix in lengths.iter().map_while(|length| key.get(..*length)) {
-                prefixes.get_mut(prefix).into_iter().for_each(|group| group.mark(revision, revision, slots, &mut progress));
+                if let Some(group) = prefixes.get_mut(prefix) {
+                    group.mark(revision, revision, slots, &mut marks);
+                }
             }
             ControlFlow::Continue(())
         });
         if read.is_err() {
             // The history has overtaken the notifier, so any watch may have missed a change.
             reached = applied();
-            keys.values_mut().chain(prefixes.values_mut()).for_each(|group| group.mark(*position + 1, reached, slots, &mut progress));
+            for group in keys.values_mut().chain(prefixes.values_mut()) {
+                group.mark(*position + 1, reached, slots, &mut marks);
+            }
         }
         *position = reached;
-        progress
+        marks
     }
 }

@@ -45,9 +45,17 @@ pub(crate) struct WatchStream {
 
 impl WatchStream {
     pub(crate) fn new(watches: Arc<Watches>, watcher: Arc<dyn Watcher>) -> WatchStream {
-        let (number, mailbox, users) = (watches.connect(Arc::clone(&watcher)), Arc::new(Mailbox::new(watcher)), 0);
-        let (cursors, queue) = Default::default();
-        WatchStream { watches, number, mailbox, cursors, queue, progress_at: 0, retry_at: u64::MAX, retry_ms: 1, users }
+        WatchStream {
+            number: watches.connect(Arc::clone(&watcher)),
+            mailbox: Arc::new(Mailbox::new(watcher)),
+            watches,
+            cursors: HashMap::default(),
+            queue: VecDeque::new(),
+            progress_at: 0,
+            retry_at: u64::MAX,
+            retry_ms: 1,
+            users: 0,
+        }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -64,7 +72,7 @@ impl WatchStream {
         if self.cursors.len() >= limit {
             return Err(format!("a connection may have {limit} watches; open another connection, or watch shorter prefixes").into());
         }
-        if ![0, self.watches.cluster].contains(&request.cluster) {
+        if request.cluster != 0 && request.cluster != self.watches.cluster {
             request.seen = 0;
         }
         let slot = self.watches.register(&request.range, request.seen, &self.mailbox, id)?;
@@ -100,7 +108,10 @@ impl WatchStream {
             *turn = Turn::None;
             match cursor.step(&self.watches, now, permits) {
                 Step::Idle => {}
-                Step::Retry => (*turn, self.retry_at) = (Turn::Retrying, self.retry_at.min(now + self.retry_ms)),
+                Step::Retry => {
+                    *turn = Turn::Retrying;
+                    self.retry_at = self.retry_at.min(now + self.retry_ms);
+                }
                 Step::Send(message @ Message { body: Body::Ended | Body::Failed(_), .. }) => {
                     self.cancel(id);
                     return Some(message);
@@ -121,15 +132,21 @@ impl WatchStream {
     /// Queues the watches that were marked, whose timer has expired, or that may have to end.
     fn fill_queue(&mut self, now: u64) {
         let mut enqueue = |id: u64, turn: &mut Turn| {
-            if std::mem::replace(turn, Turn::Queued) != Turn::Queued {
+            if *turn != Turn::Queued {
+                *turn = Turn::Queued;
                 self.queue.push_back(id);
             }
         };
         for id in self.mailbox.take() {
-            self.cursors.get_mut(&id).into_iter().for_each(|(turn, _)| enqueue(id, turn));
+            if let Some((turn, _)) = self.cursors.get_mut(&id) {
+                enqueue(id, turn);
+            }
         }
-        let (reports_progress, retries, users) = (now >= self.progress_at, now >= self.retry_at, self.watches.values.store.users());
-        let may_end = std::mem::replace(&mut self.users, users) != users || !self.watches.may_serve(now);
+        let reports_progress = now >= self.progress_at;
+        let retries = now >= self.retry_at;
+        let users = self.watches.values.store.users();
+        let may_end = users != self.users || !self.watches.may_serve(now);
+        self.users = users;
         if !reports_progress && !retries && !may_end {
             return;
         }
@@ -153,7 +170,9 @@ impl WatchStream {
 
 impl Drop for WatchStream {
     fn drop(&mut self) {
-        self.cursors.values().for_each(|(_, cursor)| self.watches.unregister(&cursor.request.range, cursor.slot));
+        for (_, cursor) in self.cursors.values() {
+            self.watches.unregister(&cursor.request.range, cursor.slot);
+        }
         self.watches.disconnect(self.number);
     }
 }

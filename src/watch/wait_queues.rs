@@ -76,7 +76,9 @@ impl WaitQueues {
         for id in self.mailbox.take() {
             if let Some(queue) = self.queues.lock().by_id.get(&id) {
                 rearm(&queue.range, queue.slot);
-                queue.front().for_each(|signal| signal.make_due());
+                for signal in queue.front() {
+                    signal.make_due();
+                }
             }
         }
     }

@@ -25,7 +25,8 @@ impl Waiter {
 
     /// Joins the queues of these stored keys. Where no other waiter is responsible for earlier changes, it is due immediately.
     pub(crate) fn enqueue(&self, keys: impl Iterator<Item = Box<[u8]>>, value_type: ValueType) -> Result<Ticket<'_>, Fault> {
-        let (watches, mut ticket) = (&*self.watches, Ticket { waiter: self, number: 0, queues: Vec::new() });
+        let watches = &*self.watches;
+        let mut ticket = Ticket { waiter: self, number: 0, queues: Vec::new() };
         // Declared after the ticket, so that an error releases the lock before the ticket leaves its queues.
         let Queues { ids, by_id, last_number } = &mut *watches.wait_queues.queues.lock();
         *last_number += 1;
@@ -35,12 +36,14 @@ impl Waiter {
             let id = match ids.get(&name) {
                 Some(id) => *id,
                 None => {
-                    let (id, range) = (*last_number + 1, KeyRange::Key(name.0[..].into()));
+                    let id = *last_number + 1;
+                    let range = KeyRange::Key(name.0[..].into());
                     let slot = watches.register(&range, 0, &watches.wait_queues.mailbox, id)?;
                     watches.take_backlog(&range, slot);
                     by_id.insert(id, Queue { range, value_type, slot, waiters: BTreeMap::new() });
                     ids.insert(name, id);
-                    (*last_number, is_due) = (id, true);
+                    *last_number = id;
+                    is_due = true;
                     id
                 }
             };
