@@ -55,11 +55,15 @@ pub(crate) fn request_from_json(method: Method, text: &[u8]) -> Result<Vec<u8>, 
 
 /// An upper bound for the values that parsing allocates: each follows a bracket or a comma.
 fn count_values(text: &[u8]) -> usize {
-    let (mut count, mut is_in_string, mut bytes) = (0, false, text.iter());
+    let mut count = 0;
+    let mut is_in_string = false;
+    let mut bytes = text.iter();
     while let Some(byte) = bytes.next() {
         match byte {
             b'"' => is_in_string = !is_in_string,
-            b'\\' if is_in_string => _ = bytes.next(),
+            b'\\' if is_in_string => {
+                bytes.next();
+            }
             b'[' | b'{' | b',' if !is_in_string => count += 1,
             _ => {}
         }
@@ -79,7 +83,9 @@ fn encode_message(fields: &[Field], object: &Value, depth: usize) -> Result<Vec<
             _ if field.is_repeated => return Err(mismatch(field, "a list")),
             _ => std::slice::from_ref(value),
         };
-        values.iter().try_for_each(|value| encode_value(field, value, depth, &mut out))?;
+        for value in values {
+            encode_value(field, value, depth, &mut out)?;
+        }
     }
     Ok(out)
 }
@@ -91,17 +97,26 @@ fn is_camel_case_of(name: &str, candidate: &str) -> bool {
 
 /// Also encodes a default, since that selects an alternative of a `oneof`.
 fn encode_value(field: &Field, value: &Value, depth: usize, out: &mut Vec<u8>) -> Result<(), Status> {
-    let owned;
-    let (encoded, expected) = match field.kind {
-        Kind::Bool => (value.as_bool().map(|flag| Encoded::Varint(flag.into())), "true or false"),
-        Kind::Int64 => (integer::<i64>(value).map(|number| Encoded::Varint(number.cast_unsigned())), "a signed integer of 64 bits"),
-        Kind::Uint64 => (integer::<u64>(value).map(Encoded::Varint), "an unsigned integer of 64 bits"),
-        Kind::String => (value.as_str().map(|text| Encoded::Delimited(text.as_bytes())), "a string"),
+    match field.kind {
+        Kind::Bool => {
+            let flag = value.as_bool().ok_or_else(|| mismatch(field, "true or false"))?;
+            put_varint(field, flag.into(), out);
+        }
+        Kind::Int64 => {
+            let number = integer::<i64>(value).ok_or_else(|| mismatch(field, "a signed integer of 64 bits"))?;
+            put_varint(field, number.cast_unsigned(), out);
+        }
+        Kind::Uint64 => {
+            let number = integer::<u64>(value).ok_or_else(|| mismatch(field, "an unsigned integer of 64 bits"))?;
+            put_varint(field, number, out);
+        }
+        Kind::String => {
+            let text = value.as_str().ok_or_else(|| mismatch(field, "a string"))?;
+            put_delimited(field, text.as_bytes(), out);
+        }
         Kind::Bytes => {
-            let decode = |text: &str| STANDARD_NO_PAD.decode(text).or_else(|_| URL_SAFE_NO_PAD.decode(text)).ok();
-            // The `base64` program breaks its output into lines.
-            owned = value.as_str().and_then(|text| decode(text.replace(['\r', '\n'], "").trim_end_matches('=')));
-            (owned.as_deref().map(Encoded::Delimited), "a string in base64")
+            let bytes = value.as_str().and_then(decode_base64).ok_or_else(|| mismatch(field, "a string in base64"))?;
+            put_delimited(field, &bytes, out);
         }
         Kind::Enum(names) => {
             let number = match value {
@@ -109,26 +124,30 @@ fn encode_value(field: &Field, value: &Value, depth: usize, out: &mut Vec<u8>) -
                 _ => integer::<i32>(value).map(|number| i64::from(number).cast_unsigned()),
             };
             let number = number.ok_or_else(|| mismatch(field, &format!("a number or one of {}", names.join(", "))))?;
-            (Some(Encoded::Varint(number)), "")
+            put_varint(field, number, out);
         }
-        Kind::Message(fields) => {
-            owned = value.is_object().then(|| encode_message(fields(), value, depth + 1)).transpose()?;
-            (owned.as_deref().map(Encoded::Delimited), "an object")
-        }
-    };
-    match encoded {
-        Some(Encoded::Varint(number)) => {
-            encode_key(field.tag, WireType::Varint, out);
-            encode_varint(number, out);
-        }
-        Some(Encoded::Delimited(bytes)) => {
-            encode_key(field.tag, WireType::LengthDelimited, out);
-            encode_varint(bytes.len() as u64, out);
-            out.extend_from_slice(bytes);
-        }
-        Some(Encoded::Fixed) | None => return Err(mismatch(field, expected)),
+        Kind::Message(_) if !value.is_object() => return Err(mismatch(field, "an object")),
+        Kind::Message(fields) => put_delimited(field, &encode_message(fields(), value, depth + 1)?, out),
     }
     Ok(())
+}
+
+fn put_varint(field: &Field, number: u64, out: &mut Vec<u8>) {
+    encode_key(field.tag, WireType::Varint, out);
+    encode_varint(number, out);
+}
+
+fn put_delimited(field: &Field, bytes: &[u8], out: &mut Vec<u8>) {
+    encode_key(field.tag, WireType::LengthDelimited, out);
+    encode_varint(bytes.len() as u64, out);
+    out.extend_from_slice(bytes);
+}
+
+fn decode_base64(text: &str) -> Option<Vec<u8>> {
+    // The `base64` program breaks its output into lines.
+    let text = text.replace(['\r', '\n'], "");
+    let unpadded = text.trim_end_matches('=');
+    STANDARD_NO_PAD.decode(unpadded).or_else(|_| URL_SAFE_NO_PAD.decode(unpadded)).ok()
 }
 
 fn integer<T: std::str::FromStr>(value: &Value) -> Option<T> {
@@ -193,16 +212,22 @@ impl JsonReply {
             self.open.pop();
             return;
         };
-        let (mut rest, is_first) = (&self.reply[message.position..message.whole.end], message.position == message.whole.start);
+        let mut rest = &self.reply[message.position..message.whole.end];
+        let is_first = message.position == message.whole.start;
         let mut values = std::iter::from_fn(|| take_field(&mut rest)).filter(|(tag, _)| *tag == field.tag);
-        let Some((_, value)) = (is_first || field.is_repeated).then(|| values.next()).flatten() else {
-            out.push_str(if field.is_repeated && !is_first { "]" } else { "" });
-            (message.fields, message.position) = (later, message.whole.start);
+        let next = if is_first || field.is_repeated { values.next() } else { None };
+        let Some((_, value)) = next else {
+            if field.is_repeated && !is_first {
+                out.push(']');
+            }
+            message.fields = later;
+            message.position = message.whole.start;
             return;
         };
         let end = message.whole.end - rest.len();
         message.position = end;
-        out.push(if std::mem::take(&mut message.is_empty) { '{' } else { ',' });
+        out.push(if message.is_empty { '{' } else { ',' });
+        message.is_empty = false;
         if is_first {
             out.extend(["\"", field.name, if field.is_repeated { "\":[" } else { "\":" }]);
         }
@@ -222,7 +247,9 @@ impl Iterator for JsonReply {
 
     /// Returns the next piece, which is never empty.
     fn next(&mut self) -> Option<String> {
-        self.open.first()?;
+        if self.is_done() {
+            return None;
+        }
         let mut out = String::with_capacity(JsonReply::BYTES.min(2 * self.reply.len() + 128));
         out.push_str(std::mem::take(&mut self.around[0]));
         while out.len() < PIECE_BYTES && !self.is_done() {
@@ -234,7 +261,9 @@ impl Iterator for JsonReply {
             STANDARD.encode_string(&self.reply[start..middle], &mut out);
             if middle < end { self.bytes = Some(middle..end) } else { out.push('"') }
         }
-        out.push_str(if self.is_done() { self.around[1] } else { "" });
+        if self.is_done() {
+            out.push_str(self.around[1]);
+        }
         Some(out)
     }
 }

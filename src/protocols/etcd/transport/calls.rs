@@ -74,13 +74,20 @@ impl Calls {
         if self.counts.open.get() >= ETCD_CALLS_MAX {
             return Err(Status::TOO_MANY_REQUESTS);
         }
-        let (method, call) = (head.method, self.service.open(head)?);
+        let method = head.method;
+        let call = self.service.open(head)?;
         self.counts.open.update(|open| open + 1);
         if method.is_streaming() {
             self.counts.metrics.streams.raise();
         }
-        let (charge, counts) = (Charge::new(&self.memory), Rc::clone(&self.counts));
-        Ok(OpenCall { call, method, charge, began: now, outcome: Code::Cancelled, counts })
+        Ok(OpenCall {
+            call,
+            method,
+            charge: Charge::new(&self.memory),
+            began: now,
+            outcome: Code::Cancelled,
+            counts: Rc::clone(&self.counts),
+        })
     }
 
     /// Counts a call that was never opened. `method` is `None` if it is not served.

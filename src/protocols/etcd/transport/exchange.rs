@@ -33,7 +33,7 @@ pub(super) const TOO_SLOW: Status = Status::constant(Code::DeadlineExceeded, "th
 
 /// The result of [`Exchange::advance`].
 #[derive(Debug)]
-pub(super) enum Progress {
+pub(super) enum ExchangeStep {
     /// Advance again after input, a wake-up or the end of the body, and at this time at the latest.
     Wait(Option<Instant>),
     /// Send the head, if there is one, and then these `bytes` from [`Exchange::take_body`].
@@ -93,9 +93,12 @@ struct Sending {
     body: Body,
     is_sent: bool,
     began: Instant,
-    /// When the client was last seen to take bytes, and how many it had by then.
-    progress: (Instant, usize),
-    _memory: (Option<Box<dyn Send>>, Option<Reservation>),
+    /// When the client was last seen to take bytes.
+    progressed: Instant,
+    /// How many bytes it had taken by then.
+    taken_bytes: usize,
+    _service_memory: Option<Box<dyn Send>>,
+    _own_memory: Option<Reservation>,
 }
 
 /// Returns the earlier of two times, if there is any.
@@ -140,7 +143,8 @@ impl Exchange {
     /// Returns how much input may be under way at once, if that is more than usual: all of a unary call's message that has its memory.
     pub(super) fn reserved_input(&self) -> Option<usize> {
         let Stage::Running(Running { open, .. }) = &self.stage else { return None };
-        Some(open.charge.reserved()).filter(|bytes| *bytes > 0 && !open.method.is_streaming())
+        let bytes = open.charge.reserved();
+        (bytes > 0 && !open.method.is_streaming()).then_some(bytes)
     }
 
     /// Returns the next at most `max` bytes of the body, and whether they are the last of this part.
@@ -166,8 +170,8 @@ impl Exchange {
         self.is_held = false;
     }
 
-    /// Does what can be done. After [`Progress::Body`] and [`Progress::Trailers`] it must be called again.
-    pub(super) fn advance(&mut self, calls: &mut Calls, now: Instant) -> Progress {
+    /// Does what can be done. After [`ExchangeStep::Body`] and [`ExchangeStep::Trailers`] it must be called again.
+    pub(super) fn advance(&mut self, calls: &mut Calls, now: Instant) -> ExchangeStep {
         calls.last_active = now;
         self.sending.take_if(|sending| sending.is_sent);
         loop {
@@ -182,26 +186,28 @@ impl Exchange {
                 let is_evicted = matches!(&self.stage, Stage::Running(running) if running.open.call.is_evicted());
                 if is_evicted || sending.is_stalled(calls, now) {
                     self.cancel(calls);
-                    return Progress::Abort;
+                    return ExchangeStep::Abort;
                 }
-                return Progress::Wait(earliest(due, Some(now + stall_round(&calls.limits))));
+                return ExchangeStep::Wait(earliest(due, Some(now + stall_round(&calls.limits))));
             }
             match &mut self.stage {
-                Stage::Running(running) if !running.has_all_requests && !running.open.method.is_streaming() => return Progress::Wait(due),
+                Stage::Running(running) if !running.has_all_requests && !running.open.method.is_streaming() => {
+                    return ExchangeStep::Wait(due);
+                }
                 Stage::Running(Running { open, awaited_since, .. }) => match open.call.poll(now) {
                     // The call may have become ready for the message that is held back.
                     Step::Pending(_) if self.is_held && awaited_since.is_none() && open.call.wants_request() => {}
-                    Step::Pending(at) => return Progress::Wait(earliest(due, at)),
+                    Step::Pending(at) => return ExchangeStep::Wait(earliest(due, at)),
                     Step::Message(message) => {
                         let method = open.method;
                         return self.reply(method, message, calls, now);
                     }
                     Step::End(status) => self.finish(Stage::Ending(status.clone()), status.code, calls, now),
                 },
-                Stage::Answered => return Progress::Done,
+                Stage::Answered => return ExchangeStep::Done,
                 stage => match std::mem::replace(stage, Stage::Answered) {
                     Stage::Received(head) => match self.route(head, calls, now) {
-                        Some(progress) => return progress,
+                        Some(step) => return step,
                         None if matches!(self.stage, Stage::Running(_)) => {}
                         None => self.requests.discard(),
                     },
@@ -221,7 +227,7 @@ impl Exchange {
     }
 
     /// Enters the next stage. Returns the start of the response if that needs no call.
-    fn route(&mut self, mut head: RequestHead, calls: &mut Calls, now: Instant) -> Option<Progress> {
+    fn route(&mut self, mut head: RequestHead, calls: &mut Calls, now: Instant) -> Option<ExchangeStep> {
         if let Some((response, text)) = page(&head, calls) {
             self.requests.discard();
             let body = Body::new(if head.verb == Verb::Head { String::new() } else { text });
@@ -242,42 +248,48 @@ impl Exchange {
             }
             (None, _) => Err(Status::constant(Code::Unimplemented, "unknown method: ApexKV serves etcd's KV, Watch and Lease services")),
         };
-        self.stage = opened.map_or_else(
-            |status| {
+        self.stage = match opened {
+            Ok(running) => Stage::Running(running),
+            Err(status) => {
                 calls.count_refused(method, status.code);
                 Stage::Ending(status)
-            },
-            Stage::Running,
-        );
+            }
+        };
         None
     }
 
     /// Hands the complete messages to the call. Returns when to look again, or why the call must end.
     fn deliver(&mut self, calls: &Calls, now: Instant) -> Result<Option<Instant>, Status> {
         let Stage::Running(running) = &mut self.stage else { return Ok(None) };
-        let (method, mut due) = (running.open.method, None);
+        let method = running.open.method;
+        let is_overdue = running.deadline.is_some_and(|deadline| deadline <= now);
+        let mut due = None;
         if !running.has_all_requests {
-            if running.deadline.is_some_and(|deadline| deadline <= now) {
+            if is_overdue {
                 return Err(DEADLINE_EXCEEDED);
             }
             (self.is_held, due) = running.deliver(&mut self.requests, &calls.limits, now)?;
         }
-        match () {
-            () if running.has_all_requests && !method.is_streaming() => Ok(None),
-            () if calls.is_stopping && (method == Method::Watch || !self.requests.has_ended()) => Err(STOPPED),
-            () if running.deadline.is_some_and(|deadline| deadline <= now) => Err(DEADLINE_EXCEEDED),
-            () => Ok(earliest(due, running.deadline)),
+        if running.has_all_requests && !method.is_streaming() {
+            return Ok(None);
         }
+        if calls.is_stopping && (method == Method::Watch || !self.requests.has_ended()) {
+            return Err(STOPPED);
+        }
+        if is_overdue {
+            return Err(DEADLINE_EXCEEDED);
+        }
+        Ok(earliest(due, running.deadline))
     }
 
-    fn reply(&mut self, method: Method, Message { bytes, reservation }: Message, calls: &mut Calls, now: Instant) -> Progress {
+    fn reply(&mut self, method: Method, Message { bytes, reservation }: Message, calls: &mut Calls, now: Instant) -> ExchangeStep {
         let (head, body) = match self.form {
             Form::Grpc => (ResponseHead::GRPC, Body::grpc(bytes)),
             Form::Json | Form::JsonStream => (ResponseHead::json(200), Some(Body::json(method, bytes))),
         };
         let Some(body) = body else {
             self.cancel(calls);
-            return Progress::Abort;
+            return ExchangeStep::Abort;
         };
         if !method.is_streaming() {
             self.finish(if self.form == Form::Grpc { Stage::Ending(Status::OK) } else { Stage::Answered }, Code::Ok, calls, now);
@@ -285,9 +297,9 @@ impl Exchange {
         self.send(head, body, self.form == Form::Json, reservation, calls, now)
     }
 
-    fn end_response(&mut self, status: Status, calls: &Calls, now: Instant) -> Progress {
+    fn end_response(&mut self, status: Status, calls: &Calls, now: Instant) -> ExchangeStep {
         let body = match self.form {
-            Form::Grpc => return Progress::Trailers { head: self.first(ResponseHead::GRPC), status },
+            Form::Grpc => return ExchangeStep::Trailers { head: self.first(ResponseHead::GRPC), status },
             Form::Json => Body::json_error(&status),
             Form::JsonStream if status.code == Code::Ok => Body::default(),
             Form::JsonStream => Body::json_stream_error(&status),
@@ -297,7 +309,11 @@ impl Exchange {
 
     /// Returns `head` unless one has been sent.
     fn first(&mut self, head: ResponseHead) -> Option<ResponseHead> {
-        (!std::mem::replace(&mut self.has_head, true)).then_some(head)
+        if self.has_head {
+            return None;
+        }
+        self.has_head = true;
+        Some(head)
     }
 
     fn send(
@@ -308,16 +324,25 @@ impl Exchange {
         reserved: Option<Box<dyn Send>>,
         calls: &Calls,
         now: Instant,
-    ) -> Progress {
+    ) -> ExchangeStep {
         let bytes = body.len();
         // The service's reservation is for protobuf. JSON adds one piece at a time.
-        let charge = (bytes > SHORT_REPLY_BYTES && (reserved.is_none() || self.form != Form::Grpc)).then(|| {
+        let mut own_memory = None;
+        if bytes > SHORT_REPLY_BYTES && (reserved.is_none() || self.form != Form::Grpc) {
             let mut charge = calls.output.reservation();
             charge.resize(if reserved.is_none() { bytes } else { bytes.min(JsonReply::BYTES) });
-            charge
+            own_memory = Some(charge);
+        }
+        self.sending = Some(Sending {
+            body,
+            is_sent: false,
+            began: now,
+            progressed: now,
+            taken_bytes: 0,
+            _service_memory: reserved,
+            _own_memory: own_memory,
         });
-        self.sending = Some(Sending { body, is_sent: false, began: now, progress: (now, 0), _memory: (reserved, charge) });
-        Progress::Body { head: self.first(head), bytes, is_last }
+        ExchangeStep::Body { head: self.first(head), bytes, is_last }
     }
 }
 
@@ -353,10 +378,12 @@ impl Running {
         now: Instant,
     ) -> Result<Running, Status> {
         let protobuf_max = calls.limits.value_bytes_max as usize + REQUEST_EXTRA_BYTES;
-        let length_max = match (encoding, head.content_length, protobuf_max / 3 * 4) {
-            (Encoding::Grpc, ..) => protobuf_max,
-            (Encoding::Json, Some(length), json_max) if length > json_max && !method.is_streaming() => return Err(Status::TOO_LARGE),
-            (Encoding::Json, length, json_max) => length.map_or(json_max, |length| length.min(json_max)),
+        let json_max = protobuf_max / 3 * 4;
+        let length_max = match (encoding, head.content_length) {
+            (Encoding::Grpc, _) => protobuf_max,
+            (Encoding::Json, Some(length)) if length > json_max && !method.is_streaming() => return Err(Status::TOO_LARGE),
+            (Encoding::Json, Some(length)) => length.min(json_max),
+            (Encoding::Json, None) => json_max,
         };
         let deadline = head.timeout.map(|timeout| now + timeout);
         let denial = if head.token.is_some() { Status::INVALID_TOKEN } else { Status::USER_EMPTY };
@@ -371,7 +398,8 @@ impl Running {
         loop {
             if self.delivered_bytes > 0 {
                 if !self.open.call.wants_request() {
-                    return self.charge(self.delivered_bytes + requests.len()).map(|()| (true, None));
+                    self.charge(self.delivered_bytes + requests.len())?;
+                    return Ok((true, None));
                 }
                 self.delivered_bytes = 0;
                 self.open.charge.release();
@@ -384,19 +412,20 @@ impl Running {
             if length > self.length_max {
                 return Err(Status::TOO_LARGE);
             }
-            let lacks_memory = matches!(next, Next::Partial(length) if !self.reserve(length, requests, now)?);
+            let has_memory = match next {
+                Next::Partial(length) => self.reserve(length, requests, now)?,
+                Next::Complete(_) | Next::Nothing | Next::End => true,
+            };
             self.charge(requests.len())?;
             match next {
                 Next::Nothing if is_streaming => return Ok((false, None)),
                 Next::Nothing | Next::Partial(_) => {
                     // The time counts from the first byte, so a client gains nothing by trickling bytes.
                     let limit = *self.awaited_since.get_or_insert(now) + limits.frame_timeout(requests.len());
-                    return match (limit <= now, lacks_memory) {
-                        (true, true) => Err(Status::TOO_MANY_REQUESTS),
-                        (true, false) => Err(TOO_SLOW),
-                        (false, true) => Ok((true, Some(now + MEMORY_RETRY))),
-                        (false, false) => Ok((false, Some(limit))),
-                    };
+                    if limit <= now {
+                        return Err(if has_memory { TOO_SLOW } else { Status::TOO_MANY_REQUESTS });
+                    }
+                    return Ok(if has_memory { (false, Some(limit)) } else { (true, Some(now + MEMORY_RETRY)) });
                 }
                 Next::End if is_streaming => break,
                 Next::End if self.encoding == Encoding::Grpc => return Err(NO_MESSAGE),
@@ -455,10 +484,11 @@ impl Running {
 impl Sending {
     /// Whether the client has taken nothing for too long. While other clients wait for output memory, taking a little is not enough.
     fn is_stalled(&mut self, calls: &Calls, now: Instant) -> bool {
-        if self.body.taken() > self.progress.1 {
-            self.progress = (now, self.body.taken());
+        if self.body.taken() > self.taken_bytes {
+            self.progressed = now;
+            self.taken_bytes = self.body.taken();
         }
         let is_late = |since: Instant| now - since >= calls.limits.stall_time;
-        is_late(self.began) && (is_late(self.progress.0) || calls.output.is_exhausted() || calls.service.lacks_memory())
+        is_late(self.began) && (is_late(self.progressed) || calls.output.is_exhausted() || calls.service.lacks_memory())
     }
 }

@@ -46,8 +46,12 @@ impl RequestHead {
         // The gateway's clients may put this before the names of gRPC's metadata.
         match name.strip_prefix(b"grpc-metadata-").unwrap_or(name) {
             b":method" => {
-                let verbs = [(&b"POST"[..], Verb::Post), (b"GET", Verb::Get), (b"HEAD", Verb::Head)];
-                self.verb = verbs.into_iter().find(|(known, _)| *known == value).map_or(Verb::Other, |(_, verb)| verb);
+                self.verb = match value {
+                    b"POST" => Verb::Post,
+                    b"GET" => Verb::Get,
+                    b"HEAD" => Verb::Head,
+                    _ => Verb::Other,
+                };
             }
             b":path" => self.route = route(value),
             b"content-type" => self.is_grpc = matches!(value.strip_prefix(b"application/grpc"), Some(b"" | b"+proto" | [b';', ..])),
@@ -58,7 +62,9 @@ impl RequestHead {
                     self.refuse(Code::InvalidArgument, "invalid grpc-timeout: expected up to 8 digits and one of the units HMSmun");
                 }
             }
-            b"token" | b"authorization" if value.len() > ETCD_TOKEN_BYTES_MAX => _ = self.refusal.get_or_insert(Status::INVALID_TOKEN),
+            b"token" | b"authorization" if value.len() > ETCD_TOKEN_BYTES_MAX => {
+                self.refusal.get_or_insert(Status::INVALID_TOKEN);
+            }
             b"token" => self.token = Some(value.to_vec()),
             b"authorization" if self.token.is_none() => self.token = Some(value.strip_prefix(b"Bearer ").unwrap_or(value).to_vec()),
             b"hasleader" => self.requires_leader = value == b"true",
@@ -79,8 +85,11 @@ pub(super) fn head_too_large() -> Status {
 
 /// Parses digits, without a sign.
 pub(super) fn decimal(text: &[u8]) -> Option<usize> {
+    if text.is_empty() {
+        return None;
+    }
     let add = |number: usize, digit: &u8| number.checked_mul(10)?.checked_add(char::from(*digit).to_digit(10)? as usize);
-    text.iter().try_fold(0, add).filter(|_| !text.is_empty())
+    text.iter().try_fold(0, add)
 }
 
 fn timeout(text: &[u8]) -> Option<Duration> {

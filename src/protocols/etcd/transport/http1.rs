@@ -2,7 +2,7 @@
 
 use super::calls::Calls;
 use super::carrier::{Carrier, OUTPUT_BYTES, Turn};
-use super::exchange::{Exchange, Progress, TOO_SLOW};
+use super::exchange::{Exchange, ExchangeStep, TOO_SLOW};
 use super::head::{RequestHead, decimal, head_too_large};
 use super::response::{Body, ResponseHead, http_status, reason};
 use super::wakeups::ExchangeId;
@@ -83,15 +83,19 @@ impl Carrier for Http1 {
             let refused = match parse_head(&self.input) {
                 Ok(Some((current, length))) => {
                     self.input.drain(..length);
-                    (self.current, self.head_began) = (Some(current), None);
+                    self.current = Some(current);
+                    self.head_began = None;
                     continue;
                 }
                 Ok(None) if calls.is_stopping => break,
                 Ok(None) if self.input.is_empty() => return Turn::Wait(None),
-                Ok(None) => match *self.head_began.get_or_insert(now) + calls.limits.frame_time {
-                    limit if limit > now => return Turn::Wait(Some(limit)),
-                    _ => TOO_SLOW,
-                },
+                Ok(None) => {
+                    let limit = *self.head_began.get_or_insert(now) + calls.limits.frame_time;
+                    if limit > now {
+                        return Turn::Wait(Some(limit));
+                    }
+                    TOO_SLOW
+                }
                 Err(status) => status,
             };
             out.extend(refusal(&refused));
@@ -120,8 +124,12 @@ fn parse_head(bytes: &[u8]) -> Result<Option<(Current, usize)>, Status> {
         Ok(httparse::Status::Partial) => return Err(head_too_large()),
         Err(error) => return Err(Status::new(Code::InvalidArgument, format!("invalid HTTP request: {error}"))),
     };
-    let (mut head, mut name, knows_chunks) = (RequestHead::default(), Vec::new(), request.version == Some(1));
-    let (mut incoming, mut keeps_alive, mut awaits_continue) = (None, knows_chunks, false);
+    let knows_chunks = request.version == Some(1);
+    let mut keeps_alive = knows_chunks;
+    let mut awaits_continue = false;
+    let mut incoming = None;
+    let mut name = Vec::new();
+    let mut head = RequestHead::default();
     head.add(b":method", request.method.unwrap_or_default().as_bytes());
     head.add(b":path", request.path.unwrap_or_default().as_bytes());
     for header in &*request.headers {
@@ -142,9 +150,16 @@ fn parse_head(bytes: &[u8]) -> Result<Option<(Current, usize)>, Status> {
         head.add(&name, value);
     }
     head.is_grpc = false;
-    let (exchange, incoming) = (Exchange::new(0, head), incoming.unwrap_or(Incoming::Rest(0)));
-    let current =
-        Current { exchange, incoming, knows_chunks, keeps_alive, awaits_continue, is_chunked: false, suffix: b"", answered: None };
+    let current = Current {
+        exchange: Exchange::new(0, head),
+        incoming: incoming.unwrap_or(Incoming::Rest(0)),
+        knows_chunks,
+        keeps_alive,
+        awaits_continue,
+        is_chunked: false,
+        suffix: b"",
+        answered: None,
+    };
     Ok(Some((current, length)))
 }
 
@@ -158,20 +173,23 @@ impl Current {
             }
             let is_full = self.write_body(out);
             match self.exchange.advance(calls, now) {
-                Progress::Wait(_) if was_held && !self.exchange.is_held() => {}
-                Progress::Wait(due) => {
+                ExchangeStep::Wait(_) if was_held && !self.exchange.is_held() => {}
+                ExchangeStep::Wait(due) => {
                     self.ask_for_body(out);
                     return Some(if is_full { Turn::Full(due) } else { Turn::Wait(due) });
                 }
-                Progress::Body { head, bytes, is_last } => self.begin_body(head, bytes, is_last, out),
-                Progress::Done if self.incoming == Incoming::Nothing => return None,
-                Progress::Done if was_held => {}
+                ExchangeStep::Body { head, bytes, is_last } => self.begin_body(head, bytes, is_last, out),
+                ExchangeStep::Done if self.incoming == Incoming::Nothing => return None,
+                ExchangeStep::Done if was_held => {}
                 // Most clients read the response only after they have sent the whole request, so its rest is discarded for a while.
-                Progress::Done => match *self.answered.get_or_insert(now) + calls.limits.frame_time {
-                    limit if limit > now && !calls.is_stopping => return Some(Turn::Wait(Some(limit))),
-                    _ => break,
-                },
-                Progress::Trailers { .. } | Progress::Abort => break,
+                ExchangeStep::Done => {
+                    let limit = *self.answered.get_or_insert(now) + calls.limits.frame_time;
+                    if limit > now && !calls.is_stopping {
+                        return Some(Turn::Wait(Some(limit)));
+                    }
+                    break;
+                }
+                ExchangeStep::Trailers { .. } | ExchangeStep::Abort => break,
             }
         }
         self.keeps_alive = false;
@@ -183,11 +201,15 @@ impl Current {
         let mut used = 0;
         while self.incoming != Incoming::Nothing {
             match self.read(&input[used..]) {
-                Ok(Some((next, bytes))) => (self.incoming, used) = (next, used + bytes),
+                Ok(Some((next, bytes))) => {
+                    self.incoming = next;
+                    used += bytes;
+                }
                 Ok(None) if input.len() - used < HTTP_HEAD_BYTES_MAX => break,
                 Ok(None) | Err(httparse::InvalidChunkSize) => {
                     self.exchange.end_input(Err(BAD_CHUNK));
-                    (self.incoming, self.keeps_alive) = (Incoming::Nothing, false);
+                    self.incoming = Incoming::Nothing;
+                    self.keeps_alive = false;
                 }
             }
         }
@@ -220,23 +242,27 @@ impl Current {
                 [b'\r'] => None,
                 _ => return Err(httparse::InvalidChunkSize),
             },
-            Incoming::Trailers => {
-                memchr::memmem::find(bytes, b"\r\n").map(|line| (if line == 0 { Incoming::Nothing } else { Incoming::Trailers }, line + 2))
-            }
+            Incoming::Trailers => match memchr::memmem::find(bytes, b"\r\n") {
+                Some(0) => Some((Incoming::Nothing, 2)),
+                Some(line) => Some((Incoming::Trailers, line + 2)),
+                None => None,
+            },
         })
     }
 
     fn ask_for_body(&mut self, out: &mut Vec<u8>) {
-        if std::mem::take(&mut self.awaits_continue) && self.incoming != Incoming::Nothing {
+        if self.awaits_continue && self.incoming != Incoming::Nothing {
             out.extend_from_slice(b"HTTP/1.1 100 Continue\r\n\r\n");
         }
+        self.awaits_continue = false;
     }
 
     fn begin_body(&mut self, head: Option<ResponseHead>, bytes: usize, is_last: bool, out: &mut Vec<u8>) {
         if let Some(head) = head {
             if is_last && self.awaits_continue && self.incoming != Incoming::Nothing {
                 // Without `100 Continue`, nobody knows whether the next bytes are the body or another request.
-                (self.incoming, self.keeps_alive) = (Incoming::Nothing, false);
+                self.incoming = Incoming::Nothing;
+                self.keeps_alive = false;
             }
             self.ask_for_body(out);
             self.is_chunked = !is_last && self.knows_chunks;
@@ -254,25 +280,38 @@ impl Current {
         while out.len() < OUTPUT_BYTES {
             let Some((bytes, is_last)) = self.exchange.take_body(OUTPUT_BYTES - out.len()) else { return false };
             out.extend_from_slice(bytes);
-            out.extend_from_slice(if is_last { self.suffix } else { b"" });
+            if is_last {
+                out.extend_from_slice(self.suffix);
+            }
         }
         true
     }
 }
 
 fn write_head(head: ResponseHead, length: Option<usize>, is_chunked: bool, keeps_alive: bool, out: &mut Vec<u8>) {
-    let (ResponseHead { status, content_type, allow }, date) = (head, httpdate::HttpDate::from(SystemTime::now()));
+    let ResponseHead { status, content_type, allow } = head;
+    let date = httpdate::HttpDate::from(SystemTime::now());
     // Writing to a vector cannot fail.
     let _ = write!(out, "HTTP/1.1 {status} {}\r\nContent-Type: {content_type}\r\nDate: {date}\r\n", reason(status));
-    let _ = allow.map(|verbs| write!(out, "Allow: {verbs}\r\n"));
-    let _ = length.map(|length| write!(out, "Content-Length: {length}\r\n"));
-    out.extend_from_slice(if is_chunked { b"Transfer-Encoding: chunked\r\n" } else { b"" });
-    out.extend_from_slice(if keeps_alive { b"\r\n" } else { b"Connection: close\r\n\r\n" });
+    if let Some(verbs) = allow {
+        let _ = write!(out, "Allow: {verbs}\r\n");
+    }
+    if let Some(length) = length {
+        let _ = write!(out, "Content-Length: {length}\r\n");
+    }
+    if is_chunked {
+        out.extend_from_slice(b"Transfer-Encoding: chunked\r\n");
+    }
+    if !keeps_alive {
+        out.extend_from_slice(b"Connection: close\r\n");
+    }
+    out.extend_from_slice(b"\r\n");
 }
 
 /// Returns the last response of a connection.
 pub(super) fn refusal(status: &Status) -> Vec<u8> {
-    let (mut body, mut out) = (Body::json_error(status), Vec::new());
+    let mut body = Body::json_error(status);
+    let mut out = Vec::new();
     write_head(ResponseHead::json(http_status(status.code)), Some(body.len()), false, false, &mut out);
     out.extend_from_slice(body.take(usize::MAX).0);
     out

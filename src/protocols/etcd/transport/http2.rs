@@ -2,7 +2,7 @@
 
 use super::calls::Calls;
 use super::carrier::{Carrier, OUTPUT_BYTES, Turn};
-use super::exchange::{Exchange, Progress, earliest};
+use super::exchange::{Exchange, ExchangeStep, earliest};
 use super::head::RequestHead;
 use super::nghttp2::{ErrorCode, Handler, Session, StreamId};
 use super::response::{ResponseHead, grpc_message};
@@ -68,12 +68,19 @@ impl Carrier for Http2 {
         if session.is_finished() {
             return Turn::Close;
         }
-        let begins_to_stop = calls.is_stopping && !std::mem::replace(has_gone_away, true);
+        let begins_to_stop = calls.is_stopping && !*has_gone_away;
         if begins_to_stop {
+            *has_gone_away = true;
             session.go_away();
         }
-        woken.iter().for_each(|id| _ = streams.touch(*id));
-        if due.take_if(|due| *due <= now).is_some() || begins_to_stop {
+        for id in woken {
+            streams.touch(*id);
+        }
+        let is_due = due.is_some_and(|due| due <= now);
+        if is_due {
+            *due = None;
+        }
+        if is_due || begins_to_stop {
             for (id, stream) in &mut streams.open {
                 if begins_to_stop || stream.due.is_some_and(|due| due <= now) {
                     stream.mark_ready(*id, &mut streams.ready);
@@ -85,7 +92,8 @@ impl Carrier for Http2 {
         loop {
             for id in streams.ready.drain(..) {
                 if let Some(stream) = streams.open.get_mut(&id) {
-                    (stream.is_ready, stream.due) = (false, stream.advance(id, session, calls, now));
+                    stream.due = stream.advance(id, session, calls, now);
+                    stream.is_ready = false;
                     *due = earliest(*due, stream.due);
                 }
             }
@@ -98,13 +106,11 @@ impl Carrier for Http2 {
         if out.len() < OUTPUT_BYTES && streams.open.len() > HTTP2_UNAUTHENTICATED_STREAMS_MAX && calls.is_unauthenticated() {
             session.terminate(ErrorCode::EnhanceYourCalm);
         }
-        match () {
-            () if session.wants_to_send() => Turn::Full(*due),
-            () if session.is_finished() || (calls.is_stopping && streams.open.values().all(|stream| stream.answered.is_some())) => {
-                Turn::Close
-            }
-            () => Turn::Wait(*due),
+        if session.wants_to_send() {
+            return Turn::Full(*due);
         }
+        let has_stopped = calls.is_stopping && streams.open.values().all(|stream| stream.answered.is_some());
+        if session.is_finished() || has_stopped { Turn::Close } else { Turn::Wait(*due) }
     }
 
     fn is_idle(&self) -> bool {
@@ -128,7 +134,8 @@ impl Streams {
 
 impl Stream {
     fn mark_ready(&mut self, id: StreamId, ready: &mut Vec<StreamId>) {
-        if !std::mem::replace(&mut self.is_ready, true) {
+        if !self.is_ready {
+            self.is_ready = true;
             ready.push(id);
         }
     }
@@ -137,24 +144,27 @@ impl Stream {
     fn advance(&mut self, id: StreamId, session: &mut Session, calls: &mut Calls, now: Instant) -> Option<Instant> {
         let due = loop {
             match self.exchange.advance(calls, now) {
-                Progress::Wait(due) => break due,
-                Progress::Body { head, bytes, is_last } => {
+                ExchangeStep::Wait(due) => break due,
+                ExchangeStep::Body { head, bytes, is_last } => {
                     if head.is_some() {
                         submit_headers(session, id, head, is_last.then_some(bytes), None);
                     }
                     session.submit_body(id, bytes, is_last);
                 }
-                Progress::Trailers { head, status } => submit_headers(session, id, head, None, Some(&status)),
-                Progress::Done => break self.linger(id, session, calls, now),
+                ExchangeStep::Trailers { head, status } => submit_headers(session, id, head, None, Some(&status)),
+                ExchangeStep::Done => break self.linger(id, session, calls, now),
                 // Never REFUSED_STREAM, after which clients resend a write. After this code, etcd's client resumes its watches.
-                Progress::Abort => session.reset(id, ErrorCode::Internal),
+                ExchangeStep::Abort => session.reset(id, ErrorCode::Internal),
             }
         };
         if !self.exchange.has_all_input() && !self.exchange.is_held() {
             if self.withheld_bytes > 0 {
-                session.reopen_window(id, std::mem::take(&mut self.withheld_bytes));
+                session.reopen_window(id, self.withheld_bytes);
+                self.withheld_bytes = 0;
             }
-            if let Some(bytes) = self.exchange.reserved_input().filter(|_| !self.has_wide_window) {
+            if !self.has_wide_window
+                && let Some(bytes) = self.exchange.reserved_input()
+            {
                 self.has_wide_window = true;
                 session.set_window(id, bytes);
             }
@@ -178,18 +188,28 @@ impl Stream {
 
 /// Submits the head of a response, its trailers, or both as one frame.
 fn submit_headers(session: &mut Session, id: StreamId, head: Option<ResponseHead>, length: Option<usize>, status: Option<&Status>) {
-    let (mut http_digits, mut grpc_digits, text) = (itoa::Buffer::new(), itoa::Buffer::new(), status.map(grpc_message));
+    let text = status.map(grpc_message);
+    let mut http_digits = itoa::Buffer::new();
+    let mut grpc_digits = itoa::Buffer::new();
     let mut length_digits = itoa::Buffer::new();
     let mut fields = SmallVec::<[(&str, &str); 4]>::new();
     if let Some(head) = head {
         fields.extend([(":status", http_digits.format(head.status)), ("content-type", head.content_type)]);
         // Without the length, curl 7.88 hangs after an error that arrives during its upload.
-        fields.extend(length.map(|length| ("content-length", length_digits.format(length))));
-        fields.extend(head.allow.map(|verbs| ("allow", verbs)));
+        if let Some(length) = length {
+            fields.push(("content-length", length_digits.format(length)));
+        }
+        if let Some(verbs) = head.allow {
+            fields.push(("allow", verbs));
+        }
     }
     if let Some(status) = status {
         fields.push(("grpc-status", grpc_digits.format(status.code as u8)));
-        fields.extend(text.as_deref().filter(|text| !text.is_empty()).map(|text| ("grpc-message", text)));
+        if let Some(text) = &text
+            && !text.is_empty()
+        {
+            fields.push(("grpc-message", text));
+        }
     }
     session.submit_headers(id, &fields, status.is_some());
 }
@@ -242,7 +262,8 @@ impl Handler for Events<'_> {
     fn body(&mut self, id: StreamId, max: usize) -> Option<(&[u8], bool)> {
         let Stream { exchange, is_ready, .. } = &mut **self.streams.open.get_mut(&id)?;
         let (bytes, is_last) = exchange.take_body(max)?;
-        if is_last && !std::mem::replace(is_ready, true) {
+        if is_last && !*is_ready {
+            *is_ready = true;
             self.streams.ready.push(id);
         }
         Some((bytes, is_last))

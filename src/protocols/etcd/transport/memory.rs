@@ -65,13 +65,16 @@ impl Charge {
         if bytes == self.small_bytes {
             return Ok(());
         }
-        let (total, mut session) = (self.memory.small_bytes.get() - self.small_bytes + bytes, self.memory.session.borrow_mut());
+        let total = self.memory.small_bytes.get() - self.small_bytes + bytes;
+        let mut session = self.memory.session.borrow_mut();
         let needed = total.saturating_sub(CONNECTION_FREE_BYTES).next_multiple_of(STEP_BYTES);
-        match needed.saturating_sub(session.bytes()) {
-            0 => session.resize(needed),
-            _ if self.memory.caller.is_unauthenticated() => return Err(Shortage::Unauthenticated),
-            more if !session.try_grow(more) => return Err(Shortage::Exhausted),
-            _ => {}
+        let more = needed.saturating_sub(session.bytes());
+        if more == 0 {
+            session.resize(needed);
+        } else if self.memory.caller.is_unauthenticated() {
+            return Err(Shortage::Unauthenticated);
+        } else if !session.try_grow(more) {
+            return Err(Shortage::Exhausted);
         }
         self.memory.small_bytes.set(total);
         self.small_bytes = bytes;
@@ -89,7 +92,8 @@ impl Charge {
         if caller.is_unauthenticated() {
             return Err(Shortage::Unauthenticated);
         }
-        if (large_bytes.get() > 0 && large_bytes.get() + bytes > *large_bytes_max) || !input.try_reserve(bytes) {
+        let exceeds_connection_limit = large_bytes.get() > 0 && large_bytes.get() + bytes > *large_bytes_max;
+        if exceeds_connection_limit || !input.try_reserve(bytes) {
             return Err(Shortage::Exhausted);
         }
         large_bytes.update(|held| held + bytes);
@@ -101,7 +105,8 @@ impl Charge {
     pub(super) fn release(&mut self) {
         if self.large_bytes > 0 {
             self.memory.large_bytes.update(|held| held - self.large_bytes);
-            self.memory.input.release(std::mem::take(&mut self.large_bytes));
+            self.memory.input.release(self.large_bytes);
+            self.large_bytes = 0;
         }
     }
 }

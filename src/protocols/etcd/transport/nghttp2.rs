@@ -67,7 +67,9 @@ pub(super) struct Session {
 impl Session {
     /// Creates a session that expects the client's preface, and submits the server's.
     pub(super) fn new() -> Session {
-        let (mut callbacks, mut options, mut raw) = (ptr::null_mut(), ptr::null_mut(), ptr::null_mut());
+        let mut callbacks = ptr::null_mut();
+        let mut options = ptr::null_mut();
+        let mut raw = ptr::null_mut();
         // SAFETY: both objects are used only after they were created. The session copies them, so they can be deleted.
         unsafe {
             assert!(nghttp2_session_callbacks_new(&mut callbacks) == 0 && nghttp2_option_new(&mut options) == 0, "out of memory");
@@ -148,7 +150,11 @@ impl Session {
     /// Appends frames to `out` until it has `limit` bytes, or nothing more can be sent.
     pub(super) fn send(&mut self, handler: &mut dyn Handler, out: &mut Vec<u8>, limit: usize) {
         let mut context = Context { handler, data_bytes: 0, has_reset: false };
-        while out.len() < limit && self.send_frame(&mut context, out) {}
+        while out.len() < limit {
+            if !self.send_frame(&mut context, out) {
+                break;
+            }
+        }
     }
 
     fn send_frame(&mut self, context: &mut Context<'_>, out: &mut Vec<u8>) -> bool {
@@ -181,7 +187,8 @@ impl Session {
             valuelen: value.len(),
             flags: 0,
         };
-        let (fields, flags): (SmallVec<[nghttp2_nv; 4]>, _) = (fields.iter().map(field).collect(), end_flag(is_last));
+        let fields: SmallVec<[nghttp2_nv; 4]> = fields.iter().map(field).collect();
+        let flags = end_flag(is_last);
         // SAFETY: the library copies the fields, and does not write to them.
         self.call(|raw| unsafe { nghttp2_submit_headers(raw, flags, stream, ptr::null(), fields.as_ptr(), fields.len(), ptr::null_mut()) });
     }
@@ -308,17 +315,22 @@ unsafe extern "C" fn on_data(
     length: usize,
     user_data: *mut c_void,
 ) -> c_int {
+    // SAFETY: this is the argument of this callback.
+    let context = unsafe { context(user_data) };
     // SAFETY: these are the arguments of this callback.
-    let (context, bytes) = unsafe { (context(user_data), slice(data, length)) };
+    let bytes = unsafe { slice(data, length) };
     context.data_bytes += length;
     context.handler.data(stream, bytes);
     0
 }
 
 unsafe extern "C" fn on_frame(_: *mut nghttp2_session, frame: *const nghttp2_frame, user_data: *mut c_void) -> c_int {
-    // SAFETY: these are the arguments of this callback, and every variant of a frame begins with `hd`.
-    let (context, header, is_request) = unsafe { (context(user_data), (*frame).hd, is_request(frame)) };
-    if is_request {
+    // SAFETY: this is the argument of this callback.
+    let context = unsafe { context(user_data) };
+    // SAFETY: this is the argument of this callback, and every variant of a frame begins with `hd`.
+    let header = unsafe { (*frame).hd };
+    // SAFETY: this is the argument of this callback.
+    if unsafe { is_request(frame) } {
         context.handler.end_head(header.stream_id);
     }
     match u32::from(header.type_) {
@@ -345,7 +357,8 @@ unsafe extern "C" fn read_body(
     user_data: *mut c_void,
 ) -> isize {
     // SAFETY: this is the argument of this callback.
-    let (handler, mut filled) = (&mut *unsafe { context(user_data) }.handler, 0);
+    let handler = &mut *unsafe { context(user_data) }.handler;
+    let mut filled = 0;
     while filled < capacity {
         // Without a body, this resets the stream.
         let Some((bytes, is_last)) = handler.body(stream, capacity - filled) else { return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE as isize };

@@ -51,7 +51,9 @@ impl Requests {
 
     /// Drops what has arrived, and what will.
     pub(super) fn discard(&mut self) {
-        (self.bytes, self.start, self.is_discarded) = (Vec::new(), 0, true);
+        self.bytes = Vec::new();
+        self.start = 0;
+        self.is_discarded = true;
     }
 
     /// Returns the number of unread bytes.
@@ -76,14 +78,19 @@ impl Requests {
             (Encoding::Grpc, Some(_)) => return Err(COMPRESSED),
             (Encoding::Grpc, None) => None,
         };
-        match (length, &self.end) {
-            (Some(length), _) if length <= unread.len() => Ok(Next::Complete(length)),
-            (_, None) => Ok(if unread.is_empty() { Next::Nothing } else { Next::Partial(length) }),
-            (_, Some(Err(status))) => Err(status.clone()),
-            _ if unread.is_empty() => Ok(Next::End),
+        if let Some(length) = length
+            && length <= unread.len()
+        {
+            return Ok(Next::Complete(length));
+        }
+        match &self.end {
+            None if unread.is_empty() => Ok(Next::Nothing),
+            None => Ok(Next::Partial(length)),
+            Some(Err(status)) => Err(status.clone()),
+            Some(Ok(())) if unread.is_empty() => Ok(Next::End),
             // The parser says what is wrong with it.
-            _ if encoding == Encoding::Json => Ok(Next::Complete(unread.len())),
-            _ => Err(TRUNCATED),
+            Some(Ok(())) if encoding == Encoding::Json => Ok(Next::Complete(unread.len())),
+            Some(Ok(())) => Err(TRUNCATED),
         }
     }
 
@@ -106,7 +113,8 @@ impl Requests {
     fn skip(&mut self, bytes: usize) {
         self.start += bytes;
         if self.start > self.len() {
-            (self.bytes, self.start) = (self.bytes[self.start..].to_vec(), 0);
+            self.bytes = self.bytes[self.start..].to_vec();
+            self.start = 0;
         }
     }
 }
@@ -131,7 +139,10 @@ impl ObjectScanner {
                 b'"' => self.is_in_string = !self.is_in_string,
                 b'\\' => self.scanned += 1,
                 b'{' => self.depth += 1,
-                _ => (self.depth, self.is_complete) = (self.depth.saturating_sub(1), self.depth <= 1),
+                _ => {
+                    self.depth = self.depth.saturating_sub(1);
+                    self.is_complete = self.depth == 0;
+                }
             }
         }
         Some(self.scanned)

@@ -72,7 +72,8 @@ impl Body {
 
     /// The last line of a stream in the gateway. etcd 3.6 names the code `code`, and its earlier releases `grpc_code`.
     pub(super) fn json_stream_error(Status { code, message }: &Status) -> Body {
-        let (number, status) = (*code as u8, http_status(*code));
+        let number = *code as u8;
+        let status = http_status(*code);
         let error = json!({"grpc_code": number, "http_code": status, "message": message, "http_status": reason(status), "code": number});
         Body::new(format!("{}\n", json!({ "error": error })))
     }
@@ -90,7 +91,8 @@ impl Body {
         if self.taken == self.start + self.bytes.len()
             && let Some(piece) = self.pieces.as_mut().and_then(|pieces| pieces.next())
         {
-            (self.start, self.bytes) = (self.taken, piece.into_bytes());
+            self.start = self.taken;
+            self.bytes = piece.into_bytes();
         }
         let prefix = self.prefix.as_ref().map_or(&[][..], |prefix| prefix);
         let rest = if self.taken < prefix.len() { &prefix[self.taken..] } else { &self.bytes[self.taken - self.start..] };

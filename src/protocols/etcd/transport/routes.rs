@@ -71,12 +71,11 @@ pub(super) enum Route {
 pub(super) fn route(target: &[u8]) -> Route {
     let path = &target[..memchr::memchr(b'?', target).unwrap_or(target.len())];
     if let Some(rest) = GATEWAY_PREFIXES.iter().find_map(|prefix| path.strip_prefix(*prefix)) {
-        let served = SERVED.iter().find(|(.., paths)| paths.iter().any(|known| known.as_bytes() == rest));
-        let unserved = || UNSERVED.iter().find(|(_, start, _)| rest.starts_with(start.as_bytes()));
-        return match served {
-            Some((method, ..)) => Route::Call(*method, Encoding::Json),
-            None => unserved().map_or(Route::Unknown, |(.., remedy)| Route::Unserved(remedy, Encoding::Json)),
-        };
+        if let Some((method, ..)) = SERVED.iter().find(|(.., paths)| paths.iter().any(|known| known.as_bytes() == rest)) {
+            return Route::Call(*method, Encoding::Json);
+        }
+        let unserved = UNSERVED.iter().find(|(_, start, _)| rest.starts_with(start.as_bytes()));
+        return unserved.map_or(Route::Unknown, |(.., remedy)| Route::Unserved(remedy, Encoding::Json));
     }
     if let Some(rest) = path.strip_prefix(GRPC_PREFIX)
         && let Some((method, ..)) = SERVED.iter().find(|(_, known, _)| known.as_bytes() == rest)

@@ -17,7 +17,10 @@ pub(super) struct HttpServer {
 
 /// Returns whether a connection that begins with `bytes` speaks HTTP/2, or `None` if more are needed.
 fn is_http2(bytes: &[u8]) -> Option<bool> {
-    (bytes.len() >= PREFACE_START.len() || !PREFACE_START.starts_with(bytes)).then(|| bytes.starts_with(PREFACE_START))
+    if bytes.len() < PREFACE_START.len() && PREFACE_START.starts_with(bytes) {
+        return None;
+    }
+    Some(bytes.starts_with(PREFACE_START))
 }
 
 /// Returns all that a client gets whose connection is not served, or `None` while its `first_bytes` are too few.
@@ -87,6 +90,8 @@ impl HttpServer {
 
     /// Frees what can be recreated.
     pub(super) fn shrink(&mut self) {
-        self.carrier.iter_mut().for_each(|carrier| carrier.shrink());
+        if let Some(carrier) = &mut self.carrier {
+            carrier.shrink();
+        }
     }
 }

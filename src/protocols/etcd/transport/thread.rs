@@ -82,7 +82,8 @@ impl Socket<'_> {
     fn run(&mut self, mut server: HttpServer, wakeups: &Arc<Wakeups>) -> io::Result<()> {
         // The first request may have arrived with the end of the handshake.
         self.pass_input(&mut server);
-        let (mut is_woken, mut has_ended) = (false, false);
+        let mut is_woken = false;
+        let mut has_ended = false;
         loop {
             if server.has_flow_control() {
                 // No exchange has this id.
@@ -94,16 +95,22 @@ impl Socket<'_> {
             let due = match turn {
                 Turn::Close => return Ok(()),
                 Turn::Full(_) if retry.is_none() => Some(now),
-                Turn::Full(due) | Turn::Wait(due) => earliest(earliest(due, retry), self.note_idleness(&mut server, now)),
+                Turn::Full(due) | Turn::Wait(due) => {
+                    let idle_from = self.note_idleness(&mut server, now);
+                    earliest(earliest(due, retry), idle_from)
+                }
             };
-            let reading = match () {
-                () if !has_ended && server.wants_input() && self.output.len() < UNSENT_BYTES_MAX => PollFlags::IN,
-                () if server.is_stopping() => PollFlags::empty(),
-                () => PollFlags::RDHUP,
+            let reading = if !has_ended && server.wants_input() && self.output.len() < UNSENT_BYTES_MAX {
+                PollFlags::IN
+            } else if server.is_stopping() {
+                PollFlags::empty()
+            } else {
+                PollFlags::RDHUP
             };
-            let events;
-            (events, is_woken) = self.sleep(reading, Some(&wakeups.wake), due)?;
-            has_ended |= if events.contains(PollFlags::IN) { !self.receive(&mut server)? } else { events.contains(PollFlags::RDHUP) };
+            let (events, was_signalled) = self.sleep(reading, Some(&wakeups.wake), due)?;
+            is_woken = was_signalled;
+            let is_open = if events.contains(PollFlags::IN) { self.receive(&mut server)? } else { !events.contains(PollFlags::RDHUP) };
+            has_ended |= !is_open;
             if has_ended || self.node.is_stopping.load(SeqCst) {
                 server.stop();
             }
@@ -116,7 +123,8 @@ impl Socket<'_> {
         let writing = if self.blocked_since.is_some() { PollFlags::OUT } else { PollFlags::empty() };
         let socket = PollFd::new(self.connection.socket(), reading | writing);
         let bell = wake.map_or(socket.clone(), |wake| PollFd::from_borrowed_fd(wake.descriptor(), PollFlags::IN));
-        let (mut sources, timeout) = ([socket, bell], due.map(|due| timespec(due.saturating_duration_since(Instant::now()))));
+        let mut sources = [socket, bell];
+        let timeout = due.map(|due| timespec(due.saturating_duration_since(Instant::now())));
         match poll(&mut sources, timeout.as_ref()) {
             Ok(_) | Err(Errno::INTR) => {}
             Err(error) => return Err(error.into()),
@@ -157,11 +165,16 @@ impl Socket<'_> {
         if self.output.is_empty() && self.blocked_since.is_none() {
             return Ok(None);
         }
-        let (transport, limits) = (&self.connection.transport, &self.node.shared.limits);
+        let transport = &self.connection.transport;
+        let limits = &self.node.shared.limits;
         let (taken, has_progressed) = transport.offer(&self.output)?;
         self.output.drain(..taken);
         let is_blocked = !self.output.is_empty() || transport.buffered() > 0;
-        self.blocked_since = is_blocked.then(|| self.blocked_since.filter(|_| !has_progressed).unwrap_or(now));
+        if !is_blocked {
+            self.blocked_since = None;
+        } else if has_progressed || self.blocked_since.is_none() {
+            self.blocked_since = Some(now);
+        }
         if self.blocked_since.is_some_and(|since| now - since >= limits.stall_time) {
             self.connection.replies.evict(format_args!("it has read none of its replies for {:?}", limits.stall_time));
             return Err(ErrorKind::TimedOut.into());
@@ -171,18 +184,19 @@ impl Socket<'_> {
 
     /// Frees the memory of a connection that has had no call for a while, and lets it be evicted for another client. Returns when that is.
     fn note_idleness(&mut self, server: &mut HttpServer, now: Instant) -> Option<Instant> {
-        let since = server.idle_since().filter(|_| self.blocked_since.is_none());
+        let since = if self.blocked_since.is_none() { server.idle_since() } else { None };
         let idle_from = since.map(|since| since + self.node.shared.limits.idle_time);
         let is_idle = idle_from.is_some_and(|from| from <= now);
-        if std::mem::replace(&mut self.is_idle, is_idle) != is_idle {
-            self.connection.set_idle_since(since.filter(|_| is_idle));
+        if is_idle != self.is_idle {
+            self.is_idle = is_idle;
+            self.connection.set_idle_since(if is_idle { since } else { None });
             if is_idle {
                 server.shrink();
                 self.input.shrink();
                 self.output = Vec::new();
             }
         }
-        idle_from.filter(|_| !is_idle)
+        if is_idle { None } else { idle_from }
     }
 
     /// Sends all output, shuts down the sending side, and discards input for a bounded time. Closing a socket with unread input would reset
@@ -192,7 +206,8 @@ impl Socket<'_> {
             self.sleep(PollFlags::empty(), None, Some(retry))?;
         }
         self.connection.stop_sending()?;
-        let (socket, mut discarded) = (self.connection.socket(), Vec::with_capacity(IDLE_BYTES));
+        let socket = self.connection.socket();
+        let mut discarded = Vec::with_capacity(IDLE_BYTES);
         let deadline = Instant::now() + self.node.shared.limits.linger_time;
         while let Some(left) = deadline.checked_duration_since(Instant::now()) {
             discarded.clear();

@@ -47,7 +47,8 @@ impl Watcher for Signals {
     }
 
     fn blocked_since(&self) -> Option<u64> {
-        Some(self.queued_at.load(SeqCst)).filter(|at| *at > 0).map(|at| at + READING_MS_MAX)
+        let queued_at = self.queued_at.load(SeqCst);
+        (queued_at > 0).then(|| queued_at + READING_MS_MAX)
     }
 
     fn evict(&self) {
@@ -132,12 +133,11 @@ impl Call for WatchCall {
         match self.stream.next(now) {
             Next::Wait(until) => Step::Pending(until.map(|until| instant + Duration::from_millis(until.saturating_sub(now)))),
             Next::End(status) => Step::End(status),
-            Next::Send(bytes, memory) => {
-                let reservation = memory.map(|memory| {
-                    self.signals.queued_at.store(now, SeqCst);
-                    Box::new(Unsent { signals: Arc::clone(&self.signals), _memory: memory }) as Box<dyn Send>
-                });
-                Step::Message(Message { bytes, reservation })
+            Next::Send(bytes, None) => Step::Message(Message { bytes, reservation: None }),
+            Next::Send(bytes, Some(memory)) => {
+                self.signals.queued_at.store(now, SeqCst);
+                let unsent = Unsent { signals: Arc::clone(&self.signals), _memory: memory };
+                Step::Message(Message { bytes, reservation: Some(Box::new(unsent)) })
             }
         }
     }

@@ -126,7 +126,8 @@ impl<V: Viewer> WatchStream<V> {
             return Next::Send(bytes, Some(memory));
         }
         if !self.watches.may_serve(now) {
-            if now < *self.waits_until.get_or_insert(now + FIRST_WAIT_MS) {
+            let waits_until = *self.waits_until.get_or_insert(now + FIRST_WAIT_MS);
+            if now < waits_until {
                 return Next::Wait(Some(now + FIRST_POLL_MS));
             }
             // The Go client gives up after the first, as it has asked to, and resumes by itself after the second.
@@ -135,50 +136,70 @@ impl<V: Viewer> WatchStream<V> {
         self.waits_until = Some(0);
         self.fill_queue(now);
         let next = self.answer_request(now).or_else(|| self.take_turns(now)).or_else(|| self.lift_barrier());
-        if next.is_some() {
+        if let Some(next) = next {
             self.retry_ms = 1;
+            return next;
         }
-        next.unwrap_or_else(|| {
-            if !self.retrying.is_empty() || !self.requests.is_empty() || self.progress_wanted_until.or(self.barrier).is_some() {
-                self.retry_at.get_or_insert(now + self.retry_ms);
-            }
-            Next::Wait(self.retry_at.into_iter().chain(self.progress_at).min())
-        })
+        let owes_progress = self.progress_wanted_until.is_some() || self.barrier.is_some();
+        if !self.retrying.is_empty() || !self.requests.is_empty() || owes_progress {
+            self.retry_at.get_or_insert(now + self.retry_ms);
+        }
+        Next::Wait(self.retry_at.into_iter().chain(self.progress_at).min())
     }
 
     /// Queues the watches that were marked, whose timer has expired, or whose permission may be gone.
     fn fill_queue(&mut self, now: u64) {
-        self.mailbox.take().into_iter().for_each(|id| self.enqueue(id.cast_signed()));
-        if self.retry_at.take_if(|at| now >= *at).is_some() {
-            self.retry_ms = RETRY_MS_MAX.min(2 * self.retry_ms);
-            std::mem::take(&mut self.retrying).into_iter().for_each(|id| self.enqueue(id));
+        for id in self.mailbox.take() {
+            self.enqueue(id.cast_signed());
         }
-        if self.progress_at.take_if(|at| now >= *at).is_some() {
+        if self.retry_at.is_some_and(|at| now >= at) {
+            self.retry_at = None;
+            self.retry_ms = RETRY_MS_MAX.min(2 * self.retry_ms);
+            for id in std::mem::take(&mut self.retrying) {
+                self.enqueue(id);
+            }
+        }
+        if self.progress_at.is_some_and(|at| now >= at) {
+            self.progress_at = None;
             for watch in self.open.values_mut().filter(|watch| watch.wants_progress) {
-                watch.owes_progress = !std::mem::take(&mut watch.was_active);
+                watch.owes_progress = !watch.was_active;
+                watch.was_active = false;
                 self.progress_at = Some(now + PROGRESS_MS);
             }
             self.enqueue_all();
         }
         let users = self.watches.values.store.users();
-        if std::mem::replace(&mut self.users, users) != users {
+        if users != self.users {
+            self.users = users;
             self.enqueue_all();
         }
     }
 
     fn enqueue(&mut self, id: i64) {
-        if self.open.get_mut(&id).is_some_and(|watch| !std::mem::replace(&mut watch.is_queued, true)) {
+        if let Some(watch) = self.open.get_mut(&id)
+            && !watch.is_queued
+        {
+            watch.is_queued = true;
             self.queue.push_back(id);
         }
     }
 
     fn enqueue_all(&mut self) {
-        self.queue.extend(self.open.iter_mut().filter_map(|(id, watch)| (!std::mem::replace(&mut watch.is_queued, true)).then_some(*id)));
+        for (id, watch) in &mut self.open {
+            if !watch.is_queued {
+                watch.is_queued = true;
+                self.queue.push_back(*id);
+            }
+        }
     }
 
     /// Works through the requests until one has a reply or must wait.
     fn answer_request(&mut self, now: u64) -> Option<Next> {
-        while !self.set_barrier(now) {
+        loop {
+            self.set_barrier(now);
+            if self.barrier.is_some() {
+                return None;
+            }
             let (arrived, request) = self.requests.pop_front()?;
             match request.map(|request| request.request_union) {
                 Err(status) => return Some(Next::End(status)),
@@ -189,7 +210,8 @@ impl<V: Viewer> WatchStream<V> {
                     }
                     return reply;
                 }
-                Ok(Some(RequestUnion::CancelRequest(request))) if self.close(request.watch_id) => {
+                Ok(Some(RequestUnion::CancelRequest(request))) if self.open.contains_key(&request.watch_id) => {
+                    self.close(request.watch_id);
                     return Some(send(&WatchResponse { canceled: true, ..self.reply(request.watch_id, self.viewer.revision()) }));
                 }
                 Ok(Some(RequestUnion::ProgressRequest(_))) => self.progress_wanted_until = Some(now + PROGRESS_MS),
@@ -197,28 +219,30 @@ impl<V: Viewer> WatchStream<V> {
                 Ok(_) => {}
             }
         }
-        None
     }
 
-    /// Sets the barrier if progress was requested and no watch starts in the future. Returns whether there is one.
-    fn set_barrier(&mut self, now: u64) -> bool {
-        self.progress_wanted_until.take_if(|until| now >= *until || self.open.is_empty());
-        if self.progress_wanted_until.is_some() {
-            let revision = self.viewer.revision();
-            if self.open.values().all(|watch| watch.cursor.position <= revision) {
-                (self.barrier, self.progress_wanted_until) = (Some(revision), None);
-                self.enqueue_all();
-            }
+    /// Sets the barrier if progress was requested and no watch starts in the future.
+    fn set_barrier(&mut self, now: u64) {
+        let Some(until) = self.progress_wanted_until else { return };
+        if now >= until || self.open.is_empty() {
+            self.progress_wanted_until = None;
+            return;
         }
-        self.barrier.is_some()
+        let revision = self.viewer.revision();
+        if self.open.values().all(|watch| watch.cursor.position <= revision) {
+            self.barrier = Some(revision);
+            self.progress_wanted_until = None;
+            self.enqueue_all();
+        }
     }
 
     /// Answers the progress request once all watches have reached the barrier.
     fn lift_barrier(&mut self) -> Option<Next> {
-        let is_reached = |barrier: &mut u64| {
-            *barrier <= self.watches.values.store.applied() && self.open.values().all(|watch| watch.cursor.position >= *barrier)
-        };
-        let barrier = self.barrier.take_if(is_reached)?;
+        let barrier = self.barrier?;
+        if self.watches.values.store.applied() < barrier || self.open.values().any(|watch| watch.cursor.position < barrier) {
+            return None;
+        }
+        self.barrier = None;
         self.enqueue_all();
         Some(send(&self.reply(NO_WATCH, barrier)))
     }
@@ -227,7 +251,8 @@ impl<V: Viewer> WatchStream<V> {
     fn create(&mut self, request: &WatchCreateRequest, arrived: u64, now: u64) -> Option<Next> {
         let range = key_range(if request.key.is_empty() { &[0] } else { &request.key }, &request.range_end);
         // The permission may have been granted by an entry that this node has not applied yet.
-        let (is_fresh, permission) = (self.watches.is_fresh_at(arrived), self.viewer.check(&range));
+        let is_fresh = self.watches.is_fresh_at(arrived);
+        let permission = self.viewer.check(&range);
         if permission.is_err() && !is_fresh {
             return None;
         }
@@ -236,14 +261,20 @@ impl<V: Viewer> WatchStream<V> {
             Err(status) => return Some(Next::End(status)),
         };
         let revision = self.viewer.revision();
-        let opened = permission.map_err(|status| reason(&status)).and_then(|()| self.open(request, range, revision, compacted));
-        Some(send(&match opened {
+        let opened = match permission {
+            Ok(()) => self.open(request, range, revision, compacted),
+            Err(status) => Err(reason(&status)),
+        };
+        let reply = match opened {
             Ok(id) => {
-                self.progress_at = self.progress_at.or(request.progress_notify.then_some(now + PROGRESS_MS));
+                if request.progress_notify {
+                    self.progress_at.get_or_insert(now + PROGRESS_MS);
+                }
                 WatchResponse { created: true, ..self.reply(id, revision) }
             }
             Err(cancel_reason) => WatchResponse { created: true, canceled: true, cancel_reason, ..self.reply(NO_WATCH, revision) },
-        }))
+        };
+        Some(send(&reply))
     }
 
     /// Returns the id of the watch, or the reason for the refusal. Without a start revision, the events begin after `revision`.
@@ -274,21 +305,25 @@ impl<V: Viewer> WatchStream<V> {
         }
         let slot = self.watches.register(&range, position, &self.mailbox, id.cast_unsigned()).map_err(|fault| fault.text)?;
         self.watches.metrics.requests.increment();
-        let cursor = Cursor::new(request, range, slot, position, compacted);
-        let (may_fragment, wants_progress) = (request.fragment, request.progress_notify);
-        self.open.insert(id, Watch { cursor, is_queued: false, may_fragment, wants_progress, was_active: false, owes_progress: false });
+        let watch = Watch {
+            cursor: Cursor::new(request, range, slot, position, compacted),
+            is_queued: false,
+            may_fragment: request.fragment,
+            wants_progress: request.progress_notify,
+            was_active: false,
+            owes_progress: false,
+        };
+        self.open.insert(id, watch);
         self.enqueue(id);
         Ok(id)
     }
 
-    /// Returns whether the watch existed.
-    fn close(&mut self, id: i64) -> bool {
-        let Some(Watch { cursor, is_queued, .. }) = self.open.remove(&id) else { return false };
+    fn close(&mut self, id: i64) {
+        let Some(Watch { cursor, is_queued, .. }) = self.open.remove(&id) else { return };
         if is_queued {
             self.queue.retain(|queued| *queued != id);
         }
         self.watches.unregister(&cursor.range, cursor.slot);
-        true
     }
 
     /// Gives the queued watches their turns, until one has a message or has worked for long.
@@ -297,7 +332,8 @@ impl<V: Viewer> WatchStream<V> {
             let watch = self.open.get_mut(&id).expect("only open watches are queued");
             watch.is_queued = false;
             let advance = watch.cursor.step(&self.watches, self.barrier.unwrap_or(u64::MAX));
-            let (position, may_fragment) = (watch.cursor.position, watch.may_fragment);
+            let position = watch.cursor.position;
+            let may_fragment = watch.may_fragment;
             // After the copy, so that nothing is sent that was written after a revocation.
             if let Err(status) = self.viewer.check(&watch.cursor.range) {
                 self.close(id);
@@ -305,7 +341,8 @@ impl<V: Viewer> WatchStream<V> {
             }
             match advance {
                 Advance::Events(events, memory) => {
-                    (watch.was_active, watch.owes_progress) = (true, false);
+                    watch.was_active = true;
+                    watch.owes_progress = false;
                     self.enqueue(id);
                     self.watches.metrics.events.add(events.len() as u64);
                     self.encode_events(self.reply(id, position), events, may_fragment, memory);
@@ -315,15 +352,21 @@ impl<V: Viewer> WatchStream<V> {
                     self.enqueue(id);
                     return Some(Next::Wait(Some(now)));
                 }
-                Advance::Retry => _ = self.retrying.insert(id),
+                Advance::Retry => {
+                    self.retrying.insert(id);
+                }
                 // The notifier has not reached the barrier yet.
-                Advance::Idle if self.barrier.is_some_and(|barrier| position < barrier) => _ = self.retrying.insert(id),
-                Advance::Idle => {
+                Advance::Idle if self.barrier.is_some_and(|barrier| position < barrier) => {
+                    self.retrying.insert(id);
+                }
+                Advance::Idle if watch.owes_progress => {
+                    watch.owes_progress = false;
                     // A position in the future is the client's claim, which this node cannot confirm. No revision is 0.
-                    if std::mem::take(&mut watch.owes_progress) && (1..=self.watches.values.store.applied()).contains(&position) {
+                    if (1..=self.watches.values.store.applied()).contains(&position) {
                         return Some(send(&self.reply(id, position)));
                     }
                 }
+                Advance::Idle => {}
                 Advance::Compacted(revision) => {
                     self.close(id);
                     self.watches.metrics.resyncs.increment();
@@ -339,13 +382,17 @@ impl<V: Viewer> WatchStream<V> {
     fn encode_events(&mut self, reply: WatchResponse, events: Vec<Event>, may_fragment: bool, memory: Reservation) {
         let mut events = events.into_iter().peekable();
         while let Some(first) = events.next() {
-            let (mut bytes, mut events_of_message) = (first.encoded_len(), vec![first]);
-            events_of_message.extend(std::iter::from_fn(|| {
-                events.next_if(|event| {
-                    bytes += if may_fragment { event.encoded_len() } else { 0 };
-                    !may_fragment || bytes <= FRAGMENT_BYTES
-                })
-            }));
+            let mut bytes = first.encoded_len();
+            let mut events_of_message = vec![first];
+            while let Some(event) = events.peek() {
+                if may_fragment {
+                    bytes += event.encoded_len();
+                    if bytes > FRAGMENT_BYTES {
+                        break;
+                    }
+                }
+                events_of_message.extend(events.next());
+            }
             let encoded = WatchResponse { events: events_of_message, fragment: events.peek().is_some(), ..reply.clone() }.encode_to_vec();
             let mut share = self.watches.memory.reservation();
             share.resize(encoded.len());
@@ -361,7 +408,9 @@ impl<V: Viewer> WatchStream<V> {
 
 impl<V> Drop for WatchStream<V> {
     fn drop(&mut self) {
-        self.open.values().for_each(|watch| self.watches.unregister(&watch.cursor.range, watch.cursor.slot));
+        for watch in self.open.values() {
+            self.watches.unregister(&watch.cursor.range, watch.cursor.slot);
+        }
         self.watches.disconnect(self.number);
     }
 }
