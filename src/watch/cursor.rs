@@ -9,8 +9,8 @@ use crate::storage::index::state::Located;
 use crate::watch::message::{Body, Failure, Item, Message, Value, WatchRequest};
 use crate::watch::node::Watches;
 use crate::watch::registry::{Backlog, SlotId};
+use crate::watch::scan::{Found, FoundEvents, HistoryScan};
 use apexkv_client::user::Need;
-use std::ops::ControlFlow;
 
 /// How long a new watch waits for the node to catch up with its client.
 const START_TIMEOUT_MS: u64 = 5_000;
@@ -55,21 +55,6 @@ struct StateTransfer {
     /// The memory of `range`.
     memory: Reservation,
     failed_attempts: u8,
-}
-
-/// An item whose values are not copied yet.
-struct Found {
-    key: Box<[u8]>,
-    revision: u64,
-    value: Option<Located>,
-    previous: Option<Located>,
-}
-
-impl Found {
-    fn bytes(&self, keys_only: bool) -> usize {
-        let values = self.value.iter().chain(&self.previous).filter(|_| !keys_only);
-        ITEM_BYTES + self.key.len() + values.map(|value| value.value_bytes as usize).sum::<usize>()
-    }
 }
 
 pub(super) struct Cursor {
@@ -143,7 +128,7 @@ impl Cursor {
         };
         let found = |(key, value): (_, Located)| Found { key, revision: value.version, value: Some(value), previous: None };
         let found: Vec<Found> = page.entries.into_iter().map(found).collect();
-        let memory = reserve(watches, found.iter().map(|found| found.bytes(*keys_only)).sum());
+        let memory = reserve(watches, found.iter().map(|found| item_bytes(found, *keys_only)).sum());
         if memory.is_some() {
             state.range.advance(end);
         }
@@ -177,7 +162,7 @@ impl Cursor {
         let Phase::Events(current) = &mut self.phase else { unreachable!("events follow the state") };
         let request = &self.request;
         let backlog = *current.get_or_insert_with(|| watches.take_backlog(&request.range, self.slot));
-        let Ok((found, bytes, cut)) = read_events(watches, request, backlog) else {
+        let Ok(FoundEvents { events: found, bytes, cut }) = read_events(watches, request, backlog) else {
             watches.metrics.resyncs.increment();
             return self.begin_state(watches, 0);
         };
@@ -241,23 +226,21 @@ fn reserve(watches: &Watches, bytes: usize) -> Option<Reservation> {
     memory.grow_unless_exhausted(2 * bytes).then_some(memory)
 }
 
-/// Returns the next events of a backlog and their size. If they are not all, also returns the revision up to which they are complete.
-fn read_events(watches: &Watches, request: &WatchRequest, backlog: Backlog) -> Result<(Vec<Found>, usize, Option<u64>), Compacted> {
-    let (mut events, mut bytes, mut cut) = (Vec::<Found>::new(), 0, None);
-    watches.values.store.history().read(backlog.first.max(request.seen + 1), backlog.last, |change| {
-        let (key, revision) = (change.key(), change.revision());
-        if !request.range.contains(key) {
-            return ControlFlow::Continue(());
-        }
-        if bytes >= watches.limits.message_bytes && events.last().is_some_and(|last| last.revision < revision) {
-            cut = Some(revision - 1);
-            return ControlFlow::Break(());
-        }
-        let previous = if request.with_previous { change.before() } else { None };
-        let event = Found { key: key.into(), revision, value: change.after(), previous };
-        bytes += event.bytes(request.keys_only);
-        events.push(event);
-        ControlFlow::Continue(())
-    })?;
-    Ok((events, bytes, cut))
+/// Returns the memory that an item takes once its values are copied.
+fn item_bytes(found: &Found, keys_only: bool) -> usize {
+    let value_bytes = if keys_only { 0 } else { found.value_bytes() };
+    ITEM_BYTES + found.key.len() + value_bytes
+}
+
+/// Finds the next events of a backlog.
+fn read_events(watches: &Watches, request: &WatchRequest, backlog: Backlog) -> Result<FoundEvents, Compacted> {
+    let scan = HistoryScan {
+        range: &request.range,
+        with_puts: true,
+        with_deletes: true,
+        with_previous: request.with_previous,
+        changes_max: None,
+        bytes_max: usize::MAX,
+    };
+    scan.run(watches, backlog.first.max(request.seen + 1), backlog.last, |found| item_bytes(found, request.keys_only))
 }

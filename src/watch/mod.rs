@@ -10,6 +10,7 @@
 //! | `message` | what a client asks for, and what it is sent |
 //! | `registry` | finds the watches of a key, and remembers which are pending |
 //! | `node` | what the watches of a node share: the notifier's step, freshness, limits and memory |
+//! | `scan` | finds a watch's next events in the history |
 //! | `cursor` | one watch: from its position to its next message |
 //! | `stream` | the watches of one connection, which take turns |
 //! | `wait_queues`, `waiters` | the queues of clients in blocking commands; joining and leaving them |
@@ -22,6 +23,7 @@ pub(crate) mod message;
 pub(crate) mod node;
 pub(crate) mod notifier;
 pub(crate) mod registry;
+pub(crate) mod scan;
 pub(crate) mod stream;
 pub(crate) mod wait_queues;
 pub(crate) mod waiters;

@@ -6,10 +6,9 @@ use crate::protocols::etcd::status::Status;
 use crate::service::memory::Reservation;
 use crate::storage::index::history::Compacted;
 use crate::storage::index::history_range::KeyRange;
-use crate::storage::index::state::Located;
 use crate::watch::node::Watches;
 use crate::watch::registry::{Backlog, SlotId};
-use std::ops::ControlFlow;
+use crate::watch::scan::{Found, FoundEvents, HistoryScan};
 
 /// Approximate memory use of an event, without its keys and values.
 const EVENT_BYTES: usize = 256;
@@ -32,22 +31,6 @@ pub(super) enum Advance {
     Failed(Status),
 }
 
-/// An event whose values are not copied yet.
-struct Found {
-    key: Box<[u8]>,
-    revision: u64,
-    value: Option<Located>,
-    previous: Option<Located>,
-}
-
-/// The events of whole revisions.
-struct Batch {
-    events: Vec<Found>,
-    bytes: usize,
-    /// The revision up to which they are complete.
-    reached: u64,
-}
-
 pub(super) struct Cursor {
     pub(super) range: KeyRange,
     pub(super) slot: SlotId,
@@ -65,8 +48,16 @@ pub(super) struct Cursor {
 impl Cursor {
     pub(super) fn new(request: &WatchCreateRequest, range: KeyRange, slot: SlotId, position: u64, compact_revision: u64) -> Cursor {
         let passes = |filter: FilterType| !request.filters.contains(&filter.into());
-        let (sends_puts, sends_deletes) = (passes(FilterType::Noput), passes(FilterType::Nodelete));
-        Cursor { range, slot, position, sends_puts, sends_deletes, sends_previous: request.prev_kv, backlog: None, compact_revision }
+        Cursor {
+            range,
+            slot,
+            position,
+            sends_puts: passes(FilterType::Noput),
+            sends_deletes: passes(FilterType::Nodelete),
+            sends_previous: request.prev_kv,
+            backlog: None,
+            compact_revision,
+        }
     }
 
     /// Moves on, but not beyond the revision `limit`.
@@ -81,9 +72,10 @@ impl Cursor {
         // A mark that arrived since an earlier step took its backlog has had its turn already.
         let may_be_marked = self.backlog.is_some();
         let backlog = *self.backlog.get_or_insert_with(|| watches.take_backlog(&self.range, self.slot));
-        let Ok(Batch { events, bytes, reached }) = self.read(watches, backlog, limit) else {
+        let Ok(FoundEvents { events, bytes, cut }) = self.read(watches, backlog, limit) else {
             return self.skip_compacted(watches, limit, 0);
         };
+        let reached = cut.unwrap_or(backlog.position.min(limit));
         if bytes > watches.memory.limit() {
             return Advance::Compacted(reached + 1);
         }
@@ -92,7 +84,9 @@ impl Cursor {
             return Advance::Retry;
         }
         self.position = self.position.max(reached);
-        self.backlog.take_if(|backlog| self.position >= backlog.position);
+        if self.position >= backlog.position {
+            self.backlog = None;
+        }
         match events.iter().map(|found| copy(watches, found)).collect::<Result<Vec<_>, _>>() {
             Err(status) => Advance::Failed(status),
             Ok(events) if !events.is_empty() => Advance::Events(events, memory),
@@ -115,41 +109,23 @@ impl Cursor {
     }
 
     /// Finds the next events of a backlog. A revision that exceeds the memory for watches comes alone, and incomplete.
-    fn read(&self, watches: &Watches, backlog: Backlog, limit: u64) -> Result<Batch, Compacted> {
-        let mut batch = Batch { events: Vec::new(), bytes: 0, reached: backlog.position.min(limit) };
-        // The number of events, and their bytes, before the current revision.
-        let (mut changes, mut current, mut complete) = (0, 0, (0, 0));
-        watches.values.store.history().read(backlog.first.max(self.position + 1), backlog.last.min(limit), |change| {
-            let (key, revision) = (change.key(), change.revision());
-            if std::mem::replace(&mut current, revision) < revision {
-                if batch.bytes >= watches.limits.message_bytes || changes >= CHANGES_PER_STEP {
-                    batch.reached = revision - 1;
-                    return ControlFlow::Break(());
-                }
-                complete = (batch.events.len(), batch.bytes);
-            }
-            changes += 1;
-            if !self.range.contains(key) {
-                return ControlFlow::Continue(());
-            }
-            let (value, previous) = (change.after(), if self.sends_previous { change.before() } else { None });
-            if if value.is_some() { self.sends_puts } else { self.sends_deletes } {
-                let values = value.iter().chain(&previous).map(|value| value.value_bytes as usize).sum::<usize>();
-                batch.bytes += EVENT_BYTES + key.len() * (1 + usize::from(previous.is_some())) + values;
-                batch.events.push(Found { key: key.into(), revision, value, previous });
-            }
-            if batch.bytes <= watches.memory.limit() {
-                return ControlFlow::Continue(());
-            }
-            batch.reached = revision;
-            if let (events @ 1.., bytes) = complete {
-                batch.events.truncate(events);
-                (batch.bytes, batch.reached) = (bytes, revision - 1);
-            }
-            ControlFlow::Break(())
-        })?;
-        Ok(batch)
+    fn read(&self, watches: &Watches, backlog: Backlog, limit: u64) -> Result<FoundEvents, Compacted> {
+        let scan = HistoryScan {
+            range: &self.range,
+            with_puts: self.sends_puts,
+            with_deletes: self.sends_deletes,
+            with_previous: self.sends_previous,
+            changes_max: Some(CHANGES_PER_STEP),
+            bytes_max: watches.memory.limit(),
+        };
+        scan.run(watches, backlog.first.max(self.position + 1), backlog.last.min(limit), event_bytes)
     }
+}
+
+/// Returns the memory that an event takes once its values are copied. Each value comes with the key.
+fn event_bytes(found: &Found) -> usize {
+    let keys = if found.previous.is_some() { 2 } else { 1 };
+    EVENT_BYTES + keys * found.key.len() + found.value_bytes()
 }
 
 fn copy(watches: &Watches, Found { key, revision, value, previous }: &Found) -> Result<Event, Status> {
