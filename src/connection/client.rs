@@ -65,9 +65,13 @@ impl Host {
             Route::Link(link, _) => link.requires_login(),
             Route::Relay | Route::None => None,
         };
+        if known.is_some() {
+            return known;
+        }
         // An embedded node need not know the age of its state.
         let is_embedded = self.node.attached.get().is_some_and(|attached| attached.is_embedded);
-        known.or_else(|| (is_embedded || self.node.shared.time.age().is_some_and(|age| age != u64::MAX)).then_some(false))
+        let has_caught_up = is_embedded || self.node.shared.time.age().is_some_and(|age| age != u64::MAX);
+        has_caught_up.then_some(false)
     }
 
     /// Returns the leader whose messages subscribers should receive now.
@@ -137,14 +141,16 @@ impl ConnectedClient {
         while !requests.is_empty() {
             self.settle(protocol)?;
             self.pipeline.wait_for_capacity()?;
-            requests = &requests[self.step(protocol, requests, principal)?..];
+            let count = self.step(protocol, requests, principal)?;
+            requests = &requests[count..];
         }
         Ok(())
     }
 
     /// Waits until the forwarded batch has ended, and runs what the leader did not execute.
     pub(super) fn settle(&mut self, protocol: &mut dyn Forwarding) -> Result<(), Closed> {
-        let (mut rest, mut sender) = (Vec::new(), None);
+        let mut rest = Vec::new();
+        let mut sender = None;
         loop {
             if let Some((batch, principal)) = self.forwarded.take() {
                 let is_deposed = |term| self.host.forwarder.get().is_some_and(|forwarder| forwarder.is_deposed(term));
@@ -157,7 +163,10 @@ impl ConnectedClient {
                     sender = Some(principal);
                 }
             }
-            let Some(principal) = sender.as_ref().filter(|_| !rest.is_empty()) else { return Ok(()) };
+            if rest.is_empty() {
+                return Ok(());
+            }
+            let Some(principal) = &sender else { return Ok(()) };
             let count = self.step(protocol, &rest, principal)?;
             rest.drain(..count);
         }
@@ -170,14 +179,20 @@ impl ConnectedClient {
         let min_time = Duration::from_millis(first.timeout_ms.into()).min(8 * FORWARD_TIME_MIN) / 8;
         loop {
             let is_forwardable = self.pipeline.scope == Scope::Forwardable && first.done().is_none();
-            match if is_forwardable { self.host.route() } else { Route::Local(0) } {
+            let route = if is_forwardable { self.host.route() } else { Route::Local(0) };
+            if !matches!(route, Route::Local(_)) {
+                self.pipeline.wait_for_replies()?;
+                if self.pipeline.time_left(first.timeout_ms) <= min_time {
+                    break;
+                }
+            }
+            match route {
                 Route::Local(_) => match dispatch(&mut self.pipeline, requests, principal) {
                     Ok(count) => return Ok(count),
                     Err(Interrupt::Closed) => return Err(Closed),
                     Err(Interrupt::NotLeading) if is_forwardable => continue,
                     Err(Interrupt::NotLeading) => break,
                 },
-                _ if self.pipeline.wait_for_replies().map(|()| self.pipeline.time_left(first.timeout_ms))? <= min_time => break,
                 Route::Link(link, term) => {
                     if !first.writes()
                         && let Err(fault) = self.pipeline.wait_for_memory(first.timeout_ms)?
@@ -186,7 +201,9 @@ impl ConnectedClient {
                     }
                     let encode = |request: &Request<'_>, with_scripts, out: &mut Vec<u8>| protocol.encode(request, with_scripts, out);
                     if let Some(batch) = ForwardedBatch::send(link, term, &mut self.pipeline, requests, principal, self.history, &encode) {
-                        return Ok(self.forwarded.insert((batch, Arc::clone(principal))).0.len());
+                        let count = batch.len();
+                        self.forwarded = Some((batch, Arc::clone(principal)));
+                        return Ok(count);
                     }
                 }
                 Route::Relay => match protocol.relay(&mut self.pipeline, &self.session, requests, principal)? {
@@ -232,7 +249,8 @@ impl ConnectedClient {
 
     /// Waits until this node has applied the entry `index`. Returns false on timeout.
     pub(crate) fn wait_until_applied(&self, index: u64, timeout: Duration) -> bool {
-        let (began, mut pause) = (Instant::now(), BACKOFF_MIN);
+        let began = Instant::now();
+        let mut pause = BACKOFF_MIN;
         while self.node().attached.get().map_or(0, |attached| attached.values.store.applied()) < index {
             if began.elapsed() >= timeout {
                 return false;
@@ -262,7 +280,8 @@ impl ConnectedClient {
     /// Waits until the leader knows all subscriptions of this node, and this node has the leader's users. From then on, a connection with
     /// `subscriptions` misses no message silently. Returns false on timeout.
     pub(crate) fn sync_subscriptions(&mut self, subscriptions: Option<&Subscriptions>, timeout: Duration) -> bool {
-        let (deadline, sequence) = (Instant::now() + timeout, self.node().shared.channels.sync());
+        let deadline = Instant::now() + timeout;
+        let sequence = self.node().shared.channels.sync();
         let confirm = |leader| subscriptions.is_none_or(|subscriptions| subscriptions.confirm(sequence, leader));
         while Instant::now() < deadline {
             match self.host.route() {

@@ -120,11 +120,14 @@ impl Connection {
 
     /// Shuts down the receiving side, which wakes the connection's thread. Requests that have arrived are still answered.
     pub(crate) fn stop_receiving(&self) {
-        match self.wake_to_stop.get().filter(|_| self.idle_since.lock().is_none()) {
-            Some(wake) => wake(),
-            // Ignore errors: the client may have disconnected.
-            None => _ = self.socket().shut_down(Shutdown::Read),
+        if let Some(wake) = self.wake_to_stop.get()
+            && self.idle_since.lock().is_none()
+        {
+            wake();
+            return;
         }
+        // Ignore errors: the client may have disconnected.
+        let _ = self.socket().shut_down(Shutdown::Read);
     }
 
     /// Shuts down the sending side. All replies must have been sent.

@@ -79,7 +79,8 @@ impl ReceiveBuffer {
     /// Some TLS clients end the session, and keep the socket open until the server does the same. To see that, this reads ahead.
     pub(crate) fn has_hung_up(&mut self) -> bool {
         while self.may_read_ahead() && self.socket().has_input() {
-            self.bytes.drain(..std::mem::take(&mut self.used));
+            self.bytes.drain(..self.used);
+            self.used = 0;
             if !matches!(self.receive(), Ok(1..) | Err(Errno::INTR)) {
                 return true;
             }
@@ -114,8 +115,8 @@ impl ReceiveBuffer {
             return true;
         }
         let needs_budget = |target: usize| target > capacity.max(FREE_BYTES);
-        let mut target =
-            (if was_full { capacity } else { received } * 2).clamp(IDLE_BYTES, frame_bytes.max(PIPELINE_BYTES)).max(received + 1);
+        let doubled = 2 * if was_full { capacity } else { received };
+        let mut target = doubled.clamp(IDLE_BYTES, frame_bytes.max(PIPELINE_BYTES)).max(received + 1);
         if needs_budget(target) && !self.budget.try_grow(self.held, target) {
             // The budget is scarce: the buffer gets only what the frame needs, in its turn.
             target = target.min(frame_bytes.max(FREE_BYTES));
@@ -151,9 +152,11 @@ impl ReceiveBuffer {
     }
 
     fn free(&mut self) {
-        (self.bytes, self.used) = (Vec::new(), 0);
+        self.bytes = Vec::new();
+        self.used = 0;
         if self.held > 0 {
-            self.budget.release(std::mem::take(&mut self.held));
+            self.budget.release(self.held);
+            self.held = 0;
         }
     }
 

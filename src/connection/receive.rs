@@ -38,12 +38,25 @@ pub(crate) type Choose<'a> = &'a dyn Fn(Option<u8>, &ClientSession) -> Option<Bo
 
 /// Serves a connection until it ends.
 pub(crate) fn serve(connection: &Arc<Connection>, host: &Arc<Host>, choose: Choose<'_>) {
-    let (caller, replies) = (Arc::clone(&connection.transport.caller), Arc::clone(&connection.replies));
-    let session = ClientSession { caller, replies, addresses: connection.socket().addresses().ok() };
+    let session = ClientSession {
+        caller: Arc::clone(&connection.transport.caller),
+        replies: Arc::clone(&connection.replies),
+        addresses: connection.socket().addresses().ok(),
+    };
     if let Some(protocol) = choose(None, &session) {
         let input = ReceiveBuffer::new(Arc::clone(&connection.transport), Arc::clone(&host.node.outlet.memory.input));
-        let (client, (frame_began, timeout, received)) = (ConnectedClient::new(Arc::clone(host), session), Default::default());
-        let mut receiver = ReceiveLoop { connection, client, protocol, input, frame_began, timeout, received, receives: 0, is_idle: false };
+        let client = ConnectedClient::new(Arc::clone(host), session);
+        let mut receiver = ReceiveLoop {
+            connection,
+            client,
+            protocol,
+            input,
+            frame_began: None,
+            timeout: None,
+            received: None,
+            receives: 0,
+            is_idle: false,
+        };
         // Ignore errors: the connection has ended either way.
         let _ = receiver.run(choose);
     }
@@ -64,7 +77,9 @@ pub(crate) enum Pause {
 
 /// Decodes the next requests. Returns them, the number of bytes consumed, and why decoding stopped.
 pub(crate) fn decode<'a>(protocol: &mut dyn Protocol, input: &'a [u8], context: &Context<'_>) -> (Vec<Request<'a>>, usize, Pause) {
-    let (mut requests, mut used, mut answered) = (Vec::new(), 0, 0);
+    let mut requests = Vec::new();
+    let mut used = 0;
+    let mut answered = 0;
     let pause = loop {
         if requests.len() >= REQUESTS_MAX || answered >= ANSWERED_BYTES_MAX {
             break Pause::Full;
@@ -74,7 +89,9 @@ pub(crate) fn decode<'a>(protocol: &mut dyn Protocol, input: &'a [u8], context: 
                 if requests.is_empty() {
                     requests.reserve_exact((input.len() / bytes).min(REQUESTS_MAX / 8));
                 }
-                request.metric().into_iter().for_each(|metric| context.metrics.count_request(metric));
+                if let Some(metric) = request.metric() {
+                    context.metrics.count_request(metric);
+                }
                 answered += request.done().map_or(0, |reply| reply.memory() - size_of::<Reply<'_>>());
                 requests.push(request);
                 (bytes, None)
@@ -124,7 +141,10 @@ impl ReceiveLoop<'_> {
         let is_refused = match tls::open(self.connection, self.client.node(), Alpn::None) {
             Opening::Plain => false,
             Opening::Refused => true,
-            Opening::Encrypted(decryptor) => self.input.decrypt_with(decryptor).map(|()| false).map_err(|_| Closed)?,
+            Opening::Encrypted(decryptor) => {
+                self.input.decrypt_with(decryptor).map_err(|_| Closed)?;
+                false
+            }
             Opening::Closed => return Err(Closed),
         };
         if self.input.bytes().is_empty() && self.receive(0, false)? != ReceiveResult::Bytes {
@@ -160,35 +180,37 @@ impl ReceiveLoop<'_> {
 
     /// Runs the next complete requests of the input.
     fn run_requests(&mut self) -> Result<Pause, Closed> {
-        let (client, input) = (&mut self.client, self.input.bytes());
-        let (node, caller) = (client.node(), &*client.session.caller);
-        let (outlet, is_remote) = (&node.outlet, client.is_remote());
-        let (cluster, metrics, session_memory) = (outlet.cluster.as_ref(), &*outlet.metrics, &outlet.memory.session);
-        let (level, values) = (node.level(), node.attached.get().map(|attached| &attached.values));
+        let client = &mut self.client;
+        let input = self.input.bytes();
+        let node = client.node();
         let context = Context {
             shared: &node.shared,
-            cluster,
-            metrics,
+            cluster: node.outlet.cluster.as_ref(),
+            metrics: &node.outlet.metrics,
             users: &node.users,
-            caller,
-            session_memory,
-            is_remote,
+            caller: &client.session.caller,
+            session_memory: &node.outlet.memory.session,
+            is_remote: client.is_remote(),
             host: Some(&client.host),
-            level,
-            values,
+            level: node.level(),
+            values: node.attached.get().map(|attached| &attached.values),
         };
         let (mut requests, used, pause) = decode(self.protocol.as_mut(), input, &context);
         if used == 0 {
             return Ok(pause);
         }
-        let after_first = input.len().saturating_sub(requests.first().and_then(Request::call).map_or(used, |call| call.args.wire().len()));
+        let first_bytes = requests.first().and_then(Request::call).map_or(used, |call| call.args.wire().len());
+        let after_first = input.len().saturating_sub(first_bytes);
         // An EXEC is short, but carries the commands that were queued before it.
         let is_large = || used.max(requests.last().map_or(0, Request::memory)) >= BULK_REQUEST_BYTES;
         if client.pipeline.scope == Scope::Forwardable && (after_first.max(client.backlog()) >= BULK_BYTES || is_large()) {
             let bulk_ms = timeout_ms(node.shared.limits.request_timeout);
-            requests.iter_mut().for_each(|request| request.timeout_ms = request.timeout_ms.max(bulk_ms));
+            for request in &mut requests {
+                request.timeout_ms = request.timeout_ms.max(bulk_ms);
+            }
         }
-        let (protocol, principal) = (self.protocol.forwarding(), caller.principal());
+        let protocol = self.protocol.forwarding();
+        let principal = client.session.caller.principal();
         client.settle(protocol)?;
         client.pipeline.begin(self.received);
         client.run(protocol, &requests, &principal)?;
@@ -231,8 +253,10 @@ impl ReceiveLoop<'_> {
             let has_input = self.protocol.wait_for_input(&self.client, self.connection.socket(), self.timeout)?;
             let received = if has_input { self.input.receive() } else { Err(Errno::AGAIN) };
             self.receives = self.receives.wrapping_add(1);
-            if self.receives % 16 == 1 {
-                self.connection.socket().processor().into_iter().for_each(|processor| self.connection.replies.set_processor(processor));
+            if self.receives % 16 == 1
+                && let Some(processor) = self.connection.socket().processor()
+            {
+                self.connection.replies.set_processor(processor);
             }
             if self.client.node().is_stopping.load(SeqCst) {
                 return Ok(ReceiveResult::End);
@@ -312,7 +336,8 @@ impl ReceiveLoop<'_> {
     /// Waits until all requests are answered, after the client has stopped sending or its request has timed out (`is_late`).
     fn finish(&mut self, is_late: bool) -> Result<(), Closed> {
         if is_late {
-            let (node, received) = (self.client.node(), self.input.bytes().len());
+            let node = self.client.node();
+            let received = self.input.bytes().len();
             let allowed = node.shared.limits.frame_timeout(received);
             log::info!(target: "client_cut", "{:?}: closed, only {received} bytes of a frame came in {allowed:?}", self.connection.replies);
             node.outlet.metrics.connections_cut.increment();
@@ -344,7 +369,8 @@ impl ReceiveLoop<'_> {
         self.input.consume(self.input.bytes().len());
         self.connection.replies.wait(Wait::Drained)?;
         self.connection.stop_sending().map_err(|_| Closed)?;
-        let (deadline, mut discarded) = (Instant::now() + self.client.node().shared.limits.linger_time, Vec::with_capacity(8 << 10));
+        let deadline = Instant::now() + self.client.node().shared.limits.linger_time;
+        let mut discarded = Vec::with_capacity(8 << 10);
         while let Some(left) = deadline.checked_duration_since(Instant::now()) {
             self.set_timeout(Some(left))?;
             discarded.clear();

@@ -41,7 +41,9 @@ pub(crate) fn open(connection: &Arc<Connection>, node: &NodeContext, alpn: Alpn)
         Ok(session) => {
             let certificate = session.certificate();
             connection.transport.caller.encrypt(certificate.and_then(names::user_of), certificate.is_some_and(|shown| tls.is_node(shown)));
-            connection.replies.with(|_| _ = connection.transport.tls.get_or_init(|| Mutex::new(session)));
+            connection.replies.with(|_| {
+                connection.transport.tls.get_or_init(|| Mutex::new(session));
+            });
             Opening::Encrypted(Decryptor { connection: Arc::clone(connection), received: Vec::new(), has_ended: false })
         }
         Err(error) => {
@@ -71,29 +73,31 @@ impl Decryptor {
         self.received.clear();
         self.received.reserve_exact(RECORD_BYTES);
         // This blocks, so it must not hold the lock.
-        match self.connection.socket().receive(&mut self.received)? {
-            0 => Ok(0),
-            _ => match self.decrypt(buffer)? {
-                0 if !self.has_ended => Err(Errno::INTR),
-                count => Ok(count),
-            },
+        if self.connection.socket().receive(&mut self.received)? == 0 {
+            return Ok(0);
         }
+        let count = self.decrypt(buffer)?;
+        if count == 0 && !self.has_ended { Err(Errno::INTR) } else { Ok(count) }
     }
 
     /// Appends the available plaintext, and returns its length. The first request may arrive together with the end of the handshake, so
     /// this is also called once before the first receive.
     pub(super) fn decrypt(&mut self, buffer: &mut Vec<u8>) -> rustix::io::Result<usize> {
-        let (before, Connection { transport, replies, .. }) = (buffer.len(), &*self.connection);
+        let Connection { transport, replies, .. } = &*self.connection;
+        let before = buffer.len();
         let is_open = replies.with(|_| {
             transport.tls.get().expect("the connection keeps its session").lock().open(&self.received, |bytes| {
                 buffer.reserve_exact(bytes.len());
                 buffer.extend_from_slice(bytes);
             })
         });
-        self.has_ended = !is_open.map_err(|error| {
-            log::debug!("{replies:?}: {error}");
-            Errno::PROTO
-        })?;
+        match is_open {
+            Ok(is_open) => self.has_ended = !is_open,
+            Err(error) => {
+                log::debug!("{replies:?}: {error}");
+                return Err(Errno::PROTO);
+            }
+        }
         Ok(buffer.len() - before)
     }
 
