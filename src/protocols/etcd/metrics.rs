@@ -57,7 +57,9 @@ impl EtcdMetrics {
                 let name = format!("etcd_calls_total{{method=\"{method}\",code=\"{code}\"}}");
                 visit(&name, "Calls of the etcd API that have ended, by method and gRPC code.", MetricValue::Total(count.get()));
             }
-            if let Some(durations) = self.durations.get(row).map(Histogram::get).filter(|durations| durations.count() > 0 || row == 0) {
+            if let Some(durations) = self.durations.get(row).map(Histogram::get)
+                && (durations.count() > 0 || row == Method::Range as usize)
+            {
                 let name = format!("etcd_call_duration_seconds{{method=\"{method}\"}}");
                 visit(&name, "Time from the headers of a call to its reply, excluding streams.", MetricValue::Times(durations));
             }

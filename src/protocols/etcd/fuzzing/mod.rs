@@ -43,17 +43,21 @@ fn frames(input: &[u8]) {
     let [piece, switches, bytes @ ..] = input else { return };
     let [echoes, refuses, is_short, is_full, keeps_working, reads, waits] = [0, 1, 2, 3, 4, 5, 6].map(|bit| switches >> bit & 1 == 1);
     let memory = ClientMemory::new(if is_short { 0 } else { 1 << 30 });
-    let (mut connection, mut output) = (MemoryConnection::new(&memory, Arc::default()), Vec::new());
+    let mut connection = MemoryConnection::new(&memory, Arc::default());
+    let mut output = Vec::new();
     connection.script().echoes = echoes;
     connection.script().refusal = refuses.then_some(Status::NO_LEADER);
     connection.send(PREFACE);
     for part in bytes.chunks(if *piece == 0 { usize::MAX } else { usize::from(*piece) }) {
         connection.send(part);
         if let Some(call) = connection.script().calls.last_mut() {
-            (call.is_full, call.is_working) = (is_full && call.head.method.is_streaming(), keeps_working);
+            call.is_full = is_full && call.head.method.is_streaming();
+            call.is_working = keeps_working;
         }
         connection.pass(Duration::from_secs(u64::from(waits)));
-        output.extend(if reads { connection.read() } else { Vec::new() });
+        if reads {
+            output.extend(connection.read());
+        }
     }
     output.extend(finish(connection, &memory).0);
     let mut rest = &output[..];
@@ -98,7 +102,9 @@ fn gateway(input: &[u8]) {
     // Whether a refusal closes the connection depends on whether the body that was announced with `Expect` has arrived.
     let may_differ = bytes.starts_with(b"PRI") || bytes.windows(6).any(|word| word.eq_ignore_ascii_case(b"expect"));
     assert!(may_differ || whole == in_pieces, "{whole:?} became {in_pieces:?}");
-    whole.iter().for_each(|(method, request)| check_decoding(*method, request));
+    for (method, request) in &whole {
+        check_decoding(*method, request);
+    }
 }
 
 /// Each request is a byte for its method, whose highest bit means JSON, its length in two bytes, and its bytes.
@@ -108,9 +114,11 @@ fn messages(mut input: &[u8]) {
     for _ in 0..REQUESTS_MAX {
         let [choice, low, high, rest @ ..] = input else { return };
         let method = Method::ALL[usize::from(choice & 0x7f) % Method::ALL.len()];
-        let bytes;
-        (bytes, input) = rest.split_at(usize::from(u16::from_le_bytes([*low, *high])).min(rest.len()));
-        let Ok(request) = (if choice & 0x80 == 0 { Ok(bytes.to_vec()) } else { request_from_json(method, bytes) }) else { continue };
+        let length = usize::from(u16::from_le_bytes([*low, *high])).min(rest.len());
+        let bytes = &rest[..length];
+        input = &rest[length..];
+        let request = if choice & 0x80 == 0 { Ok(bytes.to_vec()) } else { request_from_json(method, bytes) };
+        let Ok(request) = request else { continue };
         check_decoding(method, &request);
         let reply = node.execute(method, &request).ok().map(|reply| (method, reply));
         let watched = stream.turn((method == Method::Watch).then_some(&request[..]));

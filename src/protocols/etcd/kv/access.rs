@@ -25,7 +25,8 @@ pub(super) fn allows(permissions: &Permissions, request: &Request) -> bool {
         Request::RequestPut(put) => permissions.include(Need::Write(&put.key)) && (!put.prev_kv || reads(&put.key, &[])),
         // Deleting a range lists its keys.
         Request::RequestDeleteRange(delete) => {
-            let (range, needs_read) = (key_range(&delete.key, &delete.range_end), delete.prev_kv || !delete.range_end.is_empty());
+            let range = key_range(&delete.key, &delete.range_end);
+            let needs_read = delete.prev_kv || !delete.range_end.is_empty();
             permissions.include(Need::Write(range.prefix())) && (!needs_read || may_read(permissions, &range))
         }
         Request::RequestTxn(txn) => txn.compare.iter().all(|compare| reads(&compare.key, &compare.range_end)),

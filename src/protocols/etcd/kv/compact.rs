@@ -16,10 +16,8 @@ fn stored(values: &Values) -> Result<Option<(u64, u64)>, Status> {
     let mut text = Vec::new();
     values.read(&COMPACT_KEY, &found, 0..found.value_bytes, &mut text).map_err(data_loss)?;
     let revision = str::from_utf8(&text).ok().and_then(|text| text.parse().ok());
-    Ok(Some((
-        found.version,
-        revision.ok_or(Status::constant(Code::DataLoss, "the stored compact revision is malformed; restore a backup"))?,
-    )))
+    let revision = revision.ok_or(Status::constant(Code::DataLoss, "the stored compact revision is malformed; restore a backup"))?;
+    Ok(Some((found.version, revision)))
 }
 
 /// Returns the revision below which clients have compacted; 0 if they never have.
@@ -30,20 +28,24 @@ pub(in crate::protocols::etcd) fn compact_revision(values: &Values) -> Result<u6
 /// Checks that a client may read at `revision`, and returns the version of the setting.
 pub(super) fn check_readable(values: &Values, revision: u64, applied: u64) -> Result<u64, Status> {
     let (version, compacted) = stored(values)?.unwrap_or_default();
-    match revision {
-        _ if revision > applied => Err(Status::FUTURE_REVISION),
-        // The state at a revision needs only the changes after it.
-        _ if revision < compacted || revision + 1 < values.store.history().oldest() => Err(Status::COMPACTED),
-        _ => Ok(version),
+    if revision > applied {
+        return Err(Status::FUTURE_REVISION);
     }
+    // The state at a revision needs only the changes after it.
+    if revision < compacted || revision + 1 < values.store.history().oldest() {
+        return Err(Status::COMPACTED);
+    }
+    Ok(version)
 }
 
 /// Checks that a client may compact at `revision`, and returns the version of the setting.
 pub(super) fn check_compactable(values: &Values, revision: i64) -> Result<u64, Status> {
     let (version, compacted) = stored(values)?.map_or((0, -1), |(version, compacted)| (version, compacted as i64));
-    match revision {
-        _ if revision <= compacted => Err(Status::COMPACTED),
-        _ if revision as u64 > values.store.applied() => Err(Status::FUTURE_REVISION),
-        _ => Ok(version),
+    if revision <= compacted {
+        return Err(Status::COMPACTED);
     }
+    if revision as u64 > values.store.applied() {
+        return Err(Status::FUTURE_REVISION);
+    }
+    Ok(version)
 }

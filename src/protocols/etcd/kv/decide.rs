@@ -49,13 +49,17 @@ pub(super) struct Changes<'r> {
 impl<'r> Changes<'r> {
     /// Makes the request depend on a key, and returns its effect on that key.
     fn rely_on(&mut self, key: Box<[u8]>, found: Option<&Located>) -> &mut Effect<'r> {
-        &mut self.keys.entry(key).or_insert((found.map_or(0, |found| found.version), Effect::None)).1
+        let version = found.map_or(0, |found| found.version);
+        let (_, effect) = self.keys.entry(key).or_insert((version, Effect::None));
+        effect
     }
 
     /// Makes the request depend on a range having only these `count` keys, on each of which it relies.
     fn rely_on_count(&mut self, range: KeyRange, count: u64) {
         match range {
-            KeyRange::Key(key) if count == 0 => _ = self.rely_on(key, None),
+            KeyRange::Key(key) if count == 0 => {
+                self.rely_on(key, None);
+            }
             KeyRange::Key(_) => {}
             span => self.counts.push((span, count)),
         }
@@ -63,9 +67,13 @@ impl<'r> Changes<'r> {
 
     /// Returns the operations of the entry, or `None` if the request changes nothing.
     pub(super) fn ops(&self) -> Option<Vec<Op<'_>>> {
-        self.keys.values().find(|(_, effect)| !matches!(effect, Effect::None))?;
+        if self.keys.values().all(|(_, effect)| matches!(effect, Effect::None)) {
+            return None;
+        }
         let mut ops = Vec::with_capacity(self.keys.len() + 2);
-        ops.extend(self.compaction.map(|version| Op::from(Operation::Check { key: &COMPACT_KEY, version })));
+        if let Some(version) = self.compaction {
+            ops.push(Operation::Check { key: &COMPACT_KEY, version }.into());
+        }
         ops.extend(self.leases.iter().map(|key| Op::from(Operation::Present { key })));
         for (range, count) in &self.counts {
             let KeyRange::Span { start, end } = range else { unreachable!("only spans are counted") };
@@ -73,7 +81,8 @@ impl<'r> Changes<'r> {
         }
         for (key, (version, effect)) in &self.keys {
             let version = *version;
-            ops.push(if let Effect::Delete = effect { Operation::End { key, version } } else { Operation::Check { key, version } }.into());
+            let condition = if let Effect::Delete = effect { Operation::End { key, version } } else { Operation::Check { key, version } };
+            ops.push(condition.into());
             if let Effect::Put { stored, value_type, expires_at } = effect {
                 let kind = ValueKind { value_type: *value_type, collection: 0 };
                 ops.push(Op::Typed(TypedPut { key, value: stored, expires_at: *expires_at, kind, shrinks: false }));
@@ -95,8 +104,8 @@ pub(super) fn write<'r>(scanner: &mut Scanner<'_>, request: &'r Request) -> Resu
 
 fn decide<'r>(scanner: &mut Scanner<'_>, request: &'r Request, may_write: bool) -> Result<(Decision, Changes<'r>), Halt> {
     let revision = scanner.values.store.applied();
-    let (decision, changes) = (Decision { revision, ..Decision::default() }, Changes::default());
-    let mut decider = Decider { moment: Moment::at(revision), may_write, decision, changes };
+    let decision = Decision { revision, ..Decision::default() };
+    let mut decider = Decider { moment: Moment::at(revision), may_write, decision, changes: Changes::default() };
     decider.request(scanner, request)?;
     Ok((decider.decision, decider.changes))
 }
@@ -121,11 +130,15 @@ impl<'r> Decider<'r> {
             Request::RequestTxn(txn) => {
                 let mut succeeded = true;
                 for compare in &txn.compare {
-                    succeeded = succeeded && self.compare(scanner, compare)?;
+                    if !self.compare(scanner, compare)? {
+                        succeeded = false;
+                        break;
+                    }
                 }
                 self.decision.succeeded.push(succeeded);
-                shape::requests(if succeeded { &txn.success } else { &txn.failure })
-                    .try_for_each(|nested| self.request(scanner, nested))?;
+                for nested in shape::requests(if succeeded { &txn.success } else { &txn.failure }) {
+                    self.request(scanner, nested)?;
+                }
             }
         }
         Ok(())
@@ -133,7 +146,8 @@ impl<'r> Decider<'r> {
 
     /// Whether a compare holds for each key of its range.
     fn compare(&mut self, scanner: &mut Scanner<'_>, compare: &Compare) -> Result<bool, Halt> {
-        let (range, mut count) = (key_range(&compare.key, &compare.range_end), 0);
+        let range = key_range(&compare.key, &compare.range_end);
+        let mut count = 0;
         let flow = scanner.scan(&range, &self.moment, usize::MAX, |scanner, key, found| {
             let holds = satisfies(compare, order_of(scanner, compare, &key, &found)?);
             count += 1;
@@ -169,14 +183,17 @@ impl<'r> Decider<'r> {
             }
         };
         // If an inherited lease is gone, the request runs again until the key is gone too.
-        self.changes.leases.extend((lease > 0).then(|| lease_key(lease as u64)));
+        if lease > 0 {
+            self.changes.leases.insert(lease_key(lease as u64));
+        }
         let expires_at = if lease > 0 { LEASED + lease as u64 } else { 0 };
         *self.changes.rely_on(put.key[..].into(), found.as_ref()) = Effect::Put { stored, value_type, expires_at };
         Ok(())
     }
 
     fn check_lease(&self, scanner: &Scanner<'_>, lease: i64) -> Result<(), Halt> {
-        let (store, key) = (&scanner.values.store, lease_key(lease as u64));
+        let store = &scanner.values.store;
+        let key = lease_key(lease as u64);
         match store.lookup(&key) {
             Some(_) => Ok(()),
             // The history has no leases, so it cannot tell whether this one existed when the compares chose the branch.
@@ -186,11 +203,16 @@ impl<'r> Decider<'r> {
     }
 
     fn delete(&mut self, scanner: &mut Scanner<'_>, delete: &DeleteRangeRequest) -> Result<(), Halt> {
-        let (range, mut count, mut deleted) = (key_range(&delete.key, &delete.range_end), 0, 0);
+        let range = key_range(&delete.key, &delete.range_end);
+        let mut count = 0;
+        let mut deleted = 0;
         _ = scanner.scan(&range, &self.moment, usize::MAX, |_, key, found| {
-            let before = std::mem::replace(self.changes.rely_on(key, Some(&found)), Effect::Delete);
+            let effect = self.changes.rely_on(key, Some(&found));
+            if matches!(effect, Effect::None) {
+                deleted += 1;
+            }
+            *effect = Effect::Delete;
             count += 1;
-            deleted += u64::from(matches!(before, Effect::None));
             Ok(ControlFlow::Continue(()))
         })?;
         self.changes.rely_on_count(range, count);

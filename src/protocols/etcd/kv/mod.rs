@@ -65,10 +65,11 @@ pub(super) fn plan(method: Method, message: &[u8], limits: &Limits) -> Result<Pl
         other => return Err(Status::new(Code::Unimplemented, format!("{other:?} is not a method of the KV service"))),
     };
     shape::check(&request, limits)?;
-    Ok(match shape::all(&request, &|request| matches!(request, Request::RequestRange(_) | Request::RequestTxn(_))) {
-        true => Plan::Read(Read(Arc::new(request))),
-        false => Plan::Write(Write::new(WriteRequest::Keys(request), message.len())),
-    })
+    let only_reads = shape::all(&request, &|request| matches!(request, Request::RequestRange(_) | Request::RequestTxn(_)));
+    if only_reads {
+        return Ok(Plan::Read(Read(Arc::new(request))));
+    }
+    Ok(Plan::Write(Write::new(WriteRequest::Keys(request), message.len())))
 }
 
 /// A Range, or a Txn without writes.

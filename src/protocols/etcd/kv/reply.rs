@@ -26,17 +26,20 @@ const KEY_VALUE_OVERHEAD: usize = 7 + 3 * 4 + 4 * 10;
 /// Reads a key with all fields.
 pub(in crate::protocols::etcd) fn key_value(values: &Values, key: &[u8], found: &Located) -> Result<KeyValue, Status> {
     let mut kv = KeyValue::default();
-    fill(&mut kv, values, key, found, false).map(|()| kv)
+    fill(&mut kv, values, key, found, false)?;
+    Ok(kv)
 }
 
 /// Overwrites `kv`, and reuses its buffers.
 fn fill(kv: &mut KeyValue, values: &Values, key: &[u8], found: &Located, keys_only: bool) -> Result<(), Status> {
     key.clone_into(&mut kv.key);
     kv.value.clear();
-    let counters =
-        if keys_only { values.counters(key, found) } else { values.read_counted(key, found, &mut kv.value) }.map_err(data_loss)?;
-    (kv.create_revision, kv.version) = (counters.created as i64, counters.writes as i64);
-    (kv.mod_revision, kv.lease) = (found.version as i64, lease_of(found));
+    let counters = if keys_only { values.counters(key, found) } else { values.read_counted(key, found, &mut kv.value) };
+    let counters = counters.map_err(data_loss)?;
+    kv.create_revision = counters.created as i64;
+    kv.version = counters.writes as i64;
+    kv.mod_revision = found.version as i64;
+    kv.lease = lease_of(found);
     Ok(())
 }
 
@@ -49,8 +52,8 @@ pub(super) fn encode(
     header: &ResponseHeader,
 ) -> Result<Message, Halt> {
     let moment = Moment::at(entry.map_or(decision.revision, |index| index - 1));
-    let (succeeded, deleted) = (decision.succeeded.iter(), decision.deleted.iter());
-    let mut encoder = Encoder { scanner, moment, succeeded, deleted, out: Vec::with_capacity(64) };
+    let mut encoder =
+        Encoder { scanner, moment, succeeded: decision.succeeded.iter(), deleted: decision.deleted.iter(), out: Vec::with_capacity(64) };
     encoder.response(request, Some(ResponseHeader { revision: entry.unwrap_or(decision.revision) as i64, ..header.clone() }))?;
     let Encoder { scanner, mut out, .. } = encoder;
     out.shrink_to(out.len() + out.len() / 8 + 256);
@@ -71,15 +74,20 @@ impl Encoder<'_> {
     /// Appends the fields of a response. Only the outermost one gets a `header`; the others name just the revision that they reflect.
     fn response(&mut self, request: &Request, header: Option<ResponseHeader>) -> Result<(), Halt> {
         let header_after = |moment: &Moment| {
-            let revision = (moment.revision + u64::from(!moment.written.is_empty())) as i64;
-            header.clone().or(Some(ResponseHeader { revision, ..ResponseHeader::default() }))
+            let revision = if moment.written.is_empty() { moment.revision } else { moment.revision + 1 };
+            header.clone().or(Some(ResponseHeader { revision: revision as i64, ..ResponseHeader::default() }))
         };
         match request {
             Request::RequestRange(range) => {
                 let named = (range.revision > 0).then(|| Moment::at(range.revision as u64));
                 let selection = select(&mut self.scanner, range, named.as_ref().unwrap_or(&self.moment))?;
-                let (header, more, count) = (header_after(&self.moment), selection.more, selection.count as i64);
-                RangeResponse { header, kvs: Vec::new(), more, count }.encode_raw(&mut self.out);
+                let response = RangeResponse {
+                    header: header_after(&self.moment),
+                    kvs: Vec::new(),
+                    more: selection.more,
+                    count: selection.count as i64,
+                };
+                response.encode_raw(&mut self.out);
                 self.key_values(RANGE_KVS, selection, range.keys_only)
             }
             Request::RequestPut(put) => {
@@ -91,7 +99,9 @@ impl Encoder<'_> {
             Request::RequestDeleteRange(delete) => {
                 let deleted = *self.deleted.next().expect("each delete of the branch is decided") as i64;
                 let previous = self.previous(delete.prev_kv && deleted > 0, &delete.key, &delete.range_end)?;
-                self.moment.written.extend((deleted > 0).then(|| key_range(&delete.key, &delete.range_end)));
+                if deleted > 0 {
+                    self.moment.written.push(key_range(&delete.key, &delete.range_end));
+                }
                 DeleteRangeResponse { header: header_after(&self.moment), deleted, prev_kvs: Vec::new() }.encode_raw(&mut self.out);
                 self.key_values(DELETE_PREV_KVS, previous, false)
             }
@@ -118,11 +128,14 @@ impl Encoder<'_> {
     }
 
     fn key_values(&mut self, tag: u32, Selection { keys, .. }: Selection, keys_only: bool) -> Result<(), Halt> {
-        let (mut bytes, mut verified, mut longest) = (0, 0, 0);
+        let mut bytes = 0;
+        let mut verified = 0;
+        let mut longest = 0;
         for selected in &keys {
             let size = KEY_VALUE_OVERHEAD + selected.key.len() + if keys_only { 0 } else { selected.found.value_bytes as usize };
             verified += verified_bytes(&selected.found, keys_only);
-            (bytes, longest) = (bytes + size, longest.max(size));
+            bytes += size;
+            longest = longest.max(size);
         }
         self.scanner.spend(0, verified)?;
         // Each key passes through `kv`.

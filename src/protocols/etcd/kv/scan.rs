@@ -113,14 +113,25 @@ impl<'a> Scanner<'a> {
     }
 
     pub(super) fn for_executor(values: &'a Values) -> Scanner<'a> {
-        let (keys_left, bytes_left) = (ETCD_VISITED_KEYS_MAX, WORKING_BYTES_MAX);
-        Scanner { values, keys_left, bytes_left, is_brief: false, deadline: None, unclocked: 0, memory: None, held: 0 }
+        Scanner {
+            values,
+            keys_left: ETCD_VISITED_KEYS_MAX,
+            bytes_left: WORKING_BYTES_MAX,
+            is_brief: false,
+            deadline: None,
+            unclocked: 0,
+            memory: None,
+            held: 0,
+        }
     }
 
     /// Counts work against the budget.
     pub(super) fn spend(&mut self, keys: usize, bytes: usize) -> Result<(), Halt> {
-        (self.keys_left, self.bytes_left) =
-            self.keys_left.checked_sub(keys).zip(self.bytes_left.checked_sub(bytes)).ok_or(Halt::OverBudget)?;
+        if keys > self.keys_left || bytes > self.bytes_left {
+            return Err(Halt::OverBudget);
+        }
+        self.keys_left -= keys;
+        self.bytes_left -= bytes;
         Ok(())
     }
 
@@ -141,19 +152,18 @@ impl<'a> Scanner<'a> {
     /// Reserves memory that is about to be used.
     pub(super) fn hold(&mut self, bytes: usize) -> Result<(), Halt> {
         self.held += bytes;
-        match &mut self.memory {
-            Some((_, maximum)) if self.held > *maximum => {
-                let text = format!("the reply needs more than {} MiB of memory; set a limit, and read the range in pages", *maximum >> 20);
-                Err(Status::new(Code::ResourceExhausted, text).into())
-            }
-            Some((reservation, _)) if self.held > reservation.bytes() => {
-                // Growing by more than is missing spares most keys an update of the shared counter.
-                let missing = self.held - reservation.bytes();
-                let has_grown = reservation.try_grow(missing.max(reservation.bytes() / 8)) || reservation.try_grow(missing);
-                if has_grown { Ok(()) } else { Err(Halt::NoMemory) }
-            }
-            _ => Ok(()),
+        let Some((reservation, maximum)) = &mut self.memory else { return Ok(()) };
+        if self.held > *maximum {
+            let text = format!("the reply needs more than {} MiB of memory; set a limit, and read the range in pages", *maximum >> 20);
+            return Err(Status::new(Code::ResourceExhausted, text).into());
         }
+        let missing = self.held.saturating_sub(reservation.bytes());
+        if missing == 0 {
+            return Ok(());
+        }
+        // Growing by more than is missing spares most keys an update of the shared counter.
+        let has_grown = reservation.try_grow(missing.max(reservation.bytes() / 8)) || reservation.try_grow(missing);
+        if has_grown { Ok(()) } else { Err(Halt::NoMemory) }
     }
 
     pub(super) fn release(&mut self, bytes: usize) {
@@ -224,15 +234,18 @@ impl<'a> Scanner<'a> {
         mut visit: impl FnMut(&mut Self, Box<[u8]>, Located) -> Result<ControlFlow<()>, Halt>,
     ) -> Result<ControlFlow<()>, Halt> {
         if let KeyRange::Key(key) = range {
-            return self.get(key, moment)?.map_or(Ok(ControlFlow::Continue(())), |found| visit(self, key.clone(), found));
+            let Some(found) = self.get(key, moment)? else { return Ok(ControlFlow::Continue(())) };
+            return visit(self, key.clone(), found);
         }
         self.spend_on_history(moment)?;
-        let (mut reader, mut page_keys) = (moment.reader().with_limit(wanted), wanted);
+        let mut reader = moment.reader().with_limit(wanted);
+        let mut page_keys = wanted;
         loop {
             self.check_deadline()?;
             page_keys = page_keys.min(PAGE_KEYS).min(self.keys_left).max(1);
             let (page, end) = reader.peek(&self.values.store, range, page_keys, PAGE_BYTES, true)?;
-            let (keys, undo_bytes) = (if page.more { page_keys } else { page.entries.len() }, reader.bytes());
+            let keys = if page.more { page_keys } else { page.entries.len() };
+            let undo_bytes = reader.bytes();
             self.spend(keys, page.entries.iter().map(|(key, _)| key.len()).sum())?;
             self.hold(undo_bytes)?;
             let mut flow = ControlFlow::Continue(());

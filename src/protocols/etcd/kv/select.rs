@@ -40,7 +40,7 @@ pub(super) struct Selection {
 }
 
 pub(super) fn select(scanner: &mut Scanner<'_>, request: &RangeRequest, moment: &Moment) -> Result<Selection, Halt> {
-    let (range, mut keys) = (key_range(&request.key, &request.range_end), Vec::new());
+    let range = key_range(&request.key, &request.range_end);
     if request.count_only {
         let count = match &range {
             KeyRange::Span { start, end } => scanner.count(start, end.as_deref(), moment)?,
@@ -53,12 +53,16 @@ pub(super) fn select(scanner: &mut Scanner<'_>, request: &RangeRequest, moment: 
     let is_filtered =
         [request.min_mod_revision, request.max_mod_revision, request.min_create_revision, request.max_create_revision] != [0; 4];
     // Without filters, the count tells whether there are more. With them, only one more match does.
-    let (wanted, matches_max) = match (is_sorted, is_filtered) {
-        (false, false) => (limit, limit),
-        (false, true) => (usize::MAX, limit.saturating_add(1)),
-        (true, _) => (usize::MAX, usize::MAX),
+    let (wanted, matches_max) = if is_sorted {
+        (usize::MAX, usize::MAX)
+    } else if is_filtered {
+        (usize::MAX, limit.saturating_add(1))
+    } else {
+        (limit, limit)
     };
-    let (mut visited, mut matches) = (0, 0);
+    let mut keys = Vec::new();
+    let mut visited = 0;
+    let mut matches = 0;
     let flow = scanner.scan(&range, moment, wanted, |scanner, key, found| {
         visited += 1;
         if !is_filtered || passes(scanner, request, &key, &found)? {
@@ -86,9 +90,14 @@ pub(super) fn select(scanner: &mut Scanner<'_>, request: &RangeRequest, moment: 
 
 fn passes(scanner: &mut Scanner<'_>, request: &RangeRequest, key: &[u8], found: &Located) -> Result<bool, Halt> {
     let is_within = |revision: u64, min: i64, max: i64| revision as i64 >= min && (max == 0 || revision as i64 <= max);
-    let (min, max) = (request.min_create_revision, request.max_create_revision);
-    Ok(is_within(found.version, request.min_mod_revision, request.max_mod_revision)
-        && ((min, max) == (0, 0) || is_within(scanner.counters(key, found)?.created, min, max)))
+    if !is_within(found.version, request.min_mod_revision, request.max_mod_revision) {
+        return Ok(false);
+    }
+    if request.min_create_revision == 0 && request.max_create_revision == 0 {
+        return Ok(true);
+    }
+    let created = scanner.counters(key, found)?.created;
+    Ok(is_within(created, request.min_create_revision, request.max_create_revision))
 }
 
 fn weigh(scanner: &mut Scanner<'_>, target: SortTarget, key: &[u8], found: &Located) -> Result<(u64, Vec<u8>), Halt> {
@@ -103,7 +112,8 @@ fn weigh(scanner: &mut Scanner<'_>, target: SortTarget, key: &[u8], found: &Loca
 
 /// The sort is stable, so equal keys stay in the order of their names.
 fn sort(keys: &mut [Selected], request: &RangeRequest) {
-    let (is_by_key, is_descending) = (request.sort_target() == SortTarget::Key, request.sort_order() == SortOrder::Descend);
+    let is_by_key = request.sort_target() == SortTarget::Key;
+    let is_descending = request.sort_order() == SortOrder::Descend;
     keys.sort_by(|one, other| {
         let order = if is_by_key { one.key.cmp(&other.key) } else { one.weight.cmp(&other.weight) };
         if is_descending { order.reverse() } else { order }
@@ -111,5 +121,7 @@ fn sort(keys: &mut [Selected], request: &RangeRequest) {
 }
 
 fn truncate(scanner: &mut Scanner<'_>, keys: &mut Vec<Selected>, limit: usize) {
-    keys.drain(limit.min(keys.len())..).for_each(|selected| selected.release(scanner));
+    for selected in keys.drain(limit.min(keys.len())..) {
+        selected.release(scanner);
+    }
 }

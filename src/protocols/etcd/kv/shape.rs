@@ -37,15 +37,16 @@ pub(super) fn list_bytes(request: &Request) -> usize {
 
 pub(super) fn check(request: &Request, limits: &Limits) -> Result<(), Status> {
     let Request::RequestTxn(txn) = request else { return check_fields(request, limits) };
-    if [count_compares(txn), count_operations(&txn.success), count_operations(&txn.failure)].iter().any(|count| *count > ETCD_TXN_ITEMS_MAX)
-    {
+    let longest_list = count_compares(txn).max(count_operations(&txn.success)).max(count_operations(&txn.failure));
+    if longest_list > ETCD_TXN_ITEMS_MAX {
         return Err(Status::TOO_MANY_OPERATIONS);
     }
     check_fields(request, limits)?;
     let mut puts = Vec::new();
     list_puts(request, &mut puts);
     puts.sort_unstable();
-    writes_of(request, &puts).map(drop)
+    writes_of(request, &puts)?;
+    Ok(())
 }
 
 fn nested(branch: &[RequestOp]) -> impl Iterator<Item = &TxnRequest> {
@@ -70,12 +71,16 @@ fn check_fields(request: &Request, limits: &Limits) -> Result<(), Status> {
         Request::RequestPut(put) => {
             check_key(&put.key, &[])?;
             let value_bytes_max = ETCD_VALUE_BYTES_MAX.min(limits.value_bytes_max as usize);
-            match () {
-                () if put.ignore_value && !put.value.is_empty() => Err(Status::VALUE_PROVIDED),
-                () if put.ignore_lease && put.lease != 0 => Err(Status::LEASE_PROVIDED),
-                () if put.key.len() > limits.key_bytes_max as usize || put.value.len() > value_bytes_max => Err(Status::TOO_LARGE),
-                () => Ok(()),
+            if put.ignore_value && !put.value.is_empty() {
+                return Err(Status::VALUE_PROVIDED);
             }
+            if put.ignore_lease && put.lease != 0 {
+                return Err(Status::LEASE_PROVIDED);
+            }
+            if put.key.len() > limits.key_bytes_max as usize || put.value.len() > value_bytes_max {
+                return Err(Status::TOO_LARGE);
+            }
+            Ok(())
         }
         Request::RequestDeleteRange(delete) => check_key(&delete.key, &delete.range_end),
         Request::RequestTxn(txn) => {
@@ -85,9 +90,12 @@ fn check_fields(request: &Request, limits: &Limits) -> Result<(), Status> {
                     return Err(Status::new(Code::InvalidArgument, "a compare has an unknown result or target; use those of etcd 3.6"));
                 }
             }
-            // This is etcd's error for an empty operation.
-            let mut operations = txn.success.iter().chain(&txn.failure);
-            operations.try_for_each(|op| check_fields(op.request.as_ref().ok_or(Status::KEY_NOT_FOUND)?, limits))
+            for op in txn.success.iter().chain(&txn.failure) {
+                // This is etcd's error for an empty operation.
+                let nested = op.request.as_ref().ok_or(Status::KEY_NOT_FOUND)?;
+                check_fields(nested, limits)?;
+            }
+            Ok(())
         }
     }
 }
@@ -105,7 +113,11 @@ fn check_key(key: &[u8], range_end: &[u8]) -> Result<(), Status> {
 fn list_puts<'a>(request: &'a Request, keys: &mut Vec<&'a [u8]>) {
     match request {
         Request::RequestPut(put) => keys.push(&put.key),
-        Request::RequestTxn(txn) => requests(&txn.success).chain(requests(&txn.failure)).for_each(|nested| list_puts(nested, keys)),
+        Request::RequestTxn(txn) => {
+            for nested in requests(&txn.success).chain(requests(&txn.failure)) {
+                list_puts(nested, keys);
+            }
+        }
         Request::RequestRange(_) | Request::RequestDeleteRange(_) => {}
     }
 }
@@ -131,13 +143,16 @@ impl Writes {
 
 /// Fails if a key that is put may be put again or deleted, because an entry writes no key twice. Deletes may overlap. `puts` is sorted.
 fn writes_of(request: &Request, puts: &[&[u8]]) -> Result<Writes, Status> {
-    let (mut all, rank) = (Writes::default(), |key: &[u8]| puts.partition_point(|put| *put < key));
+    let rank = |key: &[u8]| puts.partition_point(|put| *put < key);
+    let mut all = Writes::default();
     match request {
         Request::RequestRange(_) => {}
         Request::RequestPut(put) => all.puts.push(rank(&put.key)),
         Request::RequestDeleteRange(delete) => {
-            let (start, range) = (rank(&delete.key), key_range(&delete.key, &delete.range_end));
-            all.deletes.push(start..start + puts[start..].partition_point(|put| range.contains(put)));
+            let range = key_range(&delete.key, &delete.range_end);
+            let start = rank(&delete.key);
+            let covered = puts[start..].partition_point(|put| range.contains(put));
+            all.deletes.push(start..start + covered);
         }
         Request::RequestTxn(txn) => {
             for branch in [&txn.success, &txn.failure] {

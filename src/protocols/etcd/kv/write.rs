@@ -63,8 +63,12 @@ impl Write {
         deadline: Instant,
         done: impl FnOnce(Result<Executed, Fault>) + Send + Sync + 'static,
     ) {
-        let (request, decision) = (Arc::clone(&self.request), Mutex::new(Err(Status::TIMED_OUT)));
-        let procedure = WriteProcedure { request, principal: Arc::clone(&principal), decision, done };
+        let procedure = WriteProcedure {
+            request: Arc::clone(&self.request),
+            principal: Arc::clone(&principal),
+            decision: Mutex::new(Err(Status::TIMED_OUT)),
+            done,
+        };
         inbox::submit_solo(executor, SoloJob::new(Box::new(procedure), principal, term), deadline);
     }
 }
@@ -113,7 +117,12 @@ impl<F> WriteProcedure<F> {
 /// Proposes the entry of a decided request, if it needs one.
 fn propose(txn: &mut Txn<'_>, decided: Result<(Decision, Changes<'_>), Halt>) -> Result<Result<Decision, Status>, Stop> {
     match decided {
-        Ok((decision, changes)) => changes.ops().map_or(Ok(()), |ops| txn.write_alone(&ops)).map(|()| Ok(decision)),
+        Ok((decision, changes)) => {
+            if let Some(ops) = changes.ops() {
+                txn.write_alone(&ops)?;
+            }
+            Ok(Ok(decision))
+        }
         Err(Halt::Status(status)) => Ok(Err(status)),
         Err(Halt::OverBudget | Halt::NoMemory) => Err(Stop::beyond_limit(format_args!(
             "one call may compare and delete {BULK_OPERATIONS_MAX} keys, and read {} MiB for that; use smaller ranges",

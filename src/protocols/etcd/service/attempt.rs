@@ -34,7 +34,8 @@ impl Attempt {
     }
 
     fn try_start(job: &Arc<Job>, term: u64) -> Result<Attempt, Setback> {
-        let (node, (attached, _)) = (job.services.node(), job.services.member().ok_or(Setback::Passing(Status::NO_LEADER))?);
+        let node = job.services.node();
+        let (attached, _) = job.services.member().ok_or(Setback::Passing(Status::NO_LEADER))?;
         if term > 0 {
             Feature::Etcd.require(node.level()).map_err(Status::from)?;
         }
@@ -42,9 +43,12 @@ impl Attempt {
         Ok(match &job.operation {
             operation if operation.placement() == Placement::Local => Attempt::answer(job, term, None),
             Operation::Write(write) if is_user() => {
-                let (cost, outlet, promise) = (write.cost(), Arc::clone(&node.outlet), Promise::new(&job.wake));
+                let cost = write.cost();
                 nonblocking::admit(node, term, cost, true).map_err(|fault| job.setback(fault))?;
-                let (executed, began) = (Arc::clone(&promise), job.began);
+                let promise = Promise::new(&job.wake);
+                let executed = Arc::clone(&promise);
+                let outlet = Arc::clone(&node.outlet);
+                let began = job.began;
                 write.submit(&attached.executor, Arc::clone(&job.principal), term, job.deadline, move |result| {
                     outlet.memory.in_flight.release(cost);
                     if result.is_ok() {
@@ -71,13 +75,16 @@ impl Attempt {
     /// Returns the outcome once there is one.
     pub(super) fn poll(&mut self, job: &Arc<Job>) -> Option<Outcome> {
         loop {
-            let next = match self {
-                Attempt::Confirmation(term, promise) => promise.take()?.map(|()| Attempt::answer(job, *term, None)),
-                Attempt::Executor(term, promise) => promise.take()?.map(|executed| Attempt::answer(job, *term, Some(executed))),
+            let (term, finished) = match self {
+                Attempt::Confirmation(term, promise) => (*term, promise.take()?.map(|()| None)),
+                Attempt::Executor(term, promise) => (*term, promise.take()?.map(Some)),
                 Attempt::Worker(promise) => return promise.take(),
                 Attempt::Nothing(outcome) => return outcome.take(),
             };
-            *self = next.unwrap_or_else(|fault| Attempt::Nothing(Some(Err(job.setback(fault)))));
+            *self = match finished {
+                Ok(executed) => Attempt::answer(job, term, executed),
+                Err(fault) => Attempt::Nothing(Some(Err(job.setback(fault)))),
+            };
         }
     }
 
@@ -102,10 +109,12 @@ impl Attempt {
     }
 
     fn on_lease_worker(job: &Arc<Job>, term: u64, operation: LeaseOperation) -> Attempt {
-        let (services, promise) = (&job.services, Promise::new(&job.wake));
-        let (job, outcome) = (Arc::clone(job), Arc::clone(&promise));
+        let workers = &job.services.lease_workers;
+        let job = Arc::clone(job);
+        let promise = Promise::new(&job.wake);
+        let outcome = Arc::clone(&promise);
         let run = move || outcome.fulfil(if job.is_over() { Err(Status::TIMED_OUT.into()) } else { lease::run(&operation, &job, term) });
-        services.lease_workers.submit([Box::new(run) as BoxedTask]);
+        workers.submit([Box::new(run) as BoxedTask]);
         Attempt::Worker(promise)
     }
 }
@@ -125,14 +134,16 @@ impl LargeReply {
     }
 
     fn build(mut self) {
-        let (job, waiting) = (&self.job, &self.job.services.waiting_readers);
+        let job = &self.job;
         let outcome =
             if job.is_over() { Some(Err(Status::TIMED_OUT.into())) } else { build_reply(job, self.term, self.executed.as_ref(), false) };
-        match (std::mem::replace(&mut self.is_waiting, outcome.is_none()), outcome.is_none()) {
-            (false, true) => _ = waiting.fetch_add(1, Relaxed),
-            (true, false) => _ = waiting.fetch_sub(1, Relaxed),
-            _ => {}
+        let must_wait = outcome.is_none();
+        if must_wait && !self.is_waiting {
+            job.services.waiting_readers.fetch_add(1, Relaxed);
+        } else if !must_wait && self.is_waiting {
+            job.services.waiting_readers.fetch_sub(1, Relaxed);
         }
+        self.is_waiting = must_wait;
         let Some(outcome) = outcome else {
             std::thread::sleep(MEMORY_POLL_INTERVAL);
             return self.submit();
@@ -143,7 +154,9 @@ impl LargeReply {
 
 /// Builds a reply. Returns `None` if there is no memory for it, or if it `is_brief` and the reply is large.
 fn build_reply(job: &Job, term: u64, executed: Option<&kv::Executed>, is_brief: bool) -> Option<Outcome> {
-    let ((attached, headers), node, header) = (job.member(), job.services.node(), job.header(term));
+    let (attached, headers) = job.member();
+    let node = job.services.node();
+    let header = job.header(term);
     let context =
         |header| kv::Context { values: &attached.values, output: &node.outlet.memory.output, header, deadline: job.deadline, is_brief };
     let answer = match (&job.operation, executed) {

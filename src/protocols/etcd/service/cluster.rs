@@ -31,9 +31,12 @@ pub(super) fn version() -> String {
 
 /// Checks that this node can serve all calls.
 pub(super) fn health(services: &Services) -> Result<(), Status> {
-    let (node, (attached, _)) = (services.node(), services.member().ok_or(Status::NO_LEADER)?);
+    let node = services.node();
+    let (attached, _) = services.member().ok_or(Status::NO_LEADER)?;
+    if node.is_stopping.load(SeqCst) {
+        return Err(STOPPING);
+    }
     match services.route() {
-        _ if node.is_stopping.load(SeqCst) => Err(STOPPING),
         Route::None => Err(Status::NO_LEADER),
         Route::Relay => Err(Status::old_leader()),
         _ if attached.values.time.age().is_none_or(|age| age > AGE_MAX_MS) => Err(BEHIND),
@@ -48,15 +51,16 @@ fn is_user(principal: &Principal) -> Result<bool, Status> {
 }
 
 pub(super) fn status(job: &Job, headers: &Headers) -> Result<Message, Status> {
-    let (services, position) = (&job.services, headers.position.latest());
+    let services = &job.services;
+    let position = headers.position.latest();
     // A learner remembers its leader even when that is gone.
-    let leader = position.leader.filter(|_| !matches!(services.route(), Route::None));
+    let leader = if matches!(services.route(), Route::None) { None } else { position.leader };
     let public = StatusResponse {
         header: Some(headers.of(headers.member, position.term, headers.revision())),
         version: VERSION.to_owned(),
         leader: leader.map_or(0, |leader| leader.0.into()),
         raft_term: position.term,
-        errors: health(services).err().map(|status| status.message.into_owned()).into_iter().collect(),
+        errors: health(services).map_or_else(|status| vec![status.message.into_owned()], |()| Vec::new()),
         is_learner: position.role == Some(RoleName::Learner),
         storage_version: CLUSTER_VERSION.to_owned(),
         downgrade_info: Some(Default::default()),
@@ -79,15 +83,18 @@ pub(super) fn status(job: &Job, headers: &Headers) -> Result<Message, Status> {
 }
 
 pub(super) fn members(job: &Job, headers: &Headers, header: ResponseHeader) -> Result<Message, Status> {
-    let (urls, position, is_user) = (&job.services.node().shared.etcd_urls, headers.position.latest(), is_user(&job.principal)?);
-    let describe = |member: &membership::Member| Member {
-        id: member.number.0.into(),
-        name: member.id.clone(),
-        peer_urls: is_user.then(|| format!("tcp://{}", member.address)).into_iter().collect(),
-        client_urls: if member.number == headers.member { urls.own().map(str::to_owned) } else { urls.of(member.number) }
-            .into_iter()
-            .collect(),
-        is_learner: member.role == Role::Learner,
+    let urls = &job.services.node().shared.etcd_urls;
+    let position = headers.position.latest();
+    let is_user = is_user(&job.principal)?;
+    let describe = |member: &membership::Member| {
+        let client_url = if member.number == headers.member { urls.own().map(str::to_owned) } else { urls.of(member.number) };
+        Member {
+            id: member.number.0.into(),
+            name: member.id.clone(),
+            peer_urls: if is_user { vec![format!("tcp://{}", member.address)] } else { Vec::new() },
+            client_urls: Vec::from_iter(client_url),
+            is_learner: member.role == Role::Learner,
+        }
     };
     let committed = position.committed_members.as_ref().map_or(position.members(), |entry| &entry.membership.members);
     let header = Some(ResponseHeader { revision: headers.revision() as i64, ..header });

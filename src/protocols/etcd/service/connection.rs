@@ -5,7 +5,7 @@ use crate::protocols::etcd::service::cluster;
 use crate::protocols::etcd::service::keep_alive::KeepAlives;
 use crate::protocols::etcd::service::login::Logins;
 use crate::protocols::etcd::service::node::Services;
-use crate::protocols::etcd::service::unary::{Origin, Progress, Sender, Unary};
+use crate::protocols::etcd::service::unary::{Origin, Sender, Unary, UnaryStep};
 use crate::protocols::etcd::status::{Code, Status};
 use crate::protocols::etcd::watch::WatchCall;
 use crate::runtime::promise::Waker;
@@ -45,7 +45,8 @@ impl Connection {
 impl Service for Connection {
     fn open(&mut self, Head { method, deadline, token, requires_leader, wake }: Head) -> Result<Box<dyn Call>, Status> {
         // A client that logs in again may still send its old token.
-        let principal = self.logins.principal(token.filter(|_| method != Method::Authenticate))?;
+        let token = if method == Method::Authenticate { None } else { token };
+        let principal = self.logins.principal(token)?;
         if method == Method::Watch {
             return self.watch(principal, wake, requires_leader);
         }
@@ -121,16 +122,16 @@ impl Call for UnaryCall {
             Stage::Open(_) => return Step::Pending(None),
             Stage::Ended(status) => return Step::End(status.clone()),
             Stage::Running(call) => match call.poll(now) {
-                Progress::Pending(time) => return Step::Pending(Some(time)),
-                Progress::Done(result) => result,
+                UnaryStep::Pending(time) => return Step::Pending(Some(time)),
+                UnaryStep::Done(result) => result,
             },
         };
         self.stage = Stage::Ended(Status::OK);
-        match &self.login {
+        let result = match &self.login {
             Some((logins, principal)) => logins.finish(principal, result),
             None => result,
-        }
-        .map_or_else(Step::End, Step::Message)
+        };
+        result.map_or_else(Step::End, Step::Message)
     }
 
     fn cancel(&mut self) -> bool {

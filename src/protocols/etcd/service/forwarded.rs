@@ -4,7 +4,7 @@ use crate::error::Result;
 use crate::forward::call::{InboundCall, ReturnPath, ServeCalls};
 use crate::protocols::etcd::call::Message;
 use crate::protocols::etcd::service::node::Services;
-use crate::protocols::etcd::service::unary::{Origin, Progress, Sender, Unary};
+use crate::protocols::etcd::service::unary::{Origin, Sender, Unary, UnaryStep};
 use crate::protocols::etcd::service::wire;
 use crate::protocols::etcd::status::Status;
 use crate::runtime::promise::Waker;
@@ -16,7 +16,8 @@ use std::thread::JoinHandle;
 use std::time::Instant;
 
 fn reply(services: &Services, path: &ReturnPath, result: std::result::Result<Message, Status>) {
-    let (summary, bytes) = wire::write_reply(result, services.member().map_or(0, |(attached, _)| attached.values.store.applied()));
+    let applied = services.member().map_or(0, |(attached, _)| attached.values.store.applied());
+    let (summary, bytes) = wire::write_reply(result, applied);
     path.reply(summary, bytes);
 }
 
@@ -36,7 +37,8 @@ impl ForwardedCalls {
     /// Starts the thread. Also returns the function with which the links pass it their calls.
     pub(crate) fn start(services: Arc<Services>) -> Result<(ForwardedCalls, ServeCalls)> {
         let inbox = Arc::<Inbox>::default();
-        let (receiver, sender) = (Arc::clone(&inbox), Arc::clone(&inbox));
+        let receiver = Arc::clone(&inbox);
+        let sender = Arc::clone(&inbox);
         let handle = spawn("etcd-forwarded", move || run(&services, &receiver))?;
         let thread = handle.thread().clone();
         let serve: ServeCalls = Box::new(move |calls| {
@@ -60,7 +62,8 @@ impl Drop for ForwardedCalls {
 fn run(services: &Arc<Services>, inbox: &Inbox) {
     let thread = std::thread::current();
     let wake: Waker = Arc::new(move || thread.unpark());
-    let (mut arrived, mut open) = (Vec::new(), Vec::new());
+    let mut arrived = Vec::new();
+    let mut open = Vec::new();
     while !inbox.is_closed.load(SeqCst) {
         std::mem::swap(&mut arrived, &mut inbox.calls.lock());
         for InboundCall { peer, term, context, deadline, principal, request, path } in arrived.drain(..) {
@@ -71,13 +74,14 @@ fn run(services: &Arc<Services>, inbox: &Inbox) {
                 Err(status) => reply(services, &path, Err(status)),
             }
         }
-        let (now, mut next) = (Instant::now(), None);
+        let now = Instant::now();
+        let mut next = None;
         open.retain_mut(|(call, path)| match call.poll(now) {
-            Progress::Pending(time) => {
+            UnaryStep::Pending(time) => {
                 next = Some(next.map_or(time, |next: Instant| next.min(time)));
                 true
             }
-            Progress::Done(result) => {
+            UnaryStep::Done(result) => {
                 reply(services, path, result);
                 false
             }

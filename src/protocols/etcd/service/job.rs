@@ -39,6 +39,8 @@ pub(super) enum Setback {
     Final(Status),
     /// It had no effect, and a later one may succeed. The status is the call's if none does.
     Passing(Status),
+    /// It had no effect, because the leader had no memory for it. A later one may succeed.
+    Congested,
 }
 
 impl From<Status> for Setback {
@@ -61,10 +63,8 @@ impl Job {
     /// Returns the header of a reply at the applied index. It names the client's node, as if that had run the call.
     pub(super) fn header(&self, term: u64) -> ResponseHeader {
         let (attached, headers) = self.member();
-        match (term, attached.values.store.applied()) {
-            (0, applied) => headers.at(applied),
-            (term, applied) => headers.of(self.peer.unwrap_or(headers.member), term, applied),
-        }
+        let applied = attached.values.store.applied();
+        if term == 0 { headers.at(applied) } else { headers.of(self.peer.unwrap_or(headers.member), term, applied) }
     }
 
     /// Translates a fault. **Only one that rules out an effect is passing, or has another status than "request timed out".**

@@ -1,7 +1,7 @@
 //! The keep-alive stream. Each request is a unary call of its own. They run side by side, and are answered in their order.
 
 use crate::protocols::etcd::call::{Call, Message, Method, Step};
-use crate::protocols::etcd::service::unary::{Progress, Sender, Unary};
+use crate::protocols::etcd::service::unary::{Sender, Unary, UnaryStep};
 use crate::protocols::etcd::status::{Code, Status};
 use crate::service::limits::ETCD_KEEP_ALIVES_MAX;
 use std::collections::VecDeque;
@@ -43,8 +43,8 @@ impl Call for KeepAlives {
         for renewal in &mut self.renewals {
             let Renewal::Running(call) = renewal else { continue };
             match call.poll(now) {
-                Progress::Pending(time) => next = Some(next.map_or(time, |next: Instant| next.min(time))),
-                Progress::Done(result) => *renewal = Renewal::Done(result),
+                UnaryStep::Pending(time) => next = Some(next.map_or(time, |next: Instant| next.min(time))),
+                UnaryStep::Done(result) => *renewal = Renewal::Done(result),
             }
         }
         match self.renewals.pop_front_if(|renewal| matches!(renewal, Renewal::Done(_))) {

@@ -22,8 +22,9 @@ pub(super) fn run(operation: &LeaseOperation, job: &Job, term: u64) -> Outcome {
     let node = job.services.node();
     let mut pipeline = Pipeline::new(Arc::clone(node), ReplyQueue::detached(&node.outlet), Scope::Forwarded(term));
     let timeout_ms = timeout_ms(job.deadline.saturating_duration_since(Instant::now()));
-    match Blocking::begin(&mut pipeline, node, &job.principal, timeout_ms).and_then(|mut request| reply(operation, &mut request, job, term))
-    {
+    let result =
+        Blocking::begin(&mut pipeline, node, &job.principal, timeout_ms).and_then(|mut request| reply(operation, &mut request, job, term));
+    match result {
         Ok(reply) => Ok(reply?),
         Err(Failure::Fault(fault)) => Err(job.setback(fault)),
         Err(Failure::Closed) => Err(Status::TIMED_OUT.into()),
@@ -31,14 +32,17 @@ pub(super) fn run(operation: &LeaseOperation, job: &Job, term: u64) -> Outcome {
 }
 
 fn reply(operation: &LeaseOperation, request: &mut Blocking<'_>, job: &Job, term: u64) -> Result<Result<Message, Status>, Failure> {
-    let (header, mut memory) = (|| Some(job.header(term)), job.services.node().outlet.memory.output.reservation());
+    let header = || Some(job.header(term));
+    let mut memory = job.services.node().outlet.memory.output.reservation();
     let reply = match *operation {
+        LeaseOperation::Grant { id: 0, ttl } => {
+            let id = lease::grant(request, ttl as u64 * 1000)?;
+            message(&LeaseGrantResponse { header: header(), id: id as i64, ttl, error: String::new() })
+        }
         LeaseOperation::Grant { id, ttl } => {
-            let id = match (id, ttl as u64 * 1000) {
-                (0, ttl_ms) => lease::grant(request, ttl_ms)?,
-                (id, ttl_ms) if lease::grant_with_id(request, id, ttl_ms)? => id,
-                _ => return Ok(Err(Status::LEASE_EXISTS)),
-            };
+            if !lease::grant_with_id(request, id, ttl as u64 * 1000)? {
+                return Ok(Err(Status::LEASE_EXISTS));
+            }
             message(&LeaseGrantResponse { header: header(), id: id as i64, ttl, error: String::new() })
         }
         LeaseOperation::Revoke(LeaseRevokeRequest { id }) => {

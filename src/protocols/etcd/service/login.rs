@@ -34,8 +34,13 @@ pub(super) struct Logins {
 impl Logins {
     /// `caller` has not logged in yet.
     pub(super) fn new(caller: Arc<Caller>) -> Logins {
-        let (last, last_requested, has_failed_too_often) = Default::default();
-        Logins { certified: caller.principal(), caller, last, last_requested, has_failed_too_often }
+        Logins {
+            certified: caller.principal(),
+            caller,
+            last: Mutex::new(None),
+            last_requested: Mutex::new(None),
+            has_failed_too_often: AtomicBool::new(false),
+        }
     }
 
     pub(super) fn has_failed_too_often(&self) -> bool {
@@ -47,14 +52,19 @@ impl Logins {
     pub(super) fn principal(&self, token: Option<Vec<u8>>) -> Result<Arc<Principal>, Status> {
         let Some(token) = token.filter(|token| !token.is_empty()) else { return Ok(Arc::clone(&self.certified)) };
         let mut last = self.last.lock();
-        if let Some((_, principal)) = last.as_ref().filter(|(known, _)| *known == token) {
+        if let Some((known, principal)) = &*last
+            && *known == token
+        {
             if self.caller.is_unauthenticated() {
                 self.caller.try_log_in(principal);
             }
             return Ok(Arc::clone(principal));
         }
         let login = std::str::from_utf8(&token).ok().and_then(from_base64).unwrap_or_default();
-        let (name, secret) = login.iter().position(|byte| *byte == b':').map_or((&[][..], &[][..]), |at| (&login[..at], &login[at + 1..]));
+        let (name, secret): (&[u8], &[u8]) = match login.iter().position(|byte| *byte == b':') {
+            Some(colon) => (&login[..colon], &login[colon + 1..]),
+            None => (&[], &[]),
+        };
         let principal = self.candidate(name, secret)?;
         if !self.caller.try_log_in(&principal) {
             self.fail();
@@ -98,17 +108,22 @@ impl Logins {
     }
 
     fn fail(&self) {
-        self.has_failed_too_often.fetch_or(!self.caller.fail_login(), Relaxed);
+        let may_try_again = self.caller.fail_login();
+        if !may_try_again {
+            self.has_failed_too_often.store(true, Relaxed);
+        }
     }
 }
 
 /// The leader's part of Authenticate, after ReadIndex. The reply lacks the token.
 pub(super) fn verify(users: &Users, principal: &Principal, header: ResponseHeader) -> Result<Message, Status> {
-    match (users.require_login(), principal.permissions().include(Need::User)) {
-        (false, _) => Err(NOT_ENABLED),
-        (true, false) => Err(FAILED),
-        (true, true) => Ok(message(&AuthenticateResponse { header: Some(header), token: String::new() })),
+    if !users.require_login() {
+        return Err(NOT_ENABLED);
     }
+    if !principal.permissions().include(Need::User) {
+        return Err(FAILED);
+    }
+    Ok(message(&AuthenticateResponse { header: Some(header), token: String::new() }))
 }
 
 #[cfg(test)]

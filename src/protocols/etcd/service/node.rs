@@ -31,9 +31,15 @@ pub(crate) struct Services {
 impl Services {
     pub(crate) fn new(host: Arc<Host>) -> Arc<Services> {
         let readers = std::thread::available_parallelism().map_or(1, usize::from).clamp(READERS_MIN, READERS_MAX);
-        let (readers, lease_workers) = (WorkerPool::new("etcd-reader", readers), WorkerPool::new("etcd-lease", ETCD_LEASE_THREADS_MAX));
         let unauthenticated = Share::new(host.node.outlet.memory.session.limit() / ETCD_UNAUTHENTICATED_PART, Arc::default());
-        Arc::new(Services { host, headers: OnceLock::new(), readers, waiting_readers: AtomicUsize::new(0), lease_workers, unauthenticated })
+        Arc::new(Services {
+            host,
+            headers: OnceLock::new(),
+            readers: WorkerPool::new("etcd-reader", readers),
+            waiting_readers: AtomicUsize::new(0),
+            lease_workers: WorkerPool::new("etcd-lease", ETCD_LEASE_THREADS_MAX),
+            unauthenticated,
+        })
     }
 
     /// Sets the URL that MemberList shows for this node. It must be called before the forwarding links open.

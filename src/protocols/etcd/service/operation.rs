@@ -54,7 +54,10 @@ impl Operation {
             Method::LeaseLeases => Operation::Lease(LeaseOperation::List(decode(message)?)),
             Method::Authenticate => Operation::Authenticate,
             Method::MemberList => Operation::MemberList { is_linearizable: decode::<MemberListRequest>(message)?.linearizable },
-            Method::Status => decode::<StatusRequest>(message).map(|_| Operation::Status)?,
+            Method::Status => {
+                decode::<StatusRequest>(message)?;
+                Operation::Status
+            }
             Method::Alarm if decode::<AlarmRequest>(message)?.action == AlarmAction::Activate as i32 => return Err(NO_ALARMS),
             Method::Alarm => Operation::Alarm,
             Method::Watch => return Err(Status::constant(Code::Internal, "a watch is not a unary call")),

@@ -1,7 +1,7 @@
 //! Calls on a node that has no leader, and reads that need no confirmation. `tests/cluster/etcd` has the others.
 
 use super::Services;
-use super::unary::{Origin, Progress, Sender, Unary};
+use super::unary::{Origin, Sender, Unary, UnaryStep};
 use crate::connection::client::Host;
 use crate::dispatch::node::{Attached, NodeContext};
 use crate::executor::inbox::RaftInbox;
@@ -57,8 +57,8 @@ fn polls(mut call: Unary, began: Instant) -> (Vec<Duration>, Option<Status>) {
     loop {
         times.push(now - began);
         match call.poll(now) {
-            Progress::Pending(next) => now = next,
-            Progress::Done(result) => return (times, result.err()),
+            UnaryStep::Pending(next) => now = next,
+            UnaryStep::Done(result) => return (times, result.err()),
         }
     }
 }
@@ -138,7 +138,7 @@ fn get(services: &Arc<Services>, key: &str) -> Unary {
 }
 
 fn reply(call: &mut Unary) -> Option<Message> {
-    if let Progress::Done(result) = call.poll(Instant::now()) { Some(result.expect("a reply")) } else { None }
+    if let UnaryStep::Done(result) = call.poll(Instant::now()) { Some(result.expect("a reply")) } else { None }
 }
 
 #[test]

@@ -52,7 +52,7 @@ pub(super) struct Sender {
 }
 
 /// The result of [`Unary::poll`].
-pub(super) enum Progress {
+pub(super) enum UnaryStep {
     /// Poll again after a wake-up, and at this time at the latest.
     Pending(Instant),
     Done(Result<Message, Status>),
@@ -84,29 +84,40 @@ impl Unary {
     /// Decodes a request. The first poll starts it.
     pub(super) fn new(sender: Sender, method: Method, message: Vec<u8>) -> Result<Unary, Status> {
         let Sender { services, principal, origin, wake } = sender;
-        let (node, began) = (services.node(), Instant::now());
+        let node = services.node();
+        let began = Instant::now();
         let mut memory = services.share_of(&principal).reservation();
         // The request is held both encoded and decoded.
         if !memory.grow_unless_exhausted(ETCD_CALL_OVERHEAD + 2 * message.len()) {
             return Err(Status::TOO_MANY_REQUESTS);
         }
-        let (operation, latest) = (Operation::decode(method, &message, &node.shared.limits)?, began + node.shared.limits.request_timeout);
+        let operation = Operation::decode(method, &message, &node.shared.limits)?;
         memory.resize(memory.bytes() + operation.list_bytes());
+        let latest = began + node.shared.limits.request_timeout;
         let (peer, deadline) = match origin {
             Origin::Client { deadline, .. } => (None, deadline.map_or(latest, |deadline| deadline.min(latest))),
             Origin::Peer { peer, deadline, .. } => (Some(peer), deadline),
         };
-        let is_abandoned = AtomicBool::new(false);
-        let job = Arc::new(Job { services, operation, principal, peer, began, deadline, wake, is_abandoned, _memory: memory });
+        let job = Arc::new(Job {
+            services,
+            operation,
+            principal,
+            peer,
+            began,
+            deadline,
+            wake,
+            is_abandoned: AtomicBool::new(false),
+            _memory: memory,
+        });
         Ok(Unary { job, origin, method, message, state: UnaryState::Paused(began, None), has_failed_here: false })
     }
 
     /// Advances the call. It must not be polled again once it is done.
-    pub(super) fn poll(&mut self, now: Instant) -> Progress {
+    pub(super) fn poll(&mut self, now: Instant) -> UnaryStep {
         let deadline = self.job.deadline;
         loop {
             let outcome = match &mut self.state {
-                UnaryState::Paused(until, Some(_)) if now < *until => return Progress::Pending(*until),
+                UnaryState::Paused(until, Some(_)) if now < *until => return UnaryStep::Pending(*until),
                 UnaryState::Paused(_, reason) if now >= deadline => Err(reason.take().unwrap_or(Status::TIMED_OUT).into()),
                 UnaryState::Paused(..) => match self.start(now) {
                     Ok(state) => {
@@ -116,7 +127,7 @@ impl Unary {
                     Err(setback) => Err(setback),
                 },
                 UnaryState::Here { attempt, is_leader } => match attempt.poll(&self.job) {
-                    None if now < deadline + GRACE => return Progress::Pending(deadline + GRACE),
+                    None if now < deadline + GRACE => return UnaryStep::Pending(deadline + GRACE),
                     None => Err(Status::TIMED_OUT.into()),
                     // The user or the revision may be too new for this node.
                     Some(Err(Setback::Final(status))) if !*is_leader && self.may_ask_leader() => {
@@ -127,7 +138,7 @@ impl Unary {
                 },
                 UnaryState::Forwarded(call, check_at) => match call.poll() {
                     Some(end) => self.ended(end),
-                    None if now < *check_at => return Progress::Pending(*check_at),
+                    None if now < *check_at => return UnaryStep::Pending(*check_at),
                     None if is_in_vain(call, &self.job, now) => {
                         let end = call.give_up();
                         self.ended(end)
@@ -138,19 +149,19 @@ impl Unary {
                     }
                 },
             };
-            match outcome {
-                Ok(message) => return Progress::Done(Ok(message)),
-                Err(Setback::Passing(status)) if self.may_retry(&status, now) => {
+            let (status, pause) = match outcome {
+                Ok(message) => return UnaryStep::Done(Ok(message)),
+                Err(Setback::Final(status)) => return UnaryStep::Done(Err(status)),
+                Err(Setback::Passing(status)) => {
                     let age = now.saturating_duration_since(self.job.began);
-                    let pause = if status == Status::TOO_MANY_REQUESTS {
-                        CONGESTION_PAUSE
-                    } else {
-                        (age / PAUSE_DIVISOR).clamp(PAUSE_MIN, PAUSE_MAX)
-                    };
-                    self.state = UnaryState::Paused((now + pause).min(deadline), Some(status));
+                    (status, (age / PAUSE_DIVISOR).clamp(PAUSE_MIN, PAUSE_MAX))
                 }
-                Err(Setback::Passing(status) | Setback::Final(status)) => return Progress::Done(Err(status)),
+                Err(Setback::Congested) => (Status::TOO_MANY_REQUESTS, CONGESTION_PAUSE),
+            };
+            if !self.may_retry(&status, now) {
+                return UnaryStep::Done(Err(status));
             }
+            self.state = UnaryState::Paused((now + pause).min(deadline), Some(status));
         }
     }
 
@@ -166,7 +177,9 @@ impl Unary {
 
     /// Starts an attempt, here or at the leader.
     fn start(&self, now: Instant) -> Result<UnaryState, Setback> {
-        let (job, services, placement) = (&self.job, &self.job.services, self.job.operation.placement());
+        let job = &self.job;
+        let services = &job.services;
+        let placement = job.operation.placement();
         let here = |term| Ok(UnaryState::Here { attempt: Attempt::start(job, term), is_leader: term > 0 });
         let route = match self.origin {
             Origin::Peer { term, .. } if term > 0 && term == services.node().serving() => return here(term),
@@ -217,15 +230,18 @@ impl Unary {
     fn ended(&self, end: CallEnd) -> Outcome {
         match end {
             CallEnd::Replied(summary, bytes, memory) => {
-                self.job.services.headers.get().into_iter().for_each(|headers| headers.note_forwarded(summary.index));
+                if let Some(headers) = self.job.services.headers.get() {
+                    headers.note_forwarded(summary.index);
+                }
                 match wire::read_error(summary, &bytes) {
                     None => Ok(Message { bytes, reservation: Some(Box::new(memory)) }),
+                    // The leader sends only a code and a text; see `wire`.
                     Some(status) if status == Status::NO_LEADER => Err(Setback::Passing(status)),
                     Some(status) => Err(status.into()),
                 }
             }
             CallEnd::NotExecuted => Err(Setback::Passing(Status::NO_LEADER)),
-            CallEnd::Congested => Err(Setback::Passing(Status::TOO_MANY_REQUESTS)),
+            CallEnd::Congested => Err(Setback::Congested),
             CallEnd::Lost if self.job.operation.writes() => Err(Status::TIMED_OUT.into()),
             CallEnd::Lost => Err(Setback::Passing(Status::TIMED_OUT)),
         }
@@ -251,5 +267,8 @@ fn is_in_vain(call: &mut ForwardedCall, job: &Job, now: Instant) -> bool {
     if !job.operation.writes() {
         return !matches!(services.route(), Route::Link(_, term) if term == call.term());
     }
-    services.host.forwarder.get().is_some_and(|forwarder| forwarder.is_deposed(call.term())) && call.note_deposed(now)
+    if !services.host.forwarder.get().is_some_and(|forwarder| forwarder.is_deposed(call.term())) {
+        return false;
+    }
+    call.note_deposed(now)
 }

@@ -48,7 +48,10 @@ pub(super) fn read_error(summary: ReplySummary, bytes: &[u8]) -> Option<Status> 
         Cancelled, DataLoss, DeadlineExceeded, FailedPrecondition, Internal, InvalidArgument, NotFound, OutOfRange, PermissionDenied,
         ResourceExhausted, Unauthenticated, Unavailable, Unimplemented, Unknown,
     };
-    let (number, text) = bytes.split_first().filter(|_| summary.status != Summary::Ok)?;
+    if summary.status == Summary::Ok {
+        return None;
+    }
+    let (number, text) = bytes.split_first()?;
     let codes = [
         Cancelled,
         InvalidArgument,
