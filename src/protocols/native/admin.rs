@@ -32,14 +32,17 @@ pub(super) static PUT_USER: Command = Command::new("AUTH", 3, KeySpec::None, BLI
 pub(super) static LIST_USERS: Command = Command::new("AUTH", 3, KeySpec::None, READ | DIRECT, list_users).counted_as(Metric::Auth);
 
 // A denial depends on a user record, which may be stale on this node. So it is confirmed like a read.
-pub(super) static CHECK_LOGIN: Command =
-    Command::new("AUTH", 0, KeySpec::None, LOGIN, |txn, _| match txn.permissions.include(Need::User) {
-        true => Ok(Reply::Silent),
-        false => Err(Fault::WRONG_SECRET.into()),
-    });
-pub(super) static DENY: Command = Command::new("DENY", 0, KeySpec::None, READ | DIRECT, |txn, _| {
-    txn.require(Need::Admin).and(Err(Fault::overload(PERMISSIONS_CHANGED).into()))
-});
+pub(super) static CHECK_LOGIN: Command = Command::new("AUTH", 0, KeySpec::None, LOGIN, check_login);
+pub(super) static DENY: Command = Command::new("DENY", 0, KeySpec::None, READ | DIRECT, deny);
+
+fn check_login<'a>(txn: &mut Txn<'_>, _: &'a Args<'a>) -> CommandResult<'a> {
+    if txn.permissions.include(Need::User) { Ok(Reply::Silent) } else { Err(Fault::WRONG_SECRET.into()) }
+}
+
+fn deny<'a>(txn: &mut Txn<'_>, _: &'a Args<'a>) -> CommandResult<'a> {
+    txn.require(Need::Admin)?;
+    Err(Fault::overload(PERMISSIONS_CHANGED).into())
+}
 
 /// A call without arguments.
 pub(super) fn call(command: &'static Command) -> Action<'static> {
@@ -53,7 +56,8 @@ pub(super) fn log_in(
     candidate: &Arc<Principal>,
     check: Request<'_>,
 ) -> Result<Flow, Closed> {
-    let (caller, format) = (Arc::clone(&client.session.caller), check.format);
+    let caller = Arc::clone(&client.session.caller);
+    let format = check.format;
     if !caller.try_log_in(candidate) {
         if !caller.fail_login() {
             client.reply(format, Fault::WRONG_SECRET);
@@ -71,17 +75,17 @@ pub(super) fn log_in(
 /// Stores a user. The value has the kind, the expected version, and the record; an empty record removes the user.
 fn put_user<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let (expected, record) = args[VALUE][1..].split_at(8);
-    in_session(txn, args).as_admin()?.write(
-        &[Operation::CompareAndSet { key: &user_key(&args[KEY]), expected: LE::read_u64(expected), value: record }],
-        version_or_conflict,
-    )
+    let key = user_key(&args[KEY]);
+    let operation = Operation::CompareAndSet { key: &key, expected: LE::read_u64(expected), value: record };
+    in_session(txn, args).as_admin()?.write(&[operation], version_or_conflict)
 }
 
 /// Lists users. The value has the kind, a limit, and the last name of the previous page.
 fn list_users<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let (limit, cursor) = args[VALUE][1..].split_at(4);
     let limit = LE::read_u32(limit).clamp(1, SCAN_DEFAULT_LIMIT) as usize;
-    Ok(page(txn.store(Need::Admin)?.store.scan_users(cursor, limit, SCAN_PAGE_BYTES), Vec::new(), USERS.len(), false))
+    let users = txn.store(Need::Admin)?.store.scan_users(cursor, limit, SCAN_PAGE_BYTES);
+    Ok(page(users, Vec::new(), USERS.len(), false))
 }
 
 /// Parses the value of a MEMBER.

@@ -64,6 +64,16 @@ impl OpenBackup {
     }
 }
 
+/// Reports an error of the backup's reader, and returns what its client is told.
+fn report_failure(backup: &OpenBackup, error: &Error) -> Fault {
+    log::error!(target: "backup_failed", "a backup failed: {error}");
+    if let Error::Corrupt { .. } = error {
+        (backup.on_corruption)(error);
+    }
+    let remedy = "it transfers leadership if another node can lead, and repairs its corrupt log automatically; try again";
+    Fault::failed(format!("this node cannot be backed up: {error}; {remedy}"))
+}
+
 /// Opens a backup, replacing the connection's `current` one.
 pub(super) fn open(
     current: &mut Option<OpenBackup>,
@@ -73,30 +83,44 @@ pub(super) fn open(
 ) -> Result<Result<Reply<'static>, Fault>, Closed> {
     *current = None;
     let node = Arc::clone(&client.host.node);
-    let (others, _permit) = (node.backups.open.fetch_add(1, SeqCst), BackupPermit(Arc::clone(&node)));
+    let others = node.backups.open.fetch_add(1, SeqCst);
+    let permit = BackupPermit(Arc::clone(&node));
     let Some(attached) = node.attached.get() else { return Ok(Err(Fault::NO_LEADER)) };
-    let Some(maker) = node.backups.maker.get().filter(|_| others < BACKUPS_MAX) else {
-        return Ok(Err(Fault::overload("this node has as many open backups as it serves at a time; try again later")));
+    let maker = match node.backups.maker.get() {
+        Some(maker) if others < BACKUPS_MAX => maker,
+        _ => return Ok(Err(Fault::overload("this node has as many open backups as it serves at a time; try again later"))),
     };
     let state = match pin_state(&mut client.pipeline, timeout_ms)? {
         Ok(state) if permissions.hold_in(&attached.values.store) => state,
         Ok(_) => return Ok(Err(Fault::overload(PERMISSIONS_CHANGED))),
         Err(fault) => return Ok(Err(fault)),
     };
-    let (id, mut reply) = (node.backups.last_id.fetch_add(1, SeqCst) + 1, Vec::new());
+    let id = node.backups.last_id.fetch_add(1, SeqCst) + 1;
+    let level_record = if state.level > LEVEL { level_record(state.level) } else { Vec::new() };
+    let mut reply = Vec::new();
     reply.put_u64(id);
     reply.put_u128(maker.cluster());
-    let level_record = if state.level > LEVEL { level_record(state.level) } else { Vec::new() };
-    [state.last.term, state.last.index, state.bytes() + level_record.len() as u64].into_iter().for_each(|number| reply.put_u64(number));
-    let (used, on_corruption) = (Instant::now(), Arc::clone(&attached.values.on_damage));
+    reply.put_u64(state.last.term);
+    reply.put_u64(state.last.index);
+    reply.put_u64(state.bytes() + level_record.len() as u64);
+    let used = Instant::now();
     let deadline = used + TIME_MIN + Duration::from_secs(state.bytes() / RATE_MIN);
-    *current = Some(OpenBackup { id, level_record, reader: maker.read_state(state), next: 0, used, deadline, on_corruption, _permit });
+    *current = Some(OpenBackup {
+        id,
+        level_record,
+        reader: maker.read_state(state),
+        next: 0,
+        used,
+        deadline,
+        on_corruption: Arc::clone(&attached.values.on_damage),
+        _permit: permit,
+    });
     Ok(Ok(Reply::Bytes(reply.into())))
 }
 
 /// Returns the next part of the connection's backup. The backup is closed after the last part, or on an error.
 pub(super) fn part(current: &mut Option<OpenBackup>, id: u64, position: u64) -> Result<Reply<'static>, Fault> {
-    let Some(mut backup) = current.take_if(|backup| (backup.id, backup.next) == (id, position)) else {
+    let Some(mut backup) = current.take_if(|backup| backup.id == id && backup.next == position) else {
         return Err(match current {
             Some(OpenBackup { id, next, .. }) => format!("backup {id} is open on this connection and continues at position {next}").into(),
             None => "no backup is open on this connection: it was read to the end, or not read for too long; open another".into(),
@@ -106,15 +130,12 @@ pub(super) fn part(current: &mut Option<OpenBackup>, id: u64, position: u64) -> 
     let mut reply = vec![0; 13];
     let mut count = u32::from(!backup.level_record.is_empty());
     reply.append(&mut backup.level_record);
-    count += backup.reader.read(BACKUP_PART_BYTES, &mut reply).map_err(|error| {
-        log::error!(target: "backup_failed", "a backup failed: {error}");
-        if let Error::Corrupt { .. } = error {
-            (backup.on_corruption)(&error);
-        }
-        let remedy = "it transfers leadership if another node can lead, and repairs its corrupt log automatically; try again";
-        Fault::failed(format!("this node cannot be backed up: {error}; {remedy}"))
-    })?;
-    (backup.next, backup.used) = (backup.next + 1, Instant::now());
+    match backup.reader.read(BACKUP_PART_BYTES, &mut reply) {
+        Ok(keys) => count += keys,
+        Err(error) => return Err(report_failure(&backup, &error)),
+    }
+    backup.next += 1;
+    backup.used = Instant::now();
     reply[0] = u8::from(count > 0);
     LE::write_u64(&mut reply[1..], backup.next);
     LE::write_u32(&mut reply[9..], count);
@@ -127,6 +148,7 @@ fn record<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let admin = &mut txn.as_admin()?;
     admin.require_feature(Feature::LastBackup)?;
     let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64;
-    admin.put(LAST_BACKUP, now_ms.saturating_sub(LE::read_u64(&args[VALUE][1..])).to_le_bytes().to_vec(), 0)?;
+    let age_ms = LE::read_u64(&args[VALUE][1..]);
+    admin.put(LAST_BACKUP, now_ms.saturating_sub(age_ms).to_le_bytes().to_vec(), 0)?;
     Ok(Reply::bytes(""))
 }

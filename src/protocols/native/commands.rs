@@ -50,9 +50,9 @@ fn get<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
 }
 
 fn getv<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    Ok(txn
-        .get(&args[KEY])?
-        .map_or(Reply::Nil, |entry| Reply::Tagged(Status::Ok, vec![Reply::Version(entry.version), entry.reply(&args[KEY])])))
+    let key = &args[KEY];
+    let Some(entry) = txn.get(key)? else { return Ok(Reply::Nil) };
+    Ok(Reply::Tagged(Status::Ok, vec![Reply::Version(entry.version), entry.reply(key)]))
 }
 
 /// Replies with the version of a write, or with CONFLICT and the current version of its key.
@@ -74,8 +74,8 @@ fn del<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
 
 fn cas<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let (expected, value) = args[VALUE].split_at(8);
-    in_session(txn, args)
-        .write(&[Operation::CompareAndSet { key: &args[KEY], expected: LE::read_u64(expected), value }], version_or_conflict)
+    let operation = Operation::CompareAndSet { key: &args[KEY], expected: LE::read_u64(expected), value };
+    in_session(txn, args).write(&[operation], version_or_conflict)
 }
 
 /// The options of a SCAN.
@@ -147,19 +147,26 @@ pub(super) fn page(page: Page, mut head: Vec<u8>, hidden: usize, keys_only: bool
 }
 
 fn scan<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    Ok(ScanRequest::parse(&args[KEY], &args[VALUE])?.run(txn.store(Need::ReadAll(&args[KEY]))?, Vec::new()))
+    let request = ScanRequest::parse(&args[KEY], &args[VALUE])?;
+    let values = txn.store(Need::ReadAll(&args[KEY]))?;
+    Ok(request.run(values, Vec::new()))
 }
 
 /// PEEK: a GETV or SCAN of this node's own data, if that is fresh enough.
 fn peek<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    let (key, (wanted, options)) = (&args[KEY], args[VALUE].split_at(PEEK_BYTES));
+    let key = &args[KEY];
+    let (wanted, options) = args[VALUE].split_at(PEEK_BYTES);
+    let age_max = LE::read_u32(wanted);
+    let index_min = LE::read_u64(&wanted[4..]);
     let values = txn.store(if options.is_empty() { Need::Read(key) } else { Need::ReadAll(key) })?;
     // Read both before the lookup, which then sees the same or newer data.
-    let (age, index) = (values.time.age().map(|age| u32::try_from(age).unwrap_or(u32::MAX)), values.store.applied());
-    let Some(age) = age.filter(|age| *age <= LE::read_u32(wanted) && index >= LE::read_u64(&wanted[4..])) else {
-        let text = if age.is_some() { "the data of this node is older than requested" } else { "this node has no data yet" };
-        return Err(Fault::overload(format!("{text}; ask another node, or try again")).into());
-    };
+    let age = values.time.age().map(|age| u32::try_from(age).unwrap_or(u32::MAX));
+    let index = values.store.applied();
+    let refusal = |text| Fault::overload(format!("{text}; ask another node, or try again"));
+    let Some(age) = age else { return Err(refusal("this node has no data yet").into()) };
+    if age > age_max || index < index_min {
+        return Err(refusal("the data of this node is older than requested").into());
+    }
     let head = [&index.to_le_bytes()[..], &age.to_le_bytes()].concat();
     if !options.is_empty() {
         return Ok(ScanRequest::parse(key, options)?.run(values, head));

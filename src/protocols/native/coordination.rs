@@ -64,7 +64,8 @@ impl Coordination {
     }
 
     pub(super) fn run(self, client: &mut ConnectedClient, timeout_ms: u32) -> Result<Result<Reply<'static>, Fault>, Closed> {
-        let (node, principal) = (Arc::clone(&client.pipeline.node), client.session.caller.principal());
+        let node = Arc::clone(&client.pipeline.node);
+        let principal = client.session.caller.principal();
         match Blocking::begin(&mut client.pipeline, &node, &principal, timeout_ms).and_then(|mut request| self.reply(&mut request)) {
             Ok(reply) => Ok(Ok(reply)),
             Err(Failure::Fault(fault)) => Ok(Err(fault)),
@@ -77,11 +78,18 @@ impl Coordination {
         let fields = match self {
             Coordination::Grant { ttl_ms } => vec![number(lease::grant(request, ttl_ms)?)],
             Coordination::Renew(id) => vec![number(lease::renew(request, id)?)],
-            Coordination::Revoke(id) => lease::revoke(request, id).map(|()| Vec::new())?,
-            Coordination::Open { ttl_seconds } => {
-                session::open(request, ttl_seconds).map(|(id, version)| vec![number(id), number(version)])?
+            Coordination::Revoke(id) => {
+                lease::revoke(request, id)?;
+                Vec::new()
             }
-            Coordination::Query(id) => session::query(request, id).map(|(version, value)| vec![number(version), Reply::bytes(value)])?,
+            Coordination::Open { ttl_seconds } => {
+                let (id, version) = session::open(request, ttl_seconds)?;
+                vec![number(id), number(version)]
+            }
+            Coordination::Query(id) => {
+                let (version, value) = session::query(request, id)?;
+                vec![number(version), Reply::bytes(value)]
+            }
             Coordination::BelowLevel => return Err(Fault::overload("this node has only just learned the feature level; try again").into()),
         };
         Ok(Reply::Tagged(Status::Ok, fields))

@@ -63,7 +63,11 @@ fn put(out: &mut ReplyWriter<'_>, reply: &Reply<'_>) {
         Reply::Int(number) => out.bytes.put_u64(*number as u64),
         Reply::Bytes(bytes) => out.bytes.extend_from_slice(bytes),
         Reply::Stored(stored) => out.stored(stored),
-        Reply::Tagged(_, fields) => fields.iter().for_each(|field| put(out, field)),
+        Reply::Tagged(_, fields) => {
+            for field in fields {
+                put(out, field);
+            }
+        }
         Reply::Error(Fault { kind: FaultKind::Repeated(version), .. }) => out.bytes.put_u64(*version),
         Reply::Error(fault) => out.bytes.extend_from_slice(fault.text.as_bytes()),
         other => unreachable!("no command of this protocol returns {other:?}"),

@@ -43,10 +43,17 @@ pub(crate) use parse::HEADER_WITH_ID;
 /// How often a connection checks whether its backup was abandoned, or frees the buffers of its watches.
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
 
+/// A local request that is decoded, and has not run yet.
+struct PendingLocal {
+    local: LocalRequest,
+    format: ReplyFormat,
+    timeout_ms: u32,
+}
+
 /// The state of one connection.
 #[derive(Default)]
 pub(crate) struct Native {
-    local: Option<(LocalRequest, ReplyFormat, u32)>,
+    pending: Option<PendingLocal>,
     backup: Option<OpenBackup>,
     export: Option<Box<OpenExport>>,
     /// Set once the connection is dedicated to watches.
@@ -57,23 +64,24 @@ impl Forwarding for Native {}
 
 impl Protocol for Native {
     fn decode<'a>(&mut self, input: &'a [u8], context: &Context<'_>) -> Decoded<'a> {
-        let (shape, format, bytes, deadline_ms) = match parse::parse(input, context) {
+        let (content, id, bytes, deadline_ms) = match parse::parse(input, context) {
             Parsed::Incomplete { bytes, is_oversized } => return Decoded::Incomplete { bytes, is_oversized },
             Parsed::Fatal(reason) => {
                 context.metrics.requests_refused.increment();
                 return Decoded::Last(self.format_of(input), Fault::from(reason).into(), 0);
             }
-            Parsed::Frame { content: shape, id, bytes, deadline_ms } => (shape, encode::format(id), bytes, deadline_ms),
+            Parsed::Frame { content, id, bytes, deadline_ms } => (content, id, bytes, deadline_ms),
         };
+        let format = encode::format(id);
         let timeout_ms = if deadline_ms > 0 { deadline_ms } else { timeout_ms(context.shared.limits.request_timeout) };
-        let action = match shape {
+        let action = match content {
             Ok(_) if self.watches.is_some() && !watch::may_follow(input[0]) => {
                 context.metrics.requests_refused.increment();
                 Action::Done(Fault::from(DEDICATED).into())
             }
             Ok(FrameContent::Action(action)) => action,
             Ok(FrameContent::Local(local)) => {
-                self.local = Some((local, format, timeout_ms));
+                self.pending = Some(PendingLocal { local, format, timeout_ms });
                 return Decoded::Local(bytes);
             }
             Err(fault) => {
@@ -85,9 +93,10 @@ impl Protocol for Native {
     }
 
     fn run_local(&mut self, client: &mut ConnectedClient, _: &mut ReceiveBuffer) -> Result<Flow, Closed> {
-        let (local, format, timeout_ms) = self.local.take().expect("a local request was decoded");
+        let PendingLocal { local, format, timeout_ms } = self.pending.take().expect("a local request was decoded");
         if let LocalRequest::Watch(command) = local {
-            return watch::run(&mut self.watches, client, format, command).map(|()| Flow::Continue);
+            watch::run(&mut self.watches, client, format, command)?;
+            return Ok(Flow::Continue);
         }
         let request = |command| Request { action: admin::call(command), format, timeout_ms };
         if let LocalRequest::Login(candidate) = &local {
@@ -99,9 +108,12 @@ impl Protocol for Native {
             return Ok(Flow::Continue);
         }
         client.pipeline.wait_for_replies()?;
-        let (principal, permissions) = (client.session.caller.principal(), client.session.caller.permissions());
-        if !permissions.include(if matches!(local, LocalRequest::Export(_)) { Need::User } else { Need::Admin }) {
-            return client.call(self, request(&admin::DENY), &principal).map(|_| Flow::Continue);
+        let principal = client.session.caller.principal();
+        let permissions = client.session.caller.permissions();
+        let need = if matches!(local, LocalRequest::Export(_)) { Need::User } else { Need::Admin };
+        if !permissions.include(need) {
+            client.call(self, request(&admin::DENY), &principal)?;
+            return Ok(Flow::Continue);
         }
         let reply = match local {
             LocalRequest::Member(order) => admin::member(client.node(), order),
@@ -129,12 +141,15 @@ impl Protocol for Native {
     }
 
     fn poll_interval(&self) -> Option<Duration> {
-        (self.backup.is_some() || self.export.is_some() || self.watches.as_ref().is_some_and(WatchConnection::has_watches))
-            .then_some(POLL_INTERVAL)
+        let has_watches = self.watches.as_ref().is_some_and(WatchConnection::has_watches);
+        (self.backup.is_some() || self.export.is_some() || has_watches).then_some(POLL_INTERVAL)
     }
 
     fn wait_for_input(&mut self, client: &ConnectedClient, socket: &ClientSocket, timeout: Option<Duration>) -> Result<bool, Closed> {
-        self.watches.as_mut().map_or(Ok(true), |watches| watches.send_until_input(client, socket, timeout))
+        match &mut self.watches {
+            Some(watches) => watches.send_until_input(client, socket, timeout),
+            None => Ok(true),
+        }
     }
 
     fn poll(&mut self, _: &ConnectedClient) {

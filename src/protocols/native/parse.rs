@@ -83,7 +83,8 @@ pub(super) fn parse<'a>(bytes: &'a [u8], context: &Context<'_>) -> Parsed<'a> {
     if header.extension.is_some_and(|extension| extension.crc != request_crc(frame)) {
         return Parsed::Fatal("the frame's CRC does not match its bytes; the connection is closed".to_owned());
     }
-    let (id, deadline_ms) = (header.extension.map(|it| it.request_id), header.extension.map_or(0, |it| it.deadline_ms));
+    let id = header.extension.map(|extension| extension.request_id);
+    let deadline_ms = header.extension.map_or(0, |extension| extension.deadline_ms);
     Parsed::Frame { content: parse_content(&header, frame, context), id, bytes: frame.len(), deadline_ms }
 }
 
@@ -94,12 +95,13 @@ pub(super) fn is_answerable(bytes: &[u8]) -> bool {
 
 /// Returns the id of a frame whose header may be incomplete. Missing bytes count as zero.
 pub(super) fn id_so_far(bytes: &[u8]) -> Option<u64> {
-    is_extended(bytes).then(|| {
-        let mut id = [0; 8];
-        let there = bytes.get(9..bytes.len().min(HEADER_WITH_ID)).unwrap_or_default();
-        id[..there.len()].copy_from_slice(there);
-        u64::from_le_bytes(id)
-    })
+    if !is_extended(bytes) {
+        return None;
+    }
+    let mut id = [0; 8];
+    let there = bytes.get(9..bytes.len().min(HEADER_WITH_ID)).unwrap_or_default();
+    id[..there.len()].copy_from_slice(there);
+    Some(u64::from_le_bytes(id))
 }
 
 fn is_extended(bytes: &[u8]) -> bool {
@@ -108,13 +110,17 @@ fn is_extended(bytes: &[u8]) -> bool {
 
 /// Returns an error text if a length exceeds the limits of all commands.
 fn too_long(key_length: u32, value_length: u32, limits: &Limits) -> Option<String> {
-    let (what, length, limit) = match () {
-        () if key_length > limits.key_bytes_max => ("key", key_length, limits.key_bytes_max),
-        // A CAS has a version before its value.
-        () if u64::from(value_length) > u64::from(limits.value_bytes_max) + 8 => ("value", value_length, limits.value_bytes_max),
-        () => return None,
+    let text = |what: &str, length: u32, limit: u32| {
+        format!("a {what} of {length} bytes is over this server's limit of {limit} (--max-{what}-bytes); the connection is closed")
     };
-    Some(format!("a {what} of {length} bytes is over this server's limit of {limit} (--max-{what}-bytes); the connection is closed"))
+    if key_length > limits.key_bytes_max {
+        return Some(text("key", key_length, limits.key_bytes_max));
+    }
+    // A CAS has a version before its value.
+    if u64::from(value_length) > u64::from(limits.value_bytes_max) + 8 {
+        return Some(text("value", value_length, limits.value_bytes_max));
+    }
+    None
 }
 
 fn parse_content<'a>(header: &RequestHeader, frame: &'a [u8], context: &Context<'_>) -> Result<FrameContent<'a>, Fault> {
@@ -125,12 +131,15 @@ fn parse_content<'a>(header: &RequestHeader, frame: &'a [u8], context: &Context<
         if is_below_level(session.is_some() && command.has(WRITE)) {
             return FrameContent::Local(LocalRequest::Coordination(Coordination::BelowLevel));
         }
-        let [key, value, end] = [header.header_bytes(), frame.len() - value.len(), frame.len()].map(|at| at as u32);
-        FrameContent::Action(Action::Call(Call { command, args: Args::new(frame, smallvec![0..1, key..value, value..end]) }))
+        let key_start = header.header_bytes() as u32;
+        let value_start = (frame.len() - value.len()) as u32;
+        let args = Args::new(frame, smallvec![0..1, key_start..value_start, value_start..frame.len() as u32]);
+        FrameContent::Action(Action::Call(Call { command, args }))
     };
     let coordination = |request| FrameContent::Local(LocalRequest::Coordination(request));
     // With version 0, a write would create a session under an id that the client has chosen, and could be applied again after its expiry.
-    if session.is_some_and(|session| session.sequence == 0) && (header.command, value) != (SESSION, &[SESSION_QUERY]) {
+    let is_query = header.command == SESSION && value == [SESSION_QUERY];
+    if session.is_some_and(|session| session.sequence == 0) && !is_query {
         return Err("a request in a session must name the session's version as its sequence; open a session first".into());
     }
     let Some(command) = Command::from_byte(header.command) else {
@@ -145,7 +154,7 @@ fn parse_content<'a>(header: &RequestHeader, frame: &'a [u8], context: &Context<
     };
     check_fields(command, key, value)?;
     let limits = &context.shared.limits;
-    let shape = match command {
+    let content = match command {
         Command::Get => return Ok(call(&GET)),
         Command::Getv => return Ok(call(&GETV)),
         Command::Set => return check_value(value, limits).map(|()| call(&SET)),
@@ -172,7 +181,8 @@ fn parse_content<'a>(header: &RequestHeader, frame: &'a [u8], context: &Context<
         },
         Command::Ping => FrameContent::Action(Action::Done(Reply::bytes(value))),
         Command::Status => {
-            let (cluster, is_user) = (context.cluster, context.caller.permissions().include(Need::User));
+            let cluster = context.cluster;
+            let is_user = context.caller.permissions().include(Need::User);
             FrameContent::Action(Action::Done(Reply::bytes(if is_user { cluster.status_json() } else { cluster.status_for_strangers() })))
         }
         Command::Backup if matches!(value, [BACKUP_RECORD, age @ ..] if age.len() == 8) => return Ok(call(&RECORD_BACKUP)),
@@ -181,7 +191,7 @@ fn parse_content<'a>(header: &RequestHeader, frame: &'a [u8], context: &Context<
     };
     // Calls are counted by the receive loop; everything else is counted here.
     context.metrics.count_request(command);
-    Ok(shape)
+    Ok(content)
 }
 
 fn check_fields(command: Command, key: &[u8], value: &[u8]) -> Result<(), Fault> {
@@ -219,7 +229,10 @@ fn check_peek(key: &[u8], value: &[u8]) -> Result<(), Fault> {
         None => Err(format!("PEEK needs the maximum age (4 bytes) and an index (8 bytes), {} bytes were sent", value.len()).into()),
         Some([]) if key.is_empty() => Err("PEEK needs a key, or the options of a SCAN".into()),
         Some([]) => Ok(()),
-        Some(options) => ScanRequest::parse(key, options).map(drop),
+        Some(options) => {
+            ScanRequest::parse(key, options)?;
+            Ok(())
+        }
     }
 }
 

@@ -64,13 +64,18 @@ impl<'a> TxnRequest<'a> {
     /// Parses a transaction that [`validate`] has validated, and checks the permissions for its reads.
     fn of(args: &'a Args<'_>, txn: &Txn<'_>) -> Result<TxnRequest<'a>, Stop> {
         let transaction = TxnRequest::parse(&args[VALUE]).map_err(malformed)?;
-        transaction.before.iter().chain(transaction.reads()).try_for_each(|read| txn.require(Need::Read(read.key)))?;
+        for read in transaction.before.iter().chain(transaction.reads()) {
+            txn.require(Need::Read(read.key))?;
+        }
         Ok(transaction)
     }
 
     fn parse(value: &'a [u8]) -> Result<TxnRequest<'a>, Malformed> {
         let mut fields = Fields::new(value);
-        let (conditions, writes, reads, otherwise) = (fields.u16()?, fields.u16()?, fields.u16()?, fields.u16()?);
+        let conditions = fields.u16()?;
+        let writes = fields.u16()?;
+        let reads = fields.u16()?;
+        let otherwise = fields.u16()?;
         let mut transaction = TxnRequest { conditions: conditions.into(), ..TxnRequest::default() };
         for _ in 0..conditions {
             transaction.operations.push(parse_condition(&mut fields)?);
@@ -78,10 +83,16 @@ impl<'a> TxnRequest<'a> {
         for _ in 0..writes {
             let (operation, returns) = parse_write(&mut fields)?;
             transaction.operations.push(operation);
-            transaction.before.extend(returns.then_some(TxnRead { key: operation.key(), with_value: true }));
+            if returns {
+                transaction.before.push(TxnRead { key: operation.key(), with_value: true });
+            }
         }
-        transaction.after = (0..reads).map(|_| parse_read(&mut fields)).collect::<Result<_, _>>()?;
-        transaction.otherwise = (0..otherwise).map(|_| parse_read(&mut fields)).collect::<Result<_, _>>()?;
+        for _ in 0..reads {
+            transaction.after.push(parse_read(&mut fields)?);
+        }
+        for _ in 0..otherwise {
+            transaction.otherwise.push(parse_read(&mut fields)?);
+        }
         fields.end()?;
         Ok(transaction)
     }
@@ -115,7 +126,8 @@ impl<'a> TxnRequest<'a> {
         // Reading any of the values verifies the CRC of the whole record, including the conditions.
         let bytes: usize = self.operations.iter().map(Operation::bytes).sum();
         if bytes > TXN_BYTES_MAX {
-            let (what, remedy) = ("the conditions and writes of a TXN with several writes", "split it, or write the large value alone");
+            let what = "the conditions and writes of a TXN with several writes";
+            let remedy = "split it, or write the large value alone";
             return Err(format!("{what} have {bytes} bytes, at most {TXN_BYTES_MAX} are possible; {remedy}").into());
         }
         let mut written: Vec<&[u8]> = writes.iter().map(Operation::key).collect();
@@ -125,7 +137,9 @@ impl<'a> TxnRequest<'a> {
 }
 
 fn parse_condition<'a>(fields: &mut Fields<'a>) -> Result<Operation<'a>, Malformed> {
-    let (test, length, version) = (fields.u8()?, fields.u32()?, fields.u64()?);
+    let test = fields.u8()?;
+    let length = fields.u32()?;
+    let version = fields.u64()?;
     let key = fields.bytes(length as usize)?;
     match (test, version) {
         (1, version) => Ok(Operation::Check { key, version }),
@@ -136,8 +150,12 @@ fn parse_condition<'a>(fields: &mut Fields<'a>) -> Result<Operation<'a>, Malform
 
 /// Parses a write, and whether it asks for the previous value.
 fn parse_write<'a>(fields: &mut Fields<'a>) -> Result<(Operation<'a>, bool), Malformed> {
-    let (kind, key, value, ttl) = (fields.u8()?, fields.u32()?, fields.u32()?, fields.u64()?);
-    let (key, value) = (fields.bytes(key as usize)?, fields.bytes(value as usize)?);
+    let kind = fields.u8()?;
+    let key_bytes = fields.u32()?;
+    let value_bytes = fields.u32()?;
+    let ttl = fields.u64()?;
+    let key = fields.bytes(key_bytes as usize)?;
+    let value = fields.bytes(value_bytes as usize)?;
     let operation = match (kind & !TXN_RETURNS, ttl) {
         (1, 0) => Operation::Set { key, value },
         (1, ttl) if ttl <= TXN_LIFE_MAX || ttl > LEASED => Operation::SetWithLife { key, value, life: ttl },
@@ -149,15 +167,20 @@ fn parse_write<'a>(fields: &mut Fields<'a>) -> Result<(Operation<'a>, bool), Mal
 }
 
 fn parse_read<'a>(fields: &mut Fields<'a>) -> Result<TxnRead<'a>, Malformed> {
-    let (kind, length) = (fields.u8()?, fields.u32()?);
-    match (kind, fields.bytes(length as usize)?) {
-        (1 | 2, key) => Ok(TxnRead { key, with_value: kind == 1 }),
+    let kind = fields.u8()?;
+    let length = fields.u32()?;
+    let key = fields.bytes(length as usize)?;
+    match kind {
+        1 | 2 => Ok(TxnRead { key, with_value: kind == 1 }),
         _ => Err(Malformed(format!("a read of kind {kind}"))),
     }
 }
 
 fn keys(args: &Args<'_>, visit: &mut dyn FnMut(&[u8])) {
-    TxnRequest::parse(&args[VALUE]).iter().flat_map(TxnRequest::keys).take(TXN_PARTS_MAX).for_each(visit);
+    let Ok(transaction) = TxnRequest::parse(&args[VALUE]) else { return };
+    for key in transaction.keys().take(TXN_PARTS_MAX) {
+        visit(key);
+    }
 }
 
 /// A transaction without writes: all lookups see one state, whose index is its version.
@@ -197,7 +220,8 @@ fn write<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
     let done =
         txn.write_and_read(&operations, TransactionReads { before: keys(&before), after: keys(&after), otherwise: keys(&otherwise) })?;
     let reads = if done.result.is_ok() { [before, after].concat() } else { otherwise };
-    Ok(build_reply(txn, done.result, reads.into_iter().zip(done.found.into_iter().map(|found| found.map(KeyEntry::from)))))
+    let entries = done.found.into_iter().map(|found| found.map(KeyEntry::from));
+    Ok(build_reply(txn, done.result, reads.into_iter().zip(entries)))
 }
 
 fn conflict(condition: u16, current: u64) -> Vec<u8> {
@@ -214,15 +238,19 @@ fn build_reply<'a>(
         Ok(version) => (Status::Ok, version.to_le_bytes().to_vec()),
         Err((condition, current)) => (Status::Conflict, conflict(condition, current)),
     };
-    let (now, mut fields, mut sent) = (txn.now(), Vec::new(), 0);
+    let now = txn.now();
+    let mut fields = Vec::new();
+    let mut sent = 0;
     for (TxnRead { key, with_value }, entry) in reads {
         bytes.put_u64(entry.as_ref().map_or(0, |entry| entry.version));
-        bytes.put_u64(entry.as_ref().and_then(|entry| txn.deadline(entry).ok()).map_or(0, |deadline| now.left(deadline)));
+        let deadline = entry.as_ref().and_then(|entry| txn.deadline(entry).ok());
+        bytes.put_u64(deadline.map_or(0, |deadline| now.left(deadline)));
         let wanted = entry.filter(|entry| with_value && (sent == 0 || sent + entry.len() <= TXN_ANSWER_BYTES));
         let length = wanted.as_ref().map_or(0, KeyEntry::len);
         let value = wanted.and_then(|entry| match &entry.value {
             EntryValue::Stored(located) if sent + length > COPIED_BYTES_MAX => {
-                txn.store(Need::User).ok()?.check(key, located, 0..0).ok().map(|_| entry.reply(key))
+                txn.store(Need::User).ok()?.check(key, located, 0..0).ok()?;
+                Some(entry.reply(key))
             }
             _ => txn.value(key, &entry).ok().map(|value| Reply::Bytes(value.into())),
         });

@@ -52,7 +52,8 @@ impl UpdateOp<'_> {
 }
 
 fn update<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
-    let (key, impossible) = (&args[KEY], |why: ComputeError| Fault::failed(why.to_string()));
+    let key = &args[KEY];
+    let impossible = |why: ComputeError| Fault::failed(why.to_string());
     txn.require(Need::Write(key))?;
     in_session(txn, args).check_session()?;
     let operation = UpdateOp::parse(&args[VALUE])?;
@@ -75,8 +76,8 @@ fn update<'a>(txn: &mut Txn<'_>, args: &'a Args<'a>) -> CommandResult<'a> {
         UpdateOp::Expire(ttl, holds) => {
             let Some(entry) = &entry else { return Ok(Reply::Nil) };
             let expires_at = if ttl == 0 { 0 } else { txn.now().deadline(ttl) };
-            let [current, new] = [txn.deadline(entry)?, expires_at].map(|at| if at == 0 { u64::MAX } else { at });
-            if !holds(current, new) {
+            let or_never = |at| if at == 0 { u64::MAX } else { at };
+            if !holds(or_never(txn.deadline(entry)?), or_never(expires_at)) {
                 return Ok(Reply::Tagged(Status::Conflict, vec![Reply::Version(entry.version)]));
             }
             if entry.len() > txn.value_bytes_max(key) {

@@ -61,16 +61,19 @@ impl WatchCommand {
             return Err(format!("WATCH takes {fields}, {} bytes were sent", value.len()).into());
         }
         let has = |flag: u8| value[0] & flag != 0;
-        let range = match () {
-            () if has(!(WATCH_EXACT | WATCH_KEYS_ONLY | WATCH_WITH_STATE | WATCH_STATE_ONLY | WATCH_CANCEL)) => {
-                return Err(format!("WATCH flags {:#04x} are not known to this server; only 1, 2, 4, 8 and 128 are", value[0]).into());
-            }
-            () if has(WATCH_CANCEL) => return Ok(WatchCommand::Cancel),
-            () if is_reserved(key) => return Err(RESERVED.into()),
-            () if has(WATCH_EXACT) && key.is_empty() => return Err("a WATCH of one key needs a key of at least 1 byte".into()),
-            () if has(WATCH_EXACT) => KeyRange::Key(key.into()),
-            () => KeyRange::Prefix(key.into()),
-        };
+        if has(!(WATCH_EXACT | WATCH_KEYS_ONLY | WATCH_WITH_STATE | WATCH_STATE_ONLY | WATCH_CANCEL)) {
+            return Err(format!("WATCH flags {:#04x} are not known to this server; only 1, 2, 4, 8 and 128 are", value[0]).into());
+        }
+        if has(WATCH_CANCEL) {
+            return Ok(WatchCommand::Cancel);
+        }
+        if is_reserved(key) {
+            return Err(RESERVED.into());
+        }
+        if has(WATCH_EXACT) && key.is_empty() {
+            return Err("a WATCH of one key needs a key of at least 1 byte".into());
+        }
+        let range = if has(WATCH_EXACT) { KeyRange::Key(key.into()) } else { KeyRange::Prefix(key.into()) };
         Ok(WatchCommand::Open(WatchRequest {
             cluster: LE::read_u128(&value[1..]),
             seen: LE::read_u64(&value[17..]),
@@ -114,8 +117,9 @@ pub(super) fn run(
             }
         }
         WatchCommand::Cancel => {
+            let revision = connection.stream.cancel(format.tag).unwrap_or(0);
             let mut ended = Vec::new();
-            put_head(&mut ended, WATCH_ENDED, connection.watches.cluster, connection.stream.cancel(format.tag).unwrap_or(0));
+            put_head(&mut ended, WATCH_ENDED, connection.watches.cluster, revision);
             client.reply(format, Reply::Bytes(ended.into()));
         }
     }
@@ -140,8 +144,10 @@ impl Watcher for Signals {
 
     fn blocked_since(&self) -> Option<u64> {
         let last_progress = machine_time().saturating_sub(self.replies.stalled_for()?.as_millis() as u64);
-        let too_slow_from = Some(self.queued_at.load(Relaxed)).filter(|at| *at > 0).map_or(u64::MAX, |at| at + READING_MS_MAX);
-        Some(last_progress.min(too_slow_from))
+        match self.queued_at.load(Relaxed) {
+            0 => Some(last_progress),
+            queued_at => Some(last_progress.min(queued_at + READING_MS_MAX)),
+        }
     }
 
     fn evict(&self) {
@@ -183,12 +189,13 @@ impl WatchConnection {
         socket: &ClientSocket,
         timeout: Option<Duration>,
     ) -> Result<bool, Closed> {
-        let (signals, limit) = (Arc::clone(&self.signals), client.node().shared.limits.unsent_bytes);
+        let signals = Arc::clone(&self.signals);
+        let limit = client.node().shared.limits.unsent_bytes;
         let until = timeout.map_or(u64::MAX, |timeout| machine_time() + timeout.as_millis() as u64);
-        let unsent_now = || signals.replies.with(|slots| (!slots.is_closed()).then(|| slots.unsent())).ok_or(Closed);
+        let unsent_now = || signals.replies.with(|slots| if slots.is_closed() { Err(Closed) } else { Ok(slots.unsent()) });
         let mut unsent = unsent_now()?;
         while self.has_watches() || unsent > 0 {
-            let has_more = unsent >= limit || self.send_some(client, limit);
+            let has_more = if unsent < limit { self.send_some(client, limit) } else { true };
             let now = machine_time();
             unsent = unsent_now()?;
             if unsent == 0 {
@@ -197,15 +204,19 @@ impl WatchConnection {
                 // Replies to other requests use the same memory.
                 let _ = signals.queued_at.compare_exchange(0, now, Relaxed, Relaxed);
             }
-            let wake_at = match (unsent < limit, has_more) {
-                (true, true) => now,
-                (true, false) => self.stream.deadline().min(until),
-                (false, _) => until,
+            let wake_at = if unsent >= limit {
+                until
+            } else if has_more {
+                now
+            } else {
+                self.stream.deadline().min(until)
             };
-            let (input, bell) = (if unsent > 0 { PollFlags::IN | PollFlags::OUT } else { PollFlags::IN }, signals.wake.descriptor());
+            let timeout = Duration::from_millis(wake_at.saturating_sub(now).min(u32::MAX.into()));
+            let input = if unsent > 0 { PollFlags::IN | PollFlags::OUT } else { PollFlags::IN };
+            let bell = signals.wake.descriptor();
             let mut descriptors = [PollFd::new(socket, input), PollFd::new(&bell, PollFlags::IN)];
             // Ignore errors: after an interruption, nothing is reported as ready.
-            let _ = poll(&mut descriptors, Some(&timespec(Duration::from_millis(wake_at.saturating_sub(now).min(u32::MAX.into())))));
+            let _ = poll(&mut descriptors, Some(&timespec(timeout)));
             let [socket_events, bell_events] = descriptors.map(|descriptor| descriptor.revents());
             if !bell_events.is_empty() {
                 signals.wake.clear();
@@ -227,9 +238,11 @@ impl WatchConnection {
 
     /// Queues about `limit` bytes of messages at most. Returns whether there may be more.
     fn send_some(&mut self, client: &ConnectedClient, limit: usize) -> bool {
-        let (caller, began) = (&client.session.caller, refresh(&self.watches));
+        let caller = &client.session.caller;
+        let began = refresh(&self.watches);
+        let mut encoded = Encoded::default();
         // The messages keep their memory reserved until the reply queue is charged.
-        let (mut encoded, mut messages) = (Encoded::default(), Vec::new());
+        let mut messages = Vec::new();
         let has_more = loop {
             let Some(message) = self.stream.next(began, &|need| caller.permissions().include(need)) else { break false };
             let format = ReplyFormat { tag: message.id, ..self.format };
@@ -263,12 +276,16 @@ impl WatchConnection {
         out.resize(start + EXTENDED_RESPONSE_HEADER, 0);
         put_head(out, kind, self.watches.cluster, message.revision);
         out.extend_from_slice(flags);
-        items.into_iter().for_each(|items| out.put_u32(items.len() as u32));
+        if let Some(items) = items {
+            out.put_u32(items.len() as u32);
+        }
         for Item { key, revision, created, value, .. } in items.unwrap_or_default() {
             out.push(value.is_none().into());
             let value = value.as_deref().unwrap_or_default();
-            [key.len(), value.len()].into_iter().for_each(|length| out.put_u32(length as u32));
-            [revision, created].into_iter().for_each(|revision| out.put_u64(*revision));
+            out.put_u32(key.len() as u32);
+            out.put_u32(value.len() as u32);
+            out.put_u64(*revision);
+            out.put_u64(*created);
             out.extend_from_slice(key);
             out.extend_from_slice(value);
         }

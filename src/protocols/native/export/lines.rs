@@ -26,7 +26,7 @@ type Encoding = fn(&[u8]) -> Option<String>;
 /// Most control characters count as binary. They would take six bytes each, and many programs refuse them.
 fn as_text(bytes: &[u8]) -> Option<String> {
     let is_text = bytes.iter().all(|byte| *byte >= b' ' || b"\t\n\r".contains(byte));
-    std::str::from_utf8(bytes).ok().filter(|_| is_text).map(str::to_owned)
+    if is_text { std::str::from_utf8(bytes).ok().map(str::to_owned) } else { None }
 }
 
 /// Adds the field `name` if all its strings are text, and otherwise `{name}_base64`.
@@ -37,72 +37,86 @@ fn put(line: &mut Object, name: &str, encode: impl Fn(Encoding) -> Option<Value>
     };
 }
 
-fn write(out: &mut Vec<u8>, line: impl Fn(&mut Object)) {
-    let mut object = Object::new();
-    line(&mut object);
-    serde_json::to_writer(&mut *out, &object).expect("JSON can be written to memory");
+fn write(out: &mut Vec<u8>, line: &Object) {
+    serde_json::to_writer(&mut *out, line).expect("JSON can be written to memory");
     out.push(b'\n');
 }
 
-fn set(line: &mut Object, name: &str, value: Option<impl Into<Value>>) {
-    line.extend(value.map(|value| (name.to_owned(), value.into())));
+fn set(line: &mut Object, name: &str, value: impl Into<Value>) {
+    line.insert(name.to_owned(), value.into());
 }
 
 pub(super) fn header(out: &mut Vec<u8>, cluster: u128, index: u64, prefix: &[u8], is_restricted: bool) {
-    write(out, |line| {
-        set(line, "type", Some("header"));
-        set(line, "format", Some(FORMAT));
-        set(line, "cluster_id", Some(format!("{cluster:032x}")));
-        set(line, "index", Some(index));
-        set(line, "time", Some(humantime::format_rfc3339_millis(SystemTime::now()).to_string()));
-        put(line, "prefix", |encode| encode(prefix).map(Value::String));
-        set(line, "restricted", is_restricted.then_some(true));
-    });
+    let mut line = Object::new();
+    set(&mut line, "type", "header");
+    set(&mut line, "format", FORMAT);
+    set(&mut line, "cluster_id", format!("{cluster:032x}"));
+    set(&mut line, "index", index);
+    set(&mut line, "time", humantime::format_rfc3339_millis(SystemTime::now()).to_string());
+    put(&mut line, "prefix", |encode| encode(prefix).map(Value::String));
+    if is_restricted {
+        set(&mut line, "restricted", true);
+    }
+    write(out, &line);
 }
 
 pub(super) fn end(out: &mut Vec<u8>, keys: u64) {
-    write(out, |line| {
-        set(line, "type", Some("end"));
-        set(line, "keys", Some(keys));
-    });
+    let mut line = Object::new();
+    set(&mut line, "type", "end");
+    set(&mut line, "keys", keys);
+    write(out, &line);
 }
 
 impl KeyFields {
-    fn put_into(&self, line: &mut Object) {
-        put(line, "key", |encode| encode(&self.name).map(Value::String));
-        set(line, "db", (self.database > 0).then_some(self.database));
-        set(line, "type", Some(self.value_type.name()));
-        set(line, "ttl_ms", self.ttl_ms);
-        set(line, "leased", self.is_leased.then_some(true));
+    fn begin_line(&self) -> Object {
+        let mut line = Object::new();
+        put(&mut line, "key", |encode| encode(&self.name).map(Value::String));
+        if self.database > 0 {
+            set(&mut line, "db", self.database);
+        }
+        set(&mut line, "type", self.value_type.name());
+        if let Some(ttl_ms) = self.ttl_ms {
+            set(&mut line, "ttl_ms", ttl_ms);
+        }
+        if self.is_leased {
+            set(&mut line, "leased", true);
+        }
+        line
     }
 
     pub(super) fn write_string(&self, out: &mut Vec<u8>, value: &[u8]) {
-        write(out, |line| {
-            self.put_into(line);
-            put(line, "value", |encode| encode(value).map(Value::String));
-        });
+        let mut line = self.begin_line();
+        put(&mut line, "value", |encode| encode(value).map(Value::String));
+        write(out, &line);
     }
 
     /// Writes one line of a collection. Parts count from 1.
     pub(super) fn write_part(&self, out: &mut Vec<u8>, items: &[Item], part: u64, has_more: bool) {
-        write(out, |line| {
-            self.put_into(line);
-            set(line, "part", (part > 1).then_some(part));
-            set(line, "more", has_more.then_some(true));
-            put(line, "value", |encode| collection(items, encode));
-        });
+        let mut line = self.begin_line();
+        if part > 1 {
+            set(&mut line, "part", part);
+        }
+        if has_more {
+            set(&mut line, "more", true);
+        }
+        put(&mut line, "value", |encode| collection(items, encode));
+        write(out, &line);
     }
 }
 
 fn collection(items: &[Item], encode: Encoding) -> Option<Value> {
-    let (mut object, mut array) = (Object::new(), Vec::new());
+    let mut object = Object::new();
+    let mut array = Vec::new();
     for item in items {
         match item {
-            Item::Field(name, value) => drop(object.insert(encode(name)?, encode(value)?.into())),
+            Item::Field(name, value) => {
+                object.insert(encode(name)?, encode(value)?.into());
+            }
             Item::Plain(value) => array.push(Value::String(encode(value)?)),
-            // JSON has no infinite numbers.
             Item::Scored(name, score) => {
-                drop(object.insert(encode(name)?, if score.is_finite() { json!(score) } else { json!(score.to_string()) }))
+                // JSON has no infinite numbers.
+                let score = if score.is_finite() { json!(score) } else { json!(score.to_string()) };
+                object.insert(encode(name)?, score);
             }
             Item::Stream(item) => put_stream_item(&mut object, item, encode)?,
         }
@@ -113,9 +127,9 @@ fn collection(items: &[Item], encode: Encoding) -> Option<Value> {
 fn put_stream_item(stream: &mut Object, item: &StreamItem, encode: Encoding) -> Option<()> {
     let (list, value) = match item {
         StreamItem::Counters { last_id, max_deleted_id, entries_added } => {
-            set(stream, "last_id", Some(last_id.as_str()));
-            set(stream, "max_deleted_id", Some(max_deleted_id.as_str()));
-            set(stream, "entries_added", Some(*entries_added));
+            set(stream, "last_id", last_id.as_str());
+            set(stream, "max_deleted_id", max_deleted_id.as_str());
+            set(stream, "entries_added", *entries_added);
             return Some(());
         }
         StreamItem::Entry { id, fields } => {
@@ -126,7 +140,8 @@ fn put_stream_item(stream: &mut Object, item: &StreamItem, encode: Encoding) -> 
         }
         StreamItem::Consumer { group, name } => ("consumers", json!({"group": encode(group)?, "name": encode(name)?})),
         StreamItem::Pending { group, id, consumer, delivered_at, deliveries } => {
-            let (group, consumer) = (encode(group)?, encode(consumer)?);
+            let group = encode(group)?;
+            let consumer = encode(consumer)?;
             ("pending", json!({"group": group, "id": id, "consumer": consumer, "delivered_at_ms": delivered_at, "deliveries": deliveries}))
         }
     };

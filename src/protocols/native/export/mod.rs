@@ -47,7 +47,8 @@ impl OpenExport {
     /// Returns the next chunk, and whether more follow.
     fn chunk(&mut self) -> Result<(Vec<u8>, bool), Fault> {
         if self.unsent_from == self.text.len() {
-            (self.text, self.unsent_from) = (Vec::new(), 0);
+            self.text = Vec::new();
+            self.unsent_from = 0;
             self.reader.read(&mut self.text, BACKUP_PART_BYTES)?;
         }
         let unsent = &self.text[self.unsent_from..];
@@ -80,7 +81,10 @@ pub(super) fn run(
     if let ExportRequest::Open { prefix } = &request {
         drop(export);
         // The barrier of a backup: afterwards this node has applied all acknowledged writes, including those of users.
-        return Ok(pin_state(&mut client.pipeline, timeout_ms)?.and_then(|_| open(current, client, prefix)));
+        return Ok(match pin_state(&mut client.pipeline, timeout_ms)? {
+            Ok(_pinned) => open(current, client, prefix),
+            Err(fault) => Err(fault),
+        });
     }
     let Some(mut export) = export.filter(|export| Instant::now() <= export.deadline) else {
         return Ok(Err("no export is open on this connection: it was read to the end, or too slowly; start another".into()));
@@ -91,14 +95,19 @@ pub(super) fn run(
     }
     let chunk = if matches!(request, ExportRequest::Keep) { Ok((Vec::new(), true)) } else { export.chunk() };
     export.used = Instant::now();
-    Ok(chunk.map(|(reply, has_more)| {
-        *current = has_more.then_some(export);
-        Reply::Bytes(reply.into())
-    }))
+    let (reply, has_more) = match chunk {
+        Ok(chunk) => chunk,
+        Err(fault) => return Ok(Err(fault)),
+    };
+    if has_more {
+        *current = Some(export);
+    }
+    Ok(Ok(Reply::Bytes(reply.into())))
 }
 
 fn open(current: &mut Option<Box<OpenExport>>, client: &ConnectedClient, prefix: &[u8]) -> Result<Reply<'static>, Fault> {
-    let (node, permissions) = (&client.host.node, client.session.caller.permissions());
+    let node = &client.host.node;
+    let permissions = client.session.caller.permissions();
     let (attached, maker) = node.attached.get().zip(node.backups.maker.get()).ok_or(Fault::NO_LEADER)?;
     let prefixes = readable(&permissions, prefix);
     if prefixes.is_empty() {
@@ -110,13 +119,17 @@ fn open(current: &mut Option<Box<OpenExport>>, client: &ConnectedClient, prefix:
     let now = values.time.moment();
     let index = PinnedIndex::new(&values.store, prefix, undo_bytes, EXPORTS_MAX)
         .ok_or_else(|| Fault::overload("this node has as many open exports as it serves at a time; try again later"))?;
-    let (mut text, mut reply, is_restricted) = (Vec::new(), index.index.to_le_bytes().to_vec(), prefixes != [prefix]);
+    let is_restricted = prefixes != [prefix];
+    let mut reply = index.index.to_le_bytes().to_vec();
+    let mut text = Vec::new();
     lines::header(&mut text, maker.cluster(), index.index, prefix, is_restricted);
     if is_restricted {
         // This depends only on the user's own record, so it tells nothing about the other keys, not even whether there are any.
-        reply.extend(prefixes.iter().map(|prefix| format!("'{}'", escape(prefix))).collect::<Vec<_>>().join(", ").bytes());
+        let quoted: Vec<_> = prefixes.iter().map(|prefix| format!("'{}'", escape(prefix))).collect();
+        reply.extend(quoted.join(", ").bytes());
     }
-    let (reader, used) = (ExportReader::new(PinnedData { index, values }, now, &prefixes), Instant::now());
+    let reader = ExportReader::new(PinnedData { index, values }, now, &prefixes);
+    let used = Instant::now();
     let prefixes = prefixes.into_iter().map(<[u8]>::to_vec).collect();
     *current = Some(Box::new(OpenExport { reader, prefixes, text, unsent_from: 0, used, deadline: used + TIME_MIN }));
     Ok(Reply::Bytes(reply.into()))

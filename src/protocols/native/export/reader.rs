@@ -44,7 +44,9 @@ impl ExportReader {
                 if database == 0 && PREFIX.starts_with(prefix) {
                     // The reserved keys lie within this range.
                     scans.push_back(PinnedScan::between(prefix, Some(PREFIX.to_vec())));
-                    scans.extend(prefix_end(PREFIX).map(|after| PinnedScan::between(&after, prefix_end(prefix))));
+                    if let Some(after) = prefix_end(PREFIX) {
+                        scans.push_back(PinnedScan::between(&after, prefix_end(prefix)));
+                    }
                 } else {
                     scans.push_back(PinnedScan::with_prefix(&database_key(database, prefix)));
                 }
@@ -61,8 +63,13 @@ impl ExportReader {
                 self.write_part(out, collection)?;
             } else if let Some(scan) = self.scans.front_mut() {
                 match scan.next(&self.data.index).map_err(too_many_changes)? {
-                    Some((key, located)) => self.begin_key(out, last_key.insert(key), &located)?,
-                    None => drop(self.scans.pop_front()),
+                    Some((key, located)) => {
+                        self.begin_key(out, &key, &located)?;
+                        last_key = Some(key);
+                    }
+                    None => {
+                        self.scans.pop_front();
+                    }
                 }
             } else {
                 lines::end(out, self.keys);
@@ -82,8 +89,11 @@ impl ExportReader {
             Some(id) => self.data.index.lookup(&lease_key(id)).map_err(too_many_changes)?.map_or(1, |lease| lease.life),
             None => located.life,
         };
+        if self.now.is_over(deadline) {
+            return Ok(());
+        }
+        let Some((database, name)) = split_database(key) else { return Ok(()) };
         let ttl_ms = (deadline > 0).then(|| self.now.left(deadline));
-        let Some((database, name)) = split_database(key).filter(|_| !self.now.is_over(deadline)) else { return Ok(()) };
         let fields = KeyFields { name: name.to_vec(), database, value_type: located.kind().value_type, ttl_ms, is_leased: lease.is_some() };
         self.keys += 1;
         if located.kind().is_head() {
@@ -96,8 +106,12 @@ impl ExportReader {
     }
 
     fn write_part(&mut self, out: &mut Vec<u8>, mut collection: OpenCollection) -> Result<(), Fault> {
-        let (mut items, mut bytes) = (Vec::new(), 0);
-        while let Some((item, size)) = collection.next.take_if(|_| items.len() < LINE_ITEMS && bytes < LINE_BYTES) {
+        let mut items = Vec::new();
+        let mut bytes = 0;
+        while items.len() < LINE_ITEMS
+            && bytes < LINE_BYTES
+            && let Some((item, size)) = collection.next.take()
+        {
             items.push(item);
             bytes += size;
             collection.next = collection.contents.next(&self.data)?;
