@@ -4,7 +4,7 @@
 use crate::commands::errors::SYNTAX;
 use crate::commands::numbers::{integer, parse_integer};
 use crate::connection::protocol::Context;
-use crate::keyspace::args::Args;
+use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::txn::CommandResult;
 use crate::protocols::resp::node::{ClientDetails, ClientRecord};
 use crate::protocols::resp::state::{LocalCommand, RespState, bad_subcommand, local_permissions, printable};
@@ -90,8 +90,12 @@ impl Client {
     /// Describes it with the fields of Redis, which libraries insist on. Those about Redis's buffers have no meaning here, and are 0.
     fn line(&self) -> String {
         let ClientDetails { name, library_name, library_version, version, database, channels, patterns, last_command, .. } = &self.details;
-        let (id, [address, local_address], user, opened) = (self.id(), self.addresses(), &self.user, self.record.opened);
-        let [age, idle] = [opened, self.details.last_active.unwrap_or(opened)].map(|since| since.elapsed().as_secs());
+        let id = self.id();
+        let [address, local_address] = self.addresses();
+        let user = &self.user;
+        let opened = self.record.opened;
+        let age = opened.elapsed().as_secs();
+        let idle = self.details.last_active.unwrap_or(opened).elapsed().as_secs();
         let flags = [('P', self.is_subscriber()), ('x', self.details.queued.is_some()), ('b', self.details.is_blocked)];
         let flags: String = flags.into_iter().filter_map(|(flag, is_set)| is_set.then_some(flag)).collect();
         let (queued, queued_bytes) = self.details.queued.map_or((-1, 0), |(count, bytes)| (count as i64, bytes));
@@ -117,7 +121,8 @@ fn own(state: &RespState) -> Option<Client> {
 /// Returns the connections that this one may see, by id.
 fn visible(state: &RespState, context: &Context<'_>) -> Result<Vec<Client>, Fault> {
     let permissions = if state.sentinel.is_some() { Permissions::Stranger } else { local_permissions(context)? };
-    let (own, user) = (own(state), user_of(context.caller));
+    let own = own(state);
+    let user = user_of(context.caller);
     // A follower also lets a client through whose user it does not know.
     if !permissions.include(Need::User) {
         return Ok(own.into_iter().collect());
@@ -127,12 +132,12 @@ fn visible(state: &RespState, context: &Context<'_>) -> Result<Vec<Client>, Faul
 }
 
 /// Parses the type of a connection into whether it is a subscriber. Other nodes are not clients, so no connection has their types.
-fn parse_type(args: &Args<'_>, at: usize) -> Result<Option<bool>, Fault> {
-    match &*args.option(at) {
+fn parse_type(rest: &mut OptionReader<'_>) -> Result<Option<bool>, Fault> {
+    match &*rest.option().ok_or(SYNTAX)? {
         "NORMAL" => Ok(Some(false)),
         "PUBSUB" => Ok(Some(true)),
         "MASTER" | "SLAVE" | "REPLICA" => Ok(None),
-        _ => Err(format!("Unknown client type '{}'", args.text(at)).into()),
+        _ => Err(format!("Unknown client type '{}'", rest.last_text()).into()),
     }
 }
 
@@ -145,7 +150,7 @@ fn list(state: &RespState, context: &Context<'_>, args: &Args<'_>) -> CommandRes
     match (&*args.option(2), args.len()) {
         (_, 2) => {}
         ("TYPE", 4) => {
-            let is_subscriber = parse_type(args, 3)?;
+            let is_subscriber = parse_type(&mut OptionReader::new(args, 3))?;
             clients.retain(|client| Some(client.is_subscriber()) == is_subscriber);
         }
         ("ID", 4..) => {
@@ -163,25 +168,33 @@ struct Filter<'a> {
     id: Option<u64>,
     is_subscriber: Option<Option<bool>>,
     user: Option<&'a [u8]>,
-    addresses: [Option<&'a [u8]>; 2],
+    address: Option<&'a [u8]>,
+    local_address: Option<&'a [u8]>,
     includes_own: bool,
 }
 
 impl<'a> Filter<'a> {
     fn parse(args: &'a Args<'_>) -> Result<Filter<'a>, Fault> {
         if args.len() == 3 {
-            return Ok(Filter { addresses: [args.get(2), None], includes_own: true, ..Filter::default() });
+            return Ok(Filter { address: args.get(2), includes_own: true, ..Filter::default() });
         }
         let mut filter = Filter::default();
-        for at in (2..args.len()).step_by(2) {
-            let value = args.get(at + 1).ok_or(SYNTAX)?;
-            match &*args.option(at) {
-                "ID" => filter.id = Some(parse_integer(value).filter(|id| *id > 0).ok_or("client-id should be greater than 0")? as u64),
-                "TYPE" => filter.is_subscriber = Some(parse_type(args, at + 1)?),
-                "USER" => filter.user = Some(value),
-                "ADDR" => filter.addresses[0] = Some(value),
-                "LADDR" => filter.addresses[1] = Some(value),
-                "SKIPME" if args.is(at + 1, "YES") || args.is(at + 1, "NO") => filter.includes_own = args.is(at + 1, "NO"),
+        let mut rest = OptionReader::new(args, 2);
+        while let Some(option) = rest.option() {
+            match &*option {
+                "ID" => {
+                    let id = parse_integer(rest.value()?).filter(|id| *id > 0).ok_or("client-id should be greater than 0")?;
+                    filter.id = Some(id as u64);
+                }
+                "TYPE" => filter.is_subscriber = Some(parse_type(&mut rest)?),
+                "USER" => filter.user = Some(rest.value()?),
+                "ADDR" => filter.address = Some(rest.value()?),
+                "LADDR" => filter.local_address = Some(rest.value()?),
+                "SKIPME" => match rest.option().as_deref() {
+                    Some("YES") => filter.includes_own = false,
+                    Some("NO") => filter.includes_own = true,
+                    _ => return Err(SYNTAX.into()),
+                },
                 _ => return Err(SYNTAX.into()),
             }
         }
@@ -190,10 +203,12 @@ impl<'a> Filter<'a> {
 
     fn matches(&self, client: &Client) -> bool {
         let is_equal = |wanted: Option<&[u8]>, found: &str| wanted.is_none_or(|wanted| wanted == found.as_bytes());
+        let [address, local_address] = client.addresses();
         self.id.is_none_or(|id| id == client.id())
             && self.is_subscriber.is_none_or(|wanted| wanted == Some(client.is_subscriber()))
             && is_equal(self.user, &client.user)
-            && self.addresses.into_iter().zip(client.addresses()).all(|(wanted, found)| is_equal(wanted, &found))
+            && is_equal(self.address, &address)
+            && is_equal(self.local_address, &local_address)
     }
 }
 
@@ -209,7 +224,9 @@ fn unblock(state: &RespState, context: &Context<'_>, args: &Args<'_>) -> Command
     };
     let id = u64::try_from(integer(&args[2])?).ok();
     let client = visible(state, context)?.into_iter().find(|client| Some(client.id()) == id);
-    Ok(Reply::Int(client.is_some_and(|client| client.record.unblocker.unblock(reply)).into()))
+    let Some(client) = client else { return Ok(Reply::Int(0)) };
+    let was_waiting = client.record.unblocker.unblock(reply);
+    Ok(Reply::Int(was_waiting.into()))
 }
 
 fn kill(state: &mut RespState, context: &Context<'_>, args: &Args<'_>) -> CommandResult<'static> {
@@ -220,7 +237,8 @@ fn kill(state: &mut RespState, context: &Context<'_>, args: &Args<'_>) -> Comman
     if state.sentinel.is_some() {
         return Err("CLIENT KILL is not possible on the Sentinel port".into());
     }
-    let (filter, own_id) = (Filter::parse(args)?, state.id);
+    let filter = Filter::parse(args)?;
+    let own_id = state.id;
     let mut clients = visible(state, context)?;
     clients.retain(|client| filter.matches(client) && (filter.includes_own || client.id() != own_id));
     let reply = match args.len() {

@@ -67,13 +67,16 @@ impl Description {
     fn key_positions(&self) -> [i64; 3] {
         let Some(command) = self.command else { return [0; 3] };
         let positions = |count: usize| {
-            let (args, mut found) = (Args::from_parts(&(0..count).map(|at| format!("#{at}")).collect::<Vec<_>>()), Vec::new());
+            let parts: Vec<_> = (0..count).map(|at| format!("#{at}")).collect();
+            let args = Args::from_parts(&parts);
+            let mut found = Vec::new();
             command.for_each_key(&args, &mut |key| found.extend(key.get(1..).and_then(parse_integer)));
             found
         };
         let shortest = self.arity.unsigned_abs();
         let longer = if self.arity < 0 { shortest + 2 } else { shortest };
-        let (short, long) = (positions(shortest), positions(longer));
+        let short = positions(shortest);
+        let long = positions(longer);
         let (Some(first), Some(last)) = (long.first(), long.last()) else { return [0; 3] };
         let step = long.get(1).map_or(1, |second| second - first);
         [*first, if short == long { *last } else { last + step - 1 - longer as i64 }, step]
@@ -83,8 +86,11 @@ impl Description {
     fn info(&self) -> Reply<'static> {
         let flags = Reply::Set(self.traits().map(|(flag, _)| Reply::simple(flag)).collect());
         let categories = Reply::Set(self.traits().filter_map(|(_, category)| category.map(Reply::simple)).collect());
-        let head = [Reply::bytes(self.name), Reply::Int(self.arity as i64), flags].into_iter().chain(self.key_positions().map(Reply::Int));
-        Reply::Array(head.chain([categories]).chain(std::iter::repeat_n(Reply::Set(Vec::new()), 3)).collect())
+        let mut elements = vec![Reply::bytes(self.name), Reply::Int(self.arity as i64), flags];
+        elements.extend(self.key_positions().map(Reply::Int));
+        elements.push(categories);
+        elements.extend(std::iter::repeat_n(Reply::Set(Vec::new()), 3));
+        Reply::Array(elements)
     }
 }
 
@@ -111,15 +117,20 @@ pub(super) fn command(all: &[Description], args: &Args<'_>) -> CommandResult<'st
 
 fn list(all: &[Description], args: &Args<'_>) -> Result<Reply<'static>, Fault> {
     let names = |is_wanted: &dyn Fn(&&Description) -> bool| all.iter().filter(is_wanted).map(|known| Reply::bytes(known.name)).collect();
-    Ok(Reply::Array(match (args.len(), args.is(2, "FILTERBY"), &*args.option(3)) {
-        (2, ..) => names(&|_| true),
-        (5, true, "PATTERN") if args[4].len() <= KEY_PATTERN_BYTES_MAX => {
+    if args.len() == 2 {
+        return Ok(Reply::Array(names(&|_| true)));
+    }
+    if args.len() != 5 || !args.is(2, "FILTERBY") {
+        return Err(SYNTAX.into());
+    }
+    Ok(Reply::Array(match &*args.option(3) {
+        "PATTERN" if args[4].len() <= KEY_PATTERN_BYTES_MAX => {
             let pattern = Glob::new(&args[4].to_ascii_lowercase());
             names(&|known| pattern.matches(known.name.as_bytes()))
         }
-        (5, true, "PATTERN") => return Err(format!("a pattern has at most {KEY_PATTERN_BYTES_MAX} bytes").into()),
-        (5, true, "ACLCAT") => names(&|known| known.traits().filter_map(|(_, category)| category).any(|name| args.is(4, &name[1..]))),
-        (5, true, "MODULE") => Vec::new(),
+        "PATTERN" => return Err(format!("a pattern has at most {KEY_PATTERN_BYTES_MAX} bytes").into()),
+        "ACLCAT" => names(&|known| known.traits().filter_map(|(_, category)| category).any(|name| args.is(4, &name[1..]))),
+        "MODULE" => Vec::new(),
         _ => return Err(SYNTAX.into()),
     }))
 }

@@ -5,7 +5,7 @@ use crate::commands::numbers::parse_integer;
 use crate::commands::settings::{self, set_failed, unknown_setting};
 use crate::connection::client::ConnectedClient;
 use crate::connection::protocol::Context;
-use crate::keyspace::args::Args;
+use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::command::Call;
 use crate::keyspace::txn::CommandResult;
 use crate::protocols::resp::info;
@@ -89,7 +89,9 @@ fn get(state: &RespState, context: &Context<'_>, args: &Args<'_>) -> Reply<'stat
         fixed(&context.shared.limits).into_iter().chain(encodings).chain(cluster).map(|(name, value)| (name, value, false)).collect();
     for pattern in args.from(2).filter(|pattern| pattern.len() <= PATTERN_BYTES_MAX) {
         let pattern = Glob::new(&pattern.to_ascii_lowercase());
-        all.iter_mut().for_each(|(name, _, is_wanted)| *is_wanted |= pattern.matches(name.as_bytes()));
+        for (name, _, is_wanted) in &mut all {
+            *is_wanted |= pattern.matches(name.as_bytes());
+        }
     }
     let wanted = all.into_iter().filter(|(.., is_wanted)| *is_wanted);
     Reply::Map(wanted.map(|(name, value, _)| (Reply::bytes(name), Reply::bytes(&*value))).collect())
@@ -97,10 +99,14 @@ fn get(state: &RespState, context: &Context<'_>, args: &Args<'_>) -> Reply<'stat
 
 /// Validates all values, and leaves the cluster settings to [`run_set`].
 fn set(state: &mut RespState, context: &Context<'_>, args: &Args<'_>) -> CommandResult<'static> {
-    let (mut for_leader, mut encodings) = (Vec::<(&str, String)>::new(), BTreeMap::new());
-    for at in (2..args.len()).step_by(2) {
-        let (name, value) = (args.text(at), &args[at + 1]);
-        if let Some(setting) = settings::find(&args[at]) {
+    let mut for_leader = Vec::<(&str, String)>::new();
+    let mut encodings = BTreeMap::new();
+    let mut rest = OptionReader::new(args, 2);
+    while let Some(parameter) = rest.optional_value() {
+        let name = rest.last_text();
+        let value = rest.value()?;
+        let is_named = |known: &str| parameter.eq_ignore_ascii_case(known.as_bytes());
+        if let Some(setting) = settings::find(parameter) {
             let value = setting.normalize(value)?;
             if for_leader.iter().any(|(earlier, _)| *earlier == setting.name) {
                 return Err(set_failed(&name, "duplicate parameter").into());
@@ -111,7 +117,7 @@ fn set(state: &mut RespState, context: &Context<'_>, args: &Args<'_>) -> Command
             }
             continue;
         }
-        if let Some((names, default)) = ENCODINGS.into_iter().find(|(names, _)| names.iter().any(|known| args.is(at, known))) {
+        if let Some((names, default)) = ENCODINGS.into_iter().find(|(names, _)| names.iter().any(|known| is_named(known))) {
             require_admin(context)?;
             let number = parse_integer(value).ok_or_else(|| set_failed(&name, "argument couldn't be parsed into an integer"))?;
             if number < 0 && default >= 0 {
@@ -121,7 +127,7 @@ fn set(state: &mut RespState, context: &Context<'_>, args: &Args<'_>) -> Command
             continue;
         }
         let (_, fixed) =
-            fixed(&context.shared.limits).into_iter().find(|(known, _)| args.is(at, known)).ok_or_else(|| unknown_setting(&name))?;
+            fixed(&context.shared.limits).into_iter().find(|(known, _)| is_named(known)).ok_or_else(|| unknown_setting(&name))?;
         if fixed.as_bytes() != value {
             return Err(set_failed(&name, "can't set immutable config").into());
         }

@@ -100,12 +100,15 @@ fn put(out: &mut ReplyWriter<'_>, resp3: bool, reply: &Reply<'_>) {
                 _ => b'*',
             };
             head(bytes, kind, items.len() as i64);
-            items.iter().for_each(|item| put(out, resp3, item));
+            for item in items {
+                put(out, resp3, item);
+            }
         }
         Reply::Map(pairs) | Reply::Pairs(pairs) | Reply::Keyed(pairs) => {
             let is_nested = matches!((reply, resp3), (Reply::Pairs(_), true) | (Reply::Keyed(_), false));
             let kind = if resp3 && !is_nested { b'%' } else { b'*' };
-            head(bytes, kind, (pairs.len() * if resp3 || is_nested { 1 } else { 2 }) as i64);
+            let length = if resp3 || is_nested { pairs.len() } else { 2 * pairs.len() };
+            head(bytes, kind, length as i64);
             for (name, value) in pairs {
                 if is_nested {
                     head(out.bytes, b'*', 2);
@@ -139,5 +142,7 @@ fn bulk(out: &mut Vec<u8>, bytes: &[u8]) {
 pub(super) fn put_request<'a>(out: &mut Vec<u8>, args: impl IntoIterator<Item = &'a [u8], IntoIter: Clone>) {
     let args = args.into_iter();
     head(out, b'*', args.clone().count() as i64);
-    args.for_each(|arg| bulk(out, arg));
+    for arg in args {
+        bulk(out, arg);
+    }
 }

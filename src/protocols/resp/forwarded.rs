@@ -10,7 +10,7 @@ use crate::commands::connection::{CHECK_LOGIN, SELECT, WATCH};
 use crate::commands::numbers::database;
 use crate::commands::{self, blocking, receipts, scripting, settings};
 use crate::dispatch::request::{Action, Request};
-use crate::keyspace::args::Args;
+use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::command::{Call, Command, flags, has_arity};
 use crate::keyspace::multi::{Multi, QueuedCommand, WatchedKey};
 use crate::protocols::resp::encode::{self, put_request};
@@ -27,11 +27,18 @@ static INTERNAL: &[&Command] = &[&WATCH, &SELECT, &CHECK_LOGIN, &settings::SET, 
 
 /// Returns the script of an EVALSHA, if this node has it and it is not yet in `sent`. Adds it to `sent`.
 pub(super) fn unsent_script<'a>(call: &'a Call<'_>, sent: &mut HashSet<&'a str>) -> Option<&'a Script> {
-    call.args.script.as_deref().filter(|script| scripting::is_by_sha(call) && sent.insert(&script.sha))
+    let script = call.args.script.as_deref()?;
+    if !scripting::is_by_sha(call) {
+        return None;
+    }
+    let is_new = sent.insert(&script.sha);
+    is_new.then_some(script)
 }
 
 fn put_call<'a>(call: &'a Call<'_>, sent: Option<&mut HashSet<&'a str>>, out: &mut Vec<u8>) {
-    if let Some(script) = sent.and_then(|sent| unsent_script(call, sent)) {
+    if let Some(sent) = sent
+        && let Some(script) = unsent_script(call, sent)
+    {
         put_request(out, [b"TEXT", &script.text[..]]);
     }
     if call.args.database > 0 {
@@ -61,24 +68,28 @@ pub(super) fn encode(request: &Request<'_>, with_scripts: bool, out: &mut Vec<u8
     }
 }
 
-/// Decodes the requests of a batch. `version` is the RESP version of their replies.
-pub(crate) fn decode<'a>(mut bytes: &'a [u8], version: u64, shared: &SharedState) -> Vec<Request<'a>> {
+/// Takes the next command off `bytes`, together with the `TEXT` and `DATABASE` before it.
+fn next_command<'a>(bytes: &mut &'a [u8], shared: &SharedState) -> Option<Args<'a>> {
     let mut selected = 0;
-    let mut next = || loop {
+    loop {
         let Split::Args(mut args, length) = split(bytes, &mut ParseProgress::default(), MAX_VALUE) else { return None };
-        bytes = &bytes[length..];
+        *bytes = &bytes[length..];
         match args.get(1) {
             Some(text) if args.is(0, "TEXT") => shared.scripts.add(&Arc::new(Script::new(text))),
             Some(number) if args.is(0, "DATABASE") => selected = database(number).ok()?,
             _ => {
-                args.database = std::mem::take(&mut selected);
+                args.database = selected;
                 return Some(args);
             }
         }
-    };
+    }
+}
+
+/// Decodes the requests of a batch. `version` is the RESP version of their replies.
+pub(crate) fn decode<'a>(mut bytes: &'a [u8], version: u64, shared: &SharedState) -> Vec<Request<'a>> {
     let mut requests = Vec::with_capacity(1);
-    while let Some(args) = next() {
-        let action = if args.is(0, "EXEC") { multi(&args, &mut next, shared) } else { call(args, shared).map(Action::Call) };
+    while let Some(args) = next_command(&mut bytes, shared) {
+        let action = if args.is(0, "EXEC") { multi(&args, &mut bytes, shared) } else { call(args, shared).map(Action::Call) };
         requests.push(Request {
             action: action.unwrap_or_else(|fault| Action::Done(fault.into())),
             format: encode::format(version),
@@ -104,16 +115,23 @@ fn call<'a>(args: Args<'a>, shared: &SharedState) -> Result<Call<'a>, Fault> {
     Ok(call)
 }
 
-fn multi<'a>(head: &Args<'_>, next: &mut dyn FnMut() -> Option<Args<'a>>, shared: &SharedState) -> Result<Action<'a>, Fault> {
-    let watched =
-        |at: usize| Ok(WatchedKey { database: database(&head[at - 2])?, key: head[at - 1].into(), since: head.text(at).parse().ok() });
+/// Decodes the transaction that begins with `head`, and takes its commands off `bytes`.
+fn multi<'a>(head: &Args<'_>, bytes: &mut &'a [u8], shared: &SharedState) -> Result<Action<'a>, Fault> {
     let queued = |args: Args<'_>| match args.get(1) {
         Some(reply) if args.is(0, "ANSWERED") => Ok(QueuedCommand::Answered(Args::default(), reply.to_vec())),
         _ => call(args, shared).map(|call| QueuedCommand::Call(call.to_static())),
     };
     // Consume all commands of the transaction, even after an invalid one.
-    let commands: Vec<_> = std::iter::from_fn(next).take(head.text(1).parse().unwrap_or(0)).map(queued).collect();
-    let watched = (4..head.len()).step_by(3).map(watched).collect::<Result<_, Fault>>()?;
+    let count = head.text(1).parse().unwrap_or(0);
+    let commands: Vec<_> = std::iter::from_fn(|| next_command(bytes, shared)).take(count).map(queued).collect();
+    let mut watched = Vec::new();
+    let mut rest = OptionReader::new(head, 2);
+    while rest.remaining() >= 3 {
+        let database = database(rest.value()?)?;
+        let key = rest.value()?.into();
+        let since = String::from_utf8_lossy(rest.value()?).parse().ok();
+        watched.push(WatchedKey { database, key, since });
+    }
     Ok(Action::Multi(Arc::new(Multi { commands: commands.into_iter().collect::<Result<_, _>>()?, watched, _memory: None })))
 }
 

@@ -41,7 +41,8 @@ pub(super) fn info(
     addresses: Option<SocketAddresses>,
     is_always_master: bool,
 ) -> Reply<'static> {
-    let (facts, port) = (&context.cluster.facts(), addresses.map_or(0, |addresses| addresses.server.port()));
+    let facts = &context.cluster.facts();
+    let port = addresses.map_or(0, |addresses| addresses.server.port());
     let is_named = |section: &str| (1..args.len()).any(|at| args.is(at, section));
     let all = args.len() == 1 || ["default", "all", "everything"].into_iter().any(is_named);
     let lines = |name| match name {
@@ -61,7 +62,9 @@ pub(super) fn info(
 }
 
 fn server(facts: &NodeInfo, port: u16) -> String {
-    let (seconds, process, release) = (facts.uptime.as_secs(), std::process::id(), env!("CARGO_PKG_VERSION"));
+    let seconds = facts.uptime.as_secs();
+    let process = std::process::id();
+    let release = env!("CARGO_PKG_VERSION");
     format!(
         "redis_version:{VERSION}\r\napexkv_version:{release}\r\nredis_mode:standalone\r\narch_bits:{}\r\nprocess_id:{process}\r\n\
          run_id:{}\r\ntcp_port:{port}\r\nuptime_in_seconds:{seconds}\r\nuptime_in_days:{}\r\n",
@@ -86,7 +89,7 @@ fn memory() -> String {
 
 fn replication(facts: &NodeInfo, is_always_master: bool) -> String {
     let is_master = facts.leads || is_always_master;
-    let (role, index) = (if is_master { "master" } else { "slave" }, facts.commit);
+    let role = if is_master { "master" } else { "slave" };
     let mut text = format!("role:{role}\r\n");
     if !is_master {
         let (host, port) = host_and_port(facts.leader.as_deref().unwrap_or_default());
@@ -99,12 +102,15 @@ fn replication(facts: &NodeInfo, is_always_master: bool) -> String {
         let (host, port) = host_and_port(address);
         text += &format!("slave{number}:ip={host},port={port},state=online,offset={matched},lag=0\r\n");
     }
-    text + &format!("master_repl_offset:{index}\r\nraft_role:{}\r\n", if facts.leads { "leader" } else { "follower" })
+    let raft_role = if facts.leads { "leader" } else { "follower" };
+    text + &format!("master_repl_offset:{}\r\nraft_role:{raft_role}\r\n", facts.commit)
 }
 
 fn clients(facts: &NodeInfo, context: &Context<'_>) -> String {
-    let (connected, maximum) = (facts.clients, context.shared.limits.connections_max);
-    format!("connected_clients:{connected}\r\nmaxclients:{maximum}\r\nblocked_clients:{}\r\n", context.shared.blocked_clients.load(Relaxed))
+    let connected = facts.clients;
+    let maximum = context.shared.limits.connections_max;
+    let blocked = context.shared.blocked_clients.load(Relaxed);
+    format!("connected_clients:{connected}\r\nmaxclients:{maximum}\r\nblocked_clients:{blocked}\r\n")
 }
 
 /// Returns the sum of the counters whose Prometheus names start with `prefix`.
@@ -119,7 +125,8 @@ fn total(context: &Context<'_>, prefix: &str) -> u64 {
 
 /// Returns the counters of the section Stats, since the start of the process.
 pub(super) fn counters(context: &Context<'_>) -> [(&'static str, u64); 10] {
-    let (metrics, lookups) = (context.metrics, &context.shared.lookups);
+    let metrics = context.metrics;
+    let lookups = &context.shared.lookups;
     let errors = [
         &metrics.responses_error,
         &metrics.responses_not_leader,
@@ -144,7 +151,8 @@ pub(super) fn counters(context: &Context<'_>) -> [(&'static str, u64); 10] {
 }
 
 fn stats(facts: &NodeInfo, context: &Context<'_>, node: &RespNode) -> String {
-    let (at_reset, channels) = (node.counters_at_reset.lock().clone(), &context.shared.channels);
+    let at_reset = node.counters_at_reset.lock().clone();
+    let channels = &context.shared.channels;
     let counters = counters(context).map(|(name, count)| (name, count.saturating_sub(at_reset.get(name).copied().unwrap_or(0))));
     let gauges = [
         ("instantaneous_ops_per_sec", node.command_rate.lock().sample(facts.uptime, total(context, "requests_total"))),
@@ -166,10 +174,11 @@ fn keyspace(facts: &NodeInfo, context: &Context<'_>) -> String {
     let line = |(database, DatabaseStats { keys, expiring, mean_deadline })| {
         // Only the leader has the leader time. Redis replicas also report 0.
         let ttl = |deadline: u64| deadline.saturating_sub(context.shared.time.moment().deadline(0));
-        format!("db{database}:keys={keys},expires={expiring},avg_ttl={}\r\n", mean_deadline.filter(|_| facts.leads).map_or(0, ttl))
+        let mean_ttl = if facts.leads { mean_deadline.map_or(0, ttl) } else { 0 };
+        format!("db{database}:keys={keys},expires={expiring},avg_ttl={mean_ttl}\r\n")
     };
-    let databases = context.values.into_iter().flat_map(|values| values.store.keyspace());
-    databases.enumerate().filter(|(_, stats)| stats.keys > 0).map(line).collect()
+    let Some(values) = context.values else { return String::new() };
+    values.store.keyspace().into_iter().enumerate().filter(|(_, stats)| stats.keys > 0).map(line).collect()
 }
 
 #[cfg(test)]

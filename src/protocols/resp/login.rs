@@ -6,7 +6,7 @@ use crate::commands::numbers::parse_integer;
 use crate::connection::client::ConnectedClient;
 use crate::connection::protocol::{Context, Flow};
 use crate::dispatch::pipeline::Scope;
-use crate::keyspace::args::Args;
+use crate::keyspace::args::{Args, OptionReader};
 use crate::keyspace::command::Call;
 use crate::keyspace::txn::CommandResult;
 use crate::protocols::resp::info::VERSION;
@@ -24,7 +24,8 @@ fn candidate(state: &RespState, context: &Context<'_>, name: Option<&[u8]>, secr
     // A follower may not have applied the first user yet.
     let may_have_users = context.caller.must_log_in() || context.is_remote && state.transaction.queue.is_none();
     if !may_have_users || state.sentinel.is_some() {
-        return login_without_users(name).map(|()| None);
+        login_without_users(name)?;
+        return Ok(None);
     }
     let name = name.map_or("default".into(), |name| String::from_utf8_lossy(&name[..name.len().min(128)]));
     Ok(Some(context.caller.candidate(&name, secret)?))
@@ -55,56 +56,80 @@ pub(super) fn hello(state: &mut RespState, context: &Context<'_>, args: &Args<'_
         Some(Some(version @ 2..=3)) => version as u64,
         Some(Some(_)) => return Err(Fault::coded("NOPROTO unsupported protocol version").into()),
     };
-    let (mut at, mut name, mut principal) = (2, None, None);
-    while at < args.len() {
-        match (&*args.option(at), args.len() - at) {
-            ("AUTH", 3..) => (principal, at) = (candidate(state, context, Some(&args[at + 1]), &args[at + 2])?, at + 3),
-            ("SETNAME", 2..) => (name, at) = (Some(printable(&args[at + 1], "Client names")?), at + 2),
-            _ => return Err(format!("Syntax error in HELLO option '{}'", args.text(at)).into()),
+    let mut name = None;
+    let mut principal = None;
+    let mut rest = OptionReader::new(args, 2);
+    while let Some(option) = rest.option() {
+        match &*option {
+            "AUTH" if rest.remaining() >= 2 => {
+                let user = rest.value()?;
+                let secret = rest.value()?;
+                principal = candidate(state, context, Some(user), secret)?;
+            }
+            "SETNAME" if rest.remaining() >= 1 => name = Some(printable(rest.value()?, "Client names")?),
+            _ => return Err(format!("Syntax error in HELLO option '{}'", rest.last_text()).into()),
         }
     }
-    let role = state.sentinel.is_none().then(|| if state.is_always_master || context.cluster.facts().leads { "master" } else { "replica" });
-    let facts = [
-        ("server", Some(Reply::bytes("redis"))),
-        ("version", Some(Reply::bytes(VERSION))),
-        ("proto", Some(Reply::Int(version as i64))),
-        ("id", Some(Reply::Int(state.id as i64))),
-        ("mode", Some(Reply::bytes(if state.sentinel.is_some() { "sentinel" } else { "standalone" }))),
-        ("role", role.map(Reply::bytes)),
-        ("modules", Some(Reply::Array(Vec::new()))),
-    ];
-    let reply = Reply::Map(facts.into_iter().filter_map(|(name, fact)| Some((Reply::bytes(name), fact?))).collect());
+    let reply = describe_server(state, context, version);
     if let Some(candidate) = principal {
         state.local = Some(LocalCommand::Login(Box::new(Login { candidate, is_default: false, version, name, reply })));
         return Ok(Reply::Silent);
     }
     state.set_version(version);
-    state.name = name.unwrap_or(std::mem::take(&mut state.name));
+    if let Some(name) = name {
+        state.name = name;
+    }
     Ok(reply)
+}
+
+/// Returns the reply to a HELLO that chooses `version`.
+fn describe_server(state: &RespState, context: &Context<'_>, version: u64) -> Reply<'static> {
+    let mut facts = vec![
+        ("server", Reply::bytes("redis")),
+        ("version", Reply::bytes(VERSION)),
+        ("proto", Reply::Int(version as i64)),
+        ("id", Reply::Int(state.id as i64)),
+    ];
+    if state.sentinel.is_some() {
+        facts.push(("mode", Reply::bytes("sentinel")));
+    } else {
+        let is_master = state.is_always_master || context.cluster.facts().leads;
+        facts.push(("mode", Reply::bytes("standalone")));
+        facts.push(("role", Reply::bytes(if is_master { "master" } else { "replica" })));
+    }
+    facts.push(("modules", Reply::Array(Vec::new())));
+    Reply::Map(facts.into_iter().map(|(name, fact)| (Reply::bytes(name), fact)).collect())
 }
 
 /// Completes a login. The leader verifies the secret, and this node counts the failures. A failed login changes nothing.
 pub(super) fn finish(state: &mut RespState, client: &mut ConnectedClient, login: Login) -> Result<Flow, Closed> {
-    let (caller, is_remote) = (Arc::clone(&client.session.caller), client.is_remote());
+    let caller = Arc::clone(&client.session.caller);
+    let is_remote = client.is_remote();
     if is_remote || !caller.try_log_in(&login.candidate) {
-        let name = login.candidate.identity.name().filter(|_| !login.is_default);
+        let name = if login.is_default { None } else { login.candidate.identity.name() };
         let check = Call { command: &CHECK_LOGIN, args: request_of([&b"AUTH"[..]].into_iter().chain(name.map(str::as_bytes))) };
         let status = state.call(client, check, &login.candidate)?.status;
         if status != Status::Ok {
             let is_wrong = status == Status::Denied || !is_remote;
-            return Ok(if is_wrong && !caller.fail_login() { Flow::Close } else { Flow::Continue });
+            let may_try_again = if is_wrong { caller.fail_login() } else { true };
+            return Ok(if may_try_again { Flow::Continue } else { Flow::Close });
         }
         caller.log_in(login.candidate);
     }
     state.set_version(login.version);
-    state.name = login.name.unwrap_or(std::mem::take(&mut state.name));
+    if let Some(name) = login.name {
+        state.name = name;
+    }
     state.publish();
     client.reply(state.format(), login.reply);
     Ok(Flow::Continue)
 }
 
 pub(super) fn reset(state: &mut RespState, _: &Context<'_>, _: &Args<'_>) -> CommandResult<'static> {
-    (state.version, state.name, state.transaction.queue, state.local) = (2, String::new(), None, Some(LocalCommand::Reset));
+    state.version = 2;
+    state.name = String::new();
+    state.transaction.queue = None;
+    state.local = Some(LocalCommand::Reset);
     state.database = 0;
     state.discard_watches();
     Ok(Reply::Silent)
@@ -137,7 +162,9 @@ pub(super) fn relay(state: &mut RespState, _: &Context<'_>, args: &Args<'_>) -> 
 
 pub(super) fn run_relay(state: &mut RespState, client: &mut ConnectedClient, relay: &Relay) {
     let caller = &client.session.caller;
-    if relay.user.as_ref().is_some_and(|user| !caller.act_for(user)) {
+    if let Some(user) = &relay.user
+        && !caller.act_for(user)
+    {
         return client.reply(state.format(), Fault::from("only a node speaks for other clients: it shows its certificate"));
     }
     if relay.is_exposed {
@@ -145,6 +172,7 @@ pub(super) fn run_relay(state: &mut RespState, client: &mut ConnectedClient, rel
     }
     // Never relay again: two nodes that take each other for the leader would pass commands back and forth forever.
     client.pipeline.scope = Scope::Forwarded(0);
-    (state.is_relay, state.version) = (true, relay.version);
+    state.is_relay = true;
+    state.version = relay.version;
     client.reply(state.format(), Reply::OK);
 }

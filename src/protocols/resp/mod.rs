@@ -128,7 +128,8 @@ impl Resp {
     /// Handles a command that this node answers itself. After MULTI it still runs immediately, but its reply is queued until EXEC.
     fn answer<'a>(&mut self, row: &SessionCommand, args: &Args<'_>, context: &Context<'_>) -> Result<Action<'a>, Stop> {
         // EXEC and DISCARD end a transaction even if the user has lost all permissions.
-        let (is_queueing, ends_transaction) = (self.state.transaction.queue.is_some(), matches!(row.name, "exec" | "discard"));
+        let ends_transaction = matches!(row.name, "exec" | "discard");
+        let is_queueing = self.state.transaction.queue.is_some();
         self.state.last_command = row.name;
         self.check(row.name, row.arity, args)?;
         if !(row.has(session::NO_LOGIN) || self.state.sentinel.is_some() || is_queueing && ends_transaction) {
@@ -137,8 +138,13 @@ impl Resp {
         let answer = (row.run)(&mut self.state, context, args);
         self.state.publish();
         let format = self.state.format();
-        let Some(queue) = self.state.transaction.queue.as_mut().filter(|_| is_queueing && !row.has(session::NOT_QUEUED)) else {
-            return Ok(self.state.transaction.executed.take().map_or(Action::Done(answer?), Action::Multi));
+        let queue = match &mut self.state.transaction.queue {
+            Some(queue) if is_queueing && !row.has(session::NOT_QUEUED) => queue,
+            _ => {
+                let executed = self.state.transaction.executed.take();
+                let reply = answer?;
+                return Ok(executed.map_or(Action::Done(reply), Action::Multi));
+            }
         };
         let reply = match answer {
             Err(Stop::Error(fault)) => fault.into(),
@@ -174,7 +180,7 @@ impl Protocol for Resp {
             }
         };
         args.database = self.state.next_database();
-        let command = commands::find(&args[0]).filter(|_| self.state.sentinel.is_none());
+        let command = if self.state.sentinel.is_none() { commands::find(&args[0]) } else { None };
         if command.is_none_or(|command| !has_arity(args.len(), command.arity)) && is_browser(&args) {
             return Decoded::Last(self.state.format(), Reply::Encoded(TO_BROWSERS.to_vec()), bytes);
         }
@@ -215,7 +221,8 @@ impl Protocol for Resp {
             LocalCommand::Subscribe(args) => return subscribe::run(state, client, input, &args),
             LocalCommand::Block(call) => {
                 state.publish_activity(client.pipeline.last_progress(), true);
-                let (timeout_ms, is_subscribed) = (state.timeout_ms(&client.node().shared.limits), state.is_subscribed());
+                let timeout_ms = state.timeout_ms(&client.node().shared.limits);
+                let is_subscribed = state.is_subscribed();
                 let unblocker = state.registration.as_ref().map_or_else(Arc::default, |listed| Arc::clone(&listed.record.unblocker));
                 let session = RespSession { remote: &mut state.remote, version: state.version, timeout_ms, is_subscribed, unblocker };
                 return blocking::run(Attempts::new(session, client, *call), &mut state.sleeper, input);

@@ -54,7 +54,8 @@ fn array<'a>(bytes: &'a [u8], progress: &mut ParseProgress, value_bytes_max: usi
         }
         *progress = ParseProgress { at: next, left: count as usize };
     }
-    let (bytes_max, mut spans) = (value_bytes_max + REQUEST_EXTRA_BYTES, Spans::new());
+    let bytes_max = value_bytes_max + REQUEST_EXTRA_BYTES;
+    let mut spans = Spans::new();
     // Many arguments may follow: let the buffer double.
     let unknown = || (2 * bytes.len()).min(bytes_max).max(bytes.len() + 1);
     while progress.left > 0 {
@@ -113,16 +114,19 @@ fn inline(bytes: &[u8], value_bytes_max: usize) -> Result<Split<'static>, Cow<'s
 
 /// Encodes these arguments as if a client had sent them in an array.
 pub(super) fn request_of<'a>(args: impl IntoIterator<Item = &'a [u8], IntoIter: Clone>) -> Args<'static> {
-    let (args, mut wire) = (args.into_iter(), Vec::new());
+    let args = args.into_iter();
+    let mut wire = Vec::new();
     put_request(&mut wire, args.clone());
     let head_bytes = |number: usize| "$\r\n".len() + itoa::Buffer::new().format(number).len();
     let mut at = head_bytes(args.clone().count());
-    let span = |arg: &[u8]| {
+    let mut spans = Spans::new();
+    for arg in args {
         let start = at + head_bytes(arg.len());
-        at = start + arg.len() + 2;
-        start as u32..(at - 2) as u32
-    };
-    Args::new(wire, args.map(span).collect())
+        let end = start + arg.len();
+        spans.push(start as u32..end as u32);
+        at = end + 2;
+    }
+    Args::new(wire, spans)
 }
 
 fn is_space(byte: u8) -> bool {

@@ -18,7 +18,8 @@ use crate::storage::files::feature::Feature;
 use apexkv_client::protocol::Status;
 
 pub(super) fn command(state: &mut RespState, context: &Context<'_>, args: &Args<'_>) -> CommandResult<'static> {
-    let (format, chosen) = (state.format(), database(&args[1]));
+    let format = state.format();
+    let chosen = database(&args[1]);
     let call = |database| {
         let mut args = args.to_static();
         args.database = database;
@@ -44,7 +45,8 @@ pub(super) fn command(state: &mut RespState, context: &Context<'_>, args: &Args<
 
 /// Runs a SELECT, or a transaction with one, and changes the connection's database if it succeeds.
 pub(super) fn run(state: &mut RespState, client: &mut ConnectedClient, request: Request<'_>, database: u8) -> Result<(), Closed> {
-    let (principal, is_transaction) = (client.session.caller.principal(), request.call().is_none());
+    let principal = client.session.caller.principal();
+    let is_transaction = request.call().is_none();
     match client.call(&mut state.remote, request, &principal)?.status {
         Status::Ok => {}
         // The leader could not be asked. Some libraries would go on in database 0 after an error, and the level is checked again for each

@@ -87,8 +87,11 @@ fn sentinel(state: &RespState) -> &sentinel::Sentinel {
 }
 
 pub(super) fn find(name: &[u8], is_sentinel: bool) -> Option<&'static SessionCommand> {
-    let rows = SENTINEL_TABLE.iter().filter(|_| is_sentinel).chain(TABLE.iter().filter(|row| !is_sentinel || row.has(SENTINEL)));
-    rows.into_iter().find(|row| row.name.as_bytes().eq_ignore_ascii_case(name))
+    let is_named = |row: &&SessionCommand| row.name.as_bytes().eq_ignore_ascii_case(name);
+    if is_sentinel {
+        return SENTINEL_TABLE.iter().chain(TABLE).filter(|row| row.has(SENTINEL)).find(is_named);
+    }
+    TABLE.iter().find(is_named)
 }
 
 /// Returns Redis's error for an unknown command, with a hint if there is an alternative.
@@ -123,10 +126,10 @@ fn ping(state: &mut RespState, context: &Context<'_>, args: &Args<'_>) -> Comman
         2 => Some(echo(state, context, args)?),
         _ => return Err(wrong_arity("ping").into()),
     };
-    Ok(match state.version == 2 && state.is_subscribed() {
-        true => Reply::Array(vec![Reply::bytes("pong"), echoed.unwrap_or(Reply::bytes(""))]),
-        false => echoed.unwrap_or(Reply::simple("PONG")),
-    })
+    if state.version == 2 && state.is_subscribed() {
+        return Ok(Reply::Array(vec![Reply::bytes("pong"), echoed.unwrap_or(Reply::bytes(""))]));
+    }
+    Ok(echoed.unwrap_or(Reply::simple("PONG")))
 }
 
 fn echo(_: &mut RespState, _: &Context<'_>, args: &Args<'_>) -> CommandResult<'static> {
@@ -149,7 +152,9 @@ pub(super) fn descriptions() -> Vec<Description> {
 
 /// WAIT: returns the number of followers that are guaranteed to have every acknowledged write.
 fn wait(_: &mut RespState, context: &Context<'_>, args: &Args<'_>) -> CommandResult<'static> {
-    args.from(1).try_for_each(|arg| integer(arg).map(drop))?;
+    for arg in args.from(1) {
+        integer(arg)?;
+    }
     Ok(Reply::count(context.cluster.facts().members / 2))
 }
 

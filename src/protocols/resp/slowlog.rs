@@ -48,7 +48,14 @@ fn describe(SlowEntry { id, at, took, request, .. }: SlowEntry) -> Reply<'static
     };
     let failure = request.failure.map(|failure| format!("({failure})"));
     let words = [kind.to_owned(), request.key.to_string(), size].into_iter().chain(failure).map(Reply::bytes);
-    let numbers = [id, at.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs(), took.as_micros() as u64];
-    let rest = [Reply::Array(words.collect()), Reply::bytes(""), Reply::bytes("")];
-    Reply::Array(numbers.into_iter().map(|number| Reply::Int(number as i64)).chain(rest).collect())
+    let seconds = at.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+    Reply::Array(vec![
+        Reply::Int(id as i64),
+        Reply::Int(seconds as i64),
+        Reply::Int(took.as_micros() as i64),
+        Reply::Array(words.collect()),
+        // The client's address and name.
+        Reply::bytes(""),
+        Reply::bytes(""),
+    ])
 }

@@ -137,7 +137,9 @@ pub(super) struct MultiState {
 impl MultiState {
     /// Returns the error for a refused command. As in Redis, a command that could never run also makes EXEC fail.
     pub(super) fn refuse(&mut self, stop: Stop) -> Fault {
-        if let (Stop::Abort(_), Some(queue)) = (&stop, &mut self.queue) {
+        if matches!(stop, Stop::Abort(_))
+            && let Some(queue) = &mut self.queue
+        {
             queue.commands = None;
             queue.memory.resize(0);
         }
@@ -163,8 +165,13 @@ impl MultiQueue {
     pub(super) fn push(&mut self, command: QueuedCommand) -> Result<Reply<'static>, Stop> {
         if let Some(commands) = &mut self.commands {
             // The vector's capacity may be twice its length.
-            let script = command.args().script.as_ref().filter(|script| self.scripts.insert(script.sha.clone()));
-            let bytes = command.memory() + size_of::<QueuedCommand>() + script.map_or(0, |script| script.text.len());
+            let mut bytes = command.memory() + size_of::<QueuedCommand>();
+            if let Some(script) = &command.args().script {
+                let is_new = self.scripts.insert(script.sha.clone());
+                if is_new {
+                    bytes += script.text.len();
+                }
+            }
             if commands.len() >= QUEUED_COMMANDS_MAX || self.memory.bytes() + bytes > QUEUED_BYTES_MAX {
                 let mib = QUEUED_BYTES_MAX >> 20;
                 return Err(Stop::Abort(
@@ -182,7 +189,6 @@ impl MultiQueue {
 
 impl RespState {
     pub(super) fn new(id: u64, addresses: Option<SocketAddresses>, options: &RespOptions) -> RespState {
-        let (name, library_name, library_version, subscriptions, transaction, remote, local) = Default::default();
         RespState {
             id,
             node: Arc::clone(&options.node),
@@ -192,36 +198,42 @@ impl RespState {
             is_always_master: options.is_always_master,
             version: 2,
             database: 0,
-            name,
-            library_name,
-            library_version,
+            name: String::new(),
+            library_name: String::new(),
+            library_version: String::new(),
             is_relay: false,
             sentinel: options.sentinel_at(addresses).cloned().map(Sentinel::new),
-            subscriptions,
-            transaction,
-            remote,
+            subscriptions: None,
+            transaction: MultiState::default(),
+            remote: Remote::default(),
             sleeper: None,
-            local,
+            local: None,
         }
     }
 
     /// Sets the RESP version of later replies and messages.
     pub(super) fn set_version(&mut self, version: u64) {
-        if std::mem::replace(&mut self.version, version) != version {
-            self.subscriptions.iter().for_each(|subscriptions| subscriptions.set_format(encode::format(version)));
+        if version == self.version {
+            return;
+        }
+        self.version = version;
+        if let Some(subscriptions) = &self.subscriptions {
+            subscriptions.set_format(encode::format(version));
         }
     }
 
     /// Shows the connection's state to CLIENT LIST. Call it before the reply to a change.
     pub(super) fn publish(&self) {
         let Some(Registration { record, .. }) = &self.registration else { return };
-        let (details, subscriptions) = (&mut *record.details.lock(), self.subscriptions.as_ref());
+        let count_of = |kind| self.subscriptions.as_ref().map_or(0, |subscriptions| subscriptions.count_of(kind));
+        let details = &mut *record.details.lock();
         details.name.clone_from(&self.name);
         details.library_name.clone_from(&self.library_name);
         details.library_version.clone_from(&self.library_version);
-        (details.version, details.database) = (self.version, self.database);
-        [details.channels, details.patterns] =
-            [TopicKind::Channel, TopicKind::Pattern].map(|kind| subscriptions.map_or(0, |subscriptions| subscriptions.count_of(kind)));
+        details.version = self.version;
+        details.database = self.database;
+        details.channels = count_of(TopicKind::Channel);
+        details.patterns = count_of(TopicKind::Pattern);
         self.copy_activity(details);
     }
 
@@ -229,7 +241,8 @@ impl RespState {
     pub(super) fn publish_activity(&self, at: Option<Instant>, is_blocked: bool) {
         let Some(Registration { record, .. }) = &self.registration else { return };
         let details = &mut *record.details.lock();
-        (details.last_active, details.is_blocked) = (at, is_blocked);
+        details.last_active = at;
+        details.is_blocked = is_blocked;
         self.copy_activity(details);
     }
 

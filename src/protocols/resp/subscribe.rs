@@ -9,6 +9,7 @@ use crate::forward::forwarder::Route;
 use crate::keyspace::args::Args;
 use crate::keyspace::txn::CommandResult;
 use crate::protocols::resp::legacy_relay::ONLY_DATABASE_0;
+use crate::protocols::resp::sentinel::Sentinel;
 use crate::protocols::resp::state::{LocalCommand, RespState};
 use crate::service::fault::Fault;
 use crate::service::format::{Encoded, ReplyFormat};
@@ -49,7 +50,8 @@ fn confirmations<'a>(format: ReplyFormat, command: &str, names: impl Iterator<It
 }
 
 pub(super) fn run(state: &mut RespState, client: &mut ConnectedClient, input: &mut ReceiveBuffer, args: &Args<'_>) -> Result<Flow, Closed> {
-    let (command, format) = (args.text(0).to_lowercase(), state.format());
+    let command = args.text(0).to_lowercase();
+    let format = state.format();
     let kind = if command.starts_with('p') { TopicKind::Pattern } else { TopicKind::Channel };
     let names: Vec<Box<[u8]>> = args.from(1).map(Box::from).collect();
     client.pipeline.wait_for_replies()?;
@@ -64,7 +66,8 @@ pub(super) fn run(state: &mut RespState, client: &mut ConnectedClient, input: &m
         sentinel.publish_events(client.node().outlet.cluster.as_ref());
     } else {
         let is_relayed = client.pipeline.scope != Scope::Forwardable;
-        match if is_relayed { client.host.route() } else { client.wait_for_route(timeout) } {
+        let route = if is_relayed { client.host.route() } else { client.wait_for_route(timeout) };
+        match route {
             Route::Local(_) => {}
             Route::Link(..) if !is_relayed => {}
             // A RESP3 subscriber's commands would run in database 0.
@@ -73,38 +76,22 @@ pub(super) fn run(state: &mut RespState, client: &mut ConnectedClient, input: &m
                 return Ok(Flow::Close);
             }
             Route::Relay if !is_relayed && !state.is_subscribed() => {
-                return state.remote.tunnel(client, input, (args.wire(), format), &state.transaction.watched);
+                return state.remote.tunnel(client, input, args.wire(), format, &state.transaction.watched);
             }
             _ => return Ok(close_without_leader(client, format)),
         }
         // Check permissions only after this node has the leader's users. They are checked again for each message.
-        let is_denied = |client: &ConnectedClient| {
-            let permissions = client.session.caller.permissions();
-            !names.iter().all(|name| permissions.include(need_to_subscribe(name, kind == TopicKind::Pattern)))
-        };
         if !client.sync_subscriptions(None, timeout) {
             return Ok(close_without_leader(client, format));
         }
-        if !client.session.caller.must_log_in()
-            && matches!(client.host.route(), Route::Link(link, _) if link.requires_login() == Some(true))
-        {
-            client.reply(format, Fault::coded(NO_ROOT_SECRET));
-            return Ok(Flow::Continue);
-        }
-        if is_denied(client) {
-            client.reply(format, Fault::FORBIDDEN_CHANNEL);
+        if let Err(fault) = check_permissions(client, kind, &names) {
+            client.reply(format, fault);
             return Ok(Flow::Continue);
         }
     }
-    let subscriptions = state.subscriptions.get_or_insert_with(|| {
-        let (node, session, sentinel) = (client.node(), &client.session, state.sentinel.as_ref());
-        let subscriber =
-            Subscriber { replies: Arc::clone(&session.replies), caller: sentinel.is_none().then(|| Arc::clone(&session.caller)) };
-        let channels = sentinel.map_or(&node.shared.channels, |sentinel| &sentinel.channels);
-        Subscriptions::new(Arc::clone(channels), subscriber, node.outlet.memory.session.reservation())
-    });
+    let subscriptions = state.subscriptions.get_or_insert_with(|| new_subscriptions(client, state.sentinel.as_ref()));
     // Messages wait for this slot.
-    let (slot, mut encoded) = (client.session.replies.reserve_slot(), Encoded::default());
+    let slot = client.session.replies.reserve_slot();
     let (reply, flow) = match subscriptions.add(kind, &names, format) {
         Err(fault) => (fault.into(), Flow::Continue),
         Ok(_) if state.sentinel.is_none() && !client.sync_subscriptions(Some(subscriptions), timeout) => {
@@ -113,10 +100,32 @@ pub(super) fn run(state: &mut RespState, client: &mut ConnectedClient, input: &m
         Ok(counts) => (confirmations(format, &command, names.iter().map(|name| Some(&**name)).zip(counts)), Flow::Continue),
     };
     state.publish();
+    let mut encoded = Encoded::default();
     encoded.push(format, &reply);
     client.session.replies.with(|slots| slots.fill(slot, encoded));
     client.pipeline.note_output();
     Ok(flow)
+}
+
+fn check_permissions(client: &ConnectedClient, kind: TopicKind, names: &[Box<[u8]>]) -> Result<(), Fault> {
+    let caller = &client.session.caller;
+    if !caller.must_log_in() && matches!(client.host.route(), Route::Link(link, _) if link.requires_login() == Some(true)) {
+        return Err(Fault::coded(NO_ROOT_SECRET));
+    }
+    let permissions = caller.permissions();
+    let is_allowed = names.iter().all(|name| permissions.include(need_to_subscribe(name, kind == TopicKind::Pattern)));
+    if is_allowed { Ok(()) } else { Err(Fault::FORBIDDEN_CHANNEL) }
+}
+
+/// Returns the empty subscriptions of a client. On the Sentinel port, they have channels of their own and need no permissions.
+fn new_subscriptions(client: &ConnectedClient, sentinel: Option<&Sentinel>) -> Subscriptions {
+    let node = client.node();
+    let (channels, caller) = match sentinel {
+        Some(sentinel) => (&sentinel.channels, None),
+        None => (&node.shared.channels, Some(Arc::clone(&client.session.caller))),
+    };
+    let subscriber = Subscriber { replies: Arc::clone(&client.session.replies), caller };
+    Subscriptions::new(Arc::clone(channels), subscriber, node.outlet.memory.session.reservation())
 }
 
 /// Replies with an error and closes. Libraries resubscribe after a disconnect, but few do after an error.
@@ -127,21 +136,27 @@ fn close_without_leader(client: &mut ConnectedClient, format: ReplyFormat) -> Fl
 
 /// Unsubscribes from `names`, or from all names of this kind if `names` is empty.
 fn unsubscribe(
-    mut subscriptions: Option<&mut Subscriptions>,
+    subscriptions: Option<&mut Subscriptions>,
     kind: TopicKind,
     mut names: Vec<Box<[u8]>>,
     format: ReplyFormat,
     command: &str,
 ) -> Reply<'static> {
-    if let Some(subscriptions) = subscriptions.as_ref().filter(|_| names.is_empty()) {
+    if names.is_empty()
+        && let Some(subscriptions) = &subscriptions
+    {
         names = subscriptions.names(kind);
     }
-    let names = names.iter().map(|name| Some(&**name)).chain(names.is_empty().then_some(None));
-    let remove = |name: Option<&'_ [u8]>| {
-        subscriptions.as_mut().map_or(0, |subscriptions| {
-            name.into_iter().for_each(|name| subscriptions.remove(kind, name));
-            subscriptions.count()
-        })
-    };
-    confirmations(format, command, names.clone().zip(names.map(remove)))
+    if names.is_empty() {
+        let count = subscriptions.map_or(0, |subscriptions| subscriptions.count());
+        return confirmations(format, command, std::iter::once((None, count)));
+    }
+    let mut counts = vec![0; names.len()];
+    if let Some(subscriptions) = subscriptions {
+        for (name, count) in names.iter().zip(&mut counts) {
+            subscriptions.remove(kind, name);
+            *count = subscriptions.count();
+        }
+    }
+    confirmations(format, command, names.iter().map(|name| Some(&**name)).zip(counts))
 }

@@ -80,7 +80,8 @@ pub(super) fn watch(state: &mut RespState, context: &Context<'_>, args: &Args<'_
     }
     if let Err(stop) = reserve_watches(transaction, context, args) {
         // The client may ignore this error, so make EXEC fail: replace all watches with one that counts as changed.
-        (transaction.watched, transaction.watched_memory) = (vec![WatchedKey { database: 0, key: Box::default(), since: None }], None);
+        transaction.watched = vec![WatchedKey { database: 0, key: Box::default(), since: None }];
+        transaction.watched_memory = None;
         return Err(stop);
     }
     state.local = Some(LocalCommand::Watch(Call { command: &WATCH, args: args.to_static() }));
@@ -95,9 +96,12 @@ fn new_keys<'a>(watched: &[WatchedKey], args: &'a Args<'_>) -> Vec<&'a [u8]> {
 }
 
 fn reserve_watches(transaction: &mut MultiState, context: &Context<'_>, args: &Args<'_>) -> Result<(), Stop> {
-    args.from(1).try_for_each(|key| check_key(key, &context.shared.limits))?;
+    for key in args.from(1) {
+        check_key(key, &context.shared.limits)?;
+    }
     let keys = new_keys(&transaction.watched, args);
-    let (count, bytes) = (transaction.watched.len() + keys.len(), keys.iter().map(|key| key.len()).sum::<usize>());
+    let count = transaction.watched.len() + keys.len();
+    let bytes: usize = keys.iter().map(|key| key.len()).sum();
     if count > WATCHED_KEYS_MAX {
         return Err(format!("a connection watches at most {WATCHED_KEYS_MAX} keys").into());
     }
@@ -114,11 +118,14 @@ fn reserve_watches(transaction: &mut MultiState, context: &Context<'_>, args: &A
 /// Runs WATCH as a read that returns the applied index. If it fails, the next EXEC does nothing.
 pub(super) fn run_watch(state: &mut RespState, client: &mut ConnectedClient, call: Call<'static>) -> Result<(), Closed> {
     let keys: Vec<Box<[u8]>> = new_keys(&state.transaction.watched, &call.args).into_iter().map(Box::from).collect();
-    let (database, principal) = (call.args.database, client.session.caller.principal());
+    let database = call.args.database;
+    let principal = client.session.caller.principal();
     let outcome = state.call(client, call, &principal)?;
     let since = (outcome.status == Status::Ok && outcome.index != PENDING_VERSION).then_some(outcome.index);
     if since.is_none() {
-        state.transaction.watched.iter_mut().for_each(|watched| watched.since = None);
+        for watched in &mut state.transaction.watched {
+            watched.since = None;
+        }
     }
     state.remote.note_watch(state.transaction.watched.len(), state.transaction.watched.len() + keys.len());
     state.transaction.watched.extend(keys.into_iter().map(|key| WatchedKey { database, key, since }));

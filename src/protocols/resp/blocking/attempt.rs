@@ -94,7 +94,8 @@ impl<'a> Attempts<'a> {
     }
 
     fn wrap(&self, command: &'static Command, receipt: &[u8]) -> Call<'static> {
-        let (args, options) = (&self.call.call.args, [&[self.is_waiting.into()], receipt].concat());
+        let args = &self.call.call.args;
+        let options = [&[self.is_waiting.into()], receipt].concat();
         let header = [command.name.as_bytes(), &args[self.call.awaited.keys.start], &options];
         Call { command, args: self.args_of(header.into_iter().chain(args.from(0))) }
     }
@@ -113,7 +114,13 @@ impl<'a> Attempts<'a> {
     }
 
     fn attempt(&mut self, command: &'static Command, receipt: Option<ReceiptId>) -> Result<Outcome, Closed> {
-        let hidden = hide::INTERIM | if self.is_waiting { hide::OUTAGE } else { 0 } | if receipt.is_some() { hide::UNKNOWN } else { 0 };
+        let mut hidden = hide::INTERIM;
+        if self.is_waiting {
+            hidden |= hide::OUTAGE;
+        }
+        if receipt.is_some() {
+            hidden |= hide::UNKNOWN;
+        }
         let call = self.wrap(command, receipt.as_ref().map_or(&[], |id| id));
         Ok(match self.send(call, hidden)?.status {
             Status::NotFound => Outcome::Nothing,
@@ -121,7 +128,7 @@ impl<'a> Attempts<'a> {
             Status::NotLeader if self.is_waiting => Outcome::Failed,
             Status::Unknown if receipt.is_some() => Outcome::Failed,
             status => {
-                self.receipt = receipt.filter(|_| status == Status::Ok);
+                self.receipt = if status == Status::Ok { receipt } else { None };
                 Outcome::Answered
             }
         })
@@ -140,7 +147,8 @@ impl<'a> Attempts<'a> {
         let Call { command, args } = &self.call.call;
         let values = self.client.node().attached.get().map(|attached| &attached.values);
         let redelivers = self.may_redeliver() && POP_REDELIVERY.applied(values) == "yes";
-        self.attempt(if command.has(WRITE) { &POP } else { &PROBE }, redelivers.then(|| receipts::new_id(args.database)))
+        let receipt = redelivers.then(|| receipts::new_id(args.database));
+        self.attempt(if command.has(WRITE) { &POP } else { &PROBE }, receipt)
     }
 
     fn may_redeliver(&self) -> bool {
@@ -156,7 +164,8 @@ impl<'a> Attempts<'a> {
 
     /// Reads this node's own state, which may be stale. Returns `None` if it has none yet.
     fn read_locally<T>(&self, read: impl FnOnce(&mut Txn<'_>) -> T) -> Option<T> {
-        let (node, permissions) = (self.client.node(), self.client.session.caller.permissions());
+        let node = self.client.node();
+        let permissions = self.client.session.caller.permissions();
         let mut view = SnapshotView::new(&node.attached.get()?.values, 0, node.level(), None);
         Some(read(&mut Txn::new(&mut view, &permissions, &node.shared).in_database(self.call.call.args.database)))
     }
@@ -171,9 +180,9 @@ impl<'a> Attempts<'a> {
     /// Returns false if the client got an error instead.
     pub(super) fn resolve_last_ids(&mut self) -> Result<bool, Closed> {
         let BlockingCall { call: Call { command, args }, awaited } = &self.call;
-        let (keys, count) = (awaited.keys.clone(), awaited.keys.len());
+        let count = awaited.keys.len();
         let is_open = |key: &usize| command.name == "xread" && args.get(key + count) == Some(b"$");
-        let open: Vec<usize> = keys.filter(is_open).collect();
+        let open: Vec<usize> = awaited.keys.clone().filter(is_open).collect();
         if open.is_empty() {
             return Ok(true);
         }
@@ -182,7 +191,8 @@ impl<'a> Attempts<'a> {
         let is_recent = self.client.wait_until_applied(index, self.timeout());
         let mut parts: Vec<Vec<u8>> = self.call.call.args.from(0).map(<[u8]>::to_vec).collect();
         for key in open {
-            match if is_recent { self.last_id(&parts[key]) } else { Err(Fault::overload(LAGGING)) } {
+            let id = if is_recent { self.last_id(&parts[key]) } else { Err(Fault::overload(LAGGING)) };
+            match id {
                 Ok(id) => parts[key + count] = id.into_bytes(),
                 Err(fault) => {
                     self.reply(fault);
@@ -195,7 +205,8 @@ impl<'a> Attempts<'a> {
     }
 
     fn last_id(&self, key: &[u8]) -> Result<String, Fault> {
-        let (began, timeout) = (Instant::now(), self.timeout());
+        let began = Instant::now();
+        let timeout = self.timeout();
         loop {
             match self.read_locally(|txn| streams::last_id(txn, key)) {
                 Some(Ok(id)) => return Ok(id),

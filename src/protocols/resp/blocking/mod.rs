@@ -53,7 +53,8 @@ pub(super) fn run(mut attempts: Attempts<'_>, sleeper: &mut Option<Sleeper>, inp
     attempts.client.pipeline.wait_for_replies()?;
     // A client that does not read must not hold up those after it in a queue.
     attempts.client.pipeline.wait_for_client()?;
-    let (mut route, buffered) = (Route::None, input.bytes().len());
+    let buffered = input.bytes().len();
+    let mut route = Route::None;
     let has_route = |attempts: &mut Attempts<'_>| {
         route = attempts.client.wait_for_route(Duration::ZERO);
         !matches!(route, Route::None)
@@ -123,12 +124,17 @@ fn serve(
         return Ok(Flow::Continue);
     }
     attempts.is_waiting = true;
-    let sleeper = match sleeper.take().map_or_else(|| Sleeper::new(attempts.client), Ok) {
-        Ok(new) => sleeper.insert(new),
-        Err(fault) => return Ok(attempts.reply(fault)),
+    let sleeper = match sleeper {
+        Some(sleeper) => sleeper,
+        None => match Sleeper::new(attempts.client) {
+            Ok(new) => sleeper.insert(new),
+            Err(fault) => return Ok(attempts.reply(fault)),
+        },
     };
-    let last_reply = wait(attempts, sleeper, input, deadline, (users, outcome == Outcome::Failed))?;
-    Ok(last_reply.map_or(Flow::Close, |reply| attempts.reply(reply)))
+    match wait(attempts, sleeper, input, deadline, users, outcome == Outcome::Failed)? {
+        Some(last_reply) => Ok(attempts.reply(last_reply)),
+        None => Ok(Flow::Close),
+    }
 }
 
 /// Waits, and returns what is left to reply, or `None` if the client has disconnected. `users` is the last change of a user that the
@@ -138,7 +144,8 @@ fn wait(
     sleeper: &Sleeper,
     input: &mut ReceiveBuffer,
     deadline: Option<Instant>,
-    (mut users, mut must_probe): (u64, bool),
+    mut users: u64,
+    mut must_probe: bool,
 ) -> Result<Option<Reply<'static>>, Closed> {
     let host = Arc::clone(&attempts.client.host);
     let BlockingCall { call: Call { args, .. }, awaited } = &attempts.call;
@@ -158,15 +165,18 @@ fn wait(
     let mut check_at = Instant::now() + PROBE_INTERVAL;
     loop {
         let latest_users = host.node.users.last_change();
-        must_probe |= std::mem::replace(&mut users, latest_users) != latest_users;
+        must_probe |= latest_users != users;
+        users = latest_users;
         if Instant::now() >= check_at {
             check_at = Instant::now() + PROBE_INTERVAL;
-            must_probe |= !sleeper.watches.is_fresh_at(refresh(&sleeper.watches).saturating_sub(PROBE_INTERVAL.as_millis() as u64));
+            let now = refresh(&sleeper.watches);
+            must_probe |= !sleeper.watches.is_fresh_at(now.saturating_sub(PROBE_INTERVAL.as_millis() as u64));
             if attempts.session.is_subscribed {
                 host.node.shared.channels.follow(host.leader());
             }
         }
-        let mut outcome = if ticket.take_due() && attempts.may_be_ready() { Outcome::Ready } else { Outcome::Nothing };
+        let is_due = ticket.take_due();
+        let mut outcome = if is_due && attempts.may_be_ready() { Outcome::Ready } else { Outcome::Nothing };
         // An attempt would wait for a leader without watching the socket or the timeout.
         if (must_probe || outcome == Outcome::Ready) && matches!(host.route(), Route::None | Route::Relay) {
             outcome = Outcome::Failed;
@@ -188,8 +198,11 @@ fn wait(
             return Ok(None);
         }
         let is_late = deadline.is_some_and(|deadline| Instant::now() >= deadline);
-        if let Some(reply) = blocked.imposed_reply().or(is_late.then_some(Reply::NilArray)) {
+        if let Some(reply) = blocked.imposed_reply() {
             return Ok(Some(reply));
+        }
+        if is_late {
+            return Ok(Some(Reply::NilArray));
         }
     }
 }

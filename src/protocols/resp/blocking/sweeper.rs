@@ -31,7 +31,8 @@ pub(crate) struct Sweeper(Option<(Sender<()>, JoinHandle<()>)>);
 impl Sweeper {
     pub(crate) fn start(node: Arc<NodeContext>, store: Arc<Store>) -> Result<Sweeper> {
         let (stop, stopped) = crossbeam_channel::bounded(0);
-        Ok(Sweeper(Some((stop, spawn("redelivery", move || run(&node, &store, &stopped))?))))
+        let thread = spawn("redelivery", move || run(&node, &store, &stopped))?;
+        Ok(Sweeper(Some((stop, thread))))
     }
 }
 
@@ -52,8 +53,16 @@ fn run(node: &Arc<NodeContext>, store: &Store, stopped: &Receiver<()>) {
         let mut overdue: Vec<&[u8]> = present.intersection(&seen).map(|key| &**key).collect();
         // Undo the latest pop first, so that the items get their old order.
         overdue.sort_by_cached_key(|key| Reverse(store.lookup(key).map(|found| found.version)));
-        let running = overdue.into_iter().take_while(|_| stopped.try_recv() == Err(TryRecvError::Empty));
-        let count = running.map_while(|key| redeliver(node, term, key)).filter(|status| *status == Status::Ok).count();
+        let mut count = 0;
+        for key in overdue {
+            if stopped.try_recv() != Err(TryRecvError::Empty) {
+                break;
+            }
+            let Some(status) = redeliver(node, term, key) else { break };
+            if status == Status::Ok {
+                count += 1;
+            }
+        }
         if count > 0 {
             log::info!(target: "redelivered", "pushed {count} popped items back, because their replies may have been lost");
         }
@@ -77,8 +86,12 @@ fn redeliver(node: &Arc<NodeContext>, term: u64, receipt_key: &[u8]) -> Option<S
     let replies = ReplyQueue::detached(&node.outlet);
     let mut pipeline = Pipeline::new(Arc::clone(node), Arc::clone(&replies), Scope::Forwarded(term));
     let call = Call { command: &REDELIVER, args: Args::from_parts(&[REDELIVER.name.as_bytes(), &receipt_key[RECEIPTS.len()..]]) };
-    let (format, timeout_ms) = (ReplyFormat::new(report, 0), timeout_ms(node.shared.limits.request_timeout));
-    dispatch(&mut pipeline, &[Request { action: Action::Call(call), format, timeout_ms }], &Principal::system(&node.users)).ok()?;
+    let request = Request {
+        action: Action::Call(call),
+        format: ReplyFormat::new(report, 0),
+        timeout_ms: timeout_ms(node.shared.limits.request_timeout),
+    };
+    dispatch(&mut pipeline, &[request], &Principal::system(&node.users)).ok()?;
     pipeline.wait_for_replies().ok()?;
     Some(replies.with(|slots| slots.last().status))
 }

@@ -19,7 +19,8 @@ struct Document {
 }
 
 static DOCUMENTS: LazyLock<Vec<Document>> = LazyLock::new(|| {
-    let (mut documents, mut group) = (Vec::<Document>::new(), "");
+    let mut documents = Vec::<Document>::new();
+    let mut group = "";
     for line in include_str!("table.txt").lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
         if let Some(name) = line.strip_prefix('@') {
             group = name;
@@ -58,11 +59,13 @@ pub(super) fn all() -> Reply<'static> {
 /// Leaves out unknown names, and repeated ones so that the reply stays small.
 pub(super) fn named<'a>(names: impl Iterator<Item = &'a [u8]>) -> Reply<'static> {
     let mut unsent: Vec<&Document> = DOCUMENTS.iter().flat_map(|document| std::iter::once(document).chain(&document.subcommands)).collect();
-    let entry = |name: &[u8]| {
-        let at = unsent.iter().position(|document| document.name.as_bytes().eq_ignore_ascii_case(name))?;
-        Some(unsent.swap_remove(at).entry())
-    };
-    Reply::Map(names.filter_map(entry).collect())
+    let mut entries = Vec::new();
+    for name in names {
+        if let Some(at) = unsent.iter().position(|document| document.name.as_bytes().eq_ignore_ascii_case(name)) {
+            entries.push(unsent.swap_remove(at).entry());
+        }
+    }
+    Reply::Map(entries)
 }
 
 #[cfg(test)]

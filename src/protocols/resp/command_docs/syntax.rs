@@ -72,8 +72,12 @@ impl Argument {
         let flags = [("optional", self.is_optional), ("multiple", self.is_multiple), ("multiple_token", self.repeats_token)];
         let flags: Vec<_> = flags.into_iter().filter(|(_, applies)| *applies).map(|(flag, _)| Reply::simple(flag)).collect();
         let mut fields = vec![(Reply::bytes("name"), Reply::bytes(&self.name)), (Reply::bytes("type"), Reply::bytes(self.kind))];
-        fields.extend(self.token.map(|token| (Reply::bytes("token"), Reply::bytes(token))));
-        fields.extend((!flags.is_empty()).then(|| (Reply::bytes("flags"), Reply::Set(flags))));
+        if let Some(token) = self.token {
+            fields.push((Reply::bytes("token"), Reply::bytes(token)));
+        }
+        if !flags.is_empty() {
+            fields.push((Reply::bytes("flags"), Reply::Set(flags)));
+        }
         fields.extend(arguments_field(&self.children));
         Reply::Map(fields)
     }
@@ -86,12 +90,15 @@ pub(super) fn arguments_field(arguments: &[Argument]) -> Option<(Reply<'static>,
 
 /// Returns `None` if the text is malformed.
 pub(super) fn parse(mut text: &'static str) -> Option<Vec<Argument>> {
-    sequence(&mut text).filter(|_| text.is_empty())
+    let arguments = sequence(&mut text)?;
+    text.is_empty().then_some(arguments)
 }
 
 /// Skips `mark` if the text begins with it.
 fn skip(text: &mut &'static str, mark: &str) -> bool {
-    text.strip_prefix(mark).map(|rest| *text = rest).is_some()
+    let Some(rest) = text.strip_prefix(mark) else { return false };
+    *text = rest;
+    true
 }
 
 /// Parses arguments up to the end of the text, the group or the alternative.
@@ -108,7 +115,8 @@ fn sequence(text: &mut &'static str) -> Option<Vec<Argument>> {
             Argument::word(word)
         };
         if skip(text, "...") {
-            (argument.is_multiple, argument.repeats_token) = (true, argument.token.is_some() && !argument.is_pure_token());
+            argument.is_multiple = true;
+            argument.repeats_token = argument.token.is_some() && !argument.is_pure_token();
         }
         arguments.push(argument);
         skip(text, " ");

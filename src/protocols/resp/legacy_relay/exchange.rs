@@ -31,6 +31,7 @@ pub(super) const GROUP_BYTES: usize = 16 << 10;
 const COLLECTED_BYTES: usize = 4 << 20;
 const CHUNK_BYTES: usize = 64 << 10;
 /// How the errors for an unknown command or setting begin. This node has accepted the command, so they mean that the leader is older.
+/// Release 0.1.0 sends nothing but the text to go by.
 const UNSUPPORTED: [&[u8]; 3] =
     [b"-ERR unknown command ", b"-ERR Unknown option or number of arguments for CONFIG SET", b"-ERR CONFIG SET failed"];
 const OLD_LEADER: &str = "the leader runs release 0.1.0, which lacks this command or setting. When all nodes run this release, run \
@@ -85,12 +86,17 @@ pub(super) fn exchange(
     group: &[Request<'_>],
     principal: &Principal,
 ) -> Result<(usize, Option<Upstream>), Closed> {
-    let (mut bytes, cluster) = (Vec::new(), Arc::clone(&pipeline.node.outlet.cluster));
-    let skipped = group.iter().map(|request| put(request, principal, &mut bytes)).sum();
+    let cluster = Arc::clone(&pipeline.node.outlet.cluster);
+    let mut bytes = Vec::new();
+    let mut skipped = 0;
+    for request in group {
+        skipped += put(request, principal, &mut bytes);
+    }
     let slot = pipeline.replies.reserve_slot();
     let mut exchange = Exchange { pipeline, cluster: cluster.as_ref(), group, slot, answered: 0, out: Encoded::default() };
+    let is_sent = upstream.send(&bytes, exchange.leader_wait());
     // If a single command was not sent completely, the leader has not executed it.
-    if upstream.send(&bytes, exchange.leader_wait()) || group.len() > 1 {
+    if is_sent || group.len() > 1 {
         if bytes.len() > GROUP_BYTES {
             exchange.pipeline.note_progress(Instant::now());
         }
@@ -129,12 +135,15 @@ impl<'a> Exchange<'a> {
             }
             let is_unsupported = is_unsupported(reply.bytes, at.map(|at| &self.group[at]));
             has_unsupported |= is_unsupported;
-            let Some(at) = at.filter(|_| !reply.bytes.strip_prefix(b"-").is_some_and(|text| text.starts_with(NO_LEADER.as_bytes()))) else {
+            let Some(at) = at else { continue };
+            let lacks_leader = reply.bytes.strip_prefix(b"-").is_some_and(|text| text.starts_with(NO_LEADER.as_bytes()));
+            if lacks_leader {
                 continue;
-            };
+            }
             // This request has run, so earlier ones cannot be resent without breaking the order.
             self.answer_until(at, at);
-            let (request, start) = (&self.group[at], self.out.bytes.len());
+            let request = &self.group[at];
+            let start = self.out.bytes.len();
             let mut summary = ReplySummary { status: reply.status, index: PENDING_VERSION };
             if is_unsupported {
                 self.out.bytes.extend_from_slice(format!("-ERR {OLD_LEADER}\r\n").as_bytes());
@@ -155,7 +164,8 @@ impl<'a> Exchange<'a> {
                 }
                 _ => summary.index = 0,
             }
-            self.out.note(summary, self.out.bytes.len().saturating_sub(start).max(usize::from(!is_call_of(request, &CHECK_LOGIN))));
+            let bytes_min = if is_call_of(request, &CHECK_LOGIN) { 0 } else { 1 };
+            self.out.note(summary, self.out.bytes.len().saturating_sub(start).max(bytes_min));
             self.answered = at + 1;
             self.pipeline.note_progress(Instant::now());
             if self.out.bytes.len() >= CHUNK_BYTES {

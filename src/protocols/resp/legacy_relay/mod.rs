@@ -57,7 +57,8 @@ impl Forwarding for Remote {
         requests: &[Request<'_>],
         principal: &Arc<Principal>,
     ) -> Result<usize, Closed> {
-        let (first, node) = (&requests[0], Arc::clone(&pipeline.node));
+        let first = &requests[0];
+        let node = Arc::clone(&pipeline.node);
         if leaves_database_0(first) {
             // Without a known leader, the next attempt may find a forwarding link.
             let has_leader = node.outlet.cluster.leader(Duration::ZERO).is_some();
@@ -73,7 +74,7 @@ impl Forwarding for Remote {
             outlasts_leader: false,
         };
         let watched = if let Action::Multi(multi) = &first.action { Some(&multi.watched[..]) } else { None };
-        match self.connect(pipeline, session, (principal, first.format), watched, wait) {
+        match self.connect(pipeline, session, principal, first.format, watched, wait) {
             Ok(upstream) => {
                 let (answered, upstream) = exchange(pipeline, upstream, group, principal)?;
                 self.upstream = upstream;
@@ -96,14 +97,20 @@ fn leaves_database_0(request: &Request<'_>) -> bool {
 
 /// Returns how many of the requests are sent together.
 fn group(requests: &[Request<'_>]) -> usize {
-    let (first, mut bytes) = (&requests[0], 0);
-    let fits = |request: &&Request<'_>| {
-        let Some(call) = request.call().filter(|call| call.args.database == 0) else { return false };
+    let first = &requests[0];
+    let mut bytes = 0;
+    let mut count = 0;
+    for request in requests {
+        let Some(call) = request.call() else { break };
         bytes += call.args.wire().len() + call.args.script.as_ref().map_or(0, |script| script.text.len());
-        let is_alike = (request.format.tag, request.timeout_ms) == (first.format.tag, first.timeout_ms);
-        bytes <= GROUP_BYTES && is_alike && !is_call_of(request, &WATCH) && !is_call_of(request, &CHECK_LOGIN)
-    };
-    requests.iter().take_while(fits).count().max(1)
+        let is_alike = request.format.tag == first.format.tag && request.timeout_ms == first.timeout_ms;
+        let goes_alone = call.args.database > 0 || is_call_of(request, &WATCH) || is_call_of(request, &CHECK_LOGIN);
+        if bytes > GROUP_BYTES || !is_alike || goes_alone {
+            break;
+        }
+        count += 1;
+    }
+    count.max(1)
 }
 
 impl Remote {
@@ -112,15 +119,18 @@ impl Remote {
         &mut self,
         pipeline: &Pipeline,
         session: &ClientSession,
-        (principal, format): (&Arc<Principal>, ReplyFormat),
+        principal: &Arc<Principal>,
+        format: ReplyFormat,
         watched: Option<&[WatchedKey]>,
         wait: LeaderWait<'_>,
     ) -> Result<Upstream, RelayFailure> {
-        let (leader, resp3) = (wait.view.leader(Duration::ZERO), format.tag == 3);
+        let leader = wait.view.leader(Duration::ZERO);
+        let resp3 = format.tag == 3;
         // An empty key stands for a refused WATCH.
         let is_relayed = |watched: &WatchedKey| watched.since.is_none() && !watched.key.is_empty();
         let is_watching = |open: &Upstream| watched.is_none_or(|keys| keys.len() == open.watched && keys.iter().all(is_relayed));
-        if let (Some(mut open), Some(leader)) = (self.upstream.take(), &leader)
+        if let Some(mut open) = self.upstream.take()
+            && let Some(leader) = &leader
             && is_watching(&open)
             && open.serves(leader, resp3, principal)
         {
@@ -129,20 +139,16 @@ impl Remote {
         if watched.is_some_and(|keys| !keys.is_empty()) {
             return Err(RelayFailure::WatchLost);
         }
-        Upstream::open(
-            &leader.ok_or(RelayFailure::NotYet)?,
-            pipeline.node.tls.as_ref(),
-            resp3,
-            (principal, session.caller.is_exposed()),
-            wait,
-        )
+        let leader = leader.ok_or(RelayFailure::NotYet)?;
+        Upstream::open(&leader, pipeline.node.tls.as_ref(), resp3, principal, session.caller.is_exposed(), wait)
     }
 
     /// Called after each WATCH, with the number of watched keys `before` and `after` it. EXEC may only use a connection that has carried
     /// every WATCH, because watching a key again would not cover the time since its first WATCH.
     pub(super) fn note_watch(&mut self, before: usize, after: usize) {
         if let Some(upstream) = &mut self.upstream {
-            let has_all = std::mem::take(&mut upstream.has_new_watch) && upstream.watched == before;
+            let has_all = upstream.has_new_watch && upstream.watched == before;
+            upstream.has_new_watch = false;
             upstream.watched = if has_all { after } else { usize::MAX };
         }
     }
@@ -163,16 +169,18 @@ impl Remote {
         &mut self,
         client: &mut ConnectedClient,
         input: &mut ReceiveBuffer,
-        (first, format): (&[u8], ReplyFormat),
+        first: &[u8],
+        format: ReplyFormat,
         watched: &[WatchedKey],
     ) -> Result<Flow, Closed> {
-        let (node, ClientSession { replies, caller, .. }) = (Arc::clone(&client.host.node), client.session.clone());
+        let node = Arc::clone(&client.host.node);
+        let ClientSession { replies, caller, .. } = client.session.clone();
         let wait = || LeaderWait {
             until: Instant::now() + node.shared.limits.redis_timeout,
             view: node.outlet.cluster.as_ref(),
             outlasts_leader: false,
         };
-        let mut upstream = match self.connect(&client.pipeline, &client.session, (&caller.principal(), format), Some(watched), wait()) {
+        let mut upstream = match self.connect(&client.pipeline, &client.session, &caller.principal(), format, Some(watched), wait()) {
             Ok(upstream) => upstream,
             Err(RelayFailure::WatchLost) => return Ok(Flow::Close),
             Err(failure) => {
@@ -181,13 +189,18 @@ impl Remote {
             }
         };
         let mut is_open = upstream.send(first, wait());
-        while is_open && (input.bytes().is_empty() || upstream.send(input.bytes(), wait())) {
+        while is_open {
+            if !input.bytes().is_empty() && !upstream.send(input.bytes(), wait()) {
+                break;
+            }
             input.consume(input.bytes().len());
             let mut ready = [PollFd::new(input.socket(), PollFlags::IN), PollFd::new(upstream.stream(), PollFlags::IN)];
             // After an error nothing is ready, and the next round tries again.
             let _ = poll(&mut ready, Some(&timespec(POLL_INTERVAL)));
             let [from_client, from_leader] = ready.map(|socket| !socket.revents().is_empty());
-            is_open = !from_client || matches!(input.receive(), Ok(1..) | Err(Errno::INTR));
+            if from_client {
+                is_open = matches!(input.receive(), Ok(1..) | Err(Errno::INTR));
+            }
             if from_leader {
                 let Some(bytes) = upstream.take() else { break };
                 replies.push([ReplySlot::Ready(Box::new(Encoded { bytes, ..Encoded::default() }))], |_| ());

@@ -2,7 +2,7 @@
 
 use apexkv_client::protocol::Status;
 
-/// The errors that have a status of their own. All others count as BAD_REQUEST.
+/// The errors that have a status of their own. All others count as BAD_REQUEST. The leader sends nothing but the text to go by.
 const ERRORS: [(&str, Status); 10] = [
     ("-UNKNOWN ", Status::Unknown),
     ("-NOLEADER ", Status::NotLeader),
@@ -37,7 +37,8 @@ impl ReplyScanner {
             let skipped = self.left.min(bytes.len() - at);
             self.left -= skipped;
             at += skipped;
-            if self.left == 0 && self.nested == 0 && std::mem::take(&mut self.begun) {
+            if self.left == 0 && self.nested == 0 && self.begun {
+                self.begun = false;
                 return Some(at);
             }
             let Some(end) = bytes[at..].iter().position(|byte| *byte == b'\n') else {

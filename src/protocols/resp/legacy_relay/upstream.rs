@@ -105,7 +105,8 @@ impl Upstream {
         leader: &str,
         tls: Option<&Arc<Tls>>,
         resp3: bool,
-        (client, is_exposed): (&Arc<Principal>, bool),
+        client: &Arc<Principal>,
+        is_exposed: bool,
         wait: LeaderWait<'_>,
     ) -> Result<Upstream, RelayFailure> {
         let limit = CONNECT_MAX.min(wait.left()).max(Duration::from_millis(1));
@@ -182,7 +183,8 @@ impl Upstream {
     pub(super) fn serves(&mut self, leader: &str, resp3: bool, client: &Arc<Principal>) -> bool {
         let silent = self.returned == self.received.len();
         self.received.clear();
-        (self.returned, self.scanned) = (0, 0);
+        self.returned = 0;
+        self.scanned = 0;
         silent && self.leader == leader && self.resp3 == resp3 && Arc::ptr_eq(&self.client, client) && self.stream.is_silent()
     }
 
@@ -244,7 +246,8 @@ impl Upstream {
 
     fn receive(&mut self, wait: LeaderWait<'_>) -> bool {
         self.received.drain(..self.returned);
-        (self.returned, self.scanned) = (0, self.scanned - self.returned);
+        self.scanned -= self.returned;
+        self.returned = 0;
         loop {
             match receive(&self.stream, &mut self.received) {
                 Ok(0) => return false,

@@ -16,7 +16,10 @@ impl KnownTopology {
     pub(super) fn update(&mut self, name: &str, leader: Option<String>, topology: &Topology) -> Vec<(&'static str, String)> {
         let mut events = Vec::new();
         // Every event names the leader, so changes during an election are reported after it.
-        let Some(leader) = leader.filter(|_| !topology.is_leaderless) else { return events };
+        let leader = match leader {
+            Some(leader) if !topology.is_leaderless => leader,
+            _ => return events,
+        };
         let down: BTreeSet<String> = topology.nodes.iter().filter(|node| node.is_down).map(|node| node.address.clone()).collect();
         if let Some(old) = &self.leader {
             let (host, port) = host_and_port(&leader);
@@ -25,12 +28,13 @@ impl KnownTopology {
                 events.push(("+switch-master", format!("{name} {old_host} {old_port} {host} {port}")));
             }
             for replica in down.symmetric_difference(&self.down).filter(|address| **address != leader) {
-                let (channel, (replica_host, replica_port)) =
-                    (if down.contains(replica) { "+sdown" } else { "-sdown" }, host_and_port(replica));
+                let channel = if down.contains(replica) { "+sdown" } else { "-sdown" };
+                let (replica_host, replica_port) = host_and_port(replica);
                 events.push((channel, format!("slave {replica} {replica_host} {replica_port} @ {name} {host} {port}")));
             }
         }
-        (self.leader, self.down) = (Some(leader), down);
+        self.leader = Some(leader);
+        self.down = down;
         events
     }
 }

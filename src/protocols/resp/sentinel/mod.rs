@@ -121,17 +121,21 @@ impl Sentinel {
 
     /// SENTINEL; `None` if there is no such subcommand with this number of arguments.
     pub(super) fn command(&self, args: &Args<'_>, context: &Context<'_>) -> Option<CommandResult<'static>> {
-        let (setting, cluster, subcommand) = (&self.setting, context.cluster, args.option(1));
+        let setting = &self.setting;
+        let cluster = context.cluster;
+        let subcommand = args.option(1);
         let wants_name = !matches!(&*subcommand, "MASTERS" | "MYID");
-        if args.len() != if wants_name { 3 } else { 2 } {
+        let arity = if wants_name { 3 } else { 2 };
+        if args.len() != arity {
             return None;
         }
         let is_known = !wants_name || args[2] == *setting.name.as_bytes();
         // During an election, the client waits for the result.
         let timeout = if matches!(&*subcommand, "MYID" | "CKQUORUM") { Duration::ZERO } else { context.shared.limits.redis_timeout };
-        let leader = cluster.leader(timeout).filter(|_| is_known);
+        let leader = cluster.leader(timeout);
         let monitor = Monitor { setting, facts: cluster.facts(), topology: cluster.topology() };
-        Some(Ok(match (&*subcommand, leader.filter(|_| !monitor.topology.is_leaderless)) {
+        let leader = if is_known && !monitor.topology.is_leaderless { leader } else { None };
+        Some(Ok(match (&*subcommand, leader) {
             ("MYID", _) => Reply::bytes(&monitor.facts.run),
             ("MASTERS", leader) => Reply::Array(leader.iter().map(|leader| monitor.master(leader)).collect()),
             ("GET-MASTER-ADDR-BY-NAME", Some(leader)) => {
@@ -163,7 +167,8 @@ impl Sentinel {
     }
 
     pub(super) fn info(&self, facts: NodeInfo) -> Reply<'static> {
-        let (name, others) = (&self.setting.name, facts.others.len());
+        let name = &self.setting.name;
+        let others = facts.others.len();
         let (status, address) = facts.leader.map_or(("sdown", String::new()), |leader| ("ok", leader));
         let text = format!(
             "# Server\r\nredis_version:{}\r\nredis_mode:sentinel\r\n\r\n# Sentinel\r\nsentinel_masters:1\r\n\
