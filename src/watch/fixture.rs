@@ -41,12 +41,13 @@ impl Node {
         directory.found(&BootstrapRecord { cluster: CLUSTER, members }).expect("the disk works");
         let opened = directory.open_log(&Options { segment_bytes: 2 << 20, reserve_bytes: 0 }).and_then(OpenOutcome::or_quarantine);
         let mut storage = opened.expect("the disk works");
-        let (segment, writer) = (storage.workers.preparer.prepare(0).expect("space on the disk"), &mut storage.workers.writer);
+        let segment = storage.workers.preparer.prepare(0).expect("space on the disk");
+        let writer = &mut storage.workers.writer;
         writer.run(Job::HardState { ticket: 1, state: HardState { term: 1, vote: None } }).expect("the disk works");
         let Ok(Completion::Listed(segment)) = writer.run(Job::List(segment)) else { panic!("the segment is not listed") };
         storage.log.add_prepared(segment);
-        let (values, memory) =
-            (Values::new(Arc::clone(&storage.store), Arc::default(), Arc::new(|_| {})), Share::new(memory, Arc::default()));
+        let values = Values::new(Arc::clone(&storage.store), Arc::default(), Arc::new(|_| {}));
+        let memory = Share::new(memory, Arc::default());
         let watches = Arc::new(Watches::new(values, CLUSTER, memory.clone(), limits));
         watches.note_age(NOW, Some(0));
         Node { disk, storage, memory, watches }
@@ -54,7 +55,8 @@ impl Node {
 
     /// Applies an entry without running the notifier, and returns its revision.
     pub(crate) fn apply(&mut self, operations: &[Operation<'_>]) -> u64 {
-        let (OpenedStorage { log, applier, store, .. }, mut records) = (&mut self.storage, Vec::new());
+        let OpenedStorage { log, applier, store, .. } = &mut self.storage;
+        let mut records = Vec::new();
         record::encode_operations(&mut records, operations);
         record::seal(&mut records, EntryId { term: 1, index: store.applied() + 1 });
         applier.stage(&records);

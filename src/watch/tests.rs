@@ -50,7 +50,8 @@ impl Node {
 
     /// Opens watch 1 after the last entry, and takes its first message.
     fn watch(&mut self, request: WatchRequest) -> (WatchStream, Arc<Client>) {
-        let (seen, (mut stream, client)) = (self.set(b"unwatched", b""), self.connect());
+        let seen = self.set(b"unwatched", b"");
+        let (mut stream, client) = self.connect();
         stream.open(1, WatchRequest { seen, ..request }, NOW).expect("within the limits");
         assert_eq!(drain(&mut stream, NOW), [(seen, Body::Events(Vec::new()))]);
         (stream, client)
@@ -118,7 +119,9 @@ impl Mirror {
                 self.revision = revision;
             }
             Body::State { is_first, is_last, items } => {
-                self.pages.retain(|_| !is_first);
+                if is_first {
+                    self.pages.clear();
+                }
                 self.pages.extend(items);
                 if is_last {
                     let expected: Vec<Item> = in_range(revision).map(|(key, (version, value))| put(key, *version, value)).collect();
@@ -129,6 +132,36 @@ impl Mirror {
             Body::Failed(Failure::Fault(fault)) if fault.text.contains("changed faster") => return false,
             other => panic!("{other:?}"),
         }
+        true
+    }
+}
+
+/// A connection, with what its client knows about each watch.
+struct MirroredStream {
+    stream: WatchStream,
+    client: Arc<Client>,
+    mirrors: BTreeMap<u64, Mirror>,
+}
+
+impl MirroredStream {
+    fn new(node: &Node) -> MirroredStream {
+        let (stream, client) = node.connect();
+        MirroredStream { stream, client, mirrors: BTreeMap::new() }
+    }
+
+    /// Checks the next message, if the client was woken. Returns whether there was one.
+    fn run(&mut self, states: &[State], now: u64) -> bool {
+        let was_woken = self.client.is_woken.swap(false, SeqCst);
+        if !was_woken {
+            return false;
+        }
+        let Some(message) = self.stream.next(now, &|_| true) else { return false };
+        let id = message.id;
+        let goes_on = self.mirrors.get_mut(&id).expect("an open watch").check(message, states);
+        if !goes_on {
+            self.mirrors.remove(&id);
+        }
+        self.client.wake();
         true
     }
 }
@@ -145,16 +178,7 @@ fn every_watch_gets_each_change_once_or_the_state() {
         let mut node = Node::with(WatchLimits { message_bytes: 200, page_keys: 3, notify_changes: 4, ..WatchLimits::default() });
         node.storage.store.history().set_limit([1 << 20, 6_000, 1_500, 0][round as usize % 4]);
         let mut states = vec![State::new()];
-        let mut clients: Vec<_> = (0..3).map(|_| (node.connect(), BTreeMap::<u64, Mirror>::new())).collect();
-        let run = |((stream, client), mirrors): &mut ((WatchStream, Arc<Client>), BTreeMap<u64, Mirror>), states: &[State], now| {
-            let Some(message) = client.is_woken.swap(false, SeqCst).then(|| stream.next(now, &|_| true)).flatten() else { return false };
-            let id = message.id;
-            if !mirrors.get_mut(&id).expect("an open watch").check(message, states) {
-                mirrors.remove(&id);
-            }
-            client.wake();
-            true
-        };
+        let mut clients: Vec<_> = (0..3).map(|_| MirroredStream::new(&node)).collect();
         for id in 0..600 {
             let chosen = &mut clients[random.random_range(0..3)];
             match random.random_range(0..40) {
@@ -166,14 +190,20 @@ fn every_watch_gets_each_change_once_or_the_state() {
                     };
                     let seen = (states.len() as u64 - 1).saturating_sub(random.random_range(0..20));
                     let request = WatchRequest { seen, with_previous: true, ..WatchRequest::new(range.clone()) };
-                    chosen.0.0.open(id, request, NOW).expect("within the limits");
-                    chosen.0.1.wake();
-                    chosen.1.insert(id, Mirror { range, revision: seen, pages: Vec::new() });
+                    chosen.stream.open(id, request, NOW).expect("within the limits");
+                    chosen.client.wake();
+                    chosen.mirrors.insert(id, Mirror { range, revision: seen, pages: Vec::new() });
                 }
-                1 if id % 2 == 0 => chosen.1.pop_first().into_iter().for_each(|(id, _)| assert!(chosen.0.0.cancel(id).is_some())),
+                1 if id % 2 == 0 => {
+                    if let Some((id, _)) = chosen.mirrors.pop_first() {
+                        assert!(chosen.stream.cancel(id).is_some());
+                    }
+                }
                 1..10 => {
                     let keys: BTreeSet<_> = (0..random.random_range(1..4)).map(|_| key(&mut random)).collect();
-                    let (mut next, value, mut operations) = (states[states.len() - 1].clone(), random.next_u64().to_le_bytes(), Vec::new());
+                    let value = random.next_u64().to_le_bytes();
+                    let mut next = states[states.len() - 1].clone();
+                    let mut operations = Vec::new();
                     for key in &keys {
                         if random.random_bool(0.3) {
                             next.remove(&key[..]);
@@ -186,20 +216,26 @@ fn every_watch_gets_each_change_once_or_the_state() {
                     node.apply(&operations);
                     states.push(next);
                 }
-                10..15 => _ = node.watches.has_unread() && node.watches.notify(),
-                _ => _ = run(chosen, &states, NOW),
+                10..15 => {
+                    if node.watches.has_unread() {
+                        node.watches.notify();
+                    }
+                }
+                _ => {
+                    chosen.run(&states, NOW);
+                }
             }
         }
         node.notify();
-        for client in &mut clients {
-            while run(client, &states, NOW) {}
-            for Mirror { range, revision, .. } in client.1.values() {
+        for mirrored in &mut clients {
+            while mirrored.run(&states, NOW) {}
+            for Mirror { range, revision, .. } in mirrored.mirrors.values() {
                 let in_range = |state: &State| state.clone().into_iter().filter(|(key, _)| range.contains(key)).collect::<Vec<_>>();
                 assert_eq!(in_range(&states[*revision as usize]), in_range(&states[states.len() - 1]), "{range:?} rests at {revision}");
             }
-            client.0.1.wake();
-            while run(client, &states, NOW + 5_000) {}
-            assert!(client.1.values().all(|mirror| mirror.revision == states.len() as u64 - 1), "each watch reports its progress");
+            mirrored.client.wake();
+            while mirrored.run(&states, NOW + 5_000) {}
+            assert!(mirrored.mirrors.values().all(|mirror| mirror.revision == states.len() as u64 - 1), "each watch reports its progress");
         }
         drop(clients);
         assert!(node.watches.count() == 0 && node.watches.connections() == 0 && !node.memory.is_above(usize::MAX));
@@ -211,7 +247,9 @@ fn a_quiet_watch_is_neither_woken_nor_compacted() {
     let mut node = Node::new();
     node.storage.store.history().set_limit(0);
     let (mut stream, client) = node.watch(prefix(b"quiet/"));
-    (0..10).for_each(|_| _ = node.set(b"busy", b""));
+    for _ in 0..10 {
+        node.set(b"busy", b"");
+    }
     assert!(!client.is_woken.load(SeqCst) && stream.deadline() == NOW + 5_000);
     let revision = node.set(b"quiet/a", b"1");
     assert!(client.is_woken.load(SeqCst));
@@ -238,7 +276,8 @@ fn three_states_that_are_compacted_midway_end_the_watch() {
     let (mut stream, _) = node.connect();
     stream.open(1, prefix(b""), NOW).expect("within the limits");
     for attempt in 0..4 {
-        [b"a", b"b"].into_iter().for_each(|key| _ = node.set(key, b""));
+        node.set(b"a", b"");
+        node.set(b"b", b"");
         if attempt < 3 {
             let body = stream.next(NOW, &|_| true).map(|message| message.body);
             assert!(matches!(body, Some(Body::State { is_first: true, is_last: false, .. })), "{body:?}");
@@ -250,13 +289,15 @@ fn three_states_that_are_compacted_midway_end_the_watch() {
 #[test]
 fn the_flags_and_the_cluster_decide_how_a_watch_starts() {
     let mut node = Node::new();
-    let (seen, last) = (node.set(b"a", b"1"), node.set(b"ab", b"2"));
+    let seen = node.set(b"a", b"1");
+    let last = node.set(b"ab", b"2");
     let first_messages = |request| {
         let (mut stream, _) = node.connect();
         stream.open(1, request, NOW).expect("within the limits");
         drain(&mut stream, NOW).into_iter().map(|(revision, body)| (revision == last).then_some(body)).collect::<Option<Vec<_>>>()
     };
-    let (request, all) = (|| WatchRequest { seen, ..prefix(b"a") }, || state(vec![put(b"a", seen, b"1"), put(b"ab", last, b"2")]));
+    let request = || WatchRequest { seen, ..prefix(b"a") };
+    let all = || state(vec![put(b"a", seen, b"1"), put(b"ab", last, b"2")]);
     assert_eq!(first_messages(WatchRequest { cluster: CLUSTER, ..request() }), Some(vec![Body::Events(vec![put(b"ab", last, b"2")])]));
     assert_eq!(first_messages(WatchRequest { keys_only: true, ..request() }), Some(vec![Body::Events(vec![put(b"ab", last, b"")])]));
     assert_eq!(first_messages(WatchRequest { cluster: CLUSTER + 1, seen: u64::MAX, ..request() }), Some(vec![all()]));
@@ -271,7 +312,8 @@ fn a_watch_waits_for_the_node_to_catch_up_but_not_forever() {
     let (mut stream, _) = node.connect();
     stream.open(1, WatchRequest { seen: 1, ..prefix(b"") }, NOW).expect("within the limits");
     assert_eq!((drain(&mut stream, NOW), stream.deadline()), (Vec::new(), NOW + 1));
-    [b"1", b"2"].into_iter().for_each(|value| _ = node.set(b"a", value));
+    node.set(b"a", b"1");
+    node.set(b"a", b"2");
     assert_eq!(drain(&mut stream, NOW + 1), [(2, Body::Events(vec![put(b"a", 2, b"2")]))]);
     stream.cancel(1);
     stream.open(2, WatchRequest { seen: u64::MAX, ..prefix(b"") }, NOW).expect("within the limits");
@@ -297,7 +339,8 @@ fn a_node_with_old_or_partial_data_ends_its_watches() {
 #[test]
 fn a_revocation_ends_busy_and_idle_watches_and_a_denial_waits_for_fresh_data() {
     let mut node = Node::new();
-    let ((mut busy, _), (mut idle, client)) = (node.watch(prefix(b"a")), node.watch(prefix(b"b")));
+    let (mut busy, _) = node.watch(prefix(b"a"));
+    let (mut idle, client) = node.watch(prefix(b"b"));
     let denied = |stream: &mut WatchStream, now| stream.next(now, &|_| false).map(|message| message.body);
     node.set(b"a", b"secret");
     assert_eq!(denied(&mut busy, NOW), Some(Body::Failed(Failure::Denied)));
@@ -317,7 +360,8 @@ fn a_revocation_ends_busy_and_idle_watches_and_a_denial_waits_for_fresh_data() {
 fn an_unreadable_value_ends_the_watch() {
     let mut node = Node::new();
     let (mut stream, _) = node.watch(prefix(b"a"));
-    let (revision, value) = (node.set(b"a", b"the value to corrupt"), b"the value to corrupt");
+    let value = b"the value to corrupt";
+    let revision = node.set(b"a", value);
     let OpenedStorage { log, workers, .. } = &mut node.storage;
     while let Some((job, _)) = log.next_job(revision) {
         log.completed(&workers.writer.run(job).expect("the disk works"));
@@ -331,7 +375,8 @@ fn an_unreadable_value_ends_the_watch() {
 #[test]
 fn the_number_and_the_memory_of_watches_are_limited() {
     let node = Node::with(WatchLimits { per_connection: 2, per_node: 3, ..WatchLimits::default() });
-    let ((mut one, _), (mut other, _)) = (node.connect(), node.connect());
+    let (mut one, _) = node.connect();
+    let (mut other, _) = node.connect();
     let refusal =
         |stream: &mut WatchStream, id, key: &[u8]| stream.open(id, prefix(key), NOW).map_or_else(|fault| fault.text, |()| "".into());
     assert!(refusal(&mut one, 1, &[0; MEMORY / 4]).contains("no memory left"));
@@ -347,7 +392,8 @@ fn exhausted_memory_evicts_the_client_that_is_blocked_longest_and_loses_no_event
     let mut node = Node::new();
     let (mut stream, _) = node.watch(prefix(b"a"));
     let blocked = [NOW + 1, NOW].map(|since| {
-        let ((stream, client), mut unsent) = (node.connect(), node.memory.reservation());
+        let (stream, client) = node.connect();
+        let mut unsent = node.memory.reservation();
         unsent.resize(MEMORY / 2);
         *client.unsent.lock() = Some((since, unsent));
         (stream, client)
@@ -379,7 +425,8 @@ fn a_change_makes_the_first_waiter_of_each_type_due_and_all_waiters_of_a_stream(
         node.set(key, b"");
         assert_eq!(due(&tickets), [0, 3, 4, 5]);
     }
-    (tickets[1], tickets[4]) = (None, None);
+    tickets[1] = None;
+    tickets[4] = None;
     assert!(due(&tickets).is_empty());
     tickets[0] = None;
     assert_eq!(due(&tickets), [2]);

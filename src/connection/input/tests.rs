@@ -38,7 +38,8 @@ fn a_large_frame_arrives_whole_and_its_memory_is_given_back() {
     let writer = std::thread::spawn(move || near.write_all(&vec![9; size]).map(|()| near));
     let now = Instant::now();
     while input.bytes().len() < size {
-        assert!(input.reserve(size, now) && input.receive().expect("receive") > 0);
+        assert!(input.reserve(size, now));
+        assert!(input.receive().expect("receive") > 0);
         assert!(input.bytes.capacity() <= (2 * input.bytes().len()).max(2 * IDLE_BYTES));
     }
     assert!(input.bytes().iter().all(|byte| *byte == 9));

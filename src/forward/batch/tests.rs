@@ -34,15 +34,17 @@ fn outcome(requests: &str, leader: &str, end: Option<BatchEnd>, chunk_size: usiz
         _ => Action::Call(Call { command: if letter == 'w' { &SET } else { &GET }, args: Args::default() }),
     };
     let requests = requests.chars().map(|letter| Request { action: action(letter), format: LETTERS, timeout_ms: 1 }).collect();
-    let ((queue, sink), mut sent) = (queue(1), Encoded::default());
+    let (queue, sink) = queue(1);
     let replies = BatchReplies { requests, slot: queue.reserve_slot(), queue, unsent_bytes: 1, term: 1, state: Mutex::default() };
+    let mut sent = Encoded::default();
     for letter in leader.bytes() {
-        sent.push(
-            ReplyFormat { enveloped: true, ..LETTERS },
-            &if letter == b'n' { Fault::NO_LEADER.into() } else { Reply::bytes([letter; 2]) },
-        );
+        let reply = if letter == b'n' { Fault::NO_LEADER.into() } else { Reply::bytes([letter; 2]) };
+        sent.push(ReplyFormat { enveloped: true, ..LETTERS }, &reply);
     }
-    let is_complete = sent.bytes.chunks(chunk_size).fold(false, |_, bytes| replies.receive(bytes).expect("valid").0);
+    let mut is_complete = false;
+    for chunk in sent.bytes.chunks(chunk_size) {
+        (is_complete, _) = replies.receive(chunk).expect("valid");
+    }
     assert_eq!(is_complete, end.is_none());
     if let Some(end) = end {
         replies.end(end);
@@ -87,7 +89,8 @@ fn a_reply_that_breaks_off_closes_the_connection_only_if_it_is_long() {
     ];
     for (command, arrived, expected) in cases {
         let requests = vec![Request { action: Action::Call(Call { command, args: Args::default() }), format: LETTERS, timeout_ms: 1 }];
-        let ((queue, sink), mut sent) = (queue(1), Encoded::default());
+        let (queue, sink) = queue(1);
+        let mut sent = Encoded::default();
         let replies = BatchReplies { requests, slot: queue.reserve_slot(), queue, unsent_bytes: 1, term: 1, state: Mutex::default() };
         sent.push(ReplyFormat { enveloped: true, ..LETTERS }, &Reply::bytes(vec![b'x'; arrived + 1]));
         assert!(!replies.receive(&sent.bytes[..sent.bytes.len() - 1]).expect("valid").0);

@@ -15,7 +15,9 @@ fn wire(body: &[u8]) -> Vec<u8> {
 fn reply(share: &Share) -> (CallReply, Arc<AtomicUsize>) {
     let wakes = Arc::new(AtomicUsize::new(0));
     let counter = Arc::clone(&wakes);
-    let wake: Waker = Arc::new(move || _ = counter.fetch_add(1, SeqCst));
+    let wake: Waker = Arc::new(move || {
+        counter.fetch_add(1, SeqCst);
+    });
     (CallReply::new(1, share.reservation(), &wake), wakes)
 }
 
@@ -35,8 +37,10 @@ fn a_reply_is_handed_over_whole_however_it_is_cut() {
 
 #[test]
 fn a_large_reply_gets_credit_only_once_all_of_it_is_reserved() {
-    let (share, wire) = (Share::new(1 << 20, Arc::default()), wire(&vec![1; 8 * CREDIT_BYTES]));
-    let ((reply, _), mut others) = (reply(&share), share.reservation());
+    let share = Share::new(1 << 20, Arc::default());
+    let wire = wire(&vec![1; 8 * CREDIT_BYTES]);
+    let (reply, _) = reply(&share);
+    let mut others = share.reservation();
     others.resize(2 << 20);
     assert!(matches!(reply.receive(&wire[..CREDIT_BYTES]), Ok((false, 0))));
     assert!(matches!(reply.poll(), (None, 0)));
@@ -48,7 +52,8 @@ fn a_large_reply_gets_credit_only_once_all_of_it_is_reserved() {
 
 #[test]
 fn a_reply_that_breaks_off_is_lost_and_an_overlong_one_is_malformed() {
-    let (share, wire) = (Share::new(1 << 20, Arc::default()), wire(b"body"));
+    let share = Share::new(1 << 20, Arc::default());
+    let wire = wire(b"body");
     let (broken, _) = reply(&share);
     broken.receive(&wire[..wire.len() - 1]).expect("valid");
     broken.end(BatchEnd::Broken);

@@ -7,7 +7,8 @@ use rand_chacha::ChaCha8Rng;
 
 #[test]
 fn a_chunk_is_read_whole_or_not_yet_and_no_flipped_bit_passes() {
-    let (header, mut bytes) = (ChunkHeader { kind: FrameKind::EndMarker, lane: 7, frame_bytes: 9 }, Vec::new());
+    let header = ChunkHeader { kind: FrameKind::EndMarker, lane: 7, frame_bytes: 9 };
+    let mut bytes = Vec::new();
     header.write(&[b"ab", b"c"], &mut bytes);
     assert_eq!(ChunkHeader::read(&bytes).expect("valid"), Some((header, &b"abc"[..])));
     assert!((0..bytes.len()).all(|cut| matches!(ChunkHeader::read(&bytes[..cut]), Ok(None))));
@@ -57,12 +58,15 @@ fn this_release_sends_the_chunks_and_headers_of_0_2_0() {
 /// The CRC is corrected after each change, so that the later checks are reached.
 #[test]
 fn changed_and_truncated_chunks_are_read_or_refused() {
-    let (mut random, mut counts) = (ChaCha8Rng::seed_from_u64(fixture::seed()), [0; 2]);
+    let mut random = ChaCha8Rng::seed_from_u64(fixture::seed());
+    let mut read = 0;
+    let mut refused = 0;
     let batch = BatchHeader { client: 1, term: 2, timeout_ms: 3, context: 4, has_scripts: false, follows_gap: true, is_call: false };
     let user = ClientIdentity::LoggedIn { name: "ann".to_owned(), secret: Vec::new(), hash: Hash::of(b"secret") };
     let identities = [ClientIdentity::Anonymous, ClientIdentity::Certified("ann".to_owned()), user];
     for identity in identities.iter().cycle().take(fixture::rounds(20_000, 200_000) as usize) {
-        let (mut payload, mut bytes) = (Vec::new(), Vec::new());
+        let mut payload = Vec::new();
+        let mut bytes = Vec::new();
         batch.write(identity, &mut payload);
         if random.random_bool(0.3) {
             payload.truncate(random.random_range(0..payload.len()));
@@ -78,7 +82,10 @@ fn changed_and_truncated_chunks_are_read_or_refused() {
         let mut again = Vec::new();
         header.write(&[chunk], &mut again);
         assert!(bytes.starts_with(&again) && header.frame_bytes <= FRAME_BYTES_MAX, "{header:?} from {bytes:?}");
-        counts[usize::from(BatchHeader::read(&mut Fields::new(chunk)).is_ok())] += 1;
+        match BatchHeader::read(&mut Fields::new(chunk)) {
+            Ok(_) => read += 1,
+            Err(_) => refused += 1,
+        }
     }
-    assert!(counts.iter().all(|count| *count > 100), "refused and read batch headers: {counts:?}");
+    assert!(read > 100 && refused > 100, "{read} batch headers were read, and {refused} refused");
 }

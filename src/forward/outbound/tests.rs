@@ -18,8 +18,16 @@ const TERM: u64 = 5;
 fn link() -> Outbound {
     let flusher = Flusher::new().expect("a descriptor");
     let outlet = Arc::new(Outlet { metrics: Arc::default(), cluster: Arc::new(NoCluster), memory: ClientMemory::new(1 << 30), flusher });
-    let (shared, users, attached, backups, is_stopping) = Default::default();
-    Outbound::new(NodeId(1), Arc::new(NodeContext { shared, outlet, users, tls: None, attached, backups, is_stopping }))
+    let node = NodeContext {
+        shared: Default::default(),
+        outlet,
+        users: Default::default(),
+        tls: None,
+        attached: Default::default(),
+        backups: Default::default(),
+        is_stopping: Default::default(),
+    };
+    Outbound::new(NodeId(1), Arc::new(node))
 }
 
 fn receive(link: &Outbound, kind: FrameKind, parts: &[&[u8]]) {
@@ -34,9 +42,11 @@ fn acknowledge(link: &Outbound, sequence: u64, serving: u64, users: u64) {
 #[test]
 fn a_node_that_lacks_the_last_change_of_a_user_closes_its_subscribers_instead_of_delivering() {
     for (users, is_delivered) in [(0_u64, true), (7, false)] {
-        let (link, (replies, sink)) = (link(), queue(1));
+        let link = link();
+        let (replies, sink) = queue(1);
         let subscriber = Subscriber { replies: Arc::clone(&replies), caller: Some(Arc::default()) };
-        let (channels, memory) = (Arc::clone(&link.node.shared.channels), link.node.outlet.memory.session.reservation());
+        let channels = Arc::clone(&link.node.shared.channels);
+        let memory = link.node.outlet.memory.session.reservation();
         let mut subscriptions = Subscriptions::new(channels, subscriber, memory);
         subscriptions.add(pubsub::TopicKind::Channel, &[b"news"[..].into()], FORMAT).expect("within the limits");
         assert!(subscriptions.confirm(1, link.as_leader(TERM)));

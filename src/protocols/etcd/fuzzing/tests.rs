@@ -54,8 +54,12 @@ fn bounded(limit: usize, work: &dyn Fn()) {
 
 /// Checks that the corpus has these valid inputs, replays all of it, and runs random inputs.
 fn check(target: &'static str, valid: &[(&str, Vec<u8>)], cases: u32) {
-    valid.iter().for_each(|(name, bytes)| random::check_kept(target, name, bytes));
-    random::inputs(target).iter().for_each(|(_, input)| run(target, input, bounded));
+    for (name, bytes) in valid {
+        random::check_kept(target, name, bytes);
+    }
+    for (_, input) in &random::inputs(target) {
+        run(target, input, bounded);
+    }
     random::check(target, apexkv_kit::rounds(cases, 30 * cases), &|input| run(target, input, bounded));
 }
 
@@ -115,7 +119,8 @@ fn any_message_is_executed_or_refused_and_the_valid_inputs_are_kept() {
         (Method::Authenticate, r#"{"name":"a","password":"b"}"#),
     ];
     let mut node = Node::on(fixture::open_with(1 << 20));
-    let (mut json, mut protobuf) = (Vec::new(), Vec::new());
+    let mut json = Vec::new();
+    let mut protobuf = Vec::new();
     for (method, text) in requests {
         let encoded = request_from_json(method, text.as_bytes()).expect("valid JSON");
         assert_eq!(node.execute(method, &encoded).is_ok(), (method as usize) < Method::Watch as usize, "{method:?}");
@@ -140,7 +145,9 @@ fn watches() -> Vec<u8> {
         (Method::Watch, r#"{"cancel_request":{"watch_id":7}}"#),
     ];
     let mut node = Node::on(fixture::open_with(1 << 20));
-    let (mut stream, mut input, mut events) = (CheckedStream::new(&node.values), Vec::new(), 0);
+    let mut stream = CheckedStream::new(&node.values);
+    let mut input = Vec::new();
+    let mut events = 0;
     for (method, text) in requests {
         let encoded = request_from_json(method, text.as_bytes()).expect("valid JSON");
         assert_eq!(node.execute(method, &encoded).is_ok(), method != Method::Watch);

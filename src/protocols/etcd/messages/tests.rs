@@ -15,8 +15,14 @@ fn printed(method: Method, reply: &impl Message) -> String {
 
 #[test]
 fn requests_may_use_every_json_form() {
-    let (key, range_end) = (b"a".to_vec(), vec![0xff, 0xef]);
-    let expected = RangeRequest { key, range_end, limit: -5, sort_order: 2, keys_only: true, ..RangeRequest::default() };
+    let expected = RangeRequest {
+        key: b"a".to_vec(),
+        range_end: vec![0xff, 0xef],
+        limit: -5,
+        sort_order: 2,
+        keys_only: true,
+        ..RangeRequest::default()
+    };
     for text in [
         r#"{"key":"YQ==","range_end":"/+8=","limit":"-5","sort_order":"DESCEND","keys_only":true}"#,
         r#"{"key":"YQ","rangeEnd":"_-8","limit":-5,"sortOrder":2,"keysOnly":true,"revision":null,"Key":[3]} trailing"#,

@@ -40,9 +40,16 @@ fn services() -> Arc<Services> {
 fn services_with(users: Arc<Users>) -> Arc<Services> {
     let flusher = Flusher::new().expect("a descriptor");
     let outlet = Arc::new(Outlet { metrics: Arc::default(), cluster: Arc::new(NoCluster), memory: ClientMemory::new(4 << 20), flusher });
-    let (shared, attached, backups, is_stopping, forwarder, watches) = Default::default();
-    let node = Arc::new(NodeContext { shared, outlet, users, tls: None, attached, backups, is_stopping });
-    Services::new(Arc::new(Host { node, forwarder, watches }))
+    let node = Arc::new(NodeContext {
+        shared: Default::default(),
+        outlet,
+        users,
+        tls: None,
+        attached: Default::default(),
+        backups: Default::default(),
+        is_stopping: Default::default(),
+    });
+    Services::new(Arc::new(Host { node, forwarder: Default::default(), watches: Default::default() }))
 }
 
 fn put(services: &Arc<Services>, origin: Origin, value_bytes: usize) -> Result<Unary, Status> {
@@ -53,7 +60,8 @@ fn put(services: &Arc<Services>, origin: Origin, value_bytes: usize) -> Result<U
 
 /// Polls a call whenever it asks for that, on a simulated clock. Returns the times of the polls since `began`, and the error.
 fn polls(mut call: Unary, began: Instant) -> (Vec<Duration>, Option<Status>) {
-    let (mut now, mut times) = (Instant::now(), Vec::new());
+    let mut now = Instant::now();
+    let mut times = Vec::new();
     loop {
         times.push(now - began);
         match call.poll(now) {
@@ -65,7 +73,8 @@ fn polls(mut call: Unary, began: Instant) -> (Vec<Duration>, Option<Status>) {
 
 #[test]
 fn a_call_waits_for_a_leader_until_the_earlier_of_its_deadline_and_the_request_timeout() {
-    let (services, second) = (services(), Duration::from_secs(1));
+    let services = services();
+    let second = Duration::from_secs(1);
     let timeout = services.node().shared.limits.request_timeout;
     let began = Instant::now();
     let until = |deadline| Origin::Client { deadline: Some(began + deadline), requires_leader: false };
@@ -80,7 +89,8 @@ fn a_call_waits_for_a_leader_until_the_earlier_of_its_deadline_and_the_request_t
 
 #[test]
 fn the_call_of_another_node_is_returned_at_once() {
-    let (services, now) = (services(), Instant::now());
+    let services = services();
+    let now = Instant::now();
     let origin = Origin::Peer { peer: NodeId(2), term: 1, deadline: now + Duration::from_secs(3_600) };
     let (times, error) = polls(put(&services, origin, 1).expect("it fits"), now);
     assert_eq!((times.len(), error), (1, Some(Status::NO_LEADER)));
@@ -108,9 +118,11 @@ fn calls_without_a_login_take_no_memory_from_users() {
 
 /// Returns the services of the leader of term 1, which has the keys `large` and `medium`. Its memory for replies has 1.5 MiB.
 fn leader() -> Arc<Services> {
-    let (services, mut storage, mut record) = (services(), fixture::open_with(1 << 20), Vec::new());
+    let services = services();
+    let mut storage = fixture::open_with(1 << 20);
     let value = vec![1; 600_000];
     let operations = [Operation::Set { key: b"large", value: &value }, Operation::Set { key: b"medium", value: &value[..100_000] }];
+    let mut record = Vec::new();
     encode_operations(&mut record, &operations);
     fixture::apply(&mut storage, &record);
     let raft = RaftInbox { events: unbounded().0, reads: unbounded().0, read_index: Arc::default(), direct: None };
@@ -161,8 +173,10 @@ fn a_reply_waits_for_memory_and_holds_up_none_that_fits() {
 
 #[test]
 fn a_request_stays_charged_while_the_queue_of_the_readers_has_it() {
-    let (services, gate) = (leader(), Arc::new(RwLock::new(())));
-    let (closed, session) = (gate.write(), &services.node().outlet.memory.session);
+    let services = leader();
+    let session = &services.node().outlet.memory.session;
+    let gate = Arc::new(RwLock::new(()));
+    let closed = gate.write();
     // More tasks than the pool has threads.
     services.readers.submit((0..64).map(|_| Arc::clone(&gate)).map(|gate| Box::new(move || drop(gate.read())) as BoxedTask));
     assert!(reply(&mut get(&services, "large")).is_none());

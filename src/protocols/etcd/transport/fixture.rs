@@ -60,21 +60,22 @@ struct ScriptedService(Rc<RefCell<Script>>);
 impl Service for ScriptedService {
     fn open(&mut self, head: Head) -> Result<Box<dyn Call>, Status> {
         let mut script = self.0.borrow_mut();
-        script.refusal.clone().map_or(Ok(()), Err)?;
+        if let Some(refusal) = &script.refusal {
+            return Err(refusal.clone());
+        }
         script.open += 1;
         assert!(script.open <= ETCD_CALLS_MAX, "too many calls are open");
-        let (requests, steps, has_all_requests, is_full, is_working, is_evicted, is_dropped, polls, has_ended) = Default::default();
         script.calls.push(ScriptedCall {
             head,
-            requests,
-            has_all_requests,
-            steps,
-            is_full,
-            is_working,
-            is_evicted,
-            is_dropped,
-            polls,
-            has_ended,
+            requests: Vec::new(),
+            has_all_requests: false,
+            steps: VecDeque::new(),
+            is_full: false,
+            is_working: false,
+            is_evicted: false,
+            is_dropped: false,
+            polls: 0,
+            has_ended: false,
         });
         Ok(Box::new(CallHandle(Rc::clone(&self.0), script.calls.len() - 1)))
     }
@@ -110,9 +111,10 @@ impl Call for CallHandle {
     }
 
     fn receive(&mut self, message: Vec<u8>) {
-        let (echoes, is_streaming) = (self.0.borrow().echoes, self.0.borrow().calls[self.1].head.method.is_streaming());
+        let echoes = self.0.borrow().echoes;
         let fills = self.0.borrow().fills;
         let mut call = self.state();
+        let is_streaming = call.head.method.is_streaming();
         assert!(!call.is_full && !call.has_all_requests && !call.has_ended && (is_streaming || call.requests.is_empty()));
         if echoes {
             call.reply(message.clone());
@@ -124,8 +126,11 @@ impl Call for CallHandle {
     fn end_requests(&mut self) {
         let echoes = self.0.borrow().echoes;
         let mut call = self.state();
-        assert!(!std::mem::replace(&mut call.has_all_requests, true), "the requests end twice");
-        call.steps.extend(echoes.then_some(Step::End(Status::OK)));
+        assert!(!call.has_all_requests, "the requests end twice");
+        call.has_all_requests = true;
+        if echoes {
+            call.steps.push_back(Step::End(Status::OK));
+        }
     }
 
     fn poll(&mut self, _: Instant) -> Step {
@@ -133,7 +138,11 @@ impl Call for CallHandle {
         let is_streaming = call.head.method.is_streaming();
         assert!(!call.has_ended && (is_streaming || call.requests.len() == 1), "a call is polled too early or too late");
         let step = call.steps.pop_front().unwrap_or(Step::Pending(None));
-        call.has_ended = matches!((&step, is_streaming), (Step::End(_), _) | (Step::Message(_), false));
+        call.has_ended = match step {
+            Step::Pending(_) => false,
+            Step::Message(_) => !is_streaming,
+            Step::End(_) => true,
+        };
         call.polls += 1;
         step
     }
@@ -167,8 +176,10 @@ pub(crate) struct MemoryConnection {
 
 impl MemoryConnection {
     pub(crate) fn new(memory: &ClientMemory, caller: Arc<Caller>) -> MemoryConnection {
-        let (script, metrics) = (Rc::<RefCell<Script>>::default(), Arc::<EtcdMetrics>::default());
-        let (service, wakeups) = (Box::new(ScriptedService(Rc::clone(&script))), Wakeups::new(Wake::new().expect("a descriptor")));
+        let script = Rc::<RefCell<Script>>::default();
+        let metrics = Arc::<EtcdMetrics>::default();
+        let service = Box::new(ScriptedService(Rc::clone(&script)));
+        let wakeups = Wakeups::new(Wake::new().expect("a descriptor"));
         let calls = Calls::new(service, caller, wakeups, &Limits::default(), memory, Arc::clone(&metrics));
         MemoryConnection {
             server: HttpServer::new(calls),
@@ -219,7 +230,9 @@ impl MemoryConnection {
 
     /// Wakes all calls.
     pub(crate) fn wake(&mut self) {
-        self.script().calls.iter().for_each(|call| (call.head.wake)());
+        for call in &self.script().calls {
+            (call.head.wake)();
+        }
         self.advance(true);
     }
 
@@ -262,9 +275,11 @@ impl MemoryConnection {
 /// Whether no bytes of the input, session and output shares are in use.
 pub(crate) fn is_released(memory: &ClientMemory) -> bool {
     // Only an unused budget admits a request that is larger than itself.
-    let is_unused = memory.input.try_reserve(1 << 40);
-    is_unused.then(|| memory.input.release(1 << 40));
-    is_unused && !memory.session.is_above(usize::MAX) && !memory.output.is_above(usize::MAX)
+    if !memory.input.try_reserve(1 << 40) {
+        return false;
+    }
+    memory.input.release(1 << 40);
+    !memory.session.is_above(usize::MAX) && !memory.output.is_above(usize::MAX)
 }
 
 /// The frames of an HTTP/2 client.

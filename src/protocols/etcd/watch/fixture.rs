@@ -61,7 +61,9 @@ impl CheckedStream {
         while self.watches.has_unread() {
             self.watches.notify();
         }
-        if let Some((stream, request)) = self.stream.as_mut().zip(request) {
+        if let Some(stream) = &mut self.stream
+            && let Some(request) = request
+        {
             stream.receive(request, self.now);
         }
         let mut replies = Vec::new();
@@ -73,7 +75,9 @@ impl CheckedStream {
                 Next::End(_) => self.stream = None,
             }
         }
-        replies.iter().for_each(|reply| self.check(&WatchResponse::decode(&reply[..]).expect("the reply is valid protobuf")));
+        for reply in &replies {
+            self.check(&WatchResponse::decode(&reply[..]).expect("the reply is valid protobuf"));
+        }
         replies
     }
 

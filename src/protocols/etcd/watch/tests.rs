@@ -117,8 +117,12 @@ fn describe(reply: &WatchResponse) -> String {
     let mut words = vec![format!("{}@{}", reply.watch_id, revision_of(reply))];
     let flags = [(reply.created, "created"), (reply.canceled, "canceled"), (reply.fragment, "fragment")];
     words.extend(flags.iter().filter(|(is_set, _)| *is_set).map(|(_, name)| (*name).to_owned()));
-    words.extend((reply.compact_revision != 0).then(|| format!("compacted to {}", reply.compact_revision)));
-    words.extend((!reply.cancel_reason.is_empty()).then(|| reply.cancel_reason.clone()));
+    if reply.compact_revision != 0 {
+        words.push(format!("compacted to {}", reply.compact_revision));
+    }
+    if !reply.cancel_reason.is_empty() {
+        words.push(reply.cancel_reason.clone());
+    }
     for event in &reply.events {
         words.extend(event.kv.iter().map(|kv| format!("{}{}", if event.r#type == 0 { "+" } else { "-" }, pair(kv))));
         words.extend(event.prev_kv.iter().map(|kv| format!("was {}", pair(kv))));
@@ -208,7 +212,10 @@ fn ids_refusals_and_cancellation() {
 fn a_stream_has_a_limited_number_of_watches() {
     let node = Node::with_memory(WatchLimits::default(), 16 << 20);
     let mut client = Client::new(&node, false);
-    assert!((0..ETCD_WATCHES_PER_STREAM_MAX).all(|_| client.create(range("a", "", 0)).next().is_some_and(|reply| !reply.canceled)));
+    for _ in 0..ETCD_WATCHES_PER_STREAM_MAX {
+        let reply = client.create(range("a", "", 0)).next().expect("a reply");
+        assert!(!reply.canceled);
+    }
     assert!(client.create(range("a", "", 0)).replies()[0].contains("open another stream"));
 }
 
@@ -284,7 +291,8 @@ fn the_history_overtakes_a_slow_watch_but_not_a_quiet_one() {
 #[test]
 fn a_revision_is_split_only_on_request_and_then_nothing_comes_between() {
     let mut node = Node::with_memory(WatchLimits::default(), 8 << 20);
-    let (mut client, value) = (Client::new(&node, false), vec![b'v'; FRAGMENT_BYTES / 3]);
+    let mut client = Client::new(&node, false);
+    let value = vec![b'v'; FRAGMENT_BYTES / 3];
     for key in [b"a", b"b", b"c"] {
         node.set(key, &value);
     }
@@ -309,7 +317,8 @@ fn a_revision_that_can_never_fit_cancels_the_watch_after_the_earlier_events() {
 #[test]
 fn events_wait_for_memory_and_the_client_that_holds_it_is_evicted() {
     let (mut node, mut client) = start();
-    let (slow, mut memory) = (Client::new(&node, false), node.memory.reservation());
+    let slow = Client::new(&node, false);
+    let mut memory = node.memory.reservation();
     client.create(range("a", "", 0)).replies();
     memory.resize(MEMORY);
     slow.signals.queued_at.store(NOW, SeqCst);
@@ -381,24 +390,32 @@ fn every_reply_is_a_bookmark() {
     for _ in 0..rounds(20, 500) {
         let mut node = Node::with(WatchLimits { message_bytes: 600, notify_changes: 2, ..WatchLimits::default() });
         let mut client = Client::new(&node, false);
-        // The writes so far, and the keys and the position of each watch.
-        let (mut writes, mut positions) = (Vec::<(i64, u8)>::new(), BTreeMap::new());
-        let (mut requested, mut answers) = (std::collections::VecDeque::new(), 0);
+        let mut writes = Vec::<(i64, u8)>::new();
+        // The keys and the position of each watch.
+        let mut positions = BTreeMap::new();
+        let mut requested = std::collections::VecDeque::new();
+        let mut answers = 0;
         for step in 0..400 {
             let applied = node.storage.store.applied().cast_signed();
-            match if step < 300 { random.random_range(0..12) } else { [3, 6][step % 2] } {
+            let choice = if step < 300 { random.random_range(0..12) } else { [3, 6][step % 2] };
+            match choice {
                 0..3 => {
                     let keys: Vec<[u8; 1]> = (1..6).filter(|_| random.random_bool(0.3)).chain([9]).map(|key| [key]).collect();
                     node.apply(&keys.iter().map(|key| Operation::Set { key, value: b"" }).collect::<Vec<_>>());
                     writes.extend(keys.iter().map(|[key]| (applied + 1, *key)));
                 }
-                3 => _ = node.watches.notify(),
+                3 => {
+                    node.watches.notify();
+                }
                 4 if positions.len() + requested.len() < 5 => {
-                    let (first, start_revision) = (random.random_range(1..5), random.random_range(0..applied + 4));
+                    let first = random.random_range(1..5);
+                    let start_revision = random.random_range(0..applied + 4);
                     client.create(WatchCreateRequest { key: vec![first], range_end: vec![first + 2], ..range("", "", start_revision) });
                     requested.push_back((first..first + 2, start_revision));
                 }
-                5 => _ = client.request_progress(),
+                5 => {
+                    client.request_progress();
+                }
                 _ => {
                     for reply in std::iter::from_fn(|| client.after(&node, 5).next()).take(if step < 300 { 1 } else { usize::MAX }) {
                         let revision = revision_of(&reply);
@@ -407,7 +424,9 @@ fn every_reply_is_a_bookmark() {
                             positions.insert(reply.watch_id, (keys, if start == 0 { revision } else { start - 1 }));
                             continue;
                         }
-                        answers += usize::from(reply.watch_id == -1);
+                        if reply.watch_id == -1 {
+                            answers += 1;
+                        }
                         let sent: Vec<_> = reply.events.iter().flat_map(|event| &event.kv).map(|kv| (kv.mod_revision, kv.key[0])).collect();
                         for (_, (keys, position)) in positions.iter_mut().filter(|(id, _)| [-1, **id].contains(&reply.watch_id)) {
                             assert!((*position..=applied).contains(&revision));

@@ -7,22 +7,19 @@ use proptest::prelude::*;
 
 fn parsed(bytes: &[u8]) -> Parsed<'_> {
     let shared = &SharedState { limits: Limits { key_bytes_max: 16, value_bytes_max: 64, ..Limits::default() }, ..SharedState::default() };
-    let ((metrics, users, caller), session_memory) = (&Default::default(), &Share::new(0, Arc::default()));
-    parse(
-        bytes,
-        &Context {
-            shared,
-            cluster: &NoCluster,
-            metrics,
-            users,
-            caller,
-            session_memory,
-            is_remote: false,
-            host: None,
-            level: 2,
-            values: None,
-        },
-    )
+    let context = Context {
+        shared,
+        cluster: &NoCluster,
+        metrics: &Default::default(),
+        users: &Default::default(),
+        caller: &Default::default(),
+        session_memory: &Share::new(0, Arc::default()),
+        is_remote: false,
+        host: None,
+        level: 2,
+        values: None,
+    };
+    parse(bytes, &context)
 }
 
 /// Frames that are mostly valid, so that the test reaches all checks.

@@ -14,7 +14,8 @@ fn wire(action: Action<'_>, with_scripts: bool) -> Vec<u8> {
 
 #[test]
 fn the_leader_gets_a_script_only_on_request_and_evalsha_keeps_its_name() {
-    let (follower, sha) = (SharedState::default(), Script::new(b"return 1").sha);
+    let follower = SharedState::default();
+    let sha = Script::new(b"return 1").sha;
     call_at(&follower, &["SCRIPT", "LOAD", "return 1"]);
     for with_scripts in [false, true] {
         let bytes = wire(Action::Call(call_at(&follower, &["EVALSHA", &sha, "0"])), with_scripts);
@@ -26,7 +27,8 @@ fn the_leader_gets_a_script_only_on_request_and_evalsha_keeps_its_name() {
 
 #[test]
 fn a_transaction_arrives_with_its_watches_its_replies_and_each_script_once() {
-    let (follower, sha) = (SharedState::default(), Script::new(b"return 1").sha);
+    let follower = SharedState::default();
+    let sha = Script::new(b"return 1").sha;
     call_at(&follower, &["SCRIPT", "LOAD", "return 1"]);
     let script = QueuedCommand::Call(call_at(&follower, &["EVALSHA", &sha, "0"]));
     let commands = vec![script.clone(), QueuedCommand::Answered(Args::default(), b"+PONG\r\n".to_vec()), script];
@@ -50,7 +52,8 @@ fn a_transaction_arrives_with_its_watches_its_replies_and_each_script_once() {
 
 #[test]
 fn each_command_of_a_batch_keeps_its_database() {
-    let (node, databases) = (SharedState::default(), [3, 0, 15, 15, 0]);
+    let node = SharedState::default();
+    let databases = [3, 0, 15, 15, 0];
     let get = |database| {
         let mut call = call_at(&node, &["GET", "DATABASE"]);
         call.args.database = database;

@@ -18,7 +18,8 @@ fn a_request_split_anywhere_is_the_same_request() {
         b"PING\n",
     ];
     for request in requests {
-        let (expected, mut progress) = (whole(request), ParseProgress::default());
+        let expected = whole(request);
+        let mut progress = ParseProgress::default();
         assert!(!matches!(expected, Split::Incomplete(_) | Split::Fault(_)), "{expected:?}");
         for cut in 0..request.len() {
             for progress in [&mut ParseProgress::default(), &mut progress] {
@@ -44,7 +45,7 @@ fn arguments_borrow_the_received_bytes() {
 fn an_array_of_many_arguments_is_read_once() {
     let count = 50_000;
     let mut bytes = format!("*{count}\r\n").into_bytes();
-    (0..count).for_each(|_| bytes.extend_from_slice(b"$1\r\nx\r\n"));
+    bytes.extend(b"$1\r\nx\r\n".repeat(count));
     let mut progress = ParseProgress::default();
     // Byte by byte: if each call started from the beginning, this would take hours.
     for end in 0..bytes.len() {

@@ -62,7 +62,10 @@ impl Node {
     /// Sets the keys `k00000` and so on.
     fn fill(&mut self, count: usize, value: &[u8]) {
         let keys: Vec<_> = (0..count).map(|number| format!("k{number:05}").into_bytes()).collect();
-        keys.chunks(50).for_each(|keys| _ = self.direct(&keys.iter().map(|key| Operation::Set { key, value }).collect::<Vec<_>>()));
+        for keys in keys.chunks(50) {
+            let operations: Vec<_> = keys.iter().map(|key| Operation::Set { key, value }).collect();
+            self.direct(&operations);
+        }
     }
 
     fn store_user(&mut self, user: &User) {
@@ -79,9 +82,11 @@ fn two_clients_that_join_an_empty_lock_queue_together_see_the_same_holder() {
     let first =
         RangeRequest { sort_target: SortTarget::Create as i32, sort_order: SortOrder::Ascend as i32, limit: 1, ..range("l/", "l0") };
     let join = |key| txn(is_absent(key, ""), vec![put(key), Request::RequestRange(first.clone())], Vec::new());
-    let (mut node, requests) = (Node::new(), [join("l/b"), join("l/a")]);
+    let mut node = Node::new();
+    let requests = [join("l/b"), join("l/a")];
     let pending = requests.each_ref().map(|request| node.start(request));
-    assert!(node.batch() && node.in_flight.len() == 2, "both are decided while the queue is empty");
+    assert!(node.batch());
+    assert_eq!(node.in_flight.len(), 2, "both are decided while the queue is empty");
     node.settle();
     node.call(&delete("l/b", "")).expect("the holder leaves");
     for (request, pending) in requests.iter().zip(&pending) {
@@ -96,8 +101,10 @@ fn two_clients_that_join_an_empty_lock_queue_together_see_the_same_holder() {
 fn puts_of_different_keys_share_a_batch_even_on_one_lease_and_those_of_one_key_take_turns() {
     let mut node = Node::new();
     let requests = ["a", "b", "a", "c", "a"].map(|key| put_with(key, PutRequest { lease: 1, ..Default::default() }));
-    let (pending, start) = (requests.each_ref().map(|request| node.start(request)), node.applied() as i64);
-    assert!(node.batch() && node.in_flight.len() == 3);
+    let pending = requests.each_ref().map(|request| node.start(request));
+    let start = node.applied() as i64;
+    assert!(node.batch());
+    assert_eq!(node.in_flight.len(), 3);
     node.settle();
     let revision = |(request, pending)| match node.response(request, pending) {
         Ok(Response::ResponsePut(PutResponse { header: Some(header), .. })) => header.revision - start,
@@ -110,7 +117,8 @@ fn puts_of_different_keys_share_a_batch_even_on_one_lease_and_those_of_one_key_t
 
 #[test]
 fn a_key_that_enters_a_range_before_the_entry_counts_for_deletes_and_compares() {
-    let (mut node, request) = (Node::new(), delete("k", "l"));
+    let mut node = Node::new();
+    let request = delete("k", "l");
     node.set("k1", "");
     let pending = node.start(&request);
     node.batch();
@@ -132,7 +140,8 @@ fn a_stream_of_inserts_does_not_starve_a_delete_of_their_range() {
     node.set("k", "");
     node.start(&put("k-first"));
     node.batch();
-    let (pending, mut was_contested) = (node.start(&delete("k", "l")), false);
+    let pending = node.start(&delete("k", "l"));
+    let mut was_contested = false;
     // After each commit, a further insert is already in the log before the delete can run again.
     for round in 0.. {
         node.batch();
@@ -151,7 +160,8 @@ fn a_stream_of_inserts_does_not_starve_a_delete_of_their_range() {
 
 #[test]
 fn a_put_whose_lease_goes_before_its_entry_has_no_effect() {
-    let (mut node, request) = (Node::new(), put_with("a", PutRequest { lease: 1, ..Default::default() }));
+    let mut node = Node::new();
+    let request = put_with("a", PutRequest { lease: 1, ..Default::default() });
     let pending = node.start(&request);
     node.batch();
     node.direct(&[Operation::Delete { key: &lease_key(1) }]);
@@ -161,7 +171,8 @@ fn a_put_whose_lease_goes_before_its_entry_has_no_effect() {
 
 #[test]
 fn after_an_effect_the_only_error_is_a_timeout() {
-    let (mut node, request) = (Node::new(), swap("a"));
+    let mut node = Node::new();
+    let request = swap("a");
     node.set("a", &"v".repeat(2_000));
     let pending = node.start(&request);
     node.settle();
@@ -179,7 +190,8 @@ fn revisions_below_a_compaction_or_the_history_are_compacted_and_later_ones_are_
     let [first, second, third] = ["1", "2", "3"].map(|value| node.set("a", value));
     let at = |revision: u64| RangeRequest { revision: revision as i64, ..range("a", "") };
     let value_at = |node: &mut Node, revision| node.range(at(revision)).map(|mut response| response.kvs.remove(0).value);
-    assert_eq!((value_at(&mut node, third + 1), node.compact(third + 1)), (Err(Status::FUTURE_REVISION), Err(Status::FUTURE_REVISION)));
+    assert_eq!(value_at(&mut node, third + 1), Err(Status::FUTURE_REVISION));
+    assert_eq!(node.compact(third + 1), Err(Status::FUTURE_REVISION));
 
     let request = txn(Vec::new(), vec![put("b"), Request::RequestRange(at(first))], Vec::new());
     let compaction = CompactionRequest { revision: second as i64, physical: false }.encode_to_vec();
@@ -188,10 +200,13 @@ fn revisions_below_a_compaction_or_the_history_are_compacted_and_later_ones_are_
     node.settle();
     assert_eq!((node.response(&request, &pending), node.values.store.keys()), (Err(Status::COMPACTED), 1));
 
-    assert_eq!((value_at(&mut node, first), value_at(&mut node, second)), (Err(Status::COMPACTED), Ok(b"2".into())));
-    assert_eq!((node.compact(second), compact_revision(&node.values)), (Err(Status::COMPACTED), Ok(second)));
+    assert_eq!(value_at(&mut node, first), Err(Status::COMPACTED));
+    assert_eq!(value_at(&mut node, second), Ok(b"2".into()));
+    assert_eq!(node.compact(second), Err(Status::COMPACTED));
+    assert_eq!(compact_revision(&node.values), Ok(second));
     node.values.store.history().compact(third + 1);
-    assert_eq!((value_at(&mut node, third), value_at(&mut node, third + 1)), (Err(Status::COMPACTED), Ok(b"3".into())));
+    assert_eq!(value_at(&mut node, third), Err(Status::COMPACTED));
+    assert_eq!(value_at(&mut node, third + 1), Ok(b"3".into()));
     assert_eq!(node.compact(third), Ok(()), "a revision that the history has dropped can still be compacted");
 }
 
@@ -276,7 +291,8 @@ fn a_delete_of_too_many_keys_is_refused_and_not_split() {
 
 #[test]
 fn the_longest_value_that_creates_a_key_also_overwrites_one() {
-    let (mut node, limits) = (Node::new(), Limits { value_bytes_max: 64 << 20, ..Limits::default() });
+    let mut node = Node::new();
+    let limits = Limits { value_bytes_max: 64 << 20, ..Limits::default() };
     let put = |length| put_with("a", PutRequest { value: vec![0; length], ..Default::default() });
     assert_eq!(shape::check(&put(ETCD_VALUE_BYTES_MAX + 1), &limits), Err(Status::TOO_LARGE));
     assert_eq!(shape::check(&put(ETCD_VALUE_BYTES_MAX), &limits), Ok(()));
@@ -289,7 +305,8 @@ fn the_longest_value_that_creates_a_key_also_overwrites_one() {
 #[test]
 fn a_cluster_at_level_1_refuses_writes() {
     let mut node = Node { level: 1, ..Node::new() };
-    assert_eq!((node.call(&put("a")).map_err(|status| status.code), node.values.store.keys()), (Err(Code::FailedPrecondition), 0));
+    assert_eq!(node.call(&put("a")).map_err(|status| status.code), Err(Code::FailedPrecondition));
+    assert_eq!(node.values.store.keys(), 0);
 }
 
 #[test]
@@ -342,7 +359,9 @@ fn the_prefix_of_a_span_is_the_longest_that_all_its_keys_share() {
         [b"a", b"a\0", b"a"],
         [b"a", b"\0", b""],
     ];
-    cases.iter().for_each(|[key, end, prefix]| assert_eq!(key_range(key, end).prefix(), *prefix, "{key:?} to {end:?}"));
+    for [key, end, prefix] in cases {
+        assert_eq!(key_range(key, end).prefix(), prefix, "{key:?} to {end:?}");
+    }
 }
 
 #[test]
@@ -361,18 +380,22 @@ fn each_part_of_both_branches_needs_its_permission() {
 
 #[test]
 fn a_permission_that_is_revoked_before_the_entry_stops_it_and_one_revoked_afterwards_changes_no_reply() {
-    let (mut node, request) = (Node::new(), swap("a"));
+    let mut node = Node::new();
+    let request = swap("a");
     node.store_user(&user(&[("read-write", "a")]));
     assert_eq!(node.call(&request), Err(Status::USER_EMPTY));
     node.principal = Principal::new(&node.users, ClientIdentity::Certified("app".to_owned()));
-    assert_eq!((node.call(&get("b", "")), node.compact(1)), (Err(Status::PERMISSION_DENIED), Err(Status::PERMISSION_DENIED)));
+    assert_eq!(node.call(&get("b", "")), Err(Status::PERMISSION_DENIED));
+    assert_eq!(node.compact(1), Err(Status::PERMISSION_DENIED));
     let earlier = node.start(&request);
     node.settle();
-    let (version, later) = (node.applied(), node.start(&request));
+    let version = node.applied();
+    let later = node.start(&request);
     node.batch();
     node.store_user(&user(&[("write", "compact_rev_key")]));
     node.settle();
     assert!(node.response(&request, &earlier).is_ok());
     assert_eq!(node.response(&request, &later), Err(Status::PERMISSION_DENIED));
-    assert_eq!((node.values.store.lookup(b"a").map(|found| found.version), node.compact(1)), (Some(version), Ok(())));
+    assert_eq!(node.values.store.lookup(b"a").map(|found| found.version), Some(version));
+    assert_eq!(node.compact(1), Ok(()));
 }

@@ -67,7 +67,6 @@ fn response_to(request: &Request, bytes: &[u8]) -> Response {
 }
 
 fn txn(compare: Vec<Compare>, success: Vec<Request>, failure: Vec<Request>) -> Request {
-    let [success, failure] =
-        [success, failure].map(|branch| branch.into_iter().map(|request| RequestOp { request: Some(request) }).collect());
-    Request::RequestTxn(TxnRequest { compare, success, failure })
+    let operations = |branch: Vec<Request>| branch.into_iter().map(|request| RequestOp { request: Some(request) }).collect();
+    Request::RequestTxn(TxnRequest { compare, success: operations(success), failure: operations(failure) })
 }

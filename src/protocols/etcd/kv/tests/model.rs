@@ -48,13 +48,19 @@ impl Run<'_> {
             Request::RequestPut(put) => Response::ResponsePut(self.put(put)?),
             Request::RequestDeleteRange(delete) => {
                 let deleted = within(&self.state, &delete.key, &delete.range_end);
-                deleted.iter().for_each(|kv| drop(self.state.remove(&kv.key)));
-                self.has_changed |= !deleted.is_empty();
-                let (deleted, prev_kvs) = (deleted.len() as i64, if delete.prev_kv { deleted } else { Vec::new() });
-                Response::ResponseDeleteRange(DeleteRangeResponse { header: self.header(), deleted, prev_kvs })
+                for kv in &deleted {
+                    self.state.remove(&kv.key);
+                    self.has_changed = true;
+                }
+                Response::ResponseDeleteRange(DeleteRangeResponse {
+                    header: self.header(),
+                    deleted: deleted.len() as i64,
+                    prev_kvs: if delete.prev_kv { deleted } else { Vec::new() },
+                })
             }
             Request::RequestTxn(txn) => {
-                let (succeeded, mut responses) = (txn.compare.iter().all(|compare| self.holds(compare)), Vec::new());
+                let succeeded = txn.compare.iter().all(|compare| self.holds(compare));
+                let mut responses = Vec::new();
                 for op in if succeeded { &txn.success } else { &txn.failure } {
                     responses.push(ResponseOp { response: Some(self.request(op.request.as_ref().expect("no operation is empty"))?) });
                 }
@@ -68,7 +74,9 @@ impl Run<'_> {
         if found.is_empty() && compare.target() == CompareTarget::Value {
             return false;
         }
-        found.extend(found.is_empty().then(KeyValue::default));
+        if found.is_empty() {
+            found.push(KeyValue::default());
+        }
         found.iter().all(|kv| {
             let order = match compare.target_union.as_ref().expect("each compare has an operand") {
                 TargetUnion::Version(number) => kv.version.cmp(number),
@@ -87,7 +95,8 @@ impl Run<'_> {
     }
 
     fn put(&mut self, put: &PutRequest) -> Result<PutResponse, Status> {
-        let (before, revision) = (self.state.get(&put.key).cloned(), self.revision + 1);
+        let before = self.state.get(&put.key).cloned();
+        let revision = self.revision + 1;
         if !(0..=2).contains(&put.lease) {
             return Err(Status::LEASE_NOT_FOUND);
         }
@@ -95,12 +104,17 @@ impl Run<'_> {
             return Err(Status::KEY_NOT_FOUND);
         }
         let mut kv = before.clone().unwrap_or(KeyValue { key: put.key.clone(), create_revision: revision, ..Default::default() });
-        (kv.mod_revision, kv.version) = (revision, kv.version + 1);
-        kv.value = if put.ignore_value { kv.value } else { put.value.clone() };
-        kv.lease = if put.ignore_lease { kv.lease } else { put.lease };
+        kv.mod_revision = revision;
+        kv.version += 1;
+        if !put.ignore_value {
+            kv.value = put.value.clone();
+        }
+        if !put.ignore_lease {
+            kv.lease = put.lease;
+        }
         self.state.insert(put.key.clone(), kv);
         self.has_changed = true;
-        Ok(PutResponse { header: self.header(), prev_kv: before.filter(|_| put.prev_kv) })
+        Ok(PutResponse { header: self.header(), prev_kv: if put.prev_kv { before } else { None } })
     }
 
     fn range(&self, range: &RangeRequest) -> Result<RangeResponse, Status> {
@@ -125,8 +139,14 @@ impl Run<'_> {
             if range.sort_order() == SortOrder::Descend { order.reverse() } else { order }
         });
         let more = range.limit > 0 && kvs.len() as i64 > range.limit;
-        kvs.truncate(if more { range.limit as usize } else { usize::MAX });
-        kvs.iter_mut().filter(|_| range.keys_only).for_each(|kv| kv.value.clear());
+        if more {
+            kvs.truncate(range.limit as usize);
+        }
+        if range.keys_only {
+            for kv in &mut kvs {
+                kv.value.clear();
+            }
+        }
         Ok(RangeResponse { header: self.header(), kvs, more, count })
     }
 }

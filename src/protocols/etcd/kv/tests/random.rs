@@ -42,7 +42,8 @@ impl Generator {
     }
 
     fn range(&mut self) -> RangeRequest {
-        let ((key, range_end), is_sorted) = (self.bounds(), self.random.random_bool(0.4));
+        let (key, range_end) = self.bounds();
+        let is_sorted = self.random.random_bool(0.4);
         RangeRequest {
             key,
             range_end,
@@ -61,7 +62,8 @@ impl Generator {
     }
 
     fn compare(&mut self) -> Compare {
-        let ((key, range_end), target) = (self.bounds(), self.random.random_range(0..5));
+        let (key, range_end) = self.bounds();
+        let target = self.random.random_range(0..5);
         let operand = match target {
             0 => TargetUnion::Version(self.random.random_range(0..3)),
             1 => TargetUnion::CreateRevision(self.revision(0.6)),
@@ -80,17 +82,24 @@ impl Generator {
                 Request::RequestDeleteRange(DeleteRangeRequest { key, range_end, prev_kv: self.random.random() })
             }
             3..7 => {
-                let [ignore_value, ignore_lease] = [(); 2].map(|()| self.random.random_bool(0.1));
+                let ignore_value = self.random.random_bool(0.1);
+                let ignore_lease = self.random.random_bool(0.1);
                 let lease = if ignore_lease { 0 } else { [0, 0, 0, 0, 1, 1, 1, 2, 2, 2, 3, -1][self.random.random_range(0..12)] };
-                let (key, value) = (self.key(), if ignore_value { Vec::new() } else { self.value() });
+                let key = self.key();
+                let value = if ignore_value { Vec::new() } else { self.value() };
                 Request::RequestPut(PutRequest { key, value, lease, prev_kv: self.random.random(), ignore_value, ignore_lease })
             }
             _ => {
                 let compares = (0..self.random.random_range(0..3)).map(|_| self.compare()).collect();
-                let [success, failure] = [(); 2].map(|()| (0..self.random.random_range(0..4)).map(|_| self.request(depth + 1)).collect());
+                let success = self.branch(depth + 1);
+                let failure = self.branch(depth + 1);
                 txn(compares, success, failure)
             }
         }
+    }
+
+    fn branch(&mut self, depth: usize) -> Vec<Request> {
+        (0..self.random.random_range(0..4)).map(|_| self.request(depth)).collect()
     }
 }
 
@@ -104,7 +113,8 @@ struct Pair {
 impl Pair {
     fn new(random: ChaCha8Rng, keys: Vec<Vec<u8>>) -> Pair {
         let node = Node::new();
-        let (model, applied) = (Model(vec![State::new(); node.applied() as usize + 1]), node.applied() as i64);
+        let model = Model(vec![State::new(); node.applied() as usize + 1]);
+        let applied = node.applied() as i64;
         Pair { node, model, generator: Generator { random, keys, applied } }
     }
 
@@ -117,16 +127,22 @@ impl Pair {
 
     /// Sets and removes keys as another protocol does.
     fn write_directly(&mut self, count: usize) {
-        let changes: std::collections::BTreeMap<_, _> =
-            (0..count).map(|_| (self.generator.key(), self.generator.random.random_bool(0.7).then(|| self.generator.value()))).collect();
+        let mut changes = std::collections::BTreeMap::new();
+        for _ in 0..count {
+            let key = self.generator.key();
+            let value = if self.generator.random.random_bool(0.7) { Some(self.generator.value()) } else { None };
+            changes.insert(key, value);
+        }
         let operations =
             changes.iter().map(|(key, value)| value.as_ref().map_or(Operation::Remove { key }, |value| Operation::Set { key, value }));
-        let (mut state, revision) =
-            (self.model.0[self.model.0.len() - 1].clone(), self.node.direct(&operations.collect::<Vec<_>>()) as i64);
+        let revision = self.node.direct(&operations.collect::<Vec<_>>()) as i64;
+        let mut state = self.model.0[self.model.0.len() - 1].clone();
         for (key, value) in changes {
             state.remove(&key);
-            let kv = |value| KeyValue { key: key.clone(), create_revision: revision, mod_revision: revision, version: 1, value, lease: 0 };
-            state.extend(value.map(|value| (key.clone(), kv(value))));
+            if let Some(value) = value {
+                let kv = KeyValue { key: key.clone(), create_revision: revision, mod_revision: revision, version: 1, value, lease: 0 };
+                state.insert(key, kv);
+            }
         }
         self.advance(Some(state));
     }
@@ -148,7 +164,8 @@ struct OpenCall {
 /// Applies or confirms one group. An entry that takes effect must equal its request at exactly that revision. A call without one must
 /// change nothing at some revision during the call.
 fn commit(pair: &mut Pair, open: &mut [OpenCall]) -> Option<Outcome> {
-    let (before, outcome) = (pair.node.applied(), pair.node.commit()?);
+    let before = pair.node.applied();
+    let outcome = pair.node.commit()?;
     let finished = open.iter_mut().find(|call| call.allowed.is_none() && call.pending.lock().is_some());
     match (&outcome, finished) {
         (Outcome::Refused { .. }, None) => pair.advance(None),
@@ -169,9 +186,12 @@ fn commit(pair: &mut Pair, open: &mut [OpenCall]) -> Option<Outcome> {
 
 #[test]
 fn concurrent_calls_match_a_model_that_runs_them_one_by_one() {
-    let (mut random, mut conflicts, mut answered) = (ChaCha8Rng::seed_from_u64(seed()), 0, 0);
+    let mut random = ChaCha8Rng::seed_from_u64(seed());
+    let mut conflicts = 0;
+    let mut answered = 0;
     for _ in 0..rounds(4, 200) {
-        let (mut pair, mut open) = (Pair::new(ChaCha8Rng::from_rng(&mut random), KEYS.map(Vec::from).into()), Vec::<OpenCall>::new());
+        let mut pair = Pair::new(ChaCha8Rng::from_rng(&mut random), KEYS.map(Vec::from).into());
+        let mut open = Vec::<OpenCall>::new();
         for step in 0.. {
             match random.random_range(if step < 3_000 { 0..12 } else { 5..12 }) {
                 0..4 if open.len() < 6 => {
@@ -185,12 +205,19 @@ fn concurrent_calls_match_a_model_that_runs_them_one_by_one() {
                     }
                 }
                 4 => pair.write_directly(1),
-                5 | 6 => _ = pair.node.batch(),
-                7..11 => conflicts += usize::from(matches!(commit(&mut pair, &mut open), Some(Outcome::Refused { .. }))),
+                5 | 6 => {
+                    pair.node.batch();
+                }
+                7..11 => {
+                    if let Some(Outcome::Refused { .. }) = commit(&mut pair, &mut open) {
+                        conflicts += 1;
+                    }
+                }
                 _ if step >= 3_000 && open.is_empty() => break,
                 _ => {
                     for OpenCall { request, pending, allowed, .. } in open.extract_if(.., |call| call.allowed.is_some()) {
-                        let (response, allowed) = (pair.node.response(&request, &pending), allowed.unwrap_or_default());
+                        let response = pair.node.response(&request, &pending);
+                        let allowed = allowed.unwrap_or_default();
                         assert!(allowed.contains(&response), "{request:?}\ngot {response:?}\nnot one of {allowed:?}");
                         answered += 1;
                     }
@@ -207,7 +234,9 @@ fn concurrent_calls_match_a_model_that_runs_them_one_by_one() {
 fn ranges_of_many_pages_match_the_model_at_earlier_revisions() {
     let keys = (0..2_500).map(|number| format!("{number:04}").into_bytes()).collect();
     let mut pair = Pair::new(ChaCha8Rng::seed_from_u64(seed()), keys);
-    (0..60).for_each(|_| pair.write_directly(80));
+    for _ in 0..60 {
+        pair.write_directly(80);
+    }
     for _ in 0..rounds(100, 2_000) {
         let range = RangeRequest { key: b"0".into(), range_end: b"24".into(), ..pair.generator.range() };
         pair.check_read(&Request::RequestRange(range));

@@ -55,8 +55,12 @@ fn redis_sees_an_etcd_string_as_a_plain_one_and_its_writes_reset_the_counters() 
     ];
     for (line, key, value) in writes {
         let mut node = Node::new();
-        ["0", "123"].iter().for_each(|value| drop(node.call(&put(value))));
-        reads.iter().for_each(|(line, reply)| assert_eq!(node.redis(line), *reply, "{line}"));
+        for value in ["0", "123"] {
+            node.call(&put(value)).expect("it is stored");
+        }
+        for (line, reply) in reads {
+            assert_eq!(node.redis(line), reply, "{line}");
+        }
         assert_eq!(node.etcd_view("k"), ("123".to_owned(), 2, false));
         node.redis(line);
         assert_eq!(node.etcd_view(key), (value.to_owned(), 1, true), "{line}");
@@ -69,7 +73,8 @@ fn a_collection_has_an_empty_value_and_a_put_replaces_it() {
     node.redis("HSET k field value");
     assert_eq!(node.etcd_view("k"), (String::new(), 1, true));
     node.call(&put("v")).expect("it is stored");
-    assert_eq!((node.redis("TYPE k"), node.etcd_view("k")), ("string".to_owned(), ("v".to_owned(), 2, false)));
+    assert_eq!(node.redis("TYPE k"), "string");
+    assert_eq!(node.etcd_view("k"), ("v".to_owned(), 2, false));
 }
 
 #[test]
@@ -80,9 +85,14 @@ fn a_put_shares_its_entry_with_no_command_on_its_key_whichever_comes_first() {
             let mut node = Node::new();
             let start = node.set("other", "2");
             for is_put in [is_put_first, !is_put_first] {
-                if is_put { drop(node.start(&put("1"))) } else { node.start_redis(line) }
+                if is_put {
+                    node.start(&put("1"));
+                } else {
+                    node.start_redis(line);
+                }
             }
-            assert!(node.batch() && node.in_flight.len() == 1, "the second waits");
+            assert!(node.batch());
+            assert_eq!(node.in_flight.len(), 1, "the second waits");
             node.settle();
             let value = node.etcd_view("k").0;
             assert!(node.applied() == start + 2 && value.ends_with(if is_put_first { '2' } else { '1' }), "{line}: {value}");

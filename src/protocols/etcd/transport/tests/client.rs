@@ -62,8 +62,15 @@ impl Http2Client {
     pub(super) fn with(memory: &ClientMemory, caller: Arc<Caller>) -> Http2Client {
         let mut connection = MemoryConnection::new(memory, caller);
         connection.send(&[opening(), window_update(0, 1 << 30)].concat());
-        let (streams, goaway, pongs, ended) = Default::default();
-        Http2Client { connection, decoder: hpack::Decoder::new(), streams, next_stream: 1, goaway, pongs, ended }
+        Http2Client {
+            connection,
+            decoder: hpack::Decoder::new(),
+            streams: BTreeMap::new(),
+            next_stream: 1,
+            goaway: None,
+            pongs: 0,
+            ended: Vec::new(),
+        }
     }
 
     /// Returns the id of the next stream.
@@ -94,7 +101,9 @@ impl Http2Client {
             if part.is_empty() {
                 return rest.is_empty();
             }
-            [0, id].into_iter().for_each(|id| self.streams.entry(id).or_default().uploaded += part.len());
+            for id in [0, id] {
+                self.streams.entry(id).or_default().uploaded += part.len();
+            }
             self.send(&frame(DATA, 0, id, part));
         }
     }
@@ -132,7 +141,10 @@ impl Http2Client {
 
     /// Returns the gRPC code and text, once the stream has ended.
     pub(super) fn status(&mut self, id: u32) -> Option<(u8, String)> {
-        let seen = Some(self.seen(id)).filter(|seen| seen.has_ended)?;
+        let seen = self.seen(id);
+        if !seen.has_ended {
+            return None;
+        }
         assert_eq!([&seen.fields[":status"], &seen.fields["content-type"]], ["200", "application/grpc"]);
         Some((seen.fields["grpc-status"].parse().expect("a number"), seen.fields.get("grpc-message").cloned().unwrap_or_default()))
     }
@@ -166,7 +178,8 @@ mod hpack {
             // SAFETY: the decoder is valid, the block has this length, and each field is copied before the next call.
             unsafe {
                 loop {
-                    let (mut field, mut flags) = (std::mem::zeroed::<nghttp2_nv>(), 0);
+                    let mut field = std::mem::zeroed::<nghttp2_nv>();
+                    let mut flags = 0;
                     let used = nghttp2_hd_inflate_hd3(self.0, &mut field, &mut flags, block.as_ptr(), block.len(), 1);
                     block = &block[usize::try_from(used).expect("valid HPACK")..];
                     let text = |start: *mut u8, length| String::from_utf8_lossy(std::slice::from_raw_parts(start, length)).into_owned();

@@ -40,7 +40,9 @@ fn pipelined_requests_are_answered_in_order_however_their_bytes_arrive() {
     let requests = [&post("/v3/kv/put", "", "{\"key\":\"YQ==\"} ignored"), chunked, "POST /v3/kv/put HTTP/1.1\r\n\r\n"].concat();
     for piece in [1, 5, usize::MAX] {
         let mut connection = connect();
-        requests.as_bytes().chunks(piece).for_each(|part| _ = connection.send(part));
+        for part in requests.as_bytes().chunks(piece) {
+            connection.send(part);
+        }
         for (number, request) in [&b"\x0a\x01a"[..], b"\x0a\x01b", b""].into_iter().enumerate() {
             assert_eq!(connection.requests()[number..], [(Method::Put, request.to_vec())]);
             connection.call(number).reply(REPLY);
@@ -121,7 +123,8 @@ fn a_stream_has_one_line_per_chunk_and_takes_requests_while_it_replies() {
     connection.send(format!("{head}{}", chunk("{} {\"progress_request\":{}}\n{")).as_bytes());
     assert!(connection.requests().len() == 2 && connection.call(0).head.requires_leader);
     assert_eq!(connection.call(0).head.token.as_deref(), Some(&b"t"[..]));
-    (0..2).for_each(|_| connection.call(0).reply(REPLY));
+    connection.call(0).reply(REPLY);
+    connection.call(0).reply(REPLY);
     connection.wake();
     let lines = chunk(&format!("{{\"result\":{JSON}}}\n")).repeat(2);
     assert_eq!(
@@ -160,7 +163,8 @@ fn a_client_that_expects_100_continue_sends_only_a_body_that_is_wanted() {
 
 #[test]
 fn a_large_body_is_read_only_once_it_has_its_memory() {
-    let (memory, request) = (ClientMemory::new(4 << 20), post("/v3/kv/put", "", &format!("{{\"value\":\"{}\"}}", "AAAA".repeat(200_000))));
+    let memory = ClientMemory::new(4 << 20);
+    let request = post("/v3/kv/put", "", &format!("{{\"value\":\"{}\"}}", "AAAA".repeat(200_000)));
     let mut connection = MemoryConnection::new(&memory, Arc::default());
     assert!(memory.input.try_reserve(1 << 20));
     let sent = connection.send(request.as_bytes());

@@ -9,7 +9,9 @@ fn calls_are_answered_in_any_order_however_their_bytes_arrive() {
     for piece in [1, 7, usize::MAX] {
         let mut client = Http2Client::new();
         let bytes = [unary(1, PUT, b"first"), unary(3, "/etcdserverpb.KV/Range", b""), unary(5, PUT, b"third")].concat();
-        bytes.chunks(piece).for_each(|part| _ = client.send(part));
+        for part in bytes.chunks(piece) {
+            client.send(part);
+        }
         assert_eq!(client.requests(), [(Method::Put, b"first".to_vec()), (Method::Range, Vec::new()), (Method::Put, b"third".to_vec())]);
         client.call(2).steps.push_back(Step::End(Status::new(Code::NotFound, "100 % größer\n")));
         client.call(1).reply("");
@@ -122,7 +124,8 @@ fn nothing_but_the_service_ends_a_unary_call_that_has_its_request() {
 #[test]
 fn a_stream_carries_messages_both_ways_until_its_deadline() {
     let mut client = Http2Client::echoed();
-    let (id, messages) = (client.open(WATCH, &[("grpc-timeout", "1H")]), [prefixed(b"a"), prefixed(b""), prefixed(&[7; 999])].concat());
+    let id = client.open(WATCH, &[("grpc-timeout", "1H")]);
+    let messages = [prefixed(b"a"), prefixed(b""), prefixed(&[7; 999])].concat();
     client.upload(id, &messages);
     assert_eq!(client.seen(id).body, messages);
     client.pass(Duration::from_secs(3599));
@@ -152,22 +155,28 @@ fn a_call_is_polled_at_the_time_that_it_asks_for_and_not_for_the_sake_of_others(
 #[test]
 fn a_stream_whose_call_is_full_gets_no_window_and_holds_up_no_other() {
     let mut client = Http2Client::new();
-    let (id, messages) = (client.open(WATCH, &[]), prefixed(&[1; 995]).repeat(300));
+    let id = client.open(WATCH, &[]);
+    let messages = prefixed(&[1; 995]).repeat(300);
     client.call(0).is_full = true;
-    assert!(!client.upload(id, &messages) && client.uploaded(id) == WINDOW);
+    assert!(!client.upload(id, &messages));
+    assert_eq!(client.uploaded(id), WINDOW);
     let other = client.open(PUT, &[]);
-    assert!(client.upload(other, &prefixed(&[2; 300_000])) && client.requests().len() == 1);
+    assert!(client.upload(other, &prefixed(&[2; 300_000])));
+    assert_eq!(client.requests().len(), 1);
     client.pass(Duration::from_secs(60));
     client.call(0).is_full = false;
     client.wake();
-    assert!(client.upload(id, &messages) && client.call(0).requests == vec![[1; 995]; 300]);
+    assert!(client.upload(id, &messages));
+    assert!(client.call(0).requests == vec![[1; 995]; 300]);
 }
 
 #[test]
 fn replies_are_taken_from_a_call_only_while_its_stream_has_window() {
     let mut client = Http2Client::new();
     let id = client.open(WATCH, &[]);
-    (0..100).for_each(|number| client.call(0).reply([number; 9_995]));
+    for number in 0..100 {
+        client.call(0).reply([number; 9_995]);
+    }
     client.wake();
     assert_eq!((client.seen(id).body.len(), client.call(0).steps.len()), (WINDOW, 100 - 7));
     client.send(&window_update(id, 1 << 20));
@@ -177,7 +186,8 @@ fn replies_are_taken_from_a_call_only_while_its_stream_has_window() {
 #[test]
 fn a_long_reply_does_not_hold_up_a_later_short_one() {
     let mut client = Http2Client::new();
-    let (long, short) = (client.unary(PUT, b""), client.id());
+    let long = client.unary(PUT, b"");
+    let short = client.id();
     client.send(&window_update(long, 1 << 30));
     client.call(0).reply(vec![1; 1 << 20]);
     client.wake();
@@ -217,7 +227,9 @@ fn a_client_that_is_refused_before_its_messages_arrive_keeps_its_connection() {
 fn a_stop_answers_the_submitted_calls_and_ends_all_others() {
     for is_asked_by_the_service in [false, true] {
         let mut client = Http2Client::new();
-        let (watch, partial, submitted) = (client.open(WATCH, &[]), client.open(PUT, &[]), client.unary(PUT, b"put"));
+        let watch = client.open(WATCH, &[]);
+        let partial = client.open(PUT, &[]);
+        let submitted = client.unary(PUT, b"put");
         client.script().must_close = is_asked_by_the_service;
         if is_asked_by_the_service {
             client.wake()
@@ -235,7 +247,8 @@ fn a_stop_answers_the_submitted_calls_and_ends_all_others() {
 /// The GOAWAY waits behind the unread output, so the library still accepts the late stream.
 #[test]
 fn during_a_stop_a_reply_gets_its_window_and_no_further_call_is_served() {
-    let (mut client, reply) = (Http2Client::new(), vec![7; 400_000]);
+    let mut client = Http2Client::new();
+    let reply = vec![7; 400_000];
     let id = client.unary(PUT, b"");
     client.send(&window_update(id, 100_000));
     client.call(0).reply(reply.clone());
@@ -263,7 +276,8 @@ fn the_gateway_is_also_served_over_http2() {
 #[test]
 fn each_call_is_counted_once_with_its_code() {
     let mut client = Http2Client::echoed();
-    let (watch, _) = (client.open(WATCH, &[]), client.open(WATCH, &[]));
+    let watch = client.open(WATCH, &[]);
+    client.open(WATCH, &[]);
     client.unary(PUT, b"");
     client.open(PUT, &[("grpc-timeout", "?")]);
     client.unary("/etcdserverpb.Auth/UserAdd", b"");

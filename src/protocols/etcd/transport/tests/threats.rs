@@ -41,9 +41,15 @@ fn a_reset_call_counts_until_its_work_has_ended() {
 /// The client resends the calls above the GOAWAY, so none of them may reach the service.
 #[test]
 fn rapid_resets_end_the_connection_with_a_goaway_above_all_submitted_calls() {
-    let (mut client, mut resets) = (Http2Client::echoed(), 0);
+    let mut client = Http2Client::echoed();
+    let mut resets = 0;
     while client.goaway.is_none() {
-        let mut bytes: Vec<u8> = (0..50).map(|_| client.id()).flat_map(|id| [unary(id, PUT, b"reset"), reset(id)].concat()).collect();
+        let mut bytes = Vec::new();
+        for _ in 0..50 {
+            let id = client.id();
+            bytes.extend(unary(id, PUT, b"reset"));
+            bytes.extend(reset(id));
+        }
         let id = client.id();
         bytes.extend(unary(id, PUT, id.to_string().as_bytes()));
         client.send(&bytes);
@@ -92,7 +98,8 @@ fn a_settings_frame_with_too_many_entries_ends_the_connection() {
 #[test]
 fn pings_and_settings_of_a_client_that_does_not_read_end_the_connection() {
     for flood in [frame(PING, 0, 0, b"12345678"), frame(SETTINGS, 0, 0, &[])] {
-        let (mut client, mut sent) = (Http2Client::new(), 0);
+        let mut client = Http2Client::new();
+        let mut sent = 0;
         while !client.is_closed() {
             client.send(&flood.repeat(100));
             sent += 100;
@@ -133,7 +140,8 @@ fn an_announced_length_reserves_nothing() {
 #[test]
 fn large_messages_take_turns_when_memory_is_short_and_small_ones_pass() {
     // The input share has 1 MiB.
-    let (memory, message) = (ClientMemory::new(4 << 20), prefixed(&[7; 600_000]));
+    let memory = ClientMemory::new(4 << 20);
+    let message = prefixed(&[7; 600_000]);
     let mut clients = [(); 2].map(|()| Http2Client::with(&memory, Arc::default()));
     let streams = [0, 1, 0, 1].map(|client: usize| (client, clients[client].open(PUT, &[])));
     for (turn, (client, id)) in streams.into_iter().enumerate() {
@@ -143,10 +151,17 @@ fn large_messages_take_turns_when_memory_is_short_and_small_ones_pass() {
     clients[1].unary(PUT, b"small");
     assert_eq!(clients[1].call(2).requests.len(), 1);
     for _ in streams {
-        clients.iter_mut().for_each(|client| client.pass(10 * INSTANT));
-        let mut complete =
-            streams.iter().filter(|(client, id)| clients[*client].upload(*id, &message) && clients[*client].code(*id).is_none());
-        let (Some((client, id)), None) = (complete.next(), complete.next()) else { panic!("one message has the memory") };
+        for client in &mut clients {
+            client.pass(10 * INSTANT);
+        }
+        let mut complete = Vec::new();
+        for (client, id) in streams {
+            let is_uploaded = clients[client].upload(id, &message);
+            if is_uploaded && clients[client].code(id).is_none() {
+                complete.push((client, id));
+            }
+        }
+        let [(client, id)] = &complete[..] else { panic!("one message has the memory") };
         assert!(clients[*client].call(*id as usize / 2).requests == [&message[5..]] && !is_released(&memory));
         clients[*client].call(*id as usize / 2).reply("done");
         clients[*client].wake();
@@ -166,7 +181,9 @@ fn the_request_of_a_stream_stays_charged_until_the_call_has_dealt_with_it() {
             assert!(client.upload(id, &prefixed(&vec![7; bytes])));
         }
         assert!(client.requests().len() == streams && !is_released(&memory), "{streams} of {bytes} bytes");
-        (0..streams).for_each(|number| client.call(number).is_full = false);
+        for number in 0..streams {
+            client.call(number).is_full = false;
+        }
         client.wake();
         assert!(is_released(&memory));
     }
@@ -174,17 +191,21 @@ fn the_request_of_a_stream_stays_charged_until_the_call_has_dealt_with_it() {
 
 #[test]
 fn one_connection_cannot_reserve_the_whole_input_share() {
-    let (mut client, start) = (Http2Client::new(), prefixed(&vec![0; 12 << 20])[..200_000].to_vec());
+    let mut client = Http2Client::new();
+    let start = prefixed(&vec![0; 12 << 20])[..200_000].to_vec();
     let have_window = [(); 3].map(|()| client.open(PUT, &[])).map(|id| client.upload(id, &start));
     assert_eq!(have_window, [true, true, false]);
 }
 
 #[test]
 fn a_message_that_is_too_slow_or_gets_no_memory_ends_in_time() {
-    let (memory, message, frame_time) = (ClientMemory::new(4 << 20), prefixed(&[7; 600_000]), Limits::default().frame_time);
+    let memory = ClientMemory::new(4 << 20);
+    let message = prefixed(&[7; 600_000]);
+    let frame_time = Limits::default().frame_time;
     let mut client = Http2Client::with(&memory, Arc::default());
     let [large, waiting, trickling, silent] = [PUT, PUT, WATCH, PUT].map(|path| client.open(path, &[]));
-    assert!(client.upload(large, &message[..500_000]) && !client.upload(waiting, &message));
+    assert!(client.upload(large, &message[..500_000]));
+    assert!(!client.upload(waiting, &message));
     for bytes in 1..=10 {
         client.upload(trickling, &message[..bytes]);
         assert_eq!([large, waiting, trickling, silent].map(|id| client.code(id)), [None; 4]);
@@ -210,10 +231,13 @@ fn calls_beyond_the_session_share_are_refused() {
 
 #[test]
 fn a_closed_window_resets_its_stream_unless_the_client_takes_something() {
-    let (memory, stall_time) = (plenty(), Limits::default().stall_time);
+    let memory = plenty();
+    let stall_time = Limits::default().stall_time;
     let mut client = Http2Client::with(&memory, Arc::default());
-    let [closed, slow] = [(); 2].map(|()| client.unary(PUT, b""));
-    (0..2).for_each(|number| client.call(number).reply(vec![0; 1 << 20]));
+    let closed = client.unary(PUT, b"");
+    let slow = client.unary(PUT, b"");
+    client.call(0).reply(vec![0; 1 << 20]);
+    client.call(1).reply(vec![0; 1 << 20]);
     client.wake();
     for _ in 0..4 {
         client.listen();
@@ -231,7 +255,8 @@ fn a_closed_window_resets_its_stream_unless_the_client_takes_something() {
 
 #[test]
 fn a_slow_client_gives_way_to_a_reply_that_waits_for_memory() {
-    let (mut client, stall_time) = (Http2Client::new(), Limits::default().stall_time);
+    let mut client = Http2Client::new();
+    let stall_time = Limits::default().stall_time;
     let slow = client.unary(PUT, b"");
     client.call(0).reply(vec![0; 1 << 20]);
     client.wake();
@@ -257,7 +282,8 @@ fn an_evicted_watcher_is_reset() {
 
 #[test]
 fn an_unauthenticated_client_gets_no_memory_from_the_budget() {
-    let (memory, users) = (plenty(), Arc::new(Users::new(Some(Hash::of(b"secret")), false)));
+    let memory = plenty();
+    let users = Arc::new(Users::new(Some(Hash::of(b"secret")), false));
     users.attach(fixture::open().store);
     let mut client = Http2Client::with(&memory, Arc::new(Caller::new(users, Ipv4Addr::LOCALHOST.into())));
     for (metadata, status) in [(&[][..], Status::USER_EMPTY), (&[("token", "wrong")], Status::INVALID_TOKEN)] {
