@@ -108,8 +108,7 @@ pub(super) fn grpc_message(status: &Status) -> String {
     for byte in status.message[..status.message.floor_char_boundary(STATUS_TEXT_BYTES_MAX)].bytes() {
         match byte {
             b' '..=b'~' if byte != b'%' => encoded.push(byte.into()),
-            // Writing to a string cannot fail.
-            _ => _ = write!(encoded, "%{byte:02X}"),
+            _ => write!(encoded, "%{byte:02X}").expect("writing to a string cannot fail"),
         }
     }
     encoded

@@ -213,8 +213,10 @@ impl Socket<'_> {
             discarded.clear();
             match socket.receive_now(&mut discarded) {
                 Ok(1..) => {}
-                // Ignore errors: the next receive tells.
-                Err(Errno::AGAIN) => _ = poll(&mut [PollFd::new(socket, PollFlags::IN)], Some(&timespec(left))),
+                Err(Errno::AGAIN) => {
+                    // Ignore errors: the next receive tells.
+                    let _ = poll(&mut [PollFd::new(socket, PollFlags::IN)], Some(&timespec(left)));
+                }
                 Ok(0) | Err(_) => break,
             }
         }

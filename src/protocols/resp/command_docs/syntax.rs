@@ -129,5 +129,6 @@ fn group(text: &mut &'static str, end: &str) -> Option<Argument> {
     while alternatives.is_empty() || skip(text, "|") {
         alternatives.push(Argument::block(sequence(text).filter(|parts| !parts.is_empty())?));
     }
-    skip(text, end).then(|| Argument::join(alternatives, ONE_OF, "-or-"))
+    *text = text.strip_prefix(end)?;
+    Some(Argument::join(alternatives, ONE_OF, "-or-"))
 }
