@@ -62,7 +62,7 @@ fn empty_nodes_bootstrap_one_cluster_and_link_up_in_every_start_order() {
 
 #[test]
 fn a_wiped_node_waits_and_can_be_stopped() {
-    let (sites, bootstrap) = sites(2);
+    let (sites, bootstrap) = sites(3);
     let node = sites[0].start(1, &bootstrap);
     let members: Vec<String> = sites.iter().map(|site| site.id.clone()).collect();
     let wiped = TestHost {
@@ -76,8 +76,16 @@ fn a_wiped_node_waits_and_can_be_stopped() {
     let stop = AtomicBool::new(false);
     thread::scope(|scope| {
         let waiting = scope.spawn(|| join(&wiped, &members, &stop));
-        thread::sleep(Duration::from_millis(300));
-        assert!(!waiting.is_finished(), "a wiped node must not come back by itself");
+        // It asks all members in each round, so its hellos at the third site count the rounds.
+        let mut rounds = 0;
+        while rounds < 4 {
+            assert!(!waiting.is_finished(), "a wiped node must not come back by itself");
+            let (mut stream, _) = sites[2].listener.accept().expect("the nodes dial");
+            let Ok(Some(frame)) = frame::read(&mut stream) else { continue };
+            if matches!(Greeting::decode(&frame), Ok(Greeting::Hello(hello)) if hello.id == wiped.id) {
+                rounds += 1;
+            }
+        }
         stop.store(true, Ordering::SeqCst);
         assert!(matches!(waiting.join().expect("no panic"), Err(Error::Closed)));
     });

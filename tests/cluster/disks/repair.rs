@@ -9,10 +9,10 @@ use apexkv::storage::disk::real::RealDisk;
 use apexkv::storage::recovery::directory::Directory;
 use apexkv::storage::repair::OpenOutcome;
 use apexkv_client::{MemberProgress, MemberRequest};
+use byteorder::{ByteOrder, LE};
 use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
 const KEYS: usize = 60;
 
@@ -29,20 +29,19 @@ pub(crate) fn stopped_with_values(keys: usize) -> Cluster {
     }
     let (leader, _) = cluster.wait_leader();
     cluster.wait_caught_up(leader);
-    let batches = |cluster: &Cluster| -> Vec<u64> {
-        let counters = cluster.nodes.iter().filter_map(|node| node.status());
-        counters.map(|status| status.0["counters"]["log_batches"].as_u64().unwrap_or(0)).collect()
-    };
-    let mut before = batches(&cluster);
-    wait_for("closing batches", TIMEOUT, || {
-        std::thread::sleep(Duration::from_millis(300));
-        let now = batches(&cluster);
-        let still = now == before;
-        before = now;
-        still.then_some(())
-    });
+    let last = cluster.nodes[leader].wait_status("answers", |_| true).number("commit_index");
+    wait_for("closing batches", TIMEOUT, || cluster.nodes.iter().all(|node| is_closed_after(node, last)).then_some(()));
     cluster.stop_all();
     cluster
+}
+
+/// Whether a node's log has a closing batch, one without records, after the entry `index`. The storage format has the layout of its header.
+fn is_closed_after(node: &Node, index: u64) -> bool {
+    let is_closing =
+        |header: &[u8]| header.starts_with(b"AKVB") && LE::read_u32(&header[48..]) == 0 && LE::read_u64(&header[64..]) >= index;
+    // A segment that is being prepared may disappear.
+    let mut segments = node.segments().into_iter().filter_map(|path| std::fs::read(path).ok());
+    segments.any(|bytes| bytes.windows(96).step_by(16).any(is_closing))
 }
 
 /// Flips a byte of a value in a node's log. Returns the file and offset.
