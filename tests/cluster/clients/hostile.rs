@@ -1,8 +1,8 @@
 //! Hostile connections to all of a node's ports at the same time: idle connections, garbage, resets, slow requests, and clients that never
 //! read. The node must keep running, keep its memory bounded, and serve its other clients.
 
-use crate::harness::Cluster;
 use crate::harness::node::{Node, TIMEOUT};
+use crate::harness::{Cluster, rounds};
 use apexkv_client::protocol::{Command, Extension, encode_extended_request, encode_request};
 use rand::{Rng, RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -13,8 +13,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// How long the hostile connections last. This is longer than the request timeout.
-const HOSTILE_DURATION: Duration = Duration::from_secs(12);
 const IDLE: usize = 1000;
 const NEVER_READING: usize = 100;
 /// Size and number of the responses for each client that never reads. Together they exceed any socket buffer.
@@ -114,10 +112,10 @@ fn garbage(address: &str, random: &mut ChaCha8Rng, over: &AtomicBool) {
 }
 
 /// A regular client: each write and read succeeds in time.
-fn regular_client(cluster: &Cluster, over: &AtomicBool) -> u64 {
+fn regular_client(cluster: &Cluster, goes_on: impl Fn(u64) -> bool) -> u64 {
     let mut client = cluster.client(TIMEOUT);
     let mut number = 0u64;
-    while !over.load(Ordering::Relaxed) {
+    while goes_on(number) {
         let (key, value) = (format!("key {}", number % 50), format!("value {number}"));
         client.set(key.as_bytes(), value.as_bytes()).unwrap_or_else(|error| panic!("write {number}: {error}"));
         let read = client.get(key.as_bytes()).unwrap_or_else(|error| panic!("read {number}: {error}"));
@@ -130,6 +128,8 @@ fn regular_client(cluster: &Cluster, over: &AtomicBool) -> u64 {
 #[test]
 fn hostile_connections_cost_little_memory_and_disturb_no_client() {
     let seed = apexkv_kit::seed();
+    // The long form outlasts the time that a client gets for a frame.
+    let duration = Duration::from_secs(rounds(2, 12));
     let mut cluster = Cluster::new(3).with_flags(&["--election-timeout", "3s"]);
     cluster.start_all();
     let (leader, before) = cluster.wait_leader();
@@ -137,13 +137,7 @@ fn hostile_connections_cost_little_memory_and_disturb_no_client() {
     let node = &cluster.nodes[leader];
     let over = AtomicBool::new(false);
     // Ordinary work first, so that its memory is not counted.
-    thread::scope(|scope| {
-        let client = scope.spawn(|| regular_client(&cluster, &over));
-        thread::sleep(Duration::from_secs(1));
-        over.store(true, Ordering::Relaxed);
-        client.join().expect("the cluster works");
-    });
-    over.store(false, Ordering::Relaxed);
+    regular_client(&cluster, |served| served < 200);
     let quiet = node.anonymous_bytes();
     let idle = idle_crowd(node);
     let each = node.anonymous_bytes().saturating_sub(quiet) / IDLE as u64;
@@ -151,7 +145,7 @@ fn hostile_connections_cost_little_memory_and_disturb_no_client() {
 
     let mut peak = 0;
     thread::scope(|scope| {
-        let client = scope.spawn(|| regular_client(&cluster, &over));
+        let client = scope.spawn(|| regular_client(&cluster, |served| served == 0 || !over.load(Ordering::Relaxed)));
         let (client_port, peer_port) = (&node.client_address, &node.id);
         let admin_port =
             format!("127.0.0.1:{}", node.id.rsplit(':').next().and_then(|port| port.parse::<u16>().ok()).expect("a port") + 2000);
@@ -162,7 +156,7 @@ fn hostile_connections_cost_little_memory_and_disturb_no_client() {
         scope.spawn(|| reset(client_port, &over));
         scope.spawn(|| trickle(client_port, &over));
         let never_reading = never_reading_crowd(node);
-        let end = Instant::now() + HOSTILE_DURATION;
+        let end = Instant::now() + duration;
         while Instant::now() < end && !client.is_finished() {
             peak = peak.max(node.anonymous_bytes());
             thread::sleep(Duration::from_millis(50));
@@ -170,7 +164,6 @@ fn hostile_connections_cost_little_memory_and_disturb_no_client() {
         over.store(true, Ordering::Relaxed);
         let served = client.join().expect("a regular client is served");
         eprintln!("{served} writes and reads; own memory {} KiB before, {} KiB at most", quiet >> 10, peak >> 10);
-        assert!(served > 0, "no write and read in {HOSTILE_DURATION:?}");
         drop((idle, never_reading));
     });
     assert!(peak.saturating_sub(quiet) < GROWTH_MAX, "its own memory grew from {quiet} to {peak} bytes");

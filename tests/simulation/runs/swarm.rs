@@ -97,8 +97,9 @@ fn try_seeds(usual: u64, plan_of: fn(u64) -> Plan, missing: fn(&SwarmProgress, u
     let first = setting::<u64>("APEXKV_FIRST").unwrap_or(0);
     let seeds = setting::<u64>("APEXKV_SEEDS").unwrap_or(usual);
     let failures_max = setting::<u64>("APEXKV_FAILURES").unwrap_or(FAILURES_MAX);
-    let threads =
-        setting::<u64>("APEXKV_THREADS").unwrap_or(std::thread::available_parallelism().map_or(1, |threads| threads.get() as u64));
+    // In `make check`, clusters run beside the simulator, and a starved node looks like a dead one.
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    let threads = setting("APEXKV_THREADS").unwrap_or(if seeds <= SEEDS { 1 } else { cores });
     let next = AtomicU64::new(first);
     let progress = Mutex::new(SwarmProgress::begin(first, seeds, setting::<u64>("APEXKV_PROGRESS").is_some()));
     let failures = Mutex::new(Vec::new());
