@@ -117,7 +117,7 @@ pub(crate) fn run(arguments: &[&str]) -> Exited {
 
 /// Sends a signal by name to a process.
 pub(crate) fn signal(pid: u32, name: &str) {
-    let status = Command::new("kill").arg(format!("-{name}")).arg(pid.to_string()).status().expect("there is a kill");
+    let status = Command::new("/bin/sh").arg("-c").arg(format!("kill -{name} {pid}")).status().expect("there is a shell");
     assert!(status.success(), "kill -{name} {pid}");
 }
 

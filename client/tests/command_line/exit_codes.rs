@@ -4,6 +4,8 @@ use crate::fake::{Act, FakeNode, dead_endpoint, response, version};
 use crate::program::{code, command, objects, run};
 use apexkv_client::protocol::Status;
 use apexkv_kit::wait_until;
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 use serde_json::json;
 use std::fs::File;
 use std::process::{Child, Command, Output, Stdio};
@@ -98,8 +100,7 @@ fn an_interrupt_is_exit_130() {
     let node = FakeNode::start(|_, _| Act::Silence);
     let mut child = command(&node.endpoint).args(["set", "k", "v"]).spawn().expect("the binary starts");
     wait_until("the request arrives", || !node.frames().is_empty());
-    let killed = Command::new("kill").args(["-INT", &child.id().to_string()]).status().expect("kill is part of every system");
-    assert!(killed.success());
+    kill(Pid::from_raw(child.id() as i32), Signal::SIGINT).expect("the child is ours");
     assert_eq!(child.wait().expect("the child ends").code(), Some(130));
 }
 

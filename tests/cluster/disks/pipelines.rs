@@ -7,10 +7,18 @@ use crate::harness::tool::ToolResult;
 use serde_json::Value;
 use std::process::{Command, Stdio};
 
+/// Shell functions for the programs in the pipelines. Python stands in for those that a small system lacks.
+const PROGRAMS: &str = r#"
+apexkv() { "$0" "$@"; }
+gzip() { python3 -m gzip ${1:+-d}; }
+tar() { python3 -c 'import sys, tarfile; tarfile.open(mode="w|", fileobj=sys.stdout.buffer).add(sys.argv[1])' "$2"; }
+cmp() { [ "$(cat "$1" | cksum)" = "$(cksum <"$2")" ]; }
+"#;
+
 /// Runs a line of bash in the scratch directory. `$NODE` expands to the node's arguments.
 fn shell(cluster: &Cluster, line: &str) -> ToolResult {
     let mut bash = Command::new("bash");
-    bash.args(["-o", "pipefail", "-c", &format!("apexkv() {{ \"$0\" \"$@\"; }}; {line}"), env!("CARGO_BIN_EXE_apexkv")]);
+    bash.args(["-o", "pipefail", "-c", &format!("{PROGRAMS}{line}"), env!("CARGO_BIN_EXE_apexkv")]);
     bash.env_clear().envs(std::env::var_os("PATH").map(|path| ("PATH", path)));
     bash.env("NODE", format!("--id {} --data-dir node-0", cluster.nodes[0].id)).current_dir(cluster.scratch()).stdin(Stdio::null());
     let output = bash.output().expect("bash can be started");
