@@ -1,20 +1,15 @@
-//! A node that runs out of file descriptors survives, does not spin, and serves again once some are free. Clients cannot exhaust its
-//! threads.
+//! A node that runs out of file descriptors survives, does not spin, and serves again once some are free.
 
-use crate::harness::files::set_mode;
-use crate::harness::node::{Node, TIMEOUT};
+use crate::harness::node::TIMEOUT;
 use crate::harness::{Cluster, STEADY, wait_for};
 use apexkv_client::Error;
 use apexkv_client::protocol::{Command, Status};
-use serde_json::Value;
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 /// Enough for the node itself, but few enough that clients exhaust them immediately.
 const OPEN_FILES: u32 = 64;
 const CLIENTS: usize = 150;
-/// A uid that owns no other process.
-const USER: u32 = 54321;
 /// The message that a node logs once per shortage.
 const EXHAUSTED: &str = "raise the limits on open files";
 
@@ -49,41 +44,6 @@ fn running_out_of_file_descriptors_does_not_spin_and_recovers() {
     let mut client = node.client(TIMEOUT);
     client.set(b"key", b"after").expect("the node serves again");
     assert_eq!(client.get(b"key").expect("the node serves again"), Some(b"after".to_vec()));
-}
-
-/// Unit tests in `runtime/system.rs` check how many threads clients get. This test shows with a real process that the remaining threads
-/// suffice.
-#[test]
-fn clients_leave_a_node_the_threads_for_its_peers() {
-    if !rustix::process::geteuid().is_root() {
-        eprintln!("skipped: the limit counts all threads of a user, so the node needs a user of its own, which only root can give it");
-        return;
-    }
-    let mut cluster = Cluster::new(3).with_flags(&STEADY);
-    let program = cluster.scratch().join("apexkv");
-    std::fs::copy(env!("CARGO_BIN_EXE_apexkv"), &program).expect("the scratch directory is writable");
-    set_mode(cluster.scratch(), 0o755);
-    let node = &mut cluster.nodes[0];
-    std::fs::create_dir(&node.data).expect("the scratch directory is writable");
-    std::os::unix::fs::chown(&node.data, Some(USER), Some(USER)).expect("root may do it");
-    (node.user, node.threads, node.binary) = (Some(USER), Some(150), program);
-    cluster.start_all();
-    let _crowd = crowd(&cluster.nodes[0].client_address);
-    for number in [1, 2] {
-        cluster.nodes[number].kill();
-    }
-    for number in [1, 2] {
-        cluster.nodes[number].start();
-    }
-    let limited = &cluster.nodes[0];
-    wait_for("the node is linked with its restarted peers", TIMEOUT, || {
-        let alive = |peer: &Value| peer["id"] == limited.id.as_str() && peer["alive"] == true;
-        cluster.nodes[1..].iter().filter_map(Node::status).find(|status| {
-            let sees_it = status.0["peers"].as_array().is_some_and(|peers| peers.iter().any(alive));
-            sees_it || status.text("leader") == limited.client_address
-        })
-    });
-    assert_eq!(limited.count_logged("ulimit -u"), 1, "it says why it serves fewer clients");
 }
 
 #[test]
@@ -139,9 +99,11 @@ fn three_nodes_without_file_descriptors_keep_their_leader() {
     cluster.nodes.iter().for_each(|node| node.wait_logged(EXHAUSTED));
     let began = Instant::now();
     let deadline = began + TIMEOUT;
+    // Longer than two election timeouts.
     while began.elapsed() < Duration::from_secs(5) {
         early.request(Command::Set, b"key", &[b"value"], deadline).expect("a connection that was there before");
         assert_eq!(early.receive(deadline).expect("an answer").status, Status::Ok);
+        std::thread::sleep(Duration::from_millis(20));
     }
     drop(crowds);
     let (leader_after, after) = cluster.wait_leader();

@@ -3,6 +3,7 @@
 //! | file | provides |
 //! |---|---|
 //! | `node` | one process: start, kill, pause, inspect |
+//! | `other_user` | running the server as another user |
 //! | `ports` | unused port numbers, and a limit on concurrent clusters |
 //! | `proxy` | links between nodes that a test can partition or throttle |
 //! | `ledger` | writers, and a check that their acknowledged writes survive |
@@ -14,6 +15,7 @@
 pub(crate) mod files;
 pub(crate) mod ledger;
 pub(crate) mod node;
+pub(crate) mod other_user;
 mod ports;
 pub(crate) mod proxy;
 pub(crate) mod raw;
@@ -60,10 +62,19 @@ impl Cluster {
 
     /// Like [`Cluster::new`], but with the default timeouts.
     pub(crate) fn with_default_timeouts(count: usize) -> Cluster {
+        // Use the build directory, because the system's temporary directory may be in memory and fsyncs must be real.
+        Cluster::in_directory(Path::new(env!("CARGO_TARGET_TMPDIR")), count)
+    }
+
+    /// Like [`Cluster::new`], in a place that other users can reach; see [`other_user::share_server`].
+    pub(crate) fn public(count: usize) -> Cluster {
+        Cluster::in_directory(&other_user::public_directory(), count).with_flags(&TOLERANT)
+    }
+
+    fn in_directory(parent: &Path, count: usize) -> Cluster {
         let permit = ClusterPermit::acquire();
         let ports = PortBlock::claim();
-        // Use the build directory, because the system's temporary directory may be in memory and fsyncs must be real.
-        let scratch = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("the build directory is writable");
+        let scratch = tempfile::tempdir_in(parent).expect("the directory is writable");
         let ids: Vec<String> = (0..count).map(|number| format!("127.0.0.1:{}", ports.peer(number))).collect();
         let node = |number: usize| {
             let peers = ids.iter().filter(|id| **id != ids[number]).cloned().collect();

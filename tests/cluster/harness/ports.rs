@@ -5,11 +5,11 @@ use parking_lot::{Condvar, Mutex};
 use std::net::{TcpListener, UdpSocket};
 
 /// Maximum number of concurrent clusters. Two cores suffice, because nodes are mostly idle.
-const CLUSTERS_MAX: usize = 6;
+const CLUSTERS_MAX: usize = 8;
 /// Number of peer ports per cluster.
 const BLOCK: u16 = 10;
-/// Keeps ports above the well-known ones and below the ephemeral range.
-const REGIONS: std::ops::Range<u16> = 4..10;
+/// Ports 12000 to 17999: above those of `make cluster`, and below those that the chaos tool takes for its own clusters.
+const REGIONS: std::ops::Range<u16> = 4..6;
 /// A region holds 1,000 peer ports, then 1,000 client ports, then 1,000 admin ports, matching a node's port offsets.
 const REGION: u16 = 3000;
 

@@ -2,6 +2,7 @@
 
 use crate::harness::files::{flip_byte, set_mode};
 use crate::harness::node::{Node, TIMEOUT};
+use crate::harness::other_user::share_server;
 use crate::harness::{Cluster, wait_for};
 use rustix::process::geteuid;
 use std::net::{TcpListener, TcpStream};
@@ -106,7 +107,7 @@ fn a_directory_of_another_node_ends_with_exit_code_7_and_both_names() {
 
 #[test]
 fn a_directory_that_cannot_be_used_ends_with_exit_code_7_and_its_name() {
-    let mut cluster = Cluster::new(1);
+    let mut cluster = Cluster::public(1);
     let scratch = cluster.scratch().to_path_buf();
     let node = &mut cluster.nodes[0];
     node.data = scratch.join("file");
@@ -139,18 +140,20 @@ fn unprivileged(node: &Node, scratch: &Path) -> Node {
     limited.id.clone_from(&node.id);
     limited.flags.clone_from(&node.flags);
     if geteuid().is_root() {
-        set_mode(scratch, 0o755);
         limited.user = Some(UNPRIVILEGED);
-        limited.binary = scratch.join("apexkv");
-        std::fs::copy(env!("CARGO_BIN_EXE_apexkv"), &limited.binary).expect("the scratch directory is writable");
-        set_mode(&limited.binary, 0o755);
+        limited.binary = share_server(scratch);
     }
     limited
 }
 
 /// A node with some values in its log, stopped.
 pub(crate) fn stopped_with_values() -> Cluster {
-    let mut cluster = Cluster::started(1);
+    fill_and_stop(Cluster::new(1))
+}
+
+/// Starts a new node, writes some values, and stops it.
+pub(crate) fn fill_and_stop(mut cluster: Cluster) -> Cluster {
+    cluster.start_all();
     let mut client = cluster.client_without_session(TIMEOUT);
     for number in 0..20 {
         client.set(format!("key {number}").as_bytes(), format!("needle {number} ").repeat(40).as_bytes()).expect("the node works");

@@ -3,8 +3,9 @@
 use crate::harness::Cluster;
 use crate::harness::files::{flip_byte, set_mode};
 use crate::harness::node::{Node, TIMEOUT};
+use crate::harness::other_user::share_server;
 use crate::harness::tool::{run, tool};
-use crate::operators::startup::stopped_with_values;
+use crate::operators::startup::{fill_and_stop, stopped_with_values};
 use rustix::process::geteuid;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -145,7 +146,7 @@ fn corruption_is_reported_with_file_and_offset_and_a_torn_write_is_not_corruptio
 
 #[test]
 fn wrong_usage_missing_permissions_and_wrong_directories_are_distinguished() {
-    let cluster = stopped_with_values();
+    let cluster = fill_and_stop(Cluster::public(1));
     let (dir, scratch) = (&cluster.nodes[0].data, cluster.scratch());
     for wrong in [&["check", "--fast"][..], &["check", "-o", "xml"], &["dump", "--keys", "--log"], &["check", "second"]] {
         let ended = tool(wrong, dir);
@@ -164,13 +165,14 @@ fn wrong_usage_missing_permissions_and_wrong_directories_are_distinguished() {
     assert_eq!(std::fs::read_dir(&empty).expect("it is ours").count(), 0, "nothing was made");
 
     // A user without permission to read the files, and then without permission to list them.
-    let (binary, user) = (scratch.join("apexkv"), geteuid().is_root().then_some(65534));
-    std::fs::copy(env!("CARGO_BIN_EXE_apexkv"), &binary).expect("the scratch directory is writable");
-    [scratch, &binary, dir].iter().for_each(|path| set_mode(path, 0o755));
+    let binary = share_server(scratch);
+    set_mode(dir, 0o755);
     let lock = dir.join("lock");
     let check_as_other_user = || {
         let mut command = Command::new(&binary);
-        user.map(|user| command.uid(user));
+        if geteuid().is_root() {
+            command.uid(65534);
+        }
         run(command.arg("check").arg(dir))
     };
     set_mode(&lock, 0o000);
