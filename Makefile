@@ -7,26 +7,29 @@ ARGS ?=
 # How many schedules `make sim` runs, and the first seed; each has its own number, so that another FIRST is another run.
 SEEDS ?= 100000
 FIRST ?= 0
-# Tests of clusters wait most of the time, so more of them run side by side than the machine has cores.
-export RUST_TEST_THREADS ?= 6
 BUILD := $(or $(CARGO_TARGET_DIR),target)
 BIN := $(BUILD)/release
+LINTED := --workspace --all-targets --test as_root --test upgrade
 # The commit of the last release.
-RELEASED := 5d66a8e
+RELEASED := 0bb8fa36
+# The last release that supports only feature level 1.
+LEVEL_1_RELEASE := 5d66a8e
 
 .DEFAULT_GOAL := help
-.PHONY: help cargo build test check proof bless sim cluster kill-leader demo chaos faults bench bench-compare bench-etcd growth
+.PHONY: help cargo python build test lint check root-test proof bless sim cluster kill-leader demo chaos faults bench bench-compare bench-etcd growth
 .PHONY: bench-capacity failover model bugbank fuzz fulldisk redis-tests redis-differential install uninstall deb clean
 .PHONY: doc package upgrade-test bench-build bench-pairs bench-coordination btrfs-test alerts-test lua-test manual-test
 .PHONY: sharding-test bench-collections bench-import queue-tests etcd-tests etcd-differential browser-test
 
 help:
 	@echo 'make build        build the server, the client and the chaos tool (release)'
-	@echo 'make test         run all tests; ONLY=word runs those with this word in their name'
-	@echo 'make check        format, lints and all tests; warnings are errors'
+	@echo 'make test         run all tests; ONLY=word runs those with this word in their name, IN=lib|cluster|... builds only that target'
+	@echo 'make check        format, lints and all tests; with STRICT=1 warnings are errors, as in CI'
+	@echo 'make lint         only the format and the lints'
+	@echo 'make root-test    the tests that need root'
 	@echo 'make proof        as make test, but the long tests try all their cases instead of a sample'
 	@echo 'make doc          build the documentation of the code; warnings are errors'
-	@echo 'make upgrade-test build the last release, then upgrade a loaded cluster node by node, and back'
+	@echo 'make upgrade-test build the releases 0.2.0 and 0.1.0; from each, upgrade a loaded cluster node by node, and back'
 	@echo 'make bless        record the transcripts of the Raft scripts and the valid fuzz inputs again; read the diff before you commit'
 	@echo 'make sim          simulate SEEDS=$(SEEDS) clusters with faults of all kinds, from seed FIRST=$(FIRST) on;'
 	@echo '                  with CHANGES=1 machines also come, go and are replaced'
@@ -83,19 +86,33 @@ build: cargo
 bench-build: cargo
 	@$(CARGO) build --release --workspace --bins
 
-# cargo-nextest is optional. It runs the test binaries side by side, but no documentation tests.
-test: cargo
-	@if $(CARGO) nextest --version >/dev/null 2>&1; then \
-	$(CARGO) nextest run --workspace $(ONLY) $(if $(ONLY),,&& $(CARGO) test --workspace --doc); \
-	else $(CARGO) test --workspace $(ONLY); fi
+python:
+	@command -v python3 >/dev/null || { echo 'make: the tests need python3, 3.9 or later' >&2; exit 1; }
 
-check: cargo
+test: cargo python
+	@CARGO='$(CARGO)' python3 -B tests/run.py $(IN) $(ONLY:%=--only %)
+
+# Each release of Rust brings new lints, which must not fail a user's check. CI sets STRICT.
+ifdef STRICT
+lint: cargo
 	$(CARGO) fmt --all --check
-	$(CARGO) clippy --workspace --all-targets --test upgrade -- -D warnings
+	$(CARGO) clippy $(LINTED) -- -D warnings
+else
+lint: cargo
+	@if $(CARGO) fmt --version >/dev/null 2>&1; then $(CARGO) fmt --all --check || echo 'make: run cargo fmt --all' >&2; \
+	else echo 'make: the format is not checked, because rustfmt is not installed' >&2; fi
+	@if $(CARGO) clippy --version >/dev/null 2>&1; then $(CARGO) clippy $(LINTED) -- --cap-lints warn; \
+	else echo 'make: the lints are not checked, because clippy is not installed' >&2; fi
+endif
+
+check: lint
 	@$(MAKE) --no-print-directory test
 
 proof: cargo
 	@APEXKV_THOROUGH=1 $(MAKE) --no-print-directory test
+
+root-test: cargo
+	$(CARGO) test --workspace --test as_root
 
 doc: cargo
 	RUSTDOCFLAGS='-D warnings' $(CARGO) doc --workspace --no-deps
@@ -103,10 +120,13 @@ doc: cargo
 package: cargo
 	$(CARGO) package --locked -p apexkv-client -p apexkv -p apexkv-chaos $(ARGS)
 
+# Upgrades from the commit $(1), whose feature level is $(2).
+UPGRADE = old=$$(CARGO='$(CARGO)' tests/upgrade/build-release.sh $(1) $(BUILD)/releases) && \
+	APEXKV_OLD=$$old APEXKV_OLD_LEVEL=$(2) $(CARGO) test --workspace --test upgrade upgraded -- --nocapture --test-threads 1
 upgrade-test: cargo
 	$(CARGO) build --workspace --bins
-	old=$$(CARGO='$(CARGO)' tests/upgrade/build-release.sh $(RELEASED) $(BUILD)/releases) && \
-	APEXKV_OLD=$$old $(CARGO) test --workspace --test upgrade upgraded -- --nocapture --test-threads 1
+	$(call UPGRADE,$(RELEASED),2)
+	$(call UPGRADE,$(LEVEL_1_RELEASE),1)
 
 bless: cargo
 	APEXKV_BLESS=1 $(CARGO) test --test raft scripts

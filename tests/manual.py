@@ -83,11 +83,13 @@ class Terminal:
         (folder / "target/release").symlink_to(binaries)
         (folder / "variables").touch()
         endpoints = ",".join(f"localhost:{first_port + 1000 + node}" for node in range(3))
-        # With `true` as cargo, make builds nothing, and `make check` does not start this test again.
+        # With `true` as cargo, make builds nothing.
         self.environment = {"PATH": os.environ["PATH"], "CARGO": "true", "APEXKV_ENDPOINTS": endpoints, "APEXKV_TIMEOUT": "60s"}
 
     def localise(self, command: str) -> str:
         command = re.sub(r"\b900([123])\b", lambda port: str(self.first_port + 999 + int(port[1])), command)
+        # This script is a part of `make check`.
+        command = command.replace("make check", "make --dry-run check")
         return command.replace("make cluster", f"make cluster ARGS='--base-port {self.first_port}'")
 
     def run(self, command: str) -> tuple[int, str]:

@@ -1,6 +1,6 @@
-//! A rolling upgrade from the last release, back, and up again to feature level 2, under load: `make upgrade-test`.
+//! A rolling upgrade from a release and back, under load; from one of feature level 1, then up again to level 2: `make upgrade-test`.
 //!
-//! `APEXKV_OLD` is the directory with that release's binaries. After each restart, every node leads once, the leader is killed once, and
+//! `APEXKV_OLD` is the directory with that release's binaries, and `APEXKV_OLD_LEVEL` its feature level. After each restart, every node leads once, the leader is killed once, and
 //! the clients of every node must be served. While the versions are mixed, each also sends a snapshot to the other, and admits a
 //! replacement node that runs the other.
 
@@ -81,7 +81,10 @@ fn up_and_down(mut cluster: Cluster) {
     let acknowledged: u64 = ledgers.iter().map(|ledger| ledger.acknowledged).sum();
     assert_same_state(&mut cluster);
     println!("{} acknowledged writes, none lost", acknowledged + counted);
-    level::raise(&mut cluster);
+    let old_level: u32 = apexkv_kit::setting("APEXKV_OLD_LEVEL").expect("APEXKV_OLD_LEVEL is the feature level of the release");
+    if old_level == 1 {
+        level::raise(&mut cluster);
+    }
 }
 
 /// Replaces the node `lost` by restarting it with an empty directory.
