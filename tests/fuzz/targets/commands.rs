@@ -5,7 +5,7 @@
 
 use super::client::NoCluster;
 use super::engine::SingleNodeStore;
-use super::generator::{self, KEY_MAX, SECRET, USER, VALUE_MAX};
+use super::generator::{self, KEY_MAX, KnownCommand, SECRET, USER, VALUE_MAX};
 use super::memory::bounded;
 use apexkv::clients::evaluating::asker::ReplyTo;
 use apexkv::clients::limits::ClientLimits;
@@ -18,13 +18,13 @@ use apexkv::runtime::mailbox::{Receiver, unbounded};
 use apexkv::server::Values;
 use apexkv_client::protocol::{AUTH_PUT, Command, ResponseHeader, encode_request};
 use apexkv_client::user::{Grant, Hash, User};
-use apexkv_kit::resp::{array, reply_end};
+use apexkv_kit::resp::{Value, array, reply_end};
 use std::io::{ErrorKind, Read, Write};
 use std::mem::ManuallyDrop;
 use std::net::{SocketAddr, TcpStream};
 use std::panic;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
-use std::sync::{Arc, Mutex, Once};
+use std::sync::{Arc, Mutex, Once, OnceLock};
 use std::time::{Duration, Instant};
 
 /// The server is replaced after this many inputs, because its log only grows, and is replayed after each.
@@ -126,6 +126,15 @@ impl FuzzServer {
         answers
     }
 
+    /// Asks only the first server, as all have the same commands.
+    fn known_commands(&self) -> &'static [KnownCommand] {
+        static TABLE: OnceLock<Vec<KnownCommand>> = OnceLock::new();
+        TABLE.get_or_init(|| {
+            let replies = FuzzServer::exchange(&mut self.connect(), &with_trailer(&[array(&[b"COMMAND"])]), END);
+            generator::known_commands(&Value::parse(&mut &replies[..]))
+        })
+    }
+
     /// Runs the requests of the first connection, and then those of all others concurrently.
     fn redis(&self, connections: &[Vec<Vec<u8>>]) {
         let Some((first, others)) = connections.split_first() else { return };
@@ -206,8 +215,9 @@ pub(super) fn run(data: &[u8]) {
     let mut server = ManuallyDrop::new(kept.unwrap_or_else(if users { FuzzServer::with_users } else { FuzzServer::start }));
     server.inputs += 1;
     server.redis(&[vec![array(&[b"FLUSHALL"]), array(&[b"SCRIPT", b"FLUSH"])]]);
+    let table = server.known_commands();
     bounded(MEMORY_MAX, || match mode % 4 {
-        version @ 0..2 => server.redis(&generator::redis(bytes, version == 1)),
+        version @ 0..2 => server.redis(&generator::redis(table, bytes, version == 1)),
         form => server.binary(&generator::binary(bytes, form == 3)),
     });
     server.engine.lock().expect("no holder panics").check_restart();

@@ -3,8 +3,7 @@
 use apexkv_client::Transaction;
 use apexkv_client::protocol::coordination::{LEASE, SESSION, WATCH};
 use apexkv_client::protocol::{Command, Extension, encode_extended_request, encode_raw_request, encode_request};
-use apexkv_kit::resp::array;
-use std::sync::OnceLock;
+use apexkv_kit::resp::{Value, array};
 use std::time::Duration;
 
 /// The longest key and the longest value of the server.
@@ -285,52 +284,35 @@ fn arguments(byte: u8) -> Vec<Vec<u8>> {
     numbers.map(|number: u32| number.to_string().into_bytes()).collect()
 }
 
-/// Returns the names and arities in the server's command tables, read from their source so that no command is forgotten. Those of
-/// collections come last.
-fn table() -> &'static [(&'static str, isize)] {
-    static TABLE: OnceLock<Vec<(&str, isize)>> = OnceLock::new();
-    TABLE.get_or_init(|| {
-        let families = [
-            include_str!("../../../src/commands/mod.rs"),
-            include_str!("../../../src/commands/bits.rs"),
-            include_str!("../../../src/commands/hyperloglog.rs"),
-        ];
-        let session = include_str!("../../../src/protocols/resp/session.rs");
-        let collections = [
-            include_str!("../../../src/commands/hashes.rs"),
-            include_str!("../../../src/commands/lists/mod.rs"),
-            include_str!("../../../src/commands/sets.rs"),
-            include_str!("../../../src/commands/sorted_sets/mod.rs"),
-            include_str!("../../../src/commands/sort.rs"),
-            include_str!("../../../src/commands/streams/mod.rs"),
-            include_str!("../../../src/commands/introspection.rs"),
-        ];
-        let commands = |sources: &[&'static str]| sources.iter().flat_map(|source| rows(source, " Command::new(")).collect();
-        let table = [commands(&families), rows(session, " row("), commands(&collections)].concat();
-        assert!(table.len() <= 256, "one byte chooses among {} commands", table.len());
-        table
-    })
+/// A command that the server knows.
+pub(super) struct KnownCommand {
+    name: Vec<u8>,
+    /// The number of arguments, with the name. If negative, the least number.
+    arity: isize,
 }
 
-/// Returns the first two fields of each row of the table in a source file.
-fn rows(source: &'static str, row: &str) -> Vec<(&'static str, isize)> {
-    let (table, _) = source.split_once("static TABLE:").and_then(|(_, rest)| rest.split_once("\n];")).expect("a table of commands");
-    let fields = table.split(row).skip(1).map(|row| row.split(['"', ',']).collect::<Vec<_>>());
-    let rows: Vec<_> = fields.map(|fields| (fields[1], fields[3].trim().parse().expect("an arity"))).collect();
-    assert!(rows.len() >= 2, "only {rows:?} were found");
-    rows
+/// Reads the server's reply to COMMAND, so that no command is forgotten.
+pub(super) fn known_commands(reply: &Value) -> Vec<KnownCommand> {
+    let mut table = Vec::new();
+    for description in reply.items() {
+        let [name, Value::Line(arity), ..] = description.items() else { panic!("{description:?} describes no command") };
+        let arity = arity.trim_start_matches(':').parse().expect("an arity");
+        table.push(KnownCommand { name: name.bytes(), arity });
+    }
+    assert!((128..=256).contains(&table.len()), "one byte chooses among {} commands", table.len());
+    table
 }
 
-fn named(byte: u8, bytes: &mut impl Iterator<Item = u8>) -> Option<Vec<Vec<u8>>> {
-    let (name, count) = choose(table(), byte);
-    let more = if count < 0 { bytes.next()? % 4 } else { 0 };
-    let mut args = vec![name.into()];
-    args.extend(bytes.take(count.unsigned_abs() - 1 + usize::from(more)).flat_map(arguments));
+fn named(table: &[KnownCommand], byte: u8, bytes: &mut impl Iterator<Item = u8>) -> Option<Vec<Vec<u8>>> {
+    let KnownCommand { name, arity } = &table[usize::from(byte) % table.len()];
+    let more = if *arity < 0 { bytes.next()? % 4 } else { 0 };
+    let mut args = vec![name.clone()];
+    args.extend(bytes.take(arity.unsigned_abs() - 1 + usize::from(more)).flat_map(arguments));
     Some(args)
 }
 
 /// Generates the arguments of one command. An empty name is not a command, but starts the next connection.
-fn command(bytes: &mut impl Iterator<Item = u8>) -> Option<Vec<Vec<u8>>> {
+fn command(table: &[KnownCommand], bytes: &mut impl Iterator<Item = u8>) -> Option<Vec<Vec<u8>>> {
     let script = |text: &str| vec![b"eval".to_vec(), text.into(), b"0".to_vec()];
     match bytes.next()? {
         // A plain-text command with tabs between the arguments, up to the end of the line. This keeps the corpus readable.
@@ -339,7 +321,7 @@ fn command(bytes: &mut impl Iterator<Item = u8>) -> Option<Vec<Vec<u8>>> {
             Some(line.split(|byte| *byte == b'\t').map(|word| word[..word.len().min(VALUE_MAX)].to_vec()).collect())
         }
         // The bytes below these do not reach the end of the table.
-        128..191 => named(bytes.next()?, bytes),
+        128..191 => named(table, bytes.next()?, bytes),
         191 => Some(vec![Vec::new()]),
         192..224 => {
             let (function, count) = (choose(FUNCTIONS, bytes.next()?), bytes.next()? % 4);
@@ -348,9 +330,9 @@ fn command(bytes: &mut impl Iterator<Item = u8>) -> Option<Vec<Vec<u8>>> {
         }
         224.. => {
             let called = bytes.next()?;
-            Some([script("return redis.call(unpack(ARGV))"), named(called, bytes)?].concat())
+            Some([script("return redis.call(unpack(ARGV))"), named(table, called, bytes)?].concat())
         }
-        byte => named(byte, bytes),
+        byte => named(table, byte, bytes),
     }
 }
 
@@ -362,9 +344,9 @@ fn ends(args: &[Vec<u8>], is_resp3: bool) -> bool {
 }
 
 /// Generates Redis requests, in RESP2 or RESP3, for one or more connections.
-pub(super) fn redis(data: &[u8], is_resp3: bool) -> Vec<Vec<Vec<u8>>> {
+pub(super) fn redis(table: &[KnownCommand], data: &[u8], is_resp3: bool) -> Vec<Vec<Vec<u8>>> {
     let (mut bytes, mut sum) = (data.iter().copied(), 0);
-    let commands = std::iter::from_fn(|| command(&mut bytes)).filter(|words| !ends(words, is_resp3)).take(COMMANDS_MAX);
+    let commands = std::iter::from_fn(|| command(table, &mut bytes)).filter(|words| !ends(words, is_resp3)).take(COMMANDS_MAX);
     let fits = |args: &Vec<Vec<u8>>| {
         sum += args.iter().map(|arg| arg.len() + 8).sum::<usize>();
         sum <= BYTES_MAX
