@@ -36,6 +36,8 @@ SUITES = {
 }
 FAILED = re.compile(r"^test (\S+)(?: - should panic)? \.\.\. FAILED$", re.MULTILINE)
 PASSED = re.compile(r"^test (\S+)(?: - should panic)? \.\.\. ok$", re.MULTILINE)
+# How the simulator and the random tests of Raft name the one of their many seeds that fails.
+FAILING_SEED = re.compile(r"(?:replay: |failed with )APEXKV_SEED=(\d+)")
 
 
 @dataclass(frozen=True)
@@ -48,6 +50,7 @@ class Run:
     has_crashed: bool
     """Whether the program ended with an error, but named no test."""
     words: str
+    seed: str | None
 
     def is_failure(self) -> bool:
         return self.failed is not None or self.has_crashed
@@ -83,14 +86,14 @@ class Bank:
         self.stopping = threading.Event()
         self.tests = {suite: self.list_tests(SUITES[suite]) for suite in suites}
         self.locks = {(suite, test): threading.Lock() for suite, tests in self.tests.items() for test in tests}
-        self.sound: dict[tuple[str, str], bool] = {}
+        self.sound: dict[tuple[str, str, str | None], bool] = {}
 
     def list_tests(self, suite: Suite) -> list[str]:
         command = [str(self.programs[suite.target]), "--list", *suite.arguments]
         listed = subprocess.run(command, cwd=self.folder, check=True, stdout=subprocess.PIPE, text=True).stdout
         return re.findall(r"^(\S+): test$", listed, re.MULTILINE)
 
-    def run(self, suite: str, tests: list[str], bug: Bug | None) -> Run:
+    def run(self, suite: str, tests: list[str], bug: Bug | None, seed: str | None = None) -> Run:
         """Runs tests until the first one fails, or the suite's time is over."""
         environment = {
             # A search that has not found the bug within so many states of each set of bounds will not find it soon.
@@ -103,6 +106,8 @@ class Bank:
             "APEXKV_THOROUGH": "1",
             "RUST_BACKTRACE": "0",
         }
+        if seed:
+            environment["APEXKV_SEED"] = seed
         # With one thread, what a test prints would come between its name and its result.
         threads = max(2, os.cpu_count() or 1)
         command = [str(self.programs[SUITES[suite].target]), "--nocapture", f"--test-threads={threads}", "--exact", *tests]
@@ -123,14 +128,16 @@ class Bank:
                 process.wait()
             results = output.read_text(errors="replace")
             failed = next(iter(FAILED.findall(results)), None)
-            words = panic_message(errors.read_text(errors="replace"), failed)
-        return Run(PASSED.findall(results), failed, failed is None and status not in (None, 0), words)
+            said = errors.read_text(errors="replace")
+        has_crashed = failed is None and status not in (None, 0)
+        failing_seed = next(iter(FAILING_SEED.findall(said)), None)
+        return Run(PASSED.findall(results), failed, has_crashed, panic_message(said, failed), failing_seed)
 
-    def passes_without_bug(self, suite: str, test: str) -> bool:
+    def passes_without_bug(self, suite: str, test: str, seed: str | None) -> bool:
         with self.locks[suite, test]:
-            if (suite, test) not in self.sound:
-                self.sound[suite, test] = test in self.run(suite, [test], None).passed
-            return self.sound[suite, test]
+            if (suite, test, seed) not in self.sound:
+                self.sound[suite, test, seed] = test in self.run(suite, [test], None, seed).passed
+            return self.sound[suite, test, seed]
 
     def search(self, suite: str, tests: list[str], bug: Bug, notes: list[str]) -> Catch | None:
         """Finds a test that fails with the bug, does so again alone, and passes without it. On a busy machine, any test may fail once."""
@@ -146,25 +153,31 @@ class Bank:
             # Tests start in the order of their names, so the one that crashed is among the first that have not passed.
             suspect = run.failed or tests[0]
             tests.remove(suspect)
-            alone = self.run(suite, [suspect], bug)
+            seed = run.seed
+            alone = self.run(suite, [suspect], bug, seed)
+            if seed and not alone.is_failure():
+                # The seed was that of another test.
+                seed = None
+                alone = self.run(suite, [suspect], bug)
             if not alone.is_failure():
                 if run.failed:
                     notes.append(f"{suite}/{suspect} failed once, and not alone")
-            elif self.checks and not self.passes_without_bug(suite, suspect):
+            elif self.checks and not self.passes_without_bug(suite, suspect, seed):
                 notes.append(f"{suite}/{suspect} fails, or takes too long, without a bug too")
             else:
                 return Catch(suite, suspect, alone.words)
         return None
 
     def stages(self, bug: Bug) -> Iterator[tuple[str, list[str]]]:
-        """All tests in groups: those that the bug names, in whichever suite, then the rest of its suite, then the other suites."""
+        """All tests in groups: those that the bug names, those of its module, then the others. Its own suite goes first each time."""
         first, _, words = bug.suite.partition("/")
+        module = Path(bug.replacements[0].file).parts[1] + "::"
         suites = sorted(self.tests, key=lambda suite: suite != first)
-        named = {suite: [test for test in self.tests[suite] if words and words in test] for suite in suites}
-        for suite in suites:
-            yield suite, named[suite]
-        for suite in suites:
-            yield suite, [test for test in self.tests[suite] if test not in named[suite]]
+        left = dict(self.tests)
+        for part in [words, module, ""] if words else [""]:
+            for suite in suites:
+                yield suite, [test for test in left[suite] if part in test]
+                left[suite] = [test for test in left[suite] if part not in test]
 
     def try_bug(self, bug: Bug, every: bool, notes: list[str]) -> list[Catch]:
         """Returns the first catch, or with `every` the first of each suite."""
