@@ -1,7 +1,7 @@
 //! The commands that store some keys of one database. They are grouped into *writes*, each of which is atomic and can be repeated, so that
 //! a batch can be sent again from any write whose outcome is unknown.
 
-use super::record::{Bytes, Element, Kind};
+use super::record::{Bytes, Element, Kind, Origin};
 use super::resp::encode;
 
 /// A batch is sent at this size. The replies to it fit into what a node buffers for a client that is still sending.
@@ -13,8 +13,7 @@ const CREATING_GROUP: &[u8] = b"import";
 /// A SET, or a transaction that stores a part of a collection.
 pub(super) struct Write {
     pub(super) key: Bytes,
-    /// The line of the file; 0 for a key from a server.
-    pub(super) line: u64,
+    pub(super) origin: Origin,
     /// Where its commands start in the batch, and how many they are.
     pub(super) start: usize,
     pub(super) commands: usize,
@@ -72,29 +71,39 @@ impl Batch {
         self.command(&args.iter().copied().chain(options).collect::<Vec<_>>());
     }
 
-    pub(super) fn add_string(&mut self, key: Bytes, value: &[u8], ttl_ms: Option<u64>, line: u64) {
-        let (start, part) = (self.bytes.len(), Part { is_first: true, is_last: true, offset: 0 });
+    pub(super) fn add_string(&mut self, key: Bytes, value: &[u8], ttl_ms: Option<u64>, origin: Origin) {
+        let start = self.bytes.len();
         match ttl_ms {
             Some(ttl_ms) => encode(&mut self.bytes, &[b"SET", &key, value, b"PX", &text(ttl_ms)]),
             None => encode(&mut self.bytes, &[b"SET", &key, value]),
         }
-        self.writes.push(Write { key, line, start, commands: 1, part, length: None });
+        let part = Part { is_first: true, is_last: true, offset: 0 };
+        self.writes.push(Write { key, origin, start, commands: 1, part, length: None });
     }
 
     /// Returns a batch that removes a key. It counts as a first part, because the key may be stored afterwards and must then stay.
     pub(super) fn removal(database: u8, key: &[u8]) -> Batch {
         let mut batch = Batch::new(database);
-        batch.add_part(key, (Kind::Set, &[]), Part { is_first: true, is_last: false, offset: 0 }, None, 0);
+        let part = Part { is_first: true, is_last: false, offset: 0 };
+        batch.add_part(key, Kind::Set, &[], part, None, Origin::Server);
         batch
     }
 
     /// Adds a part of a collection. Returns the offset of the next part.
-    pub(super) fn add_part(&mut self, key: &[u8], (kind, elements): (Kind, &[Element]), part: Part, ttl_ms: Option<u64>, line: u64) -> u64 {
+    pub(super) fn add_part(
+        &mut self,
+        key: &[u8],
+        kind: Kind,
+        elements: &[Element],
+        part: Part,
+        ttl_ms: Option<u64>,
+        origin: Origin,
+    ) -> u64 {
         let start = self.bytes.len();
-        let length =
-            part.offset + elements.iter().filter(|element| matches!(element, Element::Plain(_) | Element::Entry { .. })).count() as u64;
+        let added = elements.iter().filter(|element| matches!(element, Element::Plain(_) | Element::Entry { .. })).count();
+        let length = part.offset + added as u64;
         self.command(&[b"MULTI"]);
-        if part.is_first || kind == Kind::List && part.offset == 0 {
+        if part.is_first || (kind == Kind::List && part.offset == 0) {
             self.command(&[b"DEL", key]);
         } else if kind == Kind::List {
             // This removes what an earlier attempt has appended.
@@ -110,11 +119,15 @@ impl Batch {
                     self.command(&[b"XGROUP", b"CREATE", key, CREATING_GROUP, b"0", b"MKSTREAM"]);
                     self.command(&[b"XGROUP", b"DESTROY", key, CREATING_GROUP]);
                 }
-                elements.iter().for_each(|element| self.add_to_stream(key, element));
+                for element in elements {
+                    self.add_to_stream(key, element);
+                }
             }
         }
         // With an earlier TTL, the key could expire between two parts.
-        if let Some(ttl_ms) = ttl_ms.filter(|_| part.is_last) {
+        if part.is_last
+            && let Some(ttl_ms) = ttl_ms
+        {
             self.command(&[b"PEXPIRE", key, &text(ttl_ms)]);
         }
         let is_checked = !part.is_first && matches!(kind, Kind::List | Kind::Stream);
@@ -123,7 +136,7 @@ impl Batch {
         }
         self.command(&[b"EXEC"]);
         let commands = std::mem::take(&mut self.commands);
-        self.writes.push(Write { key: key.to_vec(), line, start, commands, part, length: is_checked.then_some(length) });
+        self.writes.push(Write { key: key.to_vec(), origin, start, commands, part, length: is_checked.then_some(length) });
         length
     }
 
@@ -145,7 +158,9 @@ impl Batch {
         match element {
             Element::Entry { id, fields } => {
                 let id = text(id);
-                self.command(&[b"XADD", key, &id].into_iter().chain(fields.iter().map(Vec::as_slice)).collect::<Vec<_>>());
+                let mut args = vec![b"XADD", key, &id];
+                args.extend(fields.iter().map(Vec::as_slice));
+                self.command(&args);
             }
             Element::Counters { last_id, max_deleted_id, entries_added } => {
                 let options = [("ENTRIESADDED", entries_added.map(text)), ("MAXDELETEDID", max_deleted_id.map(text))];

@@ -11,6 +11,7 @@ use apexkv_client::protocol::export::{EXPORT_KEEP, EXPORT_NEXT, EXPORT_OPEN};
 use apexkv_client::protocol::{Command, Status};
 use apexkv_client::{Client, Connection, Error};
 use serde_json::json;
+use std::fs::File;
 use std::io::{self, IsTerminal, Write};
 use std::os::unix::ffi::OsStrExt;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
@@ -56,7 +57,8 @@ fn malformed() -> CliError {
 
 /// Sends one request of an export. [`CliError::Unavailable`] means that another attempt may succeed.
 fn call(connection: &mut Connection, value: &[&[u8]], timeout: Duration) -> Result<Vec<u8>, CliError> {
-    let (deadline, endpoint) = (Instant::now() + timeout, connection.endpoint().to_owned());
+    let deadline = Instant::now() + timeout;
+    let endpoint = connection.endpoint().to_owned();
     let unavailable = |reason: &dyn std::fmt::Display| CliError::Unavailable(format!("{endpoint}: {reason}"));
     connection.request(Command::Backup, &[], value, deadline).map_err(|error| unavailable(&error))?;
     let response = connection.receive(deadline).map_err(|error| unavailable(&error))?;
@@ -73,10 +75,7 @@ fn open(options: &ConnectionOptions, client: &mut Client, prefix: &[u8]) -> Resu
     let started = Instant::now();
     loop {
         let leader = find_leader(client)?;
-        let opened = options.open(&leader, Instant::now() + options.timeout).map_err(CliError::from).and_then(|mut connection| {
-            call(&mut connection, &[&[EXPORT_OPEN], prefix], options.timeout).map(|payload| (connection, payload))
-        });
-        match opened {
+        match open_at(options, &leader, prefix) {
             Err(error) if error.exit() == Exit::Unavailable && started.elapsed() < options.timeout => thread::sleep(RETRY_PAUSE),
             Err(CliError::Client(Error::Refused { status: status @ Status::BadRequest, endpoint, .. })) => {
                 let message = "the leader runs release 0.1.0, which cannot export: update the nodes; the feature level may stay".to_owned();
@@ -87,24 +86,33 @@ fn open(options: &ConnectionOptions, client: &mut Client, prefix: &[u8]) -> Resu
     }
 }
 
+fn open_at(options: &ConnectionOptions, leader: &str, prefix: &[u8]) -> Result<(Connection, Vec<u8>), CliError> {
+    let mut connection = options.open(leader, Instant::now() + options.timeout)?;
+    let payload = call(&mut connection, &[&[EXPORT_OPEN], prefix], options.timeout)?;
+    Ok((connection, payload))
+}
+
 /// Copies all chunks, and returns the number of keys and of bytes. A thread writes them, because the reader may pause for long.
 fn copy(connection: &mut Connection, timeout: Duration, output: &Output) -> Result<(u64, u64), CliError> {
     let mut file = output.file().map_err(CliError::from_output)?;
     let bar = progress::start(!file.is_terminal());
-    let ((chunks, to_write), (results, written)) = (channel::<(Vec<u8>, bool)>(), channel());
+    let (chunks, to_write) = channel::<(Vec<u8>, bool)>();
+    let (results, written) = channel();
     let write = move || {
         for (text, has_more) in to_write {
-            let must_sync = !has_more && file.metadata().is_ok_and(|metadata| metadata.is_file());
+            let result = write_chunk(&mut file, &text, has_more);
             // Ignore errors: the export has failed if nobody waits for the result.
-            let _ = results.send(file.write_all(&text).and_then(|()| if must_sync { file.sync_all() } else { Ok(()) }));
+            let _ = results.send(result);
         }
     };
     thread::Builder::new().name("export".to_owned()).spawn(write).map_err(|error| CliError::LocalIo("start a thread", error))?;
-    let (mut bytes, mut is_writing) = (0, false);
+    let mut bytes = 0;
+    let mut is_writing = false;
     loop {
         let mut chunk = call(connection, &[&[EXPORT_NEXT]], timeout).map_err(incomplete)?;
         let [more, count @ ..] = *chunk.first_chunk::<9>().ok_or_else(malformed)?;
-        let (has_more, count) = (more == 1, u64::from_le_bytes(count));
+        let has_more = more == 1;
+        let count = u64::from_le_bytes(count);
         chunk.drain(..9);
         if is_writing {
             wait(&written, has_more.then_some(&mut *connection), timeout)?;
@@ -113,19 +121,33 @@ fn copy(connection: &mut Connection, timeout: Duration, output: &Output) -> Resu
         is_writing = chunks.send((chunk, has_more)).is_ok();
         bar.set_position(count);
         if !has_more {
-            return wait(&written, None, timeout).map(|()| (count, bytes));
+            wait(&written, None, timeout)?;
+            return Ok((count, bytes));
         }
     }
+}
+
+/// Writes a chunk, and syncs a regular file after the last one.
+fn write_chunk(file: &mut File, text: &[u8], has_more: bool) -> io::Result<()> {
+    let must_sync = !has_more && file.metadata().is_ok_and(|metadata| metadata.is_file());
+    file.write_all(text)?;
+    if must_sync {
+        file.sync_all()?;
+    }
+    Ok(())
 }
 
 /// Waits until a chunk is written, and keeps the export on `connection` open meanwhile.
 fn wait(written: &Receiver<io::Result<()>>, mut connection: Option<&mut Connection>, timeout: Duration) -> Result<(), CliError> {
     loop {
-        match (written.recv_timeout(KEEP_INTERVAL), &mut connection) {
-            (Ok(result), _) => return result.map_err(CliError::from_output),
-            (Err(RecvTimeoutError::Timeout), Some(connection)) => drop(call(connection, &[&[EXPORT_KEEP]], timeout).map_err(incomplete)?),
-            (Err(RecvTimeoutError::Timeout), None) => {}
-            (Err(RecvTimeoutError::Disconnected), _) => {
+        match written.recv_timeout(KEEP_INTERVAL) {
+            Ok(result) => return result.map_err(CliError::from_output),
+            Err(RecvTimeoutError::Timeout) => {
+                if let Some(connection) = &mut connection {
+                    call(connection, &[&[EXPORT_KEEP]], timeout).map_err(incomplete)?;
+                }
+            }
+            Err(RecvTimeoutError::Disconnected) => {
                 return Err(CliError::from_output(io::Error::other("the writing thread has ended")));
             }
         }

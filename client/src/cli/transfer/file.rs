@@ -4,7 +4,7 @@ use super::format::{self, Line};
 use super::lines::{LineError, Lines};
 use super::loader::Loader;
 use super::progress::keys;
-use super::record::{Bytes, Contents, Kind, Record, quote};
+use super::record::{Bytes, Contents, Kind, Origin, Record, quote};
 use super::stop::Stop;
 use crate::cli::exit::CliError;
 use std::fs::File;
@@ -35,20 +35,37 @@ impl NextPart {
     }
 }
 
+/// An export whose header has been read, but not its end.
+struct OpenExport {
+    header_line: u64,
+    /// The number of its keys so far.
+    keys: u64,
+}
+
 pub(super) fn open(path: &Path) -> Result<File, Stop> {
     if path.to_string_lossy().contains("://") {
         return Err(Stop::usage("a URL is not a file: write --from before it"));
     }
-    let file = if path == Path::new("-") { io::stdin().as_fd().try_clone_to_owned().map(File::from) } else { File::open(path) };
-    let file = file.and_then(|file| if file.metadata()?.is_dir() { Err(io::ErrorKind::IsADirectory.into()) } else { Ok(file) });
-    file.map_err(|error| CliError::LocalIo("read the file", io::Error::new(error.kind(), format!("{}: {error}", path.display()))).into())
+    open_file(path).map_err(|error| {
+        let error = io::Error::new(error.kind(), format!("{}: {error}", path.display()));
+        CliError::LocalIo("read the file", error).into()
+    })
+}
+
+fn open_file(path: &Path) -> io::Result<File> {
+    let file = if path == Path::new("-") { File::from(io::stdin().as_fd().try_clone_to_owned()?) } else { File::open(path)? };
+    if file.metadata()?.is_dir() {
+        return Err(io::ErrorKind::IsADirectory.into());
+    }
+    Ok(file)
 }
 
 pub(super) fn import(file: File, prefix: &[u8], loader: &mut Loader<'_>) -> Result<(), Stop> {
     let size = file.metadata().ok().filter(|metadata| metadata.is_file()).map(|metadata| metadata.len().max(1));
     let mut lines = Lines::new(file);
-    // Within an export: the line of its header, and its keys so far.
-    let (mut export, mut next_part, mut is_empty) = (None::<(u64, u64)>, None::<NextPart>, true);
+    let mut export: Option<OpenExport> = None;
+    let mut next_part: Option<NextPart> = None;
+    let mut is_empty = true;
     loop {
         if size.is_none() && lines.is_idle() {
             loader.flush()?;
@@ -69,33 +86,53 @@ pub(super) fn import(file: File, prefix: &[u8], loader: &mut Loader<'_>) -> Resu
             (None, Line::Key(record, number @ 2..)) => return Err(bad(NextPart::of(record, number - 1).missing())),
             (None, _) => {}
         }
-        match (line, export) {
-            (Line::Header, Some((header, _))) => return Err(bad(truncated(header))),
-            (Line::Header, None) => export = Some((lines.number, 0)),
-            (Line::End(count), _) => {
+        match line {
+            Line::Header => {
+                if let Some(export) = &export {
+                    return Err(bad(truncated(export.header_line)));
+                }
+                export = Some(OpenExport { header_line: lines.number, keys: 0 });
+            }
+            Line::End(count) => {
+                let found = export.take().map(|export| export.keys);
                 // A filter such as grep keeps the header and the end.
-                if let Some((count, (_, found))) = count.zip(export.take()).filter(|(count, (_, found))| count != found) {
+                if let Some(count) = count
+                    && let Some(found) = found
+                    && count != found
+                {
                     loader.warn(&format!("line {}: the export was written with {}, and has {found} here", lines.number, keys(count)));
                 }
             }
-            (Line::Key(record, number), _) => {
-                export = export.map(|(header, found)| (header, found + u64::from(record.is_first)));
-                next_part = (!record.is_last).then(|| NextPart::of(&record, number + 1));
+            Line::Key(record, number) => {
+                if record.is_first
+                    && let Some(export) = &mut export
+                {
+                    export.keys += 1;
+                }
+                if !record.is_last {
+                    next_part = Some(NextPart::of(&record, number + 1));
+                }
                 if record.key.starts_with(prefix) {
-                    loader.add(record, lines.number)?;
+                    loader.add(record, Origin::Line(lines.number))?;
                 }
             }
         }
-        if let Some(size) = size.filter(|_| lines.number.is_multiple_of(PROGRESS_LINES) && !loader.bar.is_hidden()) {
+        if let Some(size) = size
+            && lines.number.is_multiple_of(PROGRESS_LINES)
+            && !loader.bar.is_hidden()
+        {
             loader.bar.set_message(format!(", {} % of the file", lines.position * 100 / size));
         }
     }
-    let reason = match (export, next_part) {
-        (Some((header, _)), _) => truncated(header),
-        (None, Some(next)) => format!("{}, so the input is truncated", next.missing()),
+    let reason = if let Some(export) = export {
+        truncated(export.header_line)
+    } else if let Some(next) = next_part {
+        format!("{}, so the input is truncated", next.missing())
+    } else if is_empty {
         // An export that failed at once leaves nothing, but one without keys has two lines.
-        (None, None) if is_empty => return Err(Stop::failed("the input is empty")),
-        (None, None) => return Ok(()),
+        return Err(Stop::failed("the input is empty"));
+    } else {
+        return Ok(());
     };
     Err(Stop::failed(format!("after line {}: {reason}", lines.number)))
 }

@@ -63,10 +63,13 @@ impl Fields {
 
     /// Converts each object in the array `name`.
     fn each(&mut self, name: &str, out: &mut Vec<Element>, convert: fn(&mut Fields) -> Result<Element, String>) -> Result<(), String> {
-        for item in self.take(name).map_or(Ok(Vec::new()), |items| array(items, name))? {
-            let mut fields = Fields::new(item, "each item", self.is_base64).map_err(|reason| format!("in \"{name}\", {reason}"))?;
-            let element = convert(&mut fields).and_then(|element| fields.finish().map(|()| element));
-            out.push(element.map_err(|reason| format!("in \"{name}\", {reason}"))?);
+        let Some(items) = self.take(name) else { return Ok(()) };
+        let in_array = |reason: String| format!("in \"{name}\", {reason}");
+        for item in array(items, name)? {
+            let mut fields = Fields::new(item, "each item", self.is_base64).map_err(in_array)?;
+            let element = convert(&mut fields).map_err(in_array)?;
+            fields.finish().map_err(in_array)?;
+            out.push(element);
         }
         Ok(())
     }
@@ -120,8 +123,13 @@ pub(super) fn parse(text: &str) -> Result<Line, String> {
     let kind = match type_name.as_ref().map(|name| name.as_str().unwrap_or_default()) {
         None | Some("string") => None,
         // Later releases may add fields to these two.
-        Some("header") if fields.take("format").is_some_and(|format| format == FORMAT) => return Ok(Line::Header),
-        Some("header") => return Err(format!("this release reads only exports of format {FORMAT}: use the client that wrote it")),
+        Some("header") => {
+            let format = fields.take("format");
+            if format.is_none_or(|format| format != FORMAT) {
+                return Err(format!("this release reads only exports of format {FORMAT}: use the client that wrote it"));
+            }
+            return Ok(Line::Header);
+        }
         Some("end") => return Ok(Line::End(fields.take("keys").and_then(|keys| keys.as_u64()))),
         Some(name) => Some(Kind::named(name).ok_or("\"type\" must be string, hash, list, set, zset or stream")?),
     };
@@ -141,7 +149,8 @@ pub(super) fn parse(text: &str) -> Result<Line, String> {
     let database = fields.optional("db", "0 to 15", |db| u8::try_from(whole(db)?).ok().filter(|db| *db < DATABASES))?.unwrap_or(0);
     let part = fields.optional("part", "a positive integer", |part| whole(part).filter(|part| *part > 0))?.unwrap_or(1);
     let has_more = fields.optional("more", "true or false", Value::as_bool)?.unwrap_or(false);
-    if fields.optional("leased", "true or false", Value::as_bool)? == Some(true) && ttl_ms.is_none() {
+    let is_leased = fields.optional("leased", "true or false", Value::as_bool)?.unwrap_or(false);
+    if is_leased && ttl_ms.is_none() {
         return Err("a leased key needs \"ttl_ms\", or it would never expire".to_owned());
     }
     if kind.is_none() && (part > 1 || has_more) {
@@ -187,22 +196,33 @@ fn stream(mut stream: Fields) -> Result<Vec<Element>, String> {
         let fields = fields.into_iter().map(|field| bytes(field, "fields", entry.is_base64)).collect::<Result<_, _>>()?;
         Ok(Element::Entry { id: entry.required_id("id")?, fields })
     })?;
-    match (stream.id("last_id")?, stream.id("max_deleted_id")?, stream.integer("entries_added")?) {
-        (Some(last_id), max_deleted_id, entries_added) => elements.push(Element::Counters { last_id, max_deleted_id, entries_added }),
-        (None, None, None) => {}
-        (None, ..) => return Err(missing("last_id")),
+    let last_id = stream.id("last_id")?;
+    let max_deleted_id = stream.id("max_deleted_id")?;
+    let entries_added = stream.integer("entries_added")?;
+    if let Some(last_id) = last_id {
+        elements.push(Element::Counters { last_id, max_deleted_id, entries_added });
+    } else if max_deleted_id.is_some() || entries_added.is_some() {
+        return Err(missing("last_id"));
     }
     stream.each("groups", &mut elements, |group| {
-        let (name, last_delivered_id) = (group.bytes("name")?, group.required_id("last_delivered_id")?);
-        Ok(Element::Group { name, last_delivered_id, entries_read: group.integer("entries_read")? })
+        Ok(Element::Group {
+            name: group.bytes("name")?,
+            last_delivered_id: group.required_id("last_delivered_id")?,
+            entries_read: group.integer("entries_read")?,
+        })
     })?;
     stream.each("consumers", &mut elements, |consumer| {
         Ok(Element::Consumer { group: consumer.bytes("group")?, name: consumer.bytes("name")? })
     })?;
     stream.each("pending", &mut elements, |pending| {
-        let (group, id, consumer) = (pending.bytes("group")?, pending.required_id("id")?, pending.bytes("consumer")?);
-        let (delivered_at_ms, deliveries) = (pending.integer("delivered_at_ms")?, pending.integer("deliveries")?);
-        Ok(Element::Pending { group, id, consumer, delivered_at_ms, deliveries })
+        Ok(Element::Pending {
+            group: pending.bytes("group")?,
+            id: pending.required_id("id")?,
+            consumer: pending.bytes("consumer")?,
+            delivered_at_ms: pending.integer("delivered_at_ms")?,
+            deliveries: pending.integer("deliveries")?,
+        })
     })?;
-    stream.finish().map(|()| elements)
+    stream.finish()?;
+    Ok(elements)
 }

@@ -23,26 +23,23 @@ enum Input {
     Server(Source),
 }
 
+/// What an import has done, also if it has stopped early.
+#[derive(Default)]
+struct ImportSummary {
+    counts: Counts,
+    /// The revision that was copied from an etcd.
+    revision: Option<i64>,
+}
+
 pub(crate) fn import(
     options: &ConnectionOptions,
     client: &mut Client,
     output: &mut Output,
     arguments: &ImportArguments,
 ) -> Result<Exit, CliError> {
-    let (mut counts, mut revision) = (Counts::default(), None);
-    let result = open(options, arguments).and_then(|input| {
-        let is_typed = matches!(&input, Input::File(file) if file.is_terminal());
-        let mut loader = Loader::new(Target::connect(options, client)?, progress::start(!is_typed));
-        let read = match input {
-            Input::File(file) => file::import(file, arguments.prefix.as_bytes(), &mut loader),
-            Input::Server(source) if source.product == Product::Redis => redis::copy(&source, arguments, &mut loader),
-            Input::Server(source) => etcd::copy(&source, arguments, &mut loader).map(|copied| revision = Some(copied)),
-        };
-        // What came before an error is stored too. A failure to do so concerns an earlier line.
-        let result = loader.flush().and(read);
-        counts = std::mem::take(&mut loader.counts);
-        result
-    });
+    let mut summary = ImportSummary::default();
+    let result = load(options, client, arguments, &mut summary);
+    let ImportSummary { counts, revision } = summary;
     if counts.dropped_pending > 0 {
         warn(&format!("pending entries of streams that are left out, because their entries are deleted: {}", counts.dropped_pending));
     }
@@ -55,8 +52,12 @@ pub(crate) fn import(
         let mut object = json::object(stop.is_none(), stop.as_ref().map_or("OK", |stop| stop.status));
         object.insert("keys".to_owned(), json!(counts.keys));
         object.insert("skipped".to_owned(), json!(counts.skipped));
-        object.extend(revision.map(|revision| ("source_revision".to_owned(), json!(revision))));
-        object.extend(stop.as_ref().map(|stop| ("error".to_owned(), json!(stop.message))));
+        if let Some(revision) = revision {
+            object.insert("source_revision".to_owned(), json!(revision));
+        }
+        if let Some(stop) = &stop {
+            object.insert("error".to_owned(), json!(stop.message));
+        }
         output.object(object)?;
     } else if let Some(stop) = &stop {
         complain(&stop.message);
@@ -65,6 +66,26 @@ pub(crate) fn import(
         output.line(&format!("imported {}{state}", keys(counts.keys)))?;
     }
     Ok(stop.map_or(Exit::Success, |stop| stop.exit))
+}
+
+fn load(options: &ConnectionOptions, client: &mut Client, arguments: &ImportArguments, summary: &mut ImportSummary) -> Result<(), Stop> {
+    let input = open(options, arguments)?;
+    let is_typed = matches!(&input, Input::File(file) if file.is_terminal());
+    let mut loader = Loader::new(Target::connect(options, client)?, progress::start(!is_typed));
+    let read = match input {
+        Input::File(file) => file::import(file, arguments.prefix.as_bytes(), &mut loader).map(|()| None),
+        Input::Server(source) if source.product == Product::Redis => redis::copy(&source, arguments, &mut loader).map(|()| None),
+        Input::Server(source) => etcd::copy(&source, arguments, &mut loader).map(Some),
+    };
+    if let Ok(revision) = &read {
+        summary.revision = *revision;
+    }
+    // What came before an error is stored too. A failure to do so concerns an earlier line.
+    let flushed = loader.flush();
+    summary.counts = loader.counts;
+    flushed?;
+    read?;
+    Ok(())
 }
 
 fn open(options: &ConnectionOptions, arguments: &ImportArguments) -> Result<Input, Stop> {

@@ -44,7 +44,10 @@ impl Lines {
 
     /// Whether the next line would have to be waited for, as with a pipe from a slow program.
     pub(super) fn is_idle(&self) -> bool {
-        !self.input.buffer().contains(&b'\n') && poll(&mut [PollFd::new(self.input.get_ref(), PollFlags::IN)], Some(&IDLE_TIME)) == Ok(0)
+        if self.input.buffer().contains(&b'\n') {
+            return false;
+        }
+        poll(&mut [PollFd::new(self.input.get_ref(), PollFlags::IN)], Some(&IDLE_TIME)) == Ok(0)
     }
 
     /// Appends to `bytes`, up to and including the next byte of a line feed. Returns false if the input has ended before.
@@ -71,7 +74,7 @@ impl Lines {
                 if !self.bytes.len().is_multiple_of(2) {
                     self.input.by_ref().take(1).read_to_end(&mut self.bytes)?;
                 }
-                if self.bytes.last_chunk::<2>().is_some_and(|unit| (unit[low], unit[1 - low]) == (b'\n', 0)) {
+                if self.bytes.last_chunk::<2>().is_some_and(|unit| unit[low] == b'\n' && unit[1 - low] == 0) {
                     break;
                 }
                 has_more = self.read_until_line_feed()?;

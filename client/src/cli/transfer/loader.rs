@@ -3,7 +3,7 @@
 //! If a collection has several parts, each is sent alone, once all earlier writes are acknowledged. So only the last can be unknown.
 
 use super::batch::{Batch, Part, Write};
-use super::record::{Contents, Element, Kind, Record, quote};
+use super::record::{Bytes, Contents, Element, Kind, Origin, Record, quote};
 use super::stop::Stop;
 use super::target::{Outcome, Target};
 use crate::cli::output::warn;
@@ -28,6 +28,14 @@ pub(super) struct Counts {
     pub(super) dropped_pending: u64,
     /// Whether the cluster has refused a line after further lines were sent.
     pub(super) has_later_writes: bool,
+}
+
+/// A write of a key from a server that the cluster has refused. The key is skipped.
+struct RefusedWrite {
+    key: Bytes,
+    is_last: bool,
+    is_collection: bool,
+    error: String,
 }
 
 pub(super) struct Loader<'a> {
@@ -59,11 +67,11 @@ impl<'a> Loader<'a> {
         }
     }
 
-    /// Stores a record, which comes from `line` of a file, or with 0 from a server.
-    pub(super) fn add(&mut self, record: Record, line: u64) -> Result<(), Stop> {
+    /// Stores a record.
+    pub(super) fn add(&mut self, record: Record, origin: Origin) -> Result<(), Stop> {
         let Record { database, key, ttl_ms, is_first, is_last, contents } = record;
         if self.target.level < 2 && (database > 0 || matches!(contents, Contents::Collection(..))) {
-            return Err(Stop::failed(format!("{}: {NEEDS_UPGRADE}", place(line, database, &key))));
+            return Err(Stop::failed(format!("{}: {NEEDS_UPGRADE}", place(origin, database, &key))));
         }
         if self.next.database != database {
             self.send()?;
@@ -74,41 +82,51 @@ impl<'a> Loader<'a> {
             Contents::Collection(_, elements) => elements.iter().map(Element::bytes).max().unwrap_or(0),
         };
         if key.len() > LARGEST_KEY || longest > LARGEST_VALUE {
-            self.flush()?;
-            let error = format!("no cluster takes a key of more than {LARGEST_KEY} bytes, or a value of more than {LARGEST_VALUE}");
-            return match line {
-                0 if !is_first && self.offset.is_none() => Ok(()),
-                0 => {
-                    self.skip(&quote(database, &key), &error);
-                    self.offset = None;
-                    if is_first { Ok(()) } else { self.remove(database, &key) }
-                }
-                _ => Err(Stop::failed(format!("{}: {error}", place(line, database, &key)))),
-            };
+            return self.refuse_oversized(database, &key, is_first, origin);
         }
         match contents {
-            Contents::String(value) => self.next.add_string(key, &value, ttl_ms, line),
+            Contents::String(value) => self.next.add_string(key, &value, ttl_ms, origin),
             Contents::Collection(kind, elements) => {
-                let (mut rest, mut is_first) = (&elements[..], is_first);
+                let mut rest = &elements[..];
+                let mut is_first = is_first;
                 loop {
                     let (some, later) = rest.split_at(part_length(kind, &key, rest));
                     let part = Part { is_first, is_last: is_last && later.is_empty(), offset: 0 };
                     if !part.is_whole() {
                         self.flush()?;
                     }
-                    let Some(offset) = (if is_first { Some(0) } else { self.offset }) else { return Ok(()) };
-                    self.offset = Some(self.next.add_part(&key, (kind, some), Part { offset, ..part }, ttl_ms, line));
+                    let offset = if is_first { Some(0) } else { self.offset };
+                    let Some(offset) = offset else { return Ok(()) };
+                    let next_offset = self.next.add_part(&key, kind, some, Part { offset, ..part }, ttl_ms, origin);
+                    self.offset = Some(next_offset);
                     if !part.is_whole() {
                         self.send()?;
                     }
                     if later.is_empty() {
                         break;
                     }
-                    (rest, is_first) = (later, false);
+                    rest = later;
+                    is_first = false;
                 }
             }
         }
         if self.next.is_full() { self.send() } else { Ok(()) }
+    }
+
+    /// Deals with a record that no cluster takes: a line of a file stops the import, and a key of a server is skipped.
+    fn refuse_oversized(&mut self, database: u8, key: &[u8], is_first: bool, origin: Origin) -> Result<(), Stop> {
+        self.flush()?;
+        let error = format!("no cluster takes a key of more than {LARGEST_KEY} bytes, or a value of more than {LARGEST_VALUE}");
+        if origin != Origin::Server {
+            return Err(Stop::failed(format!("{}: {error}", place(origin, database, key))));
+        }
+        let is_skipped = !is_first && self.offset.is_none();
+        if is_skipped {
+            return Ok(());
+        }
+        self.skip(&quote(database, key), &error);
+        self.offset = None;
+        if is_first { Ok(()) } else { self.remove(database, key) }
     }
 
     /// Removes a collection of which only some parts are stored. A refusal does not matter: the key is reported, or copied again.
@@ -131,39 +149,48 @@ impl<'a> Loader<'a> {
         let batch = std::mem::take(&mut self.next);
         self.settle()?;
         self.target.begin(&batch);
-        (self.next.database, self.in_flight) = (batch.database, batch);
+        self.next.database = batch.database;
+        self.in_flight = batch;
         Ok(())
     }
 
     /// After an error, nothing is left to send.
     fn settle(&mut self) -> Result<(), Stop> {
-        let (batch, mut refused, counts) = (std::mem::take(&mut self.in_flight), Vec::new(), &mut self.counts);
+        let batch = std::mem::take(&mut self.in_flight);
+        let counts = &mut self.counts;
+        let mut refused = Vec::new();
         let last_start = batch.writes.last().map(|write| write.start);
         let settled = self.target.settle(&batch, |write: &Write, outcome| {
             match outcome {
                 Outcome::Stored(dropped) => {
-                    counts.keys += u64::from(write.part.is_last);
+                    if write.part.is_last {
+                        counts.keys += 1;
+                    }
                     counts.dropped_pending += dropped;
                 }
                 // `ERR` concerns this key. A full disk or a missing permission would refuse many more.
-                Outcome::Refused(error) if write.line == 0 && error.starts_with("ERR") => {
-                    refused.push((write.key.clone(), write.part.is_last, write.commands > 1, error));
+                Outcome::Refused(error) if write.origin == Origin::Server && error.starts_with("ERR") => {
+                    let key = write.key.clone();
+                    refused.push(RefusedWrite { key, is_last: write.part.is_last, is_collection: write.commands > 1, error });
                 }
                 Outcome::Refused(error) => {
                     counts.has_later_writes = Some(write.start) != last_start;
-                    return Err(Stop::from_reply(
-                        &format!("{}: the cluster refused", place(write.line, batch.database, &write.key)),
-                        &error,
-                    ));
+                    let context = format!("{}: the cluster refused", place(write.origin, batch.database, &write.key));
+                    return Err(Stop::from_reply(&context, &error));
                 }
             }
             Ok(())
         });
         self.bar.set_position(self.counts.keys);
-        settled.inspect_err(|_| self.next = Batch::default())?;
-        for (key, is_last, is_collection, error) in refused {
+        if let Err(stop) = settled {
+            self.next = Batch::default();
+            return Err(stop);
+        }
+        for RefusedWrite { key, is_last, is_collection, error } in refused {
             self.skip(&quote(batch.database, &key), &error);
-            self.offset = self.offset.filter(|_| is_last);
+            if !is_last {
+                self.offset = None;
+            }
             if is_collection {
                 self.target.settle(&Batch::removal(batch.database, &key), |_, _| Ok(()))?;
             }
@@ -175,15 +202,20 @@ impl<'a> Loader<'a> {
 /// Returns how many of the elements go into one transaction.
 fn part_length(kind: Kind, key: &[u8], elements: &[Element]) -> usize {
     // Each element of a stream is a command, which repeats the key.
-    let (overhead, mut bytes) = (if kind == Kind::Stream { key.len() } else { 0 }, 0);
-    let fits = |element: &&Element| {
-        let has_space = bytes < PART_BYTES;
+    let overhead = if kind == Kind::Stream { key.len() } else { 0 };
+    let mut bytes = 0;
+    for (count, element) in elements.iter().enumerate() {
+        if count == PART_ELEMENTS || bytes >= PART_BYTES {
+            return count;
+        }
         bytes += overhead + element.bytes();
-        has_space
-    };
-    elements.iter().take(PART_ELEMENTS).take_while(fits).count()
+    }
+    elements.len()
 }
 
-fn place(line: u64, database: u8, key: &[u8]) -> String {
-    if line == 0 { quote(database, key) } else { format!("line {line}, {}", quote(database, key)) }
+fn place(origin: Origin, database: u8, key: &[u8]) -> String {
+    match origin {
+        Origin::Line(line) => format!("line {line}, {}", quote(database, key)),
+        Origin::Server => quote(database, key),
+    }
 }

@@ -23,6 +23,14 @@ pub(super) struct Record {
     pub(super) contents: Contents,
 }
 
+/// Where a record comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Origin {
+    /// This line of a file.
+    Line(u64),
+    Server,
+}
+
 #[derive(Debug, PartialEq)]
 pub(super) enum Contents {
     String(Bytes),
@@ -106,7 +114,9 @@ pub(super) struct StreamId(pub(super) u128);
 impl StreamId {
     pub(super) fn parse(text: &str) -> Option<StreamId> {
         let (ms, sequence) = text.split_once('-').unwrap_or((text, "0"));
-        Some(StreamId(u128::from(ms.parse::<u64>().ok()?) << 64 | u128::from(sequence.parse::<u64>().ok()?)))
+        let ms: u64 = ms.parse().ok()?;
+        let sequence: u64 = sequence.parse().ok()?;
+        Some(StreamId(u128::from(ms) << 64 | u128::from(sequence)))
     }
 }
 
@@ -118,7 +128,8 @@ impl fmt::Display for StreamId {
 
 /// Names a key in a message.
 pub(super) fn quote(database: impl Into<u64>, key: &[u8]) -> String {
-    let name = format!("key '{}{}'", escape(&key[..key.len().min(QUOTED_BYTES)]), if key.len() > QUOTED_BYTES { "…" } else { "" });
+    let ellipsis = if key.len() > QUOTED_BYTES { "…" } else { "" };
+    let name = format!("key '{}{ellipsis}'", escape(&key[..key.len().min(QUOTED_BYTES)]));
     match database.into() {
         0 => name,
         database => format!("{name} of database {database}"),

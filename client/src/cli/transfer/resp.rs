@@ -86,7 +86,8 @@ impl RespConnection {
     pub(super) fn call(&mut self, args: &[&[u8]]) -> io::Result<Reply> {
         let mut command = Vec::new();
         encode(&mut command, args);
-        self.send(&command).and_then(|()| self.receive())
+        self.send(&command)?;
+        self.receive()
     }
 
     pub(super) fn receive(&mut self) -> io::Result<Reply> {
@@ -95,7 +96,8 @@ impl RespConnection {
 
     fn receive_at(&mut self, depth: usize) -> io::Result<Reply> {
         self.line.clear();
-        if self.socket.by_ref().take(LINE_BYTES_MAX).read_until(b'\n', &mut self.line)? == 0 {
+        let count = self.socket.by_ref().take(LINE_BYTES_MAX).read_until(b'\n', &mut self.line)?;
+        if count == 0 {
             return Err(ErrorKind::UnexpectedEof.into());
         }
         let foreign = || invalid("the response is not in the Redis protocol");
@@ -114,7 +116,13 @@ impl RespConnection {
                 self.socket.read_exact(&mut [0; 2])?;
                 Reply::Bytes(bytes)
             }
-            b'*' if depth < DEPTH_MAX => Reply::Array((0..number()?).map(|_| self.receive_at(depth + 1)).collect::<Result<_, _>>()?),
+            b'*' if depth < DEPTH_MAX => {
+                let mut items = Vec::new();
+                for _ in 0..number()? {
+                    items.push(self.receive_at(depth + 1)?);
+                }
+                Reply::Array(items)
+            }
             _ => return Err(foreign()),
         })
     }

@@ -2,6 +2,7 @@
 
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
+use std::fmt;
 use std::io::{self, BufReader, ErrorKind, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::sync::Arc;
@@ -14,14 +15,32 @@ impl<T: Read + Write> Stream for T {}
 
 pub(super) type Socket = BufReader<Box<dyn Stream>>;
 
+/// A failed step of [`connect`] that the kind of an [`io::Error`] does not tell.
+#[derive(Debug)]
+pub(super) enum ConnectError {
+    Lookup(io::Error),
+    Handshake(io::Error),
+}
+
+impl fmt::Display for ConnectError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            ConnectError::Lookup(error) => f.write_str(&describe(error)),
+            ConnectError::Handshake(error) => write!(f, "the TLS handshake failed: {}", describe(error)),
+        }
+    }
+}
+
+impl std::error::Error for ConnectError {}
+
+/// Returns the error that `error` wraps, if it has this type.
+pub(super) fn cause<E: std::error::Error + 'static>(error: &io::Error) -> Option<&E> {
+    error.get_ref()?.downcast_ref()
+}
+
 /// Connects to `host:port` within `connect_timeout`. Each later read and write may take `timeout`.
 pub(super) fn connect(address: &str, tls: Option<&Arc<ClientConfig>>, connect_timeout: Duration, timeout: Duration) -> io::Result<Socket> {
-    let mut connected = Err(io::Error::new(ErrorKind::NotFound, "the name resolves to no address"));
-    for address in address.to_socket_addrs()? {
-        connected = connected.or_else(|_| TcpStream::connect_timeout(&address, connect_timeout));
-    }
-    let mut socket = connected?;
-    let set_timeouts = |socket: &TcpStream, timeout| socket.set_read_timeout(Some(timeout)).and(socket.set_write_timeout(Some(timeout)));
+    let mut socket = connect_tcp(address, connect_timeout)?;
     socket.set_nodelay(true)?;
     let Some(tls) = tls else {
         set_timeouts(&socket, timeout)?;
@@ -32,14 +51,32 @@ pub(super) fn connect(address: &str, tls: Option<&Arc<ClientConfig>>, connect_ti
     let mut session = ClientConnection::new(Arc::clone(tls), name).map_err(io::Error::other)?;
     set_timeouts(&socket, connect_timeout)?;
     while session.is_handshaking() {
-        session.complete_io(&mut socket).map_err(|error| io::Error::other(format!("the TLS handshake failed: {}", describe(&error))))?;
+        session.complete_io(&mut socket).map_err(|error| io::Error::other(ConnectError::Handshake(error)))?;
     }
     set_timeouts(&socket, timeout)?;
     Ok(BufReader::with_capacity(BUFFER_BYTES, Box::new(StreamOwned::new(session, socket))))
 }
 
+fn connect_tcp(address: &str, timeout: Duration) -> io::Result<TcpStream> {
+    let addresses = address.to_socket_addrs().map_err(|error| io::Error::other(ConnectError::Lookup(error)))?;
+    let mut last_error = io::Error::new(ErrorKind::NotFound, "the name resolves to no address");
+    for address in addresses {
+        match TcpStream::connect_timeout(&address, timeout) {
+            Ok(socket) => return Ok(socket),
+            Err(error) => last_error = error,
+        }
+    }
+    Err(last_error)
+}
+
+fn set_timeouts(socket: &TcpStream, timeout: Duration) -> io::Result<()> {
+    socket.set_read_timeout(Some(timeout))?;
+    socket.set_write_timeout(Some(timeout))
+}
+
 pub(super) fn send(socket: &mut Socket, bytes: &[u8]) -> io::Result<()> {
-    socket.get_mut().write_all(bytes).and_then(|()| socket.get_mut().flush())
+    socket.get_mut().write_all(bytes)?;
+    socket.get_mut().flush()
 }
 
 /// Describes an error of a connection, in place of the system's misleading texts.

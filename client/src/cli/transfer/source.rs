@@ -2,12 +2,12 @@
 
 use super::arguments::ImportArguments;
 use super::record::Bytes;
-use super::socket::{self, Socket, describe};
+use super::socket::{self, ConnectError, Socket, cause, describe};
 use super::stop::Stop;
 use apexkv_client::{check_endpoint, input, tls};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::{ClientConfig, RootCertStore};
+use rustls::{CertificateError, ClientConfig, RootCertStore};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -19,6 +19,7 @@ const REPLY_TIMEOUT_MIN: Duration = Duration::from_secs(30);
 const SYSTEM_CAS: [&str; 4] =
     ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem", "/etc/ssl/cert.pem"];
 const SCHEMES: &str = "--from takes redis://HOST:PORT or etcd://HOST:PORT, and with TLS rediss:// or etcds://";
+const CLIENT_CERTIFICATE_REMEDY: &str = "it may need a client certificate, or another one: --from-cert and --from-key";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Product {
@@ -72,18 +73,21 @@ impl Source {
             None if product == Product::Redis && separate.is_none() && !login.is_empty() => ("", Some(unescape(login))),
             None => (login, separate),
         };
-        let user = arguments.from_user.clone().map(String::into_bytes).or_else(|| (!user.is_empty()).then(|| unescape(user)));
-        match (&user, &password) {
-            (Some(_), None) => {
-                return Err("the source's user needs a password, in --from-password-file or in APEXKV_FROM_PASSWORD".to_owned());
-            }
-            (None, Some(_)) if product == Product::Etcd => return Err("a password for etcd needs --from-user".to_owned()),
-            _ => {}
+        let user = match &arguments.from_user {
+            Some(user) => Some(user.clone().into_bytes()),
+            None if user.is_empty() => None,
+            None => Some(unescape(user)),
+        };
+        if user.is_some() && password.is_none() {
+            return Err("the source's user needs a password, in --from-password-file or in APEXKV_FROM_PASSWORD".to_owned());
+        }
+        if product == Product::Etcd && user.is_none() && password.is_some() {
+            return Err("a password for etcd needs --from-user".to_owned());
         }
         if !has_tls && (arguments.from_cacert.is_some() || arguments.from_cert.is_some()) {
             return Err("certificates need TLS: write rediss:// or etcds://".to_owned());
         }
-        let tls = has_tls.then(|| tls_config(arguments, product).map(Arc::new)).transpose()?;
+        let tls = if has_tls { Some(Arc::new(tls_config(arguments, product)?)) } else { None };
         Ok(Source { product, address, user, password, database, tls, timeout })
     }
 
@@ -93,21 +97,30 @@ impl Source {
 
     /// Returns the error for a source that has never answered, with the likely remedy.
     pub(super) fn unreachable(&self, error: &io::Error) -> Stop {
-        let reason = describe(error);
-        let remedy = match &self.tls {
-            _ if error.kind() == io::ErrorKind::ConnectionRefused || reason.contains("lookup") => "check its host and port",
-            None => "if it needs TLS, write rediss:// or etcds://",
-            Some(_) if reason.contains("UnknownIssuer") || reason.contains("BadSignature") => "give its CA with --from-cacert",
-            Some(_) if reason.contains("not valid for name") => "use one of the names in its certificate",
-            Some(_) if reason.contains("invalid peer certificate") => "it needs a valid X.509 v3 certificate that is not itself a CA",
-            Some(_) if reason.contains("handshake") && !reason.contains("alert") => "if it has no TLS, write redis:// or etcd://",
-            Some(_) => "it may need a client certificate, or another one: --from-cert and --from-key",
+        let remedy = match cause(error) {
+            Some(ConnectError::Lookup(_)) => "check its host and port",
+            Some(ConnectError::Handshake(error)) => handshake_remedy(error),
+            None if error.kind() == io::ErrorKind::ConnectionRefused => "check its host and port",
+            None if self.tls.is_none() => "if it needs TLS, write rediss:// or etcds://",
+            None => CLIENT_CERTIFICATE_REMEDY,
         };
-        Stop::unavailable(format!("cannot connect to the source {}: {reason}; {remedy}", self.address))
+        Stop::unavailable(format!("cannot connect to the source {}: {}; {remedy}", self.address, describe(error)))
     }
 
     pub(super) fn lost(&self, error: &io::Error) -> Stop {
         Stop::unavailable(format!("lost the connection to the source {}: {}", self.address, describe(error)))
+    }
+}
+
+fn handshake_remedy(error: &io::Error) -> &'static str {
+    match cause(error) {
+        Some(rustls::Error::InvalidCertificate(defect)) => match defect {
+            CertificateError::UnknownIssuer | CertificateError::BadSignature => "give its CA with --from-cacert",
+            CertificateError::NotValidForNameContext { .. } => "use one of the names in its certificate",
+            _ => "it needs a valid X.509 v3 certificate that is not itself a CA",
+        },
+        Some(rustls::Error::AlertReceived(_)) => CLIENT_CERTIFICATE_REMEDY,
+        _ => "if it has no TLS, write redis:// or etcd://",
     }
 }
 
@@ -117,9 +130,13 @@ fn unescape(text: &str) -> Bytes {
     let mut bytes = parts.next().unwrap_or_default().as_bytes().to_vec();
     for part in parts {
         let digits = part.get(..2).filter(|digits| digits.bytes().all(|digit| digit.is_ascii_hexdigit()));
-        let byte = digits.and_then(|digits| u8::from_str_radix(digits, 16).ok());
-        bytes.push(byte.unwrap_or(b'%'));
-        bytes.extend_from_slice(&part.as_bytes()[if byte.is_some() { 2 } else { 0 }..]);
+        if let Some(byte) = digits.and_then(|digits| u8::from_str_radix(digits, 16).ok()) {
+            bytes.push(byte);
+            bytes.extend_from_slice(&part.as_bytes()[2..]);
+        } else {
+            bytes.push(b'%');
+            bytes.extend_from_slice(part.as_bytes());
+        }
     }
     bytes
 }
@@ -144,11 +161,15 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
     found.ok().filter(|found| !found.is_empty()).ok_or_else(|| format!("{}: holds no certificate in PEM format", path.display()))
 }
 
+/// Returns the file with the CAs of this system.
+fn system_cas() -> Option<PathBuf> {
+    let configured = std::env::var_os("SSL_CERT_FILE").map(PathBuf::from);
+    configured.into_iter().chain(SYSTEM_CAS.map(PathBuf::from)).find(|path| path.exists())
+}
+
 /// Unlike a node, a source may have only TLS 1.2.
 fn tls_config(arguments: &ImportArguments, product: Product) -> Result<ClientConfig, String> {
-    let of_system =
-        || std::env::var_os("SSL_CERT_FILE").map(PathBuf::from).into_iter().chain(SYSTEM_CAS.map(PathBuf::from)).find(|path| path.exists());
-    let cas = arguments.from_cacert.clone().or_else(of_system).ok_or("this system has no CAs; give the source's with --from-cacert")?;
+    let cas = arguments.from_cacert.clone().or_else(system_cas).ok_or("this system has no CAs; give the source's with --from-cacert")?;
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(certificates(&cas)?);
     let builder = ClientConfig::builder_with_provider(tls::provider()).with_safe_default_protocol_versions();
@@ -156,7 +177,8 @@ fn tls_config(arguments: &ImportArguments, product: Product) -> Result<ClientCon
     let mut config = match &arguments.from_cert {
         None => builder.with_no_client_auth(),
         Some(path) => {
-            let (chain, key_path) = (certificates(path)?, arguments.from_key.as_ref().unwrap_or(path));
+            let chain = certificates(path)?;
+            let key_path = arguments.from_key.as_ref().unwrap_or(path);
             let key = PrivateKeyDer::from_pem_slice(read_text(key_path)?.as_bytes())
                 .map_err(|_| format!("{}: holds no unencrypted private key in PEM format; see --from-key", key_path.display()))?;
             let unusable =

@@ -76,27 +76,37 @@ impl<'a> Target<'a> {
             let message = "log in first: this cluster serves its users only (--user and --secret-file, or a certificate)".to_owned();
             return Err(Error::Refused { status: Status::Denied, endpoint: leader, message }.into());
         };
-        let (level, cluster_id) = (status["feature_level"].as_u64().unwrap_or(1), u128::from_str_radix(cluster_id, 16).ok());
+        let level = status["feature_level"].as_u64().unwrap_or(1);
+        let cluster_id = u128::from_str_radix(cluster_id, 16).ok();
         Ok(Target { options, client, tls, connection: None, level, cluster_id, is_sent: false })
     }
 
     /// Sends a batch without waiting for the replies. [`Target::settle`] deals with a failure.
     pub(super) fn begin(&mut self, batch: &Batch) {
-        self.is_sent = self.connection.is_some() && matches!(self.send(batch, 0), Ok(Ok(())));
+        self.is_sent = false;
+        if self.connection.is_some() {
+            let sent = self.send(batch, 0);
+            self.is_sent = matches!(sent, Ok(Ok(())));
+        }
     }
 
     /// Waits until the batch that has begun is done, and reports the outcome of each write in order.
     pub(super) fn settle(&mut self, batch: &Batch, mut report: impl FnMut(&Write, Outcome) -> Result<(), Stop>) -> Result<(), Stop> {
-        let (mut done, mut progressed, mut is_repeat) = (0, Instant::now(), false);
+        let mut done = 0;
+        let mut progressed = Instant::now();
+        let mut is_repeat = false;
         while done < batch.writes.len() {
             let before = done;
-            let sent = if std::mem::take(&mut self.is_sent) { Ok(()) } else { self.send(batch, done)? };
+            let was_sent = std::mem::take(&mut self.is_sent);
+            let sent = if was_sent { Ok(()) } else { self.send(batch, done)? };
             let mut failure = match sent {
                 Ok(()) => None,
                 Err(Unsent::Transient(failure)) => Some(failure),
                 Err(Unsent::Refused(error)) => return report(&batch.writes[done], Outcome::Refused(error)),
             };
-            if let Some((connection, _)) = self.connection.as_mut().filter(|_| failure.is_none()) {
+            if failure.is_none()
+                && let Some((connection, _)) = &mut self.connection
+            {
                 // After a transient error, the other replies are awaited too, so that none of these writes overtakes its repetition.
                 for write in &batch.writes[before..] {
                     match receive(connection, write, is_repeat) {
@@ -114,14 +124,13 @@ impl<'a> Target<'a> {
                 }
             }
             let Some(failure) = failure else { break };
-            (self.connection, is_repeat) = (None, true);
+            self.connection = None;
+            is_repeat = true;
             if done > before {
                 progressed = Instant::now();
             } else if progressed.elapsed() > self.options.timeout.saturating_mul(RETRY_TIMEOUTS) {
-                return Err(Stop::unavailable(format!(
-                    "the cluster has stored nothing for {} s: {failure}",
-                    progressed.elapsed().as_secs()
-                )));
+                let seconds = progressed.elapsed().as_secs();
+                return Err(Stop::unavailable(format!("the cluster has stored nothing for {seconds} s: {failure}")));
             }
             thread::sleep(RETRY_PAUSE);
         }
@@ -138,10 +147,11 @@ impl<'a> Target<'a> {
             },
         };
         // This is not pipelined: if it failed, the writes would go to another database.
-        if selected != batch.database
-            && let Err(failure) = prepare(&mut connection, &[b"SELECT", batch.database.to_string().as_bytes()])?
-        {
-            return Ok(Err(Unsent::Transient(failure)));
+        if selected != batch.database {
+            let prepared = prepare(&mut connection, &[b"SELECT", batch.database.to_string().as_bytes()])?;
+            if let Err(failure) = prepared {
+                return Ok(Err(Unsent::Transient(failure)));
+            }
         }
         let write = &batch.writes[first];
         if !write.part.is_whole() {
@@ -154,7 +164,9 @@ impl<'a> Target<'a> {
         }
         // A node that closes the connection because of a request says why, so the replies are read in any case.
         let sent = connection.send(&batch.bytes[write.start..]);
-        if let Some(error) = sent.err().filter(|error| error.kind() == io::ErrorKind::WouldBlock) {
+        if let Err(error) = sent
+            && error.kind() == io::ErrorKind::WouldBlock
+        {
             return Ok(Err(Unsent::Transient(describe(&error))));
         }
         self.connection = Some((connection, batch.database));
@@ -173,7 +185,8 @@ impl<'a> Target<'a> {
             Err(error) => return Ok(Err(format!("{leader}: {}", describe(&error)))),
         };
         let Some((user, secret)) = self.options.user.as_ref().zip(self.options.secret_file.as_ref()) else { return Ok(Ok(connection)) };
-        Ok(prepare(&mut connection, &[b"AUTH", user.as_bytes(), &secret.0])?.map(|()| connection))
+        let logged_in = prepare(&mut connection, &[b"AUTH", user.as_bytes(), &secret.0])?;
+        Ok(logged_in.map(|()| connection))
     }
 }
 
@@ -194,7 +207,8 @@ fn prepare(connection: &mut RespConnection, args: &[&[u8]]) -> Result<Result<(),
 
 /// Reads the replies to one write. Its first error is the cause of the others.
 fn receive(connection: &mut RespConnection, write: &Write, is_repeat: bool) -> io::Result<Outcome> {
-    let (mut refusal, mut results) = (None, None);
+    let mut refusal = None;
+    let mut results = None;
     for _ in 0..write.commands {
         match connection.receive() {
             Ok(Reply::Error(error)) => refusal = refusal.or(Some(error)),
@@ -210,8 +224,8 @@ fn receive(connection: &mut RespConnection, write: &Write, is_repeat: bool) -> i
     }
     let results = results.unwrap_or_default();
     let is_expected = |error: &str| is_repeat && !write.part.is_first && REPEATED.iter().any(|start| error.starts_with(start));
-    let errors = results.iter().filter_map(|reply| if let Reply::Error(error) = reply { Some(error) } else { None });
-    let refusal = refusal.or_else(|| errors.into_iter().find(|error| !is_expected(error)).cloned());
+    let mut errors = results.iter().filter_map(|reply| if let Reply::Error(error) = reply { Some(error) } else { None });
+    let refusal = refusal.or_else(|| errors.find(|error| !is_expected(error)).cloned());
     let has_other_length = write.length.is_some_and(|length| results.last().and_then(Reply::int) != i64::try_from(length).ok());
     Ok(match refusal {
         Some(error) => Outcome::Refused(error),

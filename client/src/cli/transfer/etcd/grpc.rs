@@ -93,19 +93,33 @@ fn check_fields(mut block: &[u8]) -> Option<()> {
             _ => (4, true),
         };
         let index = take_integer(&mut block, bits)?;
-        // A literal has a value, and before that a name unless the index gives one.
-        for _ in 0..if is_literal { 1 + u8::from(index == 0) } else { 0 } {
-            let length = take_integer(&mut block, 7)?;
-            block = block.get(length..)?;
+        if is_literal {
+            // A literal has a value, and before that a name unless the index gives one.
+            if index == 0 {
+                skip_string(&mut block)?;
+            }
+            skip_string(&mut block)?;
         }
     }
     Some(())
 }
 
+fn skip_string(block: &mut &[u8]) -> Option<()> {
+    let length = take_integer(block, 7)?;
+    *block = block.get(length..)?;
+    Some(())
+}
+
 impl Channel {
     pub(super) fn new(socket: Socket, authority: &str, has_tls: bool) -> Channel {
-        let (scheme, authority) = (if has_tls { "https" } else { "http" }, authority.to_owned());
-        let mut channel = Channel { socket, scheme, authority, decoder: Decoder::default(), next_stream: 1, unsent: PREFACE.to_vec() };
+        let mut channel = Channel {
+            socket,
+            scheme: if has_tls { "https" } else { "http" },
+            authority: authority.to_owned(),
+            decoder: Decoder::default(),
+            next_stream: 1,
+            unsent: PREFACE.to_vec(),
+        };
         // The caller limits the size of a reply, so flow control has nothing to do.
         channel.queue(SETTINGS, 0, 0, &[&[0, INITIAL_WINDOW_SIZE][..], &encode_u32(WINDOW_MAX)].concat());
         channel.queue(WINDOW_UPDATE, 0, 0, &encode_u32(WINDOW_MAX - INITIAL_WINDOW));
@@ -117,15 +131,17 @@ impl Channel {
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        socket::send(&mut self.socket, &std::mem::take(&mut self.unsent))
+        let frames = std::mem::take(&mut self.unsent);
+        socket::send(&mut self.socket, &frames)
     }
 
     /// Makes a call, whose reply may have `bytes_max`. A request holds two keys at most, so it fits the server's window.
     pub(super) fn call(&mut self, path: &str, token: Option<&str>, request: &[u8], bytes_max: usize) -> Result<Vec<u8>, CallError> {
-        let (stream, mut block) = (self.next_stream, Vec::new());
+        let stream = self.next_stream;
         self.next_stream += 2;
         let headers = [(":method", "POST"), (":scheme", self.scheme), (":path", path), (":authority", &self.authority)];
         let headers = headers.into_iter().chain([("content-type", "application/grpc"), ("te", "trailers")]);
+        let mut block = Vec::new();
         for (name, value) in headers.chain(token.map(|token| ("token", token))) {
             let field = (name.as_bytes().to_vec(), value.as_bytes().to_vec(), 0_u8);
             Encoder::default().encode(field, &mut block).map_err(|error| invalid(error.to_string()))?;
@@ -133,7 +149,8 @@ impl Channel {
         self.queue(HEADERS, END_HEADERS, stream, &block);
         let message = [&[0][..], &encode_u32(request.len() as u32), request].concat();
         for (number, part) in message.chunks(FRAME_BYTES).enumerate() {
-            self.queue(DATA, if (number + 1) * FRAME_BYTES >= message.len() { END_STREAM } else { 0 }, stream, part);
+            let is_last = (number + 1) * FRAME_BYTES >= message.len();
+            self.queue(DATA, if is_last { END_STREAM } else { 0 }, stream, part);
         }
         self.flush()?;
         self.receive(stream, bytes_max)
@@ -141,12 +158,19 @@ impl Channel {
 
     fn receive(&mut self, stream: u32, bytes_max: usize) -> Result<Vec<u8>, CallError> {
         let foreign = || CallError::Io(invalid("the response is not gRPC"));
-        let (mut message, mut block, mut headers, mut received, mut has_ended) = (Vec::new(), Vec::new(), Vec::new(), 0, false);
+        let mut message = Vec::new();
+        // The part of a header block that has arrived, and the fields of all complete blocks.
+        let mut block = Vec::new();
+        let mut headers = Vec::new();
+        let mut received = 0;
+        let mut has_ended = false;
         while !has_ended || !block.is_empty() {
             let mut head = [0; 9];
             self.socket.read_exact(&mut head)?;
-            let (length, kind, flags, is_ours) =
-                (decode_number(&head[..3]) as usize, head[3], head[4], decode_number(&head[5..]) == stream);
+            let length = decode_number(&head[..3]) as usize;
+            let kind = head[3];
+            let flags = head[4];
+            let is_ours = decode_number(&head[5..]) == stream;
             if length > FRAME_BYTES || block.len() > HEADER_BYTES_MAX || headers.len() > HEADER_BYTES_MAX {
                 return Err(foreign());
             }
@@ -157,16 +181,16 @@ impl Channel {
                 has_ended |= is_ours && flags & END_STREAM != 0;
                 if flags & PADDED != 0 {
                     let padding = content.split_off_first().ok_or_else(foreign)?;
-                    content = &content[..content.len().checked_sub(usize::from(*padding)).ok_or_else(foreign)?];
+                    let content_bytes = content.len().checked_sub(usize::from(*padding)).ok_or_else(foreign)?;
+                    content = &content[..content_bytes];
                 }
             }
             match kind {
                 DATA if is_ours => {
                     received += length as u32;
                     message.extend_from_slice(content);
-                    if message.get(1..MESSAGE_PREFIX).is_some_and(|length| decode_number(length) as usize > bytes_max)
-                        || received as usize > 2 * bytes_max
-                    {
+                    let announced = message.get(1..MESSAGE_PREFIX).map_or(0, decode_number);
+                    if announced as usize > bytes_max || received as usize > 2 * bytes_max {
                         return Err(CallError::TooLarge);
                     }
                 }

@@ -6,7 +6,7 @@ mod session;
 
 use super::arguments::ImportArguments;
 use super::loader::Loader;
-use super::record::{Contents, Record};
+use super::record::{Contents, Origin, Record};
 use super::source::Source;
 use super::stop::Stop;
 use messages::{KeyValue, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, RangeRequest, RangeResponse};
@@ -27,7 +27,8 @@ const OPEN: &[u8] = b"\0";
 
 /// Returns the revision that was copied.
 pub(super) fn copy(source: &Source, arguments: &ImportArguments, loader: &mut Loader<'_>) -> Result<i64, Stop> {
-    let (prefix, database) = (arguments.prefix.as_bytes(), arguments.into_db.unwrap_or(0));
+    let prefix = arguments.prefix.as_bytes();
+    let database = arguments.into_db.unwrap_or(0);
     let last = prefix.iter().rposition(|byte| *byte < u8::MAX);
     let range_end = last.map_or(OPEN.to_vec(), |last| [&prefix[..last], &[prefix[last] + 1]].concat());
     let mut request = RangeRequest { key: prefix.max(OPEN).to_vec(), range_end, limit: FIRST_LIMIT, revision: 0 };
@@ -52,23 +53,24 @@ pub(super) fn copy(source: &Source, arguments: &ImportArguments, loader: &mut Lo
         }
         let average = page.kvs.iter().map(|pair| pair.key.len() + pair.value.len()).sum::<usize>() / page.kvs.len().max(1);
         request.limit = ((PAGE_BYTES / average.max(1)) as i64).clamp(1, LIMIT_MAX.min(4 * request.limit));
-        let next = page.kvs.last().filter(|_| page.more).map(|last| [&last.key, OPEN].concat());
+        let next = if page.more { page.kvs.last().map(|last| [&last.key, OPEN].concat()) } else { None };
         let mut leases = HashMap::new();
         for KeyValue { key, value, lease } in page.kvs {
-            let ttl_ms = match leases.get(&lease) {
-                _ if lease == 0 => None,
-                Some(ttl_ms) => Some(*ttl_ms),
-                None => Some(*leases.entry(lease).or_insert(time_left(&mut session, lease)?)),
-            };
+            if lease != 0 && !leases.contains_key(&lease) {
+                let ttl_ms = time_left(&mut session, lease)?;
+                leases.insert(lease, ttl_ms);
+            }
+            let ttl_ms = leases.get(&lease).copied();
             if ttl_ms != Some(0) {
-                loader.add(Record { database, key, ttl_ms, is_first: true, is_last: true, contents: Contents::String(value) }, 0)?;
+                let record = Record { database, key, ttl_ms, is_first: true, is_last: true, contents: Contents::String(value) };
+                loader.add(record, Origin::Server)?;
             }
         }
         let Some(next) = next else {
             if header.revision > request.revision {
-                let (copied, current) = (request.revision, header.revision);
                 loader.warn(&format!(
-                    "the copy has revision {copied}, and lacks the writes that have taken the source to {current} meanwhile"
+                    "the copy has revision {}, and lacks the writes that have taken the source to {} meanwhile",
+                    request.revision, header.revision
                 ));
             }
             return Ok(request.revision);
@@ -82,6 +84,8 @@ fn time_left(session: &mut Session<'_>, id: i64) -> Result<u64, Stop> {
     let reply = session.call("/etcdserverpb.Lease/LeaseTimeToLive", &LeaseTimeToLiveRequest { id }, SMALL_REPLY_BYTES)?;
     let LeaseTimeToLiveResponse { ttl, granted_ttl } =
         reply.ok_or_else(|| Stop::failed("the source has sent an invalid reply about a lease"))?;
+    let Ok(ttl) = u64::try_from(ttl) else { return Ok(0) };
     // During an election, etcd may report a lease as endless.
-    Ok(u64::try_from(ttl).map_or(0, |ttl| (ttl + 1).min(granted_ttl.unsigned_abs().max(1)).saturating_mul(1000)))
+    let seconds = (ttl + 1).min(granted_ttl.unsigned_abs().max(1));
+    Ok(seconds.saturating_mul(1000))
 }

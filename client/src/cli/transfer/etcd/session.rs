@@ -45,22 +45,23 @@ impl<'a> Session<'a> {
                 Err(CallError::Io(error)) => self.source.lost(&error),
                 Err(CallError::Status(code, message)) => {
                     let text = format!("the source refused: {message}");
+                    // etcd gives the same code to different errors, so only their texts tell them apart.
                     let has = |part| message.contains(part);
                     if self.token.is_some() && (has("invalid auth token") || has("revision of auth store is old")) {
                         self.must_log_in = true;
                         Stop::denied(text)
                     } else if matches!(code, UNAVAILABLE | DEADLINE_EXCEEDED) || has("future revision") || has("too many requests") {
                         Stop::unavailable(text)
+                    } else if has("compacted") {
+                        return Err(Stop::failed(format!("{text}; pause what compacts it, such as the Kubernetes API servers")));
+                    } else if has("user name is empty") {
+                        return Err(Stop::denied(format!("{text}; log in with --from-user, or with --from-cert")));
+                    } else if has("authentication failed") {
+                        return Err(Stop::denied(text));
+                    } else if code == PERMISSION_DENIED {
+                        return Err(Stop::denied(format!("{text}; --prefix limits the copy to keys that the user may read")));
                     } else {
-                        return Err(match code {
-                            _ if has("compacted") => {
-                                Stop::failed(format!("{text}; pause what compacts it, such as the Kubernetes API servers"))
-                            }
-                            _ if has("user name is empty") => Stop::denied(format!("{text}; log in with --from-user, or with --from-cert")),
-                            _ if has("authentication failed") => Stop::denied(text),
-                            PERMISSION_DENIED => Stop::denied(format!("{text}; --prefix limits the copy to keys that the user may read")),
-                            _ => Stop::failed(text),
-                        });
+                        return Err(Stop::failed(text));
                     }
                 }
             };
@@ -74,8 +75,11 @@ impl<'a> Session<'a> {
     fn log_in(&mut self) -> Result<(), CallError> {
         if self.must_log_in {
             self.token = None;
-            let (name, password) = (self.source.user.clone().unwrap_or_default(), self.source.password.clone().unwrap_or_default());
-            match self.attempt("/etcdserverpb.Auth/Authenticate", &AuthenticateRequest { name, password }, SMALL_REPLY_BYTES) {
+            let request = AuthenticateRequest {
+                name: self.source.user.clone().unwrap_or_default(),
+                password: self.source.password.clone().unwrap_or_default(),
+            };
+            match self.attempt("/etcdserverpb.Auth/Authenticate", &request, SMALL_REPLY_BYTES) {
                 Ok(AuthenticateResponse { token }) => self.token = Some(token),
                 Err(CallError::Status(_, message)) if message.contains("authentication is not enabled") => {}
                 Err(error) => return Err(error),
@@ -92,7 +96,9 @@ impl<'a> Session<'a> {
         };
         let reply = channel.call(path, self.token.as_deref(), &request.encode_to_vec(), bytes_max);
         self.has_answered |= !matches!(reply, Err(CallError::Io(_)));
-        self.channel = matches!(reply, Ok(_) | Err(CallError::Status(..))).then_some(channel);
+        if matches!(reply, Ok(_) | Err(CallError::Status(..))) {
+            self.channel = Some(channel);
+        }
         R::decode(&reply?[..]).map_err(|error| invalid(error.to_string()).into())
     }
 }

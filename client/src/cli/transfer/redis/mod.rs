@@ -6,7 +6,7 @@ mod server;
 
 use super::arguments::ImportArguments;
 use super::loader::Loader;
-use super::record::{Bytes, Contents, DATABASES, Kind, Record, quote};
+use super::record::{Bytes, Contents, DATABASES, Kind, Origin, Record, quote};
 use super::resp::{Reply, encode};
 use super::source::Source;
 use super::stop::Stop;
@@ -46,18 +46,31 @@ pub(super) fn copy(source: &Source, arguments: &ImportArguments, loader: &mut Lo
     if arguments.prefix.is_empty() {
         loader.bar.set_message(format!(", of about {}", indicatif::HumanCount(databases.iter().map(|(_, keys)| keys).sum())));
     }
-    let escaped = arguments.prefix.as_bytes().iter().flat_map(|byte| b"*?[]\\".contains(byte).then_some(b'\\').into_iter().chain([*byte]));
-    let pattern: Bytes = escaped.chain([b'*']).collect();
+    let pattern = prefix_pattern(arguments.prefix.as_bytes());
     for ((number, _), target) in databases.into_iter().zip(targets) {
         server.select(number)?;
         Copier { server: &mut server, loader: &mut *loader, number, target }.copy_database(&pattern)?;
     }
+    let after = server.info()?;
     // A save resets this count.
-    let (changes, after) = ("rdb_changes_since_last_save", server.info()?);
+    let changes = "rdb_changes_since_last_save";
     if after.field(changes).is_some_and(|count| count != "0" && Some(count) != before.field(changes)) {
         loader.warn("the source was written to during the copy, which may lack these writes: stop the writers, and repeat the import");
     }
     Ok(())
+}
+
+/// Returns the pattern of SCAN for the keys with a prefix.
+fn prefix_pattern(prefix: &[u8]) -> Bytes {
+    let mut pattern = Vec::new();
+    for byte in prefix {
+        if b"*?[]\\".contains(byte) {
+            pattern.push(b'\\');
+        }
+        pattern.push(*byte);
+    }
+    pattern.push(b'*');
+    pattern
 }
 
 /// Copies one database.
@@ -90,27 +103,35 @@ impl Copier<'_, '_, '_> {
             encode(&mut commands, &[b"MEMORY", b"USAGE", key]);
         }
         self.server.send(&commands)?;
-        let (mut small, mut others) = (Vec::new(), Vec::new());
+        let mut small = Vec::new();
+        let mut others = Vec::new();
         for key in keys {
-            let (type_name, bytes) = (self.server.receive()?, self.server.receive()?.int());
-            match (type_name.text().map(|name| (name, Kind::named(name))), bytes) {
-                (Some(("none", _)), _) => {}
-                (Some(("string", _)), None | Some(..=PIPELINE_BYTES)) => small.push((key, None, bytes.unwrap_or(UNKNOWN_STRING_BYTES))),
-                (Some((_, Some(kind))), Some(bytes @ ..=SMALL_KEY_BYTES)) if kind != Kind::Stream => small.push((key, Some(kind), bytes)),
+            let type_name = self.server.receive()?;
+            let bytes = self.server.receive()?.int();
+            let kind = type_name.text().and_then(Kind::named).filter(|kind| *kind != Kind::Stream);
+            match (type_name.text(), bytes) {
+                (Some("none"), _) => {}
+                (Some("string"), None | Some(..=PIPELINE_BYTES)) => small.push((key, None, bytes.unwrap_or(UNKNOWN_STRING_BYTES))),
+                (_, Some(bytes @ ..=SMALL_KEY_BYTES)) if kind.is_some() => small.push((key, kind, bytes)),
                 _ => others.push((key, bytes)),
             }
         }
-        let (mut group, mut group_bytes) = (Vec::new(), 0);
+        let mut group = Vec::new();
+        let mut group_bytes = 0;
         for (key, kind, bytes) in small {
             group.push((key, kind));
             group_bytes += bytes;
             if group_bytes >= PIPELINE_BYTES {
-                self.copy_small(std::mem::take(&mut group), &mut others)?;
+                self.copy_small(group, &mut others)?;
+                group = Vec::new();
                 group_bytes = 0;
             }
         }
         self.copy_small(group, &mut others)?;
-        others.into_iter().try_for_each(|(key, bytes)| self.copy_key(&key, bytes))
+        for (key, bytes) in others {
+            self.copy_key(&key, bytes)?;
+        }
+        Ok(())
     }
 
     /// Adds the keys whose reads fail to `others`.
@@ -128,7 +149,8 @@ impl Copier<'_, '_, '_> {
         }
         self.server.send(&commands)?;
         for (key, kind) in keys {
-            let (value, time) = (self.server.receive()?, self.server.receive()?);
+            let value = self.server.receive()?;
+            let time = self.server.receive()?;
             if matches!(value, Reply::Error(_)) || matches!(time, Reply::Error(_)) {
                 others.push((key, None));
                 continue;
@@ -138,8 +160,11 @@ impl Copier<'_, '_, '_> {
                 Some(kind) => value.strings().filter(|all| !all.is_empty()).map(|all| Contents::Collection(kind, elements(kind, all))),
             };
             // Otherwise the key has vanished meanwhile.
-            if let Some((contents, ttl_ms)) = contents.zip(ttl(&time)) {
-                self.loader.add(Record { database: self.target, key, ttl_ms, is_first: true, is_last: true, contents }, 0)?;
+            if let Some(contents) = contents
+                && let Some(ttl_ms) = ttl(&time)
+            {
+                let record = Record { database: self.target, key, ttl_ms, is_first: true, is_last: true, contents };
+                self.loader.add(record, Origin::Server)?;
             }
         }
         Ok(())
@@ -172,22 +197,26 @@ impl Copier<'_, '_, '_> {
         let database = self.target;
         let record = |contents, is_first, is_last, ttl_ms| Record { database, key: key.to_vec(), ttl_ms, is_first, is_last, contents };
         let type_name = self.server.read(&[b"TYPE", key], |name| name.text().map(str::to_owned))?;
-        let kind = match (&*type_name, Kind::named(&type_name)) {
-            ("none", _) => return Ok(()),
-            ("string", _) => {
-                if self.server.read(&[b"STRLEN", key], |length| length.int())? > LARGEST_VALUE as i64 {
-                    return Err(ReadError::Unreadable(format!("no cluster takes a value of more than {LARGEST_VALUE} bytes")));
-                }
-                let value = self.server.read(&[b"GET", key], Some)?.bytes().ok_or(ReadError::Changed)?;
-                return Ok(self.loader.add(record(Contents::String(value), true, true, self.server.ttl(key)?), 0)?);
+        if type_name == "none" {
+            return Ok(());
+        }
+        if type_name == "string" {
+            let length = self.server.read(&[b"STRLEN", key], |length| length.int())?;
+            if length > LARGEST_VALUE as i64 {
+                return Err(ReadError::Unreadable(format!("no cluster takes a value of more than {LARGEST_VALUE} bytes")));
             }
-            (_, Some(kind)) => kind,
-            (name, None) => return Err(ReadError::Unreadable(format!("ApexKV does not have the type {name}"))),
+            let value = self.server.read(&[b"GET", key], Some)?.bytes().ok_or(ReadError::Changed)?;
+            let ttl_ms = self.server.ttl(key)?;
+            self.loader.add(record(Contents::String(value), true, true, ttl_ms), Origin::Server)?;
+            return Ok(());
+        }
+        let Some(kind) = Kind::named(&type_name) else {
+            return Err(ReadError::Unreadable(format!("ApexKV does not have the type {type_name}")));
         };
         let mut pieces = Pieces::new(self.server, key, kind, bytes)?;
         while let Some(elements) = pieces.next(self.server)? {
             if !elements.is_empty() {
-                self.loader.add(record(Contents::Collection(kind, elements), !*is_partial, false, None), 0)?;
+                self.loader.add(record(Contents::Collection(kind, elements), !*is_partial, false, None), Origin::Server)?;
                 *is_partial = true;
             }
         }
@@ -195,7 +224,7 @@ impl Copier<'_, '_, '_> {
         if !*is_partial {
             return Err(ReadError::Changed);
         }
-        self.loader.add(record(Contents::Collection(kind, Vec::new()), false, true, ttl_ms), 0)?;
+        self.loader.add(record(Contents::Collection(kind, Vec::new()), false, true, ttl_ms), Origin::Server)?;
         *is_partial = false;
         Ok(())
     }

@@ -50,7 +50,8 @@ impl<'a> Pieces<'a> {
         let position = match kind {
             Kind::List => Position::Index(0),
             Kind::Stream => server.read(&[b"XINFO", b"STREAM", key], |mut info| {
-                let (last_id, max_deleted_id) = (id(&info.take("last-generated-id"))?, id(&info.take("max-deleted-entry-id")));
+                let last_id = id(&info.take("last-generated-id"))?;
+                let max_deleted_id = id(&info.take("max-deleted-entry-id"));
                 let counters = Element::Counters { last_id, max_deleted_id, entries_added: info.take("entries-added").int() };
                 Some(Position::Entries(StreamId::default(), last_id, counters))
             })?,
@@ -63,9 +64,9 @@ impl<'a> Pieces<'a> {
     /// Returns the next elements, which may be none, or `None` at the end.
     pub(super) fn next(&mut self, server: &mut Server<'_>) -> Result<Option<Vec<Element>>, ReadError> {
         let Some(position) = self.position.take() else { return Ok(None) };
-        let (key, count) = (self.key, self.count.to_string());
-        let piece;
-        (piece, self.position) = match position {
+        let key = self.key;
+        let count = self.count.to_string();
+        let (piece, next_position) = match position {
             Position::Cursor(cursor) => {
                 let name = match self.kind {
                     Kind::Hash => b"HSCAN",
@@ -83,7 +84,8 @@ impl<'a> Pieces<'a> {
                 (elements(self.kind, items), next)
             }
             Position::Entries(start, end, counters) => {
-                let (from, to) = (start.to_string(), end.to_string());
+                let from = start.to_string();
+                let to = end.to_string();
                 let mut entries = server.read(&[b"XRANGE", key, from.as_bytes(), to.as_bytes(), b"COUNT", count.as_bytes()], entries)?;
                 match entries.last() {
                     Some(&Element::Entry { id, .. }) if id < end => (entries, Some(Position::Entries(StreamId(id.0 + 1), end, counters))),
@@ -103,10 +105,13 @@ impl<'a> Pieces<'a> {
                     Some(Element::Pending { id, .. }) if found.len() == self.count => id.0.checked_add(1).map(StreamId),
                     _ => None,
                 };
-                groups.extend(next.map(|_| group));
+                if next.is_some() {
+                    groups.push(group);
+                }
                 (found, Some(Position::Pending(groups, next.unwrap_or_default())))
             }
         };
+        self.position = next_position;
         let average = piece.iter().map(Element::bytes).sum::<usize>() / piece.len().max(1);
         self.count = (PIECE_BYTES / average.max(1)).clamp(1, COUNT_MAX.min(4 * self.count));
         Ok(Some(piece))
@@ -123,15 +128,16 @@ fn entries(reply: Reply) -> Option<Vec<Element>> {
 
 /// Reads the groups of a stream, with their consumers.
 fn groups(server: &mut Server<'_>, key: &[u8]) -> Result<(Vec<Element>, Option<Position>), ReadError> {
-    let (mut elements, mut names) = (Vec::new(), Vec::new());
+    let mut elements = Vec::new();
+    let mut names = Vec::new();
     for mut group in server.read(&[b"XINFO", b"GROUPS", key], Reply::array)? {
-        let (name, last_delivered_id) =
-            group.take("name").bytes().zip(id(&group.take("last-delivered-id"))).ok_or_else(|| server.malformed())?;
+        let name = group.take("name").bytes().ok_or_else(|| server.malformed())?;
+        let last_delivered_id = id(&group.take("last-delivered-id")).ok_or_else(|| server.malformed())?;
         elements.push(Element::Group { name: name.clone(), last_delivered_id, entries_read: group.take("entries-read").int() });
         let consumer = |mut consumer: Reply| Some(Element::Consumer { group: name.clone(), name: consumer.take("name").bytes()? });
-        elements.extend(
-            server.read(&[b"XINFO", b"CONSUMERS", key, &name], |all| all.array()?.into_iter().map(consumer).collect::<Option<Vec<_>>>())?,
-        );
+        let consumers: Vec<Element> =
+            server.read(&[b"XINFO", b"CONSUMERS", key, &name], |all| all.array()?.into_iter().map(consumer).collect())?;
+        elements.extend(consumers);
         names.push(name);
     }
     Ok((elements, Some(Position::Pending(names, StreamId::default()))))
@@ -141,8 +147,13 @@ fn pending(group: &[u8], reply: Reply) -> Option<Vec<Element>> {
     let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as i64;
     let entry = |entry: Reply| {
         let [entry_id, consumer, idle_ms, deliveries] = entry.array()?.try_into().ok()?;
-        let (delivered_at_ms, deliveries) = (idle_ms.int().map(|idle_ms| now_ms.saturating_sub(idle_ms)), deliveries.int());
-        Some(Element::Pending { group: group.to_vec(), id: id(&entry_id)?, consumer: consumer.bytes()?, delivered_at_ms, deliveries })
+        Some(Element::Pending {
+            group: group.to_vec(),
+            id: id(&entry_id)?,
+            consumer: consumer.bytes()?,
+            delivered_at_ms: idle_ms.int().map(|idle_ms| now_ms.saturating_sub(idle_ms)),
+            deliveries: deliveries.int(),
+        })
     };
     reply.array()?.into_iter().map(entry).collect()
 }

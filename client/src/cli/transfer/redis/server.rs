@@ -30,8 +30,8 @@ impl Info {
 
     /// Whether a hash has fields that expire, which Redis 7.4 and Valkey 9 count for each database.
     pub(super) fn has_field_ttls(&self) -> bool {
-        let mut counts =
-            self.0.lines().filter(|line| line.starts_with("db")).flat_map(|line| line.split(',')).filter_map(|count| count.split_once('='));
+        let databases = self.0.lines().filter(|line| line.starts_with("db"));
+        let mut counts = databases.flat_map(|line| line.split(',')).filter_map(|count| count.split_once('='));
         counts.any(|(name, count)| matches!(name, "subexpiry" | "keys_with_volatile_items") && count != "0")
     }
 }
@@ -70,7 +70,9 @@ impl<'a> Server<'a> {
                 _ => Ok(server),
             };
         };
-        let login: Vec<&[u8]> = [&b"AUTH"[..]].into_iter().chain(source.user.as_deref()).chain([&password[..]]).collect();
+        let mut login: Vec<&[u8]> = vec![b"AUTH"];
+        login.extend(source.user.as_deref());
+        login.push(password);
         match server.call(&login)? {
             // Some errors quote the arguments.
             Reply::Error(error) if error.contains(&*String::from_utf8_lossy(password)) || error.contains("args beginning") => {
@@ -123,18 +125,19 @@ impl<'a> Server<'a> {
     }
 
     pub(super) fn info(&mut self) -> Result<Info, Stop> {
-        Ok(Info(String::from_utf8_lossy(&self.call(&[b"INFO"])?.bytes().unwrap_or_default()).into_owned()))
+        let text = self.call(&[b"INFO"])?.bytes().unwrap_or_default();
+        Ok(Info(String::from_utf8_lossy(&text).into_owned()))
     }
 
     /// Refuses a server that does not have all keys.
     pub(super) fn check_mode(&mut self, info: &Info, accepts_shard: bool) -> Result<(), Stop> {
         // Every user may send HELLO, but Redis 5 does not have it.
         let mode = self.call(&[b"HELLO", b"2"])?.take("mode");
+        // Copying a cluster onto itself would destroy its large collections.
+        if info.field("apexkv_version").is_some() {
+            return Err(Stop::usage("the source is an ApexKV node: pipe `apexkv-client export` to `apexkv-client import -`"));
+        }
         let reason = match mode.text().or(info.field("redis_mode")).or(info.field("server_mode")) {
-            // Copying a cluster onto itself would destroy its large collections.
-            _ if info.field("apexkv_version").is_some() => {
-                "the source is an ApexKV node: pipe `apexkv-client export` to `apexkv-client import -`"
-            }
             Some("sentinel") => "the source is a Sentinel, which has no keys: name the master, which `redis-cli sentinel masters` shows",
             Some("cluster") if !accepts_shard => {
                 "the source is a node of a Redis Cluster, and has only some of its keys: import from each master, with --one-shard"
@@ -159,7 +162,7 @@ impl<'a> Server<'a> {
             match self.select(number) {
                 Ok(()) => {}
                 Err(stop) if self.source.database.is_some() => return Err(stop),
-                // There are no further databases.
+                // There are no further databases. Redis says so only in the text of its error.
                 Err(stop) if ["out of range", "not allowed in cluster", "unknown command"].iter().any(|end| stop.message.contains(end)) => {
                     break;
                 }
